@@ -44,12 +44,14 @@ interface Totals {
   skipped: number;
   /** How long each file took. */
   seconds: Map<string, number>;
+  /** Files with a failure. They are named at the end, which is often all that a reader gets of a long output. */
+  failing: Set<string>;
 }
 
 async function main(): Promise<void> {
   const options = parseArguments(process.argv.slice(2));
   const files = findFiles(options);
-  const totals: Totals = { passed: 0, failed: 0, skipped: 0, seconds: new Map() };
+  const totals: Totals = { passed: 0, failed: 0, skipped: 0, seconds: new Map(), failing: new Set() };
   if (files.length === 0) {
     console.log(`no test file under ${options.root} matches ${JSON.stringify(options.filters)}`);
     totals.failed++;
@@ -64,6 +66,7 @@ async function main(): Promise<void> {
   };
   await Promise.all(Array.from({ length: options.jobs }, work));
   if (files.length > SLOWEST_SHOWN) showSlowest(totals.seconds);
+  for (const file of totals.failing) console.log(`failed: ${file}`);
   const skipped = totals.skipped > 0 ? `, ${totals.skipped} skipped` : '';
   process.exitCode = totals.failed === 0 && totals.passed > 0 ? 0 : 1;
   console.log(`${totals.passed} passed, ${totals.failed} failed${skipped}`);
@@ -167,6 +170,7 @@ function runFiles(files: string[], options: Options, totals: Totals, output: 'in
       totals.passed += event.passed;
       totals.failed += event.failed;
       totals.skipped += event.skipped;
+      if (event.failed > 0) totals.failing.add(file);
       totals.seconds.set(file, (performance.now() - begunAt) / 1000);
     } else {
       done = true;
@@ -178,6 +182,7 @@ function runFiles(files: string[], options: Options, totals: Totals, output: 'in
       process.stdout.write(Buffer.concat(said));
       if (done && code === 0) return settle(files.length);
       totals.failed++;
+      totals.failing.add(file);
       if (hung) console.log(`\n✘ HUNG: ${where} gave no result in ${options.suiteMs} ms`);
       else console.log(`\n✘ ENDED EARLY: the process ended in ${where} with ${signal ?? `code ${code}`}`);
       settle(fileIndex + 1);

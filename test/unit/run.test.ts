@@ -42,6 +42,11 @@ test('counts passed, failed and skipped tests over files', ({ root }) => {
   assert.is(result.status, 1);
 });
 
+test('the files that failed are named just above the last line', ({ root }) => {
+  const fixtures = { 'a.test.js': 'throw 1', 'b.test.js': 'process.exit(3)', 'c.test.js': PASSING };
+  assert.match(run(root, fixtures, '--jobs=1').output, /failed: a.test.js\nfailed: b.test.js\n1 passed, 2 failed/);
+});
+
 test('succeeds only where something passed and nothing failed', ({ root }) => {
   const result = run(root, { 'a.test.js': PASSING });
   assert.is(result.last, '1 passed, 0 failed');
