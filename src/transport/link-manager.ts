@@ -154,15 +154,12 @@ export class LinkManager {
       release();
       return;
     }
-    const end = (handshake: Handshake | undefined): void => {
-      if (handshake !== undefined) this.#handshakes.delete(handshake);
-      release();
-    };
     // A handshake reads what is already there, and so may be over before its constructor returns.
     const begun: { it: Handshake | undefined; isOver: boolean } = { it: undefined, isOver: false };
     const over = (): void => {
       begun.isOver = true;
-      end(begun.it);
+      if (begun.it !== undefined) this.#handshakes.delete(begun.it);
+      release();
     };
     begun.it = new Handshake(line, {
       self: this.#self,
@@ -317,6 +314,7 @@ export class LinkManager {
 
   #onDialFailed(peer: Peer, reason: Reason, detail: string, failure: HandshakeFailure | undefined): void {
     peer.attempt = undefined;
+    if (peer.link.isUp) return;
     turnElsewhere(peer.member);
     peer.status.setDown();
     peer.status.setReason(reason);

@@ -105,6 +105,13 @@ async function member(): Promise<[RawPeer, RawPeer]> {
   return [bulk, control];
 }
 
+/** The messages are asked, because the link's own last reason may be that of its next attempt already. */
+function wasRefused(reason: Reason): boolean {
+  return nodes[1].messages.some(
+    (found) => found.kind === 'refused' && found.memberIndex === 2 && found.reason === reason,
+  );
+}
+
 interface Forged {
   kind?: number;
   link?: number;
@@ -155,9 +162,7 @@ for (const [what, change, reason] of FORGED) {
     await until(() => bulk.isClosed && control.isClosed);
     assert.is.not(nodes[1].link(2).state, 'up');
     assert.is(nodes[1].link(2).refusals, 1);
-    // The link's own last reason may be that of its next attempt already.
-    const refused = nodes[1].messages.flatMap((found) => (found.kind === 'refused' ? [found] : []));
-    assert.ok(refused.some((found) => found.memberIndex === 2 && found.reason === reason));
+    assert.ok(wasRefused(reason));
     assert.is(nodes[1].poll(), 0, 'nothing of it reached a worker');
     await undisturbed();
   });
@@ -168,7 +173,7 @@ test('a member that sends the same burst again is cut off', async () => {
   bulk.socket.write(burst());
   bulk.socket.write(burst());
   await until(() => bulk.isClosed);
-  assert.is(nodes[1].link(2).reason, 'wrongSequence');
+  assert.ok(wasRefused('wrongSequence'));
 });
 
 test('a truncated burst is never delivered', async () => {

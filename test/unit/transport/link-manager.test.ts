@@ -100,6 +100,16 @@ class Net {
   }
 }
 
+/** The test plays node `from`, and opens one lane to the manager of node `to`. */
+function greet(manager: LinkManager, from: number, to: number, lane: number, onDone = () => {}): PairEnd {
+  const [near, far] = duplexPair();
+  const self = { clusterId: 1, nodeId: from, incarnation: 49 + from, bootCounter: 3, shards: 1 };
+  const expect = (nodeId: number) => ({ nodeId, incarnation: 0, bootCounter: 0 });
+  manager.accept(lineOver(far), () => {});
+  new Handshake(lineOver(near), { self, expect, onDone, onFailed: () => {} }, { nodeId: to, lane, linkNumber: 4 });
+  return near;
+}
+
 /** Two nodes whose link is up. */
 async function linked(): Promise<Net> {
   const net = new Net();
@@ -185,19 +195,8 @@ test('half of a connection is ended with its time', async () => {
   const net = new Net();
   net.add();
   const manager = net.add();
-  const [near, far] = duplexPair();
   let isDone = false;
-  manager.accept(lineOver(far), () => {});
-  new Handshake(
-    lineOver(near),
-    {
-      self: { clusterId: 1, nodeId: 1, incarnation: 50, bootCounter: 3, shards: 1 },
-      expect: (nodeId) => ({ nodeId, incarnation: 0, bootCounter: 0 }),
-      onDone: () => (isDone = true),
-      onFailed: () => {},
-    },
-    { nodeId: 2, lane: 1, linkNumber: 4 },
-  );
+  const near = greet(manager, 1, 2, 1, () => (isDone = true));
   await until(() => isDone && net.log[1].includes('seen 0 50 3'));
   near.resume();
   net.ms += HANDSHAKE_MS_MAX + 1;
@@ -380,6 +379,18 @@ test('a closed manager lets nobody in and tells its peers', async () => {
   net.managers[1].accept(lineOver(far), () => {});
   assert.ok(far.destroyed);
   near.destroy();
+});
+
+test('a dial that fails leaves the connection up which the member has made meanwhile', async () => {
+  const net = new Net();
+  net.mode = 'hang';
+  const manager = net.add();
+  net.pass(50);
+  for (const lane of [0, 1]) greet(manager, 2, 1, lane);
+  await until(() => net.link(0, 1).state === 'up');
+  net.ms += HANDSHAKE_MS_MAX + 1;
+  manager.housekeep(net.ms);
+  assert.is(net.link(0, 1).state, 'up');
 });
 
 test.run();
