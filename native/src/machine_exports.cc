@@ -117,7 +117,8 @@ Napi::Value MachineApply(const Napi::CallbackInfo& info) {
 // machineBindSessions(machine, ids, numbers applied last, room for runs)
 void MachineBindSessions(const Napi::CallbackInfo& info) {
   const View runs = viewAt(info, 3);
-  machineAt(info).runs.bind(reinterpret_cast<const int32_t*>(viewAt(info, 1).bytes), reinterpret_cast<double*>(viewAt(info, 2).bytes),
+  const View ids = viewAt(info, 1);
+  machineAt(info).runs.bind(reinterpret_cast<const int32_t*>(ids.bytes), reinterpret_cast<double*>(viewAt(info, 2).bytes), static_cast<int32_t>(ids.size / 4),
                             reinterpret_cast<int32_t*>(runs.bytes), static_cast<int32_t>(runs.size / (4 * RecordRuns::kRunWords)));
 }
 

@@ -16,9 +16,10 @@ class RecordRuns {
   static constexpr int32_t kRunWords = 3;
 
   // The session table's ids and numbers applied last, and room for the runs.
-  void bind(const int32_t* ids, double* last, int32_t* runs, int32_t runsMax) {
+  void bind(const int32_t* ids, double* last, int32_t places, int32_t* runs, int32_t runsMax) {
     ids_ = ids;
     last_ = last;
+    places_ = places;
     runs_ = runs;
     runsMax_ = runsMax;
   }
@@ -78,7 +79,7 @@ class RecordRuns {
   bool admit(const int32_t* record, int32_t i) {
     const int32_t session = record[layout::COMMAND_SESSION_WORD];
     const int32_t place = session & kIndexMask;
-    if (session <= 0 || ids_[place] != session) return false;
+    if (session <= 0 || place >= places_ || ids_[place] != session) return false;
     const double high = record[1] & layout::COMMAND_NUMBER_HIGH_MASK;
     const double number = high * 4294967296.0 + static_cast<uint32_t>(record[layout::COMMAND_NUMBER_LOW_WORD]);
     if (number != last_[place] + 1) return false;
@@ -126,6 +127,7 @@ class RecordRuns {
 
   const int32_t* ids_ = nullptr;
   double* last_ = nullptr;
+  int32_t places_ = 0;
   int32_t* runs_ = nullptr;
   int32_t runsMax_ = 0;
   int32_t count_ = 0;

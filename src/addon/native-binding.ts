@@ -34,7 +34,7 @@ import {
 } from '../memory/descriptor.ts';
 
 /** Changes with the functions that the addon exports. */
-const ABI = 9;
+const ABI = 10;
 
 /** Constants that the addon is compiled with: native/generate-layout writes them into its header. */
 export const NATIVE_LAYOUT: Readonly<Record<string, number>> = {

@@ -39,3 +39,10 @@ export function popcount(bits: number): number {
 export function assertPowerOfTwo(value: number): void {
   assert(isPowerOfTwo(value), 'capacity must be a power of two');
 }
+
+/** An array of twice the length that begins with the same numbers. */
+export function doubled<Numbers extends Int32Array | Float64Array>(numbers: Numbers): Numbers {
+  const longer = new (numbers.constructor as new (length: number) => Numbers)(2 * numbers.length);
+  longer.set(numbers);
+  return longer;
+}

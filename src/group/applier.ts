@@ -36,14 +36,13 @@ import {
   TYPE_RESUME_SESSION,
 } from '../memory/descriptor.ts';
 import { emptyCommand, emptyReply, GatheredCommands, isLength, mixReply, ReplyRun } from './command-batch.ts';
+import { DigestBook } from './digest-book.ts';
 import { chainParts, stepsOf } from './image-chain.ts';
 import { NativeRuns } from './native-runs.ts';
 import { encodeMessage } from './query-failure.ts';
 import { FRESH, type SessionTable } from './session-table.ts';
 import type { Command, Reply, StateMachine } from './state-machine.ts';
 
-/** Digests of the last so many slots are known, for comparison with other replicas. */
-const DIGESTS = 4096;
 const NONCE_BYTES = 8;
 
 /** The state machine threw; the cause is what it threw. */
@@ -82,8 +81,7 @@ export class Applier {
   readonly #memory: ReplyMemory;
   readonly #logTime = new Float64Array(1);
   readonly #payloads = new Int32Array(PREFETCH_COMMANDS_MAX);
-  readonly #digests = new Int32Array(DIGESTS);
-  readonly #digestSlots = new Float64Array(DIGESTS);
+  readonly #digests = new DigestBook();
   /** Order-sensitive digest of all replies so far. */
   digest = 0;
   /** Commands applied since start. */
@@ -138,8 +136,7 @@ export class Applier {
         throw cause instanceof SynodError || cause instanceof MachineFailure ? cause : new MachineFailure(cause);
       }
     }
-    this.#digests[(slot + 1) % DIGESTS] = this.digest;
-    this.#digestSlots[(slot + 1) % DIGESTS] = slot + 1;
+    this.#digests.note(slot + 1, this.digest);
   }
 
   #elapse(): void {
@@ -349,7 +346,7 @@ export class Applier {
    */
   *restore(image: Iterator<Uint8Array>): Generator<void> {
     this.isRestoring = true;
-    this.#digestSlots.fill(0);
+    this.#digests.clear();
     const { value, done } = image.next();
     assert(done !== true, 'an image has a head');
     const head = new Float64Array((value as Uint8Array).slice().buffer);
@@ -362,12 +359,12 @@ export class Applier {
   }
 
   knowsDigestAt(watermark: Slot): boolean {
-    return this.#digestSlots[watermark % DIGESTS] === watermark;
+    return this.#digests.has(watermark);
   }
 
   /** Digest when all slots below `watermark` were applied; only if known. */
   digestAt(watermark: Slot): number {
-    return this.#digests[watermark % DIGESTS];
+    return this.#digests.get(watermark);
   }
 
   /**

@@ -9,7 +9,7 @@ import { ACCEPTED, ACCEPTED_END, M_AUX, M_BALLOT, M_KIND, M_SEQUENCE, M_SLOT, M_
 import { ACTION_FIELDS } from '../paxos/outbox.ts';
 import type { FrameSender } from './group-driver-sender.ts';
 
-const CAPACITY_FIRST = 64;
+const CAPACITY_FIRST = 4;
 
 export class HeldSends {
   words: Float64Array;

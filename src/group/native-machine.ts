@@ -16,6 +16,8 @@ const CHUNK_BYTES = 1 << 21;
 /** What `restore` says while it has more to do: SYNOD_MORE. */
 const MORE = 1;
 const NOTHING = new Uint8Array(0);
+/** Memory for chunks is used again: with a new one for each image, thousands of small groups keep the garbage collector running. */
+const idleChunks: Uint8Array[] = [];
 
 /** Indices into `#numbers`, which the addon shares. */
 const LOG_TIME = 0;
@@ -131,7 +133,7 @@ export class NativeMachine implements StateMachine {
   }
 
   *#chunks(image: number): Generator<Uint8Array> {
-    const chunk = new Uint8Array(CHUNK_BYTES);
+    const chunk = idleChunks.pop() ?? new Uint8Array(CHUNK_BYTES);
     try {
       for (;;) {
         assert(image === this.#image, 'an image is read before the next one begins');
@@ -141,6 +143,7 @@ export class NativeMachine implements StateMachine {
         yield chunk.subarray(0, length); // reason: snapshots are not on the hot path
       }
     } finally {
+      idleChunks.push(chunk);
       if (image === this.#image) this.#addon.machineThaw(this.#state);
     }
   }

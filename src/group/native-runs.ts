@@ -25,6 +25,8 @@ import type { StateMachine } from './state-machine.ts';
 const RUNS_MAX = 1024;
 /** Words of each: place of its session, commands, words of their replies. */
 const RUN_WORDS = 3;
+/** The groups of a thread share it: each call's runs are read before the next call. */
+const runs = new Int32Array(RUN_WORDS * RUNS_MAX);
 
 /** A machine around another one, to which it gives some commands as they are. */
 export interface Around {
@@ -36,7 +38,8 @@ export class NativeRuns {
   readonly #machine: NativeMachine;
   readonly #around: Around | undefined;
   readonly #sessions: SessionTable;
-  readonly #runs = new Int32Array(RUN_WORDS * RUNS_MAX);
+  /** The sessions' ids as the addon knows them: a table that grows has other memory. */
+  #boundIds: Int32Array | undefined;
   /** Commands that the last call applied. */
   commands = 0;
 
@@ -51,7 +54,6 @@ export class NativeRuns {
     this.#machine = machine;
     this.#around = around;
     this.#sessions = sessions;
-    machine.bindSessions(sessions.ids, sessions.last, this.#runs);
   }
 
   /** The digest that the last call was given, with its replies. */
@@ -61,9 +63,11 @@ export class NativeRuns {
 
   /** Applies commands from byte `from` of the value in `batch` on; returns where the first record stands that was not applied. */
   apply(batch: GatheredCommands, replies: ReplyRun, from: number, end: number, digest: number): number {
+    const { ids, last } = this.#sessions;
+    if (ids !== this.#boundIds) this.#machine.bindSessions(ids, last, runs);
+    this.#boundIds = ids;
     const until = this.#around === undefined ? end : firstOther(this.#around, batch.words, from, end);
     const next = this.#machine.applyRuns(batch, replies, from, until, digest);
-    const runs = this.#runs;
     const count = RUN_WORDS * this.#machine.runs;
     let word = 0;
     this.commands = 0;

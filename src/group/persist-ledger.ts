@@ -8,7 +8,7 @@
 import { assert } from '../base/assert.ts';
 import type { LogPosition, Sequence } from '../base/types.ts';
 
-const CAPACITY_FIRST = 256;
+const CAPACITY_FIRST = 8;
 
 export class PersistLedger {
   readonly #limit: number;

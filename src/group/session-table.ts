@@ -8,8 +8,10 @@
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
+import { doubled } from '../base/bits.ts';
 import { SESSION_EXPIRY_MS, SESSIONS_MAX } from '../limits.ts';
 import { SESSION_INDEX_BITS } from '../memory/descriptor.ts';
+import { RecentNames } from './recent-names.ts';
 import { ReplyStore } from './reply-store.ts';
 
 const INDEX_MASK = (1 << SESSION_INDEX_BITS) - 1;
@@ -20,10 +22,13 @@ export const FRESH = 1;
 export const DUPLICATE = 2;
 export const GAP = 3;
 
-/** Unknown ids remembered: a power of two. */
+/** Most groups have few sessions, and a worker may host thousands of groups. */
+const PLACES_FIRST = 4;
+
+/** Unknown ids remembered. */
 const UNKNOWN_KEPT = 64;
 
-/** Refused openings remembered, a power of two: what one value may hold of them, and more. */
+/** Refused openings remembered: what one value may hold of them, and more. */
 const REFUSED_KEPT = 1024;
 
 /** Numbers before the sessions in an image, and per session. */
@@ -39,29 +44,24 @@ interface FrozenSessions {
 }
 
 export class SessionTable {
-  /** By place, 0 where none lives. */
-  readonly ids = new Int32Array(SESSIONS_MAX);
-  readonly #nonceLow = new Int32Array(SESSIONS_MAX);
-  readonly #nonceHigh = new Int32Array(SESSIONS_MAX);
+  /** By place, 0 where none lives. This and the other columns are replaced by longer ones as places come into use. */
+  ids = new Int32Array(PLACES_FIRST);
+  #nonceLow = new Int32Array(PLACES_FIRST);
+  #nonceHigh = new Int32Array(PLACES_FIRST);
   /** Per session: low and high word of the attempt that uses it now, then of the one before. */
-  readonly #attempts = new Int32Array(ATTEMPT_WORDS * SESSIONS_MAX);
+  #attempts = new Int32Array(ATTEMPT_WORDS * PLACES_FIRST);
   /** Last request number applied. */
-  readonly last = new Float64Array(SESSIONS_MAX);
+  last = new Float64Array(PLACES_FIRST);
   /** Log time of the last use, milliseconds. */
-  readonly #usedMs = new Float64Array(SESSIONS_MAX);
-  readonly #replies: (ReplyStore | undefined)[] = new Array<ReplyStore | undefined>(SESSIONS_MAX).fill(undefined);
+  #usedMs = new Float64Array(PLACES_FIRST);
+  readonly #replies: (ReplyStore | undefined)[] = [];
   /** Nonce of the opening refused last, which images tell. */
   #refusedLow = 0;
   #refusedHigh = 0;
-  /** Nonces of openings refused lately, low and high word, from the first one on; what this replica saw, no part of the table's state. */
-  #refused = new Int32Array(0);
-  #refusedAt = 0;
-  /** Ids that commands named in vain lately; what this replica saw, no part of the table's state. */
-  readonly #unknown = new Int32Array(UNKNOWN_KEPT);
-  #unknownAt = 0;
-  /** Attempts to resume what did not live, low and high word; likewise. */
-  readonly #vain = new Int32Array(2 * UNKNOWN_KEPT);
-  #vainAt = 0;
+  /** What this replica saw lately, no part of the table's state: nonces of refused openings, ids and attempts that named no session. */
+  readonly #refused = new RecentNames(REFUSED_KEPT);
+  readonly #unknown = new RecentNames(UNKNOWN_KEPT);
+  readonly #vain = new RecentNames(UNKNOWN_KEPT);
   #serial = 0;
   /** Indices in use are below it. */
   #end = 0;
@@ -83,10 +83,7 @@ export class SessionTable {
     if (index < 0) {
       this.#refusedLow = nonceLow;
       this.#refusedHigh = nonceHigh;
-      if (this.#refused.length === 0) this.#refused = new Int32Array(2 * REFUSED_KEPT);
-      this.#refused[2 * this.#refusedAt] = nonceLow;
-      this.#refused[2 * this.#refusedAt + 1] = nonceHigh;
-      this.#refusedAt = (this.#refusedAt + 1) & (REFUSED_KEPT - 1);
+      this.#refused.add(nonceLow, nonceHigh);
       return -1;
     }
     this.#nameAnew(index);
@@ -119,7 +116,8 @@ export class SessionTable {
       id = (this.#serial << SESSION_INDEX_BITS) | index;
     } while (id === this.ids[index]);
     this.ids[index] = id;
-    this.#forgetUnknown(id);
+    // Serials begin again after half a million sessions.
+    this.#unknown.delete(id, 0);
   }
 
   #setAttempt(index: number, low: number, high: number): void {
@@ -145,9 +143,7 @@ export class SessionTable {
     if (CONTRACTS) requires(attemptLow !== 0 || attemptHigh !== 0, 'E3: an attempt has a name');
     const index = this.#indexOfNonce(nonceLow, nonceHigh);
     if (index < 0) {
-      this.#vain[2 * this.#vainAt] = attemptLow;
-      this.#vain[2 * this.#vainAt + 1] = attemptHigh;
-      this.#vainAt = (this.#vainAt + 1) & (UNKNOWN_KEPT - 1);
+      this.#vain.add(attemptLow, attemptHigh);
       return 0;
     }
     if (this.#isAttempt(index, 0, attemptLow, attemptHigh) || this.#isAttempt(index, 1, attemptLow, attemptHigh))
@@ -175,15 +171,13 @@ export class SessionTable {
       return isFirst || this.#isAttempt(index, 1, attemptLow, attemptHigh) ? -2 : 0;
     }
     if (isFirst) return this.#placeOfNonce(nonceLow, nonceHigh) >= 0 ? -2 : this.findByNonce(nonceLow, nonceHigh);
-    for (let i = 0; i < UNKNOWN_KEPT; i++)
-      if (this.#vain[2 * i] === attemptLow && this.#vain[2 * i + 1] === attemptHigh) return -2;
-    return 0;
+    return this.#vain.has(attemptLow, attemptHigh) ? -2 : 0;
   }
 
   /** A part of every id, and so of every log that is replayed: in a table that was full once, the place of the session that ended last goes first. */
   #freeIndex(logTimeMs: number): number {
     if (this.#end < SESSIONS_MAX) {
-      this.#end += 1;
+      this.#extend(this.#end + 1);
       return this.#end - 1;
     }
     let oldest = -1;
@@ -194,6 +188,20 @@ export class SessionTable {
     if (logTimeMs - this.#usedMs[oldest] < SESSION_EXPIRY_MS) return -1;
     this.close(this.ids[oldest]);
     return oldest;
+  }
+
+  /** Places below `end` are in use from now on. */
+  #extend(end: number): void {
+    assert(end <= SESSIONS_MAX, 'a table has SESSIONS_MAX places at most');
+    this.#end = end;
+    while (this.ids.length < end) {
+      this.ids = doubled(this.ids);
+      this.#nonceLow = doubled(this.#nonceLow);
+      this.#nonceHigh = doubled(this.#nonceHigh);
+      this.#attempts = doubled(this.#attempts);
+      this.last = doubled(this.last);
+      this.#usedMs = doubled(this.#usedMs);
+    }
   }
 
   close(id: number): void {
@@ -210,25 +218,17 @@ export class SessionTable {
   /** Index of a live session, or -1. */
   lookup(id: number): number {
     const index = id & INDEX_MASK;
-    return id > 0 && this.ids[index] === id ? index : -1;
+    return id > 0 && index < this.ids.length && this.ids[index] === id ? index : -1;
   }
 
   /** A command of a session that does not live was applied to no effect: whoever waits for it may be told. */
   noteUnknown(id: number): void {
-    if (this.isKnownGone(id)) return;
-    this.#unknown[this.#unknownAt] = id;
-    this.#unknownAt = (this.#unknownAt + 1) & (UNKNOWN_KEPT - 1);
-  }
-
-  /** Serials begin again after half a million sessions. */
-  #forgetUnknown(id: number): void {
-    const at = this.#unknown.indexOf(id);
-    if (at >= 0) this.#unknown[at] = 0;
+    if (!this.isKnownGone(id)) this.#unknown.add(id, 0);
   }
 
   /** True where the log itself said so: a session that was unknown once stays so until its id is given anew. */
   isKnownGone(id: number): boolean {
-    return id !== 0 && this.#unknown.indexOf(id) >= 0;
+    return id !== 0 && this.#unknown.has(id, 0);
   }
 
   /**
@@ -249,9 +249,7 @@ export class SessionTable {
 
   #wasRefused(nonceLow: number, nonceHigh: number): boolean {
     if (nonceLow === this.#refusedLow && nonceHigh === this.#refusedHigh) return true;
-    for (let i = 0; 2 * i < this.#refused.length; i++)
-      if (this.#refused[2 * i] === nonceLow && this.#refused[2 * i + 1] === nonceHigh) return true;
-    return false;
+    return this.#refused.has(nonceLow, nonceHigh);
   }
 
   /** Index of the live session with this nonce, or -1. */
@@ -313,7 +311,7 @@ export class SessionTable {
   *restore(chunks: Iterator<Uint8Array>): Generator<void> {
     const table = new Float64Array(nextChunk(chunks).slice().buffer);
     this.#serial = table[0];
-    this.#end = table[1];
+    this.#extend(table[1]);
     this.count = table[2];
     this.#refusedLow = table[3];
     this.#refusedHigh = table[4];

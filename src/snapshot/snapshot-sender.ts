@@ -83,6 +83,9 @@ export interface SnapshotSenderOptions {
   onDamaged(): void;
 }
 
+/** The senders of a thread share it: a part is read and sent in one step. */
+const PART = new Uint8Array(new SharedArrayBuffer(SNAPSHOT_BLOCK_BYTES));
+
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
   readonly #message = new Float64Array(MESSAGE_FIELDS);
@@ -96,7 +99,7 @@ export class SnapshotSender {
 
   constructor(options: SnapshotSenderOptions) {
     this.#options = options;
-    this.#part = new Uint8Array(new SharedArrayBuffer(options.partBytes ?? SNAPSHOT_BLOCK_BYTES));
+    this.#part = options.partBytes === undefined ? PART : PART.subarray(0, options.partBytes);
   }
 
   get #tick(): Tick {

@@ -1,0 +1,40 @@
+/**
+ * The last so many names of two words each; the oldest gives way to a new one. A session table remembers in them what it has refused.
+ * Memory is taken with the first name, because most tables never refuse anything.
+ * @hot
+ */
+
+const NOTHING = new Int32Array(0);
+
+export class RecentNames {
+  readonly #capacity: number;
+  /** Low and high word of each name; two zeros are no name. */
+  #words = NOTHING;
+  #next = 0;
+
+  constructor(capacity: number) {
+    this.#capacity = capacity;
+  }
+
+  add(low: number, high: number): void {
+    if (this.#words === NOTHING) this.#words = new Int32Array(2 * this.#capacity);
+    this.#words[this.#next] = low;
+    this.#words[this.#next + 1] = high;
+    this.#next = (this.#next + 2) % this.#words.length;
+  }
+
+  has(low: number, high: number): boolean {
+    return this.#find(low, high) >= 0;
+  }
+
+  delete(low: number, high: number): void {
+    const at = this.#find(low, high);
+    if (at >= 0) this.#words.fill(0, at, at + 2);
+  }
+
+  #find(low: number, high: number): number {
+    const words = this.#words;
+    for (let at = 0; at < words.length; at += 2) if (words[at] === low && words[at + 1] === high) return at;
+    return -1;
+  }
+}
