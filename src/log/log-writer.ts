@@ -62,8 +62,8 @@ const APPENDED = 3;
 const FIRST = 4;
 const NUMBERS = 5;
 
-/** Records that end before it need no look at the next segment, however they are aligned. */
-const NEAR_END = LOG_SEGMENT_BYTES - ENTRY_RESERVE_BYTES - LOG_BLOCK_BYTES - SUBMISSION_HEADER_BYTES;
+/** Records that end a reserve before it need no look at the next segment, however they are aligned. */
+const NEAR_END = LOG_SEGMENT_BYTES - LOG_BLOCK_BYTES - SUBMISSION_HEADER_BYTES;
 
 /** Where the next segment finds no room, values are taken half as far again, so that commands under way are answered. The rest is for hard state (S14). */
 const LAST_VALUES = 1.5;
@@ -74,6 +74,7 @@ const NONE = -1;
 export class LogWriter implements Log {
   readonly device: LogDevice;
   readonly incarnation: number;
+  reserveBytes = ENTRY_RESERVE_BYTES;
   readonly #checksum: Checksum;
   readonly #store: EntryStore;
   readonly #numbers = new Float64Array(NUMBERS);
@@ -176,7 +177,7 @@ export class LogWriter implements Log {
   stage(valueBytes: number): number {
     assert(valueBytes >= 0 && valueBytes <= VALUE_BYTES_MAX, 'a staged value is at most VALUE_BYTES_MAX long');
     if (this.#opener.isFull && this.#offset > this.#aheadOffset * LAST_VALUES) return -1;
-    this.#staged = this.#findRoom(align(ENTRY_HEADER_BYTES + valueBytes, ENTRY_ALIGNMENT), ENTRY_RESERVE_BYTES);
+    this.#staged = this.#findRoom(align(ENTRY_HEADER_BYTES + valueBytes, ENTRY_ALIGNMENT), this.reserveBytes);
     if (this.#staged === NONE) return -1;
     this.#stagedRoom = valueBytes;
     if (CONTRACTS) ensures(this.#staged % ENTRY_ALIGNMENT === 0, 'staged values stand at multiples of 64');
@@ -283,7 +284,7 @@ export class LogWriter implements Log {
    * `#chunk`, or NONE. `reserve` bytes stay free at the end of the tail.
    */
   #findRoom(recordBytes: number, reserve: number): number {
-    const isNear = this.#offset + recordBytes > NEAR_END;
+    const isNear = this.#offset + recordBytes > NEAR_END - this.reserveBytes;
     const hasNext =
       isNear && this.#store.canEnter(this.#numbers[SEGMENT_BASE] + LOG_SEGMENT_BYTES, this.#numbers[DURABLE]);
     const limit = hasNext ? LOG_SEGMENT_BYTES : LOG_SEGMENT_BYTES - reserve;

@@ -7,7 +7,9 @@
  * `Log` (log/log-writer) is what a group-driver sees: stage a value, append a record, ask what is durable, read a record back.
  */
 import type { GroupId, LogPosition, Sequence } from '../base/types.ts';
+import { ENTRY_RESERVE_BYTES } from '../limits.ts';
 import { M_FROM, M_SEQUENCE } from '../paxos/message.ts';
+import { ENTRY_HEADER_BYTES } from './record.ts';
 
 /** Makes submissions durable, in order of acknowledgement. */
 export interface LogDevice {
@@ -70,9 +72,11 @@ export interface Log {
   /**
    * Appends a record whose header fields stand in `header` (HEADER_FIELDS; M_KIND: the record's KIND_*), with the staged value
    * when its kind has one, without otherwise. Returns the record's position. Room is always there for a record
-   * without value (ENTRY_RESERVE_BYTES, S23).
+   * without value (S23).
    */
   append(header: Float64Array): LogPosition;
+  /** Room that values leave free for such records; see `reserveBytesFor`. */
+  reserveBytes: number;
 
   /** Hands everything appended since the last call to the device, as far as it takes it. Returns submissions made. */
   submit(alone: boolean): number;
@@ -103,6 +107,11 @@ export interface Log {
   readonly firstPosition: LogPosition;
   /** Gives back whole segments below `position`; their records are not located any more. Returns how many. */
   retire(position: LogPosition): number;
+}
+
+/** A full log still takes two promises and a mark of every group: without the marks no segment could be given back. */
+export function reserveBytesFor(groups: number): number {
+  return Math.max(ENTRY_RESERVE_BYTES, 3 * groups * ENTRY_HEADER_BYTES);
 }
 
 /** The header that `append` takes: the fields of a message (M_* of paxos/message) up to M_SEQUENCE, of which it reads those that a record has. */

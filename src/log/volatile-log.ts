@@ -45,6 +45,7 @@ const NUMBERS = 3;
 
 export class VolatileLog implements Log {
   readonly device: LogDevice;
+  reserveBytes = ENTRY_RESERVE_BYTES;
   readonly #chunks: VolatileChunks;
   readonly #numbers = new Float64Array(NUMBERS);
   #chunk = 0;
@@ -111,7 +112,7 @@ export class VolatileLog implements Log {
   /** Header-only appends end the staging; stage again after them. */
   stage(valueBytes: number): number {
     assert(valueBytes >= 0 && valueBytes <= VALUE_BYTES_MAX, 'a staged value is at most VALUE_BYTES_MAX long');
-    this.#staged = this.#place(align(ENTRY_HEADER_BYTES + valueBytes, ENTRY_ALIGNMENT), ENTRY_RESERVE_BYTES);
+    this.#staged = this.#place(align(ENTRY_HEADER_BYTES + valueBytes, ENTRY_ALIGNMENT), this.reserveBytes);
     this.#isRefusing = this.#staged === NONE;
     if (this.#isRefusing) return -1;
     this.#fullTicks = 0;

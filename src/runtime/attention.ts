@@ -1,6 +1,6 @@
 /**
  * Which groups of a log its worker looks at in every turn. The others rest (`paxos/rest.ts`): they cost a look in REST_FACTOR ticks each, or more rarely where
- * there are more shards than that.
+ * there are hundreds of shards. While others fill the log, a sweep finds those whose old records keep it from being given back.
  *
  *   attended ── quiet at a tick ──▶ resting
  *      ▲                               │
@@ -14,12 +14,20 @@
 import { assert } from '../base/assert.ts';
 import type { GroupId } from '../base/types.ts';
 import { AWAKE_AT_START, REST_FACTOR } from '../limits.ts';
+import type { Log } from '../log/log.ts';
 import type { QuietGroups } from '../memory/quiet-groups.ts';
 import type { Replica } from '../paxos/replica.ts';
 import type { GroupHost } from './group-host.ts';
 
 /** Ticks of groups at rest come so many at a time: their heartbeats travel together, and wake threads once. */
 const TOGETHER = 100;
+/** Ticks from one such time to the next. */
+const TOGETHER_TICKS = 500;
+/** A sweep begins when the log has grown by so much, and looks at so many groups in a tick. */
+const SWEEP_BYTES = 1 << 20;
+const SWEPT_PER_TICK = 128;
+/** Groups at rest that stand in line for their snapshots: each makes every turn longer. */
+const SWEPT_BUSY_MAX = 32;
 
 export class Attention {
   /** In no order. */
@@ -33,18 +41,21 @@ export class Attention {
   /** Where clients say which lane they use; without it a group with lanes is always attended. */
   readonly #quiet: QuietGroups | undefined;
   readonly #onStirred = (id: GroupId): void => this.attend(this.#byId[id] as GroupHost);
-  /** Time of groups at rest passes so many times slower, at all members alike. */
-  readonly factor: number;
+  /** Every group at rest has a tick in one of so many phases, at all members alike. */
+  readonly phases: number;
   #phase = 0;
   #ticks = 0;
   /** Groups before it have been woken since the start, or since a member was lost. */
   #woken = 0;
+  /** Groups that the sweep has not looked at yet, and where the log stood when it began. */
+  #unswept = 0;
+  readonly #sweptAt = new Float64Array(1);
 
   /** `shards`: of the cluster. */
   constructor(groups: readonly GroupHost[], quiet?: QuietGroups, shards = 0) {
     this.#groups = groups;
     this.#quiet = quiet;
-    this.factor = Math.max(REST_FACTOR, shards);
+    this.phases = Math.max((REST_FACTOR * TOGETHER) / TOGETHER_TICKS, shards);
     for (let i = 0; i < groups.length; i++) {
       const group = groups[i] as GroupHost;
       this.#byId[group.groupId] = group;
@@ -70,6 +81,31 @@ export class Attention {
     }
   }
 
+  /** Once per tick: groups are attended whose snapshot is due. Their own next tick may be minutes away, and the log would be full by then. */
+  sweep(log: Pick<Log, 'appendedPosition' | 'firstPosition' | 'isFull'>): void {
+    if (this.#unswept === 0 && (log.isFull || log.appendedPosition - this.#sweptAt[0] >= SWEEP_BYTES)) {
+      this.#sweptAt[0] = log.appendedPosition;
+      this.#unswept = this.#groups.length;
+    }
+    let room = this.#unswept > 0 ? SWEPT_BUSY_MAX - this.#countBusyAtRest() : 0;
+    for (let n = 0; n < SWEPT_PER_TICK && this.#unswept > 0 && room > 0; n++) {
+      this.#unswept -= 1;
+      const group = this.#groups[this.#unswept];
+      if (!group.snapshots?.isInTheWay(log.appendedPosition, log.firstPosition)) continue;
+      this.attend(group);
+      room -= 1;
+    }
+  }
+
+  #countBusyAtRest(): number {
+    let count = 0;
+    for (let i = 0; i < this.attended.length; i++) {
+      const { driver, snapshots } = this.attended[i];
+      if (driver.replica.state.isResting && snapshots?.isBusy) count += 1;
+    }
+    return count;
+  }
+
   /** The group has something to do, or may have. `isKnown`: what its status tells is still so. */
   attend(group: GroupHost, isKnown = false): void {
     if (!isKnown) this.#isKnown[group.groupId] = false;
@@ -86,13 +122,13 @@ export class Attention {
 
   /** Once per tick; returns how many phases have their tick now. */
   countPhases(): number {
-    this.#ticks = (this.#ticks + 1) % TOGETHER;
+    this.#ticks = (this.#ticks + 1) % TOGETHER_TICKS;
     return this.#ticks === 0 ? TOGETHER : 0;
   }
 
-  /** Returns where in the list of all groups those of the next phase begin: every `factor`-th from there on. */
+  /** Returns where in the list of all groups those of the next phase begin: every `phases`-th from there on. */
   nextPhase(): number {
-    this.#phase = (this.#phase + 1) % this.factor;
+    this.#phase = (this.#phase + 1) % this.phases;
     return this.#phase;
   }
 

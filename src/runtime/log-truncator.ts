@@ -11,6 +11,9 @@ import { LOG_SEGMENT_BYTES } from '../limits.ts';
 import type { Log } from '../log/log.ts';
 import { isUndecided, StoppedGroups } from './stopped-groups.ts';
 
+/** A plan looks at every group, so the next one waits a tick for so many of them. */
+const GROUPS_PER_TICK = 256;
+
 export class LogTruncator {
   readonly #log: Log;
   /** Of the groups that run. */
@@ -25,6 +28,7 @@ export class LogTruncator {
   /** Position below which segments go once all marks are durable; -1 while none is planned. */
   #limit: LogPosition = -1;
   #marks: Sequence[] = [];
+  #pauseTicks = 0;
   /** Segments given back since start. */
   retired = 0;
 
@@ -48,12 +52,16 @@ export class LogTruncator {
   /** One turn; returns the work done. Groups that are not `attended` move no truncation point. */
   work(attended: readonly { readonly driver: GroupDriver }[]): number {
     const moved = this.#stopped.isMoving ? this.#move() : 0;
-    if (this.#limit >= 0) return moved + this.#finish();
     for (let i = 0; i < attended.length && !this.#isDue; i++) {
       const { groupId, replica } = attended[i].driver;
       this.#isDue = replica.state.truncationPoint !== this.#seen[groupId];
     }
-    return this.#isDue ? moved + this.#plan() : moved;
+    if (this.#limit >= 0) return moved + this.#finish();
+    return this.#isDue && this.#pauseTicks === 0 ? moved + this.#plan() : moved;
+  }
+
+  tick(): void {
+    if (this.#pauseTicks > 0) this.#pauseTicks -= 1;
   }
 
   /** What was in the way may be so no more: it is looked at again. */
@@ -65,6 +73,7 @@ export class LogTruncator {
 
   /** Where a group is on its way back from a loss, the mark of it in the log must stay. */
   #plan(): number {
+    this.#pauseTicks = Math.floor(this.#drivers.length / GROUPS_PER_TICK);
     const undecided: GroupDriver[] = [];
     let decided = this.#log.appendedPosition;
     let oldest = this.#stopped.keptFrom;

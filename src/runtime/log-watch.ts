@@ -51,8 +51,12 @@ export class LogWatch {
   #tick = 0;
   /** Tick at which the sample began; -1 while none is taken. */
   #sampleTick = -1;
-  /** Position that ends the sample, then per group the first slot that was not proposed yet. */
+  /** Position that ends the sample, then per group of `#sampled` the first slot that was not proposed yet. */
   readonly #sample: Float64Array;
+  readonly #attended: readonly GroupHost[];
+  /** The first `#sampledCount` of them were attended when the sample began. */
+  readonly #sampled: GroupHost[];
+  #sampledCount = 0;
   /** A log that was slow counts as slow until then. */
   #slowUntil = -1;
   /** When the worker stood still last, how often in a row, and until when it counts as one that does. */
@@ -63,11 +67,14 @@ export class LogWatch {
   /** When to hand over next: a while after the state changed, so that the burdens of others are known; again, because a TRANSFER may be lost. */
   #handOverTick = 0;
 
-  constructor(log: Log, groups: readonly GroupHost[], observer: LogObserver) {
+  /** `attended`: the groups that have something to do; the list changes. */
+  constructor(log: Log, groups: readonly GroupHost[], observer: LogObserver, attended = groups) {
     assert(groups.length > 0, 'a log serves groups');
     this.#log = log;
     this.#groups = groups;
     this.#observer = observer;
+    this.#attended = attended;
+    this.#sampled = groups.slice();
     this.#sample = new Float64Array(1 + groups.length);
   }
 
@@ -122,14 +129,17 @@ export class LogWatch {
     assert(this.#sampleTick < 0, 'one sample is taken at a time');
     this.#sampleTick = this.#tick;
     this.#sample[0] = this.#log.appendedPosition;
-    for (let i = 0; i < this.#groups.length; i++)
-      this.#sample[i + 1] = (this.#groups[i] as GroupHost).driver.replica.state.window.nextSlot;
+    this.#sampledCount = this.#attended.length;
+    for (let i = 0; i < this.#sampledCount; i++) {
+      this.#sampled[i] = this.#attended[i];
+      this.#sample[i + 1] = this.#attended[i].driver.replica.state.window.nextSlot;
+    }
   }
 
   /** Slots that were proposed here after the sample began are chosen, while what stood before them is not durable here. */
   #isOutrun(): boolean {
-    for (let i = 0; i < this.#groups.length; i++) {
-      const { replica } = (this.#groups[i] as GroupHost).driver;
+    for (let i = 0; i < this.#sampledCount; i++) {
+      const { replica } = this.#sampled[i].driver;
       if (replica.isLeader && replica.commitWatermark > this.#sample[i + 1]) return true;
     }
     return false;

@@ -12,7 +12,7 @@ import { SynodError } from '../base/errors.ts';
 import type { GroupId, MemberIndex } from '../base/types.ts';
 import { MachineFailure } from '../group/applier.ts';
 import { isTransient, startsAnew } from '../log/device-failure.ts';
-import type { Log } from '../log/log.ts';
+import { type Log, reserveBytesFor } from '../log/log.ts';
 import type { QuietGroups } from '../memory/quiet-groups.ts';
 import type { FrameHandler, Transport } from '../transport/transport.ts';
 import { FRAME_GROUP_WORD, isFrame } from '../wire/frame.ts';
@@ -82,8 +82,9 @@ export class ReplicaHost implements DutyHost {
     shards?: number,
   ) {
     this.#attention = new Attention(groups, quiet, shards);
-    this.#watch = new LogWatch(log, groups, logObserver);
+    this.#watch = new LogWatch(log, groups, logObserver, this.#attention.attended);
     this.log = log;
+    log.reserveBytes = reserveBytesFor(groups.length);
     this.#transport = transport;
     this.groups = groups;
     this.#truncator = new LogTruncator(
@@ -155,8 +156,10 @@ export class ReplicaHost implements DutyHost {
   tick(): void {
     this.log.tick();
     this.#watch.tick();
+    this.#truncator.tick();
     this.#coverIdleLog();
     this.#attention.wake();
+    this.#attention.sweep(this.log);
     const { attended } = this;
     for (let i = 0; i < attended.length; i++) {
       const group = attended[i] as GroupHost;
@@ -167,7 +170,7 @@ export class ReplicaHost implements DutyHost {
   }
 
   #tickResting(phase: number): void {
-    for (let i = phase; i < this.groups.length; i += this.#attention.factor) {
+    for (let i = phase; i < this.groups.length; i += this.#attention.phases) {
       const group = this.groups[i] as GroupHost;
       if (!group.driver.replica.state.isResting) continue;
       this.#attention.attend(group, true);

@@ -92,6 +92,7 @@ export class GroupSnapshots {
   readonly #options: GroupSnapshotsOptions;
   readonly #schedule: SnapshotSchedule;
   #isAsked = false;
+  #awaitsTurn = false;
   #begunAtMs = 0;
   /** Log position at which what is releasable was first held back for a member that lags; -1 while nothing is. */
   #heldFrom: LogPosition = -1;
@@ -190,9 +191,17 @@ export class GroupSnapshots {
     this.#options.settle?.(id, failure);
   }
 
-  /** One is taken, received or asked for. */
+  /** One is taken, received, asked for, or due and waiting for its turn. */
   get isBusy(): boolean {
-    return this.#isAsked || this.taker.isBusy || this.receiver.isBusy;
+    return this.#isAsked || this.#awaitsTurn || this.taker.isBusy || this.receiver.isBusy;
+  }
+
+  /** True where the group holds a part of the log that `work` would give up by now. */
+  isInTheWay(position: LogPosition, first: LogPosition): boolean {
+    const { state, isLeader } = this.driver.replica;
+    if (state.truncationPoint >= this.driver.appliedWatermark) return false;
+    const isHeld = this.taker.releasable > state.truncationPoint;
+    return isHeld || this.#schedule.isDue(first, position, this.#options.turn.nowMs, isLeader);
   }
 
   /** The group stands still: nothing more is taken or served, and the other groups have their turn. */
@@ -237,13 +246,16 @@ export class GroupSnapshots {
     const { turn } = this.#options;
     const { replica, groupId, appliedWatermark } = this.driver;
     const isDue = this.#schedule.isDue(first, position, turn.nowMs, replica.isLeader);
+    this.#awaitsTurn = false;
     if (!isDue && !this.#isAsked) return;
     const isReceiving = this.receiver.isBusy && !this.receiver.isSilent;
     if (this.taker.isBusy || isReceiving || replica.state.lacksImage) return;
     // At a start what the log has behind the snapshot is not applied yet: it is new all the same.
     const isBehind = appliedWatermark < replica.commitWatermark && appliedWatermark <= replica.state.snapshotWatermark;
     const isPatient = !isDue && replica.isLeader && replica.state.configuration.peers > 0;
-    if (isBehind || !turn.take(groupId, isPatient)) return;
+    const isNew = appliedWatermark > replica.state.snapshotWatermark;
+    this.#awaitsTurn = isNew && !turn.take(groupId, isPatient);
+    if (isBehind || this.#awaitsTurn) return;
     this.#isAsked = false;
     this.#begunAtMs = turn.nowMs;
     this.#schedule.begun(position, turn.nowMs);

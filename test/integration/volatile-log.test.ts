@@ -2,6 +2,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Cluster, kv, openCluster } from '../../src/index.ts';
+import { REST_TICKS, TICK_MS } from '../../src/limits.ts';
+import { until } from '../support/until.ts';
 
 const test = suite('integration/volatile-log');
 
@@ -61,6 +63,27 @@ test('twice the memory of the log is written, then all workers die at once: ever
     await put(cluster, count, count + KEYS);
     const next = Array.from({ length: KEYS }, (_, i) => count + i).sort((a, b) => (a % KEYS) - (b % KEYS));
     assert.equal(await numbersIn(cluster), next);
+  } finally {
+    await cluster.close();
+  }
+});
+
+test('shards that rest do not hold the log of one that is busy', async () => {
+  const cluster = await openCluster({
+    durability: 'memory',
+    memoryLogBytes: 2 * MEMORY_LOG_BYTES,
+    shards: 300,
+    workers: 1,
+  });
+  try {
+    const keys = Array.from({ length: KEYS }, (_, n) => `resting-${n}`);
+    await Promise.all(keys.map((key) => cluster.propose(key, kv.put(key, key))));
+    // Log time tells when they rest.
+    await cluster.propose('shard', kv.put('timer', '', 2 * REST_TICKS * TICK_MS));
+    await until(async () => kv.decodeReply(await cluster.read('shard', kv.get('timer'))).status !== 'ok');
+    await put(cluster, 0, (4 * MEMORY_LOG_BYTES) / VALUE_BYTES);
+    for (const key of keys)
+      assert.is(new TextDecoder().decode(kv.decodeReply(await cluster.read(key, kv.get(key))).value), key);
   } finally {
     await cluster.close();
   }

@@ -116,8 +116,22 @@ test('every group that rests has its turn once in REST_FACTOR ticks', () => {
   const { attention } = make();
   const counts = Array.from({ length: REST_FACTOR }, () => attention.countPhases());
   const due = counts.reduce((sum, count) => sum + count, 0);
-  assert.is(new Set(Array.from({ length: due }, () => attention.nextPhase())).size, REST_FACTOR);
+  assert.is(due, attention.phases);
+  assert.is(new Set(Array.from({ length: due }, () => attention.nextPhase())).size, due);
   assert.ok(counts.filter((count) => count > 0).length <= REST_FACTOR / 100, 'many at a time');
+});
+
+test('a group at rest whose records are in the way is attended when the log has grown, or is full', () => {
+  const { groups, attention, attended, release } = make();
+  for (const group of groups) group.quiet = [true];
+  Object.assign(groups[1], { snapshots: { isInTheWay: () => true } });
+  Object.assign(groups[2], { snapshots: { isInTheWay: () => false } });
+  const swept = (appendedPosition: number, isFull = false): number[] => {
+    release();
+    attention.sweep({ appendedPosition, firstPosition: 0, isFull });
+    return attended();
+  };
+  assert.equal([swept(4096), swept(1 << 22), swept(1 << 22), swept(1 << 22, true)], [[], [1], [], [1]]);
 });
 
 test.run();

@@ -116,4 +116,28 @@ test('a group that stopped in the middle of a step holds the log, also what was 
   assert.is(work(), 0, 'nobody is left');
 });
 
+test('a truncation point that moves while marks are under way counts, though its group rests by then', () => {
+  const only = group(3 * LOG_SEGMENT_BYTES);
+  const { truncator, work } = make(only);
+  for (const point of [7, 8]) {
+    only.replica.state.truncationPoint = point;
+    work();
+  }
+  only.durableSequence = 1;
+  for (let turn = 0; turn < 2; turn++) truncator.work([]);
+  assert.is(only.marks, 2);
+});
+
+test('thousands of groups are not all looked at for each one that moves', () => {
+  const groups = Array.from({ length: 2048 }, () => group(0));
+  const { truncator, work } = make(...groups);
+  let plans = 0;
+  for (const { replica } of groups.slice(0, 80)) {
+    replica.state.truncationPoint = 7;
+    plans += work();
+    truncator.tick();
+  }
+  assert.is(plans, 10);
+});
+
 test.run();
