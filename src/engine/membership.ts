@@ -56,6 +56,11 @@ export class Membership {
   readonly #epochs: number[];
   readonly #founded: boolean[];
   #newest: MemberSet;
+  /** Groups that are not in the newest epoch, and those whose epoch is not founded: thousands may report one after the other. */
+  #behind: number;
+  #unfounded: number;
+  /** Reports since groups were asked last. */
+  #reports = 0;
   #request: Request | undefined;
   /** A change that nobody waits for, and until when it may begin. */
   #late: { set: MemberSet; untilMs: number } | undefined;
@@ -67,6 +72,8 @@ export class Membership {
     this.#newest = ports.present;
     this.#epochs = new Array<number>(ports.shards).fill(1);
     this.#founded = new Array<boolean>(ports.shards).fill(ports.present.epoch === 1);
+    this.#behind = ports.present.epoch > 1 ? ports.shards : 0;
+    this.#unfounded = this.#behind;
     if (ports.present.epoch > 1) this.#watch();
   }
 
@@ -85,26 +92,31 @@ export class Membership {
 
   /** Shards here whose members are the newest ones. */
   get arrived(): number {
-    return this.#epochs.filter((epoch) => epoch >= this.#newest.epoch).length;
+    return this.#epochs.length - this.#behind;
   }
 
   /** False while a change is under way, or groups here have not learned the newest one yet. */
   get isSettled(): boolean {
-    const { epoch, wanted } = this.#newest;
-    return wanted === undefined && this.#epochs.every((at) => at >= epoch) && this.#founded.every(Boolean);
+    return this.#newest.wanted === undefined && this.#behind === 0 && this.#unfounded === 0;
   }
 
   /** A group here is in another epoch, or whoever left that may go. */
   onGroup({ groupId, set, isFounded }: Extract<WorkerMessage, { kind: 'members' }>): void {
+    const { epoch } = this.#newest;
+    this.#behind += Number(set.epoch < epoch) - Number(this.#epochs[groupId] < epoch);
+    this.#unfounded += Number(this.#founded[groupId]) - Number(isFounded);
     this.#epochs[groupId] = set.epoch;
     this.#founded[groupId] = isFounded;
-    if (set.epoch > this.#newest.epoch) {
+    if (set.epoch > epoch) {
       this.#newest = set;
+      this.#behind = this.#epochs.length - 1;
       this.#late = undefined;
       this.#ports.onMembers(set);
     }
     this.#answer();
-    this.#watch();
+    this.#reports += 1;
+    const isDue = set.epoch > epoch || this.#reports >= Math.min(GROUPS_AT_ONCE, this.#behind);
+    if (isDue || this.#timer === undefined) this.#watch();
   }
 
   /**
@@ -160,10 +172,11 @@ export class Membership {
   #turn(): void {
     const request = this.#request;
     const { epoch } = this.#newest;
-    const steps = dueSteps(this.#newest, this.#epochs, MEMBERS_MAX);
+    const haveArrived = this.#behind === 0;
+    this.#reports = 0;
+    const steps = dueSteps(this.#newest, haveArrived ? [] : this.#epochs, MEMBERS_MAX);
     for (const { group, set } of steps.slice(0, GROUPS_AT_ONCE)) this.#ports.want(group, set, false);
     // A group enters one epoch after the other: the first one waits for those behind it.
-    const haveArrived = this.#epochs.every((at) => at >= epoch);
     if (request !== undefined && request.set.epoch > epoch && haveArrived) this.#ports.want(0, request.set, true);
     if (request !== undefined || !this.isSettled) return;
     clearInterval(this.#timer);

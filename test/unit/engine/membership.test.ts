@@ -10,12 +10,12 @@ const member = (id: number, isVoter = true): WantedMember => ({ id, host: 'h', p
 const FIRST = firstMembers([member(1), member(2), member(3)]);
 
 /** Two groups; what they are asked for, and who the members are as far as is known. */
-function make(present = FIRST) {
+function make(present = FIRST, shards = 2) {
   const wanted: { group: number; set: MemberSet; isAsking: boolean }[] = [];
   const adopted: number[] = [];
   const membership = new Membership({
     present,
-    shards: 2,
+    shards,
     want: (group, set, isAsking) => void wanted.push({ group, set, isAsking }),
     onMembers: ({ epoch }) => void adopted.push(epoch),
   });
@@ -107,6 +107,19 @@ test('where another change came first the caller is told at once', async () => {
   learn(1, FIRST);
   learn(0, other);
   assert.is(await codeOf(change), 'ERR_SYNOD_MEMBERS_BUSY');
+});
+
+test('thousands of groups are asked for a change about once each', async () => {
+  const shards = 3000;
+  const { membership, wanted, learn } = make(FIRST, shards);
+  const change = membership.change([member(1), member(2)]);
+  for (let group = 0; group < shards; group++) {
+    learn(group, wanted[0].set);
+    assert.is(membership.arrived, group + 1);
+  }
+  await change;
+  assert.is(new Set(wanted.map(({ group }) => group)).size, shards);
+  assert.ok(wanted.length < 2 * shards, `${wanted.length} wishes`);
 });
 
 test.run();
