@@ -13,8 +13,13 @@ import type { NodeProcess } from '../test/support/node-process.ts';
 import type { BenchCase, Context } from './harness.ts';
 import type { Figures } from './row.ts';
 
-/** Heartbeats of all shards at rest and their answers are some 80 frames a second; those of each shard that is awake are as many. */
-const REST_FRAMES_PER_SECOND = 150;
+/** Heartbeats of all shards at rest and their answers are 80 frames a second at most; those of each shard that is awake are as many. */
+const REST_FRAMES_PER_SECOND = 80;
+const LOOK_MS = 5000;
+/** V8 collects the garbage of the start and compiles for a while after it. */
+const SETTLE_MS = 60_000;
+/** Commands to each of the shards, so that the first one after the rest runs compiled code. */
+const WARMING_ROUNDS = 20;
 const REST_MS_MAX = 120_000;
 const START_MS_MAX = 300_000;
 const WOKEN = 100;
@@ -29,9 +34,9 @@ async function run({ settings, scratch }: Context): Promise<Figures> {
   const cluster = await NodeCluster.make(3, options, undefined, scratch());
   try {
     const startMs = performance.now();
-    await cluster.startAll(true);
+    const nodes = await Promise.all([0, 1, 2].map((index) => cluster.start(index, { bootstrap: true })));
+    await Promise.all(nodes.map((node) => node.ready(START_MS_MAX)));
     const readyMs = performance.now() - startMs;
-    const nodes = [0, 1, 2].map((index) => cluster.node(index));
     const used = async (): Promise<number> =>
       (await Promise.all(nodes.map((node) => node.processorMs()))).reduce((sum, ms) => sum + ms, 0);
     const keys = keysOfShards(await nodes[0].routing());
@@ -39,12 +44,14 @@ async function run({ settings, scratch }: Context): Promise<Figures> {
       { length: Math.min(WOKEN, shards) },
       (_, n) => keys[Math.floor((n * shards) / WOKEN) % shards] as string,
     );
-    const opening = await callEach(nodes[0], inUse);
+    const [opening] = await callEach(nodes[0], inUse);
+    for (let round = 0; round < (smoke ? 0 : WARMING_ROUNDS); round++) await callEach(nodes[0], inUse);
     const restMs = smoke ? 0 : await untilRest(nodes);
+    await pause(Math.min(SETTLE_MS, seconds * 1e3));
     const [before, beganMs] = [await used(), performance.now()];
     await pause(seconds * 1e3);
     const corePercent = (100 * ((await used()) - before)) / (performance.now() - beganMs);
-    const latency = await callEach(nodes[0], inUse);
+    const [latency, second] = await callEach(nodes[0], inUse);
     return {
       operation: 'shards at rest',
       replicas: 3,
@@ -57,34 +64,35 @@ async function run({ settings, scratch }: Context): Promise<Figures> {
       openingMs: opening.quantile(0.5) / 1e3,
       firstCommandMs: latency.quantile(0.5) / 1e3,
       firstCommandP90Ms: latency.quantile(0.9) / 1e3,
+      secondCommandMs: second.quantile(0.5) / 1e3,
     };
   } finally {
     await cluster.close();
   }
 }
 
-/** One command to each, one after the other; microseconds. */
-async function callEach(node: NodeProcess, keys: readonly string[]): Promise<Histogram> {
-  const latency = new Histogram();
+/** Two commands to each, one after the other; microseconds of the first ones, and of the second ones, whose shard is awake. */
+async function callEach(node: NodeProcess, keys: readonly string[]): Promise<Histogram[]> {
+  const latencies = [new Histogram(), new Histogram()];
   for (const key of keys) {
-    const calledMs = performance.now();
-    await node.propose(key, kv.put(key, 'awake'));
-    latency.record((performance.now() - calledMs) * 1e3);
+    for (const latency of latencies) {
+      const calledMs = performance.now();
+      await node.propose(key, kv.put(key, 'awake'));
+      latency.record((performance.now() - calledMs) * 1e3);
+    }
   }
-  return latency;
+  return latencies;
 }
 
 /** Resolves to how long it took until leaders are where they belong and all shards rest. */
 async function untilRest(nodes: readonly NodeProcess[]): Promise<number> {
   const beganMs = performance.now();
   const frames = async (): Promise<number> =>
-    (await Promise.all(nodes.map((node) => node.status())))
-      .flatMap(({ links }) => links)
-      .reduce((sum, { framesIn }) => sum + framesIn, 0);
+    (await Promise.all(nodes.map((node) => node.links()))).flat().reduce((sum, { framesIn }) => sum + framesIn, 0);
   for (let before = await frames(), isResting = false; !isResting; ) {
-    await pause(2000);
+    await pause(LOOK_MS);
     const now = await frames();
-    isResting = now - before < 2 * REST_FRAMES_PER_SECOND || performance.now() - beganMs > REST_MS_MAX;
+    isResting = now - before <= (LOOK_MS / 1e3) * REST_FRAMES_PER_SECOND || performance.now() - beganMs > REST_MS_MAX;
     before = now;
   }
   return performance.now() - beganMs;

@@ -119,7 +119,7 @@ export const UPGRADE_RETRY_MS_MIN = 500;
 export const UPGRADE_RETRY_MS_MAX = 30_000;
 export const HOUSEKEEPING_MS = 50;
 /** The same while all links stand: nothing is due but pings. */
-export const HOUSEKEEPING_MS_MAX = 250;
+export const HOUSEKEEPING_MS_MAX = 500;
 /** A node that closes waits so long at most until others lead what it led; it asks them again after a fifth of that. */
 export const HAND_OVER_MS = 500;
 /** A connection on which nothing was heard for so long is half open: several pings were lost. */
@@ -196,8 +196,10 @@ export const REST_FACTOR = 1000;
 export const AWAKE_AT_START = 256;
 /** Unanswered ACCEPTs are sent again after this long. */
 export const RETRY_TICKS = 25;
-/** `terminate()` cannot interrupt a native park: a process that exits without closing waits so long for its threads. Threads without work wake so often. */
+/** `terminate()` cannot interrupt a native park: a process that exits without closing waits so long for its threads. */
 export const PARK_US_MAX = 100_000;
+/** A thread that has nothing to do looks around so often. */
+export const IDLE_MS = 1000;
 /** A machine that uses more of its memory gets nothing more to keep. What is under way still fits: some replicas use more than others. */
 export const MEMORY_PERCENT_MAX = 94;
 

@@ -25,7 +25,7 @@ export class Engine<_Router = unknown> extends Handle {
   monitor: MonitorPart | undefined;
   protected readonly workers: Supervisor;
   readonly #config: EngineConfig;
-  readonly #status: EngineParts['memory']['status'];
+  readonly #memory: EngineParts['memory'];
   readonly #release: () => void;
   readonly #inspections = new Inspections();
   readonly #allocations = new Allocations();
@@ -35,7 +35,7 @@ export class Engine<_Router = unknown> extends Handle {
     const { status, clientDoorbell } = memory;
     super({ config, topology, routing, status, clientDoorbell, news: clientDoorbell });
     this.#config = config;
-    this.#status = memory.status;
+    this.#memory = memory;
     this.#release = release;
     this.workers = makeWorkers(this);
     this.#threads = new ThreadDesk({
@@ -81,7 +81,8 @@ export class Engine<_Router = unknown> extends Handle {
       config: { shards, machine, native, ...limits },
       topology: this.topology,
       routing,
-      status: this.#status,
+      status: this.#memory.status,
+      news: this.#memory.clientDoorbell,
       blocks: this.workers.slots.map(({ words }) => words.buffer as SharedArrayBuffer),
       laneCounts: this.lanes.counts,
       mayUpgrade: this.mayUpgrade,

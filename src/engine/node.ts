@@ -15,7 +15,7 @@ import type { ReadOptions } from '../lane/options.ts';
 import type { ProposeOptions } from '../lane/proposals.ts';
 import { HAND_OVER_MS } from '../limits.ts';
 import { encodeUpgrade } from '../machines/kv-requests.ts';
-import { ROLE_LEADER } from '../memory/descriptor.ts';
+import { ROLE_LEADER, ROLE_REJOINING } from '../memory/descriptor.ts';
 import type { StatusReader } from '../memory/status-block.ts';
 import type { WorkerMessage } from '../runtime/worker-data.ts';
 import { readLinkStatus } from '../transport/link-status.ts';
@@ -159,7 +159,8 @@ export class Node extends BackedEngine {
       if (performance.now() > deadline) throw noLeader(shard);
       await this.nextWake();
     }
-    const isBack = (): boolean => !this.#isInDoubt() && this.status().shards.every(({ role }) => role !== 'rejoining');
+    const statuses = this.#statuses();
+    const isBack = (): boolean => !this.#isInDoubt() && statuses.every(({ role }) => role !== ROLE_REJOINING);
     while (!isBack() && performance.now() < deadline) await delay(1);
   }
 
@@ -288,8 +289,7 @@ export class Node extends BackedEngine {
   /** Others lead what this node leads before it stops, so that no client waits for an election. Bounded: there may be nobody who can. */
   async #handOver(): Promise<void> {
     const start = performance.now();
-    const statuses = Array.from({ length: this.#config.shards }, (_, shard) => this.router.statusOf(shard, HERE));
-    const led = statuses.filter(({ role }) => role === ROLE_LEADER);
+    const led = this.#statuses().filter(({ role }) => role === ROLE_LEADER);
     let asked = 0;
     while (this.#awaitsSuccessor(led) && performance.now() < start + HAND_OVER_MS) {
       if (performance.now() >= start + (asked * HAND_OVER_MS) / 5) {
@@ -305,6 +305,10 @@ export class Node extends BackedEngine {
     const isLed = ({ role, leaderHint }: StatusReader): boolean => role !== ROLE_LEADER && leaderHint >= 0;
     const isUp = this.topology.nodeIds.some((_, member) => readLinkStatus(this.#linkStatus, member).state === 'up');
     return isUp && !led.every(isLed);
+  }
+
+  #statuses(): StatusReader[] {
+    return Array.from({ length: this.#config.shards }, (_, shard) => this.router.statusOf(shard, HERE));
   }
 
   #isShard(shard: number): boolean {

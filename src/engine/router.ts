@@ -56,6 +56,8 @@ export interface RouterMemory {
 
 /** Looks that may be left out while nothing is said to be new: what is never said is seen all the same. */
 const LOOKS_LEFT_OUT = 50;
+/** Such a look takes so many groups, in turns. */
+const GROUPS_PER_LOOK = 64;
 
 export class Router {
   readonly #groups: GroupView[];
@@ -67,6 +69,7 @@ export class Router {
   /** What was new at the last look, and looks left out since. */
   #seen = -1;
   #leftOut = 0;
+  #roundAt = 0;
   /** Of the replicas here: without them nobody answers. */
   readonly #quorum: number;
 
@@ -100,6 +103,10 @@ export class Router {
     const at = lanes.indexOf(lane);
     if (at >= 0) lanes.splice(at, 1);
     lane.unroute();
+  }
+
+  lanesOf(group: GroupId): readonly LaneClient[] {
+    return this.#groups[group].lanes;
   }
 
   leaderOf(group: GroupId): MemberIndex {
@@ -144,11 +151,21 @@ export class Router {
     return this.#groups[group].statuses[replica];
   }
 
-  /** Looks at every group, where anything may have changed; returns how many routes did. */
+  /** Looks at every group where anything may have changed, and else now and then at some; returns how many routes did. */
   check(): number {
-    if (!this.#isNew()) return 0;
+    const { length } = this.#groups;
+    if (this.#isNew()) return this.#look(0, length);
+    this.#leftOut += 1;
+    if (this.#leftOut <= LOOKS_LEFT_OUT) return 0;
+    const from = this.#roundAt < length ? this.#roundAt : 0;
+    this.#roundAt = Math.min(length, from + GROUPS_PER_LOOK);
+    return this.#look(from, this.#roundAt);
+  }
+
+  #look(from: GroupId, end: GroupId): number {
+    this.#leftOut = 0;
     let changed = 0;
-    for (let group = 0; group < this.#groups.length; group++) {
+    for (let group = from; group < end; group++) {
       const view = this.#groups[group];
       this.#checkErrors(group, view);
       view.isCrowded = isAnyCrowded(view.statuses);
@@ -167,11 +184,9 @@ export class Router {
         seen += 2 * epoch + (isUp ? 1 : 0);
       }
     }
-    this.#leftOut = seen === this.#seen ? this.#leftOut + 1 : 0;
+    const isNew = seen !== this.#seen;
     this.#seen = seen;
-    if (this.#leftOut <= LOOKS_LEFT_OUT && this.#leftOut > 0) return false;
-    this.#leftOut = 0;
-    return true;
+    return isNew;
   }
 
   #followLeader(group: GroupId, view: GroupView): number {

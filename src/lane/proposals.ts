@@ -37,6 +37,9 @@ export class Proposals {
   readonly lane: LaneClient;
   /** The caller goes by the numbers of its commands: each keeps its own. */
   keepsNumbers = false;
+  /** Nobody needs to poll until `onUse` tells of the next call. */
+  isIdle = false;
+  onUse: () => void = ignore;
   readonly #settlers = new Settlers();
   #waiting: Waiting[] = [];
   #waitingHead = 0;
@@ -89,11 +92,24 @@ export class Proposals {
     return this.lane.inFlight + this.#claimed + this.#waiting.length - this.#waitingHead;
   }
 
+  /** Returns false, and stays as it is, while an answer is awaited. */
+  becomeIdle(): boolean {
+    this.isIdle = this.isOver || (this.lane.isOpen && this.pending === 0);
+    return this.isIdle;
+  }
+
+  #use(): void {
+    if (!this.isIdle) return;
+    this.isIdle = false;
+    this.onUse();
+  }
+
   /** A promise, or undefined when there is no room now. */
   tryPropose(bytes: Uint8Array): Promise<Uint8Array> | undefined {
     const refusal = this.#failure ?? refusalOfBytes(bytes, this.lane.payloadBytesMax);
     if (refusal !== undefined) return Promise.reject(refusal);
     if (this.#waitingHead < this.#waiting.length) return undefined;
+    this.#use();
     const at = this.lane.claim(bytes.length);
     if (at < 0) return undefined;
     this.#claim(at, bytes);
@@ -117,6 +133,7 @@ export class Proposals {
     const deadline = this.#deadlineIn(options.timeout ?? this.#timeoutMs);
     const promise = new Promise<Uint8Array>(this.#executor);
     const waiting = { bytes, resolve: this.#resolve, reject: this.#reject, deadline };
+    this.#use();
     this.#waiting.push(waiting);
     if (signal !== undefined) this.#watch(waiting, signal);
     this.#admit();

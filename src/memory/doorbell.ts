@@ -12,7 +12,7 @@
  * @hot
  */
 import { assert } from '../base/assert.ts';
-import { PARK_US_MAX } from '../limits.ts';
+import { IDLE_MS, PARK_US_MAX } from '../limits.ts';
 import { DOORBELL_ASLEEP, DOORBELL_AWAKE } from './descriptor.ts';
 
 /** The wait mechanism of one memory block; `word` indexes its Int32Array. Implemented here and by the native addon. */
@@ -90,8 +90,13 @@ export class Sleeper {
   /** Sleeps until rung, at most `timeoutUs`. Returns true when it was rung. Only after `prepare`. */
   park(timeoutUs: number): boolean {
     assert(timeoutUs > 0, 'a park has a time limit');
-    assert(timeoutUs <= PARK_US_MAX, 'a park must not hold up the end of its thread');
-    this.waker.park(this.word, DOORBELL_ASLEEP, timeoutUs);
+    assert(timeoutUs <= IDLE_MS * 1000, 'a thread shows in time that it lives');
+    // A thread can be ended only between two parks.
+    let leftUs = timeoutUs;
+    do {
+      this.waker.park(this.word, DOORBELL_ASLEEP, leftUs < PARK_US_MAX ? leftUs : PARK_US_MAX);
+      leftUs -= PARK_US_MAX;
+    } while (leftUs > 0 && Atomics.load(this.words, this.word) === DOORBELL_ASLEEP);
     return Atomics.exchange(this.words, this.word, DOORBELL_AWAKE) === DOORBELL_AWAKE;
   }
 

@@ -118,8 +118,10 @@ export class StatusWriter {
   }
 
   /** The machine has hardly any memory left. */
-  setCrowded(isCrowded: boolean): void {
-    Atomics.store(this.words, STATUS_CROWDED_WORD, isCrowded ? 1 : 0);
+  /** Returns true where that is new. */
+  setCrowded(isCrowded: boolean): boolean {
+    const word = isCrowded ? 1 : 0;
+    return Atomics.exchange(this.words, STATUS_CROWDED_WORD, word) !== word;
   }
 
   setFlushMs(ms: number): void {

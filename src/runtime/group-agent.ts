@@ -8,7 +8,7 @@
  * @hot
  */
 
-import { PARK_US_MAX } from '../limits.ts';
+import { IDLE_MS, PARK_US_MAX } from '../limits.ts';
 import { WORKER_BEAT_WORD, WORKER_CLOCK_WORD, WORKER_CONTROL_WORD, WORKER_STOP_WORD } from '../memory/descriptor.ts';
 import type { Sleeper } from '../memory/doorbell.ts';
 import type { DutyHost } from './replica-host.ts';
@@ -94,7 +94,7 @@ export class GroupAgent {
     return ticks;
   }
 
-  /** Sleeps until rung, a tick is due, or PARK_US_MAX: announce, look again, then wait. */
+  /** Sleeps until rung, or a tick is due: announce, look again, then wait. */
   #park(): void {
     const ports = this.#ports;
     ports.sleeper.prepare();
@@ -104,9 +104,9 @@ export class GroupAgent {
     }
     // As of the last look: somebody may have woken a group that can do nothing yet, for want of a leader.
     const { isQuiet } = this.#host;
-    const dueUs = isQuiet ? PARK_US_MAX : (this.#nextTickMs[0] - ports.clockMs[0]) * 1000;
+    const dueUs = (this.#nextTickMs[0] - ports.clockMs[0]) * 1000;
     const timeoutUs = dueUs < 100 ? 100 : dueUs > PARK_US_MAX ? PARK_US_MAX : dueUs;
-    ports.sleeper.park(Math.floor(timeoutUs));
+    ports.sleeper.park(isQuiet ? IDLE_MS * 1000 : Math.floor(timeoutUs));
     if (isQuiet) this.#passRest();
   }
 
@@ -115,7 +115,7 @@ export class GroupAgent {
     const ports = this.#ports;
     ports.readClock();
     const endMs = ports.clockMs[0];
-    const ticksMax = PARK_US_MAX / 1000 / ports.tickMs;
+    const ticksMax = IDLE_MS / ports.tickMs;
     for (let n = 0; n < ticksMax && this.#host.isQuiet && this.#nextTickMs[0] + ports.tickMs <= endMs; n++) {
       this.#nextTickMs[0] = this.#nextTickMs[0] + ports.tickMs;
       this.#host.tick();

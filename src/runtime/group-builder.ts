@@ -316,7 +316,7 @@ export class GroupBuilder {
   #reportGroup({ groupId, driver, snapshots, isRunning }: GroupHost): void {
     const status = this.#status.get(groupId) as StatusWriter;
     if (snapshots !== undefined) status.setSnapshots(snapshots.figures);
-    status.setCrowded(isCrowded(this.#machines.get(groupId) as StateMachine));
+    if (status.setCrowded(isCrowded(this.#machines.get(groupId) as StateMachine))) this.#tellClient();
     const { leaderHint } = driver.replica.state;
     if (status.leaderHint !== leaderHint) {
       status.setLeaderHint(leaderHint);

@@ -9,7 +9,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { Prng } from '../base/prng.ts';
-import { HANDSHAKE_MS_MAX, PING_MS, SILENT_MS_MAX } from '../limits.ts';
+import { HANDSHAKE_MS_MAX, HOUSEKEEPING_MS_MAX, PING_MS, SILENT_MS_MAX } from '../limits.ts';
 import type { Bulk } from '../memory/bulk.ts';
 import { Admission } from './admission.ts';
 import { BackOff } from './back-off.ts';
@@ -27,7 +27,7 @@ import { Refusals } from './refusals.ts';
 import type { LinkReports, OwnStamps } from './transport-data.ts';
 
 /** This thread had no turn for so long: what it did not hear meanwhile says nothing about the peers. */
-const HELD_UP_MS = 500;
+const HELD_UP_MS = 1.5 * HOUSEKEEPING_MS_MAX;
 
 export interface PeerMember extends Expected, Elsewhere {
   memberIndex: number;
@@ -137,7 +137,8 @@ export class LinkManager {
       if (peer.attempt !== undefined && nowMs - peer.attempt.startedMs > HANDSHAKE_MS_MAX) {
         peer.attempt.it.fail('slow', 'no answer');
       }
-      if (nowMs - peer.pingMs >= PING_MS) {
+      // Timers may come a little early.
+      if (nowMs - peer.pingMs >= 0.95 * PING_MS) {
         peer.pingMs = nowMs;
         peer.link.ping();
       }

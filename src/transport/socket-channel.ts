@@ -32,6 +32,7 @@ const BURSTS_MAX = 128;
 const DATA_BURSTS_MAX = 112;
 /** A goodbye that the peer does not read is not waited for. */
 const FAREWELL_MS = 200;
+const PINGS_SPARED_MAX = 9;
 
 export interface SocketEvents extends ChannelEvents {
   onNote(bytes: Uint8Array): void;
@@ -74,6 +75,8 @@ export class SocketChannel implements Channel {
   /** What was read behind a burst that waits. */
   #rest: Uint8Array | undefined = undefined;
   #heardMs: number;
+  #wasPinged = false;
+  #pingsSpared = PINGS_SPARED_MAX;
 
   /** Reads at once: the owner is ready for events. */
   constructor(options: SocketChannelOptions) {
@@ -116,8 +119,11 @@ export class SocketChannel implements Channel {
     this.#stream.uncork();
   }
 
+  /** Where the peer has just pinged, both ends have heard each other: then only some pings are sent, which measure the round trip. */
   ping(): void {
-    if (this.#hasBurstRoom()) this.#writeSmall(BURST_PING, clockStamp(this.#now()));
+    this.#pingsSpared = this.#wasPinged && this.#pingsSpared < PINGS_SPARED_MAX ? this.#pingsSpared + 1 : 0;
+    this.#wasPinged = false;
+    if (this.#pingsSpared === 0 && this.#hasBurstRoom()) this.#writeSmall(BURST_PING, clockStamp(this.#now()));
   }
 
   /** Milliseconds since anything was heard, 0 while it is us who do not listen. */
@@ -250,6 +256,7 @@ export class SocketChannel implements Channel {
         this.#taken = 0;
         break;
       case BURST_PING:
+        this.#wasPinged = true;
         if (this.#hasBurstRoom()) this.#writeSmall(BURST_PONG, header.stamp);
         break;
       case BURST_PONG:

@@ -11,8 +11,8 @@ import type { Sleeper } from '../memory/doorbell.ts';
 
 /** A full inbound ring is looked at again after so long: its consumer rings no bell. */
 const STALL_RETRY_MS = 1;
-/** A doorbell lost to an error costs no more than this; housekeeping turns come sooner anyway. */
-const WAIT_MS = 1000;
+/** Housekeeping makes a turn anyway, and a time limit would cost a timer with every wait. */
+const WAIT_MS = Number.POSITIVE_INFINITY;
 
 /** What the agent drives; link-manager has this form. */
 export interface AgentLinks {

@@ -17,6 +17,7 @@ export interface NodeCalls {
   propose(key: string, command: Uint8Array, options: ProposeOptions): Promise<Uint8Array>;
   read(key: string, query: Uint8Array, options: ReadOptions): Promise<Uint8Array>;
   status(): Promise<ReturnType<Node['status']>>;
+  links(): Promise<Node['links']>;
   routing(): Promise<Awaited<Node['routing']>>;
   inspect(shard: number, query: Uint8Array): Promise<{ applied: number; reply: Uint8Array }>;
   transfer(shard: number, node: number): Promise<void>;
@@ -66,6 +67,7 @@ const calls: NodeCalls = {
   propose: (key, command, options) => opened().propose(key, command, options),
   read: (key, query, options) => opened().read(key, query, options),
   status: async () => opened().status(),
+  links: async () => opened().links,
   routing: async () => opened().routing,
   inspect: (shard, query) => opened().inspect(shard, query),
   transfer: async (shard, id) => opened().transferLeadership(shard, id),

@@ -105,6 +105,10 @@ export class NodeProcess {
     return this.#call('status');
   }
 
+  links(): Promise<Node['links']> {
+    return this.#call('links');
+  }
+
   routing(): Promise<Awaited<Node['routing']>> {
     return this.#call('routing');
   }

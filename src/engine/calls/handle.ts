@@ -65,6 +65,8 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   /** By kind of lane, then by group. */
   readonly #tables: readonly (Proposals | undefined)[][] = Array.from({ length: LANE_READS_STALE + 1 }, () => []);
   readonly #active = new Set<Proposals>();
+  /** Those of them that are in use: a handle may have sessions with thousands of shards. */
+  readonly #polled = new Set<Proposals>();
   readonly #calls: CallMeter;
   #closing: Promise<void> | undefined;
 
@@ -100,7 +102,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     this.pump = new Pump(
       new Sleeper(clientDoorbell, 0, new AtomicsWaker(clientDoorbell)),
       () => this.#turn(),
-      () => this.inFlight > 0,
+      () => this.#putAsideIdle(),
     );
   }
 
@@ -167,6 +169,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
 
   closeSession(proposals: Proposals, isOver: boolean): void {
     this.#active.delete(proposals);
+    this.#polled.delete(proposals);
     proposals.fail(unknown('session'), closed());
     if (isOver) this.closeLane(proposals.lane);
     else this.lanes.remove(proposals.lane);
@@ -190,12 +193,13 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   /** Where the calls of a key go, or why one cannot be taken. */
   #proposalsOf(kind: number, key: string, command?: Uint8Array): Proposals | SynodError {
     if (this.#closing !== undefined) return closed();
-    this.pump.hurry();
     try {
       const group = this.shardOf(key);
       const refusal = this.router.refusalFor(group, kind !== LANE_WRITES, command);
       if (refusal !== undefined) return refusal;
       const proposals = this.#tables[kind]?.[group];
+      // Its session may have ended while nobody looked.
+      if (proposals?.isIdle) proposals.poll();
       if (proposals !== undefined && !proposals.isOver) return proposals;
       if (proposals !== undefined) this.#discard(proposals);
       return this.#open(kind, group);
@@ -207,6 +211,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   /** Its session ended or its shard had failed: the next call begins a new session. */
   #discard(proposals: Proposals): void {
     this.#active.delete(proposals);
+    this.#polled.delete(proposals);
     this.closeLane(proposals.lane);
   }
 
@@ -219,6 +224,11 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   #attach(lane: LaneClient): Proposals {
     const refusal = () => (lane.isReads ? undefined : this.router.refusalOf(lane.shard));
     const proposals = new Proposals(lane, this.#config.timeoutMs, this.#config.waitersMax, refusal);
+    proposals.onUse = () => {
+      this.#polled.add(proposals);
+      this.pump.hurry();
+    };
+    proposals.onUse();
     this.#active.add(proposals);
     return proposals;
   }
@@ -244,8 +254,14 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
 
   #turn(): number {
     let work = this.router.check();
-    for (const proposals of this.#active) work += proposals.poll();
+    for (const proposals of this.#polled) work += proposals.poll();
     return work + this.lanes.poll();
+  }
+
+  /** Returns whether any are left. */
+  #putAsideIdle(): boolean {
+    for (const proposals of this.#polled) if (proposals.becomeIdle()) this.#polled.delete(proposals);
+    return this.#polled.size > 0;
   }
 
   // --- what happens to shards ---------------------------------------------------------------------------------------
@@ -266,6 +282,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   protected onRestart(replica: number, worker: number): void {
     for (let group = 0; group < this.#config.shards; group++)
       if (this.workerOf(group) === worker) this.router.forget(replica, group);
+    this.pump.hurry();
     this.tell('restart', { replica, worker });
   }
 
@@ -304,7 +321,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
 
   /** Calls that wait for an answer. */
   get inFlight(): number {
-    return [...this.#active].reduce((count, proposals) => count + proposals.pending, 0);
+    return [...this.#polled].reduce((count, proposals) => count + proposals.pending, 0);
   }
 
   /** Median and p99 of calls in milliseconds, since this was asked last. */

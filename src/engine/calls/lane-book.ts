@@ -102,7 +102,7 @@ export class LaneBook {
 
   /** Lanes of a group as the worker of `replica` gets them at birth. */
   of(replica: number, group: GroupId): LaneData[] {
-    return [...this.#lanes.values()].filter((lane) => lane.shard === group).map((lane) => lane.dataFor(replica));
+    return this.#router.lanesOf(group).map((lane) => lane.dataFor(replica));
   }
 
   /** Ends its session too. */

@@ -2,12 +2,11 @@
  * The application thread's part: one asynchronous loop that routes, settles promises and sleeps on the client doorbell.
  * A pending wait on shared memory does not keep the process alive; the running workers do.
  */
+import { IDLE_MS } from '../../limits.ts';
 import type { Sleeper } from '../../memory/doorbell.ts';
 
-/** Longest sleep: routes and deadlines are looked at so often at least. */
+/** Longest sleep while somebody waits: routes and deadlines are looked at so often at least. */
 const SLEEP_MS = 20;
-/** The same where nobody waits for anything. */
-const IDLE_SLEEP_MS = 250;
 
 export class Pump {
   readonly #sleeper: Sleeper;
@@ -19,7 +18,7 @@ export class Pump {
   #isStopped = false;
   #done: Promise<void> | undefined;
 
-  /** `isAwaited`: calls are under way. */
+  /** `isAwaited`: calls are under way; asked with each beat of the timer. */
   constructor(sleeper: Sleeper, turn: () => number, isAwaited = (): boolean => true) {
     this.#sleeper = sleeper;
     this.#turn = turn;
@@ -33,7 +32,7 @@ export class Pump {
 
   /** A call begins: its deadline counts. */
   hurry(): void {
-    if (this.#sleepMs === IDLE_SLEEP_MS) this.#pace(SLEEP_MS);
+    if (this.#sleepMs === IDLE_MS) this.#pace(SLEEP_MS);
   }
 
   /** One timer for all sleeps: one for each would cost a lone command more than a twentieth of its time. */
@@ -43,7 +42,7 @@ export class Pump {
     clearInterval(this.#timer);
     this.#timer = setInterval(() => {
       this.#sleeper.rouse();
-      this.#pace(this.#waiters.length > 0 || this.#isAwaited() ? SLEEP_MS : IDLE_SLEEP_MS);
+      this.#pace(this.#isAwaited() || this.#waiters.length > 0 ? SLEEP_MS : IDLE_MS);
     }, sleepMs).unref();
   }
 
@@ -58,6 +57,7 @@ export class Pump {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
+    this.#sleeper.rouse();
     await this.#done;
     this.#wakeWaiters();
   }

@@ -38,6 +38,7 @@ export class Leading {
   readonly #commands: Float64Array;
   #timer: NodeJS.Timeout | undefined;
   #asked = 0;
+  #logBytes = -1;
   #hasWarned = false;
   #voters = '';
   #ports: LeadingPorts | undefined;
@@ -79,8 +80,15 @@ export class Leading {
     this.#voters = voters;
     // Where the settings say who leads, load does not.
     const isDue = this.#asked % LOOK_EVERY === 0 && this.#topology.preferredNodes === undefined;
-    if (isDue) this.#evenOut(this.#asked > 0);
+    if (isDue && this.#hasLogGrown()) this.#evenOut(this.#asked > 0);
     this.#asked += 1;
+  }
+
+  /** Where no log has grown no shard is busy, and thousands need not be looked at. The first group of each log tells of it. */
+  #hasLogGrown(): boolean {
+    const before = this.#logBytes;
+    this.#logBytes = this.#statuses[0].slice(0, this.#topology.logs).reduce((sum, { logBytes }) => sum + logBytes, 0);
+    return this.#logBytes !== before;
   }
 
   #tellAll(): void {

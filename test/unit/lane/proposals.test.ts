@@ -282,4 +282,19 @@ test('a command whose reply is too long was applied: its error says so', async (
   assert.equal([fixture.group.replicas[0].machine.applied.get(9), await failed], [1, 'ERR_SYNOD_REPLY_EVICTED']);
 });
 
+test('it is idle only while no answer is awaited, and tells of the next call once', async () => {
+  const fixture = open();
+  const { proposals } = fixture;
+  let uses = 0;
+  proposals.onUse = () => void uses++;
+  for (const [round, options] of [undefined, { timeout: 60_000 }, undefined].entries()) {
+    const calls = [1, 2].map((n) => proposals.propose(bytes(n, 0, 0, 0), options));
+    assert.is(uses, round);
+    assert.not(proposals.becomeIdle());
+    await settle(fixture);
+    await Promise.all(calls);
+    assert.ok(proposals.becomeIdle());
+  }
+});
+
 test.run();

@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { PARK_US_MAX } from '../../../src/limits.ts';
+import { IDLE_MS, PARK_US_MAX } from '../../../src/limits.ts';
 import { DOORBELL_ASLEEP, DOORBELL_AWAKE, DOORBELL_WORDS } from '../../../src/memory/descriptor.ts';
 import { AtomicsWaker, Doorbell, Sleeper, type Waker } from '../../../src/memory/doorbell.ts';
 
@@ -71,11 +71,11 @@ test('cancel leaves nothing to wake', () => {
   assert.is(waker.wakes, 0);
 });
 
-test('a park without a limit, or longer than a thread may take to end, is refused', () => {
+test('a park without a limit, or longer than a thread may be silent, is refused', () => {
   const { sleeper } = make();
   sleeper.prepare();
   assert.throws(() => sleeper.park(0), /time limit/);
-  assert.throws(() => sleeper.park(PARK_US_MAX + 1), /hold up/);
+  assert.throws(() => sleeper.park(IDLE_MS * 1000 + 1), /lives/);
   assert.throws(() => sleeper.asyncWait(0), /time limit/);
 });
 
@@ -119,6 +119,23 @@ test('a wake reaches the newest asynchronous wait although an older one was give
   assert.is(await wait, 'ok');
   assert.is(await stale, 'ok');
   clearInterval(alive);
+});
+
+test('a long park is made of short ones, between which the thread can be ended, until it is rung', () => {
+  const block = new SharedArrayBuffer(4);
+  const parks: number[] = [];
+  const waker = {
+    park: (_word: number, _expected: number, us: number): void => {
+      if (parks.push(us) === 4) new Doorbell(block, 0, waker).ring();
+    },
+    wake: () => {},
+  };
+  const sleeper = new Sleeper(block, 0, waker);
+  for (const isRung of [false, true]) {
+    sleeper.prepare();
+    assert.is(sleeper.park(2 * PARK_US_MAX + 5), isRung);
+  }
+  assert.equal(parks, [PARK_US_MAX, PARK_US_MAX, 5, PARK_US_MAX]);
 });
 
 test.run();

@@ -1,7 +1,7 @@
 /** The duty cycle of a thread under a clock that the test holds. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { PARK_US_MAX } from '../../../src/limits.ts';
+import { IDLE_MS, PARK_US_MAX } from '../../../src/limits.ts';
 import {
   WORKER_BEAT_WORD,
   WORKER_CLOCK_WORD,
@@ -188,16 +188,12 @@ test('a thread whose groups all rest sleeps over many ticks, and passes them tog
       return tick();
     };
     world.onPark = () => {
-      clockMs[0] += PARK_US_MAX / 1000;
+      clockMs[0] += IDLE_MS;
       stop();
     };
     agent.run();
-    assert.equal(parks, [PARK_US_MAX]);
-    assert.is(
-      count(calls, 'tick'),
-      wakesAt || PARK_US_MAX / 1000 / TICK_MS - 1,
-      'the last one is left to the next turn',
-    );
+    assert.equal(parks, [IDLE_MS * 1000]);
+    assert.is(count(calls, 'tick'), wakesAt || IDLE_MS / TICK_MS - 1, 'the last one is left to the next turn');
     assert.is(count(calls, 'paused'), 0);
   }
 });

@@ -210,4 +210,27 @@ test('pings to a peer that reads nothing do not pile up', () => {
   assert.ok(a.stream.writableLength <= 128 * 32);
 });
 
+test('an end that is pinged spares most of its own pings, and none once the other is silent', async () => {
+  const [a, b] = pair();
+  const beat = async ({ channel }: End): Promise<void> => {
+    channel.ping();
+    // Notes travel behind the ping and behind its answer.
+    for (const [from, to] of [
+      [a, b],
+      [b, a],
+      [a, b],
+    ]) {
+      const count = to.notes.length;
+      from.channel.sendNote(Uint8Array.of(1));
+      await until(() => to.notes.length > count);
+    }
+  };
+  for (let round = 0; round < 30; round++) for (const end of [a, b]) await beat(end);
+  assert.ok(a.trips.length + b.trips.length <= 36 && Math.min(a.trips.length, b.trips.length) >= 3);
+  await beat(b);
+  const before = b.trips.length;
+  for (let round = 0; round < 3; round++) await beat(b);
+  assert.is(b.trips.length, before + 3);
+});
+
 test.run();

@@ -4,15 +4,18 @@ import * as assert from 'uvu/assert';
 import { validateOptions } from '../../../../src/config/index.ts';
 import { LaneBook, type LaneWorkers } from '../../../../src/engine/calls/lane-book.ts';
 import type { Router } from '../../../../src/engine/router.ts';
+import type { LaneClient } from '../../../../src/lane/lane-client.ts';
 import { LANES_PER_GROUP_MAX } from '../../../../src/limits.ts';
 import { LANE_READS, LANE_WRITES } from '../../../../src/memory/descriptor.ts';
 import { hasCode } from '../../../support/device-suite.ts';
 
 function make() {
   const told: string[] = [];
+  const routed = new Set<LaneClient>();
   const router = {
-    addLane: () => told.push('routed'),
-    removeLane: () => told.push('unrouted'),
+    addLane: (lane: LaneClient) => routed.add(lane) && told.push('routed'),
+    removeLane: (lane: LaneClient) => routed.delete(lane) && told.push('unrouted'),
+    lanesOf: (group: number) => [...routed].filter(({ shard }) => shard === group),
   } as unknown as Router;
   const workers: LaneWorkers = {
     bellsOf: () => [0, 1].map(() => ({ ring: () => false })),

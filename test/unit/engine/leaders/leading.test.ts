@@ -65,6 +65,7 @@ test('a busy node offers a shard to an idle one, by the commands of ten seconds'
   for (const writer of writers) writer.setCommands(1e6);
   assert.equal(turn(), [], 'what was counted before the start tells nothing');
   for (const writer of writers) writer.setCommands(2e6);
+  writers[0].setLog(1, 1e8);
   const posted = Array.from({ length: 10 }, () => turn()).flat();
   assert.equal(posted, [{ kind: 'transfer', groupId: 0, memberIndex: 0, isOffer: true }]);
 });
@@ -77,6 +78,7 @@ test('where the settings say who leads, load moves no shard', () => {
   );
   turn();
   for (const writer of writers) writer.setCommands(1e6);
+  writers[0].setLog(1, 1e8);
   assert.equal(Array.from({ length: 10 }, () => turn()).flat(), []);
 });
 
