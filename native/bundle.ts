@@ -12,10 +12,12 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
+import { inlineConstants } from './constants.ts';
 import { COMMAND, ENTRIES, MACHINES } from './entries.ts';
 
 const dist = join(dirname(fileURLToPath(import.meta.url)), '..');
 const joined = join(dist, 'joined');
+const constants = inlineConstants();
 
 async function bundle(entries: readonly string[]): Promise<void> {
   await build({
@@ -33,6 +35,7 @@ async function bundle(entries: readonly string[]): Promise<void> {
     packages: 'external',
     ignoreAnnotations: true,
     legalComments: 'none',
+    plugins: [constants],
     logLevel: 'warning',
   });
 }

@@ -38,7 +38,8 @@ test('an entry leads to its bundle until the compiler writes it anew', () => {
   try {
     writeFileSync(join(root, 'package.json'), '{ "type": "module" }');
     symlinkSync(MODULES, join(root, 'node_modules'));
-    for (const name of ['bundle.js', 'entries.js']) cpSync(join(PROGRAMS, name), join(dist, 'native', name));
+    for (const name of ['bundle.js', 'constants.js', 'entries.js'])
+      cpSync(join(PROGRAMS, name), join(dist, 'native', name));
     compile('1');
     for (let run = 0; run < 2; run++) {
       bundle();
