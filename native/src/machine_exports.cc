@@ -10,6 +10,7 @@
 
 #include "exports.h"
 #include "kv/kv_machine.h"
+#include "query_runs.h"
 #include "record_runs.h"
 #include "synod_machine.h"
 
@@ -144,6 +145,13 @@ Napi::Value MachineQuery(const Napi::CallbackInfo& info) {
   return number(info, static_cast<double>(length));
 }
 
+// machineQueryRun(machine, memory of the queries, of the replies, of one answer, places, log time): queries answered
+Napi::Value MachineQueryRun(const Napi::CallbackInfo& info) {
+  const Machine& machine = machineAt(info);
+  QueryRun run{viewAt(info, 1).bytes, viewAt(info, 2).bytes, viewAt(info, 3).bytes, reinterpret_cast<QueryPlaces*>(viewAt(info, 4).bytes)};
+  return number(info, run.run(*machine.calls, machine.state, numberAt(info, 5)));
+}
+
 Napi::Value MachineFreeze(const Napi::CallbackInfo& info) {
   const Machine& machine = machineAt(info);
   return number(info, machine.calls->freeze(machine.state));
@@ -194,6 +202,7 @@ void exportMachines(Napi::Env env, Napi::Object exports) {
   exports.Set("machineBindSessions", Napi::Function::New(env, MachineBindSessions));
   exports.Set("machineApplyRuns", Napi::Function::New(env, MachineApplyRuns));
   exports.Set("machineQuery", Napi::Function::New(env, MachineQuery));
+  exports.Set("machineQueryRun", Napi::Function::New(env, MachineQueryRun));
   exports.Set("machineFreeze", Napi::Function::New(env, MachineFreeze));
   exports.Set("machineRead", Napi::Function::New(env, MachineRead));
   exports.Set("machineThaw", Napi::Function::New(env, MachineThaw));

@@ -44,12 +44,13 @@ class RecordRuns {
       const int32_t result = calls.apply(state, &commands, replies);
       if (result != 0) return result;
       if (replies->count - before != gathered) return kUnanswered;
-      *digest = take(first, gathered, *digest);
+      *digest = take(first, gathered, *digest, memory + at_);
       if (replies->next - begin > layout::RUN_REPLY_BYTES || count_ + layout::BATCH_COMMANDS_MAX > runsMax_) return 0;
     }
   }
 
  private:
+  static constexpr int32_t kLineBytes = 64;
   static constexpr int32_t kUnanswered = -1;
   static constexpr int32_t kIndexMask = (1 << layout::SESSION_INDEX_BITS) - 1;
 
@@ -89,10 +90,13 @@ class RecordRuns {
     return true;
   }
 
-  // Digests the replies to the commands gathered last, and adds them to the runs.
-  int32_t take(const int32_t* reply, int32_t count, int32_t digest) {
+  // Digests the replies to the commands gathered last, and adds them to the runs. That needs no memory, so the `next` records are fetched meanwhile:
+  // they have left the caches while the log was written.
+  int32_t take(const int32_t* reply, int32_t count, int32_t digest, const uint8_t* next) {
     uint32_t hash = static_cast<uint32_t>(digest);
     for (int32_t i = 0; i < count; i++) {
+      __builtin_prefetch(next + 2 * i * kLineBytes);
+      __builtin_prefetch(next + (2 * i + 1) * kLineBytes);
       const uint32_t number = static_cast<uint32_t>(static_cast<int64_t>(numbers_[i]));
       const uint32_t seed = number ^ static_cast<uint32_t>(sessions_[i]) ^ (static_cast<uint32_t>(reply[1]) << 24);
       const int32_t words = aligned(reply[0]) / 4;

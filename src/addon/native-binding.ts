@@ -175,6 +175,15 @@ export interface MachineBinding {
     answer: Uint8Array,
     capacity: number,
   ): number;
+  /** Answers the queries that follow each other, and moves `places` on; returns how many. */
+  machineQueryRun(
+    machine: NativeMachineState,
+    queries: Uint8Array,
+    replies: Uint8Array,
+    answer: Uint8Array,
+    places: Int32Array,
+    logTimeMs: number,
+  ): number;
   machineFreeze(machine: NativeMachineState): number;
   machineRead(machine: NativeMachineState, chunk: Uint8Array): number;
   machineThaw(machine: NativeMachineState): void;

@@ -35,9 +35,19 @@ import {
   TYPE_PADDING,
   TYPE_RESUME_SESSION,
 } from '../memory/descriptor.ts';
-import { emptyCommand, emptyReply, GatheredCommands, isLength, mixReply, ReplyRun } from './command-batch.ts';
+import {
+  emptyCommand,
+  emptyReply,
+  GatheredCommands,
+  isLength,
+  makeReplyMemory,
+  mixReply,
+  type ReplyMemory,
+  ReplyRun,
+} from './command-batch.ts';
 import { DigestBook } from './digest-book.ts';
 import { chainParts, stepsOf } from './image-chain.ts';
+import { NativeMachine } from './native-machine.ts';
 import { NativeRuns } from './native-runs.ts';
 import { encodeMessage } from './query-failure.ts';
 import { FRESH, type SessionTable } from './session-table.ts';
@@ -50,21 +60,6 @@ export class MachineFailure extends Error {
   constructor(cause: unknown) {
     super('the state machine threw', { cause });
   }
-}
-
-/** Where machines put one reply, and one answer to a query, before it is copied: the groups of a thread share them. */
-export interface ReplyMemory {
-  reply: Uint8Array;
-  answer: Uint8Array;
-  /** Made for the first machine that takes batches. */
-  run?: ReplyRun;
-}
-
-export function makeReplyMemory(): ReplyMemory {
-  return {
-    reply: new Uint8Array(REPLY_BYTES_MAX),
-    answer: new Uint8Array(new SharedArrayBuffer(REPLY_BYTES_MAX)),
-  };
 }
 
 export class Applier {
@@ -365,6 +360,12 @@ export class Applier {
   /** Digest when all slots below `watermark` were applied; only if known. */
   digestAt(watermark: Slot): number {
     return this.#digests.get(watermark);
+  }
+
+  /** What a machine in native code answers in one call, see `NativeMachine.queryRun`; the rest is for `query`. */
+  queryRun(queries: Uint8Array, replies: Uint8Array, places: Int32Array): number {
+    if (this.isRestoring || !(this.#machine instanceof NativeMachine)) return 0;
+    return this.#machine.queryRun(queries, replies, this.queryBytes, places, this.#logTime[0]);
   }
 
   /**

@@ -125,6 +125,21 @@ export class ReplyRun implements Replies {
   }
 }
 
+/** Where machines put one reply, and one answer to a query, before it is copied: the groups of a thread share them. */
+export interface ReplyMemory {
+  reply: Uint8Array;
+  answer: Uint8Array;
+  /** Made for the first machine that takes batches. */
+  run?: ReplyRun;
+}
+
+export function makeReplyMemory(): ReplyMemory {
+  return {
+    reply: new Uint8Array(REPLY_BYTES_MAX),
+    answer: new Uint8Array(new SharedArrayBuffer(REPLY_BYTES_MAX)),
+  };
+}
+
 /** False for what a machine of the user may set besides: a fraction, a negative number, none at all. */
 export function isLength(length: number, capacity: number): boolean {
   return length >= 0 && length <= capacity && Number.isInteger(length);

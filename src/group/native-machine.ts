@@ -7,7 +7,15 @@
 import type { MachineBinding, NativeMachineState } from '../addon/native-binding.ts';
 import { assert } from '../base/assert.ts';
 import { BATCH_COMMANDS_MAX } from '../limits.ts';
-import { REPLY_HEADER_BYTES, REPLY_OK, REPLY_SIZE_WORD, REPLY_STATUS_WORD } from '../memory/descriptor.ts';
+import {
+  QUERY_ANSWER_MAX,
+  QUERY_END,
+  QUERY_REPLY_END,
+  REPLY_HEADER_BYTES,
+  REPLY_OK,
+  REPLY_SIZE_WORD,
+  REPLY_STATUS_WORD,
+} from '../memory/descriptor.ts';
 import { GatheredCommands, ReplyRun } from './command-batch.ts';
 import type { Command, CommandBatch, Replies, Reply, StateMachine } from './state-machine.ts';
 
@@ -122,6 +130,22 @@ export class NativeMachine implements StateMachine {
     const result = this.#addon.machineQuery(this.#state, bytes, offset, length, logTimeMs, target, reply.capacity);
     if (result < 0) throw failure('query', result);
     reply.length = result;
+  }
+
+  /** Answers records of queries as far as all goes well, and moves `places` on; returns how many. `answer`: room for one. */
+  queryRun(
+    queries: Uint8Array,
+    replies: Uint8Array,
+    answer: Uint8Array,
+    places: Int32Array,
+    logTimeMs: number,
+  ): number {
+    assert(
+      places[QUERY_END] <= queries.length && places[QUERY_REPLY_END] <= replies.length,
+      'a run lies inside its memory',
+    );
+    assert(places[QUERY_ANSWER_MAX] <= answer.length, 'the longest answer has room');
+    return this.#addon.machineQueryRun(this.#state, queries, replies, answer, places, logTimeMs);
   }
 
   /** The image begins now, not when its first chunk is asked for. */

@@ -104,11 +104,7 @@ export class ReplyStore {
     }
     const surplus = this.#numbers[NEXT] + count - this.#numbers[OLDEST] - SESSION_INFLIGHT_MAX;
     if (surplus > 0) this.#evictMany(surplus);
-    const words = this.words;
-    const to = this.#tail >> 2;
-    // reason: the call pays for its view from some dozen replies on
-    if (length > VIEW_WORDS_MIN) words.set(source.subarray(word, word + length), to);
-    else for (let i = 0; i < length; i++) words[to + i] = source[word + i];
+    copyWords(source, word, this.words, this.#tail >> 2, length);
     this.#tail += size;
     this.#used += size;
     this.#numbers[NEXT] = this.#numbers[NEXT] + count;
@@ -278,7 +274,7 @@ export class ReplyStore {
     const from = start >> 2;
     const to = offset >> 2;
     const words = this.words;
-    for (let word = 0; word < bytes >> 2; word++) targetWords[to + word] = words[from + word];
+    copyWords(words, from, targetWords, to, bytes >> 2);
     const count = start + bytes === this.#tail ? this.#numbers[NEXT] - first : this.#countIn(start, bytes);
     assert(target.length >= offset + bytes, 'the run fits its target');
     this.#numbers[CURSOR_NUMBER] = first + count;
@@ -347,4 +343,10 @@ export class ReplyStore {
       this.#numbers[CURSOR_NUMBER] = this.#numbers[CURSOR_NUMBER] + 1;
     }
   }
+}
+
+function copyWords(source: Int32Array, from: number, target: Int32Array, to: number, count: number): void {
+  // reason: the call pays for its view from some dozen replies on
+  if (count > VIEW_WORDS_MIN) target.set(source.subarray(from, from + count), to);
+  else for (let i = 0; i < count; i++) target[to + i] = source[from + i];
 }

@@ -24,6 +24,13 @@ import {
   LANE_READS_LEASE,
   LANE_READS_SESSION,
   LANE_READS_STALE,
+  QUERY_ANSWER_MAX,
+  QUERY_AT,
+  QUERY_END,
+  QUERY_PLACES,
+  QUERY_REPLY_AT,
+  QUERY_REPLY_END,
+  QUERY_REPLY_ENOUGH,
   RECORD_ALIGNMENT,
   RECORD_SIZE_WORD,
   RECORD_TYPE_SHIFT,
@@ -49,6 +56,8 @@ const RUN_BYTES = 1 << 15;
 
 const NOTHING = new Uint8Array(0);
 const NO_WORDS = new Int32Array(0);
+/** Of the run that this thread is filling. */
+const places = new Int32Array(QUERY_PLACES);
 
 /** What the batch at hand waits for, besides its index. */
 const FOR_ROUND = 1;
@@ -239,7 +248,7 @@ export class ReadQueue {
     return count;
   }
 
-  /** Fills the claimed run with answers; returns how many queries it passed. */
+  /** Fills the claimed run with answers; returns how many queries it passed. Behind the first one, a machine in native code takes many at once. */
   #fillRun(run: number, largest: number, end: number): number {
     const ring = this.tap.completions;
     const words = this.#words;
@@ -247,6 +256,10 @@ export class ReadQueue {
     const soft = run + RUN_HEADER_BYTES + RUN_BYTES;
     let at = run + RUN_HEADER_BYTES;
     let count = 0;
+    places[QUERY_END] = this.#size;
+    places[QUERY_REPLY_ENOUGH] = soft;
+    places[QUERY_REPLY_END] = end;
+    places[QUERY_ANSWER_MAX] = largest;
     while (this.#at < this.#size && at < soft) {
       const word = this.#at >> 2;
       const size = words[word + RECORD_SIZE_WORD];
@@ -264,6 +277,12 @@ export class ReadQueue {
         count += 1;
       }
       this.#at += align(size, RECORD_ALIGNMENT);
+      if (count === 0 || this.#isRefused || this.#at === this.#size) continue;
+      places[QUERY_AT] = this.#at;
+      places[QUERY_REPLY_AT] = at;
+      count += applier.queryRun(this.#bytes, ring.bytes, places);
+      this.#at = places[QUERY_AT];
+      at = places[QUERY_REPLY_AT];
     }
     assert(this.#at <= this.#size, 'a batch holds whole queries');
     if (count === 0) return 0;

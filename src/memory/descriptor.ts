@@ -383,3 +383,12 @@ export const LINK_KIND_TCP = 1;
 export const LINK_KIND_TLS = 2;
 export const LINK_KIND_SHM = 3;
 export const LINK_KIND_RDMA = 4;
+
+/** Indices into the places of a run of queries, in bytes: the next query and their end; the next reply, where none begins any more, and their end. */
+export const QUERY_AT = 0;
+export const QUERY_END = 1;
+export const QUERY_REPLY_AT = 2;
+export const QUERY_REPLY_ENOUGH = 3;
+export const QUERY_REPLY_END = 4;
+export const QUERY_ANSWER_MAX = 5;
+export const QUERY_PLACES = 6;

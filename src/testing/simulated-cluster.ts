@@ -9,7 +9,7 @@ import { Births, type ReplicaHomes } from '../engine/births.ts';
 import { volatileDirectory } from '../engine/open-cluster.ts';
 import type { Topology } from '../engine/placement.ts';
 import { Router } from '../engine/router.ts';
-import { makeReplyMemory } from '../group/applier.ts';
+import { makeReplyMemory } from '../group/command-batch.ts';
 import type { MachineFactory } from '../group/load-machine.ts';
 import { LaneClient } from '../lane/lane-client.ts';
 import { createLane } from '../lane/lane-writer.ts';

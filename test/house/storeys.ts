@@ -146,7 +146,7 @@ const STOREYS: readonly Storey[] = [
       'src/store/',
       'src/typed/',
       'src/runtime/',
-      'src/group/applier.ts',
+      'src/group/command-batch.ts',
       'src/lane/',
       'src/snapshot/snapshot-format.ts',
       'src/transport/memory-transport.ts',

@@ -5,7 +5,8 @@
 import { SynodError } from '../../src/base/errors.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { GroupId, MemberIndex } from '../../src/base/types.ts';
-import { Applier, makeReplyMemory } from '../../src/group/applier.ts';
+import { Applier } from '../../src/group/applier.ts';
+import { makeReplyMemory } from '../../src/group/command-batch.ts';
 import { GroupDriver } from '../../src/group/group-driver.ts';
 import { recoverLoss, recoverRecord } from '../../src/group/group-recovery.ts';
 import { MemberChange } from '../../src/group/member-change.ts';

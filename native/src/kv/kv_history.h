@@ -104,7 +104,9 @@ class KvHistory {
 
   void put(const Text& text) {
     const int32_t count = wordsOf(text.length);
-    for (int32_t i = 0; i < count; i++) words_[static_cast<size_t>((tail_ + i) & mask())] = text.words[i];
+    const int64_t first = std::min<int64_t>(count, mask() + 1 - (tail_ & mask()));
+    std::copy_n(text.words, first, words_.data() + (tail_ & mask()));
+    std::copy_n(text.words + first, count - first, words_.data());
     tail_ += count;
     if ((text.length & 3) == 0) return;
     int32_t& last = words_[static_cast<size_t>((tail_ - 1) & mask())];

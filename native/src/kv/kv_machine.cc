@@ -1,7 +1,7 @@
 // The ready-made key-value machine: twin of src/machines/kv. Commands come in batches; what each will touch is on its way while those before it are applied,
 // so that the processor hardly waits for memory.
 //
-//   command i + 2 x ahead: read, hash, fetch place in the table      i + ahead: fetch block      i: apply
+//   all commands: read, hash, fetch place in the table      then command i + ahead: fetch block      i: apply
 #include "kv_machine.h"
 
 #include <algorithm>
@@ -15,6 +15,7 @@
 #include "kv_range.h"
 #include "kv_records.h"
 #include "kv_reply.h"
+#include "layout.generated.h"
 
 namespace synod {
 namespace {
@@ -23,7 +24,6 @@ enum Op : int32_t { kPut = 1, kGet, kDelete, kSwap, kIncrement, kUpgrade, kAtomi
 
 // Commands between two steps: what the first one fetches has come by then.
 constexpr int32_t kAhead = 8;
-constexpr int32_t kWindow = 32;
 constexpr int32_t kHeaderBytes = 8;
 constexpr int32_t kOperandBytes = 8;
 constexpr int32_t kNumberBytes = 8;
@@ -45,27 +45,34 @@ struct Parsed {
   int32_t length;
   // 0 where the command is too short to have one: nothing of it may be read then, not even its first word.
   int32_t op;
+  // Neither is set where the command is malformed.
   KvKey key;
   Text value;
   bool isMalformed;
 };
 
+// Field by field into its place: a copy of the whole would wait for these stores.
+inline void parse(const uint8_t* bytes, int32_t length, Parsed* command) {
+  const auto* words = reinterpret_cast<const int32_t*>(bytes);
+  const int32_t first = length < kHeaderBytes ? 0 : words[0];
+  const int32_t op = first & 0xff;
+  const int32_t keyLength = (first >> 8) & 0xffff;
+  const int32_t keyAt = kHeaderBytes + (op == kSwap || op == kIncrement) * kOperandBytes;
+  const int32_t valueAt = keyAt + ((keyLength + 3) & ~3);
+  command->words = words;
+  command->length = length;
+  command->op = op;
+  command->isMalformed = keyLength == 0 || keyLength > kKeyBytesMax || valueAt > length;
+  if (command->isMalformed) return;
+  command->key.words = words + keyAt / 4;
+  command->key.length = keyLength;
+  command->key.hash = KvStore::hashOf(command->key);
+  command->value = {words + valueAt / 4, length - valueAt};
+}
+
 Parsed parse(const uint8_t* bytes, int32_t length) {
   Parsed command{};
-  command.words = reinterpret_cast<const int32_t*>(bytes);
-  command.length = length;
-  command.isMalformed = true;
-  if (length < kHeaderBytes) return command;
-  const int32_t first = command.words[0];
-  command.op = first & 0xff;
-  const int32_t keyLength = (first >> 8) & 0xffff;
-  const bool hasOperand = command.op == kSwap || command.op == kIncrement;
-  const int32_t keyAt = kHeaderBytes + (hasOperand ? kOperandBytes : 0);
-  const int32_t valueAt = keyAt + ((keyLength + 3) & ~3);
-  if (keyLength == 0 || keyLength > kKeyBytesMax || valueAt > length) return command;
-  command.isMalformed = false;
-  command.key = KvStore::keyOf(command.words + keyAt / 4, keyLength);
-  command.value = {command.words + valueAt / 4, length - valueAt};
+  parse(bytes, length, &command);
   return command;
 }
 
@@ -84,26 +91,35 @@ class KvMachine {
   double memoryShare() const { return records_.store.memoryShare(); }
 
   int32_t apply(const synod_commands& commands, synod_replies* replies) {
-    Parsed parsed[kWindow];
-    int32_t hashes[kWindow];
+    Parsed parsed[layout::BATCH_COMMANDS_MAX];
+    int32_t hashes[layout::BATCH_COMMANDS_MAX];
     const KvStore& store = records_.store;
-    for (int32_t i = 0; i < commands.count + 2 * kAhead; i++) {
-      if (i < commands.count) {
-        Parsed& command = parsed[i % kWindow];
-        command = parse(commands.bytes + commands.offsets[i], commands.lengths[i]);
-        hashes[i % kWindow] = firstHash(command);
-        store.prefetchSlot(hashes[i % kWindow]);
-      }
-      const int32_t found = i - kAhead;
-      if (found >= 0 && found < commands.count) store.prefetchBlock(hashes[found % kWindow]);
-      const int32_t next = i - 2 * kAhead;
+    const int32_t count = commands.count;
+    if (count > layout::BATCH_COMMANDS_MAX) return kFailed;
+    for (int32_t i = 0; i < count; i++) {
+      parse(commands.bytes + commands.offsets[i], commands.lengths[i], &parsed[i]);
+      hashes[i] = firstHash(parsed[i]);
+      store.prefetchSlot(hashes[i]);
+    }
+    for (int32_t i = 0; i < count + kAhead; i++) {
+      if (i < count) store.prefetchBlock(hashes[i], parsed[i].length);
+      const int32_t next = i - kAhead;
       if (next < 0) continue;
       Reply reply{reinterpret_cast<int32_t*>(replies->next), SYNOD_REPLY_BYTES_MAX, 0};
-      if (!applyOne(parsed[next % kWindow], commands.log_time_ms, &reply)) return kFailed;
+      if (!applyOne(parsed[next], commands.log_time_ms, &reply)) return kFailed;
       // Thousands of long values in one answer may be longer than 32 bits tell.
       synod_end_reply(replies, static_cast<int32_t>(std::min(reply.length, kTooLong)));
     }
     return 0;
+  }
+
+  __attribute__((always_inline)) void prefetch(const uint8_t* bytes, const int32_t* offsets, const int32_t* lengths, int32_t count) const {
+    int32_t hashes[layout::BATCH_COMMANDS_MAX];
+    for (int32_t i = 0; i < count; i++) {
+      hashes[i] = firstHash(parse(bytes + offsets[i], lengths[i]));
+      records_.store.prefetchSlot(hashes[i]);
+    }
+    for (int32_t i = 0; i < count; i++) records_.store.prefetchBlock(hashes[i], 0);
   }
 
   int64_t query(const uint8_t* bytes, int32_t length, double logTimeMs, uint8_t* answer, int64_t capacity) {
@@ -274,9 +290,7 @@ class KvMachine {
     if (block == 0) return 0;
     records_.revision += 1;
     store.setRevision(block, records_.revision);
-    int32_t* to = store.valueAt(block);
-    const int32_t count = wordsOf(value.length);
-    for (int32_t i = 0; i < count; i++) to[i] = value.words[i];
+    memcpy(store.valueAt(block), value.words, static_cast<size_t>(wordsOf(value.length)) * 4);
     return block;
   }
 
@@ -313,6 +327,10 @@ KvMachine* of(void* machine) { return static_cast<KvMachine*>(machine); }
 }  // namespace
 
 double kvMemoryShare(void* machine) { return of(machine)->memoryShare(); }
+
+void kvPrefetch(void* machine, const uint8_t* bytes, const int32_t* offsets, const int32_t* lengths, int32_t count) {
+  of(machine)->prefetch(bytes, offsets, lengths, count);
+}
 
 const synod_machine* kvMachine() {
   static const synod_machine kMachine = {

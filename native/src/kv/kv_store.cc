@@ -58,21 +58,9 @@ int32_t KvStore::setExpiry(int32_t block, int32_t hash, double timeMs) {
   return room;
 }
 
-int32_t KvStore::resize(int32_t block, int32_t hash, int32_t valueLength) {
-  if (watcher != nullptr) watcher->beforeChange(block);
-  const bool expires = (at(block)[kSizesWord] & kExpires) != 0;
-  const int32_t room = withRoom(block, hash, valueLength, expires ? kExpiryWords : 0);
-  if (room == 0) return 0;
-  keepWhole(room);
-  at(room)[kValueLengthWord] = valueLength;
-  return room;
-}
-
-// The block, or a larger one with the same contents.
-int32_t KvStore::withRoom(int32_t block, int32_t hash, int32_t valueLength, int32_t extraWords) {
+int32_t KvStore::enlarge(int32_t block, int32_t hash, int32_t valueLength, int32_t extraWords) {
   const int32_t sizes = at(block)[kSizesWord];
   const Text key = this->key(block);
-  if (blockWords(key.length, valueLength) + extraWords <= wordsIn(sizes)) return block;
   const double expires = expiry(block);
   if (expires != 0 && seekExpiry(block, expires)) expiries.drop();
   const int32_t moved = allocate(key.length, valueLength, extraWords);

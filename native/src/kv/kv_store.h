@@ -52,11 +52,16 @@ class KvStore {
 
   // What `find` reads first: the place in the table, then what stands there.
   void prefetchSlot(int32_t hash) const { __builtin_prefetch(&table_.words()[slotOf(hash)]); }
-  void prefetchBlock(int32_t hash) const {
-    const int32_t block = table_.words()[slotOf(hash) + 1];
-    if (block <= 0) return;
-    __builtin_prefetch(at(block), 1);
-    __builtin_prefetch(at(block) + kLineWords, 1);
+  // `bytes` of the block will be touched. Always inlined: GCC drops the call of a function that does nothing but fetch.
+  __attribute__((always_inline)) void prefetchBlock(int32_t hash, int32_t bytes) const {
+    const int32_t* table = table_.words();
+    uint32_t slot = slotOf(hash);
+    while (table[slot] != hash && table[slot + 1] != 0) slot = (slot + 2) & last_;
+    if (table[slot + 1] <= 0) return;
+    const int32_t* block = at(table[slot + 1]);
+    __builtin_prefetch(block, 1);
+    __builtin_prefetch(block + kLineWords, 1);
+    for (int32_t word = 2 * kLineWords; word < std::min(bytes / 4, kFetchedWordsMax); word += kLineWords) __builtin_prefetch(block + word, 1);
   }
 
   // Block of a key, or 0.
@@ -71,7 +76,15 @@ class KvStore {
 
   // These return the block, which may be another than before, or 0 where there is no memory left.
   int32_t insert(const KvKey& key, int32_t valueLength);
-  int32_t resize(int32_t block, int32_t hash, int32_t valueLength);
+  int32_t resize(int32_t block, int32_t hash, int32_t valueLength) {
+    if (watcher != nullptr) watcher->beforeChange(block);
+    const bool expires = (at(block)[kSizesWord] & kExpires) != 0;
+    const int32_t room = withRoom(block, hash, valueLength, expires ? kExpiryWords : 0);
+    if (room == 0) return 0;
+    keepWhole(room);
+    at(room)[kValueLengthWord] = valueLength;
+    return room;
+  }
   int32_t setExpiry(int32_t block, int32_t hash, double timeMs);
   void remove(int32_t block, int32_t hash);
 
@@ -112,6 +125,7 @@ class KvStore {
   double memoryShare() const { return arena_.share(); }
 
  private:
+  static constexpr int32_t kFetchedWordsMax = 16 * kLineWords;
   static constexpr uint32_t kTableMin = 1 << 12;
   // Slots of a filled table whose blocks are put in order at once: some milliseconds.
   static constexpr int64_t kSortedWords = 2 << 14;
@@ -126,8 +140,7 @@ class KvStore {
     const Text own = this->key(block);
     if (own.length != key.length) return false;
     const int32_t whole = key.length >> 2;
-    for (int32_t i = 0; i < whole; i++)
-      if (own.words[i] != key.words[i]) return false;
+    if (memcmp(own.words, key.words, static_cast<size_t>(whole) * 4) != 0) return false;
     return (key.length & 3) == 0 || own.words[whole] == lastWord(key.words[whole], key.length);
   }
 
@@ -138,7 +151,12 @@ class KvStore {
   void link(int32_t hash, int32_t block);
   bool rehash();
   int32_t allocate(int32_t keyLength, int32_t valueLength, int32_t extraWords);
-  int32_t withRoom(int32_t block, int32_t hash, int32_t valueLength, int32_t extraWords);
+  // The block, or a larger one with the same contents.
+  int32_t withRoom(int32_t block, int32_t hash, int32_t valueLength, int32_t extraWords) {
+    const bool fits = blockWords(key(block).length, valueLength) + extraWords <= wordsIn(at(block)[kSizesWord]);
+    return fits ? block : enlarge(block, hash, valueLength, extraWords);
+  }
+  int32_t enlarge(int32_t block, int32_t hash, int32_t valueLength, int32_t extraWords);
   void keepWhole(int32_t block) { arena_.keep(block, wordsIn(at(block)[kSizesWord])); }
   bool seekExpiry(int32_t block, double timeMs);
 

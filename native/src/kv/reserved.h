@@ -39,9 +39,11 @@ class ReservedWords {
 
   // The first `bytes` get large pages, too, which takes a fraction of a millisecond; where the system cannot do it, nothing changes.
   void join(size_t bytes) {
-#if defined(MADV_HUGEPAGE) && defined(MADV_COLLAPSE)
+#if defined(MADV_HUGEPAGE)
+    // MADV_COLLAPSE of Linux 6.1, which the headers of glibc before 2.37 lack.
+    constexpr int kCollapse = 25;
     madvise(words_, bytes, MADV_HUGEPAGE);
-    madvise(words_, bytes, MADV_COLLAPSE);
+    madvise(words_, bytes, kCollapse);
 #endif
   }
 
