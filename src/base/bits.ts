@@ -46,3 +46,8 @@ export function doubled<Numbers extends Int32Array | Float64Array>(numbers: Numb
   longer.set(numbers);
   return longer;
 }
+
+/** The little-endian word at any byte. A view would be slow: to ask a short array for its buffer makes V8 allocate one. */
+export function wordAt(bytes: Uint8Array, at: number): number {
+  return bytes[at] | (bytes[at + 1] << 8) | (bytes[at + 2] << 16) | (bytes[at + 3] << 24);
+}

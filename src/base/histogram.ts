@@ -54,14 +54,14 @@ export class Histogram {
     return this.count === 0 ? 0 : this.#words[SUM] / this.count;
   }
 
-  record(value: number): void {
+  record(value: number, times = 1): void {
     assert(value >= 0, 'a recorded value must not be negative');
     const words = this.#words;
     const bucket = BUCKETS + bucketOf(value);
-    words[bucket] = words[bucket] + 1;
-    words[SUM] = words[SUM] + value;
+    words[bucket] = words[bucket] + times;
+    words[SUM] = words[SUM] + times * value;
     if (value > words[MAX]) words[MAX] = value;
-    words[COUNT] = words[COUNT] + 1;
+    words[COUNT] = words[COUNT] + times;
   }
 
   /** The value below or at which a share `q` of all values lies; 0 when empty. */

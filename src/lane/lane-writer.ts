@@ -100,6 +100,10 @@ export class LaneWriter {
   /** Numbered records claimed since the last publish. */
   private claimed = 0;
   private session: number;
+  /** Position behind each numbered record in flight, by number: the records themselves have left the caches when they are freed. */
+  private readonly ends = new Int32Array(SESSION_INFLIGHT_MAX);
+  /** Records without a number that were claimed and not freed. */
+  private unnumbered = 0;
 
   constructor(lane: SharedArrayBuffer, firstNumber = 1) {
     this.capacity = dataCapacity(lane, LANE_DATA_BYTES);
@@ -143,6 +147,7 @@ export class LaneWriter {
     const offset = this.reserve(COMMAND_HEADER_BYTES + payloadBytes);
     if (offset < 0) return -1;
     this.writeHeader(offset >> 2, COMMAND_HEADER_BYTES + payloadBytes, type, lowWord(number), highWord(number));
+    this.ends[number & (SESSION_INFLIGHT_MAX - 1)] = this.cursor;
     this.claimed += 1;
     return offset + COMMAND_HEADER_BYTES;
   }
@@ -154,6 +159,7 @@ export class LaneWriter {
     const offset = this.reserve(size);
     if (offset < 0) return -1;
     this.writeHeader(offset >> 2, size, isResumed ? TYPE_RESUME_SESSION : TYPE_OPEN_SESSION, 0, 0);
+    this.unnumbered += 1;
     const payload = (offset + COMMAND_HEADER_BYTES) >> 2;
     for (let i = 0; i < 2; i++) {
       this.words[payload + i] = this.words[LANE_NONCE_WORD + i];
@@ -168,6 +174,7 @@ export class LaneWriter {
     const offset = this.reserve(COMMAND_HEADER_BYTES);
     if (offset < 0) return -1;
     this.writeHeader(offset >> 2, COMMAND_HEADER_BYTES, TYPE_CLOSE_SESSION, 0, 0);
+    this.unnumbered += 1;
     return offset + COMMAND_HEADER_BYTES;
   }
 
@@ -267,18 +274,20 @@ export class LaneWriter {
   /** The oldest `count` published records got their completions through the current route: their bytes may be reused. */
   free(count: number): void {
     assert(count >= 0, 'records freed are counted');
-    let position = this.oldest;
-    let numbered = 0;
-    for (let n = 0; n < count; n += 1) {
-      assert(position !== this.tail, 'a record was freed that was never published');
-      const word = this.wordOf(this.pastPadding(position));
-      if (!isUnnumbered(this.words[word + 1] >>> RECORD_TYPE_SHIFT)) numbered += 1;
-      position = this.behind(position);
-    }
-    this.oldest = position;
-    this.numbers[OLDEST] = this.numbers[OLDEST] + numbered;
+    let left = count;
+    for (; left > 0 && this.unnumbered > 0; left -= 1) this.freeOldest();
+    assert(left <= this.inFlight, 'a record was freed that was never published');
+    this.numbers[OLDEST] = this.numbers[OLDEST] + left;
+    if (left > 0) this.oldest = this.ends[(this.numbers[OLDEST] - 1) & (SESSION_INFLIGHT_MAX - 1)];
     storeNumber(this.words, LANE_OLDEST_WORD, this.numbers[OLDEST]);
-    assert(this.numbers[OLDEST] <= this.numbers[NEXT], 'a number was freed that was never given');
+  }
+
+  private freeOldest(): void {
+    assert(this.oldest !== this.tail, 'a record was freed that was never published');
+    const word = this.wordOf(this.pastPadding(this.oldest));
+    if (isUnnumbered(this.words[word + 1] >>> RECORD_TYPE_SHIFT)) this.unnumbered -= 1;
+    else this.numbers[OLDEST] = this.numbers[OLDEST] + 1;
+    this.oldest = this.behind(this.oldest);
   }
 
   /** Reads published from now on wait until everything below `slot` is applied where they run. */

@@ -26,7 +26,8 @@ type Fail = (error: SynodError) => void;
 
 /** Admitted callers that may stay in the array of the line before it is compacted. */
 const LINE_SLACK = 1024;
-const POLL_LIMIT = 4096;
+/** Replies that are made before their callers get them: so many are still in the caches then. */
+const POLL_LIMIT = 1024;
 /** Taking commands back costs time for each: not at every deadline of a line that stands still. */
 const TAKE_BACK_PAUSE_MS = 25;
 const NOTHING = new Uint8Array(0);

@@ -319,7 +319,8 @@ export class LogWriter implements Log {
       this.#offset = this.#open;
     } else {
       const end = align(this.#offset, LOG_BLOCK_BYTES);
-      this.#store.bytes[this.#chunk].fill(0, this.#offset, align(this.#offset, this.#unitBytes));
+      // V8 fills shared memory element by element.
+      this.#store.words[this.#chunk].fill(0, this.#offset >> 2, align(this.#offset, this.#unitBytes) >> 2);
       this.#queue.push(this.#chunk, this.#open, this.#offset - this.#open, this.#openRecords, this.#segment);
       this.#store.extend(this.#chunk, end);
       this.#offset = end;

@@ -16,7 +16,7 @@
  *
  * Revisions come from one counter of the machine: each change of any key takes the next one.
  */
-import { fromWords, highWord } from '../base/bits.ts';
+import { fromWords, highWord, wordAt } from '../base/bits.ts';
 import { SynodError } from '../base/errors.ts';
 import { KEY_BYTES_MAX } from '../limits.ts';
 
@@ -156,10 +156,10 @@ function write(target: Uint8Array, at: number, part: Bytes): void {
 }
 
 function decodeReply(reply: Uint8Array): KvReply {
-  const view = new DataView(reply.buffer, reply.byteOffset, reply.byteLength);
-  const status = STATUSES[view.getInt32(0, true)] ?? 'malformed';
-  const revision = fromWords(view.getInt32(8, true), view.getInt32(12, true));
+  if (reply.length < KV_REPLY_BYTES) throw new RangeError('These bytes are too few for a reply of the kv machine.');
+  const status = STATUSES[wordAt(reply, 0)] ?? 'malformed';
+  const revision = fromWords(wordAt(reply, 8), wordAt(reply, 12));
   const rest = reply.length - KV_REPLY_BYTES;
-  const number = rest === 8 ? fromWords(view.getInt32(16, true), view.getInt32(20, true)) : undefined;
+  const number = rest === 8 ? fromWords(wordAt(reply, 16), wordAt(reply, 20)) : undefined;
   return { status, revision, value: status === 'ok' && rest > 0 ? reply.slice(KV_REPLY_BYTES) : undefined, number };
 }

@@ -255,9 +255,8 @@ export class GroupHost {
   /** What the machine waits for happens though nobody writes: one batch without commands at a time says that log time has passed. */
   #tellTime(): number {
     const driver = this.driver;
-    if (!driver.canPropose(this.#batchBytes)) return 0;
     const due = driver.applier.dueMs;
-    if (due === Number.POSITIVE_INFINITY) return 0;
+    if (due === Number.POSITIVE_INFINITY || !driver.canPropose(this.#batchBytes)) return 0;
     this.#updateLogTime();
     if (due !== this.#toldDue) this.#tellings = 0;
     const next = this.#toldMs + (this.#tellings < TELLINGS_MAX ? 1 : TELLING_PAUSE_MS);

@@ -108,9 +108,7 @@ export class GroupSnapshots {
     this.#options = options;
     this.driver = driver;
     this.#schedule = new SnapshotSchedule({
-      get everyBytes() {
-        return intervalOf(options);
-      },
+      everyBytes: intervalOf(options),
       everyMs,
       self: driver.replica.state.configuration.self,
       prng,
@@ -313,10 +311,11 @@ export class GroupSnapshots {
     }
   }
 
-  /** Figures of the newest one and of the medium. Only what tells something: a medium that fails here fails again where it matters. */
+  /** Figures of the newest one and of the medium, and the interval that follows from its size. Only what tells something: a medium that fails here fails again where it matters. */
   #describe(): void {
     const { medium } = this.#options;
     const { snapshotWatermark, snapshotBytes } = this.driver.replica.state;
+    this.#schedule.everyBytes = intervalOf(this.#options);
     this.figures[SNAPSHOT_WATERMARK] = snapshotWatermark;
     this.figures[SNAPSHOT_BYTES] = snapshotBytes;
     this.figures[SNAPSHOT_PUBLISHED_COUNT] = this.taker.published;

@@ -22,6 +22,8 @@ export interface ScheduleOptions {
 }
 
 export class SnapshotSchedule {
+  /** As in the options at first; it may follow the size of the images. */
+  everyBytes: number;
   readonly #options: ScheduleOptions;
   #jitter: number;
   #position: LogPosition = -1;
@@ -33,6 +35,7 @@ export class SnapshotSchedule {
   constructor(options: ScheduleOptions) {
     assert(options.everyBytes >= 0 && options.everyMs >= 0, 'intervals are not negative');
     this.#options = options;
+    this.everyBytes = options.everyBytes;
     this.#jitter = draw(options.prng);
   }
 
@@ -44,7 +47,8 @@ export class SnapshotSchedule {
     if (this.#atMs < 0) this.#atMs = nowMs;
     if (this.#position < 0) this.#position = first;
     if (this.#retryAtMs >= 0) return nowMs >= this.#retryAtMs;
-    const { everyBytes, everyMs, self } = this.#options;
+    const { everyBytes } = this;
+    const { everyMs, self } = this.#options;
     const patience = 1 + STAGGER * self + this.#jitter + (isLeader ? LEADER_DELAY : 0);
     if (everyBytes > 0 && position - this.#position >= everyBytes * patience) {
       if (this.#duePosition < 0) this.#duePosition = position;
@@ -56,7 +60,7 @@ export class SnapshotSchedule {
   /** One was begun, or there was nothing to take. What it waited for its turn is taken off the next interval, but for one interval at most. */
   begun(position: LogPosition, nowMs: number): void {
     const due = this.#duePosition < 0 ? position : this.#duePosition;
-    this.#position = Math.max(due, position - this.#options.everyBytes);
+    this.#position = Math.max(due, position - this.everyBytes);
     this.#duePosition = -1;
     this.#atMs = nowMs;
     this.#retryAtMs = -1;

@@ -2,7 +2,7 @@
  * The typed store on a handle: every call becomes one command or query of the kv machine, sent to the shard of its key. Declarations for programs:
  * store/types.
  */
-import { fromWords } from '../base/bits.ts';
+import { fromWords, wordAt } from '../base/bits.ts';
 import { SynodError } from '../base/errors.ts';
 import { shardOf } from '../engine/placement.ts';
 import type { ReadOptions } from '../lane/options.ts';
@@ -227,7 +227,5 @@ function isPlain({ ttlMs, lease, held, id, if: expected }: PutOptions & Named & 
 }
 
 function revisionIn(reply: Uint8Array): number {
-  const at = KV_REPLY_REVISION_BYTE;
-  const low = reply[at] | (reply[at + 1] << 8) | (reply[at + 2] << 16) | (reply[at + 3] << 24);
-  return fromWords(low, reply[at + 4] | (reply[at + 5] << 8) | (reply[at + 6] << 16));
+  return fromWords(wordAt(reply, KV_REPLY_REVISION_BYTE), wordAt(reply, KV_REPLY_REVISION_BYTE + 4));
 }

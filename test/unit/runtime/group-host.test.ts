@@ -241,6 +241,7 @@ function recovering() {
     },
     appliedWatermark: 4,
     applyChosen: () => 0,
+    applier: { dueMs: Number.POSITIVE_INFINITY },
     canPropose: () => false,
   };
   const sessions = new SessionTable();
