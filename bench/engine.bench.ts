@@ -20,6 +20,7 @@ import { EngineFigures } from './engine-figures.ts';
 import { DEFAULTS, type Settings } from './flags.ts';
 import { type BenchCase, type Context, type Subject, windowed } from './harness.ts';
 import { type Call, PromiseLoad } from './promise-load.ts';
+import { writeKeys } from './query-mix.ts';
 import { RawMedium } from './raw-medium.ts';
 import type { Figures } from './row.ts';
 import { ThreadLoad } from './thread-load.ts';
@@ -146,6 +147,7 @@ async function slotSubject(
   const measured = new EngineFigures(engine, scratch());
   const cluster = await engine.open();
   await engine.awaitLeaders();
+  if (operation === 'reads') await writeKeys(cluster, engine.promiseCommands());
   const load = new PromiseLoad(makeCall(engine, cluster), inFlight, latency);
   load.start();
   await warmUp((ms) => load.window(ms), settings.seconds);

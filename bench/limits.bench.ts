@@ -6,10 +6,13 @@
  *   raw-ring            one thread, one ring and one machine per replica: each command published and applied once per ring
  *   thread-wake         a futex round trip between two threads, the floor under every hand-over that parks
  */
+
+import { loadNative } from '../src/addon/native-binding.ts';
 import { Histogram } from '../src/base/histogram.ts';
 import { CommandTable } from '../src/cli/load/command-table.ts';
+import { nativeOpener } from '../src/group/native-machine.ts';
 import { LOG_BLOCK_BYTES } from '../src/limits.ts';
-import { createMachine } from '../src/machines/kv.ts';
+import { createMachine } from '../src/machines/kv-native.ts';
 import { majority } from '../src/paxos/quorum.ts';
 import type { Settings } from './flags.ts';
 import { type BenchCase, type Context, type Subject, windowed } from './harness.ts';
@@ -75,7 +78,10 @@ async function rawQuorumAppend({ settings, scratch }: Context): Promise<Subject>
 const RING_COMMANDS = 50_000;
 
 function openRawRing({ replicas, keys, payload, seed }: Settings): RawRing {
-  const machines = Array.from({ length: replicas }, (_, replicaIndex) => createMachine({ groupId: 0, replicaIndex }));
+  const openNative = nativeOpener(loadNative('auto').binding, 0, 0);
+  const machines = Array.from({ length: replicas }, (_, replicaIndex) =>
+    createMachine({ groupId: 0, replicaIndex, openNative }),
+  );
   return new RawRing(machines, CommandTable.ofOneShard(keys, payload, seed));
 }
 

@@ -4,7 +4,7 @@
  *   lane-*      one lane per shard kept full, at the node that leads all shards, or at one that forwards
  *   promise-*   a promise per command, 10,000 in flight
  *   lone-*      one command at a time       ratio to raw-quorum-append + a loopback round trip + four thread wakes of the same run
- *   read-*      by consistency, 1,000 in flight
+ *   read-*      linearizable gets of keys that were written before: 1,000 promises in flight, or lanes kept full
  *   failover    kill -9 of the leader's process, again and again
  *   change      a member loses its vote and gets it back, again and again
  *   replace     a new node takes the place of one with `--state-mb`       backup      of that state, and a new directory from it
@@ -12,7 +12,8 @@
  *   idle        shards that nobody uses: processor time of all nodes, and the first command after the rest
  */
 import { Histogram } from '../src/base/histogram.ts';
-import { awaitAnswers, drive, makeClients, refusedBy } from '../src/cli/load/drive.ts';
+import { CommandTable } from '../src/cli/load/command-table.ts';
+import { awaitAnswers, completedBy, drive, makeClients, refusedBy } from '../src/cli/load/drive.ts';
 import { LOG_BLOCK_BYTES } from '../src/limits.ts';
 import { DEFAULTS, type Settings } from './flags.ts';
 import { type BenchCase, type Context, type Subject, windowed } from './harness.ts';
@@ -23,8 +24,10 @@ import { failoverCase, restartCase } from './nodes-failover.ts';
 import { idleCase } from './nodes-idle.ts';
 import { type NodesPlan, NodesUnderLoad } from './nodes-under-load.ts';
 import { type Call, PromiseLoad } from './promise-load.ts';
+import { QueryMix, writeKeys } from './query-mix.ts';
 import { RawMedium } from './raw-medium.ts';
 import type { Figures } from './row.ts';
+import { warmUp } from './thread-time.ts';
 
 const WINDOW_MS = 50;
 const LONE_PER_WINDOW = 16;
@@ -66,6 +69,7 @@ export function nodesCases(): BenchCase[] {
     windowed('nodes', 'read-linearizable', (context) =>
       callSubject(context, 'reads', READS_IN_FLIGHT, read('linearizable')),
     ),
+    windowed('nodes', 'read-lanes', (context) => laneSubject(context, { leader: 'here', options: {} }, 'linearizable')),
     failoverCase(),
     ...changeCases(),
     restartCase(),
@@ -95,14 +99,18 @@ function conditions(nodes: NodesUnderLoad, settings: Settings): Figures {
   };
 }
 
-async function laneSubject(context: Context, variant: Variant): Promise<Subject> {
+async function laneSubject(context: Context, variant: Variant, reads?: 'linearizable'): Promise<Subject> {
   const { settings } = context;
   const latency = new Histogram();
   const nodes = await open(context, variant);
-  const clients = makeClients(nodes.node, nodes.tables, settings.inFlight, latency);
+  if (reads !== undefined) await writeKeys(nodes.node, nodes.promiseCommands());
+  const queriesOf = (table: CommandTable) => new QueryMix(CommandTable.toPromiseCommands([table]), settings.seed);
+  const mixes = reads === undefined ? nodes.tables : nodes.tables.map(queriesOf);
+  const clients = makeClients(nodes.node, mixes, settings.inFlight, latency, reads && { reads });
   await awaitAnswers(clients);
+  await warmUp((ms) => drive(clients, ms), settings.seconds);
   return {
-    operation: 'commands',
+    operation: reads === undefined ? 'commands' : 'reads',
     isAsync: true,
     latency,
     window: () => drive(clients, WINDOW_MS),
@@ -110,6 +118,7 @@ async function laneSubject(context: Context, variant: Variant): Promise<Subject>
       ...conditions(nodes, settings),
       inFlight: settings.inFlight,
       refused: refusedBy(clients),
+      ...(reads && { missingShare: clients.reduce((sum, { failed }) => sum + failed, 0) / completedBy(clients) }),
     }),
     close: () => nodes.close(),
   };
@@ -140,7 +149,9 @@ async function callSubject(context: Context, operation: string, slots: number, m
     inFlight,
     latency,
   );
+  if (operation === 'reads') await writeKeys(nodes.node, parts);
   load.start();
+  await warmUp((ms) => load.window(ms), settings.seconds);
   return {
     operation,
     isAsync: true,

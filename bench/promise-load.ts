@@ -3,6 +3,9 @@
  */
 import type { Histogram } from '../src/base/histogram.ts';
 
+/** One slot in so many is timed: the clock would take a tenth of a call. */
+const TIMED_EACH = 8;
+
 export type Call = (slot: number) => Promise<unknown>;
 
 /** One call after the other for `ms`; returns how many there were. */
@@ -45,6 +48,7 @@ export class PromiseLoad {
   start(): void {
     for (let slot = 0; slot < this.#starts.length; slot++) {
       this.#running++;
+      this.#starts[slot] = performance.now();
       this.#issue(slot);
     }
   }
@@ -70,15 +74,21 @@ export class PromiseLoad {
   }
 
   #issue(slot: number): void {
-    this.#starts[slot] = performance.now();
     this.#call(slot).then(this.#onSettled[slot], this.#onRejected);
   }
 
   #settle(slot: number): void {
-    this.#latency.record((performance.now() - this.#starts[slot]) * 1e3);
+    if (slot % TIMED_EACH === 0) this.#time(slot);
     this.completed++;
     if (this.#isOpen) this.#issue(slot);
     else this.#leave();
+  }
+
+  /** One call of the slot ends, and the next begins. */
+  #time(slot: number): void {
+    const now = performance.now();
+    this.#latency.record((now - this.#starts[slot]) * 1e3);
+    this.#starts[slot] = now;
   }
 
   #leave(): void {

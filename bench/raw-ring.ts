@@ -1,51 +1,43 @@
 /**
- * The engine's data path without Paxos, log and threads: every command is claimed, written and published once per replica's
- * ring, polled and applied to that replica's machine. One thread does it all.
+ * The engine's data path without Paxos, log and threads: every command is claimed and written once per replica's ring, then
+ * published, polled and applied to that replica's machine in batches. One thread does it all.
  * @hot
  */
 
+import { align } from '../src/base/bits.ts';
 import type { CommandTable } from '../src/cli/load/command-table.ts';
-import type { Command, Reply, StateMachine } from '../src/group/state-machine.ts';
+import { emptyCommand, emptyReply, GatheredCommands, ReplyRun } from '../src/group/command-batch.ts';
+import type { StateMachine } from '../src/group/state-machine.ts';
+import { BATCH_COMMANDS_MAX } from '../src/limits.ts';
 import { KV_OK } from '../src/machines/kv-commands.ts';
-import { COMMAND_HEADER_BYTES, TYPE_COMMAND } from '../src/memory/descriptor.ts';
+import { COMMAND_HEADER_BYTES, RECORD_ALIGNMENT, REPLY_HEADER_BYTES, TYPE_COMMAND } from '../src/memory/descriptor.ts';
 import { createRing, RingConsumer, RingProducer } from '../src/memory/ring.ts';
 
-const RING_BYTES = 1 << 20;
-const REPLY_BYTES = 4096;
+const RING_BYTES_MIN = 1 << 16;
 /** Commands per turn of each side, as many as a batch holds. */
-const TURN_COMMANDS = 100;
+const TURN_COMMANDS = BATCH_COMMANDS_MAX;
 
 export class RawRing {
   readonly #producers: readonly RingProducer[];
   readonly #consumers: readonly RingConsumer[];
   readonly #machines: readonly StateMachine[];
   readonly #table: CommandTable;
-  readonly #command: Command;
-  readonly #reply: Reply;
+  readonly #batch = new GatheredCommands();
+  readonly #replies = new ReplyRun();
+  readonly #command = emptyCommand();
+  readonly #reply = emptyReply(this.#replies.bytes);
   /** Commands that the first machine answered with another status than OK. */
   refused = 0;
   #replyHash = 0;
 
   constructor(machines: readonly StateMachine[], table: CommandTable) {
-    const rings = machines.map(() => createRing(RING_BYTES));
+    const turnBytes = TURN_COMMANDS * (COMMAND_HEADER_BYTES + table.payloadBytes);
+    const rings = machines.map(() => createRing(Math.max(RING_BYTES_MIN, 2 ** Math.ceil(Math.log2(2 * turnBytes)))));
     this.#machines = machines;
     this.#table = table;
     this.#producers = rings.map((ring) => new RingProducer(ring));
     this.#consumers = rings.map((ring) => new RingConsumer(ring));
-    const { bytes, words } = this.#consumers[0];
-    this.#command = {
-      bytes,
-      words,
-      offset: 0,
-      length: table.payloadBytes,
-      session: 1,
-      number: 0,
-      logTimeMs: 1,
-      slot: 0,
-    };
-    const replyBytes = new Uint8Array(REPLY_BYTES);
-    const replyWords = new Int32Array(replyBytes.buffer);
-    this.#reply = { bytes: replyBytes, words: replyWords, offset: 0, capacity: REPLY_BYTES, length: 0 };
+    this.#batch.lengths.fill(table.payloadBytes);
   }
 
   /** Hash of all replies so far. */
@@ -72,28 +64,50 @@ export class RawRing {
         const producer = this.#producers[ring];
         const offset = producer.claim(size, TYPE_COMMAND);
         this.#table.write(producer.words, (offset + COMMAND_HEADER_BYTES) >> 2);
-        producer.publish();
       }
     }
+    for (let ring = 0; ring < this.#producers.length; ring++) this.#producers[ring].publish();
   }
 
   #apply(ring: number): void {
     const consumer = this.#consumers[ring];
+    const batch = this.#batch;
+    batch.bytes = consumer.bytes;
+    batch.words = consumer.words;
+    batch.count = 0;
+    for (let offset = consumer.next(); offset >= 0; offset = consumer.next())
+      batch.offsets[batch.count++] = offset + COMMAND_HEADER_BYTES;
+    this.#replies.clear();
     const machine = this.#machines[ring];
+    if (machine.applyBatch === undefined) this.#applyEach(machine);
+    else machine.applyBatch(batch, this.#replies);
+    consumer.release();
+    if (ring === 0) this.#learn();
+  }
+
+  #applyEach(machine: StateMachine): void {
+    const { bytes, words, offsets, count } = this.#batch;
     const command = this.#command;
-    const reply = this.#reply;
-    command.bytes = consumer.bytes;
-    command.words = consumer.words;
-    for (let offset = consumer.next(); offset >= 0; offset = consumer.next()) {
-      command.offset = offset + COMMAND_HEADER_BYTES;
-      reply.length = 0;
-      machine.apply(command, reply);
-      if (ring === 0) {
-        this.#table.learn(0, reply.bytes, reply.offset);
-        if (reply.words[0] !== KV_OK) this.refused++;
-      }
-      this.#replyHash = Math.imul(this.#replyHash ^ reply.words[0] ^ reply.length, 31);
-      consumer.release();
+    command.bytes = bytes;
+    command.words = words;
+    command.length = this.#table.payloadBytes;
+    for (let n = 0; n < count; n++) {
+      command.offset = offsets[n];
+      this.#reply.offset = this.#replies.offset;
+      machine.apply(command, this.#reply);
+      this.#replies.end(this.#reply.length);
+    }
+  }
+
+  #learn(): void {
+    const { bytes, words, count } = this.#replies;
+    for (let n = 0, at = 0; n < count; n++) {
+      const size = words[at >> 2];
+      const status = words[(at + REPLY_HEADER_BYTES) >> 2];
+      this.#table.learn(0, bytes, at + REPLY_HEADER_BYTES);
+      if (status !== KV_OK) this.refused++;
+      this.#replyHash = Math.imul(this.#replyHash ^ status ^ size, 31);
+      at += align(size, RECORD_ALIGNMENT);
     }
   }
 }

@@ -8,7 +8,7 @@
  * @hot
  */
 import { assert } from '../../base/assert.ts';
-import { fromWords, highWord } from '../../base/bits.ts';
+import { fromWords, highWord, wordAt } from '../../base/bits.ts';
 import type { Prng } from '../../base/prng.ts';
 import { AUDIT_HEADER_BYTES } from '../../machines/audit.ts';
 import { mixDigest } from '../../machines/audit-report.ts';
@@ -104,7 +104,7 @@ export class CommandMix implements LoadMix {
       this.failed += 1;
       return;
     }
-    const status = readWord(bytes, offset);
+    const status = wordAt(bytes, offset);
     if (this.#opOf[number & this.#mask] === KV_SWAP) {
       if (status === KV_OK) this.swapped += 1;
       else if (status === KV_CONFLICT) this.conflicts += 1;
@@ -112,10 +112,10 @@ export class CommandMix implements LoadMix {
     } else if (status !== KV_OK) {
       this.failed += 1;
     }
-    const low = readWord(bytes, offset + KV_REPLY_REVISION_BYTE);
+    const low = wordAt(bytes, offset + KV_REPLY_REVISION_BYTE);
     this.#revisions[this.#keyOf[number & this.#mask]] = fromWords(
       low,
-      readWord(bytes, offset + KV_REPLY_REVISION_BYTE + 4),
+      wordAt(bytes, offset + KV_REPLY_REVISION_BYTE + 4),
     );
   }
 
@@ -127,8 +127,4 @@ export class CommandMix implements LoadMix {
     this.#random[0] = state;
     return state;
   }
-}
-
-function readWord(bytes: Uint8Array, at: number): number {
-  return bytes[at] | (bytes[at + 1] << 8) | (bytes[at + 2] << 16) | (bytes[at + 3] << 24);
 }

@@ -57,8 +57,6 @@ export class DemoClient {
   /** Publish time of each command in flight, milliseconds, by number. */
   readonly #publishedMs: Float64Array;
   readonly #mask: number;
-  /** [time of the poll] */
-  readonly #now = new Float64Array(1);
   readonly #onCompleted: OnCompleted;
 
   constructor(id: number, lane: LoadLane, mix: LoadMix, ledger: IssuedLedger, latency: Histogram, inFlightMax: number) {
@@ -87,11 +85,12 @@ export class DemoClient {
     const mix = this.#mix;
     const room = this.#inFlightMax - ledger.unknown;
     const wanted = limit < room ? limit : room;
+    const { memory, words } = lane;
     let issued = 0;
     while (issued < wanted) {
       const offset = lane.claim(mix.payloadBytes);
       if (offset < 0) break;
-      mix.encode(lane.memory, lane.words, offset, ledger.issued + 1);
+      mix.encode(memory, words, offset, ledger.issued + 1);
       ledger.issue(mix.digest);
       issued += 1;
     }
@@ -108,8 +107,23 @@ export class DemoClient {
 
   /** Takes up to `limit` completions. Returns how many. */
   poll(limit: number): number {
-    this.#now[0] = performance.now();
-    return this.lane.poll(this.#onCompleted, limit);
+    const first = this.ledger.acknowledged + 1;
+    const count = this.lane.poll(this.#onCompleted, limit);
+    if (count > 0) this.#time(first & this.#mask, count);
+    return count;
+  }
+
+  /** Commands that were published together and are polled together took the same time, and are recorded at once. */
+  #time(first: number, count: number): void {
+    const now = performance.now();
+    const times = this.#publishedMs;
+    const mask = this.#mask;
+    for (let from = 0, to = 1; to <= count; to++) {
+      const publishedMs = times[(first + from) & mask];
+      if (to < count && times[(first + to) & mask] === publishedMs) continue;
+      this.#latency.record((now - publishedMs) * US_PER_MS, to - from);
+      from = to;
+    }
   }
 
   #complete(number: number, status: number, bytes: Uint8Array, offset: number, length: number): void {
@@ -121,7 +135,6 @@ export class DemoClient {
       this.refusedStatus = status;
     }
     ledger.acknowledge();
-    this.#latency.record((this.#now[0] - this.#publishedMs[number & this.#mask]) * US_PER_MS);
     this.#mix.learn(number, bytes, offset, length);
   }
 }

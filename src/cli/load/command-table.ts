@@ -9,6 +9,7 @@
  * @hot
  */
 import { assert } from '../../base/assert.ts';
+import { wordAt } from '../../base/bits.ts';
 import { Prng } from '../../base/prng.ts';
 import { KV_OPERAND_WORD, KV_REPLY_REVISION_BYTE } from '../../machines/kv-commands.ts';
 import type { LoadMix } from '../demo/demo-client.ts';
@@ -36,12 +37,8 @@ export class CommandTable implements LoadMix {
   readonly #keys: KeyTable;
   readonly #words: Int32Array;
   readonly #wordsEach: number;
-  /** Key of each template. */
-  readonly #keyOf: Int32Array;
-  /** 1 for templates that carry an expected revision. */
-  readonly #isSwap: Uint8Array;
-  /** Last revision seen per key, two words each. */
-  readonly #revisions: Int32Array;
+  /** Per template, the word at which the swap of its key expects a revision; for counters, a spare one behind all templates. */
+  readonly #revisionAt: Int32Array;
   /** Of the command sent last, and of the reply learned last: replies come in the order of commands. */
   #template = 0;
   #learned = 0;
@@ -53,10 +50,8 @@ export class CommandTable implements LoadMix {
     this.firstKey = keys.first;
     this.#keys = keys;
     this.#wordsEach = payloadBytes / 4;
-    this.#words = new Int32Array(templates * this.#wordsEach);
-    this.#isSwap = new Uint8Array(templates);
-    this.#revisions = new Int32Array(keys.count * 2);
-    this.#keyOf = new Int32Array(templates);
+    this.#words = new Int32Array((templates + 1) * this.#wordsEach);
+    const swapOf = new Int32Array(keys.count).fill(templates);
     const order = shuffled(templates, new Prng(seed).fork(`shard-${keys.shard}`));
     const bytes = new Uint8Array(this.#words.buffer);
     for (let template = 0; template < templates; template++) {
@@ -65,9 +60,10 @@ export class CommandTable implements LoadMix {
       const encoded = encodeTemplate(kind, this.#keyBytes(key), payloadBytes);
       assert(encoded.length === payloadBytes, 'every command has the asked-for length');
       bytes.set(encoded, template * payloadBytes);
-      this.#keyOf[template] = key;
-      this.#isSwap[template] = kind === TEMPLATE_SWAP ? 1 : 0;
+      if (kind === TEMPLATE_SWAP) swapOf[key] = template;
     }
+    // reason: made once, before the run
+    this.#revisionAt = order.map((n) => swapOf[Math.floor(n / TEMPLATES_PER_KEY)] * this.#wordsEach + KV_OPERAND_WORD);
   }
 
   /** Tables of all shards; `keys` keys in all. */
@@ -92,26 +88,26 @@ export class CommandTable implements LoadMix {
 
   /** Moves on to the next command; its reply will be learned in turn. */
   next(): void {
-    this.#template = this.#template + 1 === this.#keyOf.length ? 0 : this.#template + 1;
+    this.#template = this.#template + 1 === this.#revisionAt.length ? 0 : this.#template + 1;
   }
 
   /** Writes the command at hand from word `to` on. */
   write(words: Int32Array, to: number): void {
-    const from = this.#template * this.#wordsEach;
+    const count = this.#wordsEach;
+    const from = this.#template * count;
     const source = this.#words;
-    for (let word = 0; word < this.#wordsEach; word++) words[to + word] = source[from + word];
-    if (this.#isSwap[this.#template] === 0) return;
-    const key = this.#keyOf[this.#template] * 2;
-    words[to + KV_OPERAND_WORD] = this.#revisions[key];
-    words[to + KV_OPERAND_WORD + 1] = this.#revisions[key + 1];
+    for (let word = 0; word < count; word += 2) {
+      words[to + word] = source[from + word];
+      words[to + word + 1] = source[from + word + 1];
+    }
   }
 
   /** Takes the reply, at byte `offset`, of the oldest command that was not learned. */
   learn(_number: number, bytes: Uint8Array, offset: number): void {
-    this.#learned = this.#learned + 1 === this.#keyOf.length ? 0 : this.#learned + 1;
-    const key = this.#keyOf[this.#learned] * 2;
-    this.#revisions[key] = wordAt(bytes, offset + KV_REPLY_REVISION_BYTE);
-    this.#revisions[key + 1] = wordAt(bytes, offset + KV_REPLY_REVISION_BYTE + 4);
+    this.#learned = this.#learned + 1 === this.#revisionAt.length ? 0 : this.#learned + 1;
+    const at = this.#revisionAt[this.#learned];
+    this.#words[at] = wordAt(bytes, offset + KV_REPLY_REVISION_BYTE);
+    this.#words[at + 1] = wordAt(bytes, offset + KV_REPLY_REVISION_BYTE + 4);
   }
 
   /** Puts and increments of these tables, shard after shard in turn, for callers that pass bytes. */
@@ -137,10 +133,6 @@ export class CommandTable implements LoadMix {
   }
 }
 
-function wordAt(bytes: Uint8Array, at: number): number {
-  return bytes[at] | (bytes[at + 1] << 8) | (bytes[at + 2] << 16) | (bytes[at + 3] << 24);
-}
-
 function kindOf(template: number): number {
   const isCounter = (template >> 1) % KEYS_TOGETHER === KEYS_TOGETHER - 1;
   if (isCounter) return TEMPLATE_INCREMENT;
@@ -148,7 +140,7 @@ function kindOf(template: number): number {
 }
 
 /** The numbers below `count` in random order (Fisher, Yates). */
-function shuffled(count: number, prng: Prng): Int32Array {
+export function shuffled(count: number, prng: Prng): Int32Array {
   const order = new Int32Array(count);
   for (let index = 0; index < count; index++) {
     const other = prng.range(0, index + 1);

@@ -4,7 +4,7 @@
  *   turn, turn, … (each lane: poll, fill) ── nothing moved: nap ── turn over: setImmediate, for the coordinator
  */
 import type { Histogram } from '../../base/histogram.ts';
-import type { Cluster } from '../../index.ts';
+import type { Cluster, LaneOptions } from '../../index.ts';
 import { DemoClient, type LoadMix } from '../demo/demo-client.ts';
 import { IssuedLedger } from '../demo/issued-ledger.ts';
 
@@ -22,10 +22,11 @@ export function makeClients(
   mixes: readonly (LoadMix & { readonly firstKey: string })[],
   inFlight: number,
   latency: Histogram,
+  options?: LaneOptions,
 ): DemoClient[] {
   const share = Math.max(1, Math.floor(inFlight / mixes.length));
   return mixes.map(
-    (mix, id) => new DemoClient(id, handle.lane(mix.firstKey), mix, new IssuedLedger(share), latency, share),
+    (mix, id) => new DemoClient(id, handle.lane(mix.firstKey, options), mix, new IssuedLedger(share), latency, share),
   );
 }
 
