@@ -17,6 +17,8 @@ import { EVENTS_FD, type RunEvent } from './run-files.ts';
 
 /** Longest silence between two events of the child. A suite is one `.run()`. */
 const SUITE_MS_MAX = 300_000;
+/** A child that has told all its results has so long to exit. One that does not is ended and named; its results stand. */
+const EXIT_MS_MAX = 20_000;
 /** Runs only when an argument names it: long simulations and soak tests. */
 const LONG_SUFFIX = '.long.test.js';
 /** Files that import this do more with `--long`. */
@@ -160,7 +162,8 @@ function runFiles(files: string[], options: Options, totals: Totals, output: 'in
   let watchdog = setTimeout(bite, options.suiteMs);
   readEvents(child.stdio[EVENTS_FD] as Readable, (event) => {
     clearTimeout(watchdog);
-    if (!hung) watchdog = setTimeout(bite, options.suiteMs);
+    if (!hung)
+      watchdog = setTimeout(bite, event.kind === 'end' ? Math.min(EXIT_MS_MAX, options.suiteMs) : options.suiteMs);
     if (event.kind === 'begin') {
       fileIndex = event.fileIndex;
       file = relative(options.root, files[fileIndex] as string);
@@ -180,7 +183,8 @@ function runFiles(files: string[], options: Options, totals: Totals, output: 'in
     child.once('close', (code, signal) => {
       clearTimeout(watchdog);
       process.stdout.write(Buffer.concat(said));
-      if (done && code === 0) return settle(files.length);
+      if (done && hung) console.log(`\nthe process did not exit after all results of ${file}: it was ended`);
+      if (done && (code === 0 || hung)) return settle(files.length);
       totals.failed++;
       totals.failing.add(file);
       if (hung) console.log(`\n✘ HUNG: ${where} gave no result in ${options.suiteMs} ms`);

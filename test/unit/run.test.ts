@@ -47,6 +47,13 @@ test('the files that failed are named just above the last line', ({ root }) => {
   assert.match(run(root, fixtures, '--jobs=1').output, /failed: a.test.js\nfailed: b.test.js\n1 passed, 2 failed/);
 });
 
+test('a process that does not exit after its last result is ended and named', ({ root }) => {
+  const stays = `${PASSING}process.on('exit', () => { for (;;); });`;
+  const { output, last } = run(root, { 'a.test.js': stays }, '--suite-ms=5000');
+  assert.match(output, 'did not exit after all results of a.test.js');
+  assert.is(last, '1 passed, 0 failed');
+});
+
 test('succeeds only where something passed and nothing failed', ({ root }) => {
   const result = run(root, { 'a.test.js': PASSING });
   assert.is(result.last, '1 passed, 0 failed');
