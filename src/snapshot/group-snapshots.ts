@@ -273,10 +273,11 @@ export class GroupSnapshots {
     const interval = intervalOf(this.#options);
     const bound = Math.max(HELD_INTERVALS * interval, HELD_SNAPSHOTS * snapshotBytes, LOG_SEGMENT_BYTES);
     const isHeld = position - this.#heldFrom < Math.min(bound, heldBytesMax);
-    const needed = Math.min(
-      replica.catchUp.neededBy(ALIVE_TIMEOUTS * timing.electionTimeoutTicks),
-      this.sender.servedFrom,
-    );
+    // At rest hardly a tick passes, so what a member lacked long ago would pass for news. A leader rests only while nobody lags.
+    const lacked = replica.state.isResting
+      ? replica.commitWatermark
+      : replica.catchUp.neededBy(ALIVE_TIMEOUTS * timing.electionTimeoutTicks);
+    const needed = Math.min(lacked, this.sender.servedFrom);
     const point = isHeld ? Math.min(this.taker.releasable, needed) : this.taker.releasable;
     if (point > truncationPoint) replica.snapshotPublished(snapshotWatermark, snapshotBytes, point);
     if (point === this.taker.releasable) this.#heldFrom = -1;

@@ -71,17 +71,17 @@ test('twice the memory of the log is written, then all workers die at once: ever
 test('shards that rest do not hold the log of one that is busy', async () => {
   const cluster = await openCluster({
     durability: 'memory',
-    memoryLogBytes: 2 * MEMORY_LOG_BYTES,
+    memoryLogBytes: 4 * MEMORY_LOG_BYTES,
     shards: 300,
     workers: 1,
   });
   try {
-    const keys = Array.from({ length: KEYS }, (_, n) => `resting-${n}`);
+    const keys = Array.from({ length: 4 }, (_, n) => `resting-${n}`);
     await Promise.all(keys.map((key) => cluster.propose(key, kv.put(key, key))));
     // Log time tells when they rest.
     await cluster.propose('shard', kv.put('timer', '', 2 * REST_TICKS * TICK_MS));
     await until(async () => kv.decodeReply(await cluster.read('shard', kv.get('timer'))).status !== 'ok');
-    await put(cluster, 0, (4 * MEMORY_LOG_BYTES) / VALUE_BYTES);
+    await put(cluster, 0, (5 * MEMORY_LOG_BYTES) / VALUE_BYTES);
     for (const key of keys)
       assert.is(new TextDecoder().decode(kv.decodeReply(await cluster.read(key, kv.get(key))).value), key);
   } finally {

@@ -306,11 +306,12 @@ test('figures tell of the newest one', () => {
   assert.is(figures[SNAPSHOT_BYTES], medium.shelf.get(6)?.length);
 });
 
-test('S16: the log is kept for a member that lags and is heard, not for one that is silent, and not beyond a bound', () => {
-  for (const [isHeard, position, expected] of [
-    [true, 0, 1],
-    [false, 0, 3],
-    [true, 2 ** 25, 6],
+test('S16: the log is kept for a member that lags and is heard, not for a silent one, at rest, or beyond a bound', () => {
+  for (const [state, position, expected] of [
+    [{}, 0, 1],
+    [{ tick: 10_000 }, 0, 3],
+    [{ isResting: true }, 0, 3],
+    [{}, 2 ** 25, 6],
   ] as const) {
     const kit = new DriverKit(0, 1);
     kit.lead();
@@ -321,11 +322,11 @@ test('S16: the log is kept for a member that lags and is heard, not for one that
     const { replica } = kit.driver;
     Object.defineProperty(replica.state.configuration, 'nodeIds', { value: [1, 2, 3] });
     kit.receive(FETCH, { from: 2, slot: 1, aux: 1, commit: 1 });
-    if (!isHeard) replica.state.tick += 1000;
+    Object.assign(replica.state, state);
     take({ snapshots, medium });
     assert.is(snapshots.taker.releasable, 3);
     snapshots.work(position);
-    assert.is(replica.state.truncationPoint, expected, `${isHeard} ${position}`);
+    assert.is(replica.state.truncationPoint, expected, `${JSON.stringify(state)} ${position}`);
   }
 });
 
