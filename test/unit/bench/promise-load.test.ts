@@ -11,8 +11,10 @@ test('every slot calls again when its promise settled, until it is stopped', asy
   const latency = new Histogram();
   let running = 0;
   let most = 0;
+  let ofFirstSlot = 0;
   const load = new PromiseLoad(
-    async () => {
+    async (slot) => {
+      if (slot === 0) ofFirstSlot++;
       most = Math.max(most, ++running);
       await nextJob();
       running--;
@@ -28,7 +30,7 @@ test('every slot calls again when its promise settled, until it is stopped', asy
   assert.is(running, 0);
   assert.is(most, 5);
   assert.is(load.completed, completed, 'nothing begins after the stop');
-  assert.is(latency.count, completed);
+  assert.is(latency.count, ofFirstSlot, 'one slot in eight is timed');
   assert.is(load.error, undefined);
 });
 
