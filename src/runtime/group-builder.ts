@@ -56,7 +56,10 @@ const FOUNDED = 0.5;
 /** Answers to an earlier life of the worker name nothing of this one. */
 const PUBLISH_IDS_PER_LIFE = 2 ** 20;
 
-type SnapshotPlace = Pick<GroupSnapshotsOptions, 'medium' | 'settle' | 'interval' | 'heldBytesMax' | 'kept'>;
+type SnapshotPlace = Pick<
+  GroupSnapshotsOptions,
+  'medium' | 'settle' | 'interval' | 'heldBytesMax' | 'crowdedBytes' | 'kept'
+>;
 
 /** Who joined later learns the first epoch like any other that is over. */
 function firstConfiguration({ memberNodeIds, memberIndex, logs }: WorkerData): Configuration {
@@ -225,6 +228,7 @@ export class GroupBuilder {
         medium: new SharedImages(memory, log.clusterId, groupId, this.#checksum),
         interval: () => volatileInterval(snapshots.everyBytes, logBytes, driver.replica.state.snapshotBytes),
         heldBytesMax: logBytes / 4,
+        crowdedBytes: logBytes - LOG_SEGMENT_BYTES / 4,
         kept: 1,
       });
     }

@@ -67,6 +67,8 @@ export interface GroupSnapshotsOptions {
   interval?(): number;
   /** Log kept at most for a member that lags, whatever else says more. */
   heldBytesMax?: number;
+  /** Nothing is held in a log that is so long: a full one grows no more, and would never reach the bound above. */
+  crowdedBytes?: number;
   /** Told while the machine is restored at start: bytes read, of so many. */
   onRestoring?(bytes: number, total: number): void;
   everyMs: number;
@@ -219,7 +221,7 @@ export class GroupSnapshots {
     if (this.driver.replica.state.lacksImage) this.#seek();
     if (this.taker.isTaking) this.#options.turn.use();
     const work = this.taker.work() + this.receiver.work() + this.#send();
-    if (this.taker.releasable > this.driver.replica.state.truncationPoint) this.#release(position);
+    if (this.taker.releasable > this.driver.replica.state.truncationPoint) this.#release(position, first);
     if (work > 0) this.#look();
     return work;
   }
@@ -265,14 +267,14 @@ export class GroupSnapshots {
    * Gives up the log behind the snapshots kept, but not what a member still needs that is alive and lags, or is being served a snapshot: it would
    * get another snapshot instead, and then perhaps another. Whoever is not heard does not count, and there is a bound.
    */
-  #release(position: LogPosition): void {
+  #release(position: LogPosition, first: LogPosition): void {
     const { replica } = this.driver;
     const { snapshotWatermark, snapshotBytes, timing, truncationPoint } = replica.state;
     if (this.#heldFrom < 0) this.#heldFrom = position;
-    const { heldBytesMax = Number.POSITIVE_INFINITY } = this.#options;
+    const { heldBytesMax = Number.POSITIVE_INFINITY, crowdedBytes = Number.POSITIVE_INFINITY } = this.#options;
     const interval = intervalOf(this.#options);
     const bound = Math.max(HELD_INTERVALS * interval, HELD_SNAPSHOTS * snapshotBytes, LOG_SEGMENT_BYTES);
-    const isHeld = position - this.#heldFrom < Math.min(bound, heldBytesMax);
+    const isHeld = position - this.#heldFrom < Math.min(bound, heldBytesMax) && position - first < crowdedBytes;
     // At rest hardly a tick passes, so what a member lacked long ago would pass for news. A leader rests only while nobody lags.
     const lacked = replica.state.isResting
       ? replica.commitWatermark

@@ -56,8 +56,8 @@ export const SNAPSHOT_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'snapshot/group-snapshots',
-    'const isHeld = position - this.#heldFrom < Math.min(bound, heldBytesMax);',
-    'const isHeld = true;',
+    'position - this.#heldFrom < Math.min(bound, heldBytesMax)',
+    'true',
     'a member that lags holds the log for ever',
     ['unit/snapshot/group-snapshots'],
   ),
