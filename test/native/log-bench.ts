@@ -7,6 +7,7 @@ import { NativeDevice, type NativeMode } from '../../src/log/native-device.ts';
 import { segmentFileName } from '../../src/log/segment.ts';
 import { alignedMemory } from '../../src/memory/aligned-memory.ts';
 import { DOORBELL_ASLEEP, DOORBELL_AWAKE, WORKER_DOORBELL_WORD, WORKER_WORDS } from '../../src/memory/descriptor.ts';
+import { probeTemporary } from '../support/probe-path.ts';
 import type { DoubleBinding } from './double.ts';
 
 const PARK_US = 20_000;
@@ -28,7 +29,7 @@ export interface Variant {
 export function nativeVariants(binding: DoubleBinding): Variant[] {
   const parent = tmpdir();
   const variants: Variant[] = [{ label: 'buffered', mode: 'buffered', uring: 'refused', parent }];
-  if (binding.probePath(parent).direct) {
+  if (probeTemporary(binding).direct) {
     variants.push({ label: 'direct by io_uring', mode: 'direct', uring: 'fake', parent });
     variants.push({ label: 'direct by threads', mode: 'direct', uring: 'refused', parent });
   }

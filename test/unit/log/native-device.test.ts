@@ -1,10 +1,11 @@
 /** The addon's devices against what every device must do; what is special to them is in native/log. */
-import { tmpdir } from 'node:os';
+
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { loadNative } from '../../../src/addon/native-binding.ts';
 import { NativeDevice, type NativeMode } from '../../../src/log/native-device.ts';
 import { type DeviceUnderTest, testDevice } from '../../support/device-suite.ts';
+import { probeTemporary } from '../../support/probe-path.ts';
 
 const { binding } = loadNative('auto');
 /** The code path of persistent memory runs here, too; what it stores is volatile. */
@@ -18,7 +19,7 @@ function device(name: NativeMode, mayUseRing = true): Pick<DeviceUnderTest, 'nam
 
 if (binding !== undefined) {
   testDevice(device('buffered'));
-  if (binding.probePath(tmpdir()).direct) {
+  if (probeTemporary(binding).direct) {
     testDevice(device('direct'));
     testDevice({ ...device('direct', false), variant: ' by threads' });
   }

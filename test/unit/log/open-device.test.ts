@@ -11,6 +11,7 @@ import { type DeviceOptions, MemoryDevice, type OpenedDevice, openDevice } from 
 import { alignedMemory } from '../../../src/memory/aligned-memory.ts';
 import { WORKER_WORDS } from '../../../src/memory/descriptor.ts';
 import { hasCode } from '../../support/device-suite.ts';
+import { probeTemporary } from '../../support/probe-path.ts';
 
 const VOLATILE = '/dev/shm';
 const { binding } = loadNative('auto');
@@ -72,7 +73,7 @@ test('what only the addon can do is refused without it, with advice', ({ directo
 });
 
 withAddon('auto is direct where the path allows it, buffered elsewhere', ({ directory }) => {
-  const { direct } = binding!.probePath(tmpdir());
+  const { direct } = probeTemporary(binding!);
   assert.is(opened(directory, 'auto').device.name, direct ? 'direct' : 'buffered');
   const elsewhere = opened(directory, 'auto', withoutDirect(binding!));
   assert.is(elsewhere.device.name, 'buffered');
@@ -90,7 +91,7 @@ withAddon('buffered is what was asked for, although direct would work', ({ direc
 });
 
 withAddon('persistent memory is the first choice, and refused where stores are not durable', ({ directory }) => {
-  const { dax } = binding!.probePath(tmpdir());
+  const { dax } = probeTemporary(binding!);
   if (!dax) assert.throws(() => opened(directory, 'dax'), hasCode('ERR_SYNOD_DURABILITY'));
   if (!dax) assert.throws(() => opened(directory, 'dax'), /MAP_SYNC/);
   const isTried: string[] = [];

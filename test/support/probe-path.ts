@@ -1,0 +1,14 @@
+/** What the medium of a folder can do, asked in a folder of one's own: tests that probed the same one would remove each other's file. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { NativeBinding } from '../../src/addon/native-binding.ts';
+
+export function probeTemporary(binding: Pick<NativeBinding, 'probePath'>): ReturnType<NativeBinding['probePath']> {
+  const directory = mkdtempSync(join(tmpdir(), 'synod-probe-'));
+  try {
+    return binding.probePath(directory);
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+}
