@@ -115,10 +115,12 @@ Napi::Value MachineApply(const Napi::CallbackInfo& info) {
   return number(info, replies.count);
 }
 
-// machineBindSessions(machine, ids, numbers applied last, room for runs)
+// machineBindSessions(machine, ids, numbers applied last, room for runs, mark of commands that are left out)
 void MachineBindSessions(const Napi::CallbackInfo& info) {
   const View runs = viewAt(info, 3);
   const View ids = viewAt(info, 1);
+  const View mark = viewAt(info, 4);
+  machineAt(info).runs.leaveMarked(mark.bytes, static_cast<int32_t>(mark.size));
   machineAt(info).runs.bind(reinterpret_cast<const int32_t*>(ids.bytes), reinterpret_cast<double*>(viewAt(info, 2).bytes), static_cast<int32_t>(ids.size / 4),
                             reinterpret_cast<int32_t*>(runs.bytes), static_cast<int32_t>(runs.size / (4 * RecordRuns::kRunWords)));
 }

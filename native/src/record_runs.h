@@ -4,6 +4,7 @@
 //   | record | record | … ── session lives, number is the next one? ──▶ machine ──▶ replies, their digest, runs of one session each
 #pragma once
 #include <cstdint>
+#include <cstring>
 
 #include "layout.generated.h"
 #include "synod_machine.h"
@@ -22,6 +23,12 @@ class RecordRuns {
     places_ = places;
     runs_ = runs;
     runsMax_ = runsMax;
+  }
+
+  // Commands that begin with these bytes are another machine's. The caller keeps them.
+  void leaveMarked(const uint8_t* mark, int32_t length) {
+    mark_ = mark;
+    markBytes_ = length;
   }
 
   int32_t count() const { return count_; }
@@ -66,7 +73,7 @@ class RecordRuns {
       const int32_t least = isPadding ? layout::RECORD_HEADER_BYTES : layout::COMMAND_HEADER_BYTES;
       if ((!isPadding && type != layout::TYPE_COMMAND) || size < least || size > end - at_) break;
       if (!isPadding) {
-        if (!admit(record, count)) break;
+        if (isMarked(memory + at_ + layout::COMMAND_HEADER_BYTES, size - layout::COMMAND_HEADER_BYTES) || !admit(record, count)) break;
         offsets_[count] = at_ + layout::COMMAND_HEADER_BYTES;
         lengths_[count] = size - layout::COMMAND_HEADER_BYTES;
         count += 1;
@@ -74,6 +81,10 @@ class RecordRuns {
       at_ += aligned(size);
     }
     return count;
+  }
+
+  bool isMarked(const uint8_t* payload, int32_t length) const {
+    return markBytes_ > 0 && length >= markBytes_ && payload[0] == mark_[0] && memcmp(payload, mark_, static_cast<size_t>(markBytes_)) == 0;
   }
 
   // False where the command's session does not live, or expects another number.
@@ -129,6 +140,8 @@ class RecordRuns {
     run[2] += words;
   }
 
+  const uint8_t* mark_ = nullptr;
+  int32_t markBytes_ = 0;
   const int32_t* ids_ = nullptr;
   double* last_ = nullptr;
   int32_t places_ = 0;

@@ -34,7 +34,7 @@ import {
 } from '../memory/descriptor.ts';
 
 /** Changes with the functions that the addon exports. */
-const ABI = 10;
+const ABI = 11;
 
 /** Constants that the addon is compiled with: native/generate-layout writes them into its header. */
 export const NATIVE_LAYOUT: Readonly<Record<string, number>> = {
@@ -158,9 +158,15 @@ export interface MachineBinding {
   machineApply(machine: NativeMachineState, bytes: Uint8Array, count: number, offset: number): number;
   /**
    * For `machineApplyRuns`, once a machine is bound: ids of the sessions and the numbers that they applied last, and room for runs, three words each: place of
-   * the session, commands, words of their replies.
+   * the session, commands, words of their replies. A command that begins with `mark` ends a call, unless `mark` is empty.
    */
-  machineBindSessions(machine: NativeMachineState, ids: Int32Array, last: Float64Array, runs: Int32Array): void;
+  machineBindSessions(
+    machine: NativeMachineState,
+    ids: Int32Array,
+    last: Float64Array,
+    runs: Int32Array,
+    mark: Uint8Array,
+  ): void;
   /**
    * Applies the commands of a value from byte `from` on, until one is out of turn, another kind of record comes, or `end`; returns where it stopped. `shared`
    * besides: the digest, in and out, and how many runs there were, out.

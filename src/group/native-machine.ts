@@ -77,9 +77,9 @@ export class NativeMachine implements StateMachine {
     if (this.#numbers[RESULT] !== 0) throw failure('apply', this.#numbers[RESULT]);
   }
 
-  /** Before `applyRuns`: the sessions' ids and last numbers, which the addon reads and moves, and room for runs. */
-  bindSessions(ids: Int32Array, last: Float64Array, runs: Int32Array): void {
-    this.#addon.machineBindSessions(this.#state, ids, last, runs);
+  /** Before `applyRuns`: the sessions' ids and last numbers, which the addon reads and moves, room for runs, and how commands of another machine begin. */
+  bindSessions(ids: Int32Array, last: Float64Array, runs: Int32Array, mark: Uint8Array): void {
+    this.#addon.machineBindSessions(this.#state, ids, last, runs, mark);
   }
 
   /** Applies the commands of a value that follow each other from byte `from` on; returns where it stopped. */

@@ -6,16 +6,6 @@
  *
  * @hot
  */
-import { align } from '../base/bits.ts';
-import {
-  COMMAND_HEADER_BYTES,
-  RECORD_ALIGNMENT,
-  RECORD_HEADER_BYTES,
-  RECORD_SIZE_WORD,
-  RECORD_TYPE_SHIFT,
-  RECORD_TYPE_WORD,
-  TYPE_COMMAND,
-} from '../memory/descriptor.ts';
 import type { GatheredCommands, ReplyRun } from './command-batch.ts';
 import { NativeMachine } from './native-machine.ts';
 import type { SessionTable } from './session-table.ts';
@@ -27,16 +17,18 @@ const RUNS_MAX = 1024;
 const RUN_WORDS = 3;
 /** The groups of a thread share it: each call's runs are read before the next call. */
 const runs = new Int32Array(RUN_WORDS * RUNS_MAX);
+const NO_MARK = new Uint8Array(0);
 
 /** A machine around another one, to which it gives some commands as they are. */
 export interface Around {
   readonly own: StateMachine;
-  isForOwn(words: Int32Array, word: number, length: number): boolean;
+  /** Commands that begin with these bytes are not for the machine inside. */
+  readonly mark: Uint8Array;
 }
 
 export class NativeRuns {
   readonly #machine: NativeMachine;
-  readonly #around: Around | undefined;
+  readonly #mark: Uint8Array;
   readonly #sessions: SessionTable;
   /** The sessions' ids as the addon knows them: a table that grows has other memory. */
   #boundIds: Int32Array | undefined;
@@ -47,12 +39,12 @@ export class NativeRuns {
   static of(machine: StateMachine & Partial<Around>, sessions: SessionTable): NativeRuns | undefined {
     if (machine instanceof NativeMachine) return new NativeRuns(machine, sessions);
     if (!(machine.own instanceof NativeMachine)) return undefined;
-    return new NativeRuns(machine.own, sessions, machine as Around);
+    return new NativeRuns(machine.own, sessions, machine.mark);
   }
 
-  constructor(machine: NativeMachine, sessions: SessionTable, around?: Around) {
+  constructor(machine: NativeMachine, sessions: SessionTable, mark: Uint8Array = NO_MARK) {
     this.#machine = machine;
-    this.#around = around;
+    this.#mark = mark;
     this.#sessions = sessions;
   }
 
@@ -64,10 +56,9 @@ export class NativeRuns {
   /** Applies commands from byte `from` of the value in `batch` on; returns where the first record stands that was not applied. */
   apply(batch: GatheredCommands, replies: ReplyRun, from: number, end: number, digest: number): number {
     const { ids, last } = this.#sessions;
-    if (ids !== this.#boundIds) this.#machine.bindSessions(ids, last, runs);
+    if (ids !== this.#boundIds) this.#machine.bindSessions(ids, last, runs, this.#mark);
     this.#boundIds = ids;
-    const until = this.#around === undefined ? end : firstOther(this.#around, batch.words, from, end);
-    const next = this.#machine.applyRuns(batch, replies, from, until, digest);
+    const next = this.#machine.applyRuns(batch, replies, from, end, digest);
     const count = RUN_WORDS * this.#machine.runs;
     let word = 0;
     this.commands = 0;
@@ -79,19 +70,4 @@ export class NativeRuns {
     }
     return next;
   }
-}
-
-/** Where the first record with a command stands that is not for the machine inside. */
-function firstOther(around: Around, words: Int32Array, from: number, end: number): number {
-  let at = from;
-  while (at < end) {
-    const word = at >> 2;
-    const size = words[word + RECORD_SIZE_WORD];
-    // The applier says what is wrong with such a record.
-    if (size < RECORD_HEADER_BYTES || size > end - at) break;
-    const isCommand = words[word + RECORD_TYPE_WORD] >>> RECORD_TYPE_SHIFT === TYPE_COMMAND;
-    if (isCommand && !around.isForOwn(words, word + COMMAND_HEADER_BYTES / 4, size - COMMAND_HEADER_BYTES)) break;
-    at += align(size, RECORD_ALIGNMENT);
-  }
-  return at;
 }

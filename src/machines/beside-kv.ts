@@ -15,6 +15,7 @@ const MARK = new Int32Array(besideMark().buffer);
 
 export class BesideKv implements StateMachine {
   readonly own: StateMachine;
+  readonly mark = new Uint8Array(MARK.buffer);
   #kv: KvMachine | undefined;
   prefetch?: NonNullable<StateMachine['prefetch']>;
   applyBatch?: NonNullable<StateMachine['applyBatch']>;
@@ -37,11 +38,6 @@ export class BesideKv implements StateMachine {
     this.#kv ??= new KvMachine();
     skipMark(command);
     this.#kv.apply(command, reply);
-  }
-
-  /** True for a command that the user's machine gets as it is. */
-  isForOwn(words: Int32Array, word: number, length: number): boolean {
-    return !isMarked(words, word, length);
   }
 
   /** As one batch where all commands are the user's machine's, else one by one, which must come to the same. */

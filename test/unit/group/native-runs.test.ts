@@ -91,6 +91,19 @@ run(
   },
 );
 
+run('a command that has only a part of the mark is for the machine inside', () => {
+  const mark = besideMark();
+  const payloads = [...mark.keys()].flatMap((at) => [
+    mark.slice(0, at),
+    Uint8Array.of(...mark.map((byte, i) => (i === at ? byte ^ 1 : byte)), ...put('a')),
+  ]);
+  const applied = compare(
+    (value, [id = 0]) => [...payloads, mark].reduce((all, payload, i) => all.command(id, i + 1, payload), value),
+    (machine) => new BesideKv(machine),
+  );
+  assert.is(applied, payloads.length + 1);
+});
+
 run('what was sent twice, comes too early or from nobody is passed over, and what follows is applied', () => {
   const applied = compare((value, [first = 0, second = 0]) =>
     value
