@@ -13,6 +13,8 @@ export const STEAL_PERCENT_MAX = 5;
 export const FOREIGN_PERCENT_MAX = 25;
 
 const BYTES_PER_MB = 1e6;
+/** USER_HZ, the unit of /proc. */
+const TICKS_PER_SECOND = 100;
 
 export interface Machine {
   gitCommit: string | null;
@@ -61,12 +63,29 @@ export function parseProcStat(text: string): Ticks | null {
   return { all: busy + idle + iowait + steal, busy, steal };
 }
 
-function readTicks(): Ticks | null {
+/** Empty where the system has no such file. */
+function readProc(path: string): string {
   try {
-    return parseProcStat(readFileSync('/proc/stat', 'utf8'));
+    return readFileSync(path, 'utf8');
   } catch {
-    return null;
+    return '';
   }
+}
+
+function readTicks(): Ticks | null {
+  return parseProcStat(readProc('/proc/stat'));
+}
+
+/** Processor seconds of the children that have ended, from /proc/self/stat: `pid (name) state …`, whose fields 16 and 17 tell them. */
+export function parseChildSeconds(text: string): number {
+  const fromState = text.slice(text.lastIndexOf(')') + 2).split(' ');
+  return (Number(fromState[13]) + Number(fromState[14])) / TICKS_PER_SECOND || 0;
+}
+
+/** Nodes and peers that a case starts are its own load; it ends them before it returns. */
+function ownSeconds(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1e6 + parseChildSeconds(readProc('/proc/self/stat'));
 }
 
 export interface Disturbance {
@@ -98,10 +117,7 @@ export function disturbanceBetween(
 /** Starts watching; the returned function tells what happened since. */
 export function watchMachine(): () => Disturbance {
   const ticks = readTicks();
-  const cpu = process.cpuUsage();
+  const own = ownSeconds();
   const start = performance.now();
-  return () => {
-    const { user, system } = process.cpuUsage(cpu);
-    return disturbanceBetween(ticks, readTicks(), (user + system) / 1e6, (performance.now() - start) / 1e3);
-  };
+  return () => disturbanceBetween(ticks, readTicks(), ownSeconds() - own, (performance.now() - start) / 1e3);
 }

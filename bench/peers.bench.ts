@@ -94,9 +94,7 @@ async function compare({ settings, scratch }: Context, load: Load): Promise<Figu
     await engine.close();
   }
   const synod = medians(own);
-  // The other processes are the peers.
-  const undisturbed = { foreignCpuPercent: null, disturbed: null };
-  const figures: Figures = { shards, inFlight, payloadBytes, durability, ...undisturbed, ...synod };
+  const figures: Figures = { shards, inFlight, payloadBytes, durability, ...synod };
   for (const [index, { name }] of there.entries())
     Object.assign(figures, beside(name, synod, medians(runs[index] ?? [])));
   for (const { name, missing } of peers) if (missing !== undefined) figures[`${name}Missing`] = missing;

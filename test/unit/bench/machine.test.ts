@@ -1,7 +1,13 @@
 import { availableParallelism } from 'node:os';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { disturbanceBetween, FOREIGN_PERCENT_MAX, parseProcStat, STEAL_PERCENT_MAX } from '../../../bench/machine.ts';
+import {
+  disturbanceBetween,
+  FOREIGN_PERCENT_MAX,
+  parseChildSeconds,
+  parseProcStat,
+  STEAL_PERCENT_MAX,
+} from '../../../bench/machine.ts';
 
 const test = suite('bench machine');
 
@@ -44,6 +50,11 @@ test('without readings nothing is claimed', () => {
     foreignCpuPercent: null,
     disturbed: null,
   });
+});
+
+test('children that have ended count as its own, whatever the process is called', () => {
+  assert.is(parseChildSeconds('7 (a) b) S 1 7 7 0 -1 4194304 90 80 0 0 11 12 230 20 20 0 1'), 2.5);
+  assert.is(parseChildSeconds(''), 0);
 });
 
 test.run();
