@@ -307,15 +307,16 @@ test('figures tell of the newest one', () => {
 });
 
 test('S16: the log is kept for a member that lags and is heard, not for a silent one, at rest, or beyond a bound', () => {
-  for (const [state, position, expected] of [
+  for (const [state, position, expected, options] of [
     [{}, 0, 1],
     [{ tick: 10_000 }, 0, 3],
     [{ isResting: true }, 0, 3],
     [{}, 2 ** 25, 6],
+    [{}, 100, 3, { crowdedBytes: 100 }],
   ] as const) {
     const kit = new DriverKit(0, 1);
     kit.lead();
-    const { snapshots, medium } = make(kit);
+    const { snapshots, medium } = make(kit, undefined, options);
     apply(kit, 3);
     take({ snapshots, medium });
     apply(kit, 3);
@@ -325,7 +326,7 @@ test('S16: the log is kept for a member that lags and is heard, not for a silent
     Object.assign(replica.state, state);
     take({ snapshots, medium });
     assert.is(snapshots.taker.releasable, 3);
-    snapshots.work(position);
+    snapshots.work(position, 0);
     assert.is(replica.state.truncationPoint, expected, `${JSON.stringify(state)} ${position}`);
   }
 });
@@ -354,8 +355,7 @@ test('a damaged snapshot takes back what the log was to give up, until as many a
 });
 
 test('frames find their part; a part whose bytes do not match its checksum is dropped', () => {
-  const kit = new DriverKit(0, 3);
-  const { medium, snapshots } = make(kit);
+  const { kit, medium, snapshots } = make(new DriverKit(0, 3));
   kit.receive(SNAPSHOT_OFFER, { from: 1, slot: 9, aux: 16 });
   assert.ok(snapshots.receiver.isBusy);
   assert.equal(
