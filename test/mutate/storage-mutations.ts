@@ -32,7 +32,7 @@ export const STORAGE_MUTATIONS: readonly Mutation[] = [
     'else if (this.#prefixEnd !== limit) {',
     'else if (false) {',
     'an older incarnation need not be whole (S11)',
-    SIM,
+    ['unit/log/recovery'],
   ),
   m(
     'log/recovery',

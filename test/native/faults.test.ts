@@ -68,7 +68,7 @@ class Script {
     try {
       if (device !== undefined) this.#drive(device);
       this.calls = this.#medium.mediumCalls();
-      this.#verify();
+      this.#verify(this.durable);
     } finally {
       this.#medium.mediumReset();
       device?.close();
@@ -89,6 +89,7 @@ class Script {
       if (!isOpen) break;
       for (let block = 1; block <= BLOCKS_PER_ROUND; block++) this.#submit(device, segment, block, block === 1);
       waitUntil(() => device.error() !== 0 || device.durableCount() === this.submitted.length);
+      this.#verify(device.durableCount(), segment);
       if (segment > 0) device.retireSegment(base - LOG_SEGMENT_BYTES);
     }
     const target = new Uint8Array(LOG_BLOCK_BYTES);
@@ -129,11 +130,11 @@ class Script {
     }
   }
 
-  /** What counts as durable stands in its file, unless the file was given back. */
-  #verify(): void {
-    for (const { segment, block } of this.submitted.slice(0, this.durable)) {
+  /** What counts as durable stands in its file, from segment `first` on, unless the file was given back. */
+  #verify(durable: number, first = 0): void {
+    for (const { segment, block } of this.submitted.slice(0, durable)) {
       const path = join(this.#directory, segmentFileName(segment * LOG_SEGMENT_BYTES));
-      if (!existsSync(path)) continue;
+      if (segment < first || !existsSync(path)) continue;
       const bytes = readBlock(path, block);
       assert.ok(
         bytes.every((byte) => byte === byteOf(segment, block)),
