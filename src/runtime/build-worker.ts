@@ -17,9 +17,10 @@ import { DoubtWatch } from './doubt-watch.ts';
 import { type AgentPorts, CLOCK_INDEX } from './group-agent.ts';
 import { GroupBuilder, type Post, type WorkerClock } from './group-builder.ts';
 import { openHostedLog, readyMessage } from './hosted-log.ts';
-import { type DutyHost, WorkerHost } from './replica-host.ts';
+import type { DutyHost } from './replica-host.ts';
 import { StartProgress } from './reports.ts';
 import type { WorkerData, WorkerMessage } from './worker-data.ts';
+import { WorkerHost } from './worker-host.ts';
 
 export interface BuiltWorker {
   host: DutyHost;

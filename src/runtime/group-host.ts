@@ -152,17 +152,21 @@ export class GroupHost {
     return this.completed === 0;
   }
 
-  /** One turn: routes, proposals, applies, completions, reads; returns the work done. */
-  work(): number {
+  /** First half of a turn: commands of the lanes are proposed, or forwarded. Returns the work done. */
+  order(): number {
+    if (!this.isRunning) return 0;
+    this.#stages?.look(this.driver, false);
+    this.#desk?.attend(this.#writers);
+    if (this.driver.replica.isLeader) return this.#lead();
+    return this.#desk === undefined ? 0 : this.#follow(this.#desk);
+  }
+
+  /** Second half: what is chosen is applied and answered, and so are reads. */
+  execute(): number {
     if (!this.isRunning) return 0;
     const driver = this.driver;
-    let work = 0;
-    this.#stages?.look(driver, false);
-    this.#desk?.attend(this.#writers);
-    if (driver.replica.isLeader) work += this.#lead();
-    else if (this.#desk !== undefined) work += this.#follow(this.#desk);
     for (let i = 0; i < this.#writers.length; i++) (this.#writers[i] as LaneTap).attend(this.#sessions);
-    work += driver.applyChosen(APPLIES_PER_CYCLE);
+    let work = driver.applyChosen(APPLIES_PER_CYCLE);
     this.#stages?.look(driver, false);
     if (driver.replica.isLeader || this.#desk !== undefined) {
       work += this.#complete() + this.#read();

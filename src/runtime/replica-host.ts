@@ -2,7 +2,7 @@
  * What one worker does in one turn of its duty cycle, for all groups of one log. The agent of a thread and the simulator
  * call the same `doWork` and `tick`.
  *
- *   peers' frames ─▶ groups: propose, apply, complete ─▶ ring peers ─▶ submit log ─▶ durable? ─▶ votes count, answers leave
+ *   peers' frames ─▶ durable? votes count, answers leave ─▶ propose ─▶ ring peers, submit log ─▶ apply, complete ─▶ a lone write ─▶ durable?
  *
  * A group that throws stops alone; the others go on.
  * @hot
@@ -30,7 +30,7 @@ const ALONE_BYTES = 8192;
  * A turn takes the longer the more groups are awake, and each of them gets heartbeats. So there is room for a question and an answer of each: what waits for many
  * turns comes after the election timeout, and the groups depose each other's leaders.
  */
-function framesPerTurn(awake: number): number {
+export function framesPerTurn(awake: number): number {
   return Math.max(FRAMES_PER_CYCLE, 2 * awake);
 }
 
@@ -139,16 +139,31 @@ export class ReplicaHost implements DutyHost {
   /** All of a turn but taking frames. */
   finishTurn(): number {
     const { log, attended } = this;
-    let work = 0;
-    for (let i = 0; i < attended.length; i++) work += this.#workGroup(attended[i] as GroupHost);
+    let work = this.#takeDurable();
+    for (let i = 0; i < attended.length; i++) work += this.#order(attended[i] as GroupHost);
     this.#transport.flush();
-    work += log.submit(log.appendedPosition - this.#turnPosition[0] <= ALONE_BYTES);
-    if (log.poll()) {
-      for (let i = 0; i < attended.length; i++) work += this.#durable(attended[i] as GroupHost);
-      this.#transport.flush();
-    }
+    // Peers and disk work while this thread applies. A write of its own would hold the answers up.
+    if (!this.#isAlone) work += log.submit(false);
+    for (let i = 0; i < attended.length; i++) work += this.#execute(attended[i] as GroupHost);
+    this.#transport.flush();
+    work += log.submit(this.#isAlone) + this.#takeDurable();
     work += this.#truncator.work(attended);
     if (log.device.error() !== 0 && !this.#logFailed) this.#failLog();
+    return work;
+  }
+
+  /** This turn appended so little that the thread may write it itself. */
+  get #isAlone(): boolean {
+    return this.log.appendedPosition - this.#turnPosition[0] <= ALONE_BYTES;
+  }
+
+  /** Votes that have become durable count, and the answers that waited for them leave. */
+  #takeDurable(): number {
+    if (!this.log.poll()) return 0;
+    const { attended } = this;
+    let work = 0;
+    for (let i = 0; i < attended.length; i++) work += this.#durable(attended[i] as GroupHost);
+    this.#transport.flush();
     return work;
   }
 
@@ -212,10 +227,18 @@ export class ReplicaHost implements DutyHost {
     this.#onStopped(group, error);
   }
 
-  #workGroup(group: GroupHost): number {
-    if (!group.isRunning) return 0;
+  #order(group: GroupHost): number {
     try {
-      return group.work();
+      return group.order();
+    } catch (error) {
+      this.stop(group, error);
+      return 1;
+    }
+  }
+
+  #execute(group: GroupHost): number {
+    try {
+      return group.execute();
     } catch (error) {
       this.stop(group, error);
       return 1;
@@ -297,81 +320,5 @@ export class DeviatingReplies extends Error {
   constructor(slot: number) {
     super('replies differ from those of most replicas');
     this.slot = slot;
-  }
-}
-
-/**
- * What one worker does in one turn when it hosts several logs: frames are taken once and go to the log of their group; everything else
- * each log does for itself (replica-host).
- *
- *   links ─▶ frame ─▶ group ─▶ its log's ReplicaHost          turn: begin all │ frames │ finish all
- */
-export class WorkerHost implements DutyHost {
-  readonly groups: readonly GroupHost[];
-  readonly #transport: Transport;
-  readonly #hosts: readonly ReplicaHost[];
-  readonly #hostOf: (ReplicaHost | undefined)[] = [];
-  readonly #onFrame: FrameHandler;
-  /** Frames that named no group of this worker or were malformed. */
-  refused = 0;
-
-  constructor(transport: Transport, hosts: readonly ReplicaHost[]) {
-    assert(hosts.length > 0, 'a worker hosts a log at least');
-    this.#transport = transport;
-    this.#hosts = hosts;
-    this.groups = hosts.flatMap((host) => host.groups);
-    for (const host of hosts) for (const { groupId } of host.groups) this.#hostOf[groupId] = host;
-    this.#onFrame = (words, bytes, offset, size) => this.#dispatch(words, bytes, offset, size);
-  }
-
-  group(id: GroupId): GroupHost | undefined {
-    return this.#hostOf[id]?.group(id);
-  }
-
-  get isQuiet(): boolean {
-    return this.#hosts.every((host) => host.isQuiet);
-  }
-
-  takeCompleted(): number {
-    let completed = 0;
-    for (let i = 0; i < this.#hosts.length; i++) completed += (this.#hosts[i] as ReplicaHost).takeCompleted();
-    return completed;
-  }
-
-  doWork(): number {
-    let awake = 0;
-    for (let i = 0; i < this.#hosts.length; i++) {
-      const host = this.#hosts[i] as ReplicaHost;
-      host.beginTurn();
-      awake += host.attended.length;
-    }
-    let work = this.#transport.poll(this.#onFrame, framesPerTurn(awake));
-    for (let i = 0; i < this.#hosts.length; i++) work += (this.#hosts[i] as ReplicaHost).finishTurn();
-    return work;
-  }
-
-  tick(): void {
-    for (let i = 0; i < this.#hosts.length; i++) (this.#hosts[i] as ReplicaHost).tick();
-  }
-
-  paused(): void {
-    for (let i = 0; i < this.#hosts.length; i++) (this.#hosts[i] as ReplicaHost).paused();
-  }
-
-  suspect(member: MemberIndex): void {
-    for (let i = 0; i < this.#hosts.length; i++) (this.#hosts[i] as ReplicaHost).suspect(member);
-  }
-
-  stop(group: GroupHost, error: unknown): void {
-    const host = this.#hostOf[group.groupId];
-    assert(host !== undefined, 'the group is one of this worker');
-    host.stop(group, error);
-  }
-
-  #dispatch(words: Int32Array, bytes: Uint8Array, offset: number, size: number): void {
-    const isWhole = isFrame(words, offset >> 2, size);
-    const host = isWhole ? this.#hostOf[words[(offset >> 2) + FRAME_GROUP_WORD]] : undefined;
-    if (host === undefined) this.refused += 1;
-    else host.onFrame(words, bytes, offset, size);
   }
 }

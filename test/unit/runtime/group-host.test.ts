@@ -54,6 +54,8 @@ function attend(cluster: InThreadCluster): void {
   for (const { host } of cluster.members) for (const { groupId } of host.groups) host.group(groupId);
 }
 
+const turn = (group: GroupHost): number => group.order() + group.execute();
+
 const test = suite('runtime/group-host');
 
 test('a follower takes nothing from a lane, even from one that names it', () => {
@@ -123,10 +125,10 @@ test('a command larger than a batch waits for room for itself', () => {
   const { window } = driver.replica.state;
   const before = window.nextSlot;
   driver.canPropose = (bytes) => bytes < 400_000;
-  group.work();
+  turn(group);
   assert.is(window.nextSlot, before, 'a peer has room for a batch, not for this');
   driver.canPropose = (bytes) => bytes < 500_000;
-  group.work();
+  turn(group);
   assert.ok(window.nextSlot > before);
 });
 
@@ -149,7 +151,7 @@ test('a stopped group does no work', () => {
   const group = groupOf(cluster, 0);
   group.isRunning = false;
   put(lane.writer, 1);
-  assert.is(group.work(), 0);
+  assert.is(turn(group), 0);
   assert.is(group.stoppedAt, cluster.members[0].driver.appliedWatermark);
 });
 
@@ -269,14 +271,14 @@ test('no session is called expired before all that was ever acknowledged is appl
   writer.setSession(id);
   put(writer, 1);
   writer.route(0, 3);
-  host.work();
+  turn(host);
   assert.equal(takeCompletions(ring).replies, []);
   driver.appliedWatermark = 5;
   driver.replica.state.hasState = false;
-  host.work();
+  turn(host);
   assert.equal(takeCompletions(ring).replies, [], 'nor while an image is put in the place of the sessions');
   driver.replica.state.hasState = true;
-  host.work();
+  turn(host);
   assert.is(takeCompletions(ring).replies[0]?.status, REPLY_SESSION_EXPIRED);
 });
 
@@ -287,11 +289,11 @@ test('commands that an earlier leader took are completed by the next one', () =>
   put(writer, 1);
   writer.route(0, 3);
   driver.appliedWatermark = 5;
-  host.work();
+  turn(host);
   const index = sessions.lookup(id);
   sessions.replies(index).append(new Int32Array(2), 4, REPLY_OK);
   sessions.advance(index, 1, new Float64Array(1));
-  host.work();
+  turn(host);
   assert.equal(takeCompletions(ring).replies, [{ number: 1, status: REPLY_OK, word: 0 }]);
   assert.is(host.completed, 1);
 });
@@ -301,10 +303,10 @@ test('one that leads no longer completes nothing', () => {
   writer.setSession(4096);
   put(writer, 1);
   writer.route(0, 3);
-  host.work();
+  turn(host);
   driver.appliedWatermark = 5;
   driver.replica.isLeader = false;
-  host.work();
+  turn(host);
   assert.equal(takeCompletions(ring).replies, []);
 });
 
