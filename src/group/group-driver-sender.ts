@@ -10,6 +10,7 @@ import { ENTRY_HEADER_BYTES, ENTRY_VALUE_CRC_WORD, ENTRY_VALUE_LENGTH_WORD } fro
 import type { Bulk } from '../memory/bulk.ts';
 import {
   ACCEPT,
+  ACCEPTED,
   bytesOfValue,
   HEARTBEAT,
   HEARTBEAT_APPLIED,
@@ -31,11 +32,13 @@ import { encodeFrame, FRAME_HEADER_BYTES } from '../wire/frame.ts';
 import type { Applier } from './applier.ts';
 import type { GroupObserver } from './ports.ts';
 import type { SlotIndex } from './slot-index.ts';
+import { Thrift, type ThriftState } from './thrift.ts';
 
-/** How far the group is applied, for the digests that heartbeats carry. */
+/** How far the group is applied, for the digests that heartbeats carry, and how far it is chosen. */
 export interface Applied {
   readonly appliedWatermark: Slot;
   readonly applier: Applier;
+  readonly replica: { readonly state: ThriftState };
 }
 
 export class FrameSender {
@@ -45,6 +48,7 @@ export class FrameSender {
   readonly #index: SlotIndex;
   readonly #applied: Applied;
   readonly #outbound = new Float64Array(MESSAGE_FIELDS);
+  readonly #thrift = new Thrift();
   #log: Log = undefined as unknown as Log;
   /** Frames that found no room in a peer ring. */
   unsent = 0;
@@ -73,7 +77,9 @@ export class FrameSender {
     for (let field = 0; field < MESSAGE_FIELDS; field++) message[field] = words[at + field];
     if (kind === HEARTBEAT || kind === HEARTBEAT_REPLY) this.#addDigest(message);
     if (hasValue(kind) && !this.#locateValue(message)) return;
-    for (let m = 0, to = words[at + M_TO]; to !== 0; m++, to >>>= 1) if ((to & 1) === 1) this.#sendFrame(m, message);
+    const spared = kind === ACCEPT ? this.#thrift.spare(message, this.#applied.replica.state) : 0;
+    for (let m = 0, to = words[at + M_TO]; to !== 0; m++, to >>>= 1)
+      if ((to & 1) === 1) this.#sendFrame(m, message, (spared & (1 << m)) !== 0);
   }
 
   /** Finds the value of the message's slot; for LEARNED takes length and checksum from its record. False: it is not the named one any more. */
@@ -92,7 +98,7 @@ export class FrameSender {
     return message[M_VALUE_LENGTH] === length && message[M_VALUE_CRC] === crc;
   }
 
-  #sendFrame(member: MemberIndex, message: Float64Array): void {
+  #sendFrame(member: MemberIndex, message: Float64Array, mayWait: boolean): void {
     const transport = this.#transport;
     const kind = message[M_KIND];
     const valueLength = hasValue(kind) ? bytesOfValue(message[M_VALUE_LENGTH]) : 0;
@@ -111,7 +117,7 @@ export class FrameSender {
       const target = offset + FRAME_HEADER_BYTES;
       this.#bulk.copy(log.readBytes, log.readOffset + ENTRY_HEADER_BYTES, transport.outBytes, target, valueLength);
     }
-    transport.publish();
+    transport.publish(mayWait);
   }
 
   /** Members that have room for `size` bytes, a bit each. */
@@ -122,8 +128,14 @@ export class FrameSender {
     return ready;
   }
 
+  /** A message came to the leader, and the core has not seen it yet. */
+  hear(message: Float64Array, observer: GroupObserver): void {
+    if (message[M_KIND] === ACCEPTED) this.#thrift.hear(message, this.#applied.replica.state);
+    else if (message[M_KIND] === HEARTBEAT_REPLY) this.#compareDigest(message, observer);
+  }
+
   /** A leader compares the digest of a member's answer with its own at the same watermark. */
-  compareDigest(message: Float64Array, observer: GroupObserver): void {
+  #compareDigest(message: Float64Array, observer: GroupObserver): void {
     const { applier } = this.#applied;
     const watermark = message[HEARTBEAT_APPLIED] as Slot;
     if (watermark === 0 || !applier.knowsDigestAt(watermark)) return;

@@ -28,7 +28,6 @@ import {
   CHANGE,
   commandBytes,
   FORWARD,
-  HEARTBEAT_REPLY,
   hasValue,
   M_COMMIT,
   M_KIND,
@@ -160,7 +159,7 @@ export class GroupDriver {
       return;
     }
     if (isTimed(kind) || this.replica.state.isResting) this.readClock();
-    if (kind === HEARTBEAT_REPLY && this.replica.isLeader) this.#sender.compareDigest(message, this.#observer);
+    if (this.replica.isLeader) this.#sender.hear(message, this.#observer);
     if (hasValue(kind) && !this.#staged.copyIn(bytes, offset + FRAME_HEADER_BYTES, message)) {
       this.dropped += 1;
       return;

@@ -48,6 +48,8 @@ class LinkEnds {
   readonly inBulk: RingConsumer;
   readonly inControl: RingConsumer;
   readonly doorbell: Doorbell;
+  /** It ends at a replica's worker, which wakes with each tick; the transport worker does not. */
+  readonly isLocal: boolean;
   /** Frames were published since the last flush. */
   isRingDue = false;
   /** Inbound control frames handed over in this poll. */
@@ -61,6 +63,7 @@ class LinkEnds {
     this.inBulk = new RingConsumer(link.inboundBulk, FRAME_ALIGNMENT);
     this.inControl = new RingConsumer(link.inboundControl, FRAME_ALIGNMENT);
     this.doorbell = new Doorbell(link.peerBlock, WORKER_DOORBELL_WORD, waker);
+    this.isLocal = link.wakeKind !== 'eventLoop';
     this.status = link.linkStatus === undefined ? ALWAYS_UP : new Int32Array(link.linkStatus);
     this.stateWord = link.linkStatus === undefined ? 0 : link.memberIndex * LINE_WORDS + LINK_STATE_WORD;
     assert(this.stateWord < this.status.length, 'the link has its line in the status block');
@@ -123,10 +126,10 @@ export class MemoryTransport implements Transport {
     return offset;
   }
 
-  publish(): void {
+  publish(mayWait = false): void {
     assert(this.claimedRing !== undefined && this.claimedLink !== undefined, 'nothing was claimed');
     this.claimedRing.publish();
-    this.claimedLink.isRingDue = true;
+    if (!mayWait || !this.claimedLink.isLocal) this.claimedLink.isRingDue = true;
     this.claimedRing = undefined;
   }
 

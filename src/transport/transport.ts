@@ -18,7 +18,8 @@ export interface Transport {
   claim(member: MemberIndex, size: number, bulk: boolean): number;
   readonly outBytes: Uint8Array;
   readonly outWords: Int32Array;
-  publish(): void;
+  /** `mayWait`: a worker of this process need not be woken for it. */
+  publish(mayWait?: boolean): void;
   abandon(): void;
   /** True when a frame of `size` bytes towards `member` would find room on the bulk lane now. */
   hasRoom(member: MemberIndex, size: number): boolean;

@@ -19,7 +19,7 @@ import {
 } from '../../../src/paxos/message.ts';
 import { ACTION_FIELDS } from '../../../src/paxos/outbox.ts';
 import { crc32c } from '../../../src/wire/crc32c.ts';
-import { FrameRecorder, GROUP } from '../../support/driver-kit.ts';
+import { DriverKit, FrameRecorder, GROUP } from '../../support/driver-kit.ts';
 import { portableBulk } from '../../support/in-thread-cluster.ts';
 import { appendVote, open } from '../../support/log-fixture.ts';
 import { TestMedium } from '../../support/test-device.ts';
@@ -34,7 +34,8 @@ function make() {
   const { log } = open(new TestMedium());
   const index = new SlotIndex();
   index.set(4, appendVote(log, 4, VALUE));
-  const applied = { appliedWatermark: 9, applier: { digest: -5 } } as unknown as Applied;
+  const { replica } = new DriverKit(0, 3).driver;
+  const applied = { replica, appliedWatermark: 9, applier: { digest: -5 } } as unknown as Applied;
   const sender = new FrameSender(GROUP, transport, portableBulk, index, applied);
   sender.attachLog(log);
   const send = (kind: number, fields: Record<number, number> = {}): void => {

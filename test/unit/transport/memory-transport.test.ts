@@ -219,4 +219,21 @@ test('two links to one member are refused', () => {
   assert.throws(() => new MemoryTransport([...a.links, ...a.links], () => a.waker), /one link per member/);
 });
 
+test('a frame that may wait is there at once, and wakes the transport worker but no replica', () => {
+  for (const [wakeKind, wakes] of [
+    ['thread', 0],
+    ['eventLoop', 1],
+  ] as const) {
+    const [a, b] = makeNodes(2);
+    const linkStatus = createLinkStatus();
+    new LinkStatusWriter(linkStatus, 1).setUp('tcp', 7);
+    const transport = new MemoryTransport([{ ...a.links[0], wakeKind, linkStatus }], () => b.waker);
+    b.sleeper.prepare();
+    transport.claim(1, 64, true);
+    transport.publish(true);
+    transport.flush();
+    assert.equal([b.transport.hasInbound(), b.waker.wakes], [true, wakes]);
+  }
+});
+
 test.run();
