@@ -5,7 +5,7 @@
  *   propose, read ─▶ proposals ─▶ lane ─▶ (router: which replica here serves it) ─▶ worker ─▶ completions ─▶ pump ─▶ promise
  */
 import { EventEmitter } from 'node:events';
-import { SynodError } from '../../base/errors.ts';
+import type { SynodError } from '../../base/errors.ts';
 import type { GroupId } from '../../base/types.ts';
 import { mintId } from '../../directory/directory-files.ts';
 import { patienceOf } from '../../lane/call-check.ts';
@@ -121,14 +121,14 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
    */
   propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
     const proposals = this.#proposalsOf(LANE_WRITES, key, command);
-    if (proposals instanceof SynodError) return Promise.reject(proposals);
+    if (!(proposals instanceof Proposals)) return Promise.reject(proposals);
     return this.#calls.propose('propose', proposals, command, options);
   }
 
   /** As `propose`, but undefined when there is no room at once. */
   tryPropose(key: string, command: Uint8Array): Promise<Uint8Array> | undefined {
     const proposals = this.#proposalsOf(LANE_WRITES, key, command);
-    if (proposals instanceof SynodError) return Promise.reject(proposals);
+    if (!(proposals instanceof Proposals)) return Promise.reject(proposals);
     return proposals.tryPropose(command);
   }
 
@@ -141,7 +141,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
       return Promise.reject(error);
     }
     const reads = this.#proposalsOf(kind, key);
-    if (reads instanceof SynodError) return Promise.reject(reads);
+    if (!(reads instanceof Proposals)) return Promise.reject(reads);
     return this.#calls.propose('read', reads, query, options);
   }
 
