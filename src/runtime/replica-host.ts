@@ -34,6 +34,21 @@ export function framesPerTurn(awake: number): number {
   return Math.max(FRAMES_PER_CYCLE, 2 * awake);
 }
 
+/** A group that has stopped does no work in any of them. */
+type Step = (group: GroupHost) => number;
+
+function order(group: GroupHost): number {
+  return group.order();
+}
+
+function execute(group: GroupHost): number {
+  return group.execute();
+}
+
+function countDurable(group: GroupHost): number {
+  return group.isRunning ? group.driver.onDurable() + 1 : 0;
+}
+
 /** Told when a group stops with an error; the production form writes the status block and reports to the coordinator. */
 export type GroupStopped = (group: GroupHost, error: unknown) => void;
 
@@ -140,11 +155,11 @@ export class ReplicaHost implements DutyHost {
   finishTurn(): number {
     const { log, attended } = this;
     let work = this.#takeDurable();
-    for (let i = 0; i < attended.length; i++) work += this.#order(attended[i] as GroupHost);
+    work += this.#eachGroup(order);
     this.#transport.flush();
     // Peers and disk work while this thread applies. A write of its own would hold the answers up.
     if (!this.#isAlone) work += log.submit(false);
-    for (let i = 0; i < attended.length; i++) work += this.#execute(attended[i] as GroupHost);
+    work += this.#eachGroup(execute);
     this.#transport.flush();
     work += log.submit(this.#isAlone) + this.#takeDurable();
     work += this.#truncator.work(attended);
@@ -160,9 +175,7 @@ export class ReplicaHost implements DutyHost {
   /** Votes that have become durable count, and the answers that waited for them leave. */
   #takeDurable(): number {
     if (!this.log.poll()) return 0;
-    const { attended } = this;
-    let work = 0;
-    for (let i = 0; i < attended.length; i++) work += this.#durable(attended[i] as GroupHost);
+    const work = this.#eachGroup(countDurable);
     this.#transport.flush();
     return work;
   }
@@ -227,28 +240,17 @@ export class ReplicaHost implements DutyHost {
     this.#onStopped(group, error);
   }
 
-  #order(group: GroupHost): number {
-    try {
-      return group.order();
-    } catch (error) {
-      this.stop(group, error);
-      return 1;
-    }
+  /** One step of a turn for each attended group; returns the work done. */
+  #eachGroup(step: Step): number {
+    const { attended } = this;
+    let work = 0;
+    for (let i = 0; i < attended.length; i++) work += this.#guarded(step, attended[i] as GroupHost);
+    return work;
   }
 
-  #execute(group: GroupHost): number {
+  #guarded(step: Step, group: GroupHost): number {
     try {
-      return group.execute();
-    } catch (error) {
-      this.stop(group, error);
-      return 1;
-    }
-  }
-
-  #durable(group: GroupHost): number {
-    if (!group.isRunning) return 0;
-    try {
-      return group.driver.onDurable() + 1;
+      return step(group);
     } catch (error) {
       this.stop(group, error);
       return 1;
