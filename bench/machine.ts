@@ -5,6 +5,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem } from 'node:os';
 import { fileURLToPath } from 'node:url';
+import { statField } from '../src/base/platform.ts';
 import { gitCommit } from '../src/cli/demo/demo-report.ts';
 
 /** A case that lost more processor time than this to other machines on the host is marked as disturbed, */
@@ -78,8 +79,7 @@ function readTicks(): Ticks | null {
 
 /** Processor seconds of the children that have ended, from /proc/self/stat: `pid (name) state …`, whose fields 16 and 17 tell them. */
 export function parseChildSeconds(text: string): number {
-  const fromState = text.slice(text.lastIndexOf(')') + 2).split(' ');
-  return (Number(fromState[13]) + Number(fromState[14])) / TICKS_PER_SECOND || 0;
+  return (Number(statField(text, 16)) + Number(statField(text, 17))) / TICKS_PER_SECOND || 0;
 }
 
 /** Nodes and peers that a case starts are its own load; it ends them before it returns. */

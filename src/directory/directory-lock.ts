@@ -19,7 +19,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError } from '../base/errors.ts';
-import { HOLD_FLAGS } from '../base/platform.ts';
+import { HOLD_FLAGS, statField } from '../base/platform.ts';
 import { hasPulse, type LockName, LockPulse, PULSE_MS } from '../log/lock-pulse.ts';
 
 const LOCK_ATTEMPTS = 3;
@@ -189,8 +189,7 @@ function pidNamespace(): string {
 /** Start time of a process in clock ticks since boot: tells a reused pid from the holder. Empty where /proc is missing. */
 function startTime(pid: number): string {
   try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    return stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19] ?? '';
+    return statField(readFileSync(`/proc/${pid}/stat`, 'utf8'), 22);
   } catch {
     return '';
   }
