@@ -58,7 +58,7 @@ function testWindows(steps: Steps, folder: string): void {
     const report = wine('node_modules\\synod\\dist\\src\\cli\\main.js', 'demo', '--seconds', '3', '--json');
     assert.equal((JSON.parse(report.trim().split('\n').at(-1) as string) as { ok: boolean }).ok, true);
   });
-  run(folder, 'wineserver', '-w');
+  run(folder, 'env', `WINEPREFIX=${join(folder, 'prefix')}`, 'wineserver', '-w');
 }
 
 /** Its standard output must be a file: Wine's pipes are none that Node.js takes. */
