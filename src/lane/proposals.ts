@@ -82,6 +82,11 @@ export class Proposals {
     return this.#failure !== undefined;
   }
 
+  /** Why it is over. */
+  get failure(): SynodError | undefined {
+    return this.#failure;
+  }
+
   /** Number of the last command that found room. */
   get lastNumber(): number {
     return this.lane.lastNumber + this.#claimed;

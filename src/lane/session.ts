@@ -77,8 +77,9 @@ export class Session {
   async opened(timeoutMs: number): Promise<this> {
     const { lane } = this.#proposals;
     const deadline = performance.now() + timeoutMs;
-    while (!lane.isOpen) {
-      const failure = this.#host.failureOf(lane.shard) ?? (lane.endStatus === 0 ? undefined : refused(lane.endStatus));
+    while (!lane.isOpen || this.#proposals.isOver) {
+      const ending = lane.endStatus === 0 ? this.#proposals.failure : refused(lane.endStatus);
+      const failure = this.#host.failureOf(lane.shard) ?? ending;
       const isLate = performance.now() > deadline;
       if (failure !== undefined || isLate) {
         this.detach();

@@ -30,6 +30,7 @@ const NOT_DONE = [
 const IN_DOUBT = ['ERR_SYNOD_OUTCOME_UNKNOWN', 'ERR_SYNOD_REPLY_EVICTED', 'ERR_SYNOD_SESSION_EXPIRED'];
 /** What waited for room in a session that broke or was closed. */
 const NOT_SENT = ['ERR_SYNOD_INVARIANT', 'ERR_SYNOD_CLOSED'];
+const BREAKAGE = new Error('a ring makes no sense');
 
 class Chaos {
   readonly outcomes = new Map<number, string>();
@@ -58,7 +59,7 @@ class Chaos {
     const { poll } = LaneClient.prototype;
     const broken = this.#broken;
     LaneClient.prototype.poll = function (onCompleted, limit) {
-      if (broken.delete(this)) throw new Error('a ring makes no sense');
+      if (broken.delete(this)) throw BREAKAGE;
       return poll.call(this, onCompleted, limit);
     };
     try {
@@ -94,7 +95,10 @@ class Chaos {
       if (group.leader < 0) group.elect(0);
       for (const { status } of group.replicas) status.setLogState(LOG_SOUND);
     }
-    this.#sessions.push(await this.#fake.cluster.session({ key: `s${this.#next}` }));
+    await this.#fake.cluster.session({ key: `s${this.#next}` }).then(
+      (session) => this.#sessions.push(session),
+      (error: Error) => assert.is(error.cause, BREAKAGE, `only a broken lane keeps a session from opening: ${error}`),
+    );
   }
 
   #call(propose: (command: Uint8Array, options?: ProposeOptions) => Promise<Uint8Array>): void {

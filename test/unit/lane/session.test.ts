@@ -2,6 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../src/base/errors.ts';
+import { LaneClient } from '../../../src/lane/lane-client.ts';
 import { parseToken, sessionToken } from '../../../src/lane/session.ts';
 import { FakeCluster } from '../engine/fake-cluster.ts';
 
@@ -88,5 +89,16 @@ test('closing the handle ends its own sessions and keeps those with a token', as
   });
   assert.is(count, 1);
 });
+
+test('one whose lane breaks while it is opened says so, and does not wait for its time to end', () =>
+  FakeCluster.run(async ({ cluster }) => {
+    const { poll } = LaneClient.prototype;
+    LaneClient.prototype.poll = () => {
+      LaneClient.prototype.poll = poll;
+      throw new Error('a ring makes no sense');
+    };
+    assert.is(await codeOf(cluster.session({ key: 'a' })), 'ERR_SYNOD_INVARIANT');
+    assert.is(await codeOf(cluster.session({ key: 'a' })), 'resolved');
+  }));
 
 test.run();
