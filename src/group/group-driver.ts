@@ -272,8 +272,10 @@ export class GroupDriver {
 
   /** No snapshot stands before the log: it votes, serves what it has, and waits for a peer's (S16). */
   lackImage(): void {
-    const { state, commitWatermark } = this.replica;
+    const { state, commitWatermark, catchUp } = this.replica;
     state.lacksImage = true;
+    state.isRestoring = false;
+    catchUp.withdrawn(0, 0);
     state.truncationPoint = this.index.startOf(state.truncationPoint, commitWatermark);
   }
 

@@ -41,7 +41,7 @@ import type { SnapshotMedium } from './snapshot-medium.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotSchedule } from './snapshot-schedule.ts';
 import { FETCH_FROM, SnapshotSender } from './snapshot-sender.ts';
-import { restoreSnapshot, SnapshotTaker } from './snapshot-taker.ts';
+import { isDamage, restoreSnapshot, SnapshotTaker } from './snapshot-taker.ts';
 import type { SnapshotTurn } from './snapshot-turn.ts';
 
 /** Ticks between questions of a replica that has no image. */
@@ -129,6 +129,7 @@ export class GroupSnapshots {
       crc,
       ask: (to, watermark, offset, wish) => this.sender.ask(to, watermark, offset, wish),
       onInstall: () => this.taker.abandon(),
+      onDamaged: () => this.taker.withdraw(),
     });
     driver.onSnapshotFrame = (message, bytes, offset) => this.#onFrame(message, bytes, offset);
   }
@@ -337,6 +338,7 @@ export class GroupSnapshots {
     if ((this.receiver.isBusy && !this.receiver.isSilent) || tick - this.#soughtTick < SEEK_TICKS) return;
     this.#soughtTick = tick;
     const { peers } = this.driver.replica.state.configuration;
+    if (peers === 0) return;
     do this.#soughtMember = (this.#soughtMember + 1) % MEMBERS_MAX;
     while (((peers >>> this.#soughtMember) & 1) === 0);
     this.sender.ask(this.#soughtMember, 0, truncationPoint, FETCH_FROM);
@@ -379,12 +381,6 @@ export class GroupSnapshots {
 
 function intervalOf({ interval, everyBytes }: GroupSnapshotsOptions): number {
   return interval === undefined ? everyBytes : interval();
-}
-
-/** What the medium lost. An image that the machine refuses is none, and must not cost its file. */
-function isDamage(error: unknown): error is NodeJS.ErrnoException {
-  const code = error instanceof Error ? (error as NodeJS.ErrnoException).code : undefined;
-  return code === 'ERR_SYNOD_SNAPSHOT_DAMAGED' || code === 'EIO';
 }
 
 function copyOf(image: Iterator<Uint8Array>): Uint8Array[] {

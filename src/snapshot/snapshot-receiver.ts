@@ -26,7 +26,7 @@ import {
 import type { Crc } from './snapshot-format.ts';
 import { SNAPSHOT_FAILED, SNAPSHOT_PUBLISHED, type SnapshotMedium, type SnapshotTarget } from './snapshot-medium.ts';
 import { FETCH_DOUBTED, FETCH_FROM, FETCH_ON, OFFER_INSTEAD, SNAPSHOT_REPORT_PARTS } from './snapshot-sender.ts';
-import { giveUp, membersBehind, restoreSnapshot } from './snapshot-taker.ts';
+import { giveUp, isDamage, membersBehind, restoreSnapshot } from './snapshot-taker.ts';
 
 /** Ticks of silence after which the same part is asked for again, as the way is, after which another offer counts, and after which nothing is kept. */
 const RETRY_TICKS_MIN = 10;
@@ -69,6 +69,8 @@ export interface SnapshotReceiverOptions {
   ask: Ask;
   /** One is about to be installed: what is being taken of the old state is of no use. */
   onInstall(): void;
+  /** The one that was installed is lost: no snapshot stands before the log. */
+  onDamaged(): void;
 }
 
 export class SnapshotReceiver {
@@ -240,6 +242,11 @@ export class SnapshotReceiver {
     try {
       members = membersBehind(medium, receiving.target.watermark);
     } catch (error) {
+      if (isLost(error)) {
+        this.#receiving = undefined;
+        this.#setAside(receiving.target.watermark, error);
+        return 1;
+      }
       // It is asked again in the next turn.
       if (isRefusal(error)) return 0;
       throw error;
@@ -286,8 +293,9 @@ export class SnapshotReceiver {
       restoring.steps ??= this.#open(watermark);
       isOver = restoring.steps.next().done === true;
     } catch (error) {
-      if (!isRefusal(error)) throw error;
-      if (refusedTick < 0) this.#tell(error);
+      if (isLost(error)) this.#lose(watermark, error);
+      else if (!isRefusal(error)) throw error;
+      else if (refusedTick < 0) this.#tell(error);
       restoring.steps = undefined;
       restoring.refusedTick = this.#tick;
     }
@@ -298,6 +306,25 @@ export class SnapshotReceiver {
     }
     if (CONTRACTS) ensures((driver.appliedWatermark === watermark) === isOver, 'V4: the machine is at the watermark');
     return 1;
+  }
+
+  /** The core has gone on from a snapshot that the medium lost since. As at a start without one, the replica votes and asks its peers (S16). */
+  #lose(watermark: Slot, error: unknown): void {
+    const { driver, onDamaged } = this.#options;
+    if (driver.replica.state.configuration.peers === 0) throw error;
+    this.#restoring = undefined;
+    driver.lackImage();
+    onDamaged();
+    this.#setAside(watermark, error);
+  }
+
+  #setAside(watermark: Slot, error: unknown): void {
+    this.#tell(error);
+    try {
+      this.#options.medium.setAside(watermark);
+    } catch {
+      // The next snapshot takes its place or removes it, and a start before that finds the damage again.
+    }
   }
 
   /** What was received cannot be kept: it is begun anew with the next offer. */
@@ -315,6 +342,11 @@ export class SnapshotReceiver {
     giveUp(this.#receiving?.target);
     this.#receiving = undefined;
   }
+}
+
+/** A file that is gone was removed by somebody, or set aside by the sender when a peer doubted it. */
+function isLost(error: unknown): boolean {
+  return isDamage(error) || (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';
 }
 
 /** An error of the operating system, which may be over in a moment. */

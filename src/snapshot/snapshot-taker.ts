@@ -4,10 +4,11 @@
  *   idle ── begin ──▶ image frozen ── slices, while the medium keeps up ──▶ written ── flushed, verified, renamed ──▶ published ──▶ older ones removed
  */
 import { assert } from '../base/assert.ts';
+import { SynodError } from '../base/errors.ts';
 import type { MemberSet } from '../base/member-set.ts';
 import type { Slot } from '../base/types.ts';
 import type { GroupDriver } from '../group/group-driver.ts';
-import { type Crc, readSnapshot, readSnapshotMembers, SnapshotEncoder } from './snapshot-format.ts';
+import { type Crc, readSnapshot, readSnapshotMembers, readSnapshotName, SnapshotEncoder } from './snapshot-format.ts';
 import { SNAPSHOT_FAILED, SNAPSHOT_PUBLISHED, type SnapshotMedium, type SnapshotTarget } from './snapshot-medium.ts';
 
 /**
@@ -197,11 +198,19 @@ export function giveUp(target: SnapshotTarget | undefined): void {
   }
 }
 
-/** Who the members are behind a published snapshot; undefined in the first epoch. */
+/** What the medium lost. An image that the machine refuses is none, and must not cost its file. */
+export function isDamage(error: unknown): error is NodeJS.ErrnoException {
+  const code = error instanceof Error ? (error as NodeJS.ErrnoException).code : undefined;
+  return code === 'ERR_SYNOD_SNAPSHOT_DAMAGED' || code === 'EIO';
+}
+
+/** Who the members are behind a published snapshot; undefined in the first epoch. A damaged header throws: it names no members either. */
 export function membersBehind(medium: SnapshotMedium, watermark: Slot): MemberSet | undefined {
   const source = medium.open(watermark);
   try {
-    return readSnapshotMembers(source);
+    const members = readSnapshotMembers(source);
+    if (readSnapshotName(source) !== undefined) return members;
+    throw new SynodError('ERR_SYNOD_SNAPSHOT_DAMAGED', `The header of the snapshot at slot ${watermark} is damaged`);
   } finally {
     source.close();
   }

@@ -37,6 +37,16 @@ export const SNAPSHOT_MUTATIONS: readonly Mutation[] = [
     'checksums of blocks that stand alone',
     ['unit/snapshot/snapshot-format'],
   ),
+  m('snapshot/snapshot-receiver', 'return isDamage(error) ||', 'return', 'rot during a restore stops the group', [
+    'sim',
+  ]),
+  m(
+    'snapshot/snapshot-taker',
+    'readSnapshotName(source) !== undefined',
+    'true',
+    'a rotten header means the first epoch',
+    ['unit/snapshot/snapshot-receiver'],
+  ),
   m('snapshot/snapshot-receiver', 'target.size + length > size', 'false', 'a part beyond the end of its snapshot', [
     'unit/snapshot/snapshot-receiver',
   ]),

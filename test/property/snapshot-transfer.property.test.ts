@@ -60,6 +60,7 @@ class Transfer {
         this.push('sender', message(SNAPSHOT_FETCH, { from: 1, slot, aux, aux2 }));
       },
       onInstall: () => {},
+      onDamaged: () => assert.unreachable(),
     });
   }
 

@@ -221,13 +221,23 @@ export class FaultStrikes {
 
   /** One medium at a time is unsound: what two have lost may be lost for good. */
   #strikeSnapshots(): void {
-    if (!this.#snapshotPrng.chance(this.#faults.snapshotRot)) return;
     const { members, counts, mayForget, say } = this.#struck;
+    const isDrawn = this.#snapshotPrng.chance(this.#faults.snapshotRot);
+    const restoring = isDrawn ? undefined : this.#aimAtRestore();
+    if (!isDrawn && restoring === undefined) return;
     if (!mayForget() || members.some(isUnsound)) return;
-    const member = this.#snapshotPrng.pick(members);
+    const member = restoring ?? this.#snapshotPrng.pick(members);
     if (!member.snapshots.rot(this.#snapshotPrng, member.life?.groups)) return;
     counts.snapshotRot += 1;
     say(`the newest snapshot of member ${member.index} rots`);
+  }
+
+  /** A restore takes a tick or two: rot at a drawn moment hardly ever meets one. */
+  #aimAtRestore(): SimMember | undefined {
+    if (this.#faults.snapshotRot === 0) return undefined;
+    const { members, now } = this.#struck;
+    const member = members.find(({ life, snapshots }) => life !== undefined && snapshots.isRestoring(life.groups));
+    return member !== undefined && this.#snapshotPrng.fork(`restore ${now()}`).chance(0.5) ? member : undefined;
   }
 
   /** The medium of one member damages something, or loses everything. */

@@ -19,6 +19,8 @@ interface Regression {
   replicas: number;
   groups?: number;
   nodes?: boolean;
+  clients?: number;
+  changes?: boolean;
   story: string;
   /** The old mistake: with it the seed, or one of the next, must fail again, in these words. */
   mistake?: Mistake & { found: RegExp; also?: Mistake };
@@ -67,6 +69,14 @@ const REGRESSIONS: readonly Regression[] = [
     groups: 3,
     story: 'a damaged snapshot was set aside, and the log was to be given up to it all the same: the worker stopped',
   },
+  {
+    seed: 25120322,
+    ticks: 1500,
+    replicas: 3,
+    clients: 5,
+    changes: true,
+    story: "a peer's snapshot rotted after it was verified and before it was restored: the replica stopped",
+  },
 ];
 
 const test = suite('sim regressions');
@@ -76,11 +86,11 @@ const SHORT_TICKS = 2000;
 /** Rates and draws change; so many seeds from the old one on must hold one that finds the old mistake. */
 const SEEDS_AROUND = 60;
 
-for (const { seed, ticks, replicas, groups = 1, nodes = false, story, mistake } of REGRESSIONS) {
+for (const { seed, ticks, story, mistake, ...shape } of REGRESSIONS) {
   const when = ticks > SHORT_TICKS ? effort(test.skip, test) : test;
   when(`seed ${seed}: ${story}`, () => {
     const run = (one: number) =>
-      new Simulator({ seed: one, ticks, replicas, groups, nodes, clients: 3, swarm: true }).run();
+      new Simulator({ seed: one, ticks, groups: 1, nodes: false, clients: 3, swarm: true, ...shape }).run();
     const result = run(seed);
     assert.is(result.violation, '');
     assert.ok(result.chosen > 0);

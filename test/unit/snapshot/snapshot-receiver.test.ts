@@ -31,7 +31,15 @@ function make() {
     installs += 1;
   };
   const { clusterId } = NAME;
-  const receiver = new SnapshotReceiver({ driver: kit.driver, medium, clusterId, crc: crc32c, ask, onInstall });
+  const receiver = new SnapshotReceiver({
+    driver: kit.driver,
+    medium,
+    clusterId,
+    crc: crc32c,
+    ask,
+    onInstall,
+    onDamaged() {},
+  });
   const bytes = snapshotImage(NAME);
   const offer = (from = 1, slot = 9, isInstead = 0): void =>
     receiver.onOffer(message(SNAPSHOT_OFFER, { from, slot, aux: bytes.length, aux2: isInstead }));
@@ -254,7 +262,8 @@ test('V3, V6: what is damaged after it was published makes no state', () => {
   arrive();
   const bytes = medium.shelf.get(9) as Uint8Array;
   bytes[bytes.length - 80] = bytes[bytes.length - 80] ^ 1;
-  assert.throws(restore, /at slot 9 is damaged/);
+  restore();
+  assert.match(receiver.failure, /at slot 9 is damaged/);
   assert.equal([kit.driver.appliedWatermark, kit.applier.isRestoring, receiver.installed], [0, true, 0]);
   assert.throws(() => kit.applier.image(), /V6/);
 });
@@ -306,5 +315,37 @@ test('a part that claims another size is not of this snapshot', () => {
   receiver.onPart(words, bytes, 0);
   assert.is(medium.targets[0]?.size, 0);
 });
+
+test('a header that rots after it was verified names no members: nothing is installed until a sound one came', () => {
+  const { kit, medium, receiver, arrive, restore } = make();
+  arrive();
+  (medium.shelf.get(9) as Uint8Array)[20] ^= 1;
+  restore();
+  assert.equal([kit.driver.replica.commitWatermark, receiver.failed, medium.list()], [0, 1, []]);
+  arrive();
+  restore();
+  assert.is(kit.driver.appliedWatermark, 9);
+});
+
+for (const loss of ['rot', 'EIO', 'ENOENT']) {
+  test(`one that is lost by ${loss} after it was installed is offered to nobody, and fetched again`, () => {
+    const { kit, medium, receiver, arrive, restore, bytes, tick } = make();
+    const { state } = kit.driver.replica;
+    const { open } = medium;
+    arrive();
+    receiver.work();
+    if (loss === 'rot') (medium.shelf.get(9) as Uint8Array)[bytes.length >> 1] ^= 1;
+    else
+      medium.open = () => {
+        throw Object.assign(new Error(loss), { code: loss, errno: -1 });
+      };
+    tick(5);
+    assert.equal([state.lacksImage, state.snapshotWatermark, receiver.failed, medium.list()], [true, 0, 1, []]);
+    medium.open = open;
+    arrive();
+    restore();
+    assert.equal([state.hasState, state.snapshotWatermark, kit.driver.appliedWatermark], [true, 9, 9]);
+  });
+}
 
 test.run();
