@@ -111,7 +111,9 @@ export class ControlDesk {
     if (group !== undefined) host.stop(group, new DeviatingReplies(slot));
   }
 
+  /** Whoever measures reads the status too, which would be up to a tick older. */
   #measure(phase: 'start' | 'stop'): void {
+    this.#worker.ports.report();
     let commands = 0;
     for (const group of this.#worker.host.groups) commands += group.driver.applier.commands;
     if (phase === 'start') this.#meter.start(commands);

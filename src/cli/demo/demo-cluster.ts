@@ -80,9 +80,15 @@ export class DemoCluster {
     return this.#workers;
   }
 
-  /** Bytes appended to the logs of all replicas since their workers started. */
+  /** Bytes appended to the logs of all replicas. */
   get logBytes(): number {
     return this.#workerStatus.reduce((sum, { logBytes }) => sum + logBytes, 0);
+  }
+
+  /** Commands that a replica has applied, in the mean. Each has logged what it has applied, also one that lags. */
+  get applied(): number {
+    const replicas = this.#cluster.status().shards.flatMap(({ replicas }) => replicas);
+    return replicas.reduce((sum, { commands }) => sum + commands, 0) / this.#replicas;
   }
 
   /** Replica that leads, by shard. */

@@ -90,8 +90,11 @@ class DemoRun {
   /** The live line stands on the terminal without an end. */
   #isLineOpen = false;
   #acknowledgedBefore = 0;
-  #steadyFrom = { acknowledged: 0, logBytes: 0 };
-  #steady = { acknowledged: 0, logBytes: 0, coordinatorBytes: 0 };
+  /** Before the first command: later, some would be logged already and not yet applied. */
+  #unloaded = { applied: 0, logBytes: 0 };
+  #steadyFrom = 0;
+  #steady = { acknowledged: 0, coordinatorBytes: 0 };
+  #logBytesPerCommand = 0;
   #workerBytes: number | null = null;
   /** For the dashboard. */
   readonly #figures: Omit<LoadFigures, 'inFlight'> = { p50: null, p99: null, lost: 0 };
@@ -155,6 +158,7 @@ class DemoRun {
     });
     this.#load = load;
     if (this.#options.dashboard) await this.#openDashboard(cluster, clients);
+    this.#unloaded = { applied: cluster.applied, logBytes: cluster.logBytes };
     await load.run();
     clearInterval(this.#audit);
     this.#latency.merge(this.#recent);
@@ -182,19 +186,20 @@ class DemoRun {
   }
 
   #beginSteady(cluster: DemoCluster, load: DemoLoad): void {
-    this.#steadyFrom = { acknowledged: load.acknowledged, logBytes: cluster.logBytes };
+    this.#steadyFrom = load.acknowledged;
     cluster.startAllocation();
     this.#heap.start();
   }
 
   async #endSteady(cluster: DemoCluster, load: DemoLoad): Promise<void> {
     const coordinatorBytes = this.#heap.stop();
-    this.#steady = {
-      acknowledged: load.acknowledged - this.#steadyFrom.acknowledged,
-      logBytes: cluster.logBytes - this.#steadyFrom.logBytes,
-      coordinatorBytes,
-    };
+    this.#steady = { acknowledged: load.acknowledged - this.#steadyFrom, coordinatorBytes };
+    const applied = Math.max(1, cluster.applied - this.#unloaded.applied);
+    const perCommand = (): number => (cluster.logBytes - this.#unloaded.logBytes) / applied;
+    // Workers bring their bytes up to date when they answer; one that is killed before never does.
+    this.#logBytesPerCommand = perCommand();
     this.#workerBytes = await cluster.stopAllocation();
+    this.#logBytesPerCommand = perCommand();
   }
 
   #kill(cluster: DemoCluster): Kill | undefined {
@@ -283,7 +288,7 @@ class DemoRun {
         coordinator: this.#steady.coordinatorBytes / steadyCommands,
         worker: this.#workerBytes,
       },
-      diskBytesPerCommand: durability === 'memory' ? 0 : this.#steady.logBytes / steadyCommands,
+      diskBytesPerCommand: durability === 'memory' ? 0 : this.#logBytesPerCommand,
       rssMb: conditions.rssMb,
     };
   }

@@ -60,7 +60,7 @@ function make() {
   const posted: WorkerMessage[] = [];
   const waiting: ControlMessage[] = [];
   const desk = new ControlDesk(
-    { host } as unknown as BuiltWorker,
+    { host, ports: { report: () => calls.push(['report']) } } as unknown as BuiltWorker,
     meter as unknown as AllocationMeter,
     (message) => posted.push(message),
     () => waiting.shift(),
@@ -164,7 +164,7 @@ test('allocation is measured over the commands of all groups', () => {
   groups[0].driver.applier.commands = 7;
   groups[1].driver.applier.commands = 10;
   handle({ kind: 'allocation', phase: 'start' });
-  assert.equal([calls, posted], [[['start', 17]], []]);
+  assert.equal([calls, posted], [[['report'], ['start', 17]], []]);
   groups[0].driver.applier.commands = 27;
   handle({ kind: 'allocation', phase: 'stop' });
   assert.equal(posted, [{ kind: 'allocation', bytes: 5, commands: 37 }]);
