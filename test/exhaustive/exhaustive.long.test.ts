@@ -12,8 +12,11 @@ test('two proposers in one slot, and any member crashes at any point: every stat
   assert.ok(report.isComplete, `${report.states} states`);
 });
 
-for (const name of ['two-slots', 'two-slots-crash', 'again-after-crash', 'retry']) {
-  test(`${name}: the first states, breadth first`, () => holds(explore(scopeOf(name), 250_000)));
-}
-
 test.run();
+
+// The runner takes a suite that is silent for minutes for hung, so each search is a suite of its own.
+for (const name of ['two-slots', 'two-slots-crash', 'again-after-crash', 'retry']) {
+  const search = suite(`exhaustive, long: ${name}`);
+  search('the first states, breadth first', () => holds(explore(scopeOf(name), 250_000)));
+  search.run();
+}
