@@ -82,16 +82,22 @@ function turns(keys: readonly string[]): () => string {
   };
 }
 
+/** A get that finds no key decodes nothing. */
+async function fill(cluster: Cluster, keys: readonly string[]): Promise<void> {
+  const { typed } = putCalls(cluster, keys);
+  for (let done = 0; done < keys.length; done += IN_FLIGHT)
+    await Promise.all(Array.from({ length: IN_FLIGHT }, (_, slot) => typed(slot)));
+}
+
 /** The typed handle is measured; raw promises run before each of its windows. */
 async function besideRaw(
   settings: Settings,
   callsOf: (cluster: Cluster, keys: readonly string[]) => Calls,
 ): Promise<Subject> {
   const cluster = await open(settings);
-  const { typed, raw } = callsOf(
-    cluster,
-    Array.from({ length: settings.keys }, (_, index) => keyOf(index)),
-  );
+  const keys = Array.from({ length: settings.keys }, (_, index) => keyOf(index));
+  await fill(cluster, keys);
+  const { typed, raw } = callsOf(cluster, keys);
   const latency = new Histogram();
   const unread = new Histogram();
   const beside = { calls: 0, ms: 0 };
