@@ -6,6 +6,7 @@ import { STAGE_NAMES, type WorkerStatus } from '../src/engine/status.ts';
 import { LOG_BLOCK_BYTES } from '../src/limits.ts';
 import type { EngineCluster } from './engine-cluster.ts';
 import { measureRawLog, measureRawRing } from './limits.bench.ts';
+import { mediumBytesOf } from './machine.ts';
 import { median } from './repeat.ts';
 import type { Figures } from './row.ts';
 
@@ -27,6 +28,7 @@ export class EngineFigures {
   #completed = 0;
   #flushes = 0;
   #logBytes = 0;
+  #mediumBytes: number | null = null;
 
   constructor(engine: EngineCluster, rawDirectory: string) {
     this.#engine = engine;
@@ -38,6 +40,19 @@ export class EngineFigures {
     this.#completed = this.#engine.appliedCommands();
     this.#flushes = this.#sum('flushes');
     this.#logBytes = this.#sum('logBytes');
+    this.#mediumBytes = this.#written();
+  }
+
+  /** By the device's own counters: zeros, snapshots and the file system's journal count too. Ask before a bare path writes. */
+  amplification(): Figures {
+    const [before, now] = [this.#mediumBytes, this.#written()];
+    if (before === null || now === null) return {};
+    return { mediumBytesPerLogByte: (now - before) / (this.#sum('logBytes') - this.#logBytes) };
+  }
+
+  #written(): number | null {
+    const { durability, directory } = this.#engine.plan;
+    return durability === 'memory' ? null : mediumBytesOf(directory);
   }
 
   figures(operations: number, seconds: number): Figures {

@@ -77,7 +77,7 @@ export async function laneSubject(
     latency,
     window: () => engine.drive(WINDOW_MS),
     async figures(operations, seconds) {
-      const figures = measured.figures(operations, seconds);
+      const figures = { ...measured.figures(operations, seconds), ...measured.amplification() };
       const ring = await measured.ratioToRing(operations / seconds);
       return { ...figures, ...ring, ...(await measured.ratioToLog(figures)), refused: engine.refused };
     },

@@ -2,7 +2,7 @@
  * The machine under a run, and who else used it meanwhile: a figure without these conditions means nothing.
  */
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { statField } from '../src/base/platform.ts';
@@ -16,6 +16,8 @@ export const FOREIGN_PERCENT_MAX = 25;
 const BYTES_PER_MB = 1e6;
 /** USER_HZ, the unit of /proc. */
 const TICKS_PER_SECOND = 100;
+/** The unit of /proc/diskstats, whatever the device's own. */
+const SECTOR_BYTES = 512;
 
 export interface Machine {
   gitCommit: string | null;
@@ -86,6 +88,19 @@ export function parseChildSeconds(text: string): number {
 function ownSeconds(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1e6 + parseChildSeconds(readProc('/proc/self/stat'));
+}
+
+/** Bytes written to a device, from /proc/diskstats: `major minor name …`, whose tenth field counts sectors. Null where it is not listed. */
+export function parseWrittenBytes(text: string, device: number): number | null {
+  const major = (device >>> 8) & 0xfff;
+  const minor = (device & 0xff) | ((device >>> 12) & 0xfff00);
+  const line = new RegExp(`^ *${major} +${minor} .*`, 'm').exec(text)?.[0];
+  return line === undefined ? null : Number(line.trim().split(/ +/)[9]) * SECTOR_BYTES;
+}
+
+/** What the device under `path` has written since boot, for whomever. */
+export function mediumBytesOf(path: string): number | null {
+  return parseWrittenBytes(readProc('/proc/diskstats'), statSync(path).dev);
 }
 
 export interface Disturbance {

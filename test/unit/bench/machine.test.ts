@@ -6,6 +6,7 @@ import {
   FOREIGN_PERCENT_MAX,
   parseChildSeconds,
   parseProcStat,
+  parseWrittenBytes,
   STEAL_PERCENT_MAX,
 } from '../../../bench/machine.ts';
 
@@ -55,6 +56,13 @@ test('without readings nothing is claimed', () => {
 test('children that have ended count as its own, whatever the process is called', () => {
   assert.is(parseChildSeconds('7 (a) b) S 1 7 7 0 -1 4194304 90 80 0 0 11 12 230 20 20 0 1'), 2.5);
   assert.is(parseChildSeconds(''), 0);
+});
+
+test('a device is found by its numbers, and tells the sectors that it wrote', () => {
+  const text =
+    ' 254      16 vdb 1 2 3 4 5 6 7 8\n 254       1 vda1 1 2 3 4 5 6 70 8\n 259     257 nvme9n1 1 2 3 4 5 6 2 8\n';
+  const written = [0xfe01, 0x110301, 0x2a].map((device) => parseWrittenBytes(text, device));
+  assert.equal(written, [70 * 512, 2 * 512, null]);
 });
 
 test.run();
