@@ -47,6 +47,9 @@ export interface HistoryAnswer {
   changes: HistoryChange[];
 }
 
+/** A text that is kept keeps the stretch alive that it was cut from. */
+const STRETCH_BYTES = 1024;
+
 const padded = (length: number): number => (length + 3) & ~3;
 
 class Words {
@@ -124,6 +127,8 @@ export class RangePage {
   #at = PAGE_HEADER_BYTES;
   #valueAt = 0;
   #end = 0;
+  #stretch = '';
+  #stretchAt = 0;
 
   constructor(reply: Uint8Array) {
     this.#bytes = new Uint8Array(reply.buffer, reply.byteOffset, reply.length);
@@ -171,11 +176,28 @@ export class RangePage {
   }
 
   get keyText(): string {
-    return this.#reply.toString('utf8', this.#at + ENTRY_HEADER_BYTES, this.#keyEnd);
+    return this.#textOf(this.#at + ENTRY_HEADER_BYTES, this.#keyEnd);
   }
 
   get valueText(): string {
-    return this.#reply.toString('utf8', this.#valueAt, this.#end);
+    return this.#textOf(this.#valueAt, this.#end);
+  }
+
+  /** A call of the decoder costs more than a short text does, so those in ASCII are cut from a stretch that is decoded once. */
+  #textOf(from: number, to: number): string {
+    if (to - from > STRETCH_BYTES / 4 || !this.#isAscii(from, to)) return this.#reply.toString('utf8', from, to);
+    if (from < this.#stretchAt || to > this.#stretchAt + this.#stretch.length) {
+      this.#stretch = this.#reply.toString('latin1', from, from + STRETCH_BYTES);
+      this.#stretchAt = from;
+    }
+    return this.#stretch.slice(from - this.#stretchAt, to - this.#stretchAt);
+  }
+
+  /** Keys and values are padded to whole words. */
+  #isAscii(from: number, to: number): boolean {
+    let bits = 0;
+    for (let at = from; at < to; at += 4) bits |= this.#view.getInt32(at, true);
+    return (bits & 0x80808080) === 0;
   }
 
   /** As `Buffer.compare` of both keys. */

@@ -18,6 +18,7 @@
  */
 import { fromWords, highWord, wordAt } from '../base/bits.ts';
 import { SynodError } from '../base/errors.ts';
+import { encodeUtf8, isShortAscii, SHORT_LENGTH } from '../base/utf8.ts';
 import { KEY_BYTES_MAX } from '../limits.ts';
 
 export const KV_PUT = 1;
@@ -81,7 +82,6 @@ export interface KvReply {
 }
 
 const STATUSES = ['ok', 'notFound', 'conflict', 'notANumber', 'malformed'] as const;
-const encoder = new TextEncoder();
 const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 type Bytes = Uint8Array | string;
@@ -102,8 +102,6 @@ export const kv = {
 /** The words before the key, written in one go: a view per command would cost more than all the rest. */
 const head = new Int32Array((KV_HEADER_BYTES + KV_OPERAND_BYTES) / 4);
 const headBytes = new Uint8Array(head.buffer);
-/** Up to here bytes are written one by one: the encoder, and a copy by the system, cost as much as so many. */
-const SHORT_LENGTH = 64;
 
 function encode(op: number, key: Bytes, value: Bytes, ttlMs: number, operand: number): Uint8Array {
   const keyPart = isShortAscii(key) ? key : bytesOf(key);
@@ -134,19 +132,13 @@ function encode(op: number, key: Bytes, value: Bytes, ttlMs: number, operand: nu
 
 /** Undefined where it is neither a string nor bytes; those may come from another realm. */
 function bytesOf(text: Bytes): Uint8Array | undefined {
-  if (typeof text === 'string') return encoder.encode(text);
+  if (typeof text === 'string') return encodeUtf8(text);
   return ArrayBuffer.isView(text) && text.BYTES_PER_ELEMENT === 1 ? text : undefined;
 }
 
 /** UTF-8 has no form for half a surrogate pair: all such keys would be one and the same. Short ASCII texts, which are no bytes yet, have none. */
 function isText(part: Bytes, key: Bytes): boolean {
   return typeof part === 'string' || typeof key !== 'string' || !/\p{Surrogate}/u.test(key);
-}
-
-function isShortAscii(text: Bytes): text is string {
-  if (typeof text !== 'string' || text.length > SHORT_LENGTH) return false;
-  for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) > 0x7f) return false;
-  return true;
 }
 
 function write(target: Uint8Array, at: number, part: Bytes): void {

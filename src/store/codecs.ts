@@ -1,5 +1,6 @@
 /** Values as bytes and back: text, bytes and JSON, and which codec a key has. `structured` stands in a file of its own. */
 import { SynodError } from '../base/errors.ts';
+import { encodeUtf8 } from '../base/utf8.ts';
 
 /** Both ways are synchronous and pure. */
 export interface Codec<Value> {
@@ -21,7 +22,6 @@ export interface Schema<Value> {
   };
 }
 
-const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 /** What was put is what comes back: a mark of the byte order at its beginning too. */
 const exactDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -34,7 +34,7 @@ export function noValue(message: string, options?: ErrorOptions): SynodError {
 export const text: Codec<string> = {
   encode(value) {
     if (typeof value !== 'string') throw noValue('The codec `text` takes strings; give the store another one.');
-    return encoder.encode(value);
+    return encodeUtf8(value);
   },
   decode: (value) => exactDecoder.decode(value),
 };
@@ -52,7 +52,7 @@ function writeJson(value: unknown): Uint8Array {
   if (value instanceof Promise) throw noValue('A promise is no value: await it first.');
   const written = stringify(value);
   if (written === undefined) throw noValue('JSON has no form for undefined, functions and symbols.');
-  return encoder.encode(written);
+  return encodeUtf8(written);
 }
 
 function stringify(value: unknown): string | undefined {

@@ -6,6 +6,7 @@
  * Keys of recipes begin with a byte that no text begins with, so that stores of texts never meet them; ranges of bytes leave them out.
  */
 import { SynodError } from '../base/errors.ts';
+import { encodeUtf8 } from '../base/utf8.ts';
 import { type Routing, tagOf } from '../engine/placement.ts';
 import { KEY_BYTES_MAX } from '../limits.ts';
 import type { Keys } from './types.ts';
@@ -22,6 +23,8 @@ export interface Keyspace {
   /** By what the shard of a key is found. */
   route(key: AnyKey): string;
   encode(key: AnyKey): Uint8Array;
+  /** The machine's key as a text, which a command checks and takes without a copy between; undefined where `encode` must be asked. */
+  asText?(key: AnyKey): string | undefined;
   decode(key: Uint8Array): AnyKey;
   /** What the program calls a key whose bytes say this; absent where they are no text. */
   ofText?(key: string): string;
@@ -31,15 +34,15 @@ export interface Keyspace {
   onlyRoute(keys: Keys<AnyKey>, routing: Routing): string | undefined;
 }
 
-const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const NOTHING = new Uint8Array();
 /** The first byte of no text in UTF-8. */
 const BEHIND_TEXTS = Uint8Array.of(0xff);
 /** How all keys of recipes begin. */
-export const RECIPES = Uint8Array.of(0xff, ...encoder.encode('synod'), 0);
+export const RECIPES = Uint8Array.of(0xff, ...encodeUtf8('synod'), 0);
 /** Characters of a route at most: each may take several bytes of a key. */
 const ROUTE_CHARACTERS = KEY_BYTES_MAX / 4;
+const HALF_PAIR = /\p{Surrogate}/u;
 const ENDS = ['key', 'from', 'to'];
 
 /** The first key behind all that begin so; empty where there is none. */
@@ -100,18 +103,20 @@ function rangeOf(keys: Keys<AnyKey>, inside: Uint8Array, encode: (key: AnyKey) =
 
 /** Keys are texts, behind a prefix that is not seen. */
 export function textKeys(prefix: string): Keyspace {
-  const inside = encoder.encode(prefix);
+  const isWhole = !HALF_PAIR.test(prefix);
+  const inside = encodeUtf8(prefix);
   const encode = (key: AnyKey): Uint8Array => {
     if (typeof key !== 'string')
       throw new SynodError('ERR_SYNOD_KEY', `A key of this store is a string, not ${typeof key}.`);
     // Halves of a pair all become one character in UTF-8: different keys would be one.
-    if (/\p{Surrogate}/u.test(key))
+    if (HALF_PAIR.test(key))
       throw new SynodError('ERR_SYNOD_KEY', 'A key is whole Unicode: no half of a surrogate pair.');
-    return checked(encoder.encode(prefix + key));
+    return checked(encodeUtf8(prefix + key));
   };
   return {
     route: (key) => prefix + key,
     encode,
+    asText: (key) => (isWhole && typeof key === 'string' ? prefix + key : undefined),
     decode: (key) => decoder.decode(key).slice(prefix.length),
     ofText: (key) => (prefix === '' ? key : key.slice(prefix.length)),
     ranges(keys) {
@@ -128,7 +133,7 @@ export function textKeys(prefix: string): Keyspace {
 
 /** Keys are bytes of any kind; one that is a text lies where that text does. */
 export function byteKeys(prefix: string): Keyspace {
-  const inside = encoder.encode(prefix);
+  const inside = encodeUtf8(prefix);
   const encode = (key: AnyKey): Uint8Array => {
     if (!(key instanceof Uint8Array)) throw new SynodError('ERR_SYNOD_KEY', 'A key of this store is a Uint8Array.');
     return checked(concat(inside, key));
@@ -155,8 +160,8 @@ export function byteKeys(prefix: string): Keyspace {
 
 /** Keys of one recipe of one name: all in the shard of the key that has the name, unless each `isApart`. */
 export function recipeKeys(recipe: string, name: string, isApart = false): Keyspace {
-  const inside = concat(RECIPES, encoder.encode(`${recipe}\0${name}\0`));
-  const encode = (key: AnyKey): Uint8Array => checked(concat(inside, encoder.encode(key as string)));
+  const inside = concat(RECIPES, encodeUtf8(`${recipe}\0${name}\0`));
+  const encode = (key: AnyKey): Uint8Array => checked(concat(inside, encodeUtf8(key as string)));
   return {
     route: (key) => (isApart ? `${name}/${key}`.slice(0, ROUTE_CHARACTERS) : name),
     encode,

@@ -28,7 +28,8 @@ const ELSEWHERE: Readonly<Record<string, true>> = { ...PUT, ...LIST, ...WATCH };
 
 /** Throws ERR_SYNOD_CONFIG for an option that no call knows. */
 export function checkNames(options: object | null | undefined, known: Readonly<Record<string, true>>): void {
-  for (const name of Object.keys(options ?? {})) {
+  if (options === undefined || options === null) return;
+  for (const name of Object.keys(options)) {
     if (Object.hasOwn(known, name) || Object.hasOwn(ELSEWHERE, name)) continue;
     if ((options as Record<string, unknown>)[name] === undefined) continue;
     throw new SynodError('ERR_SYNOD_CONFIG', `${name}: unknown option; known are ${Object.keys(known).join(', ')}`);

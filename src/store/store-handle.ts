@@ -13,7 +13,7 @@ import type { Item as MachineItem } from '../machines/kv-requests.ts';
 import { item } from '../machines/kv-requests.ts';
 import { AtomicChain } from './atomic-chain.ts';
 import { attempts } from './attempts.ts';
-import type { Codec } from './codecs.ts';
+import { type Codec, text } from './codecs.ts';
 import { Hold, lost } from './hold.ts';
 import type { KvCalls } from './host.ts';
 import { type AnyKey, checkKeys, type Keyspace, recipeKeys } from './keyspace.ts';
@@ -72,13 +72,20 @@ export class StoreHandle implements Coding {
     return this.#consistency === undefined ? options : { consistency: this.#consistency, ...options };
   }
 
-  async get(key: AnyKey, options?: ReadOptions): Promise<Entry<unknown> | undefined> {
-    checkNames(options, CALL);
-    const codec = this.codecOf(key);
-    const query = kv.get(this.keys.encode(key));
-    const reply = await this.calls.read(this.keys.route(key), query, this.reading(options));
-    if (reply[0] !== KV_OK) return undefined;
-    return { value: codec.decode(reply.subarray(KV_REPLY_BYTES)), revision: revisionIn(reply) };
+  /** It is not `async`, because a suspended function takes as much memory as the rest of the call. */
+  get(key: AnyKey, options?: ReadOptions): Promise<Entry<unknown> | undefined> {
+    try {
+      checkNames(options, CALL);
+      const codec = this.codecOf(key);
+      const query = kv.get(this.#nameOf(key));
+      return this.calls.read(this.keys.route(key), query, this.reading(options)).then((reply) => entryIn(reply, codec));
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  #nameOf(key: AnyKey): Uint8Array | string {
+    return this.keys.asText?.(key) ?? this.keys.encode(key);
   }
 
   async put(
@@ -88,7 +95,9 @@ export class StoreHandle implements Coding {
   ): Promise<number | undefined> {
     checkNames(options, PUT);
     if (options === undefined || isPlain(options)) {
-      const command = kv.put(this.keys.encode(key), this.codecOf(key).encode(value));
+      const name = this.#nameOf(key);
+      const codec = this.codecOf(key);
+      const command = kv.put(name, codec === text && typeof value === 'string' ? value : codec.encode(value));
       return revisionIn(await this.calls.propose(this.keys.route(key), command, calling(options)));
     }
     const { lease, if: expected } = options;
@@ -129,7 +138,7 @@ export class StoreHandle implements Coding {
     checkNames(options, DELETE);
     const { if: expected, held, id } = options ?? {};
     if (expected === undefined && held === undefined && id === undefined) {
-      const command = kv.delete(this.keys.encode(key));
+      const command = kv.delete(this.#nameOf(key));
       const reply = await this.calls.propose(this.keys.route(key), command, calling(options));
       return kv.decodeReply(reply).status === 'ok';
     }
@@ -224,6 +233,11 @@ export class StoreHandle implements Coding {
 function isPlain({ ttlMs, lease, held, id, if: expected }: PutOptions & Named & { if?: Expected<unknown> }): boolean {
   const areNone = ttlMs === undefined && lease === undefined && held === undefined;
   return areNone && expected === undefined && id === undefined;
+}
+
+function entryIn(reply: Uint8Array, codec: Codec<unknown>): Entry<unknown> | undefined {
+  if (reply[0] !== KV_OK) return undefined;
+  return { value: codec.decode(reply.subarray(KV_REPLY_BYTES)), revision: revisionIn(reply) };
 }
 
 function revisionIn(reply: Uint8Array): number {

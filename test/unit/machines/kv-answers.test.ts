@@ -1,4 +1,5 @@
 /** Answers as their layout draws them. */
+import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { RangePage, readAtomic, readHistory, readRange } from '../../../src/machines/kv-answers.ts';
@@ -41,6 +42,24 @@ test('a page is read in place, as texts or copies', () => {
 test('a refusal is a head alone', () => {
   assert.equal(readRange(answer(4, 0, 0, 0)), { status: 4, revision: 0, count: 0, hasMore: false, entries: [] });
   assert.equal(readHistory(answer(4, 0, 0, 0)), { status: 4, revision: 0, hasMore: false, changes: [] });
+});
+
+test('a page gives back texts of every kind and length, in whatever order they are asked for', () => {
+  const text = fc.oneof(fc.string({ maxLength: 300, size: 'max' }), fc.string({ unit: 'binary' }));
+  const inWords = (one: string) => Buffer.concat([Buffer.from(one)], (Buffer.byteLength(one) + 3) & ~3);
+  const entryOf = (texts: string[]) => [
+    answer(...texts.map((one) => Buffer.byteLength(one)), -1, 0),
+    ...texts.map(inWords),
+  ];
+  fc.assert(
+    fc.property(fc.array(fc.tuple(text, text), { maxLength: 40, size: 'max' }), (entries) => {
+      const page = new RangePage(Buffer.concat([answer(0, entries.length, 0, 0, 0, 0), ...entries.flatMap(entryOf)]));
+      for (const [key, value] of entries) {
+        assert.equal([page.valueText, page.keyText], [value, key]);
+        page.next();
+      }
+    }),
+  );
 });
 
 test.run();
