@@ -16,6 +16,8 @@ import { farewell } from './sim-machine.ts';
 import type { SimMember } from './sim-member.ts';
 import type { SimNetwork } from './sim-network.ts';
 
+const RESTORE_ROT_CHANCE = 0.3;
+
 /** Share of the crashes at persist points that is at a step of a snapshot. */
 const SNAPSHOT_POINT_CHANCE = 0.3;
 /** Chance per tick of a member that puts an image in place: few ticks, few members. */
@@ -219,25 +221,28 @@ export class FaultStrikes {
     this.#struck.say(`the disk of member ${member.index} is full until ${member.disk.fullUntil}`);
   }
 
-  /** One medium at a time is unsound: what two have lost may be lost for good. */
   #strikeSnapshots(): void {
-    const { members, counts, mayForget, say } = this.#struck;
-    const isDrawn = this.#snapshotPrng.chance(this.#faults.snapshotRot);
-    const restoring = isDrawn ? undefined : this.#aimAtRestore();
-    if (!isDrawn && restoring === undefined) return;
-    if (!mayForget() || members.some(isUnsound)) return;
-    const member = restoring ?? this.#snapshotPrng.pick(members);
-    if (!member.snapshots.rot(this.#snapshotPrng, member.life?.groups)) return;
-    counts.snapshotRot += 1;
-    say(`the newest snapshot of member ${member.index} rots`);
+    if (this.#snapshotPrng.chance(this.#faults.snapshotRot)) this.#rotSnapshot(this.#snapshotPrng);
   }
 
-  /** A restore takes a tick or two: rot at a drawn moment hardly ever meets one. */
-  #aimAtRestore(): SimMember | undefined {
-    if (this.#faults.snapshotRot === 0) return undefined;
+  /** Between two turns. A peer's snapshot is read one turn after it was verified: rot between ticks hardly ever meets that moment. */
+  strikeRestore(): void {
+    if (this.#faults.snapshotRot === 0) return;
     const { members, now } = this.#struck;
     const member = members.find(({ life, snapshots }) => life !== undefined && snapshots.isRestoring(life.groups));
-    return member !== undefined && this.#snapshotPrng.fork(`restore ${now()}`).chance(0.5) ? member : undefined;
+    if (member === undefined) return;
+    const prng = this.#snapshotPrng.fork(`restore ${now()}`);
+    if (prng.chance(RESTORE_ROT_CHANCE)) this.#rotSnapshot(prng, member);
+  }
+
+  /** One medium at a time is unsound: what two have lost may be lost for good. */
+  #rotSnapshot(prng: Prng, aim?: SimMember): void {
+    const { members, counts, mayForget, say } = this.#struck;
+    if (!mayForget() || members.some(isUnsound)) return;
+    const member = aim ?? prng.pick(members);
+    if (!member.snapshots.rot(prng, member.life?.groups)) return;
+    counts.snapshotRot += 1;
+    say(`the newest snapshot of member ${member.index} rots`);
   }
 
   /** The medium of one member damages something, or loses everything. */

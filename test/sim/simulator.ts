@@ -226,7 +226,8 @@ export class Simulator {
     for (const client of this.#clients) if (client.isLost) this.#restart(client);
     this.#changes?.tick(isFaulty);
     this.#route();
-    for (let turn = 0; turn < TURNS; turn++) if (this.#turn(isAsking && turn === 0) === 0) break;
+    for (let turn = 0; turn < TURNS && this.#turn(isAsking && turn === 0) > 0; turn++)
+      if (isFaulty) this.#strikes.strikeRestore();
     watch.lap('turns');
     for (const member of this.#members) {
       member.clock.pass();
