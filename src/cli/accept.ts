@@ -2,7 +2,7 @@
  * `synod accept <directory>`: a member whose directory is a copy, or new, counts without waiting for the others. An act on one directory, which an option in
  * a program could not be: it would say yes again at the next accident.
  */
-import { acceptDirectory } from '../directory/accept-directory.ts';
+import { type Accepted, acceptDirectory } from '../directory/accept-directory.ts';
 import { timeOf } from '../directory/stamp.ts';
 import { exampleLines } from './client-flags.ts';
 import { EXIT_OK } from './exit-codes.ts';
@@ -27,11 +27,13 @@ export async function runAccept(args: readonly string[]): Promise<number> {
   }
   const accepted = acceptDirectory(words[0] as string);
   if (values['json'] === true) console.log(JSON.stringify({ ok: true, accepted }));
-  else for (const { home, wasInDoubt, madeMs } of accepted) console.log(describe(home, wasInDoubt, madeMs));
+  else for (const one of accepted) console.log(describe(one));
   return EXIT_OK;
 }
 
-function describe(home: string, wasInDoubt: boolean, madeMs: number): string {
+function describe({ home, wasInDoubt, needsAll, madeMs }: Accepted): string {
   if (!wasInDoubt) return `${home} is not in doubt: nothing was changed.`;
-  return `${home} last worked at ${timeOf({ madeMs })}. It votes from its next start on; what was acknowledged later without it may be lost.`;
+  if (needsAll)
+    return `${home} votes once every member is there, and learns from the one that knows more. Where a member is gone for good, run this command again.`;
+  return `${home} last worked at ${timeOf({ madeMs })}. It votes from its next start on; what was acknowledged later without it may be lost. A member that it waited for must not come back with its old directory.`;
 }

@@ -3,12 +3,15 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { mismatch } from './directory-files.ts';
 import { lockDirectory } from './directory-lock.ts';
+import { checkArrived } from './restored-home.ts';
 import { acceptStamp, hasStamp } from './stamp.ts';
 import { noteAct } from './stopped-home.ts';
 
 export interface Accepted {
   home: string;
   wasInDoubt: boolean;
+  /** Another member knows more: the next election needs all of them. */
+  needsAll: boolean;
   /** When the member last wrote its stamp; 0 = not known. */
   madeMs: number;
 }
@@ -23,6 +26,7 @@ export function acceptDirectory(path: string): Accepted[] {
     );
   const { release } = lockDirectory(directory);
   try {
+    checkArrived(directory);
     return homes.map((home) => {
       const accepted = { home, ...acceptStamp(home) };
       if (accepted.wasInDoubt) noteAct(home, 'accepted', 'accepted');

@@ -105,3 +105,15 @@ export function forgetRestored(directory: string, keepsState: boolean): void {
   if (!keepsState) rmSync(join(directory, SNAPSHOTS), { recursive: true, force: true });
   renameSync(join(directory, FILE), join(directory, ORIGIN));
 }
+
+/** Throws ERR_SYNOD_DIRECTORY_MISMATCH for a node that still waits for the restored state: a majority of such nodes would begin with an empty one. */
+export function checkArrived(directory: string): void {
+  const path = join(directory, 'node.json');
+  if (!existsSync(join(directory, ORIGIN)) || !existsSync(path)) return;
+  const { shards, memberIds } = readJson<NodeFile>(path);
+  const folders = Array.from({ length: shards }, (_, group) => join(directory, SNAPSHOTS, `group-${group}`));
+  if (folders.every((one) => existsSync(one) && readdirSync(one).some((name) => name.endsWith('.snap')))) return;
+  throw mismatch(
+    `${directory} has not got the restored state yet, which node ${Math.min(...memberIds)} brings: let both run together first. Where that node is gone, restore the backup into new directories, and start them without it in --members. Nothing was changed.`,
+  );
+}

@@ -169,13 +169,17 @@ export function hasStamp(home: string): boolean {
   return existsSync(join(home, STAMP));
 }
 
-/** Ends the doubt of a member that is down: the operator answers for what it may lack. */
-export function acceptStamp(home: string): { wasInDoubt: boolean; madeMs: number } {
+/**
+ * Ends the doubt of a member that is down: the operator answers for what it may lack. One that was refuted is a mere copy afterwards, and `needsAll`: two
+ * such would else elect each other, and decide anew what the member that knows better has applied.
+ */
+export function acceptStamp(home: string): { wasInDoubt: boolean; needsAll: boolean; madeMs: number } {
   const before = readStamp(home) as StampFile;
   const wasInDoubt = before.isInDoubt || !isItself(home, before.file);
-  const accepted = { ...before, isInDoubt: false, isRefuted: false, ends: [], writtenMs: Date.now() };
+  const needsAll = before.isRefuted === true;
+  const accepted = { ...before, isInDoubt: needsAll, isRefuted: false, ends: [], writtenMs: Date.now() };
   if (wasInDoubt) writeDurably(home, join(home, STAMP), (file) => ({ ...accepted, file: nameOf(home, file) }));
-  return { wasInDoubt, madeMs: before.writtenMs };
+  return { wasInDoubt, needsAll, madeMs: before.writtenMs };
 }
 
 /** When a member last noted that it works; 0 where nothing says so. */

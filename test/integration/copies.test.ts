@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { acceptDirectory } from '../../src/directory/accept-directory.ts';
 import { type Cluster, type ClusterOptions, kv, openCluster } from '../../src/index.ts';
 import { effort } from '../support/effort.ts';
 import { NodeCluster } from '../support/node-cluster.ts';
@@ -93,6 +94,33 @@ test('a volume that went back is told so by the node that heard later answers, a
   await settled();
   await cluster.kill(1);
   assert.is(await get(first, 'a'), 'new', 'it has learned what it lacked, and votes again');
+});
+
+more('two volumes that went back and are accepted do not outvote the node that knows better', async () => {
+  await settled();
+  const homes = [1, 2].map((id) => join(cluster.directory, `node-${id}`));
+  const killAll = () => Promise.all([0, 1, 2].map((node) => cluster.kill(node)));
+  await killAll();
+  for (const home of homes) volumeOf(home, `${home}.volume`);
+  await settled();
+  await cluster.node(2).propose('a', kv.put('a', 'newest'), TIMEOUT);
+  await until(async () => (await cluster.node(2).status()).links.every(({ state }) => state === 'up'));
+  await killAll();
+  await cluster.start(2);
+  for (const [node, home] of homes.entries()) {
+    rmSync(home, { recursive: true });
+    renameSync(`${home}.volume`, home);
+    const { warnings } = await cluster.start(node);
+    await until(() => warnings.join().includes('went back'));
+    await cluster.kill(node);
+    acceptDirectory(home);
+  }
+  await cluster.kill(2);
+  const [first] = await Promise.all([cluster.start(0), cluster.start(1)]);
+  const [answer] = await Promise.allSettled([get(first, 'a', SHORT)]);
+  assert.is(answer.status, 'rejected');
+  await settled();
+  for (const node of [0, 1, 2]) assert.is(await get(cluster.node(node), 'a'), 'newest');
 });
 
 more('a whole cluster of nodes goes on from copies of its directories', async () => {

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { acceptDirectory } from '../../../src/directory/accept-directory.ts';
 import { openDirectory } from '../../../src/directory/directory.ts';
 import { type NodeIdentity, openNodeDirectory } from '../../../src/directory/node-directory.ts';
 import { readRestored, rebornId, writeRestored } from '../../../src/directory/restored-home.ts';
@@ -65,6 +66,18 @@ test('the id of a restored cluster follows from the backup', () => {
   assert.is(rebornId(5), rebornId(5));
   assert.is.not(rebornId(5), rebornId(6));
   assert.ok(Number.isSafeInteger(rebornId(5)) && rebornId(5) > 0);
+});
+
+test('a node is accepted only once it has the state of every shard: two without would serve an empty one', ({
+  root,
+}) => {
+  openNodeDirectory(asked(root, { id: 5 })).release();
+  for (const group of [0, 1]) {
+    mkdirSync(join(root, `snapshots/group-${group}`), { recursive: true });
+    assert.throws(() => acceptDirectory(root), /has not got the restored state yet, which node 4 brings/);
+    writeFileSync(join(root, `snapshots/group-${group}/0000000000000007.snap`), 'state');
+  }
+  assert.ok(acceptDirectory(root)[0]?.wasInDoubt);
 });
 
 test.run();

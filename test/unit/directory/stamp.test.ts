@@ -84,4 +84,13 @@ test('the end of a process is written once', () => {
   assert.ok(hasStamp(home) && existsSync(home));
 });
 
+test('a member that was refuted is a copy once it is accepted, and sound only the second time', () => {
+  new MemberStamp(home, 1, 'new').doubt(true);
+  assert.ok(acceptStamp(home).needsAll);
+  const { isInDoubt, isRefuted } = new MemberStamp(home, 2, 'known');
+  assert.equal([isInDoubt, isRefuted], [true, false]);
+  assert.not(acceptStamp(home).needsAll);
+  assert.not(new MemberStamp(home, 3, 'known').isInDoubt);
+});
+
 test.run();
