@@ -220,6 +220,12 @@ export const SETTINGS: readonly Setting[] = [
     'V8 compiles functions after an eleventh of the usual time, in the whole process: the first thousand commands are faster; without effect from Node.js 22 on',
   ),
   both(
+    'timeStages',
+    true,
+    yesOrNo(),
+    'leaders time the stages of up to 100 commands a second, for status, metrics and dashboard',
+  ),
+  both(
     'lostReplicas',
     'refuse',
     oneOf('refuse', 'rejoin'),

@@ -45,6 +45,8 @@ export interface CommonConfig {
   closeTimeoutMs: number;
   native: NativeUse;
   compileEarly: boolean;
+  /** Leaders time the stages of some commands. */
+  timeStages: boolean;
   /** The monitor's address, or none. */
   monitorListen: Address | 'off';
   lostReplicas: 'refuse' | 'rejoin';

@@ -7,9 +7,12 @@
  *       synod_replica_role{shard="2",replica="0",role="follower"} 1
  *       synod_replica_commands_total{shard="2",replica="0"} 7
  */
+import type { StageHistogram } from '../memory/stage-times.ts';
 
 export interface Sample {
   name: string;
+  /** Of the series of a histogram, behind its name. */
+  suffix?: string;
   labels: Labels;
   value: number;
 }
@@ -28,7 +31,7 @@ const SINGULAR: Readonly<Record<string, string>> = {
 };
 
 interface Description {
-  type: 'counter' | 'gauge';
+  type: 'counter' | 'gauge' | 'histogram';
   help: string;
 }
 
@@ -67,6 +70,7 @@ export const DESCRIPTIONS: Readonly<Record<string, Description>> = {
   'worker.logBytes': { type: 'counter', help: 'bytes written to the log' },
   'worker.logKeptBytes': { type: 'gauge', help: 'bytes of the log that are not given back yet' },
   'stage.timed': { type: 'counter', help: 'commands whose stages were timed' },
+  'stage.durationSeconds': { type: 'histogram', help: 'time in this stage, of all commands that were timed' },
   'stage.p50Ms': { type: 'gauge', help: 'median of the commands timed last, milliseconds' },
   'stage.p99Ms': { type: 'gauge', help: 'p99 of the commands timed last, milliseconds' },
   ...snapshotDescriptions('shard'),
@@ -152,8 +156,28 @@ function collect(item: object, kind: string, labels: Labels, samples: Sample[]):
   for (const [field, value] of fields) {
     if (Array.isArray(value)) {
       for (const inner of value) if (isObject(inner)) collect(inner, singular(field), own, samples);
-    } else if (isObject(value)) collect(value, kind === 'status' ? field : `${kind}.${field}`, own, samples);
+    } else if (isHistogram(value)) samples.push(...histogramSamples(nameOf(kind, `${field}Seconds`), own, value));
+    else if (isObject(value)) collect(value, kind === 'status' ? field : `${kind}.${field}`, own, samples);
   }
+}
+
+function isHistogram(value: unknown): value is StageHistogram {
+  return isObject(value) && 'boundsMs' in value;
+}
+
+function histogramSamples(name: string, labels: Labels, { boundsMs, within, count, sumMs }: StageHistogram): Sample[] {
+  const bucket = (le: number | string, value: number): Sample => ({
+    name,
+    suffix: '_bucket',
+    labels: { ...labels, le },
+    value,
+  });
+  return [
+    ...boundsMs.map((ms, index) => bucket(ms / 1e3, within[index])),
+    bucket('+Inf', count),
+    { name, suffix: '_sum', labels, value: sumMs / 1e3 },
+    { name, suffix: '_count', labels, value: count },
+  ];
 }
 
 function sampleFields(fields: [string, unknown][], kind: string, labels: Labels, samples: Sample[]): void {
@@ -214,7 +238,8 @@ export function renderMetrics(samples: readonly Sample[]): string {
     const { type, help } = descriptionOf(name);
     if (help !== '') lines.push(`# HELP ${name} ${help}`);
     lines.push(`# TYPE ${name} ${type}`);
-    for (const { labels, value } of family) lines.push(`${name}${renderLabels(labels)} ${renderValue(value)}`);
+    for (const { suffix = '', labels, value } of family)
+      lines.push(`${name}${suffix}${renderLabels(labels)} ${renderValue(value)}`);
   }
   return lines.length === 0 ? '' : `${lines.join('\n')}\n`;
 }
@@ -237,6 +262,9 @@ const DESCRIBED = new Map<string, Description>([
   ['process_resident_memory_bytes', { type: 'gauge', help: 'resident memory of this process' }],
   ['process_cpu_seconds_total', { type: 'counter', help: 'processor time of this process, in seconds' }],
 ]);
+
+/** A status has none of these before a command was timed. */
+export const STAGE_METRICS = [...DESCRIBED.keys()].filter((name) => name.startsWith('synod_stage_'));
 
 function renderLabels(labels: Labels): string {
   const parts = Object.entries(labels).map(([name, value]) => `${name}="${escapeLabel(String(value))}"`);

@@ -85,6 +85,7 @@ export class Births {
         clockDriftPpm: config.clockDriftPpm,
         batchBytesTarget: config.batchBytes,
         windowSlotsMax: config.windowSlots,
+        timeStages: config.timeStages,
         payloadBytesMax: config.payloadBytesMax,
       },
     };

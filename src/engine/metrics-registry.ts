@@ -1,5 +1,5 @@
 /** The metrics of a handle in a registry of prom-client, for programs that have one already. The package itself is not needed here. */
-import { descriptionOf, familiesOf, type Sample, samplesOf } from '../endpoint/metrics.ts';
+import { descriptionOf, familiesOf, type Sample, STAGE_METRICS, samplesOf } from '../endpoint/metrics.ts';
 
 /** The part of prom-client's `Registry` that is used. */
 export interface MetricsRegistry {
@@ -18,12 +18,16 @@ export function registerMetrics(registry: MetricsRegistry, handle: { status(): o
     });
     return taken;
   };
-  for (const name of samples().keys()) {
+  for (const name of new Set([...samples().keys(), ...STAGE_METRICS])) {
     const { type, help } = descriptionOf(name);
     const metric = {
       ...{ name, type, help },
       get() {
-        const values = (samples().get(name) ?? []).map(({ labels, value }) => ({ labels, value }));
+        const values = (samples().get(name) ?? []).map(({ suffix, labels, value }) => ({
+          labels,
+          value,
+          ...(suffix !== undefined && { metricName: name + suffix }),
+        }));
         return { name: metric.name, type, help, values, aggregator: 'sum' };
       },
       reset() {},

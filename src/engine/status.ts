@@ -14,7 +14,7 @@ import {
   SNAPSHOT_SENT_BYTES,
   SNAPSHOT_WATERMARK,
 } from '../memory/descriptor.ts';
-import type { StageTimes } from '../memory/stage-times.ts';
+import type { StageHistogram, StageTimes } from '../memory/stage-times.ts';
 import type { StatusReader } from '../memory/status-block.ts';
 import { type LinkSnapshot, readLinkStatus } from '../transport/link-status.ts';
 import type { MemberStatus } from './membership.ts';
@@ -101,6 +101,8 @@ export interface StageStatus {
   timed: number;
   p50Ms: number;
   p99Ms: number;
+  /** Since the start. */
+  duration: StageHistogram;
 }
 
 export interface ClusterStatus {
@@ -278,6 +280,6 @@ function describeStages(times: StageTimes): StageStatus[] {
     const sorted = times.sorted(index);
     const quantile = (share: number): number =>
       sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] ?? 0;
-    return { stage, timed, p50Ms: quantile(0.5), p99Ms: quantile(0.99) };
+    return { stage, timed, p50Ms: quantile(0.5), p99Ms: quantile(0.99), duration: times.histogram(index) };
   });
 }

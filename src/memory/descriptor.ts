@@ -317,7 +317,7 @@ export const WORKER_STAGES_WORD = 5 * LINE_WORDS;
 export const STAGES = 5;
 /** So many commands are remembered. */
 export const STAGE_ROWS = 102;
-export const WORKER_STIRS_WORD = WORKER_STAGES_WORD + 32 * LINE_WORDS;
+export const WORKER_STIRS_WORD = WORKER_STAGES_WORD + 37 * LINE_WORDS;
 export const WORKER_QUIET_WORD = WORKER_STIRS_WORD + LINE_WORDS;
 export const WORKER_WORDS = WORKER_QUIET_WORD + GROUPS_MAX / 32;
 

@@ -109,7 +109,7 @@ export class GroupBuilder {
   readonly #turn: SnapshotTurn;
   readonly #checksum: Crc;
   readonly #addon: MachineBinding | undefined;
-  readonly #stages: StageWatch;
+  readonly #stages: StageWatch | undefined;
   #publishIds = 0;
   readonly #status = new Map<GroupId, StatusWriter>();
   readonly #sessions = new Map<GroupId, SessionTable>();
@@ -121,7 +121,7 @@ export class GroupBuilder {
     const { data, clock } = options;
     this.#data = data;
     this.#clock = clock;
-    this.#stages = new StageWatch(clock, new StageTimes(data.block));
+    this.#stages = data.tuning.timeStages === false ? undefined : new StageWatch(clock, new StageTimes(data.block));
     this.#turn = new SnapshotTurn(clock.ms, data.snapshots.sendBytesPerSecond, undefined, data.snapshots.turn);
     this.#checksum = options.checksum;
     this.#addon = options.addon;

@@ -121,6 +121,7 @@ export interface Tuning {
   batchBytesTarget: number;
   windowSlotsMax: number;
   payloadBytesMax: number;
+  timeStages?: boolean;
 }
 
 /** Coordinator → worker, on the control port; announced by WORKER_CONTROL_WORD. */

@@ -81,7 +81,7 @@ const STOREYS: readonly Storey[] = [
       'src/transport/tls-material.ts',
       'src/transport/tls-identity.ts',
     ],
-    types: ['src/engine/placement.ts', 'src/lane/'],
+    types: ['src/engine/placement.ts', 'src/lane/', 'src/memory/stage-times.ts'],
     node: true,
   },
   // The page runs in browsers: it sees nothing but the shape of what it is told.

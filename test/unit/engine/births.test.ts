@@ -25,7 +25,8 @@ const make = (topology: Partial<Topology>): Births =>
   );
 
 test('every setting that a worker obeys arrives under its name', () => {
-  const { tuning } = make({}).of(0, 0, () => []);
+  const { timeStages, ...tuning } = make({}).of(0, 0, () => []).tuning;
+  assert.is(timeStages, true);
   assert.equal([tuning.batchBytesTarget, tuning.windowSlotsMax, tuning.tickMs], [5000, 7, 3]);
   assert.ok(Object.values(tuning).every((value) => Number.isSafeInteger(value) && value > 0));
 });

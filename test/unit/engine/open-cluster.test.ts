@@ -104,4 +104,14 @@ test('a volatile cluster touches no directory', async () => {
   assert.equal(readdirSync(root), []);
 });
 
+test('with timeStages off no command is timed, while a cluster beside it times some', async () => {
+  const options = { durability: 'memory', shards: 1, replicas: 1 } as const;
+  const clusters = await Promise.all([true, false].map((timeStages) => openCluster({ ...options, timeStages })));
+  const timed = (): number[] => clusters.map((cluster) => cluster.status().workers[0].stages[0]?.timed ?? 0);
+  while (timed()[0] < 3) await Promise.all(clusters.map((cluster) => cluster.propose('a', kv.put('a', 'b'))));
+  const [, off] = timed();
+  await Promise.all(clusters.map((cluster) => cluster.close()));
+  assert.is(off, 0);
+});
+
 test.run();

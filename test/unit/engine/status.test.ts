@@ -98,7 +98,7 @@ test('workers: whether they are up, what they recovered and run on, and their lo
         { stage: 'quorum', timed: 3, p50Ms: 1, p99Ms: 1 },
         { stage: 'apply', timed: 3, p50Ms: 0, p99Ms: 0 },
         { stage: 'reply', timed: 3, p50Ms: 0, p99Ms: 0 },
-      ],
+      ].map((stage, index) => ({ ...stage, duration: slots[1].stages.histogram(index) })),
     });
     assert.equal([workers[2].isUp, workers[2].device, workers[2].stages], [false, 'unknown', []]);
   }));

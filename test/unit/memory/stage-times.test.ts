@@ -26,4 +26,14 @@ test('the oldest make room, and nothing beside the rows is touched', () => {
   assert.is(new Int32Array(block)[WORKER_WORDS], 0);
 });
 
+test('a histogram counts each known time within every bound that it does not pass, and forgets none', () => {
+  const times = new StageTimes(new SharedArrayBuffer(WORKER_WORDS * 4));
+  for (const ms of [1, 2, 5000, -1, ...Array<number>(STAGE_ROWS).fill(0)]) times.add(rowOf(ms), 1);
+  for (let stage = 0; stage < STAGES; stage++) {
+    const { boundsMs, within, count, sumMs } = times.histogram(stage);
+    const counts = [0.05, 0.5, 1, 2.5, 1000].map((ms) => within[boundsMs.indexOf(ms)] - STAGE_ROWS);
+    assert.equal([counts, count, sumMs], [[0, 0, 1, 2, 2], STAGE_ROWS + 3, 5003]);
+  }
+});
+
 test.run();
