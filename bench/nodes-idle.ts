@@ -6,8 +6,8 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { Histogram } from '../src/base/histogram.ts';
-import { keysOfShards } from '../src/engine/placement.ts';
 import { kv } from '../src/index.ts';
+import { keysOfShards } from '../src/lane/routing.ts';
 import { NodeCluster } from '../test/support/node-cluster.ts';
 import type { NodeProcess } from '../test/support/node-process.ts';
 import type { BenchCase, Context } from './harness.ts';

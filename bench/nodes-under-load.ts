@@ -6,8 +6,8 @@
 import { join } from 'node:path';
 import { type CertificateFiles, makeCertificates } from '../src/cli/cert.ts';
 import { CommandTable, type PromiseCommands } from '../src/cli/load/command-table.ts';
-import { groupOfKey } from '../src/engine/placement.ts';
 import { type Node, type NodeOptions, openNode } from '../src/index.ts';
+import { groupOfKey } from '../src/lane/routing.ts';
 import { freePorts, NodeProcess } from '../test/support/node-process.ts';
 import type { Settings } from './flags.ts';
 

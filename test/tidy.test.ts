@@ -11,7 +11,7 @@ import * as assert from 'uvu/assert';
 import { contractViolations } from './house/contracts.ts';
 import * as rules from './house/rules.ts';
 import { loadTree, type SourceFile } from './house/source-file.ts';
-import { importCycles, outboxViolations, storeyViolations } from './house/storeys.ts';
+import { folderCycles, importCycles, outboxViolations, storeyViolations } from './house/storeys.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 const PROTOCOL = join(ROOT, 'src/paxos/PROTOCOL.md');
@@ -82,6 +82,7 @@ test('the tree was found', () => {
 test('every file imports only what its storey may', () => holds(sources, storeyViolations));
 test('only group-driver reads the Outbox', () => holds(sources, outboxViolations));
 test('no import cycles', () => none(importCycles(sources)));
+test('no circle of folders', () => none(folderCycles(sources)));
 test('the core is pure', () => holds(inFolder('src/paxos/'), rules.coreViolations));
 test('hot files allocate nothing that a line can show', () => holds(programs, rules.hotViolations));
 test('messages of assertions are constant', () => holds(sources, rules.assertMessageViolations));

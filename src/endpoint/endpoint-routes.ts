@@ -17,9 +17,9 @@
  */
 import { pipeline } from 'node:stream/promises';
 import { SynodError } from '../base/errors.ts';
-import type { Routing } from '../engine/placement.ts';
 import type { ReadOptions } from '../lane/options.ts';
 import type { ProposeOptions } from '../lane/proposals.ts';
+import type { Routing } from '../lane/routing.ts';
 import { GROUPS_MAX } from '../limits.ts';
 import { KvCalls } from '../store/host.ts';
 import type { Needed } from './access.ts';

@@ -10,8 +10,8 @@
  */
 import type { ServerResponse } from 'node:http';
 import { SynodError } from '../base/errors.ts';
-import type { Routing } from '../engine/placement.ts';
 import type { ReadOptions } from '../lane/options.ts';
+import type { Routing } from '../lane/routing.ts';
 import { bytes } from '../store/codecs.ts';
 import { Feeds } from '../store/feeds.ts';
 import { type ByteHost, keysOfShards } from '../store/host.ts';

@@ -10,11 +10,11 @@ import { type BackupOptions, type BackupSource, takeBackup } from '../backup/tak
 import { writeBackup } from '../backup/write-backup.ts';
 import { SynodError } from '../base/errors.ts';
 import type { GroupId, Slot } from '../base/types.ts';
+import { keysOfShards } from '../lane/routing.ts';
 import { VOTE_PAYLOAD_MAX } from '../limits.ts';
 import { SNAPSHOT_FAILURES } from '../memory/descriptor.ts';
 import { Engine } from './engine.ts';
 import type { EngineParts } from './engine-parts.ts';
-import { keysOfShards } from './placement.ts';
 
 /** Any machine may be asked this; what it answers does not matter. */
 const QUESTION = new Uint8Array(8);

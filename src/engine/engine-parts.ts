@@ -5,8 +5,9 @@ import type { ImageShelf } from '../backup/image-shelf.ts';
 import type { SynodError } from '../base/errors.ts';
 import type { GroupId } from '../base/types.ts';
 import type { Config } from '../config/index.ts';
+import type { Routing } from '../lane/routing.ts';
 import type { Engine } from './engine.ts';
-import type { Routing, Topology } from './placement.ts';
+import type { Topology } from './placement.ts';
 import type { SharedMemory } from './shared-memory.ts';
 import type { Supervisor } from './supervisor.ts';
 

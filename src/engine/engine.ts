@@ -7,13 +7,13 @@ import type { SynodError } from '../base/errors.ts';
 import type { GroupId } from '../base/types.ts';
 import { closed } from '../lane/engine-errors.ts';
 import type { LaneClient } from '../lane/lane-client.ts';
+import type { Routing } from '../lane/routing.ts';
 import type { LaneData, WorkerMessage } from '../runtime/worker-data.ts';
 import { Handle } from './calls/handle.ts';
 import { type ThreadBirth, ThreadDesk } from './calls/thread-desk.ts';
 import type { EngineConfig, EngineParts, WorkerAllocation } from './engine-parts.ts';
 import { Allocations, type Inspection, Inspections } from './inspections.ts';
 import { publishHandle } from './lifecycle.ts';
-import type { Routing } from './placement.ts';
 import type { Supervisor, WorkerSlot } from './supervisor.ts';
 import type { MonitorPart } from './watching.ts';
 

@@ -4,7 +4,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { SynodError } from '../base/errors.ts';
-import { shardOf } from '../engine/placement.ts';
+import { shardOf } from '../lane/routing.ts';
 import type { HistoryAnswer } from '../machines/kv-answers.ts';
 import { KV_NOT_FOUND, KV_OK } from '../machines/kv-commands.ts';
 import { type ByteHost, KvCalls } from './host.ts';

@@ -5,9 +5,9 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { SynodError } from '../base/errors.ts';
-import { keysOfShards, type Routing, shardOf } from '../engine/placement.ts';
 import type { ReadOptions } from '../lane/options.ts';
 import type { ProposeOptions } from '../lane/proposals.ts';
+import { keysOfShards, type Routing, shardOf } from '../lane/routing.ts';
 import {
   type AtomicAnswer,
   type HistoryAnswer,

@@ -7,7 +7,7 @@
  */
 import { SynodError } from '../base/errors.ts';
 import { encodeUtf8 } from '../base/utf8.ts';
-import { type Routing, tagOf } from '../engine/placement.ts';
+import { type Routing, tagOf } from '../lane/routing.ts';
 import { KEY_BYTES_MAX } from '../limits.ts';
 import type { Keys } from './types.ts';
 

@@ -4,9 +4,9 @@
  */
 import { fromWords, wordAt } from '../base/bits.ts';
 import { SynodError } from '../base/errors.ts';
-import { shardOf } from '../engine/placement.ts';
 import type { ReadOptions } from '../lane/options.ts';
 import type { ProposeOptions } from '../lane/proposals.ts';
+import { shardOf } from '../lane/routing.ts';
 import type { AtomicAnswer } from '../machines/kv-answers.ts';
 import { KV_NOT_A_NUMBER, KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE, kv } from '../machines/kv-commands.ts';
 import type { Item as MachineItem } from '../machines/kv-requests.ts';

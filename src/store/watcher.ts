@@ -8,7 +8,7 @@
  * With `initial` the keys are listed first. Pages of the list are of different moments: a change is left out where the page with its key shows it already.
  */
 import { SynodError } from '../base/errors.ts';
-import { shardOf } from '../engine/placement.ts';
+import { shardOf } from '../lane/routing.ts';
 import type { HistoryAnswer, HistoryChange, RangeAnswer } from '../machines/kv-answers.ts';
 import { KV_OK } from '../machines/kv-commands.ts';
 import { CHANGE_EXPIRY, CHANGE_PUT } from '../machines/kv-layout.ts';

@@ -81,7 +81,7 @@ const STOREYS: readonly Storey[] = [
       'src/transport/tls-material.ts',
       'src/transport/tls-identity.ts',
     ],
-    types: ['src/engine/placement.ts', 'src/lane/', 'src/memory/stage-times.ts'],
+    types: ['src/lane/', 'src/memory/stage-times.ts'],
     node: true,
   },
   // The page runs in browsers: it sees nothing but the shape of what it is told.
@@ -120,7 +120,7 @@ const STOREYS: readonly Storey[] = [
   {
     prefix: 'src/store/',
     // Programs without the engine load it too.
-    may: [...GROUND, 'src/machines/kv-', 'src/engine/placement.ts'],
+    may: [...GROUND, 'src/machines/kv-', 'src/lane/routing.ts'],
     types: ['src/lane/'],
     node: true,
   },
@@ -133,7 +133,7 @@ const STOREYS: readonly Storey[] = [
   {
     prefix: 'src/client/',
     may: [...GROUND, 'src/machines/kv-', 'src/store/', 'src/cli/http-client.ts'],
-    types: ['src/lane/', 'src/engine/placement.ts'],
+    types: ['src/lane/'],
     node: true,
   },
   {
@@ -188,6 +188,7 @@ const STOREYS: readonly Storey[] = [
       'src/index.ts',
       'src/config/',
       'src/engine/',
+      'src/lane/routing.ts',
       'src/machines/',
       'src/monitor/',
       'src/store/host.ts',
@@ -237,7 +238,7 @@ export function outboxViolations(file: SourceFile): string[] {
 }
 
 /** Import cycles, each as the path that closes it. Type-only imports are erased and cannot close one. */
-export function importCycles(files: readonly SourceFile[]): string[] {
+export function importCycles(files: readonly Pick<SourceFile, 'path' | 'imports'>[]): string[] {
   const byPath = new Map(files.map((file) => [file.path, file]));
   const finished = new Set<string>();
   const cycles: string[] = [];
@@ -254,4 +255,16 @@ export function importCycles(files: readonly SourceFile[]): string[] {
   };
   for (const { path } of files) visit(path, []);
   return cycles;
+}
+
+/** The same among the folders of `src`, each taken as one file. */
+export function folderCycles(files: readonly SourceFile[]): string[] {
+  const folderOf = (path: string): string => path.split('/', 2).join('/');
+  const importsOf = (folder: string): SourceFile['imports'] =>
+    files
+      .flatMap(({ path, imports }) => (folderOf(path) === folder ? imports : []))
+      .map((one) => ({ ...one, target: folderOf(one.target) }))
+      .filter(({ target }) => target !== folder);
+  const folders = new Set(files.map(({ path }) => folderOf(path)));
+  return importCycles([...folders].map((path) => ({ path, imports: importsOf(path) })));
 }

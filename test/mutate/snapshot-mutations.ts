@@ -180,7 +180,7 @@ export const SNAPSHOT_MUTATIONS: readonly Mutation[] = [
     ['unit/snapshot/snapshot-files'],
   ),
   m(
-    'snapshot/group-snapshots',
+    'snapshot/snapshot-taker',
     "code === 'ERR_SYNOD_SNAPSHOT_DAMAGED' || code === 'EIO'",
     'true',
     'throw away a snapshot that the machine refuses (S16)',

@@ -4,8 +4,8 @@
  */
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
 import { SynodError } from '../../src/base/errors.ts';
-import { type Routing, shardOf } from '../../src/engine/placement.ts';
 import type { ProposeOptions } from '../../src/lane/proposals.ts';
+import { type Routing, shardOf } from '../../src/lane/routing.ts';
 import { BesideKv } from '../../src/machines/beside-kv.ts';
 import { CounterMachine } from '../../src/machines/counter.ts';
 import { KvMachine } from '../../src/machines/kv.ts';

@@ -1,7 +1,7 @@
 /** A client endpoint over kv machines in this thread. */
 import { ClientEndpoint } from '../../src/endpoint/client-endpoint.ts';
 import type { ClientTarget } from '../../src/endpoint/endpoint-routes.ts';
-import { shardOf } from '../../src/engine/placement.ts';
+import { shardOf } from '../../src/lane/routing.ts';
 import { KvCluster, KvProcess } from './kv-cluster.ts';
 
 class Target extends KvProcess implements ClientTarget {

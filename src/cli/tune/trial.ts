@@ -2,8 +2,8 @@
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Histogram } from '../../base/histogram.ts';
-import { groupOfKey } from '../../engine/placement.ts';
 import { type Cluster, type ClusterOptions, openCluster } from '../../index.ts';
+import { groupOfKey } from '../../lane/routing.ts';
 import { CommandTable } from '../load/command-table.ts';
 import { awaitAnswers, drive, makeClients, refusedBy } from '../load/drive.ts';
 import type { Tuning } from './search.ts';

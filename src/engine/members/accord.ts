@@ -9,9 +9,9 @@
 import { SynodError } from '../../base/errors.ts';
 import { patienceOf } from '../../lane/call-check.ts';
 import type { ProposeOptions } from '../../lane/proposals.ts';
+import { type Routing, shardOf, tagOf } from '../../lane/routing.ts';
 import { isUpgrade } from '../../machines/kv-requests.ts';
 import type { KeyRule } from '../../transport/hello.ts';
-import { type Routing, shardOf, tagOf } from '../placement.ts';
 
 /** Of the first version that knows the upgrade of the kv machine (LEVEL of transport/hello). */
 const UPGRADE_LEVEL = 1;

@@ -1,7 +1,7 @@
 /** Calls of an upgraded machine, and the upgrade by the first of them. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { shardOf } from '../../../src/engine/placement.ts';
+import { shardOf } from '../../../src/lane/routing.ts';
 import { KV_OK, kv } from '../../../src/machines/kv-commands.ts';
 import { item } from '../../../src/machines/kv-requests.ts';
 import { type ByteHost, KvCalls, keysOfShards } from '../../../src/store/host.ts';

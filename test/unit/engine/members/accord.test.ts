@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Accord, type AgreedKeys } from '../../../../src/engine/members/accord.ts';
-import { shardOf } from '../../../../src/engine/placement.ts';
+import { shardOf } from '../../../../src/lane/routing.ts';
 import { encodeUpgrade } from '../../../../src/machines/kv-requests.ts';
 import { codeOf } from '../../../support/code-of.ts';
 
