@@ -13,7 +13,8 @@ import { SynodError } from '../base/errors.ts';
 import { type Address, formatAddress, isLoopback } from '../config/index.ts';
 import type { Access } from './access.ts';
 import { type ClientTarget, ROUTES, type RouteContext, type Routes, routeOf } from './endpoint-routes.ts';
-import { HttpExchange } from './http-exchange.ts';
+import { HttpError, HttpExchange } from './http-exchange.ts';
+import { HttpSessions } from './http-sessions.ts';
 import { KV_PATH } from './kv-routes.ts';
 import { renderMetrics, type Sample } from './metrics.ts';
 import { Refusal, Refusals } from './refusals.ts';
@@ -108,6 +109,9 @@ export class ClientEndpoint {
     const { target, payloadBytesMax, timeoutMs, keyOfCommand } = options;
     this.#context = {
       target,
+      sessions: new HttpSessions(
+        (place) => target.session?.(place) ?? Promise.reject(new HttpError(404, 'there are no sessions here')),
+      ),
       payloadBytesMax,
       timeoutMs,
       keyOfCommand,
@@ -150,6 +154,7 @@ export class ClientEndpoint {
     const idle = setInterval(() => this.#server.closeIdleConnections(), IDLE_LOOK_MS);
     const timer = setTimeout(() => this.#server.closeAllConnections(), withinMs);
     await closed;
+    this.#context.sessions.close();
     clearInterval(idle);
     clearTimeout(timer);
   }

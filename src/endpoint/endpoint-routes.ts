@@ -8,6 +8,7 @@
  *   GET  /metrics    Prometheus text
  *   POST /propose?key=[&timeout=]                  body: command ─▶ reply
  *   POST /read?key=[&consistency=][&timeout=]      body: query ──▶ answer
+ *   POST /session, /session/propose, /session/close    endpoint/session-routes
  *   GET  /routing    what decides on the shard of a key
  *   GET, PUT, DELETE /kv/<key>, GET /watch         endpoint/kv-routes
  *   POST /transfer?shard=&to=                      leadership to a replica or node
@@ -24,11 +25,14 @@ import { GROUPS_MAX } from '../limits.ts';
 import { KvCalls } from '../store/host.ts';
 import type { Needed } from './access.ts';
 import { HttpError, type HttpExchange } from './http-exchange.ts';
+import type { HttpSessions, OpenSession } from './http-sessions.ts';
 import { KV_PATH, knownRouting, serveKey, tellNews, watchKeys } from './kv-routes.ts';
 import { OPENAPI } from './openapi.ts';
+import { closeSession, openSession, proposeInSession } from './session-routes.ts';
 
 export interface RouteContext {
   target: ClientTarget;
+  sessions: HttpSessions;
   payloadBytesMax: number;
   timeoutMs: number;
   /** The key that a command or query names by itself, where the machine is known to have one. */
@@ -70,6 +74,9 @@ export const ROUTES: Routes = new Map([
   ['/news', { method: 'GET', role: 'read', run: tellNews }],
   ['/openapi.json', { method: 'GET', role: 'read', run: (exchange) => exchange.json(200, OPENAPI) }],
   ['/propose', { method: 'POST', role: 'write', run: propose }],
+  ['/session', { method: 'POST', role: 'write', run: openSession }],
+  ['/session/propose', { method: 'POST', role: 'write', run: proposeInSession }],
+  ['/session/close', { method: 'POST', role: 'write', run: closeSession }],
   ['/read', { method: 'POST', role: 'read', run: read }],
   ['/transfer', { method: 'POST', role: 'operate', run: transfer }],
   ['/snapshot', { method: 'POST', role: 'operate', run: snapshot }],
@@ -183,6 +190,7 @@ async function changeMembers(exchange: HttpExchange, { target, timeoutMs }: Rout
 export interface ClientTarget {
   propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
   read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
+  session?: OpenSession;
   status(): TargetStatus;
   shardOf(key: string): number;
   /** A promise while a new node has not met the others. */

@@ -24,10 +24,12 @@ const REPEATED = header(
   'Idempotency-Key',
   'A name of your own: a repeated request is answered as the first, for a day.',
 );
+const TOKEN = text('token', 'Of the session.', true);
 const MATCH = header('If-Match', 'The ETag that must stand there, or * for any.');
 
 const answer = (description: string, type = 'application/json') => ({ description, content: { [type]: {} } });
 const bytes = (description: string) => answer(description, 'application/octet-stream');
+const GONE = answer('The session was closed or has expired: what was not answered may have been applied.');
 const etag = { headers: { ETag: { description: 'The revision, in quotes.', schema: { type: 'string' } } } };
 const BODY = { required: true, content: { 'application/octet-stream': {} } };
 const VALUE = { required: true, content: { '*/*': {} } };
@@ -106,6 +108,36 @@ export const OPENAPI = {
     '/openapi.json': read('This description', 'It.'),
     '/propose': {
       post: operation('A command of the machine', [ROUTED, TIMEOUT], { 200: bytes('Its reply.') }, BODY),
+    },
+    '/session': {
+      post: operation(
+        'Opens a session for numbered commands, or tells where one stands',
+        [
+          { ...text('key', 'A new session goes to its shard; needed where there is no token.'), example: 'bank' },
+          text('token', 'Of an earlier session.'),
+          TIMEOUT,
+        ],
+        { 200: answer('Its token and lastApplied.'), 410: GONE },
+        BODY,
+      ),
+    },
+    '/session/propose': {
+      post: operation(
+        'A command that is applied once, at whichever nodes it is repeated',
+        [
+          TOKEN,
+          {
+            ...text('number', 'Without gaps; the same for a repeated command.', true),
+            schema: { type: 'integer', minimum: 1 },
+          },
+          TIMEOUT,
+        ],
+        { 200: bytes('Its reply.'), 409: answer('It was applied, and this node does not have its reply.'), 410: GONE },
+        BODY,
+      ),
+    },
+    '/session/close': {
+      post: operation('Ends a session', [TOKEN, TIMEOUT], { 202: answer('Asked for, or gone already.') }, BODY),
     },
     '/read': {
       post: operation('A query of the machine', [ROUTED, CONSISTENCY, TIMEOUT], { 200: bytes('Its answer.') }, BODY),

@@ -78,6 +78,7 @@ const STOREYS: readonly Storey[] = [
       ...GROUND,
       'src/config/',
       'src/machines/kv-commands.ts',
+      'src/machines/kv-requests.ts',
       'src/transport/tls-material.ts',
       'src/transport/tls-identity.ts',
     ],

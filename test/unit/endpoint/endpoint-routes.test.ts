@@ -30,7 +30,10 @@ test('whatever changes something is a POST of the type that no web page sends', 
   for (const [path, { method }] of ROUTES) {
     assert.is(
       method,
-      ['/propose', '/read', '/transfer', '/snapshot', '/backup', '/members'].includes(path) ? 'POST' : 'GET',
+      ['/propose', '/read', '/transfer', '/snapshot', '/backup', '/members'].includes(path) ||
+        path.startsWith('/session')
+        ? 'POST'
+        : 'GET',
       path,
     );
     assert.is(statusOf(method, path, 'application/octet-stream'), 200);

@@ -19,7 +19,9 @@ test('every path of the server is described with its method, and no other', () =
 });
 
 test('the server answers each described operation with a status and a type that are described', async () => {
-  const { endpoint, url } = await serve();
+  const { target, endpoint, url } = await serve();
+  const session = { token: '1', lastNumber: 0, propose: async () => new Uint8Array(1), detach() {}, close() {} };
+  Object.assign(target, { session: async () => session });
   const controller = new AbortController();
   try {
     for (const [path, item] of Object.entries(OPENAPI.paths)) {
@@ -30,7 +32,7 @@ test('the server answers each described operation with a status and a type that 
         };
         const query = new URLSearchParams(
           parameters
-            .filter(({ required }) => required)
+            .filter(({ required, example }) => required || example !== undefined)
             .map(({ name, example = '1' }): [string, string] => [name, example]),
         );
         const body = method === 'get' || method === 'delete' ? {} : { body: 'x', headers: BINARY };
