@@ -18,6 +18,7 @@ import type { ByteHost } from '../store/host.ts';
 import { watchOf } from '../store/open-store.ts';
 import type { Store } from '../store/types.ts';
 import { type ClientSession, openClientSession } from './client-session.ts';
+import { type MachineSession, openMachineSession, type Post } from './machine-session.ts';
 import { ShardNews } from './shard-news.ts';
 
 export interface ClientOptions {
@@ -87,7 +88,7 @@ export class Client implements ByteHost, AsyncDisposable {
 
   /**
    * Resolves with the machine's reply. A command of the kv machine takes effect once, however often it is sent; for a machine of one's own, and where nobody
-   * answers in time, ERR_SYNOD_OUTCOME_UNKNOWN remains.
+   * answers in time, ERR_SYNOD_OUTCOME_UNKNOWN remains. `machineSession` is for commands of one's own that must be repeatable.
    */
   async propose(key: string, command: Uint8Array, options: ProposeOptions = {}): Promise<Uint8Array> {
     const { isKvBeside = false } = await this.routing;
@@ -152,6 +153,15 @@ export class Client implements ByteHost, AsyncDisposable {
     return openClientSession(this, options);
   }
 
+  /** A session for numbered commands of any machine to the shard of `key`: each takes effect once, at whichever nodes it is repeated. */
+  machineSession(options?: SessionOptions): Promise<MachineSession> {
+    const post: Post = (path, parameters, body, calling = {}) =>
+      this.#patiently(calling, (client) =>
+        client.post(path, { ...parameters, ...waiting(calling) }, body, calling.signal),
+      );
+    return openMachineSession(post, options);
+  }
+
   async read(key: string, query: Uint8Array, options: ReadOptions = {}): Promise<Uint8Array> {
     // What one node has answered another one may not have heard of yet.
     const isAnywhere = options.consistency === 'session' && this.#urls.length > 1;
@@ -175,6 +185,8 @@ export class Client implements ByteHost, AsyncDisposable {
         return await send(this.#anywhere((deadline - performance.now()) / this.#urls.length));
       } catch (error) {
         const { code, retryable } = error as SynodError;
+        // It was applied: that ends all doubt.
+        if (code === 'ERR_SYNOD_REPLY_EVICTED') throw error;
         this.#first = (this.#first + 1) % this.#urls.length;
         if (code === 'ERR_SYNOD_OUTCOME_UNKNOWN') doubt = error as SynodError;
         else if (!retryable) throw doubt ?? error;

@@ -6,3 +6,4 @@ export { structured } from '../store/structured.ts';
 export type * from '../store/types.ts';
 export { Client, type ClientOptions, openClient } from './client.ts';
 export type { ClientSession } from './client-session.ts';
+export type { MachineSession } from './machine-session.ts';
