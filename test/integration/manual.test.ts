@@ -42,6 +42,18 @@ test('the machine of the manual counts, also after it was opened again', () => {
   assert.is(run(program), '2\n');
 });
 
+test('the machine that takes batches answers alike by both of its ways', () => {
+  const [machine, program] = blocksOf('src/docs/machines.md').slice(2) as [string, string];
+  const without = (method: string): string => {
+    assert.ok(machine.includes(method));
+    return machine.replace(method, `${method} throw new Error('not this way');`);
+  };
+  writeFileSync(join(home, 'total.mjs'), without('apply(command, reply) {'));
+  assert.is(run(program), '1 3 6\n');
+  writeFileSync(join(home, 'total.mjs'), without('applyBatch(batch, replies) {').replace('contract: 2,', ''));
+  assert.is(run(program), '7 9 12\n');
+});
+
 test('the first program of each page prints what its comments say', () => {
   for (const page of ['src/docs/store.md', 'src/docs/recipes.md']) {
     const [program] = blocksOf(page) as [string];
