@@ -159,7 +159,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   }
 
   /** A session to the shard of `key` that outlives this process; with a `token`, the one that it names goes on. */
-  async session({ key = '', token, timeout }: SessionOptions = {}): Promise<Session> {
+  async session({ key = '0', token, timeout }: SessionOptions = {}): Promise<Session> {
     if (this.#closing !== undefined) throw closed();
     const patienceMs = patienceOf(timeout ?? this.#config.timeoutMs);
     const isNew = token === undefined;

@@ -101,4 +101,7 @@ test('one whose lane breaks while it is opened says so, and does not wait for it
     assert.is(await codeOf(cluster.session({ key: 'a' })), 'resolved');
   }));
 
+test('one without a key opens, as that of a client does', () =>
+  FakeCluster.run(async ({ cluster }) => assert.is((await cluster.session()).shard, cluster.shardOf('0')), 2));
+
 test.run();
