@@ -5,13 +5,13 @@
  *   openNode(options) ────▶ validateNodeOptions ─▶ NodeConfig ─┴▶ engine
  */
 import { randomBytes } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import type { Address, Member } from './addresses.ts';
-import { formatMember, isLoopback } from './addresses.ts';
+import { join } from 'node:path';
+import { type Address, formatMember, isLoopback, type Member } from './addresses.ts';
 import { refuseUnspecified } from './per-node.ts';
 import { fail, type Layer, layerOfObject, type Resolved, resolveSettings } from './resolve.ts';
 import { type Setting, settingsOf } from './settings.ts';
-import { storedShards } from './stored-shards.ts';
 import type { ClusterOptions, Config, NodeConfig, NodeOptions, TlsFiles } from './types.ts';
 
 /** As in memory/descriptor, which lies above this storey. */
@@ -169,4 +169,20 @@ function freeze<T extends Config | NodeConfig>(config: T): Readonly<T> {
   if ('client' in config) Object.freeze(config.client);
   if ('listen' in config) Object.freeze(config.listen);
   return Object.freeze(config);
+}
+
+/** Of a node, of a cluster in one process, and of a backup that was restored. */
+const IDENTITY_FILES = ['node.json', 'cluster.json', 'restored.json'];
+
+/** A directory keeps the number of shards that it was made with: who does not name one means that. Undefined where the directory does not say; who opens it looks at these files again, and says what is wrong with them. */
+export function storedShards(directory: string): number | undefined {
+  for (const name of IDENTITY_FILES) {
+    try {
+      const { shards } = JSON.parse(readFileSync(join(directory, name), 'utf8')) as { shards?: unknown };
+      if (Number.isSafeInteger(shards)) return shards as number;
+    } catch {
+      // reason: most directories have one of the files at most.
+    }
+  }
+  return undefined;
 }

@@ -13,9 +13,9 @@ import { snapshotChecksum } from '../snapshot/snapshot-format.ts';
 import { MemoryTransport } from '../transport/memory-transport.ts';
 import type { PeerLinkData, WakeKind } from '../transport/transport-data.ts';
 import { crc32c } from '../wire/crc32c.ts';
-import { DoubtWatch } from './doubt-watch.ts';
 import { type AgentPorts, CLOCK_INDEX } from './group-agent.ts';
 import { GroupBuilder, type Post, type WorkerClock } from './group-builder.ts';
+import type { GroupHost } from './group-host.ts';
 import { openHostedLog, readyMessage } from './hosted-log.ts';
 import type { DutyHost } from './replica-host.ts';
 import { StartProgress } from './reports.ts';
@@ -122,4 +122,42 @@ function guarded(clock: WorkerClock, lock: LockName | undefined): () => void {
     clock.read();
     pulse.check(clock.ms[0]);
   };
+}
+
+/** What it looks at of each log of the worker. */
+export interface WatchedLog {
+  readonly log: { readonly appendedPosition: number; readonly durablePosition: number };
+  readonly groups: readonly Pick<GroupHost, 'driver'>[];
+}
+
+/**
+ * Tells once when no group of a worker is in doubt any more (I24). Told too early, a crash would leave a member that passes for sound and lacks the promise
+ * that made it so: everything written until then must be durable first.
+ */
+export class DoubtWatch {
+  readonly #tell: () => void;
+  #isTold = false;
+  /** Per log, where it must be durable; empty as long as there is doubt. */
+  #ends: number[] = [];
+
+  constructor(tell: () => void) {
+    this.#tell = tell;
+  }
+
+  /** Once per tick. */
+  look(logs: readonly WatchedLog[]): void {
+    if (this.#isTold) return;
+    if (this.#ends.length === 0) {
+      if (logs.some(({ groups }) => groups.some(isOnWayBack))) return;
+      this.#ends = logs.map(({ log }) => log.appendedPosition);
+    }
+    if (logs.some(({ log }, index) => log.durablePosition < this.#ends[index])) return;
+    this.#isTold = true;
+    this.#tell();
+  }
+}
+
+function isOnWayBack({ driver }: Pick<GroupHost, 'driver'>): boolean {
+  const { isInDoubt, isRejoining } = driver.replica.state;
+  return isInDoubt || isRejoining;
 }

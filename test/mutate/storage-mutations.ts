@@ -77,11 +77,11 @@ export const STORAGE_MUTATIONS: readonly Mutation[] = [
     'unit/directory/stamp',
   ]),
   m(
-    'runtime/doubt-watch',
+    'runtime/build-worker',
     'if (logs.some(({ log }, index) => log.durablePosition < this.#ends[index]))\n            return;',
     '',
     'a member counts as sound before that is durable (I24)',
-    ['unit/runtime/doubt-watch'],
+    ['unit/runtime/build-worker'],
   ),
   m(
     'paxos/election',

@@ -1,10 +1,19 @@
 /** Options become a complete, frozen Config, or an error that names path, value and range. */
-import { availableParallelism } from 'node:os';
+
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { availableParallelism, tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../src/base/errors.ts';
 import type { ClusterOptions, NodeOptions } from '../../../src/config/types.ts';
-import { CLUSTER_SETTINGS, NODE_SETTINGS, validateNodeOptions, validateOptions } from '../../../src/config/validate.ts';
+import {
+  CLUSTER_SETTINGS,
+  NODE_SETTINGS,
+  storedShards,
+  validateNodeOptions,
+  validateOptions,
+} from '../../../src/config/validate.ts';
 
 const test = suite('config/validate');
 
@@ -208,6 +217,23 @@ test('tls comes as a whole', () => {
     /^tls: "on" is not allowed; allowed is an object with ca, cert, key, revoked$/,
   );
   assert.match(nodeRefusal({ tls: { crt: 'a' } }), /^tls.crt: unknown option; did you mean tls.cert\?$/);
+});
+
+test('who names no number means that of the directory; who names one means it', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'synod-shards-'));
+  const node = { id: 1, members: '1@127.0.0.1:7101', directory };
+  try {
+    assert.is(storedShards(directory), undefined);
+    assert.is(validateOptions({ directory }).shards, 4);
+    writeFileSync(join(directory, 'restored.json'), '{"shards":7}');
+    assert.is(validateOptions({ directory }).shards, 7);
+    assert.is(validateNodeOptions(node).shards, 7);
+    assert.is(validateNodeOptions({ ...node, shards: 4 }).shards, 4);
+    writeFileSync(join(directory, 'node.json'), 'half a fi');
+    assert.is(storedShards(directory), 7);
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
 });
 
 test.run();

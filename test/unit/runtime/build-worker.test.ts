@@ -2,7 +2,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { loadNative } from '../../../src/addon/native-binding.ts';
 import { REPLY_OK, ROLE_FOLLOWER } from '../../../src/memory/descriptor.ts';
-import { buildWorker } from '../../../src/runtime/build-worker.ts';
+import { buildWorker, DoubtWatch, type WatchedLog } from '../../../src/runtime/build-worker.ts';
 import type { WorkerMessage } from '../../../src/runtime/worker-data.ts';
 import { birth, built, lead, settle } from '../../support/built-worker.ts';
 import { hasCode } from '../../support/device-suite.ts';
@@ -89,6 +89,32 @@ test('a machine that cannot be loaded fails the start with its reason', async ()
     (reason: unknown) => reason,
   );
   assert.ok(hasCode('ERR_SYNOD_MACHINE_MODULE')(error as Error));
+});
+
+test('told once: no group is in doubt, and everything written until then is durable', () => {
+  let told = 0;
+  const watch = new DoubtWatch(() => {
+    told += 1;
+  });
+  const states = [
+    { isInDoubt: true, isRejoining: true },
+    { isInDoubt: false, isRejoining: false },
+  ];
+  const log = { appendedPosition: 100, durablePosition: 50 };
+  const groups = states.map((state) => ({ driver: { replica: { state } } }));
+  const look = (): number => {
+    watch.look([{ log, groups } as unknown as WatchedLog]);
+    return told;
+  };
+  assert.is(look(), 0);
+  (states[0] as { isRejoining: boolean }).isRejoining = false;
+  assert.is(look(), 0, 'it votes, and is still in doubt');
+  (states[0] as { isInDoubt: boolean }).isInDoubt = false;
+  assert.is(look(), 0, 'not durable');
+  log.appendedPosition = 200;
+  log.durablePosition = 100;
+  assert.is(look(), 1);
+  assert.is(look(), 1);
 });
 
 test.run();
