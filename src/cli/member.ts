@@ -32,9 +32,11 @@ interface Change extends CommandHelp {
   words: readonly string[];
   /** The members after it, and those of them that do not vote. */
   change(present: Present, words: readonly string[], isStandby: boolean): Present;
+  /** True where it was made before: nothing is asked for then, so that a node that left can answer too. */
+  isMade?(status: NodeStatus, words: readonly string[]): boolean;
 }
 
-type Present = readonly (Member & { votes: boolean })[];
+type Present = readonly MemberStatus[];
 
 const ADD: Change = {
   usage: 'synod member add <id@host:port> [flags]',
@@ -57,6 +59,7 @@ const REMOVE: Change = {
   exits: EXITS,
   words: ['id'],
   change: (present, [word]) => present.filter((member) => member !== presentOf(present, word)),
+  isMade: (status, [word]) => wasRemoved(status, word),
 };
 const REPLACE: Change = {
   usage: 'synod member replace <id> <id@host:port> [flags]',
@@ -67,8 +70,21 @@ const REPLACE: Change = {
   exits: EXITS,
   words: ['id', 'id@host:port'],
   change: (present, [old, word]) => {
-    const { id: gone, votes } = presentOf(present, old);
-    return [...present.filter(({ id }) => id !== gone), { ...memberOf(word), votes }];
+    const gone = presentOf(present, old);
+    const member = memberOf(word);
+    if (formatMember(member) === formatMember(gone)) throw replacesItself(gone);
+    // The new one learns already where this command was broken off.
+    const others = present.filter(({ id, isLearning }) => id !== gone.id && !(id === member.id && isLearning));
+    return [...others, { ...member, votes: gone.votes }];
+  },
+  isMade: (status, [old, word]) => {
+    if (!wasRemoved(status, old)) return false;
+    const member = formatMember(memberOf(word));
+    if (status.members.map(formatMember).includes(member)) return true;
+    throw new FlagError(
+      '<id>',
+      `node ${old} was removed, and ${member} is no member; take a node in with synod member add`,
+    );
   },
 };
 const LIST: CommandHelp = {
@@ -107,14 +123,16 @@ async function runChange(command: Change, args: readonly string[]): Promise<numb
     return EXIT_OK;
   }
   const client = clientOf(values);
-  const { members, epoch } = await statusOf(client);
-  const wanted = command.change(members, words, values['standby'] === true);
+  const before = await statusOf(client);
+  const { members, epoch } = before;
+  const isMade = command.isMade?.(before, words) === true;
+  const wanted = isMade ? members : command.change(members, words, values['standby'] === true);
   const standbys = wanted.filter(({ votes }) => !votes).map(({ id }) => id);
   const deadline = performance.now() + Number(values['wait']) * MS_PER_S;
   let failure: unknown;
   try {
     const parameters = { members: wanted.map(formatMember).join(), standbys: standbys.join(), epoch };
-    await client.post('/members', { ...parameters, timeout: client.timeoutMs }, NOTHING);
+    if (!isMade) await client.post('/members', { ...parameters, timeout: client.timeoutMs }, NOTHING);
   } catch (error) {
     failure = error;
   }
@@ -178,6 +196,18 @@ function memberOf(word = ''): Member {
   } catch {
     throw new FlagError('<id@host:port>', `'${word}' is no member; write 4@10.0.0.4:7101`);
   }
+}
+
+function wasRemoved({ removed = [] }: NodeStatus, word = ''): boolean {
+  return removed.map(String).includes(word);
+}
+
+function replacesItself({ id }: Member): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_MEMBERS',
+    `Node ${id} is a member at that address already, and cannot replace itself. If it lost its disk, start it with --join and an id that was never used, ` +
+      `then: synod member replace ${id} <new id@host:port>. Or, where three or more vote, start it as node ${id} with --lost-replicas rejoin. Nothing was changed.`,
+  );
 }
 
 function presentOf(present: Present, word = ''): Present[number] {

@@ -139,6 +139,10 @@ export class NodeMembers {
     return this.#membership.members.map((member) => ({ ...member, ...this.#progress.of(member.id) }));
   }
 
+  get removed(): number[] {
+    return [...this.#membership.set.removed];
+  }
+
   get #own(): Told {
     return { shards: this.#membership.arrived, slots: this.#host.slots() };
   }

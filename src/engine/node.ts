@@ -167,9 +167,9 @@ export class Node extends BackedEngine {
   status(): NodeStatus {
     const { topology, router, workers } = this;
     const parts = { durability: this.#config.durability, topology, router, slots: workers.slots };
-    const { epoch, isChanging, members } = this.#members;
+    const { epoch, isChanging, members, removed } = this.#members;
     const status = describeNode(parts, this.#config, this.#transport.address);
-    return { ...status, links: this.links, epoch, isChanging, members };
+    return { ...status, links: this.links, epoch, isChanging, members, removed };
   }
 
   /** To the other members: whoever left may still have a link, which is nobody's concern. */

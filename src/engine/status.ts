@@ -141,6 +141,8 @@ export interface NodeStatus {
   /** A change is under way, or shards here have not followed yet. */
   isChanging: boolean;
   members: MemberStatus[];
+  /** Ids of former members: none of them comes back. Nodes of earlier versions do not tell them. */
+  removed?: number[];
 }
 
 const LOG_STATES = ['sound', 'full', 'slow', 'failed'] as const;

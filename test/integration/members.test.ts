@@ -105,6 +105,7 @@ test('a node is replaced under load: no command fails, and nothing acknowledged 
   await until(() => written > before + 20, 60_000);
   isOver = true;
   await load;
+  await done(1, 'member', 'replace', '2', memberOf(4));
   assert.equal(await idsAt(4), [1, 3, 4]);
   for (const key of [0, written >> 1, written - 1]) assert.is(await done(4, 'get', `key ${key}`), `value ${key}\n`);
   await client.close();
@@ -142,6 +143,7 @@ test('one node becomes three, and one again', async () => {
   assert.is(await done(3, 'get', 'a'), 'one\n');
   await done(3, 'member', 'remove', '1');
   await done(3, 'member', 'remove', '2');
+  await done(3, 'member', 'remove', '2');
   assert.equal(await idsAt(3), [3]);
   await done(3, 'put', 'a', 'two');
   assert.is(await done(3, 'get', 'a'), 'two\n');
@@ -178,6 +180,7 @@ test('what cannot be is refused with what to do, and nothing changes', async () 
     [['add', memberOf(2)], /does not answer .*join/],
     [['remove', '7'], /no member; members are 1/],
     [['remove', '1'], /1 to 15/],
+    [['replace', '1', memberOf(1)], /cannot replace itself/],
     [['replace', '1', '4'], /no member; write/],
   ];
   for (const [args, why] of refusals) {

@@ -10,9 +10,10 @@ const test = suite('cli/member');
 /** A node whose members are what it was asked for last. */
 class Changing extends FakeTarget {
   members = [1, 2].map((id) => ({ id, host: '127.0.0.1', port: 7100 + id, votes: true }));
+  removed: number[] | undefined = [];
 
   override status() {
-    return { ...super.status(), epoch: 3, isChanging: false, members: this.members };
+    return { ...super.status(), epoch: 3, isChanging: false, members: this.members, removed: this.removed };
   }
 
   override async changeMembers(
@@ -64,6 +65,35 @@ test('what names nobody is a wrong command line, and asks for nothing', async ()
   assert.is((await run('add', '9')).code, 2);
   assert.is((await run('replace', '2')).code, 2);
   assert.equal(target.calls, []);
+});
+
+test('a removal or a replacement that is over can be repeated, and asks for nothing', async () => {
+  target.removed = [7];
+  assert.is((await run('remove', '7')).code, 0);
+  const { code, stdout } = await run('replace', '7', '2@127.0.0.1:7102');
+  assert.equal([code, stdout], [0, '1@127.0.0.1:7101\n2@127.0.0.1:7102\n']);
+  assert.is((await run('replace', '9', '2@127.0.0.1:7102')).code, 2, 'it never was a member');
+  const other = await run('replace', '7', '5@127.0.0.1:7105');
+  assert.is(other.code, 2);
+  assert.match(other.stderr, /was removed.*synod member add/);
+  target.removed = undefined;
+  assert.is((await run('remove', '7')).code, 2, 'an older node does not tell who left');
+  assert.equal(target.calls, []);
+});
+
+test('a replacement that is repeated while the new node learns names it once', async () => {
+  const learner = { id: 5, host: '127.0.0.1', port: 7105, votes: false, isLearning: true };
+  target.members.push(learner);
+  assert.is((await run('replace', '2', '5@127.0.0.1:7105')).code, 0);
+  assert.equal(target.calls, ['1@127.0.0.1:7101,5@127.0.0.1:7105 standbys  epoch 3']);
+});
+
+test('no node replaces itself, though it may move or be added again', async () => {
+  const { code, stderr } = await run('replace', '2', '2@127.0.0.1:7102');
+  assert.equal([code, target.calls], [1, []]);
+  assert.match(stderr, /ERR_SYNOD_MEMBERS: .*--join.*--lost-replicas rejoin/);
+  assert.is((await run('add', '2@127.0.0.1:7102')).code, 0);
+  assert.match((await run('replace', '2', '2@127.0.0.1:7202')).stdout, '2@127.0.0.1:7202');
 });
 
 test.run();

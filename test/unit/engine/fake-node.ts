@@ -99,7 +99,7 @@ export class FakeNode {
 
   #members(): NodeMembers {
     const members = [10, 20, 30].map((id) => ({ id, host: '127.0.0.1', port: 7000 + id / 10, votes: true }));
-    return { epoch: 1, isChanging: false, members, close() {} } as unknown as NodeMembers;
+    return { epoch: 1, isChanging: false, members, removed: [], close() {} } as unknown as NodeMembers;
   }
 
   #transport(): TransportHost {
