@@ -2,6 +2,7 @@
 import type { MemberIndex } from '../../src/base/types.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import type { FaultMix } from './faults.ts';
+import type { SimMember } from './sim-member.ts';
 
 export interface SimOptions {
   seed: number;
@@ -20,6 +21,8 @@ export interface SimOptions {
   faults?: FaultMix;
   /** From a tick on frames pass only from the first to the second of these pairs, until everything is healed. */
   mesh?: { fromTick: number; links: readonly (readonly [MemberIndex, MemberIndex])[] };
+  /** Plays the application: called in every tick, after members started and before their turns. */
+  onTick?: (tick: number, members: readonly SimMember[]) => void;
 }
 
 export interface SimResult {

@@ -225,6 +225,7 @@ export class Simulator {
     watch.lap('recoveries');
     for (const client of this.#clients) if (client.isLost) this.#restart(client);
     this.#changes?.tick(isFaulty);
+    this.#options.onTick?.(this.#tick, this.#members);
     this.#route();
     for (let turn = 0; turn < TURNS && this.#turn(isAsking && turn === 0) > 0; turn++)
       if (isFaulty) this.#strikes.strikeRestore();
