@@ -31,6 +31,9 @@ more('members change behind a stop-sign, and every slot keeps one value: the fir
   assert.ok(report.chosenStates[2] > 0, 'both slots were chosen somewhere');
 });
 
+for (const name of ['two-changes', 'change-crash'])
+  more(`${name}: the first states, breadth first`, () => holds(explore(scopeOf(name), 20_000)));
+
 test('quorums that do not meet are found out, with the steps that lead there', () => {
   class Loose extends Quorums {
     override isPrepareQuorum(members: number): boolean {

@@ -1,28 +1,28 @@
 /**
- * The rules for changing members, in small worlds: with all of them nothing goes wrong, and without any one something does. Bounded to
- * what a test run can afford; `npm run membership` searches every world to its end.
+ * The rules for changing members, in small worlds: with all of them nothing goes wrong, and without any one something does. The largest
+ * worlds are bounded; `npm run membership` searches them to their end too.
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HOMES, RULES, SCENES } from './rules.ts';
 import { search } from './search.ts';
 
-const test = suite('membership');
+const test = suite('membership, long');
 const STATES = 50_000;
+/** Half a million to seven million states each: minutes together. */
+const LARGE = ['rivals', 'replace', 'pipeline', 'wiped'];
 
-for (const title of Object.keys(SCENES)) {
+for (const title of LARGE) {
   test(`${title}: no violation in the first states`, () => {
     const found = search(title, '', STATES);
     assert.is(found.violation, '', found.trace.join('\n'));
   });
 }
 
-/** M2 saves work only; what the others prevent shows late. */
-const LATE = ['M1', 'M2', 'M4', 'M5', 'M6', 'M16'];
-
-for (const rule of Object.keys(RULES).filter((each) => !LATE.includes(each))) {
+// M2 saves work only; the lack of M5 shows after three million states.
+for (const rule of Object.keys(RULES).filter((each) => each !== 'M2' && each !== 'M5')) {
   test(`without ${rule} something goes wrong`, () => {
-    const found = search(HOMES[rule] ?? 'rivals', rule, STATES);
+    const found = search(HOMES[rule] ?? 'rivals', rule);
     assert.is.not(found.violation, '');
     assert.ok(found.trace.length > 0 && found.trace.every((line) => line !== ''), 'the way to it can be told');
   });
@@ -33,3 +33,14 @@ test('one rule of before is not enough: who voted for a stop-sign grants no leas
 });
 
 test.run();
+
+// The runner takes a suite that is silent for minutes for hung, so each search is a suite of its own.
+for (const title of Object.keys(SCENES).filter((each) => !LARGE.includes(each))) {
+  const whole = suite(`membership, whole: ${title}`);
+  whole('no violation in any state', () => {
+    const { violation, trace, isWhole, arrived } = search(title);
+    assert.is(violation, '', trace.join('\n'));
+    assert.ok(isWhole && arrived > 0, 'every state was seen, some of them in the last epoch');
+  });
+  whole.run();
+}

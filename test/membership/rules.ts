@@ -51,8 +51,10 @@ export interface Scene {
 
 /** Where the lack of a rule shows first. */
 export const HOMES: Readonly<Record<string, string>> = {
+  M1: 'pair',
   M2: 'strangers',
-  M6: 'strangers',
+  M4: 'pair',
+  M6: 'pair',
   M7: 'strangers',
   M8: 'handover',
   M9: 'handover',
@@ -80,6 +82,15 @@ export const SCENES: Readonly<Record<string, Scene>> = {
     slots: 2,
     ballots: [3, 2],
     members: [[set(1, 2, 3)], [set(1, 4, 5), set(4, 5)]],
+  },
+  pair: {
+    about: 'rivals among 2 members, with quorums of 2 votes and 1 promise: a leader can miss a vote, in few states',
+    nodes: 3,
+    slots: 2,
+    ballots: [3, 2],
+    members: [[set(1, 2)], [set(1), set(3)]],
+    accept: [2, 1],
+    prepare: [1, 1],
   },
   strangers: {
     about: '3 members to 3 others',

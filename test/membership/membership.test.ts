@@ -1,0 +1,27 @@
+/** The rules for changing members, as far as two seconds go. membership.long.test and `npm run membership` go further. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { HOMES, SCENES } from './rules.ts';
+import { search } from './search.ts';
+
+const test = suite('membership');
+
+test('no world has a violation in its first states', () => {
+  for (const title of Object.keys(SCENES)) {
+    const { violation, trace } = search(title, '', 2000);
+    assert.is(violation, '', [title, ...trace, violation].join('\n'));
+  }
+});
+
+test('three members hand over to three others: no violation in any state', () => {
+  const { violation, trace, isWhole, arrived } = search('strangers');
+  assert.is(violation, '', trace.join('\n'));
+  assert.ok(isWhole && arrived > 0, 'every state was seen, some of them in the last epoch');
+});
+
+test('the lack of a rule is found where it shows early', () => {
+  for (const rule of ['M3', 'M10'])
+    assert.is.not(search(HOMES[rule] ?? 'rivals', rule, 20_000).violation, '', `without ${rule}`);
+});
+
+test.run();
