@@ -304,6 +304,8 @@ export class Replica {
     this.epochs.onTick();
     this.#rejoin.onTick(this.isLeader ? this.#proposer.recoveryEnd : -1);
     if (!this.state.isRejoining) this.#election.onTick();
+    // Slots that were recovered as learned are fetched from nobody, and no leader is there to move the watermark over them.
+    if (this.#election.campaignAt > 0) this.#learner.maybeAdvance();
     this.catchUp.onTick();
     this.reads.onTick();
     const home = this.isLeader ? this.place.onTick() : -1;

@@ -47,6 +47,9 @@ export const SNAPSHOT_MUTATIONS: readonly Mutation[] = [
     'a rotten header means the first epoch',
     ['unit/snapshot/snapshot-receiver'],
   ),
+  m('paxos/replica', 'this.#election.campaignAt > 0', 'false', 'a campaign waits for slots that were recovered', [
+    'sim/vetoes',
+  ]),
   m('snapshot/snapshot-receiver', 'target.size + length > size', 'false', 'a part beyond the end of its snapshot', [
     'unit/snapshot/snapshot-receiver',
   ]),
