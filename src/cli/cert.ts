@@ -35,6 +35,8 @@ export interface CertificateFiles {
 export interface CertificateOptions {
   /** As in the `cluster` setting of the nodes' tls; '' = not part of the names. */
   clusterName?: string;
+  /** Each node's files go into `node-<id>/`, with a copy of ca.pem: a folder that can be handed over whole. */
+  hasFolders?: boolean;
 }
 
 /**
@@ -44,7 +46,7 @@ export interface CertificateOptions {
 export async function makeCertificates(
   directory: string,
   nodeIds: readonly number[],
-  { clusterName = '' }: CertificateOptions = {},
+  { clusterName = '', hasFolders = false }: CertificateOptions = {},
 ): Promise<CertificateFiles> {
   try {
     mkdirSync(directory, { recursive: true });
@@ -52,8 +54,13 @@ export async function makeCertificates(
     const authority = await takeAuthority(ca, join(directory, 'ca-key.pem'));
     const files: CertificateFiles = { ca, nodes: [] };
     for (const nodeId of nodeIds) {
-      const certificate = join(directory, `node-${nodeId}.pem`);
-      const key = join(directory, `node-${nodeId}-key.pem`);
+      const folder = hasFolders ? join(directory, `node-${nodeId}`) : directory;
+      if (hasFolders) {
+        mkdirSync(folder, { recursive: true });
+        writeFileSync(join(folder, 'ca.pem'), authority.certificate);
+      }
+      const certificate = join(folder, `node-${nodeId}.pem`);
+      const key = join(folder, `node-${nodeId}-key.pem`);
       const signed = await signNode(authority, [nodeName(nodeId, clusterName)], validFor(NODE_DAYS));
       writeFileSync(certificate, signed.certificate);
       writeFileSync(key, signed.key, { mode: OWNER_ONLY });

@@ -18,6 +18,12 @@ const HELP: CommandHelp = {
   flags: [
     { name: 'nodes', default: '1,2,3', ...anyText('ids, separated by commas'), doc: 'whom to make certificates for' },
     { name: 'cluster', default: 'synod', ...anyText('a name'), doc: 'as in the setting cluster of the nodes' },
+    {
+      name: 'folders',
+      default: false,
+      allowed: '',
+      doc: 'a folder node-<id> for each node, with just its three files',
+    },
     JSON_FLAG,
     HELP_FLAG,
   ],
@@ -31,7 +37,10 @@ export async function runCert(args: readonly string[]): Promise<number> {
     return EXIT_OK;
   }
   const nodes = nodeIds(String(values['nodes']));
-  const files = await makeCertificates(words[0] as string, nodes, { clusterName: String(values['cluster']) });
+  const files = await makeCertificates(words[0] as string, nodes, {
+    clusterName: String(values['cluster']),
+    hasFolders: values['folders'] === true,
+  });
   if (values['json'] === true) console.log(JSON.stringify(files));
   else
     for (const path of [files.ca, ...files.nodes.flatMap(({ certificate, key }) => [certificate, key])])

@@ -19,9 +19,20 @@ export const TLS_PATH = '/tls';
 /** `nobody` on Debian and in most images. */
 export const NOBODY = 65534;
 
+export function idsOf(nodes: number): number[] {
+  return Array.from({ length: nodes }, (_, index) => index + 1);
+}
+
+/** Makes the certificates of a deployment in `certs`, and renews them. */
+export function certCommandOf({ name, nodes }: Deployment): string {
+  return `synod cert certs --nodes ${idsOf(nodes).join(',')} --cluster ${name}`;
+}
+
 /** `1@host:7101,2@host:7101,…` for the setting `members`. */
 export function membersOf(nodes: number, host: (id: number) => string): string {
-  return Array.from({ length: nodes }, (_, index) => `${index + 1}@${host(index + 1)}:${PEER_PORT}`).join(',');
+  return idsOf(nodes)
+    .map((id) => `${id}@${host(id)}:${PEER_PORT}`)
+    .join(',');
 }
 
 /** Settings of every node in a container, as environment. What differs between nodes is not among them. */

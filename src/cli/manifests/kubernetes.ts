@@ -8,8 +8,10 @@ import type { PodDisruptionBudget } from 'kubernetes-types/policy/v1.d.ts';
 import { stringify } from 'yaml';
 import {
   CLIENT_PORT,
+  certCommandOf,
   DATA_PATH,
   type Deployment,
+  idsOf,
   MONITOR_PORT,
   membersOf,
   NOBODY,
@@ -23,12 +25,20 @@ export function kubernetesFile(deployment: Deployment): string {
   return headOf(deployment) + parts.map((part) => stringify(part, { aliasDuplicateObjects: false })).join('---\n');
 }
 
-const headOf = ({
-  name,
-}: Deployment): string => `# Certificates first, for the names that synod cert gives; the secret is read again when it changes:
-#   kubectl create secret generic ${name}-tls --from-file=certs/
+function headOf(deployment: Deployment): string {
+  const files = tlsFilesOf(deployment).map((file) => `--from-file=certs/${file}`);
+  return `# Certificates first; certs/ca-key.pem stays with you.
+#   ${certCommandOf(deployment)}
+#   kubectl create secret generic ${deployment.name}-tls ${files.join(' ')}
+# To renew them while the pods run, repeat both, and end the second with: --dry-run=client -o yaml | kubectl replace -f -
 # The first start needs every pod once. A change of the image restarts one pod after the other.
 `;
+}
+
+/** The pods of a set share one template, so each sees the files of all: a subPath of its own would never be renewed. */
+function tlsFilesOf({ nodes }: Deployment): string[] {
+  return ['ca.pem', ...idsOf(nodes).flatMap((id) => [`node-${id}.pem`, `node-${id}-key.pem`])];
+}
 
 const labelsOf = ({ name }: Deployment): Record<string, string> => ({
   'app.kubernetes.io/name': 'synod',
@@ -99,6 +109,8 @@ function setOf(deployment: Deployment): StatefulSet {
 }
 
 function podOf(deployment: Deployment): PodSpec {
+  // By name: a secret that was made of the whole folder has the authority's key too.
+  const items = tlsFilesOf(deployment).map((key) => ({ key, path: key }));
   return {
     terminationGracePeriodSeconds: 30,
     securityContext: { runAsNonRoot: true, runAsUser: NOBODY, runAsGroup: NOBODY, fsGroup: NOBODY },
@@ -116,7 +128,7 @@ function podOf(deployment: Deployment): PodSpec {
       },
     },
     containers: [containerOf(deployment)],
-    volumes: [{ name: 'tls', secret: { secretName: `${deployment.name}-tls`, defaultMode: 0o440 } }],
+    volumes: [{ name: 'tls', secret: { secretName: `${deployment.name}-tls`, defaultMode: 0o440, items } }],
   };
 }
 

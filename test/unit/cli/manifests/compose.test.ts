@@ -1,8 +1,13 @@
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { parse } from 'yaml';
 import { composeFile } from '../../../../src/cli/manifests/compose.ts';
 import { loadNodeConfig } from '../../../../src/config/index.ts';
+import { TlsMaterial } from '../../../../src/transport/tls-material.ts';
+import { runCli } from '../../../support/run-cli.ts';
 
 const test = suite('cli/manifests/compose');
 
@@ -17,6 +22,30 @@ test('a service and a volume for each node, and settings that a node takes', asy
     Object.keys(services),
   );
   assert.is(config.shards, 8);
+});
+
+test('after the command in its head a node sees its three files and no other key, and a second run renews them', async () => {
+  const file = composeFile({ name: 'orders', nodes: 3, shards: 8, image: 'synod:1', storage: '5Gi' });
+  const words = /^# +synod (cert .*)/m.exec(file)?.[1].split(' ') ?? [];
+  const { volumes, environment } = parse(file).services['node-2'];
+  const [, { source, target }] = volumes;
+  const directory = mkdtempSync(join(tmpdir(), 'synod-compose-'));
+  try {
+    const mounted = join(directory, source);
+    assert.is((await runCli(words, { directory })).code, 0);
+    assert.equal(readdirSync(mounted).sort(), ['ca.pem', 'node-2-key.pem', 'node-2.pem']);
+    const [ca, certificate, key] = ['CA', 'CERT', 'KEY'].map((name) =>
+      environment[`SYNOD_TLS_${name}`].replace(target, mounted),
+    );
+    const material = await TlsMaterial.load({ ca, certificate, key, revoked: '', clusterName: 'orders', nodeId: 2 });
+    const before = material.options;
+    assert.is((await runCli(words, { directory })).code, 0);
+    await material.reload();
+    assert.is(String(material.options.ca), String(before.ca));
+    assert.is.not(String(material.options.cert), String(before.cert));
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
 });
 
 test.run();

@@ -26,4 +26,23 @@ test('every pod finds the others by name, and its settings are such that a node 
   assert.equal(spec.selector.matchLabels, spec.template.metadata.labels);
 });
 
+test('the key of the authority is neither put into the secret nor taken out of it', () => {
+  const file = kubernetesFile({ name: 'orders', nodes: 1, shards: 8, image: 'synod:1', storage: '5Gi' });
+  const names = ['ca.pem', 'node-1.pem', 'node-1-key.pem'];
+  assert.equal(
+    file.match(/(?<=--from-file=)\S+/g),
+    names.map((name) => `certs/${name}`),
+  );
+  const { volumes, containers } = parseAllDocuments(file)[3].toJS().spec.template.spec;
+  assert.equal(
+    volumes[0].secret.items,
+    names.map((key) => ({ key, path: key })),
+  );
+  assert.equal(
+    containers[0].volumeMounts[1],
+    { name: 'tls', mountPath: '/tls', readOnly: true },
+    'a subPath is not renewed',
+  );
+});
+
 test.run();
