@@ -7,21 +7,27 @@ import * as assert from 'uvu/assert';
 import { systemdFile } from '../../../../src/cli/manifests/systemd.ts';
 
 const test = suite('cli/manifests/systemd');
+const unit = systemdFile({ name: 'orders', nodes: 3, shards: 8, image: 'synod:1', storage: '5Gi' });
 
 test('systemd takes the unit as it is', () => {
   const home = mkdtempSync(join(tmpdir(), 'synod-unit-'));
   try {
     const file = join(home, 'synod@.service');
-    const unit = systemdFile({ name: 'orders', nodes: 3, shards: 8, image: 'synod:1', storage: '5Gi' });
     writeFileSync(file, unit);
     assert.match(unit, /^ExecStart=\/usr\/bin\/env synod node .*--id %i/m);
-    const { error, stderr } = spawnSync('systemd-analyze', ['verify', file], { encoding: 'utf8' });
+    const { error, status, stderr } = spawnSync('systemd-analyze', ['verify', file], { encoding: 'utf8' });
     // Where there is no systemd, only its own parser is missing.
-    if (error === undefined) assert.not.match(stderr, /synod@.*(?:unknown|invalid|failed to parse|ignoring)/i);
+    if (error === undefined) assert.equal([status, stderr.match(/.*synod@.*/g)], [0, null], stderr);
     else assert.is((error as NodeJS.ErrnoException).code, 'ENOENT');
   } finally {
     rmSync(home, { recursive: true, force: true });
   }
+});
+
+test('the node reads the very files that a renewal replaces, by their group', () => {
+  const [, group, folder] = /^# +install .*-g (\S+) -m 640 -t (\S+)/m.exec(unit) ?? [];
+  assert.match(unit, `--tls-cert ${folder}/node-%i.pem --tls-key ${folder}/node-%i-key.pem\n`);
+  assert.match(unit, `\nSupplementaryGroups=${group}\n`);
 });
 
 test.run();
