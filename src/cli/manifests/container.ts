@@ -2,7 +2,7 @@
 import { NOBODY } from './deployment.ts';
 
 export function containerFile(): string {
-  return `# Build it beside the packed package: npm pack, then docker build -t synod -f Containerfile .
+  return `# Build it beside the packed package: npm run binaries && npm pack, then docker build -t synod -f Containerfile .
 FROM node:22-bookworm-slim
 COPY synod-*.tgz /tmp/
 RUN npm install --global --omit=optional /tmp/synod-*.tgz && rm -rf /tmp/* \\

@@ -6,7 +6,10 @@ const test = suite('cli/manifests/container');
 
 test('the image runs as nobody, whatever starts it', () => {
   const lines = containerFile().split('\n');
-  assert.ok(lines.indexOf('USER 65534:65534') < lines.indexOf('ENTRYPOINT ["synod"]'));
+  assert.is(
+    lines.findLast((line) => /^(?:FROM|USER) /.test(line)),
+    'USER 65534:65534',
+  );
 });
 
 test.run();
