@@ -1,11 +1,14 @@
 /** The dashboard in a real browser: every state fits a screen and a telephone, shows what is true, and takes names as text. */
 import { accessSync, constants } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { openDashboard } from '../../src/cli/demo/demo-dashboard.ts';
 import { ClientEndpoint } from '../../src/endpoint/client-endpoint.ts';
 import type { ClientTarget } from '../../src/endpoint/endpoint-routes.ts';
+import { kv, openCluster } from '../../src/index.ts';
 import { EventStreams } from '../../src/monitor/event-streams.ts';
 import { monitorRoutes } from '../../src/monitor/monitor-routes.ts';
 import { SCENES, type Scene, watchScene } from '../support/monitor-scenes.ts';
@@ -68,6 +71,22 @@ async function look(browser: Browser, scene: Scene, size: (typeof SIZES)[0], che
   }
 }
 
+/** Of a colour of the page's body, from 0 for black to 1 for white. */
+async function lightness(page: Page, property: string): Promise<number> {
+  const colour = String(await page.evaluate(`getComputedStyle(document.body).${property}`));
+  const [red, green, blue] = colour.match(/\d+/g)?.map(Number) ?? [];
+  return (red + green + blue) / (3 * 255);
+}
+
+/** Presses Tab until the control has the focus, which must show. */
+async function tabTo(page: Page, id: string): Promise<void> {
+  for (let presses = 0; (await page.evaluate('document.activeElement.id')) !== id; presses++) {
+    assert.ok(presses < 20, `Tab does not reach #${id}`);
+    await page.keyboard.press('Tab');
+  }
+  assert.is.not(await page.evaluate('getComputedStyle(document.activeElement).outlineStyle'), 'none');
+}
+
 const path = browserPath();
 if (path === undefined) {
   test.skip('the dashboard in a browser: no chromium on this machine', () => {});
@@ -95,6 +114,47 @@ if (path === undefined) {
       }
     });
   }
+
+  test('the page is light or dark as the system is', () =>
+    look(browser, {}, SIZES[0], async (page) => {
+      for (const colorScheme of ['light', 'dark'] as const) {
+        await page.emulateMedia({ colorScheme });
+        const [paper, ink] = [await lightness(page, 'backgroundColor'), await lightness(page, 'color')];
+        assert.ok((colorScheme === 'light' ? paper - ink : ink - paper) > 0.7, `${colorScheme}: ${ink} on ${paper}`);
+      }
+    }));
+
+  test('the keyboard alone reads an earlier second, and finds the leader of a shard', () =>
+    look(browser, {}, SIZES[0], async (page) => {
+      await tabTo(page, 'moment');
+      await page.keyboard.press('ArrowLeft');
+      assert.match((await page.textContent('#flight')) ?? '', /^at \d/);
+      await tabTo(page, 'shard');
+      await page.keyboard.type('1');
+      assert.match((await page.textContent('#shard-says')) ?? '', /^is led by /);
+    }));
+
+  // Of the three buttons this one does what lasts: no election or restart undoes it before the page has shown it.
+  test('a button of the demo cuts a link of a real cluster, and joins it again', async () => {
+    const page = await browser.newPage();
+    const cluster = await openCluster({ durability: 'memory', shards: 1 });
+    const cutEnds = (): number => [0, 1, 2].flatMap((replica) => cluster.unlinkedOf(replica)).length;
+    try {
+      await kv(cluster).put('k', 'kept');
+      await page.goto(await openDashboard(cluster, () => ({ inFlight: 0, p50: null, p99: null, lost: 0 }), tmpdir()));
+      const trouble = page.locator('#nodes').getByText('no link to').first();
+      await page.getByRole('button', { name: /^Cut / }).press('Enter');
+      await trouble.waitFor();
+      assert.is(cutEnds(), 2);
+      await page.getByRole('button', { name: /^Join / }).press('Space');
+      await trouble.waitFor({ state: 'detached' });
+      assert.is(cutEnds(), 0);
+      assert.is((await kv(cluster).get('k'))?.value, 'kept');
+    } finally {
+      await page.close();
+      await cluster.close();
+    }
+  });
 
   test('when the connection is lost the page says so, and that the cluster may well serve', async () => {
     const served = await serve({});
