@@ -1,6 +1,6 @@
 /** What the suites of the installed package share: steps that are counted, commands, and tools of the registry. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -63,6 +63,10 @@ export function install(folder: string, ...packages: string[]): void {
   mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, 'package.json'), '{ "private": true }');
   run(folder, 'npm', 'install', '--no-audit', '--no-fund', ...packages);
+}
+
+export function manual(): string {
+  return readFileSync(join(ROOT, 'src/docs/operating.md'), 'utf8');
 }
 
 /** The built package as npm would publish it. */

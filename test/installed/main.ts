@@ -1,13 +1,18 @@
 /**
  * `npm run test:installed [-- 22 24]`: the packed package, installed by npm into an empty folder. Its size, what linters of packages say, how it runs on
  * each release of Node.js (all, or those named), and what a bundler makes of it. Apart from CI: it fetches 50 MB per release.
+ * `npm run binaries` comes first.
  */
 import * as assert from 'node:assert/strict';
-import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { install, pack, ROOT, run, Steps, withFolder } from './kit.ts';
+import { pathToFileURL } from 'node:url';
+import { useFrameworks } from './frameworks.ts';
+import { install, manual, pack, ROOT, run, Steps, withFolder } from './kit.ts';
+import { validateManifests } from './schemas.ts';
 
 const RELEASES = ['20', '22', '24', 'latest'];
+const SYSTEMS = ['darwin', 'linux', 'linuxmusl', 'win32'];
 const PACKAGES_MAX = 8;
 const BYTES_MAX = 8e6;
 
@@ -35,12 +40,39 @@ function main(releases: readonly string[]): void {
     steps.check(`${packagesIn(modules)} packages, ${(bytesIn(modules) / 1e6).toFixed(1)} MB, in ${seconds} s`, () => {
       assert.ok(packagesIn(modules) <= PACKAGES_MAX && bytesIn(modules) <= BYTES_MAX);
     });
+    usePrebuilt(steps, app);
     lint(steps, folder, tarball);
     for (const release of releases) runOn(steps, join(folder, `node-${release}`), app, release);
     observe(steps, app, tarball);
     bundle(steps, folder, app);
+    useFrameworks(steps, folder, tarball);
+    validateManifests(steps, join(folder, 'schemas'), app);
+    installFromGit(steps, join(folder, 'from-git'));
   });
   steps.finish();
+}
+
+/** Takes this machine's own build away, which would be loaded first: the later steps in `app` run what other machines get. */
+function usePrebuilt(steps: Steps, app: string): void {
+  const synod = join(app, 'node_modules', 'synod');
+  steps.check('it has all that npm run binaries makes', () => {
+    const names = SYSTEMS.flatMap((system) => [`${system}-arm64.node`, `${system}-x64.node`]);
+    assert.deepEqual(readdirSync(join(synod, 'prebuilds')).sort(), names);
+  });
+  steps.check('the prebuilt addon of this system runs', () => {
+    rmSync(join(synod, 'native', 'build'), { recursive: true, force: true });
+    assert.equal(run(app, process.execPath, 'app.mjs', 'required'), 'hello\n');
+  });
+}
+
+/** npm clones the last commit, and builds it. */
+function installFromGit(steps: Steps, app: string): void {
+  steps.check('installed from a git URL it runs, and has its command', () => {
+    install(app, `git+${pathToFileURL(ROOT)}`);
+    writeFileSync(join(app, 'app.mjs'), IMPORTED);
+    assert.equal(run(app, process.execPath, 'app.mjs'), 'hello\n');
+    assert.match(run(app, join(app, 'node_modules', '.bin', 'synod'), '--help'), /manifests/);
+  });
 }
 
 function lint(steps: Steps, folder: string, tarball: string): void {
@@ -121,8 +153,6 @@ function bundle(steps: Steps, folder: string, app: string): void {
     assert.throws(() => run(app, process.execPath, 'out/inside.mjs'), /leave it external/);
   });
 }
-
-const manual = (): string => readFileSync(join(ROOT, 'src/docs/operating.md'), 'utf8');
 
 function packagesIn(modules: string): number {
   const folders = readdirSync(modules).filter((name) => !name.startsWith('.'));

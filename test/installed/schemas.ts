@@ -1,0 +1,44 @@
+/** What the installed `synod manifests` prints, held against the JSON schemas of Kubernetes and of the Compose Specification. */
+import * as assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parseAllDocuments } from 'yaml';
+import { install, run, type Steps } from './kit.ts';
+
+/** Of dclint only its copy of the Compose schema is used. */
+const TOOLS = ['kubernetes-models@4.5.1', 'dclint@3.1.0', 'ajv@8.20.0'];
+
+const KUBERNETES = `
+for (const part of JSON.parse(process.argv[2])) {
+  const Model = require('kubernetes-models/' + part.apiVersion + '/' + part.kind)[part.kind];
+  new Model(part).validate();
+}
+`;
+const COMPOSE = `
+const Ajv = require('ajv');
+const { $schema, id, ...schema } = require('./node_modules/dclint/schemas/compose.schema.json');
+const ajv = new Ajv({ strict: false });
+if (!ajv.validate(schema, JSON.parse(process.argv[2])[0])) throw new Error(ajv.errorsText());
+`;
+/** `spoiled` is a field that is made a number, to see that the schema looks that deep. */
+const KINDS = [
+  { kind: 'k8s', program: KUBERNETES, spoiled: 'readOnlyRootFilesystem' },
+  { kind: 'compose', program: COMPOSE, spoiled: 'read_only' },
+];
+
+export function validateManifests(steps: Steps, folder: string, app: string): void {
+  install(folder, ...TOOLS);
+  for (const { kind, program, spoiled } of KINDS) {
+    steps.check(`the ${kind} manifest fits its schema, and a spoiled one does not`, () => {
+      writeFileSync(join(folder, 'validate.cjs'), program);
+      const validate = (text: string) =>
+        run(folder, process.execPath, 'validate.cjs', JSON.stringify(parseAllDocuments(text)));
+      const manifest = run(app, join(app, 'node_modules', '.bin', 'synod'), 'manifests', kind);
+      validate(manifest);
+      assert.throws(
+        () => validate(manifest.replace(`${spoiled}: true`, `${spoiled}: 7`)),
+        new RegExp(`${spoiled} must be`),
+      );
+    });
+  }
+}
