@@ -212,7 +212,8 @@ export class DemoLoad {
       this.#second = Math.floor(elapsed);
       this.#events.onSecond(this.#second);
     }
-    const isDone = elapsed >= seconds || this.#issued >= commandsMax || this.#isStopped;
+    const overtime = this.#awaitsFailover ? this.#drainMs / 1e3 : 0;
+    const isDone = elapsed >= seconds + overtime || this.#issued >= commandsMax || this.#isStopped;
     if (this.#phase !== 'drain' && isDone) {
       this.#phase = 'drain';
       this.seconds = elapsed;
@@ -220,6 +221,11 @@ export class DemoLoad {
       this.#now[0] = nowMs;
       this.gaps.finish();
     }
+  }
+
+  /** A short run on a busy machine would end before the fail-over that it is there to show. */
+  get #awaitsFailover(): boolean {
+    return this.#phase === 'measured' || this.gaps.isFailingOver;
   }
 
   #endSteady(nowMs: number): void {

@@ -203,7 +203,8 @@ class DemoRun {
   }
 
   #kill(cluster: DemoCluster): Kill | undefined {
-    const kill = this.#isInterrupted ? undefined : cluster.killLeaderOf(0);
+    const led = cluster.leaders.findIndex((leader) => leader !== undefined);
+    const kill = this.#isInterrupted ? undefined : cluster.killLeaderOf(led);
     if (kill !== undefined)
       this.#say(`ending the worker of replica ${kill.replica}, which leads shard ${kill.shards.join(', ')}`);
     return kill;

@@ -86,6 +86,10 @@ export class GapTracker {
     return max === NEVER ? null : max;
   }
 
+  get isFailingOver(): boolean {
+    return this.#times[0] !== NEVER && this.failoverMsMax === null;
+  }
+
   /** Longest silence since the kill of a shard whose leader was elsewhere; null when there was none to watch. */
   get otherShardsMaxGapMs(): number | null {
     if (this.#times[0] === NEVER) return null;

@@ -255,4 +255,22 @@ test('a kill that fails ends the load with its error', async () => {
   assert.is(message, 'no such worker');
 });
 
+test('a run whose time is over before the kill goes on until the fail-over is', async () => {
+  const events: LoadEvents = {
+    ...QUIET,
+    onSteadyEnd: () => new Promise(() => {}),
+    onKill: () => ({ replica: 0, shards: [0], gone: Promise.resolve() }),
+  };
+  const load = new DemoLoad(
+    makeClients(1, 8).clients,
+    1,
+    { ...PLAN, seconds: 0.1, drainMs: 5000 },
+    events,
+    makeClock(),
+  );
+  await load.run();
+  assert.type(load.gaps.failoverMsMax, 'number');
+  assert.ok(load.seconds < 1, `${load.seconds} s`);
+});
+
 test.run();
