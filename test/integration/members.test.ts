@@ -174,6 +174,22 @@ more(
   },
 );
 
+more("a node that was down while all that it knew were replaced comes back by today's members", async () => {
+  const [sleeper, ...founders] = await bootstrap([1, 2, 3]);
+  await kill(sleeper);
+  await joining(4, [1, 2, 3]);
+  await done(3, 'member', 'replace', '2', memberOf(4));
+  await joining(5, [1, 3, 4]);
+  await done(4, 'member', 'replace', '3', memberOf(5));
+  await done(4, 'put', 'a', 'meanwhile');
+  await Promise.all(founders.filter(({ exitCode }) => exitCode === null).map(kill));
+  const woken = start(1, [1, 4, 5]);
+  await until(() => woken.said.includes('is open'), 60_000);
+  await done(1, 'status', '--wait', '60', '--ready');
+  assert.is(await done(1, 'get', 'a'), 'meanwhile\n');
+  assert.equal((await idsAt(1)).sort(), [1, 4, 5]);
+});
+
 test('what cannot be is refused with what to do, and nothing changes', async () => {
   await bootstrap([1]);
   const refusals: [string[], RegExp][] = [

@@ -84,8 +84,8 @@ export class MemberChanges {
         for (const { group, set } of dueSteps(newest, epochs, this.#members.length))
           groups[group]?.host.change?.want(set, false);
       const mayGo = groups.every(({ driver: { replica } }) => replica.state.hasLeft && replica.epochs.isFounded);
-      const isStranded = !this.#isLinked(member);
-      if (isStranded) this.#wake(member);
+      if (!this.#members.some((other) => areLinked(member, other))) this.#wake(member);
+      const isStranded = !this.#newest.members.some(({ id }) => areLinked(member, this.#members[id - 1]));
       if (!mayGo && !(isStranded && this.#newest.removed.includes(member.index + 1))) continue;
       member.isOut = true;
       this.#struck.crash(member.index, 'it was removed, and is taken away');
@@ -97,14 +97,6 @@ export class MemberChanges {
   #takeBack(member: SimMember): void {
     if (this.#newest.removed.includes(member.index + 1)) member.wipe(false);
     else if (this.#newest.epoch > 1) member.seat.join(this.#newest);
-  }
-
-  /** Some present member has a link to it: else nobody tells it to go, or what it missed, because others have the places that it knows. */
-  #isLinked({ index, seat }: SimMember): boolean {
-    return this.#newest.members.some(({ id }) => {
-      const other = this.#members[id - 1] as SimMember;
-      return !other.isOut && seat.placeOf(other.index) >= 0 && other.seat.placeOf(index) >= 0;
-    });
   }
 
   /** It slept while everybody that it knows left: whoever starts it anew names today's members. */
@@ -140,6 +132,11 @@ export class MemberChanges {
     const ids = wanted.length === 0 ? members.map(({ id }) => id) : wanted.slice(0, VOTERS_MAX);
     return ids.map((id, at) => asWanted(id, at === 0 || this.#prng.chance(0.9)));
   }
+}
+
+/** Without a link nobody tells a member to go, or what it missed. Each of the two must know the other, and others may have taken their places. */
+function areLinked({ index, seat }: SimMember, other: SimMember): boolean {
+  return other.index !== index && !other.isOut && seat.placeOf(other.index) >= 0 && other.seat.placeOf(index) >= 0;
 }
 
 const FIRST = firstMembers([]);

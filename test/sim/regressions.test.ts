@@ -77,6 +77,15 @@ const REGRESSIONS: readonly Regression[] = [
     changes: true,
     story: "a peer's snapshot rotted after it was verified and before it was restored: the replica stopped",
   },
+  {
+    seed: 25131463,
+    ticks: 1500,
+    replicas: 3,
+    clients: 6,
+    changes: true,
+    story:
+      'all that a member knew had left, and it counted as linked to itself: nobody named the members of today to it',
+  },
 ];
 
 const test = suite('sim regressions');
