@@ -9,6 +9,13 @@ export interface Stamp {
   beat: number;
 }
 
+/** The directory of a peer that an accepted member went on without. */
+export interface GivenUp {
+  incarnation: number;
+  /** The accepted member is known to have forgotten answers. Otherwise only a stamp that the peer tells can show it. */
+  hasForgotten: boolean;
+}
+
 /** Does a member know a stamp that others saw of it? `starts`: its own ones, oldest first, the present one last. What lies before them counts as known. */
 export function remembers(starts: readonly Stamp[], told: Stamp): boolean {
   const oldest = starts[0];

@@ -35,5 +35,5 @@ function describe({ home, wasInDoubt, needsAll, madeMs }: Accepted): string {
   if (!wasInDoubt) return `${home} is not in doubt: nothing was changed.`;
   if (needsAll)
     return `${home} votes once every member is there, and learns from the one that knows more. Where a member is gone for good, run this command again.`;
-  return `${home} last worked at ${timeOf({ madeMs })}. It votes from its next start on; what was acknowledged later without it may be lost. A member that it waited for must not come back with its old directory.`;
+  return `${home} last worked at ${timeOf({ madeMs })}. It votes from its next start on; what was acknowledged later without it may be lost. Start the members that are left first: once it has met a majority, an absent member that may know more is refused.`;
 }

@@ -1,8 +1,10 @@
 /** Takes a directory as it is: its member votes again without learning from the others what it may lack (T16). */
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { mismatch } from './directory-files.ts';
+import { Absentees } from './absentees.ts';
+import { mismatch, readJson } from './directory-files.ts';
 import { lockDirectory } from './directory-lock.ts';
+import type { NodeFile } from './node-home.ts';
 import { checkArrived } from './restored-home.ts';
 import { acceptStamp, hasStamp } from './stamp.ts';
 import { noteAct } from './stopped-home.ts';
@@ -28,13 +30,21 @@ export function acceptDirectory(path: string): Accepted[] {
   try {
     checkArrived(directory);
     return homes.map((home) => {
-      const accepted = { home, ...acceptStamp(home) };
+      const accepted = { home, ...acceptStamp(home, (hasForgotten) => awaitPeers(home, hasForgotten)) };
       if (accepted.wasInDoubt) noteAct(home, 'accepted', 'accepted');
       return accepted;
     });
   } finally {
     release();
   }
+}
+
+/** The replicas of a cluster in one process have no `node.json`, and none of them is ever absent. */
+function awaitPeers(home: string, hasForgotten: boolean): void {
+  const path = join(home, 'node.json');
+  if (!existsSync(path)) return;
+  const node = readJson<NodeFile>(path);
+  new Absentees(home, node.incarnation).awaitPeers(node, hasForgotten);
 }
 
 function homesIn(directory: string): string[] {

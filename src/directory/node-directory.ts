@@ -3,6 +3,7 @@
  *
  *   <directory>/node.json     cluster, node, incarnation, starts, members, what peers showed of themselves
  *   <directory>/stamp.json    whether this is a copy (stamp.ts)
+ *   <directory>/absent.json, given-up.json    after `synod accept` (absentees.ts)
  *   <directory>/lock          the holder
  *   <directory>/log-<k>/      segments
  *   <directory>/snapshots/group-<g>/
@@ -15,6 +16,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { SynodError } from '../base/errors.ts';
 import type { MemberSet } from '../base/member-set.ts';
+import { checkNotGivenUp } from './absentees.ts';
 import { movedCluster, readReplica } from './adopt-replica.ts';
 import { hasSegments, makeDirectory, mismatch, prepareDirectory, readJson } from './directory-files.ts';
 import { lockDirectory } from './directory-lock.ts';
@@ -278,6 +280,7 @@ function checked(identity: NodeIdentity, path: string): NodeFile {
   const file = readJson<NodeFile>(path);
   if (file.format !== FORMAT && file.format !== FORMAT_CHANGED)
     throw mismatch(`${path} has format ${file.format}, this version reads ${FORMAT}: use the version that made it.`);
+  checkNotGivenUp(identity.directory, file.incarnation);
   return agreed(identity, file);
 }
 

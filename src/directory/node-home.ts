@@ -63,6 +63,8 @@ export interface NodeFile {
 }
 
 export interface OpenedNodeDirectory {
+  /** The absolute path; absent where logs are volatile. */
+  readonly home?: string;
   clusterId: number;
   logs: number;
   incarnation: number;
@@ -126,7 +128,7 @@ export const UNSEEN: SeenPeer = { incarnation: 0, boots: 0 };
 
 export class NodeHome implements OpenedNodeDirectory {
   readonly snapshotDirectory: string;
-  readonly #directory: string;
+  readonly home: string;
   readonly #cluster: string;
   readonly #file: NodeFile;
   readonly #held: HeldDirectory;
@@ -145,7 +147,7 @@ export class NodeHome implements OpenedNodeDirectory {
     held: HeldDirectory,
     origin: Origin,
   ) {
-    this.#directory = directory;
+    this.home = directory;
     this.#cluster = cluster;
     this.#file = file;
     this.#held = held;
@@ -252,7 +254,7 @@ export class NodeHome implements OpenedNodeDirectory {
   }
 
   logDirectory(log: number): string {
-    return join(this.#directory, `log-${log}`);
+    return join(this.home, `log-${log}`);
   }
 
   peer(nodeId: number): SeenPeer {
@@ -294,12 +296,11 @@ export class NodeHome implements OpenedNodeDirectory {
   }
 
   refute(told: Stamp, by: number, isSure: boolean): void {
-    const { nodeId, memberIds, members } = this.#file;
-    const voters = members?.members.filter(({ isVoter }) => isVoter) ?? memberIds;
+    const { nodeId } = this.#file;
     this.#doubt = `the disk of node ${nodeId} went back to ${timeOf({ madeMs: this.#stamp.lastMs })}, node ${by} knows later answers of it`;
     if (!this.#held.isOurs()) return;
     // With fewer than three members each has every acknowledged command, and none can be elected without the other.
-    const isFinal = isSure && voters.length >= MEMBERS_TO_REJOIN;
+    const isFinal = isSure && voterIdsOf(this.#file).length >= MEMBERS_TO_REJOIN;
     this.#stamp.doubt(isFinal);
     this.#file.boots = Math.max(this.#file.boots, told.start) + 1;
     this.#store.write(this.#file);
@@ -330,6 +331,11 @@ export class NodeHome implements OpenedNodeDirectory {
   #write(): void {
     if (this.#held.isOurs()) this.#store.write(this.#file);
   }
+}
+
+/** Those that vote now, as far as the file says. */
+export function voterIdsOf({ members, memberIds }: NodeFile): readonly number[] {
+  return members?.members.filter(({ isVoter }) => isVoter).map(({ id }) => id) ?? memberIds;
 }
 
 /** Nodes of a moved cluster know it alike, also those of versions that say nothing. */

@@ -29,6 +29,8 @@ interface StampFile {
   isInDoubt: boolean;
   /** A member that is sure knows later stamps than this directory: it takes part in no election by all (T10). */
   isRefuted?: boolean;
+  /** The doubt has a proof: a later stamp at a peer, or a log that is too short. */
+  hasForgotten?: boolean;
   /** Number and time of birth of this very file; empty where the file system does not keep them. */
   file: string;
   writtenMs: number;
@@ -67,6 +69,7 @@ export class MemberStamp {
       ...newStart(start, before?.starts ?? []),
       isInDoubt: isCopy || origin === 'empty' || before?.isInDoubt === true,
       isRefuted: before?.isRefuted === true,
+      hasForgotten: before?.isInDoubt === true && before.hasForgotten === true,
       file: '',
       writtenMs: 0,
       isClosed: false,
@@ -110,7 +113,7 @@ export class MemberStamp {
 
   /** Others saw a stamp of this member that it does not know: its disk went back. `isFinal`: who told it forgot nothing itself (T11). */
   doubt(isFinal: boolean): void {
-    this.#change({ isInDoubt: true, isRefuted: isFinal || this.isRefuted });
+    this.#change({ isInDoubt: true, hasForgotten: true, isRefuted: isFinal || this.isRefuted });
   }
 
   /** From here on it knows the stamp that it was `told`, and begins start `start`, above it. */
@@ -171,13 +174,17 @@ export function hasStamp(home: string): boolean {
 
 /**
  * Ends the doubt of a member that is down: the operator answers for what it may lack. One that was refuted is a mere copy afterwards, and `needsAll`: two
- * such would else elect each other, and decide anew what the member that knows better has applied.
+ * such would else elect each other, and decide anew what the member that knows better has applied. `beforeVoting` is called before the doubt ends.
  */
-export function acceptStamp(home: string): { wasInDoubt: boolean; needsAll: boolean; madeMs: number } {
+export function acceptStamp(
+  home: string,
+  beforeVoting?: (hasForgotten: boolean) => void,
+): { wasInDoubt: boolean; needsAll: boolean; madeMs: number } {
   const before = readStamp(home) as StampFile;
   const wasInDoubt = before.isInDoubt || !isItself(home, before.file);
   const needsAll = before.isRefuted === true;
   const accepted = { ...before, isInDoubt: needsAll, isRefuted: false, ends: [], writtenMs: Date.now() };
+  if (wasInDoubt && !needsAll) beforeVoting?.(before.isInDoubt && before.hasForgotten === true);
   if (wasInDoubt) writeDurably(home, join(home, STAMP), (file) => ({ ...accepted, file: nameOf(home, file) }));
   return { wasInDoubt, needsAll, madeMs: before.writtenMs };
 }

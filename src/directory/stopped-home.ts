@@ -5,7 +5,7 @@ import { appendFileSync, existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { mismatch, readJson } from './directory-files.ts';
 import { lockDirectory } from './directory-lock.ts';
-import type { NodeFile } from './node-home.ts';
+import { type NodeFile, voterIdsOf } from './node-home.ts';
 import { isRestored } from './restored-home.ts';
 import { lastWritten } from './stamp.ts';
 
@@ -32,13 +32,14 @@ export function takeStoppedHome(path: string): StoppedHome {
   }
   const { release } = lockDirectory(directory);
   try {
-    const { routesByTag, machine, addresses = {}, members, ...node } = readJson<NodeFile>(file);
+    const stored = readJson<NodeFile>(file);
+    const { routesByTag, machine, addresses = {}, members, ...node } = stored;
     return {
       ...node,
       directory,
       routesByTag: routesByTag === true,
       machine,
-      voterIds: members?.members.filter(({ isVoter }) => isVoter).map(({ id }) => id) ?? node.memberIds,
+      voterIds: voterIdsOf(stored),
       addresses:
         members === undefined
           ? addresses

@@ -4,7 +4,9 @@
  *
  *   'seen' ─────▶ directory ─▶ 'kept': the link goes on
  *   'wentBack' ─▶ directory: a start above what was told, without votes ─▶ every group worker begins anew ─▶ 'stamps': links may come again
+ *   'link' ─────▶ absentees ─▶ 'stamps': who is given up is refused      'givenUp' ─▶ this directory opens no more
  */
+import { Absentees, givenUpText } from '../directory/absentees.ts';
 import type { OpenedNodeDirectory } from '../directory/node-home.ts';
 import type { OwnStamps, TransportControl, TransportMessage } from '../transport/transport-data.ts';
 import { type Noticed, noticeDoubt } from './doubt-notice.ts';
@@ -26,11 +28,12 @@ export class NodeStamps {
   readonly #node: StampedNode;
   readonly #keeper: StampKeeper;
   readonly #endNotice: () => void;
+  readonly #absentees: Absentees | undefined;
+  #isShutOut = false;
 
-  /** `nodeIds`: by place; `path`: of the directory; `workers`: while they write, the stamp is renewed. */
+  /** `nodeIds`: by place; `workers`: while they write, the stamp is renewed. */
   constructor(
     nodeIds: readonly number[],
-    path: string | undefined,
     directory: OpenedNodeDirectory,
     node: StampedNode,
     workers: readonly WorkerMemory[],
@@ -38,7 +41,9 @@ export class NodeStamps {
     this.#nodeIds = nodeIds;
     this.#directory = directory;
     this.#node = node;
-    this.#endNotice = noticeDoubt(node, directory, path);
+    const { home, incarnation } = directory;
+    this.#absentees = home === undefined ? undefined : new Absentees(home, incarnation);
+    this.#endNotice = noticeDoubt(node, directory, home);
     this.#keeper = new StampKeeper({
       workers,
       renew: async (worked) => {
@@ -55,13 +60,15 @@ export class NodeStamps {
   }
 
   /** What the transport worker shows. */
-  static of({ starts, isInDoubt, isForgotten }: OpenedNodeDirectory): OwnStamps {
-    return { starts, isSure: !isInDoubt && !isForgotten };
+  get own(): OwnStamps {
+    const { starts, isInDoubt, isForgotten } = this.#directory;
+    const givenUp = this.#absentees?.givenUp ?? [];
+    return { starts, isSure: !isInDoubt && !isForgotten, givenUp, isShutOut: this.#isShutOut };
   }
 
   /** The stamp was renewed, or the doubt is over. */
   tell(isAnew = false): void {
-    this.#node.tellTransport({ kind: 'stamps', stamps: NodeStamps.of(this.#directory), isAnew });
+    this.#node.tellTransport({ kind: 'stamps', stamps: this.own, isAnew });
   }
 
   /** What is forgotten here could not be held against the peer's disk later. Where it cannot be kept now the link goes on all the same: a full disk parts nobody. */
@@ -70,13 +77,33 @@ export class NodeStamps {
     if (id === 0) return;
     const known = this.#directory.peer(id);
     const isKnown = known.incarnation === incarnation && known.boots === bootCounter && (known.mark ?? 0) === mark;
-    try {
+    this.#keep(`what node ${id} showed of itself`, () => {
       if (isKnown) this.#directory.hearBeat(id, beat);
       else this.#directory.notePeer(id, { incarnation, boots: bootCounter, mark, beat });
-    } catch (error) {
-      this.#node.warn(`what node ${id} showed of itself is not on the disk yet: ${String(error)}`);
-    }
+    });
     this.#node.tellTransport({ kind: 'kept', memberIndex, mark });
+  }
+
+  onLink({ memberIndex, isUp }: Told<'link'>): void {
+    const id = this.#nodeIds[memberIndex] ?? 0;
+    const before = this.#absentees?.givenUp;
+    if (isUp) this.#keep(`that node ${id} is there`, () => this.#absentees?.meet(id));
+    if (this.#absentees?.givenUp !== before) this.tell();
+  }
+
+  onGivenUp({ memberIndex }: Told<'givenUp'>): void {
+    const id = this.#nodeIds[memberIndex] ?? 0;
+    this.#isShutOut = true;
+    this.#keep('that this node was given up', () => this.#absentees?.shutOut(id));
+    this.#node.warn(`This node stays apart: ${givenUpText(id)}`);
+  }
+
+  #keep(what: string, write: () => void): void {
+    try {
+      write();
+    } catch (error) {
+      this.#node.warn(`${what} is not on the disk yet: ${String(error)}`);
+    }
   }
 
   async onWentBack({ memberIndex, told, isSure }: Told<'wentBack'>): Promise<void> {

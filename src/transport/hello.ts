@@ -21,7 +21,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { fromWords, highWord, lowWord } from '../base/bits.ts';
-import { remembers, type Stamp } from '../base/stamp.ts';
+import { type GivenUp, remembers, type Stamp } from '../base/stamp.ts';
 import { NODE_ID_MAX, WIRE_VERSION } from '../limits.ts';
 import { crc32c } from '../wire/crc32c.ts';
 import { LANES } from './channel.ts';
@@ -71,6 +71,7 @@ export interface ShownStamp {
 /** This node, and the stamps that it remembers of itself. */
 export interface Self extends Identity {
   starts?: readonly Stamp[];
+  givenUp?: readonly GivenUp[] | undefined;
 }
 
 /** A stamp of the receiver that the sender saw, and of which directory. */
@@ -200,6 +201,7 @@ export function helloViolation(self: Self, hello: Hello, expected: Expected | un
   if (hello.clusterId !== self.clusterId) return 'wrongCluster';
   if (hello.receiverId !== self.nodeId) return 'wrongReceiver';
   if (expected === undefined || expected.nodeId !== hello.nodeId || hello.nodeId === self.nodeId) return 'notMember';
+  if (isGivenUp(self, hello)) return 'givenUp';
   if (!isRemembered(self, hello.told)) return 'wentBack';
   if (replaces(hello, expected)) return disagreement(self, hello);
   if (expected.incarnation !== 0 && expected.incarnation !== hello.incarnation) return 'wrongIncarnation';
@@ -217,6 +219,12 @@ function disagreement(self: Identity, hello: Identity): Reason | undefined {
 /** What the peer saw of this node is known here. Of another directory in the place of this one nothing need be. */
 function isRemembered({ incarnation, starts = [] }: Self, told: ToldStamp | undefined): boolean {
   return told === undefined || told.directory !== lowWord(incarnation) || remembers(starts, told);
+}
+
+/** This node went on without the sender, which may hold commands that were chosen with votes forgotten here (T16). */
+function isGivenUp(self: Self, { incarnation, told }: Hello): boolean {
+  const knowsMore = !isRemembered(self, told);
+  return (self.givenUp ?? []).some((peer) => peer.incarnation === incarnation && (peer.hasForgotten || knowsMore));
 }
 
 /** It shows an older stamp than the one seen last: its disk went back, or it is the older one of two that run (T15). */
@@ -239,7 +247,23 @@ export function toldStamp(expected: Expected | undefined): Pick<Hello, 'told'> {
   return { told: { start: bootCounter, mark, beat, directory: lowWord(incarnation) } };
 }
 
+/** Keeps the highest boot counter and its stamp; a peer that comes with a lower one from now on is an old copy (S13). True where anything was new. */
+export function noteHello(member: Expected, hello: Hello): boolean {
+  const { incarnation, bootCounter, stamp } = hello;
+  if (replaces(hello, member)) {
+    member.incarnation = 0;
+    member.bootCounter = 0;
+  }
+  const isNewStamp = stamp !== undefined && (stamp.mark !== member.mark || stamp.beat > (member.beat ?? 0));
+  const isNew = bootCounter > member.bootCounter || member.incarnation === 0 || isNewStamp;
+  member.bootCounter = Math.max(member.bootCounter, bootCounter);
+  if (member.incarnation === 0) member.incarnation = incarnation;
+  member.mark = stamp?.mark ?? 0;
+  member.beat = stamp?.beat ?? 0;
+  return isNew;
+}
+
 /** True where the sender comes with a directory that was made later than the known one, to replace it: its starts are counted anew. */
-export function replaces(hello: Identity, expected: Pick<Expected, 'incarnation'>): boolean {
+function replaces(hello: Identity, expected: Pick<Expected, 'incarnation'>): boolean {
   return hello.isReplacement === true && expected.incarnation !== 0 && hello.incarnation > expected.incarnation;
 }

@@ -17,7 +17,7 @@ import type { ChannelUpgrader } from './channel.ts';
 import { DialAttempt } from './dial-attempt.ts';
 import { type Dial, type Elsewhere, turnElsewhere } from './dialer.ts';
 import { Handshake, type HandshakeFailure } from './handshake.ts';
-import { type Expected, type Hello, type KeyRule, replaces, type Self, type ToldStamp } from './hello.ts';
+import { type Expected, type Hello, type KeyRule, noteHello, type Self, type ToldStamp } from './hello.ts';
 import { LanePair } from './lane-pair.ts';
 import type { Line } from './line.ts';
 import { LinkStatusWriter, STRANGERS_LINE } from './link-status.ts';
@@ -210,10 +210,11 @@ export class LinkManager {
   }
 
   /** This node's stamp is renewed, durably: peers with stamps of their own are told. `isAnew`: after its disk had gone back, as one that knows what it was told. */
-  renewStamp({ starts, isSure }: OwnStamps, isAnew = false): void {
+  renewStamp({ starts, isSure, givenUp }: OwnStamps, isAnew = false): void {
     const { start, mark, beat } = starts[starts.length - 1];
     this.#self.stamp = { mark, beat, isSure };
     this.#self.starts = starts;
+    this.#self.givenUp = givenUp;
     for (const { member, link } of this.#peers) if ((member.mark ?? 0) !== 0) link.tellBeat(beat);
     if (!isAnew) return;
     this.#self.bootCounter = start;
@@ -331,6 +332,11 @@ export class LinkManager {
     if (['closed', 'stopping', 'wentBack'].includes(reason)) return;
     const memberIndex = this.#peers.find(({ member }) => member.nodeId === nodeId)?.member.memberIndex ?? dialled;
     this.#refusals.add({ memberIndex, isByPeer, address: line.address, reason, detail });
+    const isMember = memberIndex >= 0 && hello?.clusterId === this.#self.clusterId && line.isNode(nodeId);
+    if (reason !== 'givenUp' || !isByPeer || !isMember) return;
+    // The other members would still learn from this node, and count its votes.
+    this.close();
+    this.#ports.reports.onGivenUp(memberIndex);
   }
 
   #refuse({ member: { memberIndex, host, port } }: Peer, reason: Reason, detail: string): void {
@@ -364,23 +370,11 @@ export class LinkManager {
     this.#ports.reports.onSeen(memberIndex, incarnation, bootCounter, mark, beat);
   }
 
-  /** Keeps the highest boot counter and its stamp; a peer that comes with a lower one from now on is an old copy (S13). */
   #onHello({ member }: Peer, hello: Hello): void {
-    const { incarnation, bootCounter, stamp } = hello;
-    if (replaces(hello, member)) {
-      member.incarnation = 0;
-      member.bootCounter = 0;
-    }
-    const isNewMark = stamp !== undefined && stamp.mark !== member.mark;
-    const isNew = bootCounter > member.bootCounter || member.incarnation === 0 || isNewMark;
-    const isNewBeat = (stamp?.beat ?? 0) > (member.beat ?? 0);
-    member.bootCounter = Math.max(member.bootCounter, bootCounter);
-    if (member.incarnation === 0) member.incarnation = incarnation;
+    const newMark = hello.stamp?.mark === member.mark ? undefined : hello.stamp?.mark;
     this.#ports.reports.onTold(member.memberIndex, hello.keys, hello.level);
-    member.mark = stamp?.mark ?? 0;
-    member.beat = stamp?.beat ?? 0;
-    if (isNew || isNewBeat) this.#reportSeen(member);
-    this.admission.heard(member.memberIndex, isNewMark ? stamp.mark : undefined);
+    if (noteHello(member, hello)) this.#reportSeen(member);
+    this.admission.heard(member.memberIndex, newMark);
   }
 
   #expect(nodeId: number): Expected | undefined {

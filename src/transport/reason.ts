@@ -43,6 +43,7 @@ export const REASONS = {
   /** Said by a node that learns from the hello that its disk is not the newest: it comes again, as one that forgot. */
   wentBack: { code: 23, text: 'its disk went back to an earlier state', isHostile: false },
   runsElsewhere: { code: 24, text: 'a node of this id is linked already: stop one of the two', isHostile: true },
+  givenUp: { code: 25, text: 'the cluster went on without its directory after synod accept', isHostile: false },
   /** Bursts. */
   malformed: { code: 30, text: 'a burst or frame makes no sense', isHostile: true },
   tooLong: { code: 31, text: 'a length beyond its limit', isHostile: true },

@@ -3,7 +3,7 @@
  * the coordinator tell each other.
  */
 import type { MessagePort } from 'node:worker_threads';
-import type { Stamp } from '../base/stamp.ts';
+import type { GivenUp, Stamp } from '../base/stamp.ts';
 import type { Elsewhere } from './dialer.ts';
 import type { KeyRule, ToldStamp } from './hello.ts';
 import type { Reason } from './reason.ts';
@@ -82,6 +82,10 @@ export interface OwnStamps {
   starts: readonly Stamp[];
   /** False while it may have forgotten something. */
   isSure: boolean;
+  /** The peers that it went on without. */
+  givenUp?: readonly GivenUp[];
+  /** A peer went on without this node: it links with nobody. */
+  isShutOut?: boolean;
 }
 
 /** What a node's transport worker receives at birth. One per node; runs as a piscina task (workers/transport-worker, `run`). */
@@ -163,7 +167,9 @@ export type TransportMessage =
    */
   | { kind: 'seen'; memberIndex: number; incarnation: number; bootCounter: number; mark: number; beat: number }
   /** A member saw a stamp of this node that it does not know: its disk went back. No link is established until it began anew. */
-  | { kind: 'wentBack'; memberIndex: number; told: Stamp; isSure: boolean };
+  | { kind: 'wentBack'; memberIndex: number; told: Stamp; isSure: boolean }
+  /** A member went on without this node's directory. All links are closed for good. */
+  | { kind: 'givenUp'; memberIndex: number };
 
 /** What the links tell the rest of the transport worker, which passes it on. */
 export interface LinkReports {
@@ -177,4 +183,5 @@ export interface LinkReports {
   onSeen(memberIndex: number, incarnation: number, bootCounter: number, mark: number, beat: number): void;
   /** A member saw a stamp of this node that is not known here. Until `begin` no link is established. */
   onWentBack(memberIndex: number, told: ToldStamp, isSure: boolean): void;
+  onGivenUp(memberIndex: number): void;
 }

@@ -123,6 +123,31 @@ more('two volumes that went back and are accepted do not outvote the node that k
   for (const node of [0, 1, 2]) assert.is(await get(cluster.node(node), 'a'), 'newest');
 });
 
+more('a member that an accepted copy went on without stays out, until it comes with an empty directory', async () => {
+  await settled();
+  const [absent, accepted] = [1, 2].map((id) => join(cluster.directory, `node-${id}`));
+  await cluster.node(2).propose('a', kv.put('a', 'kept'), TIMEOUT);
+  await get(cluster.node(2), 'a');
+  await Promise.all([1, 2].map((node) => cluster.kill(node)));
+  cpSync(accepted, `${accepted}.old`, { recursive: true });
+  await cluster.start(1);
+  for (let n = 0; n < 20; n++) await cluster.node(0).propose('a', kv.put('a', 'given up'), TIMEOUT);
+  await Promise.all([0, 1].map((node) => cluster.kill(node)));
+  replaceBy(accepted, `${accepted}.old`);
+  acceptDirectory(accepted);
+  await Promise.all([1, 2].map((node) => cluster.start(node)));
+  await cluster.node(1).propose('a', kv.put('a', 'anew'), TIMEOUT);
+  const { warnings } = await cluster.start(0);
+  await until(() => warnings.join().includes('node 2 went on without this node'));
+  assert.ok((await cluster.node(0).status()).links.every(({ state }) => state !== 'up'));
+  for (const node of [1, 2]) assert.is(await get(cluster.node(node), 'a'), 'anew');
+  await cluster.kill(0);
+  assert.match(await cluster.start(0).then(() => 'it opens', String), 'went on without this node');
+  rmSync(absent, { recursive: true });
+  assert.is(await get(await cluster.start(0, { lostReplicas: 'rejoin' }), 'a'), 'anew');
+  await until(async () => (await cluster.node(0).status()).shards.every(({ role }) => role !== 'rejoining'));
+});
+
 more('a whole cluster of nodes goes on from copies of its directories', async () => {
   await settled();
   for (let n = 0; n < 20; n++) await cluster.node(n % 3).propose(`k${n}`, kv.put(`k${n}`, `v${n}`), TIMEOUT);

@@ -86,10 +86,13 @@ test('the end of a process is written once', () => {
 
 test('a member that was refuted is a copy once it is accepted, and sound only the second time', () => {
   new MemberStamp(home, 1, 'new').doubt(true);
-  assert.ok(acceptStamp(home).needsAll);
+  const proofs: boolean[] = [];
+  const accept = () => acceptStamp(home, (hasForgotten) => proofs.push(hasForgotten));
+  assert.ok(accept().needsAll);
   const { isInDoubt, isRefuted } = new MemberStamp(home, 2, 'known');
   assert.equal([isInDoubt, isRefuted], [true, false]);
-  assert.not(acceptStamp(home).needsAll);
+  assert.not(accept().needsAll);
+  assert.equal(proofs, [true], 'the second consent gives members up, and knows that answers were forgotten');
   assert.not(new MemberStamp(home, 3, 'known').isInDoubt);
 });
 

@@ -37,7 +37,7 @@ function setUp(failure = '') {
       void calls.push(message.kind === 'stamps' ? `stamps${message.isAnew ? ' anew' : ''}` : message.kind),
     beginAnew: async () => void calls.push('begin anew'),
   };
-  const stamps = new NodeStamps([1, 2], undefined, directory, node, []);
+  const stamps = new NodeStamps([1, 2], directory, node, []);
   return { stamps, calls };
 }
 
@@ -67,6 +67,14 @@ test('where that cannot be noted the node stays apart', async () => {
   await stamps.onWentBack({ kind: 'wentBack', memberIndex: 0, told: { start: 3, mark: 1, beat: 0 }, isSure: true });
   assert.is(calls.length, 2);
   assert.match(calls[1], /stays apart/);
+});
+
+test('a node that was given up says so, and no later transport worker links it', () => {
+  const { stamps, calls } = setUp();
+  assert.not(stamps.own.isShutOut);
+  stamps.onGivenUp({ kind: 'givenUp', memberIndex: 1 });
+  assert.match(calls.join(), /stays apart: node 2 went on without this node/);
+  assert.ok(stamps.own.isShutOut);
 });
 
 test.run();

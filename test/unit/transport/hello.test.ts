@@ -163,4 +163,13 @@ test('an older stamp than the one seen last is refused, and so is a copy beside 
   assert.is(helloViolation(SELF, { ...doubtful, stamp: { mark: 8, beat: 0, isSure: true } }, known), undefined);
 });
 
+test('a directory that was given up is refused where it may know more, and only there', () => {
+  const judge = (hasForgotten: boolean, beat: number, incarnation = SHOWN.incarnation) => {
+    const self = { ...SELF, starts: [{ start: 7, mark: 70, beat: 1 }], givenUp: [{ incarnation, hasForgotten }] };
+    return helloViolation(self, decodeHello(encodeHello({ ...SHOWN, ...told(7, 70, beat) })) as Hello, EXPECTED);
+  };
+  assert.equal([judge(false, 1), judge(false, 2), judge(true, 1)], [undefined, 'givenUp', 'givenUp']);
+  assert.is(judge(true, 1, SHOWN.incarnation - 1), undefined, 'its successor is welcome');
+});
+
 test.run();

@@ -57,6 +57,7 @@ class Net {
         onTold: () => {},
         onSeen: (member, incarnation, boot, mark, beat) =>
           log.push(`seen ${member} ${incarnation} ${boot}${mark > 0 ? ` ${mark} ${beat}` : ''}`),
+        onGivenUp: (member) => log.push(`given up by ${member}`),
         onWentBack: (member, { start, mark, beat }, isSure) =>
           log.push(`went back: ${member} saw ${start} ${mark} ${beat}${isSure ? '' : ', in doubt'}`),
       },
