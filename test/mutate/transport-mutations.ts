@@ -33,7 +33,7 @@ export const TRANSPORT_MUTATIONS: readonly Mutation[] = [
     'transport/hello',
   ]),
   m(
-    'transport/link-manager',
+    'transport/hello',
     'Math.max(member.bootCounter, bootCounter)',
     'bootCounter - bootCounter',
     'the highest boot counter is not kept (S13)',
