@@ -19,12 +19,13 @@ import { EVENTS_FD, type RunEvent } from './run-files.ts';
 const SUITE_MS_MAX = 300_000;
 /** A child that has told all its results has so long to exit. One that does not is ended and named; its results stand. */
 const EXIT_MS_MAX = 20_000;
-/** Runs only when an argument names it: long simulations and soak tests. */
+/** Runs only when an argument names it: searches, and real processes under faults. */
 const LONG_SUFFIX = '.long.test.js';
 /** Files that import this do more with `--long`. */
 const EFFORT = 'support/effort.js';
-/** Unit tests are short: so many files share a process. The others have one each. */
-const UNIT_FILES_PER_BATCH = 12;
+/** Short files of these folders share a process, and so the code that V8 has compiled. The others have one each. */
+const SHARING = ['property', 'sim', 'unit'];
+const FILES_PER_BATCH = 16;
 /** Blocks from this size on are given back when they are freed. The C library would keep those of one cluster, and clear them for the next. */
 const MAPPED_BYTES = 1 << 22;
 /** So many files are named with their time at the end of a longer run. */
@@ -58,7 +59,7 @@ async function main(): Promise<void> {
     console.log(`no test file under ${options.root} matches ${JSON.stringify(options.filters)}`);
     totals.failed++;
   }
-  const batches = batchesOf(files);
+  const batches = batchesOf(files, options.root);
   const isAlone = options.jobs === 1 || batches.length === 1;
   const work = async (): Promise<void> => {
     for (let batch = batches.shift(); batch !== undefined; batch = batches.shift()) {
@@ -115,13 +116,13 @@ function findFiles({ root, filters, isLong }: Options): string[] {
 }
 
 /** What one child runs at a time. The long files come first, since unit tests are last in the alphabet and fill what is left. */
-function batchesOf(files: readonly string[]): string[][] {
+function batchesOf(files: readonly string[], root: string): string[][] {
+  const isShort = (file: string): boolean =>
+    !file.endsWith(LONG_SUFFIX) && SHARING.includes(relative(root, file).split(sep)[0]);
   const batches: string[][] = [];
   for (const file of files) {
-    const isUnit = file.includes(`${sep}unit${sep}`);
     const last = batches.at(-1);
-    const hasRoom = last !== undefined && last.length < UNIT_FILES_PER_BATCH && last[0]?.includes(`${sep}unit${sep}`);
-    if (isUnit && hasRoom) last.push(file);
+    if (last !== undefined && last.length < FILES_PER_BATCH && isShort(last[0]) && isShort(file)) last.push(file);
     else batches.push([file]);
   }
   return batches;
@@ -141,6 +142,8 @@ function runFiles(files: string[], options: Options, totals: Totals, output: 'in
     stdio: ['inherit', output, output, 'pipe'],
     env: {
       ...process.env,
+      // Tests bring their own authorities, and reading the system's triples the start of each process.
+      NODE_EXTRA_CA_CERTS: undefined,
       SYNOD_CONTRACTS: '1',
       MALLOC_MMAP_THRESHOLD_: `${MAPPED_BYTES}`,
       ...(options.isLong && { TEST_EFFORT: 'long' }),

@@ -4,6 +4,7 @@ import * as assert from 'uvu/assert';
 import { ReplyStore } from '../../src/group/reply-store.ts';
 import { SESSION_INFLIGHT_MAX } from '../../src/limits.ts';
 import { REPLY_EVICTED, REPLY_HEADER_BYTES } from '../../src/memory/descriptor.ts';
+import { effort } from '../support/effort.ts';
 
 const SOURCE_BYTES = 1 << 16;
 const TARGET_BYTES = 1 << 20;
@@ -111,7 +112,7 @@ test('every reply that is remembered comes back as it was, in order, from wherev
       }
       model.readAll();
     }),
-    { numRuns: 60 },
+    { numRuns: effort(15, 60) },
   );
 });
 
@@ -132,7 +133,7 @@ test('S16, S18: an image is the store: it remembers and forgets alike from there
       model.compareTwin();
       model.readAll();
     }),
-    { numRuns: 30 },
+    { numRuns: effort(8, 30) },
   );
 });
 
@@ -162,7 +163,7 @@ test('S18: replies that are remembered many at once are kept, and evicted, as if
         assert.equal(many.image(), one.image());
       },
     ),
-    { numRuns: 60 },
+    { numRuns: effort(15, 60) },
   );
 });
 

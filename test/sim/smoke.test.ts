@@ -8,7 +8,7 @@ import { Simulator } from './simulator.ts';
 import { swarmShape } from './swarm-shape.ts';
 import { Trace } from './trace.ts';
 
-const SEEDS = effort(4, 36);
+const SEEDS = effort(2, 36);
 const TICKS = 2500;
 
 const test = suite('sim smoke');

@@ -6,7 +6,6 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { acceptDirectory } from '../../src/directory/accept-directory.ts';
 import { type Cluster, type ClusterOptions, kv, openCluster } from '../../src/index.ts';
-import { effort } from '../support/effort.ts';
 import { NodeCluster } from '../support/node-cluster.ts';
 import type { NodeProcess } from '../support/node-process.ts';
 import { until } from '../support/until.ts';
@@ -15,8 +14,6 @@ const TIMEOUT = { timeout: 20_000 };
 const SHORT = { timeout: 1500 };
 
 const test = suite('copies');
-/** For cases that start six processes and more. */
-const more = effort(test.skip, test);
 
 /** One cluster serves the cases of nodes, the last of which leaves it without its disks. */
 let cluster: NodeCluster;
@@ -96,7 +93,7 @@ test('a volume that went back is told so by the node that heard later answers, a
   assert.is(await get(first, 'a'), 'new', 'it has learned what it lacked, and votes again');
 });
 
-more('two volumes that went back and are accepted do not outvote the node that knows better', async () => {
+test('two volumes that went back and are accepted do not outvote the node that knows better', async () => {
   await settled();
   const homes = [1, 2].map((id) => join(cluster.directory, `node-${id}`));
   const killAll = () => Promise.all([0, 1, 2].map((node) => cluster.kill(node)));
@@ -123,7 +120,7 @@ more('two volumes that went back and are accepted do not outvote the node that k
   for (const node of [0, 1, 2]) assert.is(await get(cluster.node(node), 'a'), 'newest');
 });
 
-more('a member that an accepted copy went on without stays out, until it comes with an empty directory', async () => {
+test('a member that an accepted copy went on without stays out, until it comes with an empty directory', async () => {
   await settled();
   const [absent, accepted] = [1, 2].map((id) => join(cluster.directory, `node-${id}`));
   await cluster.node(2).propose('a', kv.put('a', 'kept'), TIMEOUT);
@@ -148,7 +145,7 @@ more('a member that an accepted copy went on without stays out, until it comes w
   await until(async () => (await cluster.node(0).status()).shards.every(({ role }) => role !== 'rejoining'));
 });
 
-more('a whole cluster of nodes goes on from copies of its directories', async () => {
+test('a whole cluster of nodes goes on from copies of its directories', async () => {
   await settled();
   for (let n = 0; n < 20; n++) await cluster.node(n % 3).propose(`k${n}`, kv.put(`k${n}`, `v${n}`), TIMEOUT);
   for (const node of [0, 1, 2]) {
@@ -165,7 +162,7 @@ more('a whole cluster of nodes goes on from copies of its directories', async ()
   await cluster.node(1).propose('k', kv.put('k', 'later'), TIMEOUT);
 });
 
-more('two nodes that lost their disks make no new cluster beside the third, though bootstrap is said', async () => {
+test('two nodes that lost their disks make no new cluster beside the third, though bootstrap is said', async () => {
   await settled();
   await cluster.node(0).propose('a', kv.put('a', 'precious'), TIMEOUT);
   for (const node of [1, 2]) {

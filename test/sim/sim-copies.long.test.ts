@@ -1,7 +1,6 @@
 /** Disks that go back to an old copy, and clusters that move: nothing acknowledged is lost, and everybody comes back (I24). */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { effort } from '../support/effort.ts';
 import { FaultCounts } from './fault-counts.ts';
 import { type FaultMix, NO_FAULTS } from './faults.ts';
 import { Simulator } from './simulator.ts';
@@ -35,7 +34,7 @@ const test = suite('sim copies');
 
 test('whoever comes back with an old copy of its disk, and clusters that are all copies, lose nothing', () => {
   const counts = new FaultCounts();
-  assert.equal(run(effort(4, 12), counts), []);
+  assert.equal(run(12, counts), []);
   assert.ok(counts.oldCopy > 0 && counts.move > 0 && counts.rejoin > 0);
 });
 

@@ -6,13 +6,10 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Cluster, type ClusterOptions, kv, openCluster } from '../../src/index.ts';
 import { LOG_BLOCK_BYTES } from '../../src/limits.ts';
-import { effort } from '../support/effort.ts';
 import { until } from '../support/until.ts';
 
 const COMMANDS = 120;
 const test = suite('rejoin');
-/** integration/copies has the short form of these. */
-const more = effort(test.skip, test);
 let root = '';
 const warnings: string[] = [];
 
@@ -106,7 +103,7 @@ test('a bit flipped in the middle of a log: told, and repaired from the others',
   await third.close();
 });
 
-more('a replica that lost its directory comes back empty, when told so', async () => {
+test('a replica that lost its directory comes back empty, when told so', async () => {
   const first = await openCluster(options());
   await write(first, 0);
   await first.close();
@@ -122,7 +119,7 @@ more('a replica that lost its directory comes back empty, when told so', async (
   await third.close();
 });
 
-more('an old copy of a replica learns from the others what it lacks, and the user is told', async () => {
+test('an old copy of a replica learns from the others what it lacks, and the user is told', async () => {
   const first = await openCluster(options());
   await write(first, 0);
   await first.close();

@@ -2,7 +2,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { FOLLOWER, type ReplicaState } from '../../src/paxos/replica-state.ts';
-import { effort } from '../support/effort.ts';
 import { type FaultMix, MODERATE_FAULTS, NO_FAULTS } from './faults.ts';
 import type { SimMember } from './sim-member.ts';
 import { Simulator } from './simulator.ts';
@@ -73,7 +72,7 @@ test('without faults every veto moves the leader, and the next one hears every p
 });
 
 test('under faults who may not lead never stands, and the others go on', () => {
-  const runs = Array.from({ length: effort(3, 6) }, (_, index) => run(index + 1, MODERATE_FAULTS));
+  const runs = Array.from({ length: 6 }, (_, index) => run(index + 1, MODERATE_FAULTS));
   assert.ok(
     runs.some(({ heard }) => heard > 0),
     'leaders moved, and heard payloads',

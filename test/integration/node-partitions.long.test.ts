@@ -2,12 +2,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv } from '../../src/index.ts';
-import { effort } from '../support/effort.ts';
 import { FaultStage } from '../support/fault-stage.ts';
 
 const test = suite('integration/node-partitions');
-/** integration/transport-faults and sim/partial-meshes have the short form. */
-const more = effort(test.skip, test);
 const TIMEOUT = { timeout: 20_000 };
 
 /** All cases play on one stage. */
@@ -50,16 +47,15 @@ test('a leader that is heard and hears nothing, then one that hears and is not h
     }
   }));
 
-more('one link cut, both ends reach the third: writes go on', () =>
+test('one link cut, both ends reach the third: writes go on', () =>
   stage.play(async (clients) => {
     const at = await stage.leader();
     stage.mesh.between(at, (at + 1) % 3).block();
     await clients.progress(60);
     assert.ok((await stage.cluster.leaderOf(0, (at + 2) % 3)) >= 0);
-  }),
-);
+  }));
 
-more('nodes that are 80 ms apart answer linearizable reads, whoever leads', () =>
+test('nodes that are 80 ms apart answer linearizable reads, whoever leads', () =>
   stage.play(async () => {
     stage.mesh.set({ delayMs: 80 });
     await stage.cluster.node(0).propose('far', kv.put('far', 'x'), TIMEOUT);
@@ -67,12 +63,11 @@ more('nodes that are 80 ms apart answer linearizable reads, whoever leads', () =
       const { value } = kv.decodeReply(await stage.cluster.node(node).read('far', kv.get('far'), TIMEOUT));
       assert.is(new TextDecoder().decode(value), 'x');
     }
-  }),
-);
+  }));
 
 test('delay of 1 to 200 ms and lost packets', () =>
   stage.play(async (clients) => {
-    for (const delayMs of effort([20], [1, 20, 200])) {
+    for (const delayMs of [1, 20, 200]) {
       stage.mesh.set({ delayMs, jitterMs: delayMs, loss: 0.02 });
       await clients.progress(10);
       stage.mesh.heal();
@@ -80,7 +75,7 @@ test('delay of 1 to 200 ms and lost packets', () =>
     }
   }));
 
-more('connections that are reset again and again', () =>
+test('connections that are reset again and again', () =>
   stage.play(async (clients) => {
     for (let round = 0; round < 5; round++) {
       for (const [one, other] of [
@@ -91,7 +86,6 @@ more('connections that are reset again and again', () =>
         stage.mesh.between(one, other).reset();
       await clients.progress(10);
     }
-  }),
-);
+  }));
 
 test.run();

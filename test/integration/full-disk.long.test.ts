@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { effort } from '../support/effort.ts';
 import type { FullDiskReport } from './full-disk-child.ts';
 import type { FullNodeReport } from './full-node-child.ts';
 
@@ -22,7 +21,7 @@ const test = suite('integration/full-disk');
 /** Not where namespaces are forbidden. */
 const canMount = spawnSync('unshare', [...NAMESPACE, 'true']).status === 0;
 
-for (const durability of canMount ? effort([], ['buffered', 'fs']) : []) {
+for (const durability of canMount ? ['buffered', 'fs'] : []) {
   test(`${durability}: commands are refused while the disk is full, reads are answered, and room is used by itself`, () => {
     const root = mkdtempSync(join(tmpdir(), 'synod-full-disk-'));
     const script = `mount -t tmpfs -o size=${SPACE} tmpfs "$1" && exec "$2" "$3" "$1" "$4"`;

@@ -8,10 +8,9 @@ import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openCluster } from '../../src/index.ts';
-import { effort } from '../support/effort.ts';
 
 const CLIENT = fileURLToPath(new URL('./session-client.js', import.meta.url));
-const KILLS = effort(1, 3);
+const KILLS = 3;
 const one = new Uint8Array(Int32Array.of(1, 0).buffer);
 
 interface Said {

@@ -1,11 +1,10 @@
 /** The newest record of an idle log rots: an idle log has written a floor behind it, so recovery tells rot from a torn write (S11). */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { effort } from '../support/effort.ts';
 import { type FaultMix, NO_FAULTS } from './faults.ts';
 import { Simulator } from './simulator.ts';
 
-const SEEDS = effort(2, 5);
+const SEEDS = 5;
 const FAULTS: FaultMix = { ...NO_FAULTS, bitRot: 0.02, idleRot: 1, crash: 0.001 };
 
 const test = suite('sim idle rot');

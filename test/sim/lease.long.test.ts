@@ -2,13 +2,12 @@
  * with a lease would cost is shown by property/lease: here an election timeout hides most of them. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { effort } from '../support/effort.ts';
 import { FaultCounts } from './fault-counts.ts';
 import { type FaultMix, NO_FAULTS } from './faults.ts';
 import { runArguments } from './shrink.ts';
 import { type SimOptions, Simulator } from './simulator.ts';
 
-const SEEDS = effort(3, 8);
+const SEEDS = 8;
 
 const HARD: FaultMix = {
   ...NO_FAULTS,
@@ -51,7 +50,7 @@ test('no read is stale, whatever the consistency promises', () => {
     total.add(counts);
   }
   for (const name of ['leaseRead', 'sessionRead', 'staleRead', 'pause', 'transfer', 'crash'] as const)
-    assert.ok(total[name] > effort(10, 20), `${name}: ${total[name]}`);
+    assert.ok(total[name] > 20, `${name}: ${total[name]}`);
 });
 
 test.run();

@@ -3,11 +3,10 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LogWriter } from '../../src/log/log-writer.ts';
 import { StoppedGroups } from '../../src/runtime/stopped-groups.ts';
-import { effort } from '../support/effort.ts';
 import { NO_FAULTS } from './faults.ts';
 import { Simulator } from './simulator.ts';
 
-const SEEDS = effort([1], [1, 2, 3]);
+const SEEDS = [1, 2, 3];
 const FAULTS = { ...NO_FAULTS, poison: 0.003, crash: 0.004, crashPoint: 0.004, restartTicks: 20, tear: 0.7 };
 const run = (seed: number) =>
   new Simulator({ seed, ticks: 3000, replicas: 3, clients: 3, groups: 2, swarm: false, faults: FAULTS }).run();

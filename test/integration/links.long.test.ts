@@ -3,7 +3,6 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { loadNative } from '../../src/addon/native-binding.ts';
 import { LinkMaker } from '../native/link-kit.ts';
-import { effort } from '../support/effort.ts';
 import { type LinksKind, testLinks } from '../support/links-suite.ts';
 
 const host = '127.0.0.1';
@@ -24,5 +23,5 @@ if (binding === undefined) {
   const hasFabric = await probe.open();
   probe.close();
   if (!hasFabric) console.log(`SKIPPED: the suites of links over libfabric (2), ${probe.status?.why}`);
-  for (const kind of [SOCKETS, SHARED, ...(hasFabric ? effort([], FABRIC) : [])]) testLinks(kind);
+  for (const kind of [SOCKETS, SHARED, ...(hasFabric ? FABRIC : [])]) testLinks(kind);
 }

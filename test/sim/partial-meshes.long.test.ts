@@ -7,7 +7,6 @@
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { effort } from '../support/effort.ts';
 import { NO_FAULTS } from './faults.ts';
 import { type SimOptions, type SimResult, Simulator } from './simulator.ts';
 
@@ -26,7 +25,7 @@ function bothWays(links: Links): Links {
 const QUIET_TICKS = 300;
 /** Ten election timeouts to find a leader that can lead, then steady work. */
 const MESH_TICKS = 1500;
-const SEEDS = effort([1], [1, 2, 3, 4]);
+const SEEDS = [1, 2, 3, 4];
 
 function run(seed: number, replicas: number, mesh: SimOptions['mesh'], ticks: number): SimResult {
   const result = new Simulator({
@@ -55,8 +54,6 @@ function requireProgress(replicas: number, links: Links): void {
 }
 
 const test = suite('sim partial meshes');
-/** Mirror images and neighbours of others. */
-const more = effort(test.skip, test);
 
 test('a cut between the leader and a follower that both reach the third (scenario 23)', () => {
   requireProgress(
@@ -85,7 +82,7 @@ test('clients of a node that lost only its link to the leader are served through
   }
 });
 
-more('a cut between two followers', () => {
+test('a cut between two followers', () => {
   requireProgress(
     3,
     bothWays([
@@ -107,7 +104,7 @@ test('quorum loss: all reach only one that does not lead (scenario 24)', () => {
   );
 });
 
-more('a chain of five (scenario 26)', () => {
+test('a chain of five (scenario 26)', () => {
   requireProgress(
     5,
     bothWays([
@@ -119,7 +116,7 @@ more('a chain of five (scenario 26)', () => {
   );
 });
 
-more('two halves that share one member', () => {
+test('two halves that share one member', () => {
   requireProgress(
     5,
     bothWays([
@@ -137,15 +134,15 @@ test('a leader that is heard but hears nobody (scenario 21)', () => {
   requireProgress(3, [...bothWays([[1, 2]]), [0, 1], [0, 2]]);
 });
 
-more('a leader that hears all but is not heard (scenario 21)', () => {
+test('a leader that hears all but is not heard (scenario 21)', () => {
   requireProgress(3, [...bothWays([[1, 2]]), [1, 0], [2, 0]]);
 });
 
-more('a follower that hears the leader but is not heard disturbs nobody (scenario 22)', () => {
+test('a follower that hears the leader but is not heard disturbs nobody (scenario 22)', () => {
   requireProgress(3, [...bothWays([[0, 1]]), [0, 2], [1, 2]]);
 });
 
-more('a follower that is heard but hears nobody (scenario 22)', () => {
+test('a follower that is heard but hears nobody (scenario 22)', () => {
   requireProgress(3, [...bothWays([[0, 1]]), [2, 0], [2, 1]]);
 });
 
