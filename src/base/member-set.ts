@@ -34,6 +34,8 @@ export interface MemberSet {
   readonly wanted?: readonly Pick<MemberEntry, 'id' | 'isVoter'>[];
 }
 
+export const FIRST_EPOCH = 1;
+
 /** The set of the first epoch: places in the order given. */
 export function firstMembers(members: readonly { id: number; host: string; port: number }[]): MemberSet {
   const entries = members.map(({ id, host, port }, place) => ({
@@ -44,7 +46,7 @@ export function firstMembers(members: readonly { id: number; host: string; port:
     port,
     isVoter: true,
   }));
-  return { epoch: 1, members: entries, removed: [] };
+  return { epoch: FIRST_EPOCH, members: entries, removed: [] };
 }
 
 /**

@@ -5,7 +5,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { SynodError } from '../base/errors.ts';
-import { evenWarning } from '../base/member-set.ts';
+import { evenWarning, FIRST_EPOCH } from '../base/member-set.ts';
 import { checkMembers, formatMember, type Member } from '../config/index.ts';
 import type { MemberStatus } from '../engine/membership.ts';
 import type { NodeStatus } from '../engine/status.ts';
@@ -72,18 +72,19 @@ const REPLACE: Change = {
   change: (present, [old, word]) => {
     const gone = presentOf(present, old);
     const member = memberOf(word);
-    if (formatMember(member) === formatMember(gone)) throw replacesItself(gone);
     // The new one learns already where this command was broken off.
     const others = present.filter(({ id, isLearning }) => id !== gone.id && !(id === member.id && isLearning));
     return [...others, { ...member, votes: gone.votes }];
   },
   isMade: (status, [old, word]) => {
+    const member = memberOf(word);
+    const isMember = status.members.map(formatMember).includes(formatMember(member));
+    if (isMember && String(member.id) === old) return wasMoved(status, member);
     if (!wasRemoved(status, old)) return false;
-    const member = formatMember(memberOf(word));
-    if (status.members.map(formatMember).includes(member)) return true;
+    if (isMember) return true;
     throw new FlagError(
       '<id>',
-      `node ${old} was removed, and ${member} is no member; take a node in with synod member add`,
+      `node ${old} was removed, and ${formatMember(member)} is no member; take a node in with synod member add`,
     );
   },
 };
@@ -202,12 +203,14 @@ function wasRemoved({ removed = [] }: NodeStatus, word = ''): boolean {
   return removed.map(String).includes(word);
 }
 
-function replacesItself({ id }: Member): SynodError {
-  return new SynodError(
-    'ERR_SYNOD_MEMBERS',
+/** A node is named as its own replacement. Only after a change can that be a move which is repeated; else its operator may take it for a repair. */
+function wasMoved({ epoch }: NodeStatus, { id }: Member): true {
+  const advice =
     `Node ${id} is a member at that address already, and cannot replace itself. If it lost its disk, start it with --join and an id that was never used, ` +
-      `then: synod member replace ${id} <new id@host:port>. Or, where three or more vote, start it as node ${id} with --lost-replicas rejoin. Nothing was changed.`,
-  );
+    `then: synod member replace ${id} <new id@host:port>. Or, where three or more vote, start it as node ${id} with --lost-replicas rejoin. Nothing was changed.`;
+  if (epoch === FIRST_EPOCH) throw new SynodError('ERR_SYNOD_MEMBERS', advice);
+  console.error(`synod: ${advice}`);
+  return true;
 }
 
 function presentOf(present: Present, word = ''): Present[number] {

@@ -11,9 +11,10 @@ const test = suite('cli/member');
 class Changing extends FakeTarget {
   members = [1, 2].map((id) => ({ id, host: '127.0.0.1', port: 7100 + id, votes: true }));
   removed: number[] | undefined = [];
+  epoch = 3;
 
   override status() {
-    return { ...super.status(), epoch: 3, isChanging: false, members: this.members, removed: this.removed };
+    return { ...super.status(), epoch: this.epoch, isChanging: false, members: this.members, removed: this.removed };
   }
 
   override async changeMembers(
@@ -89,11 +90,19 @@ test('a replacement that is repeated while the new node learns names it once', a
 });
 
 test('no node replaces itself, though it may move or be added again', async () => {
+  target.epoch = 1;
   const { code, stderr } = await run('replace', '2', '2@127.0.0.1:7102');
   assert.equal([code, target.calls], [1, []]);
   assert.match(stderr, /ERR_SYNOD_MEMBERS: .*--join.*--lost-replicas rejoin/);
   assert.is((await run('add', '2@127.0.0.1:7102')).code, 0);
   assert.match((await run('replace', '2', '2@127.0.0.1:7202')).stdout, '2@127.0.0.1:7202');
+});
+
+test('a move that is over can be repeated, and says that it repaired nothing', async () => {
+  assert.is((await run('replace', '2', '2@127.0.0.1:7202')).code, 0);
+  const { code, stderr } = await run('replace', '2', '2@127.0.0.1:7202');
+  assert.equal([code, target.calls.length], [0, 1]);
+  assert.match(stderr, /If it lost its disk.*--join/);
 });
 
 test.run();
