@@ -187,10 +187,11 @@ export function readSnapshotName(source: SnapshotSource): SnapshotName | undefin
   return { clusterId: fromWords(low as number, high as number), group: group as GroupId, watermark };
 }
 
-/** The members of the epoch that goes on behind the image; undefined in the first one. */
+/** The members of the epoch that goes on behind the image; undefined in the first one. Throws ERR_SYNOD_SNAPSHOT_DAMAGED. */
 export function readSnapshotMembers(source: SnapshotSource): MemberSet | undefined {
   const words = readFirstBlock(source);
-  if (words === undefined || words[SNAPSHOT_BLOCK_HEADER_BYTES / 4] !== VERSION_WITH_MEMBERS) return undefined;
+  if (words === undefined) throw new SynodError('ERR_SYNOD_SNAPSHOT_DAMAGED', 'The header of a snapshot is damaged.');
+  if (words[SNAPSHOT_BLOCK_HEADER_BYTES / 4] !== VERSION_WITH_MEMBERS) return undefined;
   const bytes = new Uint8Array(words.buffer, SNAPSHOT_BLOCK_HEADER_BYTES + SMALL_PAYLOAD_BYTES);
   return decodeMembers(bytes.subarray(0, words[2] - SMALL_PAYLOAD_BYTES));
 }

@@ -4,11 +4,10 @@
  *   idle ── begin ──▶ image frozen ── slices, while the medium keeps up ──▶ written ── flushed, verified, renamed ──▶ published ──▶ older ones removed
  */
 import { assert } from '../base/assert.ts';
-import { SynodError } from '../base/errors.ts';
 import type { MemberSet } from '../base/member-set.ts';
 import type { Slot } from '../base/types.ts';
 import type { GroupDriver } from '../group/group-driver.ts';
-import { type Crc, readSnapshot, readSnapshotMembers, readSnapshotName, SnapshotEncoder } from './snapshot-format.ts';
+import { type Crc, readSnapshot, readSnapshotMembers, SnapshotEncoder } from './snapshot-format.ts';
 import { SNAPSHOT_FAILED, SNAPSHOT_PUBLISHED, type SnapshotMedium, type SnapshotTarget } from './snapshot-medium.ts';
 
 /**
@@ -208,9 +207,7 @@ export function isDamage(error: unknown): error is NodeJS.ErrnoException {
 export function membersBehind(medium: SnapshotMedium, watermark: Slot): MemberSet | undefined {
   const source = medium.open(watermark);
   try {
-    const members = readSnapshotMembers(source);
-    if (readSnapshotName(source) !== undefined) return members;
-    throw new SynodError('ERR_SYNOD_SNAPSHOT_DAMAGED', `The header of the snapshot at slot ${watermark} is damaged`);
+    return readSnapshotMembers(source);
   } finally {
     source.close();
   }

@@ -41,9 +41,9 @@ export const SNAPSHOT_MUTATIONS: readonly Mutation[] = [
     'sim',
   ]),
   m(
-    'snapshot/snapshot-taker',
-    'readSnapshotName(source) !== undefined',
-    'true',
+    'snapshot/snapshot-format',
+    "throw new SynodError('ERR_SYNOD_SNAPSHOT_DAMAGED', 'The header of a snapshot is damaged.');",
+    'return undefined;',
     'a rotten header means the first epoch',
     ['unit/snapshot/snapshot-receiver'],
   ),
