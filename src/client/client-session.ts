@@ -6,10 +6,12 @@
  *
  * Whoever resumes signs for the next number of the life before. If a command of that life arrives later it finds the signature, and is not done.
  */
+
 import { randomBytes } from 'node:crypto';
 import { SynodError } from '../base/errors.ts';
 import type { SessionOptions } from '../lane/options.ts';
 import type { ProposeOptions } from '../lane/proposals.ts';
+import { SESSION_KEY } from '../lane/routing.ts';
 import { ONCE_KEY, RANGE_REVERSE } from '../machines/kv-layout.ts';
 import { encodeAtomic, encodeOnce, item } from '../machines/kv-requests.ts';
 import { KvCalls } from '../store/host.ts';
@@ -146,7 +148,7 @@ export class ClientSession {
 
 /** Opens a session for the shard of `key`; with a `token` the one that it names goes on. */
 export async function openClientSession(client: Client, options: SessionOptions = {}): Promise<ClientSession> {
-  const { key = '0', token, timeout } = options;
+  const { key = SESSION_KEY, token, timeout } = options;
   const calls = KvCalls.of(client);
   const calling = timeout === undefined ? {} : { timeout };
   const place = token === undefined ? { key, nonce: randomBytes(NONCE_BYTES) } : placeOf(token);

@@ -2,8 +2,10 @@
  * A session over HTTP for commands of any machine, one's own included. The caller numbers the commands, and the log applies each number once: so a
  * request may be repeated at any node, by this process or by one that has the token.
  */
+
 import type { SessionOptions } from '../lane/options.ts';
 import type { ProposeOptions } from '../lane/proposals.ts';
+import { SESSION_KEY } from '../lane/routing.ts';
 
 /** Sends a request until some node answers it. */
 export type Post = (
@@ -30,7 +32,7 @@ export interface MachineSession {
 const NOTHING = new Uint8Array(0);
 
 export async function openMachineSession(post: Post, options: SessionOptions = {}): Promise<MachineSession> {
-  const { key = '0', timeout } = options;
+  const { key = SESSION_KEY, timeout } = options;
   const place = options.token === undefined ? { key } : { token: options.token };
   const answer = await post('/session', place, NOTHING, timeout === undefined ? {} : { timeout });
   const { token, lastApplied } = JSON.parse(new TextDecoder().decode(answer)) as { token: string; lastApplied: number };

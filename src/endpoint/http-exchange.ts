@@ -159,8 +159,8 @@ export class HttpExchange {
   }
 
   /** Tells what went wrong in the form of a SynodError. */
-  fail(error: unknown): number {
-    const { status, code, message, retryable } = describe(error);
+  fail(error: unknown, status = describe(error).status): number {
+    const { code, message, retryable } = describe(error);
     if (!this.#response.headersSent) {
       if (status === 503) this.#response.setHeader('retry-after', '1');
       if (status === 401) this.#response.setHeader('www-authenticate', 'Bearer');

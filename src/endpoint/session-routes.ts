@@ -7,7 +7,6 @@
  *   POST /session/close?token=
  */
 import { type ErrorCode, SynodError } from '../base/errors.ts';
-import { isUpgrade } from '../machines/kv-requests.ts';
 import type { RouteContext } from './endpoint-routes.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { knownRouting } from './kv-routes.ts';
@@ -36,8 +35,6 @@ export async function proposeInSession(exchange: HttpExchange, context: RouteCon
   const number = exchange.integer('number', 1, Number.MAX_SAFE_INTEGER);
   const timeout = exchange.timeout(context.timeoutMs);
   const command = await exchange.body(context.payloadBytesMax);
-  // A session does not ask whether all nodes know it.
-  if (isUpgrade(command)) throw new SynodError('ERR_SYNOD_CONFIG', 'Send the upgrade of the kv machine to /propose.');
   const checkShard = (shard: number): void => {
     const key = keyOfCommand?.(command);
     if (key === undefined || target.shardOf(key) === shard) return;
@@ -60,10 +57,9 @@ export async function closeSession(exchange: HttpExchange, { sessions, timeoutMs
 }
 
 function refuse(exchange: HttpExchange, error: unknown): void {
-  const { code, message, retryable } = error as SynodError;
-  const status = STATUS_OF[code];
+  const status = STATUS_OF[(error as SynodError).code];
   if (status === undefined) throw error;
-  exchange.json(status, { error: { code, message, retryable } });
+  exchange.fail(error, status);
 }
 
 const late = (): SynodError =>

@@ -8,6 +8,7 @@ import type { GroupId } from '../base/types.ts';
 import { closed } from '../lane/engine-errors.ts';
 import type { LaneClient } from '../lane/lane-client.ts';
 import type { Routing } from '../lane/routing.ts';
+import { encodeUpgrade } from '../machines/kv-requests.ts';
 import type { LaneData, WorkerMessage } from '../runtime/worker-data.ts';
 import { Handle } from './calls/handle.ts';
 import { type ThreadBirth, ThreadDesk } from './calls/thread-desk.ts';
@@ -85,13 +86,8 @@ export class Engine<_Router = unknown> extends Handle {
       news: this.#memory.clientDoorbell,
       blocks: this.workers.slots.map(({ words }) => words.buffer as SharedArrayBuffer),
       laneCounts: this.lanes.counts,
-      mayUpgrade: this.mayUpgrade,
+      mayUpgrade: this.versionRefusalOf(encodeUpgrade()) === undefined,
     };
-  }
-
-  /** Every member knows the commands of an upgraded kv machine. */
-  protected get mayUpgrade(): boolean {
-    return true;
   }
 
   protected override announceLane(lane: LaneClient): void {

@@ -15,7 +15,6 @@ import type { ReadOptions } from '../lane/options.ts';
 import type { ProposeOptions } from '../lane/proposals.ts';
 import type { Routing } from '../lane/routing.ts';
 import { HAND_OVER_MS } from '../limits.ts';
-import { encodeUpgrade } from '../machines/kv-requests.ts';
 import { ROLE_LEADER, ROLE_REJOINING } from '../memory/descriptor.ts';
 import type { StatusReader } from '../memory/status-block.ts';
 import type { WorkerMessage } from '../runtime/worker-data.ts';
@@ -99,10 +98,8 @@ export class Node extends BackedEngine {
   }
 
   override propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
-    if (this.#accord.mustWait(key, command))
-      return this.#agreed(options).then(() => this.propose(key, command, options));
-    const refusal = this.#accord.refusalOf(command);
-    return refusal === undefined ? super.propose(key, command, options) : Promise.reject(refusal);
+    if (!this.#accord.mustWait(key, command)) return super.propose(key, command, options);
+    return this.#agreed(options).then(() => super.propose(key, command, options));
   }
 
   override read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
@@ -110,8 +107,8 @@ export class Node extends BackedEngine {
     return this.#agreed(options).then(() => super.read(key, query, options));
   }
 
-  protected override get mayUpgrade(): boolean {
-    return this.#accord.refusalOf(encodeUpgrade()) === undefined;
+  override versionRefusalOf(command: Uint8Array): SynodError | undefined {
+    return this.#accord.refusalOf(command);
   }
 
   #agreed(options: ProposeOptions = {}): Promise<void> {

@@ -4,6 +4,7 @@
  *   propose ─▶ room? ─▶ claim, copy ─▶ (end of the job) publish ─▶ poll ─▶ settle (lane/settlers)
  *                └▶ waits in line, bounded
  */
+import { assert } from '../base/assert.ts';
 import { SynodError } from '../base/errors.ts';
 import { REPLY_OK, REPLY_SESSIONS_FULL } from '../memory/descriptor.ts';
 import { refusalOfBytes, refusalOfOptions } from './call-check.ts';
@@ -224,6 +225,7 @@ export class Proposals {
 
   /** The clock is read once for all that is sent together. */
   #publish(): void {
+    assert(this.#claimed > 0, 'only a claim makes a flush due');
     this.#isFlushDue = false;
     this.#settlers.sent(this.lane.lastNumber + 1, this.#claimed, this.#deadlineIn(this.#timeoutMs));
     this.#claimed = 0;

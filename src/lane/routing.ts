@@ -9,6 +9,9 @@ import { SynodError } from '../base/errors.ts';
 import type { GroupId } from '../base/types.ts';
 import { KEY_BYTES_MAX } from '../limits.ts';
 
+/** A session that names no key is for the shard of this one. */
+export const SESSION_KEY = '0';
+
 const FNV_OFFSET = 0x811c9dc5;
 const FNV_PRIME = 0x01000193;
 /** Where UTF-8 and UTF-16 change their lengths. */

@@ -18,6 +18,7 @@ export interface SessionHost {
   failureOf(shard: number): SynodError | undefined;
   /** Why the shard takes no such command, which may add to its state. */
   growthRefusalOf(shard: number, command: Uint8Array): SynodError | undefined;
+  versionRefusalOf(command: Uint8Array): SynodError | undefined;
   /** Ends it in the log too, or leaves it to be resumed. */
   closeSession(proposals: Proposals, isOver: boolean): void;
 }
@@ -52,7 +53,8 @@ export class Session {
 
   /** As `propose` of the handle, for the session's shard: applied once, in the order of the calls, across restarts of this process. */
   propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
-    const refusal = this.#isClosed ? closedSession() : this.#host.growthRefusalOf(this.shard, command);
+    if (this.#isClosed) return Promise.reject(closedSession());
+    const refusal = this.#host.growthRefusalOf(this.shard, command) ?? this.#host.versionRefusalOf(command);
     if (refusal !== undefined) return Promise.reject(refusal);
     return this.#proposals.propose(command, options);
   }

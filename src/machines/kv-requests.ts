@@ -68,12 +68,13 @@ export function encodeUpgrade(): Uint8Array {
 
 const UPGRADE = encodeUpgrade();
 
-/** Also where the kv machine is beside another one. */
+/** Also where the kv machine is beside another one. Like the machine, it does not look at the length of the key. Callers may pass anything. */
 export function isUpgrade(command: Uint8Array): boolean {
+  if (!ArrayBuffer.isView(command)) return false;
   const isBeside = command.length === BESIDE_MARK_BYTES + UPGRADE.length;
   if (!isBeside && command.length !== UPGRADE.length) return false;
   const inner = isBeside ? command.subarray(BESIDE_MARK_BYTES) : command;
-  return UPGRADE.every((byte, at) => inner[at] === byte);
+  return UPGRADE.every((byte, at) => inner[at] === byte || (at > 0 && at < 4));
 }
 
 export function encodeAtomic(

@@ -133,7 +133,7 @@ const STOREYS: readonly Storey[] = [
   },
   {
     prefix: 'src/client/',
-    may: [...GROUND, 'src/machines/kv-', 'src/store/', 'src/cli/http-client.ts'],
+    may: [...GROUND, 'src/machines/kv-', 'src/store/', 'src/lane/routing.ts', 'src/cli/http-client.ts'],
     types: ['src/lane/'],
     node: true,
   },

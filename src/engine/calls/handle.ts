@@ -14,7 +14,7 @@ import { Lane, type LaneHost } from '../../lane/lane.ts';
 import type { LaneClient } from '../../lane/lane-client.ts';
 import { type LaneOptions, laneKindOf, type ReadOptions, type SessionOptions } from '../../lane/options.ts';
 import { Proposals, type ProposeOptions } from '../../lane/proposals.ts';
-import { type Routing, shardOf } from '../../lane/routing.ts';
+import { type Routing, SESSION_KEY, shardOf } from '../../lane/routing.ts';
 import { parseToken, Session, type SessionHost, sessionToken } from '../../lane/session.ts';
 import { LANE_READS_STALE, LANE_WRITES } from '../../memory/descriptor.ts';
 import { AtomicsWaker, type Doorbell, Sleeper } from '../../memory/doorbell.ts';
@@ -159,7 +159,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   }
 
   /** A session to the shard of `key` that outlives this process; with a `token`, the one that it names goes on. */
-  async session({ key = '0', token, timeout }: SessionOptions = {}): Promise<Session> {
+  async session({ key = SESSION_KEY, token, timeout }: SessionOptions = {}): Promise<Session> {
     if (this.#closing !== undefined) throw closed();
     const patienceMs = patienceOf(timeout ?? this.#config.timeoutMs);
     const isNew = token === undefined;
@@ -196,7 +196,8 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     if (this.#closing !== undefined) return closed();
     try {
       const group = this.shardOf(key);
-      const refusal = this.router.refusalFor(group, kind !== LANE_WRITES, command);
+      const refusal =
+        (command && this.versionRefusalOf(command)) ?? this.router.refusalFor(group, kind !== LANE_WRITES, command);
       if (refusal !== undefined) return refusal;
       const proposals = this.#tables[kind]?.[group];
       // Its session may have ended while nobody looked.
@@ -245,6 +246,11 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
 
   growthRefusalOf(shard: number, command?: Uint8Array): SynodError | undefined {
     return this.router.growthRefusalOf(shard, command);
+  }
+
+  /** Why a member of an earlier version would answer the command otherwise. The replicas of one process have one version. */
+  versionRefusalOf(_command: Uint8Array): SynodError | undefined {
+    return undefined;
   }
 
   nextWake(): Promise<void> {

@@ -11,7 +11,6 @@ import { definitionOf } from '../../group/load-machine.ts';
 import { refusedOption } from '../../lane/call-check.ts';
 import { closed } from '../../lane/engine-errors.ts';
 import type { LaneClient } from '../../lane/lane-client.ts';
-import type { ProposeOptions } from '../../lane/proposals.ts';
 import { isUpgrade } from '../../machines/kv-requests.ts';
 import { DOORBELL_WORDS, WORKER_DOORBELL_WORD, WORKER_OWNER_WORD, WORKER_READY_WORD } from '../../memory/descriptor.ts';
 import { AtomicsWaker, Doorbell } from '../../memory/doorbell.ts';
@@ -45,11 +44,11 @@ export class ThreadHandle extends Handle {
     this.pump.start();
   }
 
-  override propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
-    if (this.#mayUpgrade || !isUpgrade(command)) return super.propose(key, command, options);
+  override versionRefusalOf(command: Uint8Array): SynodError | undefined {
+    if (this.#mayUpgrade || !isUpgrade(command)) return undefined;
     const text =
       'Not every node was known to be at this version when this port was made: open another, then try again. Nothing was done.';
-    return Promise.reject(new SynodError('ERR_SYNOD_UPGRADING', text));
+    return new SynodError('ERR_SYNOD_UPGRADING', text);
   }
 
   protected override slot(replica: number, group: GroupId): WorkerSight {

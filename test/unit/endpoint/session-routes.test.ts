@@ -44,7 +44,7 @@ test('each answer has its status, and readers have no sessions', async () => {
       [await status(''), await status('?token=x'), await status('?token=synod-session.0.1')],
       [400, 400, 410],
     );
-    assert.is(await status(`/propose?token=${token}&number=3`, encodeUpgrade()), 400);
+    assert.is(await status(`/propose?token=${token}&number=3`, encodeUpgrade()), 200, 'all replicas know it');
     for (const path of ['', '/propose', '/close'])
       assert.is(await status(`${path}?token=${token}&number=3`, undefined, 'read'), 403);
     assert.is(await status(`/close?token=${token}`), 202);

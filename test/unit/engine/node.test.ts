@@ -57,7 +57,11 @@ test('a new node is ready once it knows by what the others find a key, and tells
 
 test('a command that needs all nodes at this version is refused while one is not', () =>
   run(async ({ node }) => {
-    assert.is(await codeOf(node.propose('a', encodeUpgrade())), 'ERR_SYNOD_UPGRADING');
+    const otherKeyLength = encodeUpgrade().fill(0, 1, 4);
+    for (const command of [encodeUpgrade(), otherKeyLength]) {
+      assert.is(await codeOf(node.propose('a', command)), 'ERR_SYNOD_UPGRADING');
+      assert.is(await codeOf(node.tryPropose('a', command) as Promise<unknown>), 'ERR_SYNOD_UPGRADING');
+    }
   }));
 
 test('ready waits until a leader of every shard is known, and no longer than told', () =>

@@ -1,7 +1,7 @@
 /** Sessions that outlive the process of their client, over groups that run on this thread. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { SynodError } from '../../../src/base/errors.ts';
+import { SynodError } from '../../../src/base/errors.ts';
 import { LaneClient } from '../../../src/lane/lane-client.ts';
 import { parseToken, sessionToken } from '../../../src/lane/session.ts';
 import { FakeCluster } from '../engine/fake-cluster.ts';
@@ -41,6 +41,13 @@ test('a session goes on with its numbers where the one before left it', () =>
     assert.equal(await second.propose(bytes(4, 1, 0, 0)), bytes(4, 1, 0, 0));
     assert.is(second.lastNumber, 4);
     assert.equal([...groups[0].replicas[0].machine.applied.values()], [1, 1, 1, 1]);
+  }));
+
+test('a command that not all members know is refused, and uses no number', () =>
+  FakeCluster.run(async ({ cluster }) => {
+    const session = await cluster.session({ key: 'a' });
+    cluster.versionRefusalOf = () => new SynodError('ERR_SYNOD_UPGRADING', 'not yet');
+    assert.equal([await codeOf(session.propose(bytes(1))), session.lastNumber], ['ERR_SYNOD_UPGRADING', 0]);
   }));
 
 test('a session that goes on elsewhere is over here, and says so', () =>
