@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { LoadMix } from '../src/cli/demo/demo-client.ts';
+import type { LoadMix } from '../src/cli/load/load-client.ts';
 
 const SOURCE = ['../native/include/example/tally.c', '../../native/include/example/tally.c']
   .map((path) => fileURLToPath(new URL(path, import.meta.url)))

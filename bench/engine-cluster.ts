@@ -5,9 +5,9 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { assert } from '../src/base/assert.ts';
 import type { Histogram } from '../src/base/histogram.ts';
-import type { DemoClient } from '../src/cli/demo/demo-client.ts';
 import { CommandTable, type PromiseCommands } from '../src/cli/load/command-table.ts';
 import { awaitAnswers, completedBy, drive, makeClients, pollAll, refusedBy, yieldLoop } from '../src/cli/load/drive.ts';
+import type { LoadClient } from '../src/cli/load/load-client.ts';
 import type { ClusterStatus } from '../src/engine/status.ts';
 import { type Cluster, openCluster } from '../src/index.ts';
 import { groupOfKey } from '../src/lane/routing.ts';
@@ -32,7 +32,7 @@ export class EngineCluster {
   cluster: Cluster | undefined;
   readonly #latency: Histogram;
   readonly #tables: readonly CommandTable[];
-  #clients: readonly DemoClient[] = [];
+  #clients: readonly LoadClient[] = [];
 
   constructor(plan: ClusterPlan, latency: Histogram) {
     const { settings, shards } = plan;

@@ -1,8 +1,8 @@
 /** Gets of one shard's keys for a lane of reads, encoded before the run and copied word by word. */
 
 import { Prng } from '../src/base/prng.ts';
-import type { LoadMix } from '../src/cli/demo/demo-client.ts';
 import { type PromiseCommands, shuffled } from '../src/cli/load/command-table.ts';
+import type { LoadMix } from '../src/cli/load/load-client.ts';
 import type { Cluster } from '../src/index.ts';
 import { KV_OK } from '../src/machines/kv-commands.ts';
 

@@ -23,8 +23,8 @@ import {
   KV_REPLY_REVISION_BYTE,
   KV_SWAP,
 } from '../../machines/kv-commands.ts';
-import type { LoadMix } from './demo-client.ts';
-import { KEY_BYTES, type KeyTable } from './key-table.ts';
+import { KEY_BYTES, type KeyTable } from '../load/key-table.ts';
+import type { LoadMix } from '../load/load-client.ts';
 
 const AUDIT_WORDS = AUDIT_HEADER_BYTES / 4;
 const HEADER_WORDS = KV_HEADER_BYTES / 4;

@@ -7,15 +7,15 @@ import { Prng } from '../../base/prng.ts';
 import { type Cluster, type Lane, openCluster, type WorkerStatus } from '../../index.ts';
 import { LOG_SEGMENT_BYTES, PAYLOAD_BYTES_DEFAULT } from '../../limits.ts';
 import { decodeReport, reportQuery } from '../../machines/audit-report.ts';
+import { IssuedLedger } from '../load/issued-ledger.ts';
+import { keyName, makeKeyTables } from '../load/key-table.ts';
+import { LoadClient, type LoadLane } from '../load/load-client.ts';
 import { CommandMix } from './command-mix.ts';
-import { DemoClient, type LoadLane } from './demo-client.ts';
 import { type LoadFigures, openDashboard } from './demo-dashboard.ts';
 import type { Kill } from './demo-load.ts';
 import type { DemoOptions } from './demo-options.ts';
 import type { ReplicaReport } from './demo-verify.ts';
 import { logBytes } from './free-space.ts';
-import { IssuedLedger } from './issued-ledger.ts';
-import { keyName, makeKeyTables } from './key-table.ts';
 
 /** All replicas must have applied the same by then; lanes must be open by then. */
 const SETTLE_MS_MAX = 30_000;
@@ -144,7 +144,7 @@ export class DemoCluster {
   }
 
   /** Acknowledged commands of these clients that a linearizable read does not find applied. */
-  async missingOf(clients: readonly DemoClient[]): Promise<number> {
+  async missingOf(clients: readonly LoadClient[]): Promise<number> {
     let missing = 0;
     for (const { id, shard, ledger } of clients) {
       const { acknowledged } = ledger;
@@ -256,17 +256,17 @@ export async function makeClients(
   cluster: ClientCluster,
   { keys, shards, inFlight, payload, seed }: DemoOptions,
   latency: Histogram,
-): Promise<DemoClient[]> {
+): Promise<LoadClient[]> {
   const tables = makeKeyTables(keys, shards, (key) => cluster.shardOf(key));
   const prng = new Prng(seed);
   const firstId = (await cluster.highestClient()) + 1;
-  const clients: DemoClient[] = [];
+  const clients: LoadClient[] = [];
   for (const [shard, table] of tables.entries()) {
     const id = firstId + shard;
     const share = Math.floor(inFlight / shards) + (shard < inFlight % shards ? 1 : 0);
     const mix = new CommandMix(id, table, payload, share, prng.fork(`client ${shard}`));
     const lane = await cluster.openLane(shard);
-    clients.push(new DemoClient(id, lane, mix, new IssuedLedger(share), latency, share));
+    clients.push(new LoadClient(id, lane, mix, new IssuedLedger(share), latency, share));
   }
   return clients;
 }

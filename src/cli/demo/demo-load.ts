@@ -8,7 +8,7 @@
  *   ├─ warm-up ─┤── steady ──┤ kill ── fail-over ── ─┤ drain ┤
  */
 import { assert } from '../../base/assert.ts';
-import type { DemoClient } from './demo-client.ts';
+import type { LoadClient } from '../load/load-client.ts';
 import { GapTracker } from './gap-tracker.ts';
 
 /** Moments of the run at which others act. All are called on a turn of the loop. */
@@ -66,7 +66,7 @@ export class DemoLoad {
   seconds = 0;
   /** Acknowledged while the load lasted, without the drain. */
   acknowledged = 0;
-  readonly #clients: readonly DemoClient[];
+  readonly #clients: readonly LoadClient[];
   readonly #plan: LoadPlan;
   readonly #events: LoadEvents;
   readonly #clock: LoadClock;
@@ -89,7 +89,7 @@ export class DemoLoad {
   #idle = 0;
 
   constructor(
-    clients: readonly DemoClient[],
+    clients: readonly LoadClient[],
     shards: number,
     plan: LoadPlan,
     events: LoadEvents,
@@ -149,7 +149,7 @@ export class DemoLoad {
       setImmediate(this.#turn);
       return;
     }
-    const [client] = this.#clients as [DemoClient];
+    const [client] = this.#clients as [LoadClient];
     client.lane.wait(WAIT_MS).then(this.#turn, (error) => this.#fail(error));
   }
 
@@ -170,7 +170,7 @@ export class DemoLoad {
   #pollAll(): number {
     let polled = 0;
     for (let i = 0; i < this.#clients.length; i++) {
-      const client = this.#clients[i] as DemoClient;
+      const client = this.#clients[i] as LoadClient;
       const count = client.poll(BURST);
       if (count > 0) {
         this.#now[0] = this.#clock.now();
@@ -187,7 +187,7 @@ export class DemoLoad {
     let filled = 0;
     for (let i = 0; i < this.#clients.length; i++) {
       const room = this.#plan.commandsMax - this.#issued;
-      const count = (this.#clients[i] as DemoClient).fill(room < BURST ? room : BURST);
+      const count = (this.#clients[i] as LoadClient).fill(room < BURST ? room : BURST);
       this.#issued += count;
       filled += count;
     }

@@ -2,7 +2,7 @@
  * Exactly once, checked: what every replica's machine says it applied for a client, against what that client issued and
  * what was acknowledged to it; and the replicas against each other.
  */
-import type { IssuedLedger } from './issued-ledger.ts';
+import type { IssuedLedger } from '../load/issued-ledger.ts';
 
 /** What a replica's machine tells about one client. */
 export interface ClientReport {

@@ -6,7 +6,7 @@
  */
 import { availableParallelism } from 'node:os';
 import { Histogram } from '../../base/histogram.ts';
-import type { DemoClient } from './demo-client.ts';
+import type { LoadClient } from '../load/load-client.ts';
 import { DemoCluster, makeClients } from './demo-cluster.ts';
 import type { LoadFigures } from './demo-dashboard.ts';
 import { DemoDirectory, DirectoryError } from './demo-directory.ts';
@@ -142,7 +142,7 @@ class DemoRun {
   }
 
   /** Runs the load to its end. */
-  async #drive(cluster: DemoCluster): Promise<DemoClient[]> {
+  async #drive(cluster: DemoCluster): Promise<LoadClient[]> {
     const { replicas, shards, durability, seconds, inFlight } = this.#options;
     this.#say(
       `${replicas} replicas x ${shards} shards, ${cluster.workers} workers per replica, log ${cluster.device} (asked: ${durability})`,
@@ -171,7 +171,7 @@ class DemoRun {
     return clients;
   }
 
-  async #openDashboard(cluster: DemoCluster, clients: readonly DemoClient[]): Promise<void> {
+  async #openDashboard(cluster: DemoCluster, clients: readonly LoadClient[]): Promise<void> {
     const inFlight = () => clients.reduce((sum, { ledger }) => sum + ledger.unknown, 0);
     const url = await cluster.show(() => ({ ...this.#figures, inFlight: inFlight() }), this.#directory.path);
     this.#say(`dashboard: ${url}`);
@@ -232,7 +232,7 @@ class DemoRun {
   }
 
   /** From disk where there is one: what was closed is opened again, and every replica is asked. */
-  async #verify(clients: readonly DemoClient[]): Promise<Verdict> {
+  async #verify(clients: readonly LoadClient[]): Promise<Verdict> {
     const loaded = this.#cluster as DemoCluster;
     let cluster = loaded;
     if (this.#options.durability === 'memory') {
@@ -249,7 +249,7 @@ class DemoRun {
     return verdict;
   }
 
-  #result(clients: readonly DemoClient[], verdict: Verdict, conditions: Conditions): DemoResult {
+  #result(clients: readonly LoadClient[], verdict: Verdict, conditions: Conditions): DemoResult {
     const { replicas, shards, payload, keys, durability, inFlight, seed } = this.#options;
     const load = this.#load as DemoLoad;
     const issued = clients.reduce((sum, { ledger }) => sum + ledger.issued, 0);
@@ -322,7 +322,7 @@ class DemoRun {
   }
 }
 
-function clientViolations({ shard, id, refused, refusedStatus, outOfOrder, failed }: DemoClient): string[] {
+function clientViolations({ shard, id, refused, refusedStatus, outOfOrder, failed }: LoadClient): string[] {
   const violations: string[] = [];
   const place = `shard ${shard}, client ${id}`;
   if (refused > 0) violations.push(`${place}: ${refused} commands were answered with status ${refusedStatus}`);

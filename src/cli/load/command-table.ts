@@ -12,9 +12,9 @@ import { assert } from '../../base/assert.ts';
 import { wordAt } from '../../base/bits.ts';
 import { Prng } from '../../base/prng.ts';
 import { KV_OPERAND_WORD, KV_REPLY_REVISION_BYTE } from '../../machines/kv-commands.ts';
-import type { LoadMix } from '../demo/demo-client.ts';
-import { KEY_BYTES, type KeyTable, makeKeyTables } from '../demo/key-table.ts';
 import { encodeTemplate, TEMPLATE_GET, TEMPLATE_INCREMENT, TEMPLATE_PUT, TEMPLATE_SWAP } from './command-templates.ts';
+import { KEY_BYTES, type KeyTable, makeKeyTables } from './key-table.ts';
+import type { LoadMix } from './load-client.ts';
 
 /** The last key of so many counts, the others are put and swapped. */
 const KEYS_TOGETHER = 4;

@@ -5,8 +5,8 @@
  */
 import type { Histogram } from '../../base/histogram.ts';
 import type { Cluster, LaneOptions } from '../../index.ts';
-import { DemoClient, type LoadMix } from '../demo/demo-client.ts';
-import { IssuedLedger } from '../demo/issued-ledger.ts';
+import { IssuedLedger } from './issued-ledger.ts';
+import { LoadClient, type LoadMix } from './load-client.ts';
 
 const START_MS_MAX = 30_000;
 const TURN_MS = 4;
@@ -23,15 +23,15 @@ export function makeClients(
   inFlight: number,
   latency: Histogram,
   options?: LaneOptions,
-): DemoClient[] {
+): LoadClient[] {
   const share = Math.max(1, Math.floor(inFlight / mixes.length));
   return mixes.map(
-    (mix, id) => new DemoClient(id, handle.lane(mix.firstKey, options), mix, new IssuedLedger(share), latency, share),
+    (mix, id) => new LoadClient(id, handle.lane(mix.firstKey, options), mix, new IssuedLedger(share), latency, share),
   );
 }
 
 /** Keeps the lanes full for `ms`; returns completions. */
-export async function drive(clients: readonly DemoClient[], ms: number): Promise<number> {
+export async function drive(clients: readonly LoadClient[], ms: number): Promise<number> {
   const before = completedBy(clients);
   const end = performance.now() + ms;
   while (performance.now() < end) {
@@ -47,7 +47,7 @@ export async function drive(clients: readonly DemoClient[], ms: number): Promise
 }
 
 /** Drives the clients until the machine answered each of them. */
-export async function awaitAnswers(clients: readonly DemoClient[]): Promise<void> {
+export async function awaitAnswers(clients: readonly LoadClient[]): Promise<void> {
   const end = performance.now() + START_MS_MAX;
   while (clients.some(({ ledger, refused }) => ledger.acknowledged === refused)) {
     if (performance.now() > end) throw new Error('a shard did not answer in time');
@@ -55,11 +55,11 @@ export async function awaitAnswers(clients: readonly DemoClient[]): Promise<void
   }
 }
 
-export function completedBy(clients: readonly DemoClient[]): number {
+export function completedBy(clients: readonly LoadClient[]): number {
   return clients.reduce((sum, { ledger }) => sum + ledger.acknowledged, 0);
 }
 
-export function refusedBy(clients: readonly DemoClient[]): number {
+export function refusedBy(clients: readonly LoadClient[]): number {
   return clients.reduce((sum, { refused }) => sum + refused, 0);
 }
 
@@ -69,6 +69,6 @@ export function yieldLoop(): Promise<void> {
 }
 
 /** Takes completions, and sends nothing. */
-export function pollAll(clients: readonly DemoClient[]): void {
+export function pollAll(clients: readonly LoadClient[]): void {
   for (const client of clients) client.poll(PASS_COMMANDS);
 }

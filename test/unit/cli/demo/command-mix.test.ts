@@ -2,7 +2,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../../../src/base/prng.ts';
 import { CommandMix } from '../../../../src/cli/demo/command-mix.ts';
-import { KEY_BYTES, makeKeyTables } from '../../../../src/cli/demo/key-table.ts';
+import { KEY_BYTES, makeKeyTables } from '../../../../src/cli/load/key-table.ts';
 import type { Command, Reply } from '../../../../src/group/state-machine.ts';
 import { createMachine } from '../../../../src/machines/audit.ts';
 import { decodeReport, reportQuery } from '../../../../src/machines/audit-report.ts';

@@ -1,9 +1,9 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Histogram } from '../../../../src/base/histogram.ts';
-import { DemoClient, type LoadLane, type OnCompleted } from '../../../../src/cli/demo/demo-client.ts';
 import { DemoLoad, type LoadEvents, type LoadPlan } from '../../../../src/cli/demo/demo-load.ts';
-import { IssuedLedger } from '../../../../src/cli/demo/issued-ledger.ts';
+import { IssuedLedger } from '../../../../src/cli/load/issued-ledger.ts';
+import { LoadClient, type LoadLane, type OnCompleted } from '../../../../src/cli/load/load-client.ts';
 
 const QUIET: LoadEvents = {
   onSteady() {},
@@ -64,10 +64,10 @@ function makeClock(stepMs = 0.25): { now(): number } {
   return { now: () => (ms += stepMs) };
 }
 
-function makeClients(shards: number, inFlight: number): { lanes: EchoLane[]; clients: DemoClient[] } {
+function makeClients(shards: number, inFlight: number): { lanes: EchoLane[]; clients: LoadClient[] } {
   const lanes = Array.from({ length: shards }, (_, shard) => new EchoLane(shard));
   const clients = lanes.map(
-    (lane, index) => new DemoClient(index + 1, lane, NO_MIX, new IssuedLedger(inFlight), new Histogram(), inFlight),
+    (lane, index) => new LoadClient(index + 1, lane, NO_MIX, new IssuedLedger(inFlight), new Histogram(), inFlight),
   );
   return { lanes, clients };
 }

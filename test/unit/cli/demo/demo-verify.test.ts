@@ -1,7 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type ClientReport, judge, type ReplicaReport, verify } from '../../../../src/cli/demo/demo-verify.ts';
-import { IssuedLedger } from '../../../../src/cli/demo/issued-ledger.ts';
+import { IssuedLedger } from '../../../../src/cli/load/issued-ledger.ts';
 
 /** Commands are numbers here; order matters to the mix as it does to the machine's. */
 const mix = (digest: number, command: number): number => (Math.imul(digest, 31) + command) | 0;

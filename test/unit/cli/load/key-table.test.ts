@@ -1,8 +1,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { KEY_BYTES, keyName, makeKeyTables } from '../../../../src/cli/demo/key-table.ts';
+import { KEY_BYTES, keyName, makeKeyTables } from '../../../../src/cli/load/key-table.ts';
 
-const test = suite('key table');
+const test = suite('cli/load/key-table');
 
 /** Uneven on purpose: shard 0 gets few keys. */
 const shardOf = (key: string): number => (Number(key.slice(4)) % 7 === 0 ? 0 : 1 + (Number(key.slice(4)) % 2));

@@ -1,8 +1,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Histogram } from '../../../../src/base/histogram.ts';
-import { DemoClient, type LoadLane, type LoadMix, type OnCompleted } from '../../../../src/cli/demo/demo-client.ts';
-import { IssuedLedger } from '../../../../src/cli/demo/issued-ledger.ts';
+import { IssuedLedger } from '../../../../src/cli/load/issued-ledger.ts';
+import { LoadClient, type LoadLane, type LoadMix, type OnCompleted } from '../../../../src/cli/load/load-client.ts';
 
 /** A lane that notes what is done to it; the test answers. */
 class NotedLane implements LoadLane {
@@ -52,7 +52,7 @@ class NotedMix implements LoadMix {
   }
 }
 
-const test = suite<{ lane: NotedLane; mix: NotedMix; ledger: IssuedLedger; latency: Histogram; client: DemoClient }>(
+const test = suite<{ lane: NotedLane; mix: NotedMix; ledger: IssuedLedger; latency: Histogram; client: LoadClient }>(
   'demo client',
 );
 
@@ -61,7 +61,7 @@ test.before.each((context) => {
   context.mix = new NotedMix();
   context.ledger = new IssuedLedger(4);
   context.latency = new Histogram();
-  context.client = new DemoClient(9, context.lane, context.mix, context.ledger, context.latency, 4);
+  context.client = new LoadClient(9, context.lane, context.mix, context.ledger, context.latency, 4);
 });
 
 test('commands are numbered from 1, encoded in place and published together', ({ client, lane, mix, ledger }) => {

@@ -1,5 +1,5 @@
 /**
- * One client of the demo: one lane, one session, commands numbered 1, 2, 3 … It encodes commands in place in the lane's
+ * One client of a load: one lane, one session, commands numbered 1, 2, 3 … It encodes commands in place in the lane's
  * memory, keeps the ledger of what it issued, and times each command from publish to poll.
  *
  *   fill: claim ─▶ encode ─▶ ledger.issue ─▶ … ─▶ publish, the batch's time      poll: ledger.acknowledge, latency, revision
@@ -40,7 +40,7 @@ export interface LoadMix {
 const STATUS_OK = 0;
 const US_PER_MS = 1000;
 
-export class DemoClient {
+export class LoadClient {
   /** Names it to the machine. */
   readonly id: number;
   readonly lane: LoadLane;

@@ -1,8 +1,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { IssuedLedger } from '../../../../src/cli/demo/issued-ledger.ts';
+import { IssuedLedger } from '../../../../src/cli/load/issued-ledger.ts';
 
-const test = suite('issued ledger');
+const test = suite('cli/load/issued-ledger');
 
 test('digests are known from the last acknowledged command to the last issued one', () => {
   const ledger = new IssuedLedger(3);
