@@ -2,12 +2,10 @@
  * Drives all clients from the event loop's thread: keeps their lanes full, polls them, and yields, so that the
  * coordinator's own work, signals and the live line get their turns. In the middle it has a worker killed.
  *
- *   turn: poll all ─▶ fill all ─▶ … until TURN_MS passed ─▶ yield (setImmediate)
- *         nothing moved: nap a moment; still nothing: wait for the client doorbell
- *
  *   ├─ warm-up ─┤── steady ──┤ kill ── fail-over ── ─┤ drain ┤
  */
 import { assert } from '../../base/assert.ts';
+import { type LoadClock, PASS_COMMANDS, Turns } from '../load/drive.ts';
 import type { LoadClient } from '../load/load-client.ts';
 import { GapTracker } from './gap-tracker.ts';
 
@@ -21,11 +19,6 @@ export interface LoadEvents {
   onKill(): Kill | undefined;
   /** About once a second. */
   onSecond(second: number): void;
-}
-
-/** `performance`, or a test's own. Milliseconds. */
-export interface LoadClock {
-  now(): number;
 }
 
 export interface Kill {
@@ -45,13 +38,8 @@ export interface LoadPlan {
   drainMs: number;
 }
 
-/** Completions taken from one lane, and commands given to it, before the next one gets its turn. */
-const BURST = 1024;
-/** Longest stretch between two turns of the event loop. */
-const TURN_MS = 4;
-/** A nap gives the processor to the workers without the garbage of a promise; so many in a row, then a real wait. */
-const NAP_MS = 0.2;
-const NAPS_MAX = 10;
+/** After so many naps in a row the load waits for a lane. */
+const NAPS_MAX = 20;
 /** With fewer in flight latency counts, not throughput: no naps. */
 const NAP_IN_FLIGHT_MIN = 1024;
 const WAIT_MS = 20;
@@ -73,9 +61,8 @@ export class DemoLoad {
   readonly #startMs: number;
   /** [milliseconds], as the gaps see them. */
   readonly #now = new Float64Array(1);
-  readonly #nap = new Int32Array(new SharedArrayBuffer(4));
   readonly #turn = (): void => this.#takeTurn();
-  readonly #napsMax: number;
+  readonly #turns: Turns;
   #settle: { resolve: () => void; reject: (error: unknown) => void } | undefined;
   #phase: 'warm-up' | 'steady' | 'measured' | 'killed' | 'drain' = 'warm-up';
   #issued = 0;
@@ -86,7 +73,6 @@ export class DemoLoad {
   #isMeasured = false;
   #measuredByMs = 0;
   #isGone = false;
-  #idle = 0;
 
   constructor(
     clients: readonly LoadClient[],
@@ -102,7 +88,8 @@ export class DemoLoad {
     this.#clock = clock;
     this.#startMs = clock.now();
     this.#drainMs = plan.drainMs;
-    this.#napsMax = plan.inFlight >= NAP_IN_FLIGHT_MIN ? NAPS_MAX : 0;
+    const napsMax = plan.inFlight >= NAP_IN_FLIGHT_MIN ? NAPS_MAX : 0;
+    this.#turns = new Turns(() => this.#pollAll() + this.#fillAll(), napsMax, clock);
     this.#now[0] = this.#startMs;
     this.gaps = new GapTracker(shards, this.#now);
   }
@@ -136,7 +123,7 @@ export class DemoLoad {
   #takeTurn(): void {
     if (this.#settle === undefined) return;
     try {
-      this.#cycle();
+      this.#advance(this.#turns.take());
       if (this.#isOver(this.#clock.now())) this.#settle.resolve();
       else this.#yield();
     } catch (error) {
@@ -145,7 +132,7 @@ export class DemoLoad {
   }
 
   #yield(): void {
-    if (this.#idle <= this.#napsMax) {
+    if (!this.#turns.isStalled) {
       setImmediate(this.#turn);
       return;
     }
@@ -153,25 +140,11 @@ export class DemoLoad {
     client.lane.wait(WAIT_MS).then(this.#turn, (error) => this.#fail(error));
   }
 
-  /** Polls and fills until the turn is over. */
-  #cycle(): void {
-    const endMs = this.#clock.now() + TURN_MS;
-    let nowMs = 0;
-    do {
-      const moved = this.#pollAll() + this.#fillAll();
-      nowMs = this.#clock.now();
-      if (moved > 0) this.#idle = 0;
-      else if (++this.#idle <= this.#napsMax) Atomics.wait(this.#nap, 0, 0, NAP_MS);
-      else break;
-    } while (nowMs < endMs);
-    this.#advance(nowMs);
-  }
-
   #pollAll(): number {
     let polled = 0;
     for (let i = 0; i < this.#clients.length; i++) {
       const client = this.#clients[i] as LoadClient;
-      const count = client.poll(BURST);
+      const count = client.poll(PASS_COMMANDS);
       if (count > 0) {
         this.#now[0] = this.#clock.now();
         this.gaps.acknowledged(client.shard);
@@ -187,7 +160,7 @@ export class DemoLoad {
     let filled = 0;
     for (let i = 0; i < this.#clients.length; i++) {
       const room = this.#plan.commandsMax - this.#issued;
-      const count = (this.#clients[i] as LoadClient).fill(room < BURST ? room : BURST);
+      const count = (this.#clients[i] as LoadClient).fill(room < PASS_COMMANDS ? room : PASS_COMMANDS);
       this.#issued += count;
       filled += count;
     }

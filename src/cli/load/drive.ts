@@ -1,5 +1,5 @@
 /**
- * The load that bench and `synod tune` share: one lane per shard kept full from this thread, the event loop served between turns.
+ * The load that demo, bench and `synod tune` share: one lane per shard kept full from this thread, the event loop served between turns.
  *
  *   turn, turn, … (each lane: poll, fill) ── nothing moved: nap ── turn over: setImmediate, for the coordinator
  */
@@ -9,12 +9,50 @@ import { IssuedLedger } from './issued-ledger.ts';
 import { LoadClient, type LoadMix } from './load-client.ts';
 
 const START_MS_MAX = 30_000;
+/** Longest stretch between two turns of the event loop. */
 const TURN_MS = 4;
+/** A nap gives the processor to the workers without the garbage of a promise. */
 const NAP_MS = 0.1;
 /** Commands per pass at most: the other lanes wait meanwhile. */
-const PASS_COMMANDS = 1024;
+export const PASS_COMMANDS = 1024;
 
 const nap = new Int32Array(new SharedArrayBuffer(4));
+
+/** `performance`, or a test's own. Milliseconds. */
+export interface LoadClock {
+  now(): number;
+}
+
+/** The loop of every load: passes over its lanes, for as long as the event loop can wait. */
+export class Turns {
+  readonly #pass: () => number;
+  readonly #napsMax: number;
+  readonly #clock: LoadClock;
+  #idlePasses = 0;
+
+  /** `pass` returns how many commands and replies it moved. */
+  constructor(pass: () => number, napsMax = Number.POSITIVE_INFINITY, clock: LoadClock = performance) {
+    this.#pass = pass;
+    this.#napsMax = napsMax;
+    this.#clock = clock;
+  }
+
+  /** Nothing has moved for `napsMax` naps: the caller should wait for a lane. */
+  get isStalled(): boolean {
+    return this.#idlePasses > this.#napsMax;
+  }
+
+  /** One turn, which ends by `latestMs`; returns the time. */
+  take(latestMs = Number.POSITIVE_INFINITY): number {
+    const endMs = Math.min(latestMs, this.#clock.now() + TURN_MS);
+    for (;;) {
+      this.#idlePasses = this.#pass() > 0 ? 0 : this.#idlePasses + 1;
+      if (this.#idlePasses > 0 && !this.isStalled) Atomics.wait(nap, 0, 0, NAP_MS);
+      const nowMs = this.#clock.now();
+      if (nowMs >= endMs || this.isStalled) return nowMs;
+    }
+  }
+}
 
 /** One client per shard, on a lane of its shard, with its share of the commands in flight. */
 export function makeClients(
@@ -34,16 +72,18 @@ export function makeClients(
 export async function drive(clients: readonly LoadClient[], ms: number): Promise<number> {
   const before = completedBy(clients);
   const end = performance.now() + ms;
+  const turns = new Turns(() => passOver(clients));
   while (performance.now() < end) {
-    const turnEnd = Math.min(end, performance.now() + TURN_MS);
-    do {
-      let moved = 0;
-      for (let i = 0; i < clients.length; i++) moved += clients[i].poll(PASS_COMMANDS) + clients[i].fill(PASS_COMMANDS);
-      if (moved === 0) Atomics.wait(nap, 0, 0, NAP_MS);
-    } while (performance.now() < turnEnd);
+    turns.take(end);
     await yieldLoop();
   }
   return completedBy(clients) - before;
+}
+
+function passOver(clients: readonly LoadClient[]): number {
+  let moved = 0;
+  for (let i = 0; i < clients.length; i++) moved += clients[i].poll(PASS_COMMANDS) + clients[i].fill(PASS_COMMANDS);
+  return moved;
 }
 
 /** Drives the clients until the machine answered each of them. */

@@ -3,7 +3,15 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Histogram } from '../../../../src/base/histogram.ts';
 import { CommandTable } from '../../../../src/cli/load/command-table.ts';
-import { awaitAnswers, completedBy, drive, makeClients, pollAll, refusedBy } from '../../../../src/cli/load/drive.ts';
+import {
+  awaitAnswers,
+  completedBy,
+  drive,
+  makeClients,
+  pollAll,
+  refusedBy,
+  Turns,
+} from '../../../../src/cli/load/drive.ts';
 import { openCluster } from '../../../../src/index.ts';
 
 const test = suite('cli/load/drive');
@@ -27,6 +35,24 @@ test('every client has its share in flight, and all of it comes back', async () 
   } finally {
     await cluster.close();
   }
+});
+
+test('a turn ends with its time, or once its naps have brought nothing', () => {
+  let ms = 0;
+  let moved = 1;
+  let passes = 0;
+  const pass = (): number => {
+    passes += 1;
+    ms += moved;
+    return moved;
+  };
+  const turns = new Turns(pass, 2, { now: () => ms });
+  assert.equal([turns.take(), turns.take(5), turns.isStalled], [4, 5, false]);
+  moved = 0;
+  passes = 0;
+  assert.equal([turns.take(), passes, turns.isStalled], [5, 3, true]);
+  moved = 1;
+  assert.equal([turns.take(), turns.isStalled], [9, false]);
 });
 
 test.run();
