@@ -4,7 +4,7 @@
  */
 import { loadNative } from '../src/addon/native-binding.ts';
 import { align, highWord } from '../src/base/bits.ts';
-import { encodeTemplate, TEMPLATE_PUT } from '../src/cli/load/command-templates.ts';
+import { encodeTemplate, TEMPLATE_PUT } from '../src/cli/load/command-table.ts';
 import { Applier } from '../src/group/applier.ts';
 import { nativeOpener } from '../src/group/native-machine.ts';
 import { SessionTable } from '../src/group/session-table.ts';

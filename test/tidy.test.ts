@@ -90,6 +90,7 @@ test('sources: names, numbers, exports', () => holds(sources, rules.sourceViolat
 test('tests: nothing focused, nothing asleep', () => holds(tests, rules.testViolations));
 test('texts: nothing unfinished, no private path, no silent suppression', () => holds(texts, rules.textViolations));
 test('no folder is a drawer', () => none(rules.folderViolations(sources)));
+test('no short file stands beside its only user', () => none(rules.splinterViolations(sources)));
 test('one job per file, functions that fit a screen', () => holds(programs, rules.sizeViolations));
 
 test('every file opens with its header', () => {

@@ -10,6 +10,7 @@
 import { SynodError } from '../base/errors.ts';
 import type { Slot } from '../base/types.ts';
 import { READY_MADE_MACHINES } from '../group/state-machine.ts';
+import { type Crc, SnapshotEncoder, type SnapshotName } from '../snapshot/snapshot-format.ts';
 import { crc32c } from '../wire/crc32c.ts';
 
 export const BACKUP_FORMAT = 1;
@@ -83,4 +84,25 @@ export function noBackup(message: string, cause?: unknown): SynodError {
 
 export function cutShort(name: string): SynodError {
   return noBackup(`${name} is cut short: its end is missing. Use a whole backup; nothing was changed.`);
+}
+
+/** Cuts an image that no worker takes into the blocks of a snapshot, a chunk a step. A block is valid until the next one. */
+export function* encodeImage(
+  name: SnapshotName,
+  crc: Crc,
+  chunks: Iterable<Uint8Array>,
+  append: (block: Uint8Array) => void,
+): Generator<void> {
+  const encoder = new SnapshotEncoder(name, crc, append);
+  try {
+    for (const chunk of chunks) {
+      let from = 0;
+      do from = encoder.put(chunk, from);
+      while (from < chunk.length);
+      yield;
+    }
+    encoder.end();
+  } finally {
+    encoder.close();
+  }
 }

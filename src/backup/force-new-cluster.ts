@@ -1,7 +1,7 @@
 /**
  * The way back when a majority is lost for good: one member that is left becomes a cluster of its own, with all that it knows.
  *
- *   stopped directory ─▶ do others answer? a majority: refused ─▶ replay of each shard ─▶ reborn-image ─▶ new-home in the same directory
+ *   stopped directory ─▶ do others answer? a majority: refused ─▶ replay of each shard ─▶ reborn image ─▶ new-home in the same directory
  *
  * The old directory is kept beside, and `recovered.log` says what was done. Members that come back belong to the old cluster, and cannot vote in the new one.
  */
@@ -14,8 +14,7 @@ import { mintId } from '../directory/directory-files.ts';
 import { rebornId } from '../directory/restored-home.ts';
 import { noteAct, type StoppedHome, takeStoppedHome } from '../directory/stopped-home.ts';
 import { snapshotChecksum } from '../snapshot/snapshot-format.ts';
-import { NewHome, takeBackMove } from './new-home.ts';
-import { rebornImage } from './reborn-image.ts';
+import { NewHome, rebornImage, takeBackMove } from './new-home.ts';
 import { type ShardReach, StoppedMember } from './stopped-member.ts';
 import type { BackupProgress } from './take-backup.ts';
 

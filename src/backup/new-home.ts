@@ -17,13 +17,16 @@ import {
   rmSync,
 } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { assert } from '../base/assert.ts';
 import { SynodError } from '../base/errors.ts';
 import type { GroupId, Slot } from '../base/types.ts';
 import { mismatch, prepareDirectory, syncDirectory, unwritable, writeWhole } from '../directory/directory-files.ts';
 import { isRestored, type RestoredHome, writeRestored } from '../directory/restored-home.ts';
+import { IMAGE_HEADER, IMAGE_SESSION } from '../group/session-table.ts';
+import { raiseRevisions } from '../machines/raise-revisions.ts';
 import { snapshotFileName } from '../snapshot/snapshot-files.ts';
 import type { Crc } from '../snapshot/snapshot-format.ts';
-import { encodeImage } from './encode-image.ts';
+import { encodeImage } from './backup-format.ts';
 
 const STAGE = 'restore.tmp';
 const SNAPSHOTS = 'snapshots';
@@ -123,4 +126,31 @@ export function takeBackMove(directory: string): void {
   for (const name of [...moved, IDENTITY]) renameSync(join(aside, name), join(directory, name));
   rmdirSync(aside);
   syncDirectory(directory);
+}
+
+/**
+ * The image of a shard as a new cluster begins with it: the same state and log time, no sessions, and no revision below `leastRevision`.
+ * A client of the lost cluster may have been answered for commands that the image lacks. With its session there it would go on as if nothing was missing.
+ * `chunks` are as an Applier gives them; `machine` is as the head of a backup names it.
+ */
+export function* rebornImage(
+  chunks: Iterator<Uint8Array>,
+  machine: string,
+  leastRevision: number,
+): Generator<Uint8Array> {
+  yield nextOf(chunks);
+  const table = new Float64Array(nextOf(chunks).slice().buffer);
+  const [serial = 0, end = 0] = table;
+  for (let i = 0; i < end; i++) if (table[IMAGE_HEADER + i * IMAGE_SESSION] !== 0) nextOf(chunks);
+  // Serials go on, so that no id of a session comes twice.
+  const none = new Float64Array(IMAGE_HEADER);
+  none[0] = serial;
+  yield new Uint8Array(none.buffer);
+  yield* raiseRevisions(machine, { [Symbol.iterator]: () => chunks }, leastRevision);
+}
+
+function nextOf(chunks: Iterator<Uint8Array>): Uint8Array {
+  const { value, done } = chunks.next();
+  assert(done !== true, 'an image has all its chunks');
+  return value as Uint8Array;
 }

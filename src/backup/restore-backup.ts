@@ -1,7 +1,7 @@
 /**
  * Makes the directory of a new cluster out of a backup.
  *
- *   backup ─▶ shard by shard: checked ─▶ reborn-image ─▶ new-home ─▶ a directory that fits any node of any set of members, or a cluster in one process
+ *   backup ─▶ shard by shard: checked ─▶ reborn image ─▶ new-home ─▶ a directory that fits any node of any set of members, or a cluster in one process
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import { loadNative } from '../addon/native-binding.ts';
@@ -9,9 +9,8 @@ import { SynodError } from '../base/errors.ts';
 import { rebornId } from '../directory/restored-home.ts';
 import { type Crc, readSnapshot, snapshotChecksum } from '../snapshot/snapshot-format.ts';
 import type { BackupPart } from './backup-format.ts';
-import { NewHome } from './new-home.ts';
+import { NewHome, rebornImage } from './new-home.ts';
 import { BackupReader } from './read-backup.ts';
-import { rebornImage } from './reborn-image.ts';
 import type { BackupProgress } from './take-backup.ts';
 
 const US_PER_MS = 1000;

@@ -7,7 +7,7 @@ import { SynodError } from '../base/errors.ts';
 import type { Slot } from '../base/types.ts';
 import { takeStoppedHome } from '../directory/stopped-home.ts';
 import { type Crc, snapshotBytes, snapshotChecksum } from '../snapshot/snapshot-format.ts';
-import { encodeImage } from './encode-image.ts';
+import { encodeImage } from './backup-format.ts';
 import type { OpenImage } from './image-shelf.ts';
 import { StoppedMember } from './stopped-member.ts';
 import { type BackupProgress, type BackupSource, takeBackup } from './take-backup.ts';

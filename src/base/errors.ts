@@ -1,7 +1,6 @@
 /**
  * The errors a user meets. Each has a stable code, says whether trying again can help, and what to do.
  */
-import './environment.ts';
 
 export const ERROR_CODES = {
   /** The handle was closed; open it again. */
@@ -103,3 +102,20 @@ export class SynodError extends Error {
     this.retryable = ERROR_CODES[code].retryable;
   }
 }
+
+type Globals = Pick<typeof globalThis, 'setTimeout' | 'clearTimeout'> & { TextEncoder?: unknown };
+
+/**
+ * What to do where this is not the environment of Node.js; undefined where it is. Test runners that imitate a browser take away what threads and timers
+ * need. This module is loaded first, so it says so before an error about something else comes.
+ */
+export function environmentProblem(globals: Globals): string | undefined {
+  const timer = globals.setTimeout(() => {}, 0);
+  globals.clearTimeout(timer);
+  // A browser's timers are numbers.
+  if (globals.TextEncoder !== undefined && typeof timer === 'object') return undefined;
+  return "synod needs the environment of Node.js, and this one imitates a browser: set testEnvironment: 'node' (Jest) or environment: 'node' (Vitest).";
+}
+
+const problem = environmentProblem(globalThis);
+if (problem !== undefined) throw new Error(problem);

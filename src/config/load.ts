@@ -4,12 +4,11 @@
  *   loadNodeConfig({ options, flags, environment, file }) ─▶ NodeConfig, and where every value came from
  */
 import { layerOfFile } from './config-file.ts';
-import { fillPerNode } from './per-node.ts';
 import { fail, type Layer, layerOfObject, type Resolved, resolveSettings } from './resolve.ts';
 import type { Setting } from './settings.ts';
 import { type Environment, layerOfEnvironment, layerOfFlags } from './sources.ts';
 import type { ClusterOptions, Config, NodeConfig, NodeOptions } from './types.ts';
-import { CLUSTER_SETTINGS, clusterConfig, NODE_SETTINGS, nodeConfig } from './validate.ts';
+import { CLUSTER_SETTINGS, clusterConfig, fillPerNode, NODE_SETTINGS, nodeConfig } from './validate.ts';
 
 export interface ConfigSources<Options> {
   options?: Options | undefined;

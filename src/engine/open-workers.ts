@@ -1,5 +1,6 @@
 /** What opening a cluster and a node have in common: group workers, their reports, who publishes their snapshots, and cleaning up where a step fails. */
 import { join } from 'node:path';
+import { setFlagsFromString } from 'node:v8';
 import { describeNative, linuxPart, loadNative } from '../addon/native-binding.ts';
 import { NativeWaker } from '../addon/native-memory.ts';
 import { fileShelf, type ImageShelf, memoryShelf } from '../backup/image-shelf.ts';
@@ -115,4 +116,17 @@ export async function openHandle<Handle extends Engine>(
     await handle.close();
     throw error;
   }
+}
+
+/** The usual one is eleven times as much. */
+const INTERRUPT_BUDGET = 6000;
+/** From this V8 on another compiler comes first, whose budgets have other names. */
+const V8_WITH_MAGLEV = 12;
+
+/**
+ * Lets V8 compile sooner what runs often: the first thousand lone commands spend most of their time in code that is not compiled yet.
+ * It holds for the whole process, and for isolates that begin from now on.
+ */
+export function compileEarly(v8 = process.versions.v8, setFlag = setFlagsFromString): void {
+  if (Number.parseInt(v8, 10) < V8_WITH_MAGLEV) setFlag(`--interrupt-budget=${INTERRUPT_BUDGET}`);
 }

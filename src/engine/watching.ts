@@ -1,11 +1,10 @@
 /** Puts a monitor beside a handle, where its settings ask for one. */
 import { type Address, type Config, formatAddress, isLoopback, type NodeConfig } from '../config/index.ts';
 import { MEMBERS_MAX } from '../limits.ts';
-import { certificateEndOf } from '../monitor/certificate-end.ts';
 import { MemberNews } from '../monitor/member-news.ts';
 import type { MonitorSource } from '../monitor/monitor.ts';
 import { MonitorServer, type MonitorServerOptions, watchFreeSpace } from '../monitor/monitor-server.ts';
-import { type Extras, observeCluster, observeNode } from '../monitor/observe.ts';
+import { certificateEndOf, type Extras, observeCluster, observeNode } from '../monitor/observe.ts';
 import type { Overview } from '../monitor/overview.ts';
 import type { Cluster } from './cluster.ts';
 import type { Node } from './node.ts';

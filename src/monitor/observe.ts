@@ -1,4 +1,7 @@
 /** Makes of `status()` what the monitor looks at: one row per replica of a cluster, or per node. */
+
+import { X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import type { ClusterStatus, NodeStatus, ReplicaStatus, WorkerStatus } from '../engine/status.ts';
 import type { Observation } from './monitor.ts';
 import type { LogState, Overview } from './overview.ts';
@@ -159,4 +162,15 @@ export function observeStatus(status: ClusterStatus | NodeStatus): Observation {
 export function observeOverview(overview: Overview): Observation {
   const { acknowledged, nodes, ...rest } = overview;
   return { ...rest, commands: acknowledged, nodes: nodes.map((node) => ({ ...node, logBytes: 0 })) };
+}
+
+/** When a certificate ends, in milliseconds since 1970; null where there is no file, or none that says it. Read anew each time: files are replaced in place. */
+export function certificateEndOf(path: string | undefined): number | null {
+  if (path === undefined) return null;
+  try {
+    const end = Date.parse(new X509Certificate(readFileSync(path)).validTo);
+    return Number.isNaN(end) ? null : end;
+  } catch {
+    return null;
+  }
 }

@@ -12,7 +12,6 @@ import { KV_NOT_A_NUMBER, KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE, kv } fr
 import type { Item as MachineItem } from '../machines/kv-requests.ts';
 import { item } from '../machines/kv-requests.ts';
 import { AtomicChain } from './atomic-chain.ts';
-import { attempts } from './attempts.ts';
 import { type Codec, text } from './codecs.ts';
 import { Hold, lost } from './hold.ts';
 import type { KvCalls } from './host.ts';
@@ -33,7 +32,7 @@ import {
   unnamed,
   wholeMs,
 } from './operations.ts';
-import { type Buffered, runTransaction } from './transaction.ts';
+import { attempts, type Buffered, runTransaction } from './transaction.ts';
 import type {
   Entry,
   Expected,

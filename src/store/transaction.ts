@@ -2,9 +2,12 @@
  * Reads, decides and writes as if alone: reads are remembered with their revisions, writes wait, and one command does them all where nothing that was
  * read has changed.
  */
+
+import { setTimeout as pause } from 'node:timers/promises';
+import { SynodError } from '../base/errors.ts';
+import type { ProposeOptions } from '../lane/proposals.ts';
 import { KV_OK } from '../machines/kv-commands.ts';
 import { type Item, item } from '../machines/kv-requests.ts';
-import { attempts } from './attempts.ts';
 import type { AnyKey } from './keyspace.ts';
 import { checkNames, PART } from './known-options.ts';
 import { attach, calling, putOf, sameShard } from './operations.ts';
@@ -93,4 +96,22 @@ export async function runTransaction<Result>(
     if (await tx.commit()) return result;
   }
   throw new Error('attempts end with an error');
+}
+
+const PAUSE_MS_MAX = 64;
+
+/** Tries again where somebody else was faster, with growing pauses. Gives the number of each attempt; ends with ERR_SYNOD_TIMEOUT or ERR_SYNOD_ABORTED. */
+export async function* attempts({ timeout, signal }: ProposeOptions = {}): AsyncGenerator<number> {
+  const deadline = performance.now() + (timeout || Number.POSITIVE_INFINITY);
+  for (let attempt = 1; ; attempt++) {
+    yield attempt;
+    await pause(Math.random() * Math.min(2 ** attempt, PAUSE_MS_MAX));
+    if (signal?.aborted)
+      throw new SynodError('ERR_SYNOD_ABORTED', 'Aborted between two attempts: nothing was written.');
+    if (performance.now() >= deadline)
+      throw new SynodError(
+        'ERR_SYNOD_TIMEOUT',
+        `Others wrote the same keys ${attempt} times meanwhile: nothing was written.`,
+      );
+  }
 }

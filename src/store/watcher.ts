@@ -12,12 +12,11 @@ import { shardOf } from '../lane/routing.ts';
 import type { HistoryAnswer, HistoryChange, RangeAnswer } from '../machines/kv-answers.ts';
 import { KV_OK } from '../machines/kv-commands.ts';
 import { CHANGE_EXPIRY, CHANGE_PUT } from '../machines/kv-layout.ts';
-import { Feeds, type Listener, type Place, patiently, type Question } from './feeds.ts';
+import { BEGIN, Feeds, type Listener, type Place, patiently, type Question, readCursor, writeCursor } from './feeds.ts';
 import { type AnyKey, contains, type KeyRange } from './keyspace.ts';
 import { behindKey, routesOf } from './listing.ts';
 import type { StoreHandle } from './store-handle.ts';
 import type { Keys, Watch, WatchOptions } from './types.ts';
-import { BEGIN, readCursor, writeCursor } from './watch-cursor.ts';
 
 export type Event =
   | { type: 'put'; key: AnyKey; value: unknown; revision: number }

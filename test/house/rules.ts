@@ -7,6 +7,7 @@ import type { SourceFile } from './source-file.ts';
 export const FILE_LINES_MAX = 400;
 export const FUNCTION_LINES_MAX = 70;
 export const FOLDER_FILES_MAX = 32;
+const FILE_LINES_MIN = 40;
 
 type Ban = readonly [pattern: RegExp, advice: string];
 
@@ -156,6 +157,18 @@ export function folderViolations(files: readonly SourceFile[]): string[] {
       ([folder, count]) =>
         `${folder}: ${count} files, at most ${FOLDER_FILES_MAX}: give some of them a room of their own`,
     );
+}
+
+/** A short file joins its only user, unless both would be too long together. Lists of exports and of commands name files, and do not use them. */
+export function splinterViolations(files: readonly SourceFile[]): string[] {
+  const isList = ({ path }: SourceFile): boolean => /\/(?:index|commands)\.ts$/.test(path);
+  return files
+    .filter((file) => file.lines.length < FILE_LINES_MIN && !isList(file))
+    .flatMap(({ path, lines }) => {
+      const [user, second] = files.filter(({ imports }) => imports.some(({ target }) => target === path));
+      const isApart = user === undefined || second !== undefined || isList(user);
+      return isApart || user.lines.length + lines.length > FILE_LINES_MAX ? [] : [`${path}: join it with ${user.path}`];
+    });
 }
 
 /** Functions of a formatted file: from the line that names one to the first `}` at the same indent. */

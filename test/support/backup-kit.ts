@@ -1,5 +1,5 @@
 /** Backups without a cluster: each shard is a kv machine in this thread, with some keys and a session. */
-import { encodeImage } from '../../src/backup/encode-image.ts';
+import { encodeImage } from '../../src/backup/backup-format.ts';
 import { type BackupSource, takeBackup } from '../../src/backup/take-backup.ts';
 import type { Slot } from '../../src/base/types.ts';
 import { Applier } from '../../src/group/applier.ts';

@@ -218,4 +218,13 @@ test('a folder with too many files', () => {
   assert.match(rules.folderViolations(files(33))[0] as string, /^src\/a: 33 files/);
 });
 
+test('a short file beside its only user', () => {
+  const short = parse('src/a/short.ts', 'export const one = 1;\n');
+  const user = (path: string, lines = 0) => parse(path, `import { one } from './short.ts';${'\n'.repeat(lines)}`);
+  const found = (...users: ReturnType<typeof parse>[]) => rules.splinterViolations([short, ...users]);
+  assert.equal(found(user('src/a/b.ts')), ['src/a/short.ts: join it with src/a/b.ts']);
+  assert.equal(found(user('src/a/b.ts'), user('src/a/c.ts')), []);
+  assert.equal([found(user('src/a/index.ts')), found(user('src/a/b.ts', 400))], [[], []]);
+});
+
 test.run();

@@ -1,8 +1,11 @@
 /** Lines say themselves whether they are whole, and the last one whether the backup is. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { contentOf, endOf, LINE_BYTES_MAX, lineOf } from '../../../src/backup/backup-format.ts';
+import { contentOf, encodeImage, endOf, LINE_BYTES_MAX, lineOf } from '../../../src/backup/backup-format.ts';
 import type { Slot } from '../../../src/base/types.ts';
+import { SNAPSHOT_BLOCK_BYTES } from '../../../src/limits.ts';
+import { readSnapshot, snapshotBytes } from '../../../src/snapshot/snapshot-format.ts';
+import { crc32c } from '../../../src/wire/crc32c.ts';
 
 const test = suite('backup/backup-format');
 
@@ -28,6 +31,19 @@ test('the end is found from behind, whatever stands before it, and only where no
   assert.is(endOf(tail.subarray(0, -1), whole.length - 1), undefined, 'its own last byte is missing');
   assert.is(endOf(lineOf(PART), 100), undefined, 'another line');
   assert.is(endOf(new Uint8Array(0), 0), undefined);
+});
+
+test('chunks of any length, also none, come back as they were', () => {
+  const name = { clusterId: 1, group: 2, watermark: 3 as Slot };
+  const chunks = [0, 5, SNAPSHOT_BLOCK_BYTES, 3 * SNAPSHOT_BLOCK_BYTES + 1].map((n) => new Uint8Array(n).fill(n));
+  const blocks: Uint8Array[] = [];
+  const steps = [...encodeImage(name, crc32c, chunks, (block) => void blocks.push(block.slice()))];
+  assert.is(steps.length, chunks.length);
+  const bytes = Buffer.concat(blocks);
+  assert.is(snapshotBytes(chunks), bytes.length, 'known beforehand');
+  const read = (offset: number, target: Uint8Array, size: number): void =>
+    target.set(bytes.subarray(offset, offset + size));
+  assert.equal([...readSnapshot({ size: bytes.length, read }, name, crc32c)], chunks);
 });
 
 test.run();

@@ -13,7 +13,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { NewHome, takeBackMove } from '../../../src/backup/new-home.ts';
+import { NewHome, rebornImage, takeBackMove } from '../../../src/backup/new-home.ts';
 import { readRestored } from '../../../src/directory/restored-home.ts';
 import { crc32c } from '../../../src/wire/crc32c.ts';
 import { CLUSTER, KvShard, SLOT, snapshotOf } from '../../support/backup-kit.ts';
@@ -78,6 +78,19 @@ test('a move that was broken off is taken back, and one that went through is not
   rmSync(join(root, 'restored.json'));
   takeBackMove(root);
   assert.ok(existsSync(join(root, 'node.json')), 'all was moved, but the new state did not count yet');
+});
+
+test('keys stay, sessions go, revisions rise above all that were given out', () => {
+  const old = new KvShard({ a: '1', b: '2' });
+  const [first, second] = [old.sessions.open(3, 4, 0), old.sessions.open(5, 6, 0)];
+  old.sessions.close(first);
+  const reborn = new KvShard().restore(rebornImage(old.applier.image(), 'kv', 10 ** 15));
+  assert.equal([reborn.get('a'), reborn.get('b'), reborn.sessions.count], ['1', '2', 0]);
+  assert.is(reborn.sessions.lookup(second), -1);
+  assert.ok(reborn.sessions.open(7, 8, 0) > second, 'no id comes twice');
+  assert.ok(reborn.put('a', '3') > 10 ** 15);
+  const again = new KvShard().restore(rebornImage(old.applier.image(), 'kv', 0));
+  assert.ok(again.put('a', '3') > old.put('a', '3') + 1e9, 'also where the clock is wrong');
 });
 
 test.run();

@@ -1,6 +1,7 @@
+import { spawnSync } from 'node:child_process';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { ERROR_CODES, type ErrorCode, SynodError } from '../../../src/base/errors.ts';
+import { ERROR_CODES, type ErrorCode, environmentProblem, SynodError } from '../../../src/base/errors.ts';
 
 const test = suite('base/errors');
 
@@ -33,6 +34,27 @@ test('every code has the prefix and says whether trying again can help', () => {
 test('an unknown outcome is never retryable: the command may have taken effect', () => {
   assert.is(ERROR_CODES.ERR_SYNOD_OUTCOME_UNKNOWN.retryable, false);
   assert.is(ERROR_CODES.ERR_SYNOD_SESSION_EXPIRED.retryable, false);
+});
+
+const INDEX = new URL('../../../src/index.js', import.meta.url).href;
+
+test('Node.js has what is needed', () => {
+  assert.is(environmentProblem(globalThis), undefined);
+});
+
+test('without an encoder, or with timers that are numbers, it says what to set', () => {
+  const timers = { setTimeout: () => 1, clearTimeout: () => {} } as unknown as typeof globalThis;
+  assert.match(environmentProblem({ ...timers, TextEncoder }) ?? '', /testEnvironment: 'node'/);
+  const { setTimeout, clearTimeout } = globalThis;
+  assert.match(environmentProblem({ setTimeout, clearTimeout }) ?? '', /testEnvironment: 'node'/);
+});
+
+test('the package says so before anything else fails', () => {
+  const program = `delete globalThis.TextEncoder; import('${INDEX}').catch((error) => console.log(error.message));`;
+  assert.match(
+    spawnSync(process.execPath, ['-e', program], { encoding: 'utf8' }).stdout,
+    /^synod needs the environment/,
+  );
 });
 
 test.run();

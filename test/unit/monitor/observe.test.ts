@@ -1,7 +1,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { ClusterStatus, NodeStatus } from '../../../src/engine/status.ts';
-import { observeCluster, observeNode } from '../../../src/monitor/observe.ts';
+import { certificateEndOf, observeCluster, observeNode } from '../../../src/monitor/observe.ts';
+import { TestCertificates } from '../../support/certificates.ts';
 
 const EXTRAS = { inFlight: 3, p50: 1, p99: 2, lost: null, free: 7 };
 
@@ -78,6 +79,15 @@ test('rows of the others are what they told; one that others reach is up', () =>
   const { nodes } = observeNode(NODE, [2, 5, 9], told, {}, EXTRAS, (id) => id === 9);
   assert.equal([nodes[0]?.log, nodes[0]?.behind, nodes[0]?.unlinked], ['full', 4, [1]]);
   assert.equal([nodes[2]?.state, nodes[2]?.isHeard, nodes[2]?.behind], ['up', false, null]);
+});
+
+test('a certificate of one day ends tomorrow', async () => {
+  const certificates = await TestCertificates.make();
+  const { certificate, key } = await certificates.node(1);
+  const days = ((certificateEndOf(certificate) ?? 0) - Date.now()) / 86_400_000;
+  assert.ok(days > 0.9 && days < 1.1, String(days));
+  for (const path of [undefined, '/nowhere', key]) assert.is(certificateEndOf(path), null);
+  certificates.remove();
 });
 
 test.run();

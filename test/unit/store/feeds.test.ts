@@ -1,7 +1,7 @@
 /** The next changes of a shard, asked for once by all who stand at one place. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { Feeds } from '../../../src/store/feeds.ts';
+import { BEGIN, Feeds, readCursor, writeCursor } from '../../../src/store/feeds.ts';
 import { kv } from '../../../src/store/open-store.ts';
 import { KvCluster } from '../../support/kv-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -65,6 +65,22 @@ test('who comes as the last one leaves is answered', async () => {
     await kv(cluster.process()).put('a', 'x');
     assert.is(await second, 1);
   }
+});
+
+const PLACES = new Map([
+  [0, { after: 120, skip: 0 }],
+  [3, { after: 2 ** 40, skip: 2 }],
+]);
+
+test('a cursor leads back to its places', () => {
+  assert.is(writeCursor(PLACES), `0:120.0,3:${2 ** 40}.2`);
+  assert.equal(readCursor(writeCursor(PLACES), [0, 3]), PLACES);
+  assert.is(readCursor(BEGIN, [0, 3]), undefined);
+});
+
+test('what is no cursor of these keys is refused', () => {
+  for (const cursor of ['', '0:1.0', '0:1.0,2:1.0', '0:1.0,3:x.0', '0:1.0,3:1.0,4:1.0', '120'])
+    assert.throws(() => readCursor(cursor, [0, 3]), /is no cursor/, cursor);
 });
 
 test.run();

@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../src/store/codecs.ts';
 import { kv } from '../../../src/store/open-store.ts';
+import { attempts } from '../../../src/store/transaction.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { KvCluster } from '../../support/kv-cluster.ts';
 
@@ -73,6 +74,29 @@ test('keys of two shards are told at the first that does not belong', async () =
     await tx.get('b');
   });
   assert.is(await codeOf(mixed), 'ERR_SYNOD_CROSS_SHARD');
+});
+
+const codeOfRun = async (run: () => Promise<unknown>): Promise<string> => {
+  try {
+    await run();
+    return 'none';
+  } catch (error) {
+    return (error as { code: string }).code;
+  }
+};
+
+test('attempts are counted, and end with the loop', async () => {
+  const seen: number[] = [];
+  for await (const attempt of attempts()) if (seen.push(attempt) === 3) break;
+  assert.equal(seen, [1, 2, 3]);
+});
+
+test('they end when the time is over, or when the caller says so', async () => {
+  const all = async (options: Parameters<typeof attempts>[0]): Promise<void> => {
+    for await (const _attempt of attempts(options));
+  };
+  assert.is(await codeOfRun(() => all({ timeout: 5 })), 'ERR_SYNOD_TIMEOUT');
+  assert.is(await codeOfRun(() => all({ signal: AbortSignal.abort() })), 'ERR_SYNOD_ABORTED');
 });
 
 test.run();

@@ -1,7 +1,13 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { RawRing } from '../../../../bench/raw-ring.ts';
-import { CommandTable } from '../../../../src/cli/load/command-table.ts';
+import {
+  CommandTable,
+  encodeTemplate,
+  TEMPLATE_INCREMENT,
+  TEMPLATE_PUT,
+  TEMPLATE_SWAP,
+} from '../../../../src/cli/load/command-table.ts';
 import { createMachine } from '../../../../src/machines/kv.ts';
 
 const PAYLOAD = 64;
@@ -61,6 +67,12 @@ test('swaps carry the revision that was learned: few are refused', () => {
   const rings = new RawRing(machines, CommandTable.ofOneShard(keys, PAYLOAD, 1));
   const commands = rings.run(2 * keys);
   assert.ok(rings.refused / commands < 0.05, `${rings.refused} of ${commands} commands were refused`);
+});
+
+test('all kinds are as long as asked, from the shortest payload to the longest', () => {
+  const key = new TextEncoder().encode('key-000000000001');
+  for (const kind of [TEMPLATE_PUT, TEMPLATE_SWAP, TEMPLATE_INCREMENT])
+    for (const bytes of [48, 64, 1024, 65_536]) assert.is(encodeTemplate(kind, key, bytes).length, bytes, `${kind}`);
 });
 
 test.run();

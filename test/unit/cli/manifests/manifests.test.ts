@@ -1,6 +1,10 @@
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { runManifests } from '../../../../src/cli/manifests/manifests.ts';
+import { containerFile, runManifests, systemdFile } from '../../../../src/cli/manifests/manifests.ts';
 
 const test = suite('cli/manifests/manifests');
 
@@ -18,6 +22,37 @@ test('what no file can be made of is refused with what is known', async () => {
     );
     assert.match(error?.message ?? '', message);
   }
+});
+
+test('the image runs as nobody, whatever starts it', () => {
+  const lines = containerFile().split('\n');
+  assert.is(
+    lines.findLast((line) => /^(?:FROM|USER) /.test(line)),
+    'USER 65534:65534',
+  );
+});
+
+const unit = systemdFile({ name: 'orders', nodes: 3, shards: 8, image: 'synod:1', storage: '5Gi' });
+
+test('systemd takes the unit as it is', () => {
+  const home = mkdtempSync(join(tmpdir(), 'synod-unit-'));
+  try {
+    const file = join(home, 'synod@.service');
+    writeFileSync(file, unit);
+    assert.match(unit, /^ExecStart=\/usr\/bin\/env synod node .*--id %i/m);
+    const { error, status, stderr } = spawnSync('systemd-analyze', ['verify', file], { encoding: 'utf8' });
+    // Where there is no systemd, only its own parser is missing.
+    if (error === undefined) assert.equal([status, stderr.match(/.*synod@.*/g)], [0, null], stderr);
+    else assert.is((error as NodeJS.ErrnoException).code, 'ENOENT');
+  } finally {
+    rmSync(home, { recursive: true, force: true });
+  }
+});
+
+test('the node reads the very files that a renewal replaces, by their group', () => {
+  const [, group, folder] = /^# +install .*-g (\S+) -m 640 -t (\S+)/m.exec(unit) ?? [];
+  assert.match(unit, `--tls-cert ${folder}/node-%i.pem --tls-key ${folder}/node-%i-key.pem\n`);
+  assert.match(unit, `\nSupplementaryGroups=${group}\n`);
 });
 
 test.run();
