@@ -9,7 +9,8 @@ import { fileURLToPath } from 'node:url';
 import { EVERY_MUTATION } from './every-mutation.ts';
 import type { Mutation } from './mutation.ts';
 
-const SEEDS = 40;
+/** Some mistakes show in one seed of forty. The search ends with the first that does. */
+const SEEDS = 300;
 const SIM_TICKS = 3000;
 /** The runner's patience with one suite, where a mutation made a test wait for ever: it ends its child itself. */
 const SUITE_MS = 120_000;
