@@ -15,8 +15,12 @@ import {
   GROUP_ERROR_LOG,
   GROUP_ERROR_MACHINE,
   GROUP_ERROR_NONDETERMINISTIC,
+  LANE_READS_SESSION,
+  LANE_READS_STALE,
+  LANE_WRITES,
   LOG_FULL,
   ROLE_LEADER,
+  ROLE_REMOVED,
 } from '../memory/descriptor.ts';
 import { StatusReader } from '../memory/status-block.ts';
 import { isWhole, type Topology } from './placement.ts';
@@ -27,6 +31,8 @@ export interface RouterHost {
   onLeader(group: GroupId, member: MemberIndex): void;
   /** A replica's part of a group stopped; `error` names member and slot. */
   onGroupError(group: GroupId, member: MemberIndex, error: SynodError): void;
+  /** The node is no member of the group any more. */
+  onRemoved?(group: GroupId): void;
   slot(replica: number, group: GroupId): Pick<WorkerSlot, 'isUp' | 'epoch'> & Partial<Pick<WorkerSlot, 'post'>>;
 }
 
@@ -45,6 +51,8 @@ interface GroupView {
   isCrowded: boolean;
   /** Set once too few replicas go on. */
   failure: SynodError | undefined;
+  /** The replica here is no member any more, and never will be. */
+  isRemoved: boolean;
 }
 
 export interface RouterMemory {
@@ -89,6 +97,7 @@ export class Router {
       stopped: 0,
       isCrowded: false,
       failure: undefined,
+      isRemoved: false,
     }));
   }
 
@@ -113,9 +122,14 @@ export class Router {
     return this.#groups[group].leader;
   }
 
-  /** Why the group takes no more commands here, if it does not. */
-  failureOf(group: GroupId): SynodError | undefined {
-    return this.#groups[group].failure;
+  /** Why the group serves no more lanes of that kind here, if it does not. A node that was removed still tells what it has applied. */
+  failureOf(group: GroupId, kind = LANE_READS_STALE): SynodError | undefined {
+    const { failure, isRemoved } = this.#groups[group];
+    if (failure !== undefined || !isRemoved || kind === LANE_READS_STALE || kind === LANE_READS_SESSION) return failure;
+    return new SynodError(
+      'ERR_SYNOD_NO_LEADER',
+      `This node was removed from the cluster, and has no part in shard ${group} any more: call a node that is a member.`,
+    );
   }
 
   /**
@@ -133,9 +147,10 @@ export class Router {
   }
 
   /** Why a call is not taken, if it is not. Where only room is missing reads go on. */
-  refusalFor(group: GroupId, isRead: boolean, command?: Uint8Array): SynodError | undefined {
-    const failure = this.failureOf(group);
-    return failure !== undefined || isRead ? failure : (this.refusalOf(group) ?? this.growthRefusalOf(group, command));
+  refusalFor(group: GroupId, kind: number, command?: Uint8Array): SynodError | undefined {
+    const failure = this.failureOf(group, kind);
+    if (failure !== undefined || kind !== LANE_WRITES) return failure;
+    return this.refusalOf(group) ?? this.growthRefusalOf(group, command);
   }
 
   /** Why the group takes no command that may add to its state: any replica here that has no memory left would stop at it. */
@@ -217,6 +232,10 @@ export class Router {
     const { isUp, epoch } = this.#host.slot(0, group);
     const changed = this.#route(view, isUp ? 0 : -1, isUp ? epoch : 0);
     const { role, leaderHint } = view.statuses[0];
+    if (role === ROLE_REMOVED && !view.isRemoved) {
+      view.isRemoved = true;
+      this.#host.onRemoved?.(group);
+    }
     const leader = !isUp ? -1 : role === ROLE_LEADER ? this.#hosted[0] : leaderHint;
     if (leader === view.leader) return changed;
     view.leader = leader;

@@ -57,6 +57,8 @@ export class LaneClient {
   readonly lane: SharedArrayBuffer;
   readonly rings: readonly SharedArrayBuffer[];
   readonly writer: LaneWriter;
+  /** LANE_WRITES, or one of LANE_READS_*. */
+  readonly kind: number;
   readonly isReads: boolean;
   readonly payloadBytesMax: number;
   /** True once the session is open; before that `claim` says -1. */
@@ -70,7 +72,6 @@ export class LaneClient {
   routedSerial = 0;
   readonly #consumers: RingConsumer[];
   readonly #doorbells: readonly Bell[];
-  readonly #hasFloor: boolean;
   readonly #numbers = new Float64Array(2);
   /** Highest applied watermark that this client was answered at; the lanes of one handle to one shard may share it. */
   seen = new Float64Array(1);
@@ -96,7 +97,7 @@ export class LaneClient {
     this.lane = lane;
     this.rings = rings;
     this.writer = new LaneWriter(lane);
-    this.#hasFloor = this.writer.words[LANE_KIND_WORD] === LANE_READS_SESSION;
+    this.kind = this.writer.words[LANE_KIND_WORD];
     this.#consumers = rings.map((ring) => new RingConsumer(ring));
     this.#doorbells = doorbells;
     this.payloadBytesMax = payloadBytesMax;
@@ -154,7 +155,7 @@ export class LaneClient {
 
   /** Makes everything claimed visible to the group's leader. */
   publish(): void {
-    if (this.#hasFloor) this.writer.setFloor(this.seen[0]);
+    if (this.kind === LANE_READS_SESSION) this.writer.setFloor(this.seen[0]);
     if (this.writer.words[LANE_STAMP_WORD] === STAMP_ASKED) this.writer.stamp(processMs());
     this.writer.publish();
     this.ring();

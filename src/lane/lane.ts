@@ -10,7 +10,7 @@ import type { LaneClient, OnCompleted } from './lane-client.ts';
 export interface LaneHost {
   nextWake(): Promise<void>;
   closeLane(lane: LaneClient): void;
-  failureOf(shard: number): SynodError | undefined;
+  failureOf(shard: number, kind: number): SynodError | undefined;
   /** Why the shard takes no command that may add to its state; undefined for a command that does not. */
   growthRefusalOf(shard: number, command?: Uint8Array): SynodError | undefined;
 }
@@ -111,7 +111,7 @@ export class Lane {
 
   #checkAlive(): void {
     if (this.#isClosed) throw new SynodError('ERR_SYNOD_CLOSED', 'The lane is closed: open another.');
-    const failure = this.#host.failureOf(this.#client.shard);
+    const failure = this.#host.failureOf(this.#client.shard, this.#client.kind);
     if (failure !== undefined) throw failure;
     if (this.#client.endStatus === REPLY_SESSIONS_FULL) throw sessionsFull();
     if (this.#client.endStatus !== 0) {

@@ -15,7 +15,7 @@ const TOKEN = /^synod-session\.(\d{1,4})\.([0-9a-f]{1,14})$/;
 /** What a session needs of its engine. */
 export interface SessionHost {
   nextWake(): Promise<void>;
-  failureOf(shard: number): SynodError | undefined;
+  failureOf(shard: number, kind: number): SynodError | undefined;
   /** Why the shard takes no such command, which may add to its state. */
   growthRefusalOf(shard: number, command: Uint8Array): SynodError | undefined;
   versionRefusalOf(command: Uint8Array): SynodError | undefined;
@@ -81,7 +81,7 @@ export class Session {
     const deadline = performance.now() + timeoutMs;
     while (!lane.isOpen || this.#proposals.isOver) {
       const ending = lane.endStatus === 0 ? this.#proposals.failure : refused(lane.endStatus);
-      const failure = this.#host.failureOf(lane.shard) ?? ending;
+      const failure = this.#host.failureOf(lane.shard, lane.kind) ?? ending;
       const isLate = performance.now() > deadline;
       if (failure !== undefined || isLate) {
         this.detach();

@@ -334,8 +334,10 @@ export class GroupBuilder {
   /** An epoch is told of when it begins, and again when whoever left it may go. */
   #reportEpoch({ groupId, replica, border }: GroupDriver, status: StatusWriter): void {
     const { state, epochs } = replica;
+    const isNews = state.hasLeft && status.role !== ROLE_REMOVED;
     if (!state.configuration.isMember) status.setRole(state.hasLeft ? ROLE_REMOVED : ROLE_JOINING);
     else if (status.role === ROLE_JOINING) status.setRole(state.isRejoining ? ROLE_REJOINING : ROLE_FOLLOWER);
+    if (isNews) this.#tellClient();
     const { members } = border;
     if (members === undefined) return;
     const told = members.epoch + (epochs.isFounded ? FOUNDED : 0);

@@ -134,8 +134,10 @@ test('a node is replaced under load: no command fails, and nothing acknowledged 
 test('one node becomes three, and one again', async () => {
   await bootstrap([1]);
   await done(1, 'put', 'a', 'one');
+  const joined: { said: string }[] = [];
   for (const id of [2, 3]) {
     const node = await joining(id, [1]);
+    joined.push(node);
     await done(1, 'member', 'add', memberOf(id));
     await until(() => node.said.includes('is open'), 60_000);
   }
@@ -143,6 +145,9 @@ test('one node becomes three, and one again', async () => {
   assert.is(await done(3, 'get', 'a'), 'one\n');
   await done(3, 'member', 'remove', '1');
   await done(3, 'member', 'remove', '2');
+  await until(() => joined[0].said.includes('was removed'), 60_000);
+  assert.match((await cli(2, 'put', 'a', 'lost')).stderr, /ERR_SYNOD_NO_LEADER: This node was removed/);
+  assert.is(await done(2, 'get', 'a', '--consistency', 'stale'), 'one\n');
   await done(3, 'member', 'remove', '2');
   assert.equal(await idsAt(3), [3]);
   await done(3, 'put', 'a', 'two');

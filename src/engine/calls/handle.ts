@@ -82,6 +82,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
       {
         onLeader: (shard, replica) => this.tell('leader', { shard, replica, node: topology.nodeIds[replica] ?? 0 }),
         onGroupError: (shard, replica, error) => this.onGroupError(shard, replica, error),
+        onRemoved: (shard) => setImmediate(() => this.#failShard(shard)),
         slot: (replica, group) => this.slot(replica, group),
       },
       topology,
@@ -196,8 +197,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     if (this.#closing !== undefined) return closed();
     try {
       const group = this.shardOf(key);
-      const refusal =
-        (command && this.versionRefusalOf(command)) ?? this.router.refusalFor(group, kind !== LANE_WRITES, command);
+      const refusal = (command && this.versionRefusalOf(command)) ?? this.router.refusalFor(group, kind, command);
       if (refusal !== undefined) return refusal;
       const proposals = this.#tables[kind]?.[group];
       // Its session may have ended while nobody looked.
@@ -240,8 +240,8 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     this.lanes.end(lane);
   }
 
-  failureOf(shard: number): SynodError | undefined {
-    return this.#closing === undefined ? this.router.failureOf(shard) : closed();
+  failureOf(shard: number, kind?: number): SynodError | undefined {
+    return this.#closing === undefined ? this.router.failureOf(shard, kind) : closed();
   }
 
   growthRefusalOf(shard: number, command?: Uint8Array): SynodError | undefined {
@@ -294,10 +294,10 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   }
 
   #failShard(shard: number): void {
-    const failure = this.router.failureOf(shard);
-    if (failure === undefined) return;
-    for (const one of this.#active)
-      if (one.lane.shard === shard) one.fail(one.lane.isReads ? failure : publishedBefore(failure), failure);
+    for (const one of this.#active) {
+      const failure = one.lane.shard === shard ? this.router.failureOf(shard, one.lane.kind) : undefined;
+      if (failure !== undefined) one.fail(one.lane.isReads ? failure : publishedBefore(failure), failure);
+    }
   }
 
   // --- the end ------------------------------------------------------------------------------------------------------

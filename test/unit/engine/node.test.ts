@@ -6,7 +6,14 @@ import { SynodError } from '../../../src/base/errors.ts';
 import { SessionTable } from '../../../src/group/session-table.ts';
 import { LaneTap } from '../../../src/lane/lane-tap.ts';
 import { encodeUpgrade } from '../../../src/machines/kv-requests.ts';
-import { GROUP_ERROR_LOG, LANE_NONCE_WORD, ROLE_FOLLOWER, ROLE_LEADER } from '../../../src/memory/descriptor.ts';
+import {
+  CLIENT_NEWS_WORD,
+  GROUP_ERROR_LOG,
+  LANE_NONCE_WORD,
+  ROLE_FOLLOWER,
+  ROLE_LEADER,
+  ROLE_REMOVED,
+} from '../../../src/memory/descriptor.ts';
 import type { ControlMessage } from '../../../src/runtime/worker-data.ts';
 import { LinkStatusWriter } from '../../../src/transport/link-status.ts';
 import { FakeNode } from './fake-node.ts';
@@ -62,6 +69,22 @@ test('a command that needs all nodes at this version is refused while one is not
       assert.is(await codeOf(node.propose('a', command)), 'ERR_SYNOD_UPGRADING');
       assert.is(await codeOf(node.tryPropose('a', command) as Promise<unknown>), 'ERR_SYNOD_UPGRADING');
     }
+  }));
+
+test('a node that was removed lets no call wait that needs the members', () =>
+  run(async ({ node, statuses, memory }) => {
+    const patient = { timeout: 60_000 };
+    const command = Uint8Array.of(1);
+    const waiting = [node.propose('a', command, patient), node.read('a', command, patient), node.session(patient)];
+    const stale = node.lane('a', { reads: 'stale' });
+    const lane = node.lane('a');
+    for (const status of statuses) status.setRole(ROLE_REMOVED);
+    Atomics.add(new Int32Array(memory.clientDoorbell), CLIENT_NEWS_WORD, 1);
+    const codes = await Promise.all(waiting.map(codeOf));
+    codes.push(await codeOf(node.propose('b', command, patient)), await codeOf(node.read('b', command, patient)));
+    codes.push(codeThrown(() => lane.poll(() => {}, 1)));
+    assert.equal(codes, Array(6).fill('ERR_SYNOD_NO_LEADER'));
+    assert.ok(stale.claim(1) >= 0 && stale.poll(() => {}, 1) === 0, 'what it has applied can be asked');
   }));
 
 test('ready waits until a leader of every shard is known, and no longer than told', () =>

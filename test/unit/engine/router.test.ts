@@ -9,7 +9,9 @@ import {
   GROUP_ERROR_LOG,
   GROUP_ERROR_MACHINE,
   GROUP_ERROR_NONDETERMINISTIC,
+  LANE_READS,
   LANE_ROUTE_CHANGE_WORD,
+  LANE_WRITES,
   LOG_FULL,
   LOG_SOUND,
   ROLE_FOLLOWER,
@@ -104,8 +106,8 @@ test('where a replica has hardly any memory left, commands that may add to the s
   watched.status(2).setCrowded(true);
   watched.router.check();
   assert.equal(codes(), ['ERR_SYNOD_STATE_FULL', undefined, 'ERR_SYNOD_STATE_FULL']);
-  assert.is(watched.router.refusalFor(0, false, kv.put('a', 'b'))?.code, 'ERR_SYNOD_STATE_FULL');
-  assert.is(watched.router.refusalFor(0, true), undefined, 'reads go on');
+  assert.is(watched.router.refusalFor(0, LANE_WRITES, kv.put('a', 'b'))?.code, 'ERR_SYNOD_STATE_FULL');
+  assert.is(watched.router.refusalFor(0, LANE_READS), undefined, 'reads go on');
   watched.status(2).setCrowded(false);
   watched.router.check();
   assert.equal(codes(), [undefined, undefined, undefined]);
