@@ -34,7 +34,7 @@ import {
 } from '../memory/descriptor.ts';
 
 /** Changes with the functions that the addon exports. */
-const ABI = 11;
+const ABI = 12;
 
 /** Constants that the addon is compiled with: native/generate-layout writes them into its header. */
 export const NATIVE_LAYOUT: Readonly<Record<string, number>> = {
@@ -212,6 +212,8 @@ export interface NativeBinding extends LinkBinding, MachineBinding {
   crc32c(id: number, offset: number, length: number, seed: number): number;
   /** 0 woken, 1 timed out, 2 the word differed. */
   park(id: number, word: number, expected: number, timeoutUs: number): number;
+  /** Looks at the word for so long; one of SPIN_* in addon/spinning-waker. */
+  spin(id: number, word: number, expected: number, spinUs: number): number;
   wake(id: number, word: number, count: number): void;
   /** Monotonic milliseconds into Float64 `index` of the region. */
   clockMs(id: number, index: number): void;

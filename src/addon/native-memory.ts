@@ -13,25 +13,25 @@ import type { NativeBinding } from './native-binding.ts';
 
 /** Parks and wakes on the words of one block through the addon, so that native threads can wake JavaScript ones. */
 export class NativeWaker implements Waker {
-  readonly #binding: NativeBinding;
-  readonly #id: number;
+  protected readonly binding: NativeBinding;
+  protected readonly id: number;
   readonly #words: number;
 
   constructor(binding: NativeBinding, block: SharedArrayBuffer) {
-    this.#binding = binding;
-    this.#id = binding.attach(new Uint8Array(block));
+    this.binding = binding;
+    this.id = binding.attach(new Uint8Array(block));
     this.#words = block.byteLength >> 2;
-    assert(this.#id >= 0, 'the addon takes any shared memory');
+    assert(this.id >= 0, 'the addon takes any shared memory');
   }
 
   park(word: number, expected: number, timeoutUs: number): void {
     assert(word >= 0 && word < this.#words, 'a word to park on lies in its block');
-    this.#binding.park(this.#id, word, expected, timeoutUs);
+    this.binding.park(this.id, word, expected, timeoutUs);
   }
 
   wake(word: number): void {
     assert(word >= 0 && word < this.#words, 'a word to wake lies in its block');
-    this.#binding.wake(this.#id, word, 1);
+    this.binding.wake(this.id, word, 1);
   }
 }
 

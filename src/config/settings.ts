@@ -57,6 +57,9 @@ export interface Setting extends Range {
 }
 
 const LANE_BYTES_MAX = 1 << 28;
+/** The gaps between the steps of a lone command are shorter. */
+const SPIN_US = 300;
+const SPIN_US_MAX = 5000;
 const BATCH_BYTES_MIN = 4096;
 const BATCH_BYTES_MAX = 1 << 19;
 const WORKERS_MAX = 64;
@@ -224,6 +227,12 @@ export const SETTINGS: readonly Setting[] = [
     true,
     yesOrNo(),
     'leaders time the stages of up to 100 commands a second, for status, metrics and dashboard',
+  ),
+  both(
+    'spinUs',
+    SPIN_US,
+    integer(0, SPIN_US_MAX),
+    'microseconds that a worker in use looks for more work before it sleeps, on Linux with the addon; 0 = it sleeps at once',
   ),
   both(
     'lostReplicas',

@@ -47,6 +47,8 @@ export interface CommonConfig {
   compileEarly: boolean;
   /** Leaders time the stages of some commands. */
   timeStages: boolean;
+  /** A worker in use looks for more work so long before it sleeps. */
+  spinUs: number;
   /** The monitor's address, or none. */
   monitorListen: Address | 'off';
   lostReplicas: 'refuse' | 'rejoin';

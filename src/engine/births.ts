@@ -86,6 +86,7 @@ export class Births {
         batchBytesTarget: config.batchBytes,
         windowSlotsMax: config.windowSlots,
         timeStages: config.timeStages,
+        spinUs: config.spinUs,
         payloadBytesMax: config.payloadBytesMax,
       },
     };

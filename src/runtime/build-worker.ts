@@ -4,6 +4,7 @@
  */
 import { loadNative, type NativeBinding } from '../addon/native-binding.ts';
 import { makeNativeBulk, NativeWaker } from '../addon/native-memory.ts';
+import { SpinningWaker } from '../addon/spinning-waker.ts';
 import { loadHostedMachine } from '../group/load-machine.ts';
 import { type LockName, LockPulse } from '../log/lock-pulse.ts';
 import { makePortableBulk } from '../memory/bulk.ts';
@@ -41,6 +42,9 @@ export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): v
   const bulk = binding === undefined ? makePortableBulk(crc32c) : makeNativeBulk(binding);
   const wakerOf = (block: SharedArrayBuffer, kind: WakeKind = 'thread'): Waker =>
     binding === undefined || kind === 'eventLoop' ? new AtomicsWaker(block) : new NativeWaker(binding, block);
+  const { spinUs = 0 } = data.tuning;
+  const ownWaker =
+    binding === undefined || spinUs === 0 ? wakerOf(data.block) : new SpinningWaker(binding, data.block, spinUs);
   const transport = new MemoryTransport(data.peers, wakerOf);
   const clientDoorbell = new Doorbell(data.clientDoorbell, 0, new AtomicsWaker(data.clientDoorbell));
   const ringClient = (): void => void clientDoorbell.ring();
@@ -74,7 +78,7 @@ export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): v
     forwards: data.forwards,
     ports: {
       block: data.block,
-      sleeper: new Sleeper(data.block, WORKER_DOORBELL_WORD, wakerOf(data.block)),
+      sleeper: new Sleeper(data.block, WORKER_DOORBELL_WORD, ownWaker),
       readClock,
       clockMs: clock.ms,
       ringClient,
@@ -84,7 +88,6 @@ export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): v
       },
       tickMs: data.tuning.tickMs,
       pauseMs: (data.tuning.electionTimeoutTicks * data.tuning.tickMs) / 2,
-      idleTurns: 0,
     },
     ready: readyMessage(logs, binding !== undefined),
     addPeer: (peer) => {

@@ -1,5 +1,5 @@
 /**
- * The duty cycle of one worker thread: clock, ticks, control messages, one turn of the host, then spin or park.
+ * The duty cycle of one worker thread: clock, ticks, control messages, one turn of the host, then park.
  *
  *   loop │ clock → control? → host.doWork → ticks due? → ring the client? → idle: park on the doorbell until the next tick
  *        │                                                              all groups rest: park for many ticks, and pass them together
@@ -29,8 +29,6 @@ export interface AgentPorts {
   tickMs: number;
   /** Ticks that come so late are a pause. */
   pauseMs: number;
-  /** Turns without work before the thread parks. */
-  idleTurns: number;
 }
 
 /** Ticks made up for after a stall at most: a thread that was stopped must not campaign on the strength of its own pause. */
@@ -55,12 +53,7 @@ export class GroupAgent {
     const ports = this.#ports;
     ports.readClock();
     this.#nextTickMs[0] = ports.clockMs[0] + ports.tickMs;
-    let idle = 0;
-    while (Atomics.load(this.#words, WORKER_STOP_WORD) === 0) {
-      const work = this.turn();
-      idle = work > 0 ? 0 : idle + 1;
-      if (idle > ports.idleTurns) this.#park();
-    }
+    while (Atomics.load(this.#words, WORKER_STOP_WORD) === 0) if (this.turn() === 0) this.#park();
   }
 
   /** One turn; returns the work done. */

@@ -122,6 +122,7 @@ export interface Tuning {
   windowSlotsMax: number;
   payloadBytesMax: number;
   timeStages?: boolean;
+  spinUs?: number;
 }
 
 /** Coordinator → worker, on the control port; announced by WORKER_CONTROL_WORD. */

@@ -67,7 +67,6 @@ function make() {
     report: () => calls.push('report'),
     tickMs: TICK_MS,
     pauseMs: 200,
-    idleTurns: 0,
   });
   const stop = (): void => void Atomics.store(words, WORKER_STOP_WORD, 1);
   /** Calls made by one turn at `ms`. */
