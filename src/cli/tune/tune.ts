@@ -153,11 +153,17 @@ function lineOf({ shards, workers, windowSlots, batchBytes, perSecond, p50Ms, p9
   return cellsOf([shards, workers, windowSlots, batchBytes, rate, p50Ms.toFixed(2), p99Ms.toFixed(2)]);
 }
 
-function tell({ best, reasons }: Found, size: Size, { replicas, payload }: Load, keys: number, row?: Row): void {
+function tell(
+  { best, reasons, noisePercent }: Found,
+  size: Size,
+  { replicas, payload }: Load,
+  keys: number,
+  row?: Row,
+): void {
   const gigabytes = (bytes: number): string => `${(bytes / 1e9).toFixed(1)} GB`;
   const device = `${row?.device ?? 'unknown'}${row?.durable === true ? '' : ', not durable'}`;
   console.log(`
-Why (log device ${device}; less than 8 % counts as noise):
+Why (log device ${device}; less than ${noisePercent} % counts as noise):
 ${reasons.map((reason) => `  ${reason}`).join('\n')}
 
 To paste into the configuration. shards cannot be changed later:

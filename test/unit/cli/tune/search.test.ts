@@ -33,4 +33,10 @@ test('a gain within the noise changes nothing', () => {
   assert.equal(run(({ shards }) => (shards === 8 ? 107 : 100)).best, FIRST);
 });
 
+test('where the same settings gave different figures, a change must gain more than that', () => {
+  const rates = [130, 100, 100, 100, 124];
+  const { best, noisePercent } = run(() => rates.shift() as number);
+  assert.equal([best, noisePercent, rates], [FIRST, 30, []]);
+});
+
 test.run();
