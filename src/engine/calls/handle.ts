@@ -197,7 +197,8 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     if (this.#closing !== undefined) return closed();
     try {
       const group = this.shardOf(key);
-      const refusal = (command && this.versionRefusalOf(command)) ?? this.router.refusalFor(group, kind, command);
+      const tooNew = command === undefined ? undefined : this.versionRefusalOf(command);
+      const refusal = tooNew ?? this.router.refusalFor(group, kind, command);
       if (refusal !== undefined) return refusal;
       const proposals = this.#tables[kind]?.[group];
       // Its session may have ended while nobody looked.

@@ -71,6 +71,14 @@ test('a command that needs all nodes at this version is refused while one is not
     }
   }));
 
+test('what is no command gets a typed error, however empty it is', () =>
+  run(async ({ node }) => {
+    for (const command of ['', 0, false, null, undefined, 'text'] as unknown as Uint8Array[]) {
+      assert.is(await codeOf(node.propose('a', command)), 'ERR_SYNOD_CONFIG');
+      assert.is(await codeOf(node.tryPropose('a', command) as Promise<unknown>), 'ERR_SYNOD_CONFIG');
+    }
+  }));
+
 test('a node that was removed lets no call wait that needs the members', () =>
   run(async ({ node, statuses, memory }) => {
     const patient = { timeout: 60_000 };
