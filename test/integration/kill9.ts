@@ -82,7 +82,9 @@ class KillLoop {
 
   /** One life of the child, ended by a kill after so many acknowledgements, or soon after its begin. */
   async #live(acks = this.#prng.range(1, ACKS_MAX)): Promise<void> {
-    const isEarly = acks > 0 && this.#prng.chance(EARLY_CHANCE);
+    // A run whose kills all came at the start would have nothing to lose.
+    const needsLoad = this.#report.acknowledged === 0 && this.#report.kills === this.#options.kills - 1;
+    const isEarly = acks > 0 && this.#prng.chance(EARLY_CHANCE) && !needsLoad;
     const earlyMs = this.#prng.range(0, EARLY_MS_MAX);
     const child = this.#spawn();
     const exited = once(child, 'exit');
