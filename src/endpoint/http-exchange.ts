@@ -158,9 +158,10 @@ export class HttpExchange {
     this.answer(status, 'application/json', `${JSON.stringify(content)}\n`);
   }
 
-  /** Tells what went wrong in the form of a SynodError. */
-  fail(error: unknown, status = describe(error).status): number {
-    const { code, message, retryable } = describe(error);
+  /** Tells what went wrong in the form of a SynodError; with `ownStatus` where a route has another one for it. */
+  fail(error: unknown, ownStatus?: number): number {
+    const { status: usualStatus, code, message, retryable } = describe(error);
+    const status = ownStatus ?? usualStatus;
     if (!this.#response.headersSent) {
       if (status === 503) this.#response.setHeader('retry-after', '1');
       if (status === 401) this.#response.setHeader('www-authenticate', 'Bearer');

@@ -76,15 +76,6 @@ test('keys of two shards are told at the first that does not belong', async () =
   assert.is(await codeOf(mixed), 'ERR_SYNOD_CROSS_SHARD');
 });
 
-const codeOfRun = async (run: () => Promise<unknown>): Promise<string> => {
-  try {
-    await run();
-    return 'none';
-  } catch (error) {
-    return (error as { code: string }).code;
-  }
-};
-
 test('attempts are counted, and end with the loop', async () => {
   const seen: number[] = [];
   for await (const attempt of attempts()) if (seen.push(attempt) === 3) break;
@@ -95,8 +86,8 @@ test('they end when the time is over, or when the caller says so', async () => {
   const all = async (options: Parameters<typeof attempts>[0]): Promise<void> => {
     for await (const _attempt of attempts(options));
   };
-  assert.is(await codeOfRun(() => all({ timeout: 5 })), 'ERR_SYNOD_TIMEOUT');
-  assert.is(await codeOfRun(() => all({ signal: AbortSignal.abort() })), 'ERR_SYNOD_ABORTED');
+  assert.is(await codeOf(all({ timeout: 5 })), 'ERR_SYNOD_TIMEOUT');
+  assert.is(await codeOf(all({ signal: AbortSignal.abort() })), 'ERR_SYNOD_ABORTED');
 });
 
 test.run();

@@ -53,7 +53,7 @@ class NotedMix implements LoadMix {
 }
 
 const test = suite<{ lane: NotedLane; mix: NotedMix; ledger: IssuedLedger; latency: Histogram; client: LoadClient }>(
-  'demo client',
+  'cli/load/load-client',
 );
 
 test.before.each((context) => {
