@@ -3,12 +3,12 @@
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import type { ClusterStatus } from '../src/api/status.ts';
 import { assert } from '../src/base/assert.ts';
 import type { Histogram } from '../src/base/histogram.ts';
 import { CommandTable, type PromiseCommands } from '../src/cli/load/command-table.ts';
 import { awaitAnswers, completedBy, drive, makeClients, pollAll, refusedBy, yieldLoop } from '../src/cli/load/drive.ts';
 import type { LoadClient } from '../src/cli/load/load-client.ts';
-import type { ClusterStatus } from '../src/engine/status.ts';
 import { type Cluster, openCluster } from '../src/index.ts';
 import { groupOfKey } from '../src/lane/routing.ts';
 import { CountingMix } from './counting-mix.ts';

@@ -2,7 +2,7 @@
  * What an engine case reports beside its rate: conditions, leaders, bytes on the log, flush size, allocation inside the
  * workers, and the ratio to what the machine could do at most, measured in the same case.
  */
-import { STAGE_NAMES, type WorkerStatus } from '../src/engine/status.ts';
+import { STAGE_NAMES, type WorkerStatus } from '../src/api/status.ts';
 import { LOG_BLOCK_BYTES } from '../src/limits.ts';
 import type { EngineCluster } from './engine-cluster.ts';
 import { measureRawLog, measureRawRing } from './limits.bench.ts';

@@ -3,9 +3,9 @@
  * state, image and memory are alike.
  */
 import { join } from 'node:path';
+import type { SnapshotStatus } from '../src/api/status.ts';
 import { assert } from '../src/base/assert.ts';
 import type { Histogram } from '../src/base/histogram.ts';
-import type { SnapshotStatus } from '../src/engine/status.ts';
 import { type Cluster, kv, openCluster } from '../src/index.ts';
 import type { Settings } from './flags.ts';
 import { PromiseLoad } from './promise-load.ts';

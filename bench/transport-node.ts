@@ -11,8 +11,9 @@ import { ACCEPT, HEARTBEAT } from '../src/paxos/message.ts';
 import { type BuiltTransport, buildTransport } from '../src/transport/build-transport.ts';
 import { createLinkStatus, readLinkStatus } from '../src/transport/link-status.ts';
 import { MemoryTransport } from '../src/transport/memory-transport.ts';
+import type { TlsFiles } from '../src/transport/tls-checks.ts';
 import type { FrameHandler } from '../src/transport/transport.ts';
-import type { TlsFiles, TransportData } from '../src/transport/transport-data.ts';
+import type { TransportData } from '../src/transport/transport-data.ts';
 import {
   FRAME_HEADER_BYTES,
   FRAME_TYPE_WORD,

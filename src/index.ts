@@ -1,4 +1,16 @@
 /** The public API of synod; re-exports only. */
+
+export type { EngineEvents, WorkerAllocation } from './api/events.ts';
+export type {
+  ClusterStatus,
+  LinkStatus,
+  MemberStatus,
+  NodeShardStatus,
+  NodeStatus,
+  ReplicaStatus,
+  ShardStatus,
+  WorkerStatus,
+} from './api/status.ts';
 export { type Restored, type RestoreOptions, restore } from './backup/restore-backup.ts';
 export type { BackupOptions, BackupProgress } from './backup/take-backup.ts';
 export { ERROR_CODES, type ErrorCode, SynodError } from './base/errors.ts';
@@ -22,23 +34,12 @@ export type { CallTrace } from './engine/calls/call-meter.ts';
 export { openPort, type ThreadHandle } from './engine/calls/thread-handle.ts';
 export { Cluster } from './engine/cluster.ts';
 export { Engine } from './engine/engine.ts';
-export type { EngineEvents, WorkerAllocation } from './engine/engine-parts.ts';
 export type { Inspection } from './engine/inspections.ts';
-export type { MemberStatus } from './engine/membership.ts';
 export { type MetricsRegistry, registerMetrics } from './engine/metrics-registry.ts';
 export { Node } from './engine/node.ts';
 export type { ChangeOptions, MembersWanted } from './engine/node-members.ts';
 export { openCluster } from './engine/open-cluster.ts';
 export { openNode } from './engine/open-node.ts';
-export type {
-  ClusterStatus,
-  LinkStatus,
-  NodeShardStatus,
-  NodeStatus,
-  ReplicaStatus,
-  ShardStatus,
-  WorkerStatus,
-} from './engine/status.ts';
 export type {
   Command,
   CommandBatch,
@@ -50,8 +51,7 @@ export type {
 } from './group/state-machine.ts';
 export { Lane } from './lane/lane.ts';
 export type { OnCompleted } from './lane/lane-client.ts';
-export type { Consistency, LaneOptions, ReadOptions, SessionOptions } from './lane/options.ts';
-export type { ProposeOptions } from './lane/proposals.ts';
+export type { Consistency, LaneOptions, ProposeOptions, ReadOptions, SessionOptions } from './lane/options.ts';
 export { Session } from './lane/session.ts';
 export { bytes, type Codec, json, type Schema, text } from './store/codecs.ts';
 export { kv, type StoreOptions } from './store/open-store.ts';

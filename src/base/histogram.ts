@@ -101,3 +101,11 @@ function middleOf(bucket: number): number {
   const low = VALUE_MIN * 2 ** Math.floor(bucket / perOctave);
   return low * (1 + ((bucket % perOctave) + 0.5) / perOctave);
 }
+
+/** Of all commands that were timed. `within[i]` of them took at most `boundsMs[i]`. */
+export interface StageHistogram {
+  boundsMs: number[];
+  within: number[];
+  count: number;
+  sumMs: number;
+}

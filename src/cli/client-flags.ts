@@ -2,7 +2,7 @@
  * Flags of the commands that talk to a running node, and how their help is put together.
  */
 import { readFileSync } from 'node:fs';
-import { EXIT_CODES } from './exit-codes.ts';
+import { EXIT_CODES, EXIT_OK } from './exit-codes.ts';
 import { anyText, describeFlags, FlagError, type FlagSetting, type FlagValues, integerIn } from './flags.ts';
 import { HttpClient, type HttpClientOptions } from './http-client.ts';
 import { withProgress } from './progress.ts';
@@ -102,4 +102,9 @@ export function commandHelp({ usage, summary, details = [], examples, flags, exi
 
 export function exampleLines(examples: readonly string[]): string[] {
   return [examples.length === 1 ? 'Example:' : 'Examples:', ...examples.map((example) => `  ${example}`)];
+}
+
+export function printHelp(of: CommandHelp): number {
+  console.log(commandHelp(of));
+  return EXIT_OK;
 }

@@ -22,7 +22,7 @@ export const COMMANDS: CommandTable = {
   read: { summary: 'asks any machine', load: async () => (await import('./propose.ts')).runRead },
   transfer: {
     summary: 'hands a shard to another node',
-    load: async () => (await import('./operations.ts')).runTransfer,
+    load: async () => (await import('./commands/transfer.ts')).runTransfer,
   },
   member: {
     summary: 'lists, adds, removes and replaces members',

@@ -43,3 +43,5 @@ export function describeError(error: unknown, isJson: boolean): string {
   if (error instanceof FlagError) return `synod: ${message}`;
   return error instanceof Error && error.stack !== undefined ? error.stack : message;
 }
+
+export const REQUEST_EXITS = [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY, EXIT_UNKNOWN];

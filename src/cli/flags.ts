@@ -174,3 +174,9 @@ export function oneOf(choices: readonly string[]): SettingBody {
 export function anyText(allowed: string): SettingBody {
   return { allowed, parse: (text) => (text === '' ? undefined : text) };
 }
+
+export function parseIndex(name: string, word: string | undefined, max: number): number {
+  const value = integerIn(0, max).parse?.(word ?? '');
+  if (typeof value === 'number') return value;
+  throw new FlagError(name, `'${word}' is out of range; allowed is 0 to ${max}`);
+}

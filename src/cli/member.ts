@@ -4,11 +4,10 @@
  *   status of a node ─▶ the members with one change ─▶ POST /members ─▶ asked for its status until they hold
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import type { MemberStatus, NodeStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
 import { evenWarning, FIRST_EPOCH } from '../base/member-set.ts';
 import { checkMembers, formatMember, type Member } from '../config/index.ts';
-import type { MemberStatus } from '../engine/membership.ts';
-import type { NodeStatus } from '../engine/status.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp } from './client-flags.ts';
 import { type CommandTable, dispatch } from './dispatch.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_UNKNOWN, EXIT_USAGE } from './exit-codes.ts';

@@ -1,6 +1,7 @@
 /** A running node as `synod top` and `synod status` judge it: by what its monitor saw, or by its status where it has none. */
+
+import type { ClusterStatus, NodeStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
-import type { ClusterStatus, NodeStatus } from '../engine/status.ts';
 import { Monitor, type Observation } from '../monitor/monitor.ts';
 import { observeOverview, observeStatus } from '../monitor/observe.ts';
 import type { Overview } from '../monitor/overview.ts';

@@ -1,8 +1,9 @@
 /**
  * `synod status`: what a running node knows of itself and its cluster; also its metrics, and whether it is ready.
  */
+
+import type { ClusterStatus, NodeStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
-import type { ClusterStatus, NodeStatus } from '../engine/status.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp } from './client-flags.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from './exit-codes.ts';
 import { type FlagSetting, numberIn, parseCall } from './flags.ts';

@@ -1,5 +1,5 @@
 /** One screen of `synod top`: the sentence, what is wrong, the last minutes, who leads what. Text in, text out. */
-import { STAGE_NAMES } from '../engine/status.ts';
+import { STAGE_NAMES } from '../api/status.ts';
 import type { MemberOverview, Overview, PastOverview } from '../monitor/overview.ts';
 
 const SIGNS = { ok: '✓', wait: '…', warn: '!', bad: '✕' };

@@ -9,13 +9,11 @@
 
 import { randomBytes } from 'node:crypto';
 import { SynodError } from '../base/errors.ts';
-import type { SessionOptions } from '../lane/options.ts';
-import type { ProposeOptions } from '../lane/proposals.ts';
+import type { ProposeOptions, SessionOptions } from '../lane/options.ts';
 import { SESSION_KEY } from '../lane/routing.ts';
 import { ONCE_KEY, RANGE_REVERSE } from '../machines/kv-layout.ts';
 import { encodeAtomic, encodeOnce, item } from '../machines/kv-requests.ts';
-import { KvCalls } from '../store/host.ts';
-import type { Client } from './client.ts';
+import { type Host, KvCalls } from '../store/host.ts';
 
 const TOKEN = /^synod-client\.([0-9a-f]{16})\.([\w-]+)$/;
 const NONCE_BYTES = 8;
@@ -147,7 +145,7 @@ export class ClientSession {
 }
 
 /** Opens a session for the shard of `key`; with a `token` the one that it names goes on. */
-export async function openClientSession(client: Client, options: SessionOptions = {}): Promise<ClientSession> {
+export async function openClientSession(client: Host, options: SessionOptions = {}): Promise<ClientSession> {
   const { key = SESSION_KEY, token, timeout } = options;
   const calls = KvCalls.of(client);
   const calling = timeout === undefined ? {} : { timeout };

@@ -3,8 +3,7 @@
  * request may be repeated at any node, by this process or by one that has the token.
  */
 
-import type { SessionOptions } from '../lane/options.ts';
-import type { ProposeOptions } from '../lane/proposals.ts';
+import type { ProposeOptions, SessionOptions } from '../lane/options.ts';
 import { SESSION_KEY } from '../lane/routing.ts';
 
 /** Sends a request until some node answers it. */

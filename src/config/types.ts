@@ -122,3 +122,17 @@ export type NodeOptions = Given<Omit<WithMachineUrl<NodeConfig>, 'members' | 'li
   tls?: Given<TlsFiles> | undefined;
   client?: { listen?: WrittenAddress; insecure?: boolean | undefined; access?: string | undefined } | undefined;
 };
+
+export type EngineConfig = Pick<
+  Config,
+  | 'shards'
+  | 'machine'
+  | 'native'
+  | 'payloadBytesMax'
+  | 'laneBytes'
+  | 'completionBytes'
+  | 'timeoutMs'
+  | 'waitersMax'
+  | 'closeTimeoutMs'
+  | 'logger'
+>;

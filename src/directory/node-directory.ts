@@ -23,10 +23,12 @@ import { lockDirectory } from './directory-lock.ts';
 import {
   FIRST_START,
   FORMAT_CHANGED,
+  type JoinedCluster,
   keyRuleOf,
   MEMBERS_TO_REJOIN,
   type NodeFile,
   NodeHome,
+  type NodeIdentity,
   type OpenedNodeDirectory,
   type SeenPeer,
   SNAPSHOTS,
@@ -38,40 +40,6 @@ import { hasStamp, mintMark } from './stamp.ts';
 const FORMAT = 1;
 /** Random part of an incarnation: a millisecond's many. */
 const INCARNATION_RANDOM = 2 ** 11;
-
-export interface NodeIdentity {
-  directory: string;
-  /** Name of the cluster, and ids of its members: they make the cluster id. */
-  cluster: string;
-  id: number;
-  memberIds: readonly number[];
-  shards: number;
-  /** Logs of a directory that is made now. */
-  workers: number;
-  bootstrap: boolean;
-  lostReplicas: 'refuse' | 'rejoin';
-  /** Noted for tools that work on the directory while nobody runs: the state machine, and where the members listen, by id. */
-  machine?: string;
-  addresses?: Readonly<Record<string, string>>;
-  /** What the members said of the cluster that a new directory joins. */
-  joined?: JoinedCluster | undefined;
-}
-
-/** What all nodes of a cluster agree on for ever. */
-export interface JoinedCluster {
-  clusterId: number;
-  /** Of the first epoch: with the name they make the cluster id. */
-  memberIds: readonly number[];
-  shards: number;
-  /** Undefined where they have not agreed yet. */
-  routesByTag?: boolean;
-  /** Its name, where its id does not follow from that: it began with a restored state. */
-  givenName?: string;
-  /** This node is a member already, and lost everything: 'founder' where the members are those of the first epoch. */
-  isBack?: 'founder' | 'member';
-  /** Its members, for one of them that is back. */
-  set?: MemberSet;
-}
 
 /** The same for all nodes of a cluster, and for no other name or set of members. */
 export function clusterIdOf(cluster: string, memberIds: readonly number[]): number {

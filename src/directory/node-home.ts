@@ -349,3 +349,37 @@ function doubtOf({ copy, isInDoubt, isRefuted }: MemberStamp, nodeId: number): s
   if (isRefuted) return `the disk of node ${nodeId} had gone back, and others knew later answers of it`;
   return isInDoubt ? FIRST_START : '';
 }
+
+export interface NodeIdentity {
+  directory: string;
+  /** Name of the cluster, and ids of its members: they make the cluster id. */
+  cluster: string;
+  id: number;
+  memberIds: readonly number[];
+  shards: number;
+  /** Logs of a directory that is made now. */
+  workers: number;
+  bootstrap: boolean;
+  lostReplicas: 'refuse' | 'rejoin';
+  /** Noted for tools that work on the directory while nobody runs: the state machine, and where the members listen, by id. */
+  machine?: string;
+  addresses?: Readonly<Record<string, string>>;
+  /** What the members said of the cluster that a new directory joins. */
+  joined?: JoinedCluster | undefined;
+}
+
+/** What all nodes of a cluster agree on for ever. */
+export interface JoinedCluster {
+  clusterId: number;
+  /** Of the first epoch: with the name they make the cluster id. */
+  memberIds: readonly number[];
+  shards: number;
+  /** Undefined where they have not agreed yet. */
+  routesByTag?: boolean;
+  /** Its name, where its id does not follow from that: it began with a restored state. */
+  givenName?: string;
+  /** This node is a member already, and lost everything: 'founder' where the members are those of the first epoch. */
+  isBack?: 'founder' | 'member';
+  /** Its members, for one of them that is back. */
+  set?: MemberSet;
+}

@@ -11,8 +11,7 @@ import { createHash } from 'node:crypto';
 import { copyFileSync, existsSync, linkSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { makeDirectory, mismatch, readJson, syncDirectory, syncFile, writeDurably } from './directory-files.ts';
-import type { NodeIdentity } from './node-directory.ts';
-import type { NodeFile } from './node-home.ts';
+import type { NodeFile, NodeIdentity } from './node-home.ts';
 
 const FILE = 'restored.json';
 const ORIGIN = 'origin.json';

@@ -8,11 +8,10 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { SynodError } from '../base/errors.ts';
-import type { SessionOptions } from '../lane/options.ts';
-import type { Session } from '../lane/session.ts';
+import type { SessionHandle, SessionOptions } from '../lane/options.ts';
 import { LANES_PER_GROUP_MAX, SESSION_EXPIRY_MS, SESSIONS_MAX } from '../limits.ts';
 
-export type OpenSession = (options: SessionOptions) => Promise<Session>;
+export type OpenSession = (options: SessionOptions) => Promise<SessionHandle>;
 
 export interface NumberedCommand {
   number: number;
@@ -29,7 +28,7 @@ export interface SessionState {
 /** What this node has of one session. It does one thing at a time. */
 interface Seat {
   isBusy: boolean;
-  session?: Session | undefined;
+  session?: SessionHandle | undefined;
   last?: { number: number; digest: string; reply: Promise<Uint8Array> };
 }
 
@@ -125,7 +124,7 @@ export class HttpSessions {
   async #send(token: string, seat: Seat, request: NumberedCommand, timeout: number): Promise<Uint8Array> {
     const { number, command, checkShard } = request;
     const isNext = seat.session?.lastNumber === number - 1;
-    const session = isNext ? (seat.session as Session) : await this.#attach(seat, { token, timeout: RESUME_MS });
+    const session = isNext ? (seat.session as SessionHandle) : await this.#attach(seat, { token, timeout: RESUME_MS });
     const next = session.lastNumber + 1;
     if (number < next) throw appliedBefore(number);
     if (number > next) throw new SynodError('ERR_SYNOD_CONFIG', `number: ${number} leaves a gap; the next is ${next}.`);
@@ -155,7 +154,7 @@ export class HttpSessions {
     }
   }
 
-  async #attach(seat: Seat, options: SessionOptions): Promise<Session> {
+  async #attach(seat: Seat, options: SessionOptions): Promise<SessionHandle> {
     letGo(seat);
     seat.session = await this.#open(options);
     if (this.#isClosed) seat.session.detach();

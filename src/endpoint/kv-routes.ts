@@ -12,13 +12,13 @@ import type { ServerResponse } from 'node:http';
 import { SynodError } from '../base/errors.ts';
 import type { ReadOptions } from '../lane/options.ts';
 import type { Routing } from '../lane/routing.ts';
+import type { ClientTarget, RouteContext } from '../server/http/context.ts';
 import { bytes } from '../store/codecs.ts';
 import { Feeds } from '../store/feeds.ts';
 import { type ByteHost, keysOfShards } from '../store/host.ts';
 import { kv } from '../store/open-store.ts';
 import { TTL_MS_MAX } from '../store/operations.ts';
 import type { Expected } from '../store/types.ts';
-import type { ClientTarget, RouteContext } from './endpoint-routes.ts';
 import { HttpError, type HttpExchange } from './http-exchange.ts';
 
 export const KV_PATH = '/kv/';

@@ -4,10 +4,10 @@
  */
 import { isLoopback, type NodeConfig, readAccessFile } from '../config/index.ts';
 import { keyOfKvCommand } from '../machines/kv-commands.ts';
+import type { ClientTarget } from '../server/http/context.ts';
 import { versionOf } from '../transport/tls-material.ts';
 import { Access } from './access.ts';
 import { ClientEndpoint } from './client-endpoint.ts';
-import type { ClientTarget } from './endpoint-routes.ts';
 import { loadNodeTls } from './node-tls.ts';
 
 const FILES_CHECK_MS = 2000;

@@ -7,7 +7,7 @@
  *   POST /session/close?token=
  */
 import { type ErrorCode, SynodError } from '../base/errors.ts';
-import type { RouteContext } from './endpoint-routes.ts';
+import type { RouteContext } from '../server/http/context.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import { knownRouting } from './kv-routes.ts';
 

@@ -2,17 +2,17 @@
  * A cluster in one process: every replica of every group lives here. The user's handle, made by `openCluster`.
  */
 
+import type { ClusterStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
 import type { Config } from '../config/index.ts';
 import { renderMetrics, samplesOf } from '../endpoint/metrics.ts';
 import { checkBytes } from '../lane/call-check.ts';
 import { closed } from '../lane/engine-errors.ts';
-import { BackedEngine } from './backed-engine.ts';
-import type { EngineParts } from './engine-parts.ts';
+import { Engine, type EngineParts } from './engine.ts';
 import type { Inspection } from './inspections.ts';
-import { type ClusterStatus, describeCluster } from './status.ts';
+import { describeCluster } from './status.ts';
 
-export class Cluster extends BackedEngine {
+export class Cluster extends Engine {
   readonly #config: Config;
   readonly #links: EngineParts['memory']['innerLinks'];
 

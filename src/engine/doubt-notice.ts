@@ -2,8 +2,9 @@
  * Tells the user why a node does not vote yet, for whom it waits, and the way out. Again and again: a cluster that stands still must not look like one that
  * is about to begin, and a log that cannot be given back fills the disk in silence.
  */
+
+import type { LinkStatus, NodeShardStatus } from '../api/status.ts';
 import type { OpenedNodeDirectory } from '../directory/node-home.ts';
-import type { LinkStatus, NodeShardStatus } from './status.ts';
 
 const NOTICE_MS = 10_000;
 

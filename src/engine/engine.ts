@@ -2,21 +2,31 @@
  * What the handles of a cluster in one process (cluster.ts) and of one node of several (node.ts) have in common beyond their calls (handle.ts):
  * the workers of the process, what these report, and the application's other threads.
  */
+
+import type { Writable } from 'node:stream';
 import type { MessagePort } from 'node:worker_threads';
-import type { SynodError } from '../base/errors.ts';
+import type { WorkerAllocation } from '../api/events.ts';
+import type { ImageShelf } from '../backup/image-shelf.ts';
+import { type LiveBackupPort, liveBackupSource } from '../backup/live-source.ts';
+import { type BackupOptions, takeBackup } from '../backup/take-backup.ts';
+import { writeBackup } from '../backup/write-backup.ts';
+import { SynodError } from '../base/errors.ts';
 import type { GroupId } from '../base/types.ts';
+import type { EngineConfig } from '../config/types.ts';
 import { closed } from '../lane/engine-errors.ts';
 import type { LaneClient } from '../lane/lane-client.ts';
 import type { Routing } from '../lane/routing.ts';
+import { VOTE_PAYLOAD_MAX } from '../limits.ts';
 import { encodeUpgrade } from '../machines/kv-requests.ts';
+import type { MonitorPart } from '../monitor/monitor.ts';
 import type { LaneData, WorkerMessage } from '../runtime/worker-data.ts';
 import { Handle } from './calls/handle.ts';
 import { type ThreadBirth, ThreadDesk } from './calls/thread-desk.ts';
-import type { EngineConfig, EngineParts, WorkerAllocation } from './engine-parts.ts';
 import { Allocations, type Inspection, Inspections } from './inspections.ts';
 import { publishHandle } from './lifecycle.ts';
+import type { Topology } from './placement.ts';
+import type { SharedMemory } from './shared-memory.ts';
 import type { Supervisor, WorkerSlot } from './supervisor.ts';
-import type { MonitorPart } from './watching.ts';
 
 const MONITOR_CLOSE_MS = 500;
 
@@ -25,6 +35,7 @@ export class Engine<_Router = unknown> extends Handle {
   /** The dashboard, probes and metrics, where `monitorListen` asks for them. */
   monitor: MonitorPart | undefined;
   protected readonly workers: Supervisor;
+  readonly #parts: EngineParts;
   readonly #config: EngineConfig;
   readonly #memory: EngineParts['memory'];
   readonly #release: () => void;
@@ -32,9 +43,11 @@ export class Engine<_Router = unknown> extends Handle {
   readonly #allocations = new Allocations();
   readonly #threads: ThreadDesk;
 
-  constructor({ config, topology, routing, memory, makeWorkers, release }: EngineParts) {
+  constructor(parts: EngineParts) {
+    const { config, topology, routing, memory, makeWorkers, release } = parts;
     const { status, clientDoorbell } = memory;
     super({ config, topology, routing, status, clientDoorbell, news: clientDoorbell });
+    this.#parts = parts;
     this.#config = config;
     this.#memory = memory;
     this.#release = release;
@@ -202,6 +215,52 @@ export class Engine<_Router = unknown> extends Handle {
     return this.#allocations.measure(slots, phase, (slot) => slot.post({ kind: 'allocation', phase }));
   }
 
+  /** Writes all shards, each as of one moment after the call, to a file or a stream; resolves to the bytes. `restore` makes a new cluster of them. */
+  backup(target: string | Writable, options?: BackupOptions): Promise<number> {
+    return writeBackup(this.backupParts(options), target);
+  }
+
+  /** The same, piece by piece. */
+  backupParts(options?: BackupOptions): AsyncGenerator<Uint8Array> {
+    return takeBackup(liveBackupSource(this.#backupPort()), options);
+  }
+
+  /**
+   * Attaches a whole number to all votes of this process from now on. Whoever leads a shard sees the last one of each node in `votePayloads`, within a heartbeat, or once a
+   * resting shard is used again.
+   */
+  setVotePayload(payload: number): void {
+    if (!Number.isInteger(payload) || payload < 0 || payload > VOTE_PAYLOAD_MAX)
+      throw new SynodError('ERR_SYNOD_CONFIG', `A vote carries a whole number, 0 to ${VOTE_PAYLOAD_MAX}.`);
+    this.#parts.leading.payload = payload;
+    for (const slot of this.workers.slots) slot.post({ kind: 'payload', payload });
+  }
+
+  /** What the other nodes attached to their votes for a shard, by id; empty where no replica here leads it. */
+  votePayloads(shard: number): Map<number, number> {
+    const leader = this.topology.hosted.indexOf(this.router.leaderOf(shard));
+    if (leader < 0) return new Map();
+    const status = this.router.statusOf(shard, leader);
+    const others = this.topology.nodeIds.map((id, member): [number, number] => [id, status.payloadOf(member)]);
+    return new Map(others.filter(([id], member) => id !== 0 && member !== this.topology.hosted[leader]));
+  }
+
+  #backupPort(): LiveBackupPort {
+    const { config, routing, clusterId, images } = this.#parts;
+    return {
+      clusterId,
+      machine: config.machine,
+      initialRouting: routing,
+      routing: this.routing,
+      images,
+      statusesOf: (shard) => this.topology.hosted.map((_, replica) => this.router.statusOf(shard, replica)),
+      failureOf: (shard) => this.failureOf(shard),
+      snapshot: (shard) => this.snapshotLocal(shard),
+      read: (key, query, options) => this.read(key, query, options),
+      session: (options) => this.session(options),
+    };
+  }
+
   /** What the monitor saw last; undefined where there is none. */
   get overview(): object | undefined {
     return this.monitor?.overview;
@@ -220,4 +279,20 @@ export class Engine<_Router = unknown> extends Handle {
     this.#release();
     publishHandle('closed', this.topology);
   }
+}
+
+export interface EngineParts {
+  config: EngineConfig;
+  topology: Topology;
+  routing: Routing;
+  memory: Pick<SharedMemory, 'status' | 'clientDoorbell' | 'innerLinks'>;
+  /** Makes the workers of this process, which report to the handle; they are started later. */
+  makeWorkers(engine: Engine): Supervisor;
+  clusterId: number;
+  /** What workers learn of leading at their births. */
+  leading: { payload: number };
+  /** Where a replica here keeps the images of a group. */
+  images(replica: number, group: GroupId): ImageShelf;
+  /** The last step of closing. */
+  release(): void;
 }

@@ -2,10 +2,11 @@
  * Queries to one replica's own machine, for audits: asked on the control port, answered there, and settled in any case, also
  * when the worker dies in between.
  */
+
+import type { WorkerAllocation } from '../api/events.ts';
 import { SynodError } from '../base/errors.ts';
 import { REPLY_OK } from '../memory/descriptor.ts';
 import type { WorkerMessage } from '../runtime/worker-data.ts';
-import type { WorkerAllocation } from './engine-parts.ts';
 import type { WorkerSlot } from './supervisor.ts';
 
 /** What a replica's own machine answered, and how far it had applied. */

@@ -12,7 +12,7 @@ import { SynodError } from '../base/errors.ts';
 import { firstMembers, type MemberEntry, type MemberSet } from '../base/member-set.ts';
 import { checkMembers, formatMember, type NodeConfig } from '../config/index.ts';
 import { readJson } from '../directory/directory-files.ts';
-import type { JoinedCluster } from '../directory/node-directory.ts';
+import type { JoinedCluster } from '../directory/node-home.ts';
 import { MEMBERS_TO_REJOIN, type NodeFile, type OpenedNodeDirectory } from '../directory/node-home.ts';
 import { answerQuestions, makeAsk } from '../transport/question/ask-node.ts';
 import type { TlsMaterial } from '../transport/tls-material.ts';

@@ -6,6 +6,8 @@
  *
  * What is wanted stands in the log: whoever leads goes on with it, and every call may be broken off and repeated (M23).
  */
+
+import type { MemberStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
 import { dueSteps, type MemberEntry, type MemberSet, nextMembers, type WantedMember } from '../base/member-set.ts';
 import type { GroupId } from '../base/types.ts';
@@ -17,21 +19,6 @@ const GROUPS_AT_ONCE = 64;
 const ASK_MS = 100;
 /** A leader forgets a wish within this (group/member-change). */
 const WISH_MS = 2000;
-
-/** One member, as `status()` tells. */
-export interface MemberStatus {
-  id: number;
-  /** Where the others reach it. */
-  host: string;
-  port: number;
-  /** False for a standby: it follows, answers `session` and `stale` reads, and counts in no majority. */
-  votes: boolean;
-  /** It follows now, and votes once it has caught up. */
-  isLearning?: boolean;
-  /** While a change is under way and the member answers: shards that have the newest members there, and chosen slots that it lacks. */
-  shardsArrived?: number;
-  slotsBehind?: number;
-}
 
 export interface MembershipPorts {
   /** The members that are known at the start. */

@@ -5,19 +5,19 @@
  *   a group here has learned another set ─▶ membership ─▶ directory ─▶ links of the group workers and the transport worker
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import type { MemberStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
 import { evenWarning, type MemberEntry, type MemberSet, type WantedMember } from '../base/member-set.ts';
 import type { MemberIndex } from '../base/types.ts';
 import { checkMembers, type Member } from '../config/index.ts';
-import type { JoinedCluster } from '../directory/node-directory.ts';
-import type { OpenedNodeDirectory } from '../directory/node-home.ts';
+import type { JoinedCluster, OpenedNodeDirectory } from '../directory/node-home.ts';
 import { patienceOf, refusedOption } from '../lane/call-check.ts';
 import type { ControlMessage, WorkerMessage } from '../runtime/worker-data.ts';
 import type { makeAsk, NoAnswer, NodeAnswer } from '../transport/question/ask-node.ts';
 import type { TransportControl } from '../transport/transport-data.ts';
 import type { Accord } from './members/accord.ts';
 import { ChangeProgress, type Told } from './members/change-progress.ts';
-import { type MemberStatus, Membership } from './membership.ts';
+import { Membership } from './membership.ts';
 import type { Roster } from './roster.ts';
 import type { SharedMemory } from './shared-memory.ts';
 

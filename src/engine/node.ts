@@ -2,8 +2,8 @@
  * One node of several: it holds one replica of every group, and reaches the others through its transport worker. The user's handle,
  * made by `openNode`; the same calls as a cluster's.
  */
-
 import { setTimeout as delay } from 'node:timers/promises';
+import type { LinkStatus, NodeStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
 import type { MemberEntry } from '../base/member-set.ts';
 import type { NodeConfig } from '../config/index.ts';
@@ -11,8 +11,7 @@ import { renderMetrics, samplesOf } from '../endpoint/metrics.ts';
 import { type NodeEndpoint, openNodeEndpoint } from '../endpoint/node-endpoint.ts';
 import { checkBytes } from '../lane/call-check.ts';
 import { closed } from '../lane/engine-errors.ts';
-import type { ReadOptions } from '../lane/options.ts';
-import type { ProposeOptions } from '../lane/proposals.ts';
+import type { ProposeOptions, ReadOptions } from '../lane/options.ts';
 import type { Routing } from '../lane/routing.ts';
 import { HAND_OVER_MS } from '../limits.ts';
 import { ROLE_LEADER, ROLE_REJOINING } from '../memory/descriptor.ts';
@@ -20,13 +19,12 @@ import type { StatusReader } from '../memory/status-block.ts';
 import type { WorkerMessage } from '../runtime/worker-data.ts';
 import { readLinkStatus } from '../transport/link-status.ts';
 import type { TransportControl, TransportMessage } from '../transport/transport-data.ts';
-import { BackedEngine } from './backed-engine.ts';
-import type { EngineParts } from './engine-parts.ts';
+import { Engine, type EngineParts } from './engine.ts';
 import type { Inspection } from './inspections.ts';
 import type { Accord } from './members/accord.ts';
 import type { ChangeOptions, MembersHost, MembersWanted, NodeMembers } from './node-members.ts';
 import type { SharedMemory } from './shared-memory.ts';
-import { describeLinks, describeNode, type LinkStatus, type NodeStatus } from './status.ts';
+import { describeLinks, describeNode } from './status.ts';
 import type { TransportHost, WorkerSlot } from './supervisor.ts';
 
 export interface NodeParts extends EngineParts {
@@ -45,7 +43,7 @@ export interface NodeParts extends EngineParts {
 /** The only replica of the process. */
 const HERE = 0;
 
-export class Node extends BackedEngine {
+export class Node extends Engine {
   readonly #config: NodeConfig;
   readonly #linkStatus: SharedArrayBuffer;
   readonly #transport: TransportHost;

@@ -10,8 +10,7 @@ import { AtomicsWaker } from '../memory/doorbell.ts';
 import { snapshotChecksum } from '../snapshot/snapshot-format.ts';
 import { SnapshotPublisher } from '../snapshot/snapshot-publisher.ts';
 import type { Births } from './births.ts';
-import type { Engine } from './engine.ts';
-import type { EngineParts } from './engine-parts.ts';
+import type { Engine, EngineParts } from './engine.ts';
 import { logsOfWorker, routingOf } from './placement.ts';
 import { Supervisor, type WorkerSlot } from './supervisor.ts';
 

@@ -17,7 +17,8 @@ import { createRing } from '../memory/ring.ts';
 import { createStatusBlock } from '../memory/status-block.ts';
 import { type ImageMemory, makeImageMemory, makeVolatileControl } from '../memory/volatile-memory.ts';
 import { createLinkStatus } from '../transport/link-status.ts';
-import type { PeerLinkData, TransportLink } from '../transport/transport-data.ts';
+import type { PeerLinkData } from '../transport/transport.ts';
+import type { TransportLink } from '../transport/transport-data.ts';
 import { InnerLinks } from './inner-links.ts';
 import { groupsOfLog, logsOfWorker, type Topology } from './placement.ts';
 

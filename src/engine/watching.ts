@@ -5,17 +5,8 @@ import { MemberNews } from '../monitor/member-news.ts';
 import type { MonitorSource } from '../monitor/monitor.ts';
 import { MonitorServer, type MonitorServerOptions, watchFreeSpace } from '../monitor/monitor-server.ts';
 import { certificateEndOf, type Extras, observeCluster, observeNode } from '../monitor/observe.ts';
-import type { Overview } from '../monitor/overview.ts';
 import type { Cluster } from './cluster.ts';
 import type { Node } from './node.ts';
-
-/** A monitor as a handle knows it; it ends with the handle. */
-export interface MonitorPart {
-  readonly url: string;
-  /** The last look. */
-  readonly overview: Overview | undefined;
-  close(withinMs: number): Promise<void>;
-}
 
 export async function watchCluster(cluster: Cluster, config: Config): Promise<void> {
   const extras = extrasOf(cluster, config.directory);

@@ -14,7 +14,16 @@ import { ENTRY_HEADER_BYTES, ENTRY_VALUE_LENGTH_WORD, KIND_EPOCH_MARK, KIND_MARK
 import { Configuration } from '../paxos/configuration.ts';
 import { bytesOfValue, isStopSign } from '../paxos/message.ts';
 import { Quorums } from '../paxos/quorum.ts';
-import type { GroupDriver } from './group-driver.ts';
+import type { Replica } from '../paxos/replica.ts';
+import type { SlotIndex } from './slot-index.ts';
+
+/** The members of the group driver that an epoch transition uses. */
+export interface EpochDriver {
+  readonly replica: Replica;
+  readonly index: SlotIndex;
+  canPropose(valueBytes: number): boolean;
+  propose(offset: number, length: number, isStop?: boolean): Slot;
+}
 
 /** What a set of members means to node `nodeId` at place `self`. */
 export function configurationOf(set: MemberSet, self: MemberIndex, nodeId: NodeId): Configuration {
@@ -28,12 +37,12 @@ export function configurationOf(set: MemberSet, self: MemberIndex, nodeId: NodeI
 }
 
 /** Kind of the records that say the hard state again. */
-export function markKind({ replica }: GroupDriver): number {
+export function markKind({ replica }: EpochDriver): number {
   return replica.state.configuration.epoch === 1 ? KIND_MARK : KIND_EPOCH_MARK;
 }
 
 export class EpochBorder {
-  readonly #driver: GroupDriver;
+  readonly #driver: EpochDriver;
   readonly #onMembers: (set: MemberSet) => void;
   #log: Log = undefined as unknown as Log;
   /** Undefined in the first epoch, whose members stand in no log. */
@@ -43,7 +52,7 @@ export class EpochBorder {
   /** Slots of which recovery found stop-signs. */
   readonly #found: Slot[] = [];
 
-  constructor(driver: GroupDriver, onMembers: (set: MemberSet) => void = () => {}) {
+  constructor(driver: EpochDriver, onMembers: (set: MemberSet) => void = () => {}) {
     this.#driver = driver;
     this.#onMembers = onMembers;
   }

@@ -4,8 +4,9 @@
  */
 import { inspect, types } from 'node:util';
 import { SynodError } from '../base/errors.ts';
+import { LANE_READS, LANE_READS_LEASE, LANE_READS_SESSION, LANE_READS_STALE } from '../memory/descriptor.ts';
 import { tooLarge } from './engine-errors.ts';
-import type { ProposeOptions } from './proposals.ts';
+import type { ProposeOptions } from './options.ts';
 
 /** Why these bytes are no command or query of at most `bytesMax`, or undefined. */
 export function refusalOfBytes(bytes: unknown, bytesMax: number): SynodError | undefined {
@@ -69,4 +70,19 @@ function isTransferred(bytes: Uint8Array): boolean {
 
 function shown(value: unknown): string {
   return inspect(value, { depth: 0, maxStringLength: 40, maxArrayLength: 4, breakLength: Number.POSITIVE_INFINITY });
+}
+
+const KINDS: ReadonlyMap<string, number> = new Map([
+  ['linearizable', LANE_READS],
+  ['lease', LANE_READS_LEASE],
+  ['session', LANE_READS_SESSION],
+  ['stale', LANE_READS_STALE],
+]);
+
+/** Kind of the lane for such reads; linearizable where nothing is said. Throws ERR_SYNOD_CONFIG for another word. */
+export function laneKindOf(consistency: string | undefined): number {
+  if (consistency === undefined) return LANE_READS;
+  const kind = KINDS.get(consistency);
+  if (kind !== undefined) return kind;
+  throw refusedOption('consistency', consistency, [...KINDS.keys()].join(', '));
 }

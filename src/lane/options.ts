@@ -1,31 +1,13 @@
 /**
- * What a read reflects, and the kind of lane that carries such reads.
+ * The options of calls, and the consistency levels of reads.
  *
  *   linearizable   everything acknowledged to anybody before the call; one quorum round per batch of reads
  *   lease          the same while every clock keeps to `clockDriftPpm`; no round while the leader holds its lease
  *   session        at least what this handle wrote and saw
  *   stale          what is applied where it is asked
  */
-import { LANE_READS, LANE_READS_LEASE, LANE_READS_SESSION, LANE_READS_STALE } from '../memory/descriptor.ts';
-import { refusedOption } from './call-check.ts';
-import type { ProposeOptions } from './proposals.ts';
 
 export type Consistency = 'linearizable' | 'lease' | 'session' | 'stale';
-
-const KINDS: ReadonlyMap<string, number> = new Map([
-  ['linearizable', LANE_READS],
-  ['lease', LANE_READS_LEASE],
-  ['session', LANE_READS_SESSION],
-  ['stale', LANE_READS_STALE],
-]);
-
-/** Kind of the lane for such reads; linearizable where nothing is said. Throws ERR_SYNOD_CONFIG for another word. */
-export function laneKindOf(consistency: string | undefined): number {
-  if (consistency === undefined) return LANE_READS;
-  const kind = KINDS.get(consistency);
-  if (kind !== undefined) return kind;
-  throw refusedOption('consistency', consistency, [...KINDS.keys()].join(', '));
-}
 
 /** Options of the calls on a user's handle. */
 export interface ReadOptions extends ProposeOptions {
@@ -45,4 +27,21 @@ export interface SessionOptions {
 export interface LaneOptions {
   /** A lane of such reads instead of one of commands. */
   reads?: Consistency;
+}
+
+export interface ProposeOptions {
+  /** Milliseconds after which to give up; see ERR_SYNOD_TIMEOUT and ERR_SYNOD_OUTCOME_UNKNOWN. */
+  timeout?: number;
+  signal?: AbortSignal;
+}
+
+/** The part of an engine session that servers use. */
+export interface SessionHandle {
+  readonly token: string;
+  readonly shard: number;
+  readonly lastApplied: number;
+  readonly lastNumber: number;
+  propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
+  close(): void;
+  detach(): void;
 }

@@ -10,13 +10,8 @@ import { REPLY_OK, REPLY_SESSIONS_FULL } from '../memory/descriptor.ts';
 import { refusalOfBytes, refusalOfOptions } from './call-check.ts';
 import { expired, replyError, sessionsFull } from './engine-errors.ts';
 import type { LaneClient } from './lane-client.ts';
+import type { ProposeOptions } from './options.ts';
 import { type Settler, Settlers } from './settlers.ts';
-
-export interface ProposeOptions {
-  /** Milliseconds after which to give up; see ERR_SYNOD_TIMEOUT and ERR_SYNOD_OUTCOME_UNKNOWN. */
-  timeout?: number;
-  signal?: AbortSignal;
-}
 
 interface Waiting extends Settler {
   bytes: Uint8Array;

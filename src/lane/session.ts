@@ -8,7 +8,8 @@
 import { SynodError } from '../base/errors.ts';
 import { REPLY_SESSIONS_FULL } from '../memory/descriptor.ts';
 import { sessionsFull } from './engine-errors.ts';
-import type { Proposals, ProposeOptions } from './proposals.ts';
+import type { ProposeOptions } from './options.ts';
+import type { Proposals } from './proposals.ts';
 
 const TOKEN = /^synod-session\.(\d{1,4})\.([0-9a-f]{1,14})$/;
 

@@ -7,6 +7,7 @@
  */
 import { hrtime } from 'node:process';
 import { assert } from '../base/assert.ts';
+import type { StageHistogram } from '../base/histogram.ts';
 import { STAGE_ROWS, STAGES, WORKER_STAGES_WORD, WORKER_STIRS_WORD } from './descriptor.ts';
 
 /** For a stage that nobody timed. */
@@ -17,14 +18,6 @@ const BOUNDS_MS = Float64Array.of(0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 1
 const SUM = BOUNDS_MS.length + 1;
 const HISTOGRAMS = 1 + STAGE_ROWS * STAGES;
 const FIGURES = HISTOGRAMS + STAGES * (SUM + 1);
-
-/** Of all commands that were timed. `within[i]` of them took at most `boundsMs[i]`. */
-export interface StageHistogram {
-  boundsMs: number[];
-  within: number[];
-  count: number;
-  sumMs: number;
-}
 
 /** Milliseconds on a clock that all threads of the process share. */
 export function processMs(): number {

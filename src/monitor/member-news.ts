@@ -6,7 +6,7 @@
  *
  * JSON, because it is little and seldom. What comes from another node is taken field by field: an older or newer one may say less or more.
  */
-import type { NodeStatus } from '../engine/status.ts';
+import type { NodeStatus } from '../api/status.ts';
 import { describeMember, type Member, type Told, unlinkedIds } from './observe.ts';
 import type { LogState, MemberState } from './overview.ts';
 

@@ -7,8 +7,8 @@
 import { statfs } from 'node:fs/promises';
 import type { Address } from '../config/index.ts';
 import { ClientEndpoint } from '../endpoint/client-endpoint.ts';
-import type { ClientTarget } from '../endpoint/endpoint-routes.ts';
 import { nameOf, renderMetrics, type Sample } from '../endpoint/metrics.ts';
+import type { ClientTarget } from '../server/http/context.ts';
 import { EventStreams } from './event-streams.ts';
 import { Monitor, type MonitorSource } from './monitor.ts';
 import { monitorRoutes } from './monitor-routes.ts';

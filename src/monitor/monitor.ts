@@ -153,3 +153,11 @@ function countOf(text: string, letter: string): number {
   for (let at = text.indexOf(letter); at >= 0; at = text.indexOf(letter, at + 1)) count += 1;
   return count;
 }
+
+/** A monitor as a handle knows it; it ends with the handle. */
+export interface MonitorPart {
+  readonly url: string;
+  /** The last look. */
+  readonly overview: Overview | undefined;
+  close(withinMs: number): Promise<void>;
+}

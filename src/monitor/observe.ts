@@ -2,7 +2,7 @@
 
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import type { ClusterStatus, NodeStatus, ReplicaStatus, WorkerStatus } from '../engine/status.ts';
+import type { ClusterStatus, NodeStatus, ReplicaStatus, WorkerStatus } from '../api/status.ts';
 import type { Observation } from './monitor.ts';
 import type { LogState, Overview } from './overview.ts';
 

@@ -12,8 +12,7 @@
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
 import type { Ballot, MemberIndex } from '../base/types.ts';
-import type { LeaseTerms } from './lease.ts';
-import type { ReplicaState } from './replica-state.ts';
+import type { LeaseTerms, ReplicaState } from './replica-state.ts';
 
 const MILLION = 1e6;
 /** Clocks are told in whole milliseconds. */

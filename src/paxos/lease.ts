@@ -11,16 +11,7 @@
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
 import type { MemberIndex } from '../base/types.ts';
 import { MEMBERS_MAX } from '../limits.ts';
-import { LEADER, type ReplicaState } from './replica-state.ts';
-
-export interface LeaseTerms {
-  /** Length of a lease, 0 = none is asked for and none is granted. The same at every member. */
-  leaseMs: number;
-  /** How far the rate of a member's clock may be from real time, in millionths. */
-  driftPpm: number;
-  /** The clock counts while the machine is suspended: without that a member grants leases and asks for none. */
-  countsSuspend: boolean;
-}
+import { LEADER, type LeaseTerms, type ReplicaState } from './replica-state.ts';
 
 export const NO_LEASE: LeaseTerms = { leaseMs: 0, driftPpm: 0, countsSuspend: false };
 

@@ -8,7 +8,6 @@ import type { Prng } from '../base/prng.ts';
 import type { Ballot, MemberIndex, Sequence, Slot, Tick } from '../base/types.ts';
 import { MEMBERS_MAX } from '../limits.ts';
 import type { Configuration } from './configuration.ts';
-import type { LeaseTerms } from './lease.ts';
 import { isStopSign, M_SEQUENCE, M_SLOT, M_VALUE_CRC, M_VALUE_LENGTH } from './message.ts';
 import { Outbox, SEND } from './outbox.ts';
 import { SlotWindow } from './slot-window.ts';
@@ -229,4 +228,13 @@ export class ReplicaState {
   see(ballot: Ballot): void {
     if (ballot > this.seenBallot) this.seenBallot = ballot;
   }
+}
+
+export interface LeaseTerms {
+  /** Length of a lease, 0 = none is asked for and none is granted. The same at every member. */
+  leaseMs: number;
+  /** How far the rate of a member's clock may be from real time, in millionths. */
+  driftPpm: number;
+  /** The clock counts while the machine is suspended: without that a member grants leases and asks for none. */
+  countsSuspend: boolean;
 }

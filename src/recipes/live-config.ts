@@ -1,6 +1,6 @@
 /** Settings that every process sees changing. A process that is cut off goes on with the last that it heard. */
 import { EventEmitter } from 'node:events';
-import type { ProposeOptions } from '../lane/proposals.ts';
+import type { ProposeOptions } from '../lane/options.ts';
 import { type Codec, json } from '../store/codecs.ts';
 import type { Host } from '../store/host.ts';
 import { checkNames } from '../store/known-options.ts';

@@ -6,7 +6,7 @@
  *   taken/<place>  held by its worker         later/<place>  vanishes when the job may be taken         failed/<place>   { id, error }
  */
 import { SynodError } from '../base/errors.ts';
-import type { ProposeOptions } from '../lane/proposals.ts';
+import type { ProposeOptions } from '../lane/options.ts';
 import { type Codec, json } from '../store/codecs.ts';
 import type { Host } from '../store/host.ts';
 import { checkNames, GUARD, HOLD, type Names } from '../store/known-options.ts';

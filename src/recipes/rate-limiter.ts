@@ -1,6 +1,6 @@
 /** So many per time for each key, refilled steadily; counted in log time for all processes together, one command each. */
 import { SynodError } from '../base/errors.ts';
-import type { ProposeOptions } from '../lane/proposals.ts';
+import type { ProposeOptions } from '../lane/options.ts';
 import { KV_OK } from '../machines/kv-commands.ts';
 import { item } from '../machines/kv-requests.ts';
 import { type Host, KvCalls } from '../store/host.ts';

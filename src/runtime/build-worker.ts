@@ -12,7 +12,7 @@ import { CLIENT_NEWS_WORD, logEndIndexOf, WORKER_DOORBELL_WORD } from '../memory
 import { AtomicsWaker, Doorbell, Sleeper, type Waker } from '../memory/doorbell.ts';
 import { snapshotChecksum } from '../snapshot/snapshot-format.ts';
 import { MemoryTransport } from '../transport/memory-transport.ts';
-import type { PeerLinkData, WakeKind } from '../transport/transport-data.ts';
+import type { PeerLinkData, WakeKind } from '../transport/transport.ts';
 import { crc32c } from '../wire/crc32c.ts';
 import { type AgentPorts, CLOCK_INDEX } from './group-agent.ts';
 import { GroupBuilder, type Post, type WorkerClock } from './group-builder.ts';

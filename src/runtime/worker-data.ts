@@ -9,7 +9,7 @@ import type { LockName } from '../log/lock-pulse.ts';
 import type { ImageMemory } from '../memory/volatile-memory.ts';
 import type { PublishTask } from '../snapshot/snapshot-files.ts';
 import type { SharedTurn } from '../snapshot/snapshot-turn.ts';
-import type { PeerLinkData } from '../transport/transport-data.ts';
+import type { PeerLinkData } from '../transport/transport.ts';
 
 /** How one lane reaches this worker: the shared lane block and the completion ring of this replica. */
 export interface LaneData {

@@ -3,10 +3,10 @@ import { SynodError } from '../base/errors.ts';
 import type { ItemResult } from '../machines/kv-answers.ts';
 import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_OK } from '../machines/kv-commands.ts';
 import { type Item, item } from '../machines/kv-requests.ts';
+import type { StoreContext } from './context.ts';
 import type { AnyKey } from './keyspace.ts';
 import { COMMIT, checkNames, PART } from './known-options.ts';
 import { attach, checkOf, checkTtl, notANumber, putOf, sameShard } from './operations.ts';
-import type { StoreHandle } from './store-handle.ts';
 import type { Expected, GuardOptions, Lease, Named, PutOptions } from './types.ts';
 
 interface Operation {
@@ -20,12 +20,12 @@ interface Operation {
 const decoder = new TextDecoder();
 
 export class AtomicChain {
-  readonly #store: StoreHandle;
+  readonly #store: StoreContext;
   readonly #checks: Operation[] = [];
   readonly #operations: Operation[] = [];
   #others: Operation[] = [];
 
-  constructor(store: StoreHandle) {
+  constructor(store: StoreContext) {
     this.#store = store;
   }
 

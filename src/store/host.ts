@@ -5,8 +5,7 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { SynodError } from '../base/errors.ts';
-import type { ReadOptions } from '../lane/options.ts';
-import type { ProposeOptions } from '../lane/proposals.ts';
+import type { ProposeOptions, ReadOptions } from '../lane/options.ts';
 import { keysOfShards, type Routing, shardOf } from '../lane/routing.ts';
 import {
   type AtomicAnswer,

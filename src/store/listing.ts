@@ -4,22 +4,21 @@
  *   shard 0   a d f │ …        ─▶ a b c d …
  *   shard 1   b c g │ …
  */
-import type { ReadOptions } from '../lane/options.ts';
-import type { ProposeOptions } from '../lane/proposals.ts';
+import type { ProposeOptions, ReadOptions } from '../lane/options.ts';
 import type { RangePage } from '../machines/kv-answers.ts';
 import { RANGE_COUNT, RANGE_REVERSE } from '../machines/kv-layout.ts';
 import { item } from '../machines/kv-requests.ts';
 import { text } from './codecs.ts';
+import type { StoreContext } from './context.ts';
 import { keysOfShards } from './host.ts';
 import type { AnyKey, KeyRange } from './keyspace.ts';
-import type { StoreHandle } from './store-handle.ts';
 import type { KeyedEntry, Keys, ListOptions } from './types.ts';
 
 /** Asked of each shard where the caller says how many it wants. */
 const LIMIT_MAX = 2 ** 31 - 1;
 
 /** A key of each shard that may have some of the keys. */
-export async function routesOf(store: StoreHandle, keys: Keys<AnyKey>): Promise<string[]> {
+export async function routesOf(store: StoreContext, keys: Keys<AnyKey>): Promise<string[]> {
   const routing = await store.calls.host.routing;
   const only = store.keys.onlyRoute(keys, routing);
   return only === undefined ? keysOfShards(routing) : [only];
@@ -44,14 +43,14 @@ const isEmpty = ({ from, to }: KeyRange): boolean => to.length > 0 && Buffer.com
 
 /** Entries of one shard, page by page. */
 class Pages {
-  readonly #store: StoreHandle;
+  readonly #store: StoreContext;
   readonly #route: string;
   readonly #options: ListOptions<AnyKey>;
   /** What is left, the range of the page at hand included. */
   #ranges: readonly KeyRange[];
   #page: RangePage | undefined;
 
-  constructor(store: StoreHandle, route: string, ranges: readonly KeyRange[], options: ListOptions<AnyKey>) {
+  constructor(store: StoreContext, route: string, ranges: readonly KeyRange[], options: ListOptions<AnyKey>) {
     this.#store = store;
     this.#route = route;
     this.#ranges = ranges;
@@ -100,17 +99,17 @@ class Pages {
 
 /** The entries of all shards in one order. Only a page is waited for, not each entry. */
 class Merged {
-  readonly #store: StoreHandle;
+  readonly #store: StoreContext;
   readonly #shards: readonly Pages[];
   readonly #isReverse: boolean;
 
-  private constructor(store: StoreHandle, shards: readonly Pages[], isReverse: boolean) {
+  private constructor(store: StoreContext, shards: readonly Pages[], isReverse: boolean) {
     this.#store = store;
     this.#shards = shards;
     this.#isReverse = isReverse;
   }
 
-  static async open(store: StoreHandle, wanted: Keys<AnyKey>, options: ListOptions<AnyKey>): Promise<Merged> {
+  static async open(store: StoreContext, wanted: Keys<AnyKey>, options: ListOptions<AnyKey>): Promise<Merged> {
     const { reverse = false, after } = options;
     const { keys } = store;
     const all = keys.ranges(wanted);
@@ -152,11 +151,11 @@ class Merged {
 }
 
 export class Listed implements AsyncIterable<KeyedEntry<AnyKey, unknown>> {
-  readonly #store: StoreHandle;
+  readonly #store: StoreContext;
   readonly #keys: Keys<AnyKey>;
   readonly #options: ListOptions<AnyKey>;
 
-  constructor(store: StoreHandle, keys: Keys<AnyKey>, options: ListOptions<AnyKey>) {
+  constructor(store: StoreContext, keys: Keys<AnyKey>, options: ListOptions<AnyKey>) {
     this.#store = store;
     this.#keys = keys;
     this.#options = options;
@@ -188,7 +187,7 @@ export class Listed implements AsyncIterable<KeyedEntry<AnyKey, unknown>> {
   }
 }
 
-export async function countKeys(store: StoreHandle, keys: Keys<AnyKey>, options?: ReadOptions): Promise<number> {
+export async function countKeys(store: StoreContext, keys: Keys<AnyKey>, options?: ReadOptions): Promise<number> {
   const routes = await routesOf(store, keys);
   const asked = routes.flatMap((route) => store.keys.ranges(keys).map((range) => ({ route, range })));
   const pages = await Promise.all(
@@ -197,7 +196,7 @@ export async function countKeys(store: StoreHandle, keys: Keys<AnyKey>, options?
   return pages.reduce((sum, { count }) => sum + count, 0);
 }
 
-export async function clearKeys(store: StoreHandle, keys: Keys<AnyKey>, options?: ProposeOptions): Promise<number> {
+export async function clearKeys(store: StoreContext, keys: Keys<AnyKey>, options?: ProposeOptions): Promise<number> {
   const routes = await routesOf(store, keys);
   const ranges = store.keys.ranges(keys);
   const counts = await Promise.all(

@@ -1,6 +1,6 @@
 /** Single operations of a typed store as checks and operations of the machine: what `put`, `atomic` and `transaction` share. */
 import { SynodError } from '../base/errors.ts';
-import type { ProposeOptions } from '../lane/proposals.ts';
+import type { ProposeOptions } from '../lane/options.ts';
 import { type Routing, shardOf, tagOf } from '../lane/routing.ts';
 import { type Item, item } from '../machines/kv-requests.ts';
 import { type Codec, noValue } from './codecs.ts';

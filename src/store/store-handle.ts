@@ -4,15 +4,14 @@
  */
 import { fromWords, wordAt } from '../base/bits.ts';
 import { SynodError } from '../base/errors.ts';
-import type { ReadOptions } from '../lane/options.ts';
-import type { ProposeOptions } from '../lane/proposals.ts';
+import type { ProposeOptions, ReadOptions } from '../lane/options.ts';
 import { shardOf } from '../lane/routing.ts';
 import type { AtomicAnswer } from '../machines/kv-answers.ts';
 import { KV_NOT_A_NUMBER, KV_OK, KV_REPLY_BYTES, KV_REPLY_REVISION_BYTE, kv } from '../machines/kv-commands.ts';
-import type { Item as MachineItem } from '../machines/kv-requests.ts';
-import { item } from '../machines/kv-requests.ts';
+import { item, type Item as MachineItem } from '../machines/kv-requests.ts';
 import { AtomicChain } from './atomic-chain.ts';
 import { type Codec, text } from './codecs.ts';
+import type { StoreContext } from './context.ts';
 import { Hold, lost } from './hold.ts';
 import type { KvCalls } from './host.ts';
 import { type AnyKey, checkKeys, type Keyspace, recipeKeys } from './keyspace.ts';
@@ -20,7 +19,6 @@ import { CALL, checkNames, DELETE, GUARD, HOLD, LIST, NAMED_WRITE, PUT, WATCH, W
 import { clearKeys, countKeys, Listed } from './listing.ts';
 import {
   attach,
-  type Coding,
   calling,
   checkOf,
   checkTtl,
@@ -48,7 +46,7 @@ import type {
 } from './types.ts';
 import { Watcher } from './watcher.ts';
 
-export class StoreHandle implements Coding {
+export class StoreHandle implements StoreContext {
   readonly calls: KvCalls;
   readonly keys: Keyspace;
   readonly codecOf: (key: AnyKey) => Codec<unknown>;

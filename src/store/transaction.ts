@@ -5,13 +5,13 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { SynodError } from '../base/errors.ts';
-import type { ProposeOptions } from '../lane/proposals.ts';
+import type { ProposeOptions } from '../lane/options.ts';
 import { KV_OK } from '../machines/kv-commands.ts';
 import { type Item, item } from '../machines/kv-requests.ts';
+import type { StoreContext } from './context.ts';
 import type { AnyKey } from './keyspace.ts';
 import { checkNames, PART } from './known-options.ts';
 import { attach, calling, putOf, sameShard } from './operations.ts';
-import type { StoreHandle } from './store-handle.ts';
 import type { Entry, GuardOptions, Lease, PutOptions } from './types.ts';
 
 interface Write {
@@ -25,13 +25,13 @@ interface Write {
 const nameOf = (key: AnyKey): string => (typeof key === 'string' ? key : Buffer.from(key).toString('latin1'));
 
 export class Buffered {
-  readonly #store: StoreHandle;
+  readonly #store: StoreContext;
   readonly #options: GuardOptions | undefined;
   readonly #reads = new Map<string, { key: AnyKey; entry: Promise<Entry<unknown> | undefined> }>();
   readonly #writes = new Map<string, Write>();
   #route: string | undefined;
 
-  constructor(store: StoreHandle, options: GuardOptions | undefined) {
+  constructor(store: StoreContext, options: GuardOptions | undefined) {
     this.#store = store;
     this.#options = options;
   }
@@ -86,7 +86,7 @@ export class Buffered {
 }
 
 export async function runTransaction<Result>(
-  store: StoreHandle,
+  store: StoreContext,
   work: (tx: Buffered) => Promise<Result> | Result,
   options?: GuardOptions,
 ): Promise<Result> {

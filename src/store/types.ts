@@ -1,6 +1,5 @@
 /** The typed store as programs see it; what it does stands in the files beside this one. */
-import type { ReadOptions } from '../lane/options.ts';
-import type { ProposeOptions } from '../lane/proposals.ts';
+import type { ProposeOptions, ReadOptions } from '../lane/options.ts';
 import type { Codec } from './codecs.ts';
 
 /** Keys and values of one cluster. The part of a key within `{…}` decides on its shard, or else the whole key. */

@@ -12,10 +12,10 @@ import { shardOf } from '../lane/routing.ts';
 import type { HistoryAnswer, HistoryChange, RangeAnswer } from '../machines/kv-answers.ts';
 import { KV_OK } from '../machines/kv-commands.ts';
 import { CHANGE_EXPIRY, CHANGE_PUT } from '../machines/kv-layout.ts';
+import type { StoreContext } from './context.ts';
 import { BEGIN, Feeds, type Listener, type Place, patiently, type Question, readCursor, writeCursor } from './feeds.ts';
 import { type AnyKey, contains, type KeyRange } from './keyspace.ts';
 import { behindKey, routesOf } from './listing.ts';
-import type { StoreHandle } from './store-handle.ts';
 import type { Keys, Watch, WatchOptions } from './types.ts';
 
 export type Event =
@@ -77,7 +77,7 @@ interface Asker {
 const OVER = { value: undefined, done: true } as const;
 
 export class Watcher implements Watch<Event> {
-  readonly #store: StoreHandle;
+  readonly #store: StoreContext;
   readonly #keys: Keys<AnyKey>;
   readonly #options: WatchOptions;
   readonly #ranges: readonly KeyRange[];
@@ -101,7 +101,7 @@ export class Watcher implements Watch<Event> {
   #isBusy = false;
   #isOver = false;
 
-  constructor(store: StoreHandle, keys: Keys<AnyKey>, options: WatchOptions) {
+  constructor(store: StoreContext, keys: Keys<AnyKey>, options: WatchOptions) {
     this.#store = store;
     this.#keys = keys;
     this.#options = options;

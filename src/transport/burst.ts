@@ -16,8 +16,8 @@
 import { assert } from '../base/assert.ts';
 import { BURST_BYTES_MAX, CONTROL_BURST_BYTES_MAX, FRAME_ALIGNMENT, NOTE_BYTES_MAX, WIRE_VERSION } from '../limits.ts';
 import { crc32c } from '../wire/crc32c.ts';
-import { LANE_CONTROL } from './channel.ts';
 import type { Reason } from './reason.ts';
+import { LANE_CONTROL } from './transport.ts';
 
 export const BURST_HEADER_BYTES = 32;
 export const BURST_HEADER_WORDS = BURST_HEADER_BYTES / 4;

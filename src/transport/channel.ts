@@ -11,14 +11,9 @@
  *
  * Everything here runs on the transport worker's event loop; no call blocks.
  */
+
+import type { ChannelKind } from '../api/status.ts';
 import type { Reason } from './reason.ts';
-
-export type ChannelKind = 'tcp' | 'tls' | 'shm' | 'rdma';
-
-/** Index of a lane, also on the wire. */
-export const LANE_BULK = 0;
-export const LANE_CONTROL = 1;
-export const LANES = 2;
 
 /** What a channel tells its owner. Nothing is called from within `send`. */
 export interface ChannelEvents {

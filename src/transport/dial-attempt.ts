@@ -5,12 +5,12 @@
  *   dial lane 1 ─ handshake ─┴▶ onConnected        the first failure, or the deadline, ends both
  */
 
-import { LANES } from './channel.ts';
 import type { Dial, Target } from './dialer.ts';
 import { Handshake, type HandshakeFailure, type HandshakePorts } from './handshake.ts';
 import { LanePair } from './lane-pair.ts';
 import type { Line } from './line.ts';
 import type { Reason } from './reason.ts';
+import { LANES } from './transport.ts';
 
 export interface DialAttemptPorts extends Pick<HandshakePorts, 'self' | 'expect'> {
   dial: Dial;

@@ -17,7 +17,7 @@ import type { Doorbell } from '../memory/doorbell.ts';
 import { RingProducer } from '../memory/ring.ts';
 import { FRAME_GROUP_WORD, FRAME_HEADER_BYTES, FRAME_TYPE_WORD } from '../wire/frame.ts';
 import { isSoundFrame } from '../wire/frame-check.ts';
-import { LANE_CONTROL, LANES } from './channel.ts';
+import { LANE_CONTROL, LANES } from './transport.ts';
 
 /** One group worker as a target. */
 export interface RouterWorker {

@@ -24,8 +24,8 @@ import { fromWords, highWord, lowWord } from '../base/bits.ts';
 import { type GivenUp, remembers, type Stamp } from '../base/stamp.ts';
 import { NODE_ID_MAX, WIRE_VERSION } from '../limits.ts';
 import { crc32c } from '../wire/crc32c.ts';
-import { LANES } from './channel.ts';
 import { REASONS, type Reason, reasonOf } from './reason.ts';
+import { LANES } from './transport.ts';
 
 export const HELLO_BYTES = 96;
 /** "SYNh" in memory order. */

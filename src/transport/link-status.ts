@@ -4,6 +4,8 @@
  *   transport worker ─ LinkStatusWriter ─▶ line per member ─ LinkStatusReader ─▶ coordinator, status page
  *                                                          └ state word ─▶ transport/memory-transport of the group workers
  */
+
+import type { ChannelKind, LinkSnapshot } from '../api/status.ts';
 import { assert } from '../base/assert.ts';
 import { MEMBERS_MAX } from '../limits.ts';
 import { loadNumber, storeNumber } from '../memory/counters.ts';
@@ -37,7 +39,6 @@ import {
   LINK_STATE_WORD,
   LINK_UP,
 } from '../memory/descriptor.ts';
-import type { ChannelKind } from './channel.ts';
 import { REASONS, type Reason, reasonOf } from './reason.ts';
 
 /** The line of peers that did not prove to be a member. */
@@ -148,29 +149,6 @@ export class LinkStatusWriter {
     this.#counts[word] = count;
     storeNumber(this.#words, this.#line + word, count);
   }
-}
-
-/** One line, read at a glance: for status pages, allocates. */
-export interface LinkSnapshot {
-  state: 'down' | 'connecting' | 'up';
-  transport: ChannelKind | 'none';
-  /** Of libfabric, where the transport is rdma. */
-  provider: string;
-  linkNumber: number;
-  /** Last reason for a refusal or a loss; '' = none yet. */
-  reason: Reason | '';
-  rttUs: number;
-  bulkRttUs: number;
-  connects: number;
-  refusals: number;
-  framesOut: number;
-  bytesOut: number;
-  burstsOut: number;
-  dropsOut: number;
-  framesIn: number;
-  bytesIn: number;
-  burstsIn: number;
-  dropsIn: number;
 }
 
 /** Line `line` of a block: a member index, or STRANGERS_LINE. */

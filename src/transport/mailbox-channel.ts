@@ -20,8 +20,9 @@ import {
   MAILBOX_TAKE_BYTES,
 } from '../limits.ts';
 import { burstBytesMax } from './burst.ts';
-import { type Channel, type ChannelEvents, LANE_CONTROL } from './channel.ts';
+import type { Channel, ChannelEvents } from './channel.ts';
 import type { Reason } from './reason.ts';
+import { LANE_CONTROL } from './transport.ts';
 
 const { EBADMSG, EPROTO } = constants.errno;
 /** Length of a burst, in front of it in the memory that `linkPoll` fills; its payload begins 64 bytes behind. */

@@ -16,9 +16,9 @@ import { NATIVE_LINK_CLOSED, NATIVE_LINK_UP } from '../addon/native-binding.ts';
 import { assert } from '../base/assert.ts';
 import { UPGRADE_MS_MAX, UPGRADE_RETRY_MS_MAX, UPGRADE_RETRY_MS_MIN } from '../limits.ts';
 import type { Channel, ChannelPair, UpgradeLink, UpgradeSession } from './channel.ts';
-import { LANE_BULK, LANE_CONTROL, LANES } from './channel.ts';
 import { MailboxChannel, type MailboxChannelOptions } from './mailbox-channel.ts';
 import type { Reason } from './reason.ts';
+import { LANE_BULK, LANE_CONTROL, LANES } from './transport.ts';
 
 /** What carries the mailboxes. */
 export interface Mechanism {

@@ -19,8 +19,7 @@ import { MEMBERS_MAX } from '../limits.ts';
 import { LINE_WORDS, LINK_STATE_WORD, LINK_UP, TYPE_FRAME, WORKER_DOORBELL_WORD } from '../memory/descriptor.ts';
 import { Doorbell, type Waker } from '../memory/doorbell.ts';
 import { RingConsumer, RingProducer } from '../memory/ring.ts';
-import type { FrameHandler, Transport } from './transport.ts';
-import type { WakeKind } from './transport-data.ts';
+import type { FrameHandler, Transport, WakeKind } from './transport.ts';
 
 const FRAME_ALIGNMENT = 64;
 /** The state of a link within one process. */

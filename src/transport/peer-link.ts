@@ -10,22 +10,14 @@
 import { assert } from '../base/assert.ts';
 import { NOTE_BYTES_MAX } from '../limits.ts';
 import type { Bulk } from '../memory/bulk.ts';
-import {
-  type Channel,
-  type ChannelEvents,
-  type ChannelPair,
-  type ChannelUpgrader,
-  LANE_BULK,
-  LANE_CONTROL,
-  LANES,
-  type UpgradeSession,
-} from './channel.ts';
+import type { Channel, ChannelEvents, ChannelPair, ChannelUpgrader, UpgradeSession } from './channel.ts';
 import { FrameRouter, type RouterWorker, UNSOUND } from './frame-router.ts';
 import { LanePump } from './lane-pump.ts';
 import type { Line } from './line.ts';
 import type { LinkStatusWriter } from './link-status.ts';
 import type { Reason } from './reason.ts';
 import { SocketChannel } from './socket-channel.ts';
+import { LANE_BULK, LANE_CONTROL, LANES } from './transport.ts';
 
 /** Opens notes for the coordinator; upgraders count from 0. A node that does not know it lets them pass. */
 const NEWS_CODE = 255;

@@ -8,11 +8,12 @@
 import { createHash } from 'node:crypto';
 import { type FabricStatus, NATIVE_LINK_CLOSED, NATIVE_LINK_UP, type NativeBinding } from '../addon/native-binding.ts';
 import { CONTROL_MAILBOX_BYTES, MAILBOX_BYTES, UPGRADE_RETRY_MS_MAX } from '../limits.ts';
-import { type ChannelUpgrader, LANE_CONTROL, type UpgradeLink, type UpgradeSession } from './channel.ts';
+import type { ChannelUpgrader, UpgradeLink, UpgradeSession } from './channel.ts';
 import { isLoopback } from './line.ts';
 import { RegionIds } from './mailbox-channel.ts';
 import { MailboxSession, type Mechanism } from './mailbox-session.ts';
 import { isThisHost } from './shm-upgrader.ts';
+import { LANE_CONTROL } from './transport.ts';
 
 const OFFER_BYTES = 208;
 /** Failed attempts in a row after which the provider is opened anew. */

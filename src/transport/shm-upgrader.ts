@@ -9,10 +9,11 @@ import { readFileSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import type { NativeBinding, SharedMailbox } from '../addon/native-binding.ts';
 import { CONTROL_MAILBOX_BYTES, MAILBOX_BYTES } from '../limits.ts';
-import { type ChannelUpgrader, LANE_CONTROL, type UpgradeLink, type UpgradeSession } from './channel.ts';
+import type { ChannelUpgrader, UpgradeLink, UpgradeSession } from './channel.ts';
 import { isLoopback } from './line.ts';
 import { RegionIds } from './mailbox-channel.ts';
 import { MailboxSession, type Mechanism } from './mailbox-session.ts';
+import { LANE_CONTROL } from './transport.ts';
 
 /** pid, fd, capacity (words), nonce. */
 const OFFER_BYTES = 28;

@@ -5,7 +5,6 @@
 import { X509Certificate } from 'node:crypto';
 import { SynodError } from '../base/errors.ts';
 import { nodeName, saysName } from './tls-identity.ts';
-import type { TlsFiles } from './transport-data.ts';
 
 export interface TlsContents {
   ca: Uint8Array;
@@ -95,4 +94,18 @@ function textOf(path: string, bytes: Uint8Array, tool: 'pkey' | 'x509'): string 
 
 function fail(path: string, problem: string, remedy: string): never {
   throw new SynodError('ERR_SYNOD_TLS', `The file ${path} ${problem}: ${remedy}.`);
+}
+
+/** Certificates as files, so that they can be replaced while the node runs. */
+export interface TlsFiles {
+  /** Authorities that sign the certificates of this cluster's nodes, and of nobody else. */
+  ca: string;
+  certificate: string;
+  key: string;
+  /** Revoked certificates; '' = none. */
+  revoked: string;
+  /** The node that the certificate must prove; unlooked at where absent. */
+  nodeId?: number;
+  /** With a name, a node's certificate says `synod-node-<id>.<name>`; with '', `synod-node-<id>`. */
+  clusterName: string;
 }

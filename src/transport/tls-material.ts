@@ -7,8 +7,8 @@
 import { readFile, stat } from 'node:fs/promises';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
 import { SynodError } from '../base/errors.ts';
+import type { TlsFiles } from './tls-checks.ts';
 import { checkForms, checkNode } from './tls-checks.ts';
-import type { TlsFiles } from './transport-data.ts';
 
 export class TlsMaterial {
   readonly clusterName: string;

@@ -8,27 +8,7 @@ import type { Elsewhere } from './dialer.ts';
 import type { KeyRule, ToldStamp } from './hello.ts';
 import type { Reason } from './reason.ts';
 import type { Refusal } from './refusals.ts';
-
-/**
- * A link of this worker. Its rings end at the worker of another replica that hosts the same groups (replicas in one process), or at
- * the transport worker of this node, which carries frames to and from the peer's node.
- */
-export interface PeerLinkData {
-  memberIndex: number;
-  outboundBulk: SharedArrayBuffer;
-  outboundControl: SharedArrayBuffer;
-  inboundBulk: SharedArrayBuffer;
-  inboundControl: SharedArrayBuffer;
-  /** Worker block of whoever reads the outbound rings: its doorbell is rung after a burst. */
-  peerBlock: SharedArrayBuffer;
-  /** How that doorbell wakes: the transport worker has an event loop. Default 'thread'. */
-  wakeKind?: WakeKind;
-  /** The node's link status block; frames are taken only while its line for `memberIndex` says LINK_UP. Absent: always up. */
-  linkStatus?: SharedArrayBuffer;
-}
-
-/** 'thread': parks natively where the addon is loaded. 'eventLoop': waits with `Atomics.waitAsync`. The kinds do not wake each other. */
-export type WakeKind = 'thread' | 'eventLoop';
+import type { TlsFiles } from './tls-checks.ts';
 
 /** A member as its peers know it. */
 export interface TransportMember extends Elsewhere {
@@ -60,20 +40,6 @@ export interface TransportWorker {
   /** Its worker block: the doorbell is rung after frames were delivered. */
   block: SharedArrayBuffer;
   links: TransportLink[];
-}
-
-/** Certificates as files, so that they can be replaced while the node runs. */
-export interface TlsFiles {
-  /** Authorities that sign the certificates of this cluster's nodes, and of nobody else. */
-  ca: string;
-  certificate: string;
-  key: string;
-  /** Revoked certificates; '' = none. */
-  revoked: string;
-  /** The node that the certificate must prove; unlooked at where absent. */
-  nodeId?: number;
-  /** With a name, a node's certificate says `synod-node-<id>.<name>`; with '', `synod-node-<id>`. */
-  clusterName: string;
 }
 
 /** What a node remembers of itself, durably. */

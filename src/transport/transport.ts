@@ -30,3 +30,29 @@ export interface Transport {
   /** Rings the doorbells of the members that got frames since the last call. */
   flush(): void;
 }
+
+/** Index of a lane, also on the wire. */
+export const LANE_BULK = 0;
+export const LANE_CONTROL = 1;
+export const LANES = 2;
+
+/**
+ * A link of this worker. Its rings end at the worker of another replica that hosts the same groups (replicas in one process), or at
+ * the transport worker of this node, which carries frames to and from the peer's node.
+ */
+export interface PeerLinkData {
+  memberIndex: number;
+  outboundBulk: SharedArrayBuffer;
+  outboundControl: SharedArrayBuffer;
+  inboundBulk: SharedArrayBuffer;
+  inboundControl: SharedArrayBuffer;
+  /** Worker block of whoever reads the outbound rings: its doorbell is rung after a burst. */
+  peerBlock: SharedArrayBuffer;
+  /** How that doorbell wakes: the transport worker has an event loop. Default 'thread'. */
+  wakeKind?: WakeKind;
+  /** The node's link status block; frames are taken only while its line for `memberIndex` says LINK_UP. Absent: always up. */
+  linkStatus?: SharedArrayBuffer;
+}
+
+/** 'thread': parks natively where the addon is loaded. 'eventLoop': waits with `Atomics.waitAsync`. The kinds do not wake each other. */
+export type WakeKind = 'thread' | 'eventLoop';

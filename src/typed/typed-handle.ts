@@ -3,8 +3,7 @@
  * for endpoints, stores and recipes, which speak in bytes.
  */
 import { SynodError } from '../base/errors.ts';
-import type { ReadOptions } from '../lane/options.ts';
-import type { ProposeOptions } from '../lane/proposals.ts';
+import type { ProposeOptions, ReadOptions } from '../lane/options.ts';
 import { type Codec, json } from '../store/codecs.ts';
 import { type Machine, type MachineDefinition, TYPED_OK } from './define-machine.ts';
 

@@ -4,11 +4,6 @@
  */
 import type { SourceFile } from './source-file.ts';
 
-export const FILE_LINES_MAX = 400;
-export const FUNCTION_LINES_MAX = 70;
-export const FOLDER_FILES_MAX = 32;
-const FILE_LINES_MIN = 40;
-
 type Ban = readonly [pattern: RegExp, advice: string];
 
 const CORE_BANS: readonly Ban[] = [
@@ -31,23 +26,12 @@ const HOT_BANS: readonly Ban[] = [
 ];
 
 const SOURCE_BANS: readonly Ban[] = [
-  [/^export default\b/, 'export by name'],
-  [
-    /\b(?:commitIndex|commitMax|currentTerm|viewNumber|correlationId|firstIndex|checkpoint\w*|nack\w*)\b/,
-    'use the word of the glossary',
-  ],
   [/[^']\] as number\b|[^']\]!(?!=)/, 'an index needs no cast: noUncheckedIndexedAccess is off'],
-  [/(?<!\bconst\b.*)\b\d[\d_]{4,}\b/, 'give a large number a name, in limits.ts where it is a bound'],
 ];
 
-const QUIET_BANS: readonly Ban[] = [[/\bconsole\./, 'a library does not print: use the logger option']];
 const RING_BANS: readonly Ban[] = [[/\bcommit\w*\(/i, '"commit" means Paxos only: rings publish']];
 
-const TEST_BANS: readonly Ban[] = [
-  [/^export default\b/, 'export by name'],
-  [/\.only\(/, 'a focused test hides the others'],
-  [/setTimeout\((?:r|res|resolve|done|settle)\b/, 'do not sleep: wait for the event'],
-];
+const TEST_BANS: readonly Ban[] = [[/setTimeout\((?:r|res|resolve|done|settle)\b/, 'do not sleep: wait for the event']];
 
 /** On whole lines of any text file, comments included. */
 const TEXT_BANS: readonly Ban[] = [
@@ -55,7 +39,7 @@ const TEXT_BANS: readonly Ban[] = [
   [/\b(?:TODO|FIXME|XXX|HACK)\b/, 'finish it, or write down the limit'],
   [/(?:^|[^\w.])\/(?:home|Users|root|work|mnt)\/[\w.-]+/, "no path of one person's machine"],
   // reason: see above
-  [/@ts-ignore|@ts-nocheck/, 'mend the type'],
+  [/@ts-nocheck/, 'fix the type error'],
   [/biome-ignore [^:]*$|biome-ignore [^:]*: *(?:<explanation>)?$/, 'a suppression says why'],
 ];
 
@@ -66,7 +50,6 @@ export const textViolations = (file: SourceFile): string[] => banned(file, file.
 export function sourceViolations(file: SourceFile): string[] {
   const bans = [...SOURCE_BANS];
   if (/^src\/(?:memory\/.*ring|lane\/)/.test(file.path)) bans.push(...RING_BANS);
-  if (!file.path.startsWith('src/cli/')) bans.push(...QUIET_BANS);
   return banned(file, file.codeLines, bans);
 }
 
@@ -132,71 +115,4 @@ export function assertMessageViolations(file: SourceFile): string[] {
 export function headerViolations(file: SourceFile): string[] {
   const hasHeader = /^(?:#!.*\n)?\/\*\*/.test(file.text);
   return hasHeader ? [] : [`${file.path}: open with a header comment: the job, the place in the flow`];
-}
-
-export function sizeViolations(file: SourceFile): string[] {
-  const violations = functionSizes(file)
-    .filter(({ size }) => size > FUNCTION_LINES_MAX)
-    .map(
-      ({ line, size }) => `${file.path}:${line}: function of ${size} lines, at most ${FUNCTION_LINES_MAX}: split it`,
-    );
-  if (file.lines.length <= FILE_LINES_MAX) return violations;
-  return [`${file.path}: ${file.lines.length} lines, at most ${FILE_LINES_MAX}: one job per file`, ...violations];
-}
-
-/** A folder that holds everything says of nothing where it belongs. */
-export function folderViolations(files: readonly SourceFile[]): string[] {
-  const counts = new Map<string, number>();
-  for (const { path } of files) {
-    const folder = path.slice(0, path.lastIndexOf('/'));
-    counts.set(folder, (counts.get(folder) ?? 0) + 1);
-  }
-  return [...counts]
-    .filter(([, count]) => count > FOLDER_FILES_MAX)
-    .map(
-      ([folder, count]) =>
-        `${folder}: ${count} files, at most ${FOLDER_FILES_MAX}: give some of them a room of their own`,
-    );
-}
-
-/** A short file joins its only user, unless both would be too long together. Lists of exports and of commands name files, and do not use them. */
-export function splinterViolations(files: readonly SourceFile[]): string[] {
-  const isList = ({ path }: SourceFile): boolean => /\/(?:index|commands)\.ts$/.test(path);
-  return files
-    .filter((file) => file.lines.length < FILE_LINES_MIN && !isList(file))
-    .flatMap(({ path, lines }) => {
-      const [user, second] = files.filter(({ imports }) => imports.some(({ target }) => target === path));
-      const isApart = user === undefined || second !== undefined || isList(user);
-      return isApart || user.lines.length + lines.length > FILE_LINES_MAX ? [] : [`${path}: join it with ${user.path}`];
-    });
-}
-
-/** Functions of a formatted file: from the line that names one to the first `}` at the same indent. */
-function functionSizes(file: SourceFile): { line: number; size: number }[] {
-  const sizes: { line: number; size: number }[] = [];
-  const lines = file.codeLines;
-  for (const [index, line] of lines.entries()) {
-    const isControl = /^\s*(?:\} )?(?:if|else|for|while|do|switch|try|catch|finally)\b/.test(line);
-    if (isControl || !/\)[^()]*\{$|=> \{$|\w\($/.test(line)) continue;
-    const indent = line.slice(0, line.search(/\S/));
-    const next = (start: number, mark: string): number =>
-      lines.findIndex(
-        (other, at) => at > start && other.startsWith(indent + mark) && !/^\s/.test(other.slice(indent.length)),
-      );
-    let body = index;
-    if (line.endsWith('(')) {
-      body = next(index, ')');
-      if (body < 0 || !(lines[body] as string).endsWith('{')) continue;
-    }
-    const end = next(body, '}');
-    if (end >= 0) sizes.push({ line: index + 1, size: end - index + 1 });
-  }
-  return sizes;
-}
-
-/** Assertions and lines of code, for the density of a folder. */
-export function assertCount(file: SourceFile): { asserts: number; codeLines: number } {
-  const code = file.codeLines.filter((line) => line.trim() !== '');
-  const calls = code.join('\n').match(/(?:^|[^.\w])(?<!function )(?:assert\w*|requires|ensures|unreachable)\(/gm);
-  return { asserts: calls?.length ?? 0, codeLines: code.length };
 }

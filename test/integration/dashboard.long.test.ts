@@ -7,10 +7,10 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openDashboard } from '../../src/cli/demo/demo-dashboard.ts';
 import { ClientEndpoint } from '../../src/endpoint/client-endpoint.ts';
-import type { ClientTarget } from '../../src/endpoint/endpoint-routes.ts';
 import { kv, openCluster } from '../../src/index.ts';
 import { EventStreams } from '../../src/monitor/event-streams.ts';
 import { monitorRoutes } from '../../src/monitor/monitor-routes.ts';
+import type { ClientTarget } from '../../src/server/http/context.ts';
 import { SCENES, type Scene, watchScene } from '../support/monitor-scenes.ts';
 
 const SIZES = [

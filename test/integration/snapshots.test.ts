@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { SnapshotStatus } from '../../src/engine/status.ts';
+import type { SnapshotStatus } from '../../src/api/status.ts';
 import { type Cluster, type ClusterOptions, kv, openCluster } from '../../src/index.ts';
 import { LOG_SEGMENT_BYTES } from '../../src/limits.ts';
 import { effort } from '../support/effort.ts';

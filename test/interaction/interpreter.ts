@@ -11,9 +11,10 @@
  * stabilize; show [M]. `quiet` before a command hides what it says. `weak`: all values of one length share a checksum.
  */
 import type { MemberIndex } from '../../src/base/types.ts';
-import { type LeaseTerms, NO_LEASE } from '../../src/paxos/lease.ts';
+import { NO_LEASE } from '../../src/paxos/lease.ts';
 import { kindName, M_FROM, M_KIND, M_TO } from '../../src/paxos/message.ts';
 import { Quorums } from '../../src/paxos/quorum.ts';
+import type { LeaseTerms } from '../../src/paxos/replica-state.ts';
 import { type Envelope, hash, ScriptCluster } from './script-cluster.ts';
 
 const STABILIZE_DELIVERIES_MAX = 10_000;

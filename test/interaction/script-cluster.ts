@@ -9,12 +9,12 @@
 import { Prng } from '../../src/base/prng.ts';
 import type { Ballot, MemberIndex, Slot } from '../../src/base/types.ts';
 import { Configuration } from '../../src/paxos/configuration.ts';
-import type { LeaseTerms } from '../../src/paxos/lease.ts';
 import * as M from '../../src/paxos/message.ts';
 import * as O from '../../src/paxos/outbox.ts';
 import type { Quorums } from '../../src/paxos/quorum.ts';
 import { recoverCommit, recoverPromise, recoverSequence, recoverValue } from '../../src/paxos/recover.ts';
 import { Replica } from '../../src/paxos/replica.ts';
+import type { LeaseTerms } from '../../src/paxos/replica-state.ts';
 import { CANDIDATE, LEADER } from '../../src/paxos/replica-state.ts';
 import { TIMING, toMessage } from '../support/core.ts';
 import { checkBasic, checkDelta, snapshotOf } from '../support/invariants.ts';

@@ -88,7 +88,7 @@ export const MUTATIONS: readonly Mutation[] = [
     SIM,
   ),
   m(
-    'paxos/proposer-messages',
+    'paxos/proposer',
     'const at = state.send(PREPARE, to, state.promiseSequence);',
     'const at = state.send(PREPARE, to, 0);',
     'PREPARE before the own promise is durable (S2)',

@@ -11,7 +11,7 @@ import * as assert from 'uvu/assert';
 import { Prng } from '../../src/base/prng.ts';
 import type { Session } from '../../src/index.ts';
 import { LaneClient } from '../../src/lane/lane-client.ts';
-import type { ProposeOptions } from '../../src/lane/proposals.ts';
+import type { ProposeOptions } from '../../src/lane/options.ts';
 import { LOG_FULL, LOG_SOUND } from '../../src/memory/descriptor.ts';
 import { effort } from '../support/effort.ts';
 import { codeOf } from '../support/error-codes.ts';

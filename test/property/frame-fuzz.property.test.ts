@@ -3,9 +3,9 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { BURST_DATA, BURST_HEADER_BYTES, BURST_NOTE, BurstHeaders } from '../../src/transport/burst.ts';
-import { LANE_CONTROL } from '../../src/transport/channel.ts';
 import { decodeHello, encodeHello, HELLO_BYTES, type Hello, LEVEL } from '../../src/transport/hello.ts';
 import { REASONS, type Reason } from '../../src/transport/reason.ts';
+import { LANE_CONTROL } from '../../src/transport/transport.ts';
 import { crc32c } from '../../src/wire/crc32c.ts';
 import { FuzzTarget, fuzzFrames } from '../fuzz/frame-fuzz.ts';
 

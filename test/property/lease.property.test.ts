@@ -6,11 +6,11 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../src/base/prng.ts';
-import { Lease, type LeaseTerms } from '../../src/paxos/lease.ts';
+import { Lease } from '../../src/paxos/lease.ts';
 import { LeasePromise } from '../../src/paxos/lease-promise.ts';
 import { READ_INDEX, READ_INDEX_REPLY } from '../../src/paxos/message.ts';
 import { READ_BY_ROUND, ReadIndex } from '../../src/paxos/read-index.ts';
-import { LEADER, type ReplicaState } from '../../src/paxos/replica-state.ts';
+import { LEADER, type LeaseTerms, type ReplicaState } from '../../src/paxos/replica-state.ts';
 import { drain, makeState, message } from '../support/core.ts';
 
 const BALLOT = 7;

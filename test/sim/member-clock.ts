@@ -12,8 +12,7 @@ import {
   RETRY_TICKS,
   WINDOW_SLOTS_MAX,
 } from '../../src/limits.ts';
-import type { LeaseTerms } from '../../src/paxos/lease.ts';
-import type { Timing } from '../../src/paxos/replica-state.ts';
+import type { LeaseTerms, Timing } from '../../src/paxos/replica-state.ts';
 import type { FaultMix } from './faults.ts';
 
 /** Short waits and a small window reach their ends often; those of a real engine outlast the way between far members, or do not. */

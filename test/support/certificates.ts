@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { makeAuthority, type Signed, signNode, validFor } from '../../src/cli/cert.ts';
+import type { TlsFiles } from '../../src/transport/tls-checks.ts';
 import { nodeName } from '../../src/transport/tls-identity.ts';
-import type { TlsFiles } from '../../src/transport/transport-data.ts';
 
 export class TestCertificates {
   readonly directory: string;

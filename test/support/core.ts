@@ -1,8 +1,8 @@
 /** Small pieces for tests of the core: a state of three members, messages by field name, the outbox as readable records. */
 import { Configuration } from '../../src/paxos/configuration.ts';
-import type { LeaseTerms } from '../../src/paxos/lease.ts';
 import * as M from '../../src/paxos/message.ts';
 import * as O from '../../src/paxos/outbox.ts';
+import type { LeaseTerms } from '../../src/paxos/replica-state.ts';
 import { ReplicaState, type Timing } from '../../src/paxos/replica-state.ts';
 
 export const TIMING: Timing = {

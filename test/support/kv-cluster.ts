@@ -4,7 +4,7 @@
  */
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
 import { SynodError } from '../../src/base/errors.ts';
-import type { ProposeOptions } from '../../src/lane/proposals.ts';
+import type { ProposeOptions } from '../../src/lane/options.ts';
 import { type Routing, shardOf } from '../../src/lane/routing.ts';
 import { BesideKv } from '../../src/machines/beside-kv.ts';
 import { CounterMachine } from '../../src/machines/counter.ts';

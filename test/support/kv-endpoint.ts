@@ -1,7 +1,7 @@
 /** A client endpoint over kv machines in this thread. */
 import { ClientEndpoint } from '../../src/endpoint/client-endpoint.ts';
-import type { ClientTarget } from '../../src/endpoint/endpoint-routes.ts';
 import { shardOf } from '../../src/lane/routing.ts';
+import type { ClientTarget } from '../../src/server/http/context.ts';
 import { KvCluster, KvProcess } from './kv-cluster.ts';
 
 class Target extends KvProcess implements ClientTarget {

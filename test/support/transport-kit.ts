@@ -3,20 +3,16 @@
  * MemoryTransport, driven by the test; the transport worker runs on the test's own event loop.
  */
 import { MessageChannel } from 'node:worker_threads';
+import type { LinkSnapshot } from '../../src/api/status.ts';
 import { TYPE_FRAME, WORKER_WORDS } from '../../src/memory/descriptor.ts';
 import { AtomicsWaker } from '../../src/memory/doorbell.ts';
 import { createRing } from '../../src/memory/ring.ts';
 import { ACCEPT, HEARTBEAT } from '../../src/paxos/message.ts';
 import { type BuiltTransport, buildTransport } from '../../src/transport/build-transport.ts';
-import {
-  createLinkStatus,
-  type LinkSnapshot,
-  readLinkStatus,
-  STRANGERS_LINE,
-} from '../../src/transport/link-status.ts';
+import { createLinkStatus, readLinkStatus, STRANGERS_LINE } from '../../src/transport/link-status.ts';
 import { MemoryTransport } from '../../src/transport/memory-transport.ts';
+import type { TlsFiles } from '../../src/transport/tls-checks.ts';
 import type {
-  TlsFiles,
   TransportData,
   TransportMember,
   TransportMessage,

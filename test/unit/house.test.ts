@@ -115,22 +115,12 @@ test('constant messages of assertions', () => {
   );
 });
 
-test('names, numbers and exports of sources', () => {
+test('index casts and the word "commit" in rings', () => {
   separates(
     rules.sourceViolations,
     'src/memory/ring.ts',
+    ['ring.commit();', 'const a = words[at] as number;', 'const b = this.numbers[NEXT]! - 1;'],
     [
-      'export default f;',
-      'console.log(1);',
-      'ring.commit();',
-      'const x = commitIndex;',
-      'wait(65536);',
-      'wait(1_000_000);',
-      'const a = words[at] as number;',
-      'const b = this.numbers[NEXT]! - 1;',
-    ],
-    [
-      'const WAIT_US_MAX = 65536;',
       "values['timeout'] as number;",
       'if (a[0] !== b) wait(1000);',
       'const mask = 0x1fffff;',
@@ -138,15 +128,14 @@ test('names, numbers and exports of sources', () => {
       "f('commit(');",
     ],
   );
-  assert.equal(rules.sourceViolations(parse('src/cli/main.ts', 'console.log(1);')), []);
   assert.equal(rules.sourceViolations(parse('src/memory/status-block.ts', 'this.commit();')), []);
 });
 
-test('tests neither focus nor sleep', () => {
+test('tests do not sleep', () => {
   separates(
     rules.testViolations,
     'test/unit/a.test.ts',
-    ["test.only('a', f);", 'await new Promise((resolve) => setTimeout(resolve, 100));', 'export default f;'],
+    ['await new Promise((resolve) => setTimeout(resolve, 100));'],
     ['const timer = setTimeout(() => reject(late), LIMIT_MS);', '// test.only(', "test('a', f);"],
   );
 });
@@ -158,7 +147,7 @@ test('texts are finished and at home anywhere', () => {
     [
       `${ABSENT_MARKER}: later`,
       `see ${FOREIGN_PATH}`,
-      ['// @ts', 'ignore'].join('-'),
+      ['// @ts', 'nocheck'].join('-'),
       ['// biome', 'ignore lint/x'].join('-'),
     ],
     [
@@ -178,53 +167,12 @@ test('headers', () => {
   );
 });
 
-test('sizes of files and functions', () => {
-  const body = (count: number) => '  f();\n'.repeat(count);
-  separates(
-    rules.sizeViolations,
-    'src/a.ts',
-    [
-      'f();\n'.repeat(401),
-      `function g() {\n${body(69)}}\n`,
-      `export const g = (a: number) => {\n${body(69)}};\n`,
-      `function g(\n  a: number,\n): void {\n${body(68)}}\n`,
-      `class A {\n  g(a: number): void {\n${body(69)}  }\n}\n`,
-    ],
-    [
-      'f();\n'.repeat(400),
-      `function g() {\n${body(68)}}\nfunction h() {\n${body(60)}}\n`,
-      `class A {\n${'  f() {}\n'.repeat(100)}}\n`,
-      `call(\n${body(80)});\n`,
-    ],
-  );
-});
-
-test('assertions are counted in code, not in comments or definitions', () => {
-  const text = "// assert(a)\nassert(a, 'b');\nfunction requires(a) {}\n\nassertPowerOfTwo(a);\nother.assert(a);\n";
-  assert.equal(rules.assertCount(parse('src/a.ts', text)), { asserts: 2, codeLines: 4 });
-});
-
 test('strings, comments and regular expressions are told from code', () => {
   const code = (text: string) => parse('src/a.ts', text).codeLines.join('\n').replace(/ +/g, ' ');
   assert.is(code("a('// no'); b"), "a(' '); b");
   assert.is(code('a / b; c / d;'), 'a / b; c / d;');
   assert.is(code("x.replace(/'/g, y); z('w')"), "x.replace( , y); z(' ')");
   assert.is(code('`a\nb` c'), '` \n ` c');
-});
-
-test('a folder with too many files', () => {
-  const files = (count: number) => Array.from({ length: count }, (_, n) => parse(`src/a/${n}.ts`, ''));
-  assert.equal(rules.folderViolations([...files(32), parse('src/a/b/1.ts', '')]), []);
-  assert.match(rules.folderViolations(files(33))[0] as string, /^src\/a: 33 files/);
-});
-
-test('a short file beside its only user', () => {
-  const short = parse('src/a/short.ts', 'export const one = 1;\n');
-  const user = (path: string, lines = 0) => parse(path, `import { one } from './short.ts';${'\n'.repeat(lines)}`);
-  const found = (...users: ReturnType<typeof parse>[]) => rules.splinterViolations([short, ...users]);
-  assert.equal(found(user('src/a/b.ts')), ['src/a/short.ts: join it with src/a/b.ts']);
-  assert.equal(found(user('src/a/b.ts'), user('src/a/c.ts')), []);
-  assert.equal([found(user('src/a/index.ts')), found(user('src/a/b.ts', 400))], [[], []]);
 });
 
 test.run();

@@ -6,6 +6,7 @@
  */
 import { availableParallelism } from 'node:os';
 import { Histogram } from '../../base/histogram.ts';
+import { HeapMeter } from '../../runtime/allocation-meter.ts';
 import type { LoadClient } from '../load/load-client.ts';
 import { DemoCluster, makeClients } from './demo-cluster.ts';
 import type { LoadFigures } from './demo-dashboard.ts';
@@ -22,7 +23,6 @@ import {
   missingSpace,
   type SpaceDemand,
 } from './free-space.ts';
-import { HeapMeter } from './heap-meter.ts';
 
 const EXIT_OK = 0;
 const EXIT_FAILED = 1;

@@ -11,7 +11,8 @@
 import { tracingChannel } from 'node:diagnostics_channel';
 import type { SynodError } from '../../base/errors.ts';
 import { Histogram } from '../../base/histogram.ts';
-import type { Proposals, ProposeOptions } from '../../lane/proposals.ts';
+import type { ProposeOptions } from '../../lane/options.ts';
+import type { Proposals } from '../../lane/proposals.ts';
 import { nameOfKvCall } from '../../machines/kv-names.ts';
 
 /** Message of the tracing channels. Keys and values are not in it. */

@@ -5,15 +5,17 @@
  *   propose, read ─▶ proposals ─▶ lane ─▶ (router: which replica here serves it) ─▶ worker ─▶ completions ─▶ pump ─▶ promise
  */
 import { EventEmitter } from 'node:events';
+import type { EngineEvents } from '../../api/events.ts';
 import type { SynodError } from '../../base/errors.ts';
 import type { GroupId } from '../../base/types.ts';
+import type { EngineConfig } from '../../config/types.ts';
 import { mintId } from '../../directory/directory-files.ts';
-import { patienceOf } from '../../lane/call-check.ts';
+import { laneKindOf, patienceOf } from '../../lane/call-check.ts';
 import { closed, publishedBefore, unknown } from '../../lane/engine-errors.ts';
 import { Lane, type LaneHost } from '../../lane/lane.ts';
 import type { LaneClient } from '../../lane/lane-client.ts';
-import { type LaneOptions, laneKindOf, type ReadOptions, type SessionOptions } from '../../lane/options.ts';
-import { Proposals, type ProposeOptions } from '../../lane/proposals.ts';
+import type { LaneOptions, ProposeOptions, ReadOptions, SessionOptions } from '../../lane/options.ts';
+import { Proposals } from '../../lane/proposals.ts';
 import { type Routing, SESSION_KEY, shardOf } from '../../lane/routing.ts';
 import { parseToken, Session, type SessionHost, sessionToken } from '../../lane/session.ts';
 import { LANE_READS_STALE, LANE_WRITES } from '../../memory/descriptor.ts';
@@ -21,7 +23,6 @@ import { AtomicsWaker, type Doorbell, Sleeper } from '../../memory/doorbell.ts';
 import { GroupBell } from '../../memory/quiet-groups.ts';
 import { watchOf } from '../../store/open-store.ts';
 import type { Store } from '../../store/types.ts';
-import type { EngineConfig, EngineEvents } from '../engine-parts.ts';
 import { publishLifecycle } from '../lifecycle.ts';
 import { type Topology, workerOfGroup } from '../placement.ts';
 import { Router } from '../router.ts';

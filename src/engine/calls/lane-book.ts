@@ -5,6 +5,7 @@
  */
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId } from '../../base/types.ts';
+import type { EngineConfig } from '../../config/types.ts';
 import { mintId } from '../../directory/directory-files.ts';
 import { type Bell, LaneClient } from '../../lane/lane-client.ts';
 import { LaneEndings } from '../../lane/lane-endings.ts';
@@ -14,7 +15,6 @@ import { LANE_WRITES } from '../../memory/descriptor.ts';
 import { createRing } from '../../memory/ring.ts';
 import { countShared } from '../../memory/shared-memory-pressure.ts';
 import type { LaneData } from '../../runtime/worker-data.ts';
-import type { EngineConfig } from '../engine-parts.ts';
 import type { Router } from '../router.ts';
 
 /** The workers, as whoever opens and closes lanes sees them. */

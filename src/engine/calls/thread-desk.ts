@@ -8,9 +8,9 @@ import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises'
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { fromWords } from '../../base/bits.ts';
 import type { GroupId } from '../../base/types.ts';
+import type { EngineConfig } from '../../config/types.ts';
 import { LANE_KIND_WORD, LANE_NONCE_WORD, LANE_WRITES } from '../../memory/descriptor.ts';
 import type { LaneData } from '../../runtime/worker-data.ts';
-import type { EngineConfig } from '../engine-parts.ts';
 import type { HandleParts } from './handle.ts';
 
 /** What a thread gets first. */

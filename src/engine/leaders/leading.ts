@@ -2,15 +2,16 @@
  * Who should lead the shards that have a replica here, and whether that replica may.
  *
  *   at each birth of a worker, and once a second   canLead(shard, node), members that vote ─ changed ─▶ worker
- *   every ten seconds                              commands of each shard since then ─▶ even-out ─▶ a hand-over at most
+ *   every ten seconds                              commands of each shard since then ─▶ evenOut ─▶ a hand-over at most
  */
-import type { GroupId } from '../../base/types.ts';
+
+import { assert } from '../../base/assert.ts';
+import type { GroupId, MemberIndex } from '../../base/types.ts';
 import type { CommonConfig } from '../../config/index.ts';
 import { ROLE_LEADER } from '../../memory/descriptor.ts';
 import { StatusReader } from '../../memory/status-block.ts';
 import type { ControlMessage } from '../../runtime/worker-data.ts';
 import { preferredMember, type Topology } from '../placement.ts';
-import { evenOut } from './even-out.ts';
 
 const ASK_MS = 1000;
 /** Between two looks at the load, in questions. */
@@ -143,4 +144,43 @@ export class Leading {
       return;
     }
   }
+}
+
+/** Commands per second below which it does not matter where a shard is led. */
+const BUSY = 1000;
+/** The busiest of both members must have so much less to do afterwards: figures that move about move no leader. */
+const GAIN = 0.8;
+
+export interface HandOver {
+  shard: GroupId;
+  member: MemberIndex;
+}
+
+/** What `self` should hand to whom; undefined where nothing helps enough. `leaders` and `rates` (commands per second) by shard. */
+export function evenOut(
+  self: MemberIndex,
+  voters: readonly MemberIndex[],
+  leaders: readonly MemberIndex[],
+  rates: readonly number[],
+): HandOver | undefined {
+  assert(leaders.length === rates.length, 'each shard has a rate');
+  const loads = new Map(voters.map((member) => [member, 0]));
+  for (const [shard, member] of leaders.entries()) loads.set(member, (loads.get(member) ?? 0) + rates[shard]);
+  const own = loads.get(self) ?? 0;
+  const others = voters.filter((member) => member !== self);
+  if (others.length === 0 || others.some((member) => (loads.get(member) as number) > own)) return undefined;
+  const member = others.reduce((least, other) =>
+    (loads.get(other) as number) < (loads.get(least) as number) ? other : least,
+  );
+  const least = loads.get(member) as number;
+  let best = own * GAIN;
+  let found: HandOver | undefined;
+  for (const [shard, leader] of leaders.entries()) {
+    if (leader !== self || rates[shard] < BUSY) continue;
+    const after = Math.max(own - rates[shard], least + rates[shard]);
+    if (after >= best) continue;
+    best = after;
+    found = { shard, member };
+  }
+  return found;
 }

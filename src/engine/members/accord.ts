@@ -8,7 +8,7 @@
  */
 import { SynodError } from '../../base/errors.ts';
 import { patienceOf } from '../../lane/call-check.ts';
-import type { ProposeOptions } from '../../lane/proposals.ts';
+import type { ProposeOptions } from '../../lane/options.ts';
 import { type Routing, shardOf, tagOf } from '../../lane/routing.ts';
 import { isUpgrade } from '../../machines/kv-requests.ts';
 import type { KeyRule } from '../../transport/hello.ts';

@@ -1,11 +1,11 @@
 /** What a monitor saw is taken over whole; without one the status is judged here. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { NodeStatus } from '../../../src/api/status.ts';
 import { HttpClient } from '../../../src/cli/http-client.ts';
 import { monitorOf, sentenceOf, viewOf } from '../../../src/cli/node-view.ts';
 import { ClientEndpoint } from '../../../src/endpoint/client-endpoint.ts';
-import type { TargetStatus } from '../../../src/endpoint/endpoint-routes.ts';
-import type { NodeStatus } from '../../../src/engine/status.ts';
+import type { TargetStatus } from '../../../src/server/http/context.ts';
 import { SCENES, watchScene } from '../../support/monitor-scenes.ts';
 import { FakeTarget } from '../engine/fake-target.ts';
 

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { ClientEndpoint } from '../../../src/endpoint/client-endpoint.ts';
-import type { TargetStatus } from '../../../src/endpoint/endpoint-routes.ts';
+import type { TargetStatus } from '../../../src/server/http/context.ts';
 import { runCli } from '../../support/run-cli.ts';
 import { FakeTarget } from '../engine/fake-target.ts';
 

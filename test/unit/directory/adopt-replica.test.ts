@@ -6,7 +6,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { movedCluster } from '../../../src/directory/adopt-replica.ts';
 import { type OpenedDirectory, openDirectory } from '../../../src/directory/directory.ts';
-import { clusterIdOf, type NodeIdentity, openNodeDirectory } from '../../../src/directory/node-directory.ts';
+import { clusterIdOf, openNodeDirectory } from '../../../src/directory/node-directory.ts';
+import type { NodeIdentity } from '../../../src/directory/node-home.ts';
 import { hasCode } from '../../support/device-suite.ts';
 
 const test = suite<{ root: string }>('directory/adopt-replica');

@@ -5,13 +5,8 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../src/base/errors.ts';
-import {
-  clusterIdOf,
-  type NodeIdentity,
-  openNodeDirectory,
-  volatileNodeDirectory,
-} from '../../../src/directory/node-directory.ts';
-import type { OpenedNodeDirectory } from '../../../src/directory/node-home.ts';
+import { clusterIdOf, openNodeDirectory, volatileNodeDirectory } from '../../../src/directory/node-directory.ts';
+import type { NodeIdentity, OpenedNodeDirectory } from '../../../src/directory/node-home.ts';
 
 const test = suite('node-directory');
 let root = '';

@@ -6,7 +6,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { acceptDirectory } from '../../../src/directory/accept-directory.ts';
 import { openDirectory } from '../../../src/directory/directory.ts';
-import { type NodeIdentity, openNodeDirectory } from '../../../src/directory/node-directory.ts';
+import { openNodeDirectory } from '../../../src/directory/node-directory.ts';
+import type { NodeIdentity } from '../../../src/directory/node-home.ts';
 import { readRestored, rebornId, writeRestored } from '../../../src/directory/restored-home.ts';
 
 const test = suite<{ root: string }>('directory/restored-home');

@@ -1,14 +1,9 @@
 /** The table of paths: methods, and what a request of the wrong kind gets. What they do is told in client-endpoint.test.ts. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import {
-  fullShards,
-  ROUTES,
-  routeOf,
-  type TargetStatus,
-  unreadyShards,
-} from '../../../src/endpoint/endpoint-routes.ts';
+import { fullShards, ROUTES, routeOf, unreadyShards } from '../../../src/endpoint/endpoint-routes.ts';
 import type { HttpError, HttpExchange } from '../../../src/endpoint/http-exchange.ts';
+import type { TargetStatus } from '../../../src/server/http/context.ts';
 
 const test = suite('endpoint-routes');
 

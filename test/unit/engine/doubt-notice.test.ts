@@ -1,8 +1,8 @@
 /** A node that does not vote says why, for whom it waits, and what to do. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { LinkStatus } from '../../../src/api/status.ts';
 import { noticeDoubt } from '../../../src/engine/doubt-notice.ts';
-import type { LinkStatus } from '../../../src/engine/status.ts';
 
 const test = suite('doubt-notice');
 

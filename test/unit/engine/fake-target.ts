@@ -1,8 +1,9 @@
 /**
  * A ClientTarget without a cluster: answers with what it was asked, or as told.
  */
-import type { ClientTarget, TargetStatus } from '../../../src/endpoint/endpoint-routes.ts';
-import type { ProposeOptions } from '../../../src/lane/proposals.ts';
+
+import type { ProposeOptions } from '../../../src/lane/options.ts';
+import type { ClientTarget, TargetStatus } from '../../../src/server/http/context.ts';
 
 export class FakeTarget implements ClientTarget {
   readonly calls: string[] = [];

@@ -1,9 +1,9 @@
 /** What is looked at before the log is asked for other members, and what follows when it has them. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { MemberStatus } from '../../../src/api/status.ts';
 import { firstMembers, type MemberSet } from '../../../src/base/member-set.ts';
 import type { OpenedNodeDirectory } from '../../../src/directory/node-home.ts';
-import type { MemberStatus } from '../../../src/engine/membership.ts';
 import { NodeMembers, type NodeMembersParts } from '../../../src/engine/node-members.ts';
 import { Roster } from '../../../src/engine/roster.ts';
 import type { ControlMessage } from '../../../src/runtime/worker-data.ts';

@@ -3,7 +3,7 @@ import { runInNewContext } from 'node:vm';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { patienceOf, refusalOfBytes, refusalOfOptions, refusedOption } from '../../../src/lane/call-check.ts';
-import type { ProposeOptions } from '../../../src/lane/proposals.ts';
+import type { ProposeOptions } from '../../../src/lane/options.ts';
 import { codeThrown } from '../../support/error-codes.ts';
 
 const test = suite('lane/call-check');

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../src/base/errors.ts';
-import { laneKindOf } from '../../../src/lane/options.ts';
+import { laneKindOf } from '../../../src/lane/call-check.ts';
 import { LANE_READS, LANE_READS_LEASE, LANE_READS_SESSION, LANE_READS_STALE } from '../../../src/memory/descriptor.ts';
 
 const test = suite('lane/options');

@@ -4,7 +4,8 @@ import { runInNewContext } from 'node:vm';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../src/base/errors.ts';
-import { Proposals, type ProposeOptions } from '../../../src/lane/proposals.ts';
+import type { ProposeOptions } from '../../../src/lane/options.ts';
+import { Proposals } from '../../../src/lane/proposals.ts';
 import { codeOf } from '../../support/error-codes.ts';
 import { FakeGroup } from '../engine/fake-group.ts';
 import {

@@ -1,7 +1,7 @@
 /** Nodes that watch hear from all others; nobody speaks unasked, and nothing that another says can do harm. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { NodeStatus } from '../../../src/engine/status.ts';
+import type { NodeStatus } from '../../../src/api/status.ts';
 import { MemberNews } from '../../../src/monitor/member-news.ts';
 
 const test = suite('monitor/member-news');

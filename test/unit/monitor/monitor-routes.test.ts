@@ -1,10 +1,10 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { ClientEndpoint } from '../../../src/endpoint/client-endpoint.ts';
-import type { ClientTarget } from '../../../src/endpoint/endpoint-routes.ts';
 import { EventStreams } from '../../../src/monitor/event-streams.ts';
 import { monitorRoutes, PAGE_PATHS, pageFile } from '../../../src/monitor/monitor-routes.ts';
 import type { Order } from '../../../src/monitor/overview.ts';
+import type { ClientTarget } from '../../../src/server/http/context.ts';
 import { SCENES, watchScene } from '../../support/monitor-scenes.ts';
 
 const target = { status: () => ({ id: 1, shards: [] }), metrics: () => 'synod_up 1\n' } as unknown as ClientTarget;

@@ -1,8 +1,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { ClientTarget } from '../../../src/endpoint/endpoint-routes.ts';
 import { MonitorServer, overviewSamples, watchFreeSpace } from '../../../src/monitor/monitor-server.ts';
 import type { Overview } from '../../../src/monitor/overview.ts';
+import type { ClientTarget } from '../../../src/server/http/context.ts';
 import { SCENES, watchScene } from '../../support/monitor-scenes.ts';
 import { until } from '../../support/until.ts';
 

@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { ClusterStatus, NodeStatus } from '../../../src/engine/status.ts';
+import type { ClusterStatus, NodeStatus } from '../../../src/api/status.ts';
 import { certificateEndOf, observeCluster, observeNode } from '../../../src/monitor/observe.ts';
 import { TestCertificates } from '../../support/certificates.ts';
 

@@ -1,7 +1,7 @@
 /** What a proposer says, to whom, and what it waits for. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { sendAccept, sendFetchVote, sendPrepare } from '../../../src/paxos/proposer-messages.ts';
+import { sendAccept, sendFetchVote, sendPrepare } from '../../../src/paxos/proposer.ts';
 import { drain, makeState } from '../../support/core.ts';
 
 const BALLOT = 7;

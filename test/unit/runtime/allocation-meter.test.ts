@@ -1,8 +1,7 @@
 /** Bytes allocated in between, whatever the collector did. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { collectGarbage } from '../../../src/cli/demo/heap-meter.ts';
-import { AllocationMeter } from '../../../src/runtime/allocation-meter.ts';
+import { AllocationMeter, collectGarbage } from '../../../src/runtime/allocation-meter.ts';
 
 /** Bytes that one array of doubles takes on the heap; small enough not to be a large object. */
 const ARRAY_BYTES = 8 * 1000;

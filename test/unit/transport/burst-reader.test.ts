@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { makePortableBulk } from '../../../src/memory/bulk.ts';
 import { BURST_DATA, BURST_HEADER_BYTES, BURST_PING, BurstHeaders } from '../../../src/transport/burst.ts';
 import { BurstReader } from '../../../src/transport/burst-reader.ts';
-import { LANE_CONTROL } from '../../../src/transport/channel.ts';
+import { LANE_CONTROL } from '../../../src/transport/transport.ts';
 import { crc32c } from '../../../src/wire/crc32c.ts';
 
 const test = suite('transport/burst-reader');

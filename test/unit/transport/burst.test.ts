@@ -11,7 +11,7 @@ import {
   BurstHeaders,
   BurstJudge,
 } from '../../../src/transport/burst.ts';
-import { LANE_BULK, LANE_CONTROL } from '../../../src/transport/channel.ts';
+import { LANE_BULK, LANE_CONTROL } from '../../../src/transport/transport.ts';
 import { crc32c } from '../../../src/wire/crc32c.ts';
 
 const test = suite('transport/burst');

@@ -4,8 +4,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { CONTROL_BURST_BYTES_MAX, FABRIC_SILENT_MS_MAX } from '../../../src/limits.ts';
 import type { Channel } from '../../../src/transport/channel.ts';
-import { LANE_CONTROL } from '../../../src/transport/channel.ts';
 import { type MailboxBinding, MailboxChannel, RegionIds } from '../../../src/transport/mailbox-channel.ts';
+import { LANE_CONTROL } from '../../../src/transport/transport.ts';
 
 const { EBADMSG, ECONNRESET } = constants.errno;
 const HANDLE = 5;

@@ -1,6 +1,7 @@
 /** One peer: up with two lanes, down with either, old frames never carried over, faster channels and back. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { ChannelKind } from '../../../src/api/status.ts';
 import { makePortableBulk } from '../../../src/memory/bulk.ts';
 import { TYPE_FRAME, WORKER_DOORBELL_WORD, WORKER_WORDS } from '../../../src/memory/descriptor.ts';
 import { AtomicsWaker, Doorbell } from '../../../src/memory/doorbell.ts';
@@ -8,7 +9,6 @@ import { createRing, RingConsumer, RingProducer } from '../../../src/memory/ring
 import type {
   Channel,
   ChannelEvents,
-  ChannelKind,
   ChannelUpgrader,
   UpgradeLink,
   UpgradeSession,

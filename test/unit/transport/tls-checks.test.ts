@@ -6,8 +6,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { makeAuthority, type Signed, signNode, validFor } from '../../../src/cli/cert.ts';
+import type { TlsFiles } from '../../../src/transport/tls-checks.ts';
 import { checkForms, checkNode } from '../../../src/transport/tls-checks.ts';
-import type { TlsFiles } from '../../../src/transport/transport-data.ts';
 import { TestCertificates } from '../../support/certificates.ts';
 
 const test = suite('transport/tls-checks');

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { collectGarbage, freedBytes, HeapMeter } from '../../../../src/cli/demo/heap-meter.ts';
+import { collectGarbage, freedBytes, HeapMeter } from '../../../../src/runtime/allocation-meter.ts';
 
 const test = suite('heap meter');
 

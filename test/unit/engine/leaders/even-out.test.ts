@@ -1,7 +1,7 @@
 /** Which hand-over evens out the load of the members that lead. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { evenOut } from '../../../../src/engine/leaders/even-out.ts';
+import { evenOut } from '../../../../src/engine/leaders/leading.ts';
 
 const test = suite('engine/leaders/even-out');
 

@@ -1,0 +1,23 @@
+/** `synod transfer`: asks the leader of a shard to transfer leadership to another node. */
+import { GROUPS_MAX, NODE_ID_MAX } from '../../limits.ts';
+import { CLIENT_FLAGS, type CommandHelp, clientOf, printHelp } from '../client-flags.ts';
+import { EXIT_OK, REQUEST_EXITS } from '../exit-codes.ts';
+import { parseCall, parseIndex } from '../flags.ts';
+
+const TRANSFER: CommandHelp = {
+  usage: 'synod transfer <shard> <node> [flags]',
+  summary: 'Asks the node that leads a shard to hand it over to another node. The status shows when that has happened.',
+  examples: ['synod transfer 0 2'],
+  flags: CLIENT_FLAGS,
+  exits: REQUEST_EXITS,
+};
+
+export async function runTransfer(args: readonly string[]): Promise<number> {
+  const { values, words } = parseCall(TRANSFER.flags, args, ['shard', 'node']);
+  if (values['help'] === true) return printHelp(TRANSFER);
+  const shard = parseIndex('<shard>', words[0], GROUPS_MAX - 1);
+  const to = parseIndex('<node>', words[1], NODE_ID_MAX);
+  await clientOf(values).post('/transfer', { shard, to }, new Uint8Array(0));
+  console.log(values['json'] === true ? JSON.stringify({ shard, to }) : `shard ${shard}: asked to go to ${to}`);
+  return EXIT_OK;
+}
