@@ -2,15 +2,14 @@
  * What one replica pays to apply: sessions, machine, remembered replies and digest in one thread, without log or rings. Beside `engine` it says
  * how much of a command's cost is applying; per machine and per number of keys it is a term of the model in README.md.
  */
-import { loadNative } from '../src/addon/native-binding.ts';
+
+import type { StateMachine } from '../src/api/state-machine.ts';
 import { align, highWord } from '../src/base/bits.ts';
 import { encodeTemplate, TEMPLATE_PUT } from '../src/cli/load/command-table.ts';
-import { Applier } from '../src/group/applier.ts';
-import { nativeOpener } from '../src/group/native-machine.ts';
-import { SessionTable } from '../src/group/session-table.ts';
-import type { StateMachine } from '../src/group/state-machine.ts';
-import { CounterMachine } from '../src/machines/counter.ts';
-import { KvMachine } from '../src/machines/kv.ts';
+import { CounterMachine } from '../src/machine/counter.ts';
+import { KvMachine } from '../src/machine/kv/machine.ts';
+import { nativeOpener } from '../src/machine/native-machine.ts';
+import { loadNative } from '../src/platform/addon/binding.ts';
 import {
   BATCH_HEADER_BYTES,
   BATCH_MAGIC,
@@ -21,7 +20,9 @@ import {
   RECORD_TYPE_SHIFT,
   RECORD_TYPE_WORD,
   TYPE_COMMAND,
-} from '../src/memory/descriptor.ts';
+} from '../src/platform/memory/layout.ts';
+import { Applier } from '../src/replica/apply/applier.ts';
+import { SessionTable } from '../src/replica/apply/session-table.ts';
 import type { Settings } from './flags.ts';
 import { type BenchCase, type Subject, windowed } from './harness.ts';
 

@@ -7,8 +7,8 @@ import { closeSync, existsSync, openSync, writeSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { Histogram } from '../src/base/histogram.ts';
-import { LOG_SEGMENT_BYTES } from '../src/limits.ts';
-import { alignedMemory } from '../src/memory/aligned-memory.ts';
+import { LOG_SEGMENT_BYTES } from '../src/base/limits.ts';
+import { alignedMemory } from '../src/platform/memory/aligned-memory.ts';
 import { allowsDirect, FILE_BYTES, zeroFill } from './raw-medium.ts';
 import { durableFlags } from './write-thread.ts';
 

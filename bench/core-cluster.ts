@@ -8,8 +8,8 @@
  * @hot
  */
 import { assert } from '../src/base/assert.ts';
+import { ELECTION_JITTER_TICKS, ELECTION_TIMEOUT_TICKS, HEARTBEAT_TICKS, RETRY_TICKS } from '../src/base/limits.ts';
 import { Prng } from '../src/base/prng.ts';
-import { ELECTION_JITTER_TICKS, ELECTION_TIMEOUT_TICKS, HEARTBEAT_TICKS, RETRY_TICKS } from '../src/limits.ts';
 import { Configuration } from '../src/paxos/configuration.ts';
 import { M_SEQUENCE, M_TO, MESSAGE_FIELDS } from '../src/paxos/message.ts';
 import { A_OP, ACTION_FIELDS, type Outbox, SEND } from '../src/paxos/outbox.ts';

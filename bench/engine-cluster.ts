@@ -3,6 +3,7 @@
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { groupOfKey } from '../src/api/routing.ts';
 import type { ClusterStatus } from '../src/api/status.ts';
 import { assert } from '../src/base/assert.ts';
 import type { Histogram } from '../src/base/histogram.ts';
@@ -10,7 +11,6 @@ import { CommandTable, type PromiseCommands } from '../src/cli/load/command-tabl
 import { awaitAnswers, completedBy, drive, makeClients, pollAll, refusedBy, yieldLoop } from '../src/cli/load/drive.ts';
 import type { LoadClient } from '../src/cli/load/load-client.ts';
 import { type Cluster, openCluster } from '../src/index.ts';
-import { groupOfKey } from '../src/lane/routing.ts';
 import { CountingMix } from './counting-mix.ts';
 import type { Settings } from './flags.ts';
 import { warmUp } from './thread-time.ts';

@@ -3,7 +3,7 @@
  * workers, and the ratio to what the machine could do at most, measured in the same case.
  */
 import { STAGE_NAMES, type WorkerStatus } from '../src/api/status.ts';
-import { LOG_BLOCK_BYTES } from '../src/limits.ts';
+import { LOG_BLOCK_BYTES } from '../src/base/limits.ts';
 import type { EngineCluster } from './engine-cluster.ts';
 import { measureRawLog, measureRawRing } from './limits.bench.ts';
 import { mediumBytesOf } from './machine.ts';

@@ -11,8 +11,8 @@
  */
 import { tracingChannel } from 'node:diagnostics_channel';
 import { Histogram } from '../src/base/histogram.ts';
+import { LOG_BLOCK_BYTES } from '../src/base/limits.ts';
 import type { Cluster, Consistency } from '../src/index.ts';
-import { LOG_BLOCK_BYTES } from '../src/limits.ts';
 import { majority } from '../src/paxos/quorum.ts';
 import { countingMachine } from './counting-mix.ts';
 import { EngineCluster } from './engine-cluster.ts';

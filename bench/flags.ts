@@ -13,7 +13,7 @@ import {
   oddIn,
   oneOf,
   parseCall,
-} from '../src/cli/flags.ts';
+} from '../src/cli/args/flags.ts';
 
 export const SUITES: readonly string[] = [
   ...[

@@ -10,7 +10,7 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Bench } from 'tinybench';
 import type { Histogram } from '../src/base/histogram.ts';
-import { HeapMeter } from '../src/runtime/allocation-meter.ts';
+import { HeapMeter } from '../src/platform/allocation-meter.ts';
 import type { Settings } from './flags.ts';
 import { describeMachine, type Machine, watchMachine } from './machine.ts';
 import { type Figures, failedRow, type LatencyUs, makeRow, type Row } from './row.ts';

@@ -1,6 +1,6 @@
 /** Whether libfabric and a provider of it are there. */
-import { loadNative } from '../src/addon/native-binding.ts';
-import type { TransportData } from '../src/transport/transport-data.ts';
+import { loadNative } from '../src/platform/addon/binding.ts';
+import type { TransportData } from '../src/transport/link/worker-protocol.ts';
 
 export async function hasFabric(provider: TransportData['rdmaProvider']): Promise<boolean> {
   const { binding } = loadNative('auto');

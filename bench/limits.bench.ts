@@ -7,13 +7,13 @@
  *   thread-wake         a futex round trip between two threads, the floor under every hand-over that parks
  */
 
-import { loadNative } from '../src/addon/native-binding.ts';
 import { Histogram } from '../src/base/histogram.ts';
+import { LOG_BLOCK_BYTES } from '../src/base/limits.ts';
 import { CommandTable } from '../src/cli/load/command-table.ts';
-import { nativeOpener } from '../src/group/native-machine.ts';
-import { LOG_BLOCK_BYTES } from '../src/limits.ts';
-import { createMachine } from '../src/machines/kv-native.ts';
+import { createMachine } from '../src/machine/kv/builtin.ts';
+import { nativeOpener } from '../src/machine/native-machine.ts';
 import { majority } from '../src/paxos/quorum.ts';
+import { loadNative } from '../src/platform/addon/binding.ts';
 import type { Settings } from './flags.ts';
 import { type BenchCase, type Context, type Subject, windowed } from './harness.ts';
 import { RawMedium } from './raw-medium.ts';

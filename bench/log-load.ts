@@ -6,13 +6,13 @@
  */
 
 import { assert } from '../src/base/assert.ts';
+import { crc32c } from '../src/base/crc32c.ts';
 import { Histogram } from '../src/base/histogram.ts';
-import { PARK_US_MAX } from '../src/limits.ts';
-import { HEADER_FIELDS, HEADER_GROUP, type Log } from '../src/log/log.ts';
-import { KIND_VOTE } from '../src/log/record.ts';
-import type { Sleeper } from '../src/memory/doorbell.ts';
+import { PARK_US_MAX } from '../src/base/limits.ts';
 import { M_BALLOT, M_EPOCH, M_KIND, M_SEQUENCE, M_SLOT, M_VALUE_CRC, M_VALUE_LENGTH } from '../src/paxos/message.ts';
-import { crc32c } from '../src/wire/crc32c.ts';
+import type { Sleeper } from '../src/platform/memory/doorbell.ts';
+import { KIND_VOTE } from '../src/storage/wal/format.ts';
+import { HEADER_FIELDS, HEADER_GROUP, type Log } from '../src/storage/wal/wal.ts';
 import type { LogTarget } from './log-target.ts';
 
 /** A power of two above every depth. */

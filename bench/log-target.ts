@@ -2,19 +2,17 @@
  * A log on a device of its own, opened as a worker opens it.
  */
 
-import { loadNative } from '../src/addon/native-binding.ts';
-import { NativeWaker } from '../src/addon/native-memory.ts';
-import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES } from '../src/limits.ts';
-import type { Log } from '../src/log/log.ts';
-import { openDevice } from '../src/log/open-device.ts';
-import { alignedMemory } from '../src/memory/aligned-memory.ts';
-import { WORKER_DOORBELL_WORD, WORKER_WORDS } from '../src/memory/descriptor.ts';
-import { AtomicsWaker, Sleeper } from '../src/memory/doorbell.ts';
-
-import { makeVolatileControl } from '../src/memory/volatile-memory.ts';
-import { openWorkerLog } from '../src/runtime/hosted-log.ts';
-
-import { NativeChecksum, softwareChecksum } from '../src/wire/crc32c.ts';
+import { NativeChecksum, softwareChecksum } from '../src/base/crc32c.ts';
+import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES } from '../src/base/limits.ts';
+import { loadNative } from '../src/platform/addon/binding.ts';
+import { NativeWaker } from '../src/platform/addon/memory.ts';
+import { alignedMemory } from '../src/platform/memory/aligned-memory.ts';
+import { AtomicsWaker, Sleeper } from '../src/platform/memory/doorbell.ts';
+import { WORKER_DOORBELL_WORD, WORKER_WORDS } from '../src/platform/memory/layout.ts';
+import { makeVolatileControl } from '../src/platform/memory/volatile-memory.ts';
+import { openWorkerLog } from '../src/replica/worker/open-wal.ts';
+import { openDevice } from '../src/storage/wal/open-device.ts';
+import type { Log } from '../src/storage/wal/wal.ts';
 
 export interface LogTarget {
   log: Log;

@@ -5,8 +5,8 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem } from 'node:os';
 import { fileURLToPath } from 'node:url';
-import { statField } from '../src/base/platform.ts';
-import { gitCommit } from '../src/cli/demo/demo-report.ts';
+import { gitCommit } from '../src/cli/demo/report.ts';
+import { statField } from '../src/platform/os.ts';
 
 /** A case that lost more processor time than this to other machines on the host is marked as disturbed, */
 export const STEAL_PERCENT_MAX = 5;

@@ -3,7 +3,7 @@
  * `--repeat` starts itself anew per repetition: figures of one process agree with each other more than with the next one.
  */
 import { rmdirSync } from 'node:fs';
-import { FlagError } from '../src/cli/flags.ts';
+import { FlagError } from '../src/cli/args/flags.ts';
 import { helpText, parseFlags, type Settings } from './flags.ts';
 import { type BenchCase, runCase } from './harness.ts';
 import { describeMachine, type Machine } from './machine.ts';

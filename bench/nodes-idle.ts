@@ -5,9 +5,9 @@
  *              (opens a session: two round trips)                                                                      (one round trip)
  */
 import { setTimeout as pause } from 'node:timers/promises';
+import { keysOfShards } from '../src/api/routing.ts';
 import { Histogram } from '../src/base/histogram.ts';
 import { kv } from '../src/index.ts';
-import { keysOfShards } from '../src/lane/routing.ts';
 import { NodeCluster } from '../test/support/node-cluster.ts';
 import type { NodeProcess } from '../test/support/node-process.ts';
 import type { BenchCase, Context } from './harness.ts';

@@ -4,10 +4,10 @@
  *   this process: node 1, lanes, promises ══ tcp or tls ══ node 2, node 3
  */
 import { join } from 'node:path';
-import { type CertificateFiles, makeCertificates } from '../src/cli/cert.ts';
+import { groupOfKey } from '../src/api/routing.ts';
+import { type CertificateFiles, makeCertificates } from '../src/cli/commands/cert-authority.ts';
 import { CommandTable, type PromiseCommands } from '../src/cli/load/command-table.ts';
 import { type Node, type NodeOptions, openNode } from '../src/index.ts';
-import { groupOfKey } from '../src/lane/routing.ts';
 import { freePorts, NodeProcess } from '../test/support/node-process.ts';
 import type { Settings } from './flags.ts';
 

@@ -12,9 +12,9 @@
  *   idle        shards that nobody uses: processor time of all nodes, and the first command after the rest
  */
 import { Histogram } from '../src/base/histogram.ts';
+import { LOG_BLOCK_BYTES } from '../src/base/limits.ts';
 import { CommandTable } from '../src/cli/load/command-table.ts';
 import { awaitAnswers, completedBy, drive, makeClients, refusedBy } from '../src/cli/load/drive.ts';
-import { LOG_BLOCK_BYTES } from '../src/limits.ts';
 import { DEFAULTS, type Settings } from './flags.ts';
 import { type BenchCase, type Context, type Subject, windowed } from './harness.ts';
 import { hasFabric } from './has-fabric.ts';

@@ -7,7 +7,7 @@
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { CONTRACTS } from '../src/base/assert.ts';
-import { COMMAND_HEADER_BYTES } from '../src/memory/descriptor.ts';
+import { COMMAND_HEADER_BYTES } from '../src/platform/memory/layout.ts';
 import { CoreCluster } from './core-cluster.ts';
 import { type BenchCase, type Context, type Subject, windowed } from './harness.ts';
 import type { Figures, Row } from './row.ts';

@@ -7,7 +7,7 @@ import { closeSync, fsyncSync, openSync, writeSync } from 'node:fs';
 import { extname, join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { assert } from '../src/base/assert.ts';
-import { LOG_BLOCK_BYTES } from '../src/limits.ts';
+import { LOG_BLOCK_BYTES } from '../src/base/limits.ts';
 import {
   DONE_WORD,
   durableFlags,

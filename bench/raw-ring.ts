@@ -4,14 +4,19 @@
  * @hot
  */
 
+import type { StateMachine } from '../src/api/state-machine.ts';
 import { align } from '../src/base/bits.ts';
+import { BATCH_COMMANDS_MAX } from '../src/base/limits.ts';
 import type { CommandTable } from '../src/cli/load/command-table.ts';
-import { emptyCommand, emptyReply, GatheredCommands, ReplyRun } from '../src/group/command-batch.ts';
-import type { StateMachine } from '../src/group/state-machine.ts';
-import { BATCH_COMMANDS_MAX } from '../src/limits.ts';
-import { KV_OK } from '../src/machines/kv-commands.ts';
-import { COMMAND_HEADER_BYTES, RECORD_ALIGNMENT, REPLY_HEADER_BYTES, TYPE_COMMAND } from '../src/memory/descriptor.ts';
-import { createRing, RingConsumer, RingProducer } from '../src/memory/ring.ts';
+import { emptyCommand, emptyReply, GatheredCommands, ReplyRun } from '../src/machine/command-batch.ts';
+import { KV_OK } from '../src/machine/kv/protocol/single-key.ts';
+import {
+  COMMAND_HEADER_BYTES,
+  RECORD_ALIGNMENT,
+  REPLY_HEADER_BYTES,
+  TYPE_COMMAND,
+} from '../src/platform/memory/layout.ts';
+import { createRing, RingConsumer, RingProducer } from '../src/platform/memory/ring.ts';
 
 const RING_BYTES_MIN = 1 << 16;
 /** Commands per turn of each side, as many as a batch holds. */

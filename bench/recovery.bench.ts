@@ -4,13 +4,13 @@
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { loadNative } from '../src/addon/native-binding.ts';
+import { NativeChecksum, softwareChecksum } from '../src/base/crc32c.ts';
 import { Histogram } from '../src/base/histogram.ts';
-import { LOG_SEGMENT_BYTES } from '../src/limits.ts';
-import { recoverLog } from '../src/log/recovery.ts';
-import { FileSegmentReader } from '../src/log/segment.ts';
-import { SegmentFile } from '../src/log/segment-file.ts';
-import { NativeChecksum, softwareChecksum } from '../src/wire/crc32c.ts';
+import { LOG_SEGMENT_BYTES } from '../src/base/limits.ts';
+import { loadNative } from '../src/platform/addon/binding.ts';
+import { recoverLog } from '../src/storage/wal/recovery.ts';
+import { SegmentFile } from '../src/storage/wal/segment-file.ts';
+import { FileSegmentReader } from '../src/storage/wal/segment-reader.ts';
 import type { Settings } from './flags.ts';
 import { type BenchCase, type Context, type Subject, windowed } from './harness.ts';
 import { LogLoad } from './log-load.ts';

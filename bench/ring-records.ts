@@ -2,8 +2,8 @@
  * What the ring cases write into a record and read out of it: every word of the payload, so that its bytes really travel.
  * @hot
  */
-import { RECORD_HEADER_BYTES } from '../src/memory/descriptor.ts';
-import type { RecordHandler } from '../src/memory/ring.ts';
+import { RECORD_HEADER_BYTES } from '../src/platform/memory/layout.ts';
+import type { RecordHandler } from '../src/platform/memory/ring.ts';
 
 /** Fills the payload of a claimed record of `size` bytes. */
 export function writeRecord(words: Int32Array, offset: number, size: number, seed: number): void {

@@ -2,7 +2,7 @@
  * The consuming thread of the two-thread ring cases. It spins: parking is measured by the limits suite.
  */
 import { isMainThread, parentPort, workerData } from 'node:worker_threads';
-import { RingConsumer } from '../src/memory/ring.ts';
+import { RingConsumer } from '../src/platform/memory/ring.ts';
 import { RecordReader } from './ring-records.ts';
 
 /** Records polled so far, wrapping; written by this thread. */

@@ -8,10 +8,10 @@
  */
 import { assert } from '../src/base/assert.ts';
 import { Histogram } from '../src/base/histogram.ts';
+import { REPLY_BYTES_MAX } from '../src/base/limits.ts';
 import { type Cluster, kv, openCluster } from '../src/index.ts';
-import { REPLY_BYTES_MAX } from '../src/limits.ts';
-import { KvMachine } from '../src/machines/kv.ts';
-import { encodeUpgrade } from '../src/machines/kv-requests.ts';
+import { KvMachine } from '../src/machine/kv/machine.ts';
+import { encodeUpgrade } from '../src/machine/kv/protocol/encode.ts';
 import type { Settings } from './flags.ts';
 import { type BenchCase, type Subject, windowed } from './harness.ts';
 import { type Call, PromiseLoad } from './promise-load.ts';

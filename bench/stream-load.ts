@@ -5,9 +5,9 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Histogram } from '../src/base/histogram.ts';
+import { LOG_SEGMENT_BYTES } from '../src/base/limits.ts';
 import { type Cluster, openCluster } from '../src/index.ts';
-import { LOG_SEGMENT_BYTES } from '../src/limits.ts';
-import { collectGarbage } from '../src/runtime/allocation-meter.ts';
+import { collectGarbage } from '../src/platform/allocation-meter.ts';
 import { PromiseLoad } from './promise-load.ts';
 import type { Figures } from './row.ts';
 import { nap } from './state-cluster.ts';

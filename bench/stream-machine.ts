@@ -2,8 +2,9 @@
  * A counter whose image, but at the replica that gets one, is as large as the environment says, though no memory holds it: each chunk is made when it is
  * asked for, and checked when it is restored.
  */
+
+import type { Command, MachineOptions, Reply, StateMachine } from '../src/api/state-machine.ts';
 import { assert } from '../src/base/assert.ts';
-import type { Command, MachineOptions, Reply, StateMachine } from '../src/group/state-machine.ts';
 
 /** Bytes of the image. */
 export const STREAM_BYTES_VARIABLE = 'SYNOD_BENCH_STREAM_BYTES';

@@ -3,13 +3,13 @@
  * processes between them.
  */
 import { Histogram } from '../src/base/histogram.ts';
-import { PEER_CONTROL_RING_BYTES, PEER_RING_BYTES } from '../src/limits.ts';
-import { TYPE_FRAME, WORKER_WORDS } from '../src/memory/descriptor.ts';
-import { AtomicsWaker } from '../src/memory/doorbell.ts';
-import { createRing } from '../src/memory/ring.ts';
+import { PEER_CONTROL_RING_BYTES, PEER_RING_BYTES } from '../src/base/limits.ts';
 import { ACCEPT, HEARTBEAT } from '../src/paxos/message.ts';
-import { MemoryTransport } from '../src/transport/memory-transport.ts';
-import { FRAME_HEADER_BYTES, FRAME_TYPE_WORD } from '../src/wire/frame.ts';
+import { AtomicsWaker } from '../src/platform/memory/doorbell.ts';
+import { TYPE_FRAME, WORKER_WORDS } from '../src/platform/memory/layout.ts';
+import { createRing } from '../src/platform/memory/ring.ts';
+import { FRAME_HEADER_BYTES, FRAME_TYPE_WORD } from '../src/transport/frame.ts';
+import { MemoryTransport } from '../src/transport/ring-transport.ts';
 import type { Subject } from './harness.ts';
 
 const WINDOW = 2000;

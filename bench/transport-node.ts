@@ -3,23 +3,23 @@
  * kinds of links differ in nothing but what carries the frames. The other node is bench/transport-peer, a process of its own.
  */
 import { MessageChannel } from 'node:worker_threads';
-import { PEER_CONTROL_RING_BYTES, PEER_RING_BYTES } from '../src/limits.ts';
-import { TYPE_FRAME, WORKER_STOP_WORD, WORKER_WORDS } from '../src/memory/descriptor.ts';
-import { AtomicsWaker } from '../src/memory/doorbell.ts';
-import { createRing } from '../src/memory/ring.ts';
+import { PEER_CONTROL_RING_BYTES, PEER_RING_BYTES } from '../src/base/limits.ts';
 import { ACCEPT, HEARTBEAT } from '../src/paxos/message.ts';
-import { type BuiltTransport, buildTransport } from '../src/transport/build-transport.ts';
-import { createLinkStatus, readLinkStatus } from '../src/transport/link-status.ts';
-import { MemoryTransport } from '../src/transport/memory-transport.ts';
-import type { TlsFiles } from '../src/transport/tls-checks.ts';
-import type { FrameHandler } from '../src/transport/transport.ts';
-import type { TransportData } from '../src/transport/transport-data.ts';
+import { AtomicsWaker } from '../src/platform/memory/doorbell.ts';
+import { TYPE_FRAME, WORKER_STOP_WORD, WORKER_WORDS } from '../src/platform/memory/layout.ts';
+import { createRing } from '../src/platform/memory/ring.ts';
 import {
   FRAME_HEADER_BYTES,
   FRAME_TYPE_WORD,
   FRAME_VALUE_CRC_WORD,
   FRAME_VALUE_LENGTH_WORD,
-} from '../src/wire/frame.ts';
+} from '../src/transport/frame.ts';
+import type { TransportData } from '../src/transport/link/worker-protocol.ts';
+import { createLinkStatus, readLinkStatus } from '../src/transport/link-status.ts';
+import { MemoryTransport } from '../src/transport/ring-transport.ts';
+import type { TlsFiles } from '../src/transport/tls/checks.ts';
+import type { FrameHandler } from '../src/transport/transport.ts';
+import { type BuiltTransport, buildTransport } from '../src/transport/worker/build.ts';
 
 export const HOST = '127.0.0.1';
 

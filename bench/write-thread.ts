@@ -7,7 +7,7 @@
  */
 import { closeSync, constants, openSync, writeSync } from 'node:fs';
 import { isMainThread, parentPort, workerData } from 'node:worker_threads';
-import { alignedMemory } from '../src/memory/aligned-memory.ts';
+import { alignedMemory } from '../src/platform/memory/aligned-memory.ts';
 
 /** Words of the control block; each alone on its cache lines. */
 export const GO_WORD = 0;

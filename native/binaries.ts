@@ -11,7 +11,7 @@ import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync, wri
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
-import { packageRoot } from '../src/base/module-url.ts';
+import { packageRoot } from '../src/platform/module-url.ts';
 import { DARWIN_FLAGS, FLAGS, includeFolders, listFiles, unitsFor } from './compile.ts';
 
 /** zig's names of what the files are for. Without a C library in its name a Linux is one with glibc. */

@@ -13,8 +13,8 @@ import { execFile, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { basename, dirname, join, relative } from 'node:path';
-import { packageRoot } from '../src/base/module-url.ts';
-import { ADDON_NAME } from '../src/base/platform.ts';
+import { packageRoot } from '../src/platform/module-url.ts';
+import { ADDON_NAME } from '../src/platform/os.ts';
 import { DARWIN_FLAGS, FLAGS, includeFolders, isUnit, listFiles, unitsFor } from './compile.ts';
 
 async function main(): Promise<void> {

@@ -3,11 +3,11 @@
 export const COMMAND = 'src/cli/main';
 
 export const ENTRIES: readonly string[] = [
-  ...['src/index', 'src/client/index', 'src/recipes/index', 'src/testing/index', COMMAND],
-  ...['workers/group-worker', 'workers/transport-worker', 'workers/publish-snapshot'],
+  ...['src/index', 'src/client/index', 'src/client/recipes/index', 'src/testing/index', COMMAND],
+  ...['workers/group-worker', 'workers/transport-worker', 'workers/snapshot-worker'],
 ];
 
 /** Loaded from inside alone. */
-export const MACHINES: readonly string[] = ['kv-native', 'counter', 'audit', 'beside-kv'].map(
-  (name) => `src/machines/${name}`,
+export const MACHINES: readonly string[] = ['kv/builtin', 'counter', 'kv/audit', 'kv/sidecar'].map(
+  (name) => `src/machine/${name}`,
 );

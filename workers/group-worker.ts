@@ -4,13 +4,13 @@
  */
 import { receiveMessageOnPort } from 'node:worker_threads';
 import { SynodError } from '../src/base/errors.ts';
-import { logEndIndexOf, logErrorWordOf, WORKER_READY_WORD } from '../src/memory/descriptor.ts';
-import { beginTask, noteLoaded } from '../src/memory/task-block.ts';
-import { AllocationMeter } from '../src/runtime/allocation-meter.ts';
-import { buildWorker } from '../src/runtime/build-worker.ts';
-import { ControlDesk } from '../src/runtime/control-desk.ts';
-import { GroupAgent } from '../src/runtime/group-agent.ts';
-import type { WorkerData, WorkerMessage } from '../src/runtime/worker-data.ts';
+import { AllocationMeter } from '../src/platform/allocation-meter.ts';
+import { logEndIndexOf, logErrorWordOf, WORKER_READY_WORD } from '../src/platform/memory/layout.ts';
+import { beginTask, noteLoaded } from '../src/platform/memory/task-startup.ts';
+import { buildWorker } from '../src/replica/worker/build.ts';
+import { ControlDesk } from '../src/replica/worker/control-handler.ts';
+import { GroupAgent } from '../src/replica/worker/event-loop.ts';
+import type { WorkerData, WorkerMessage } from '../src/replica/worker/protocol.ts';
 
 /** The piscina task. */
 export async function run(data: WorkerData): Promise<void> {

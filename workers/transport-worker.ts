@@ -6,10 +6,10 @@
 import { setDefaultAutoSelectFamilyAttemptTimeout } from 'node:net';
 import { receiveMessageOnPort } from 'node:worker_threads';
 import { SynodError } from '../src/base/errors.ts';
-import { WORKER_READY_WORD } from '../src/memory/descriptor.ts';
-import { beginTask, noteLoaded } from '../src/memory/task-block.ts';
-import { buildTransport } from '../src/transport/build-transport.ts';
-import type { TransportControl, TransportData, TransportMessage } from '../src/transport/transport-data.ts';
+import { WORKER_READY_WORD } from '../src/platform/memory/layout.ts';
+import { beginTask, noteLoaded } from '../src/platform/memory/task-startup.ts';
+import type { TransportControl, TransportData, TransportMessage } from '../src/transport/link/worker-protocol.ts';
+import { buildTransport } from '../src/transport/worker/build.ts';
 
 /** For one address of a host that has several: the default of 250 ms ends before a far answer comes. */
 const ADDRESS_MS_MAX = 1500;

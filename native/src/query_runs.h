@@ -1,4 +1,4 @@
-// Queries of a lane on their way to a native machine: as many as follow each other in one call of the engine. Twin of `fillRun` in src/lane/read-queue,
+// Queries of a lane on their way to a native machine: as many as follow each other in one call of the engine. Twin of `fillRun` in src/replica/requests/read-queue,
 // to which it leaves padding, failures, and answers that find no room.
 //
 //   | query | query | … ──▶ machine ──▶ | reply | reply | … in the lane's completion ring
@@ -12,7 +12,7 @@
 
 namespace synod {
 
-// Bytes in the memory of the queries and in that of the replies: QUERY_* of src/memory/descriptor.
+// Bytes in the memory of the queries and in that of the replies: QUERY_* of src/platform/memory/layout.
 struct QueryPlaces {
   int32_t query;
   int32_t queriesEnd;

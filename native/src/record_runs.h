@@ -1,5 +1,5 @@
 // Commands of a value on their way to a native machine: as many as follow each other in one call of the engine. Twin of the gathering half of
-// src/group/applier and of `mixReply` in src/group/command-batch.
+// src/replica/apply/applier and of `mixReply` in src/machine/command-batch.
 //
 //   | record | record | … ── session lives, number is the next one? ──▶ machine ──▶ replies, their digest, runs of one session each
 #pragma once

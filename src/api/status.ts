@@ -1,6 +1,6 @@
 /** The objects that `status()` returns. Their field names are public. */
 import type { StageHistogram } from '../base/histogram.ts';
-import type { Reason } from '../transport/reason.ts';
+import type { Reason } from './link-reasons.ts';
 
 /** One member, as `status()` tells. */
 export interface MemberStatus {

@@ -3,9 +3,9 @@
  * The `synod` command. Each sub-command is a file of its own, loaded when it is asked for.
  */
 import { createRequire } from 'node:module';
-import { COMMANDS } from './commands.ts';
-import { dispatch } from './dispatch.ts';
-import { describeError, exitCodeOf } from './exit-codes.ts';
+import { dispatch } from './args/dispatch.ts';
+import { describeError, exitCodeOf } from './args/exit-codes.ts';
+import { COMMANDS } from './command-list.ts';
 
 // Whoever read the output went away: a node goes on, and any run ends in order and cleans up.
 const GONE = ['EPIPE', 'EIO'];

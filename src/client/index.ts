@@ -1,9 +1,10 @@
 /** `synod/client`: the typed store and the recipes' handle over HTTP, without loading the engine; re-exports only. */
+
+export { bytes, type Codec, json, type Schema, text } from '../api/codecs.ts';
+export { structured } from '../api/structured-codec.ts';
 export { SynodError } from '../base/errors.ts';
-export { bytes, type Codec, json, type Schema, text } from '../store/codecs.ts';
-export { kv, type StoreOptions } from '../store/open-store.ts';
-export { structured } from '../store/structured.ts';
-export type * from '../store/types.ts';
-export { Client, type ClientOptions, openClient } from './client.ts';
-export type { ClientSession } from './client-session.ts';
-export type { MachineSession } from './machine-session.ts';
+export { Client, type ClientOptions, openClient } from './http/client.ts';
+export type { ClientSession } from './http/kv-session.ts';
+export type { MachineSession } from './http/machine-session.ts';
+export { kv, type StoreOptions } from './store/open.ts';
+export type * from './store/types.ts';

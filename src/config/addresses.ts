@@ -3,8 +3,8 @@
  */
 import { isIP } from 'node:net';
 import { SynodError } from '../base/errors.ts';
-import { MEMBERS_MAX, NODE_ID_MAX } from '../limits.ts';
-import type { Range } from './ranges.ts';
+import { MEMBERS_MAX, NODE_ID_MAX } from '../base/limits.ts';
+import type { Range } from './value-types.ts';
 
 export interface Address {
   readonly host: string;

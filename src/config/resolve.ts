@@ -8,9 +8,9 @@
  *   file ────┘                      defaults ──────────────▶└
  */
 import { SynodError } from '../base/errors.ts';
-import { nearest } from '../base/nearest.ts';
-import { show } from './ranges.ts';
+import { nearest } from '../base/suggest.ts';
 import type { Setting } from './settings.ts';
+import { show } from './value-types.ts';
 
 /** What one source says of a setting. `source` is empty for options given in code. */
 export interface Given {

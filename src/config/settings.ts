@@ -26,7 +26,7 @@ import {
   SNAPSHOTS_KEPT,
   TICK_MS,
   WINDOW_SLOTS_MAX,
-} from '../limits.ts';
+} from '../base/limits.ts';
 import { address, members } from './addresses.ts';
 import {
   aFunction,
@@ -43,7 +43,7 @@ import {
   wordOr,
   yesOrNo,
   zeroOr,
-} from './ranges.ts';
+} from './value-types.ts';
 
 /** Whom a setting concerns. */
 export type Scope = 'cluster' | 'node' | 'both';

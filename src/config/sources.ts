@@ -3,7 +3,7 @@
  * variable says nothing.
  */
 import { SynodError } from '../base/errors.ts';
-import { nearest } from '../base/nearest.ts';
+import { nearest } from '../base/suggest.ts';
 import type { Given, Layer } from './resolve.ts';
 import { flagOf, SETTINGS, type Setting, variableOf } from './settings.ts';
 

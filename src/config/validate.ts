@@ -13,7 +13,7 @@ import { fail, type Layer, layerOfObject, type Resolved, resolveSettings } from 
 import { type Setting, settingsOf } from './settings.ts';
 import type { ClusterOptions, Config, NodeConfig, NodeOptions, TlsFiles } from './types.ts';
 
-/** As in memory/descriptor, which lies above this storey. */
+/** As in platform/memory/layout, which lies above this storey. */
 const COMMAND_HEADER_BYTES = 16;
 
 export const CLUSTER_SETTINGS = settingsOf('cluster');

@@ -5,12 +5,12 @@
 import type { ClusterStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
 import type { Config } from '../config/index.ts';
-import { renderMetrics, samplesOf } from '../endpoint/metrics.ts';
-import { checkBytes } from '../lane/call-check.ts';
-import { closed } from '../lane/engine-errors.ts';
+import { renderMetrics, samplesOf } from '../server/metrics/prometheus.ts';
+import { closed } from './calls/errors.ts';
+import { checkBytes } from './calls/validate.ts';
 import { Engine, type EngineParts } from './engine.ts';
-import type { Inspection } from './inspections.ts';
 import { describeCluster } from './status.ts';
+import type { Inspection } from './workers/inspections.ts';
 
 export class Cluster extends Engine {
   readonly #config: Config;

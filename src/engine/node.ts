@@ -3,29 +3,29 @@
  * made by `openNode`; the same calls as a cluster's.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import type { ProposeOptions, ReadOptions } from '../api/options.ts';
+import type { Routing } from '../api/routing.ts';
 import type { LinkStatus, NodeStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
-import type { MemberEntry } from '../base/member-set.ts';
+import { HAND_OVER_MS } from '../base/limits.ts';
 import type { NodeConfig } from '../config/index.ts';
-import { renderMetrics, samplesOf } from '../endpoint/metrics.ts';
-import { type NodeEndpoint, openNodeEndpoint } from '../endpoint/node-endpoint.ts';
-import { checkBytes } from '../lane/call-check.ts';
-import { closed } from '../lane/engine-errors.ts';
-import type { ProposeOptions, ReadOptions } from '../lane/options.ts';
-import type { Routing } from '../lane/routing.ts';
-import { HAND_OVER_MS } from '../limits.ts';
-import { ROLE_LEADER, ROLE_REJOINING } from '../memory/descriptor.ts';
-import type { StatusReader } from '../memory/status-block.ts';
-import type { WorkerMessage } from '../runtime/worker-data.ts';
+import type { MemberEntry } from '../paxos/member-set.ts';
+import { ROLE_LEADER, ROLE_REJOINING } from '../platform/memory/layout.ts';
+import type { StatusReader } from '../platform/memory/status-block.ts';
+import type { WorkerMessage } from '../replica/worker/protocol.ts';
+import { type NodeEndpoint, openNodeEndpoint } from '../server/http/open.ts';
+import { renderMetrics, samplesOf } from '../server/metrics/prometheus.ts';
+import type { TransportControl, TransportMessage } from '../transport/link/worker-protocol.ts';
 import { readLinkStatus } from '../transport/link-status.ts';
-import type { TransportControl, TransportMessage } from '../transport/transport-data.ts';
+import { closed } from './calls/errors.ts';
+import { checkBytes } from './calls/validate.ts';
 import { Engine, type EngineParts } from './engine.ts';
-import type { Inspection } from './inspections.ts';
-import type { Accord } from './members/accord.ts';
-import type { ChangeOptions, MembersHost, MembersWanted, NodeMembers } from './node-members.ts';
-import type { SharedMemory } from './shared-memory.ts';
+import type { ChangeOptions, MembersHost, MembersWanted, NodeMembers } from './membership/changes.ts';
+import type { Accord } from './membership/feature-negotiation.ts';
 import { describeLinks, describeNode } from './status.ts';
-import type { TransportHost, WorkerSlot } from './supervisor.ts';
+import type { Inspection } from './workers/inspections.ts';
+import type { SharedMemory } from './workers/shared-memory.ts';
+import type { TransportHost, WorkerSlot } from './workers/supervisor.ts';
 
 export interface NodeParts extends EngineParts {
   config: NodeConfig;

@@ -25,13 +25,13 @@ import {
   SNAPSHOT_PUBLISHED_COUNT,
   SNAPSHOT_SENT_BYTES,
   SNAPSHOT_WATERMARK,
-} from '../memory/descriptor.ts';
-import type { StageTimes } from '../memory/stage-times.ts';
-import type { StatusReader } from '../memory/status-block.ts';
+} from '../platform/memory/layout.ts';
+import type { StageTimes } from '../platform/memory/stage-times.ts';
+import type { StatusReader } from '../platform/memory/status-block.ts';
 import { readLinkStatus } from '../transport/link-status.ts';
-import { logsOfWorker, preferredMember, type Topology } from './placement.ts';
-import type { Router } from './router.ts';
-import type { WorkerSlot } from './supervisor.ts';
+import type { Router } from './calls/router.ts';
+import type { WorkerSlot } from './workers/supervisor.ts';
+import { logsOfWorker, preferredMember, type Topology } from './workers/topology.ts';
 
 const LOG_STATES = ['sound', 'full', 'slow', 'failed'] as const;
 

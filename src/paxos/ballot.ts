@@ -4,8 +4,8 @@
  * @hot
  */
 import { assert } from '../base/assert.ts';
+import { BALLOT_ROUND_MAX, NODE_ID_BITS, NODE_ID_MAX } from '../base/limits.ts';
 import type { Ballot, NodeId } from '../base/types.ts';
-import { BALLOT_ROUND_MAX, NODE_ID_BITS, NODE_ID_MAX } from '../limits.ts';
 
 /** Below every ballot: nothing promised, nothing voted. */
 export const BALLOT_NULL: Ballot = 0;

@@ -9,9 +9,9 @@
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
+import { MEMBERS_MAX } from '../base/limits.ts';
 import type { Ballot, MemberIndex, Sequence, Slot, Tick } from '../base/types.ts';
-import { MEMBERS_MAX } from '../limits.ts';
-import { FETCH_SLOTS_MAX, FetchPace, STUCK_TICKS } from './fetch-pace.ts';
+import { FETCH_SLOTS_MAX, FetchPace, STUCK_TICKS } from './fetch-window.ts';
 import {
   bytesOfValue,
   FETCH,

@@ -5,8 +5,8 @@
  *   outsider  it is not yet a member, or was removed, or does not know who the members are: it learns and serves what is chosen, and has no voice
  */
 import { assert } from '../base/assert.ts';
+import { MEMBERS_MAX, NODE_ID_MAX } from '../base/limits.ts';
 import type { Epoch, MemberIndex, NodeId } from '../base/types.ts';
-import { MEMBERS_MAX, NODE_ID_MAX } from '../limits.ts';
 import { Quorums } from './quorum.ts';
 
 export class Configuration {

@@ -10,8 +10,8 @@
 import { assert, CONTRACTS, ensures } from '../base/assert.ts';
 import type { Prng } from '../base/prng.ts';
 import type { Ballot, MemberIndex, Slot, Tick } from '../base/types.ts';
-import type { LeaderContact } from './leader-contact.ts';
-import type { LeasePromise } from './lease-promise.ts';
+import type { LeaderContact } from './leader-heartbeat.ts';
+import type { LeasePromise } from './lease-grant.ts';
 import {
   M_BALLOT,
   M_COMMIT,

@@ -9,8 +9,8 @@
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
+import { MEMBERS_MAX } from '../base/limits.ts';
 import type { MemberIndex } from '../base/types.ts';
-import { MEMBERS_MAX } from '../limits.ts';
 import { LEADER, type LeaseTerms, type ReplicaState } from './replica-state.ts';
 
 export const NO_LEASE: LeaseTerms = { leaseMs: 0, driftPpm: 0, countsSuspend: false };

@@ -3,7 +3,7 @@
  *
  *   message | KIND | FROM | TO | EPOCH | BALLOT | SLOT | COMMIT | AUX | AUX2 | VALUE_LENGTH | VALUE_CRC |
  *
- * An action of the outbox (`outbox.ts`) begins with the same fields, and so does the header of a log record (`log/log.ts`). Most
+ * An action of the outbox (`outbox.ts`) begins with the same fields, and so does the header of a log record (`storage/wal/wal.ts`). Most
  * kinds use BALLOT, SLOT and COMMIT (the sender's commit watermark) as they are called; where a kind means something else by a
  * field, or uses AUX, it has names of its own: constants equal to an index.
  *
@@ -140,14 +140,14 @@ export const TRANSFER_APPOINTS = M_AUX;
 /** What was asked for is truncated here. SLOT: watermark of the newest snapshot. */
 export const SNAPSHOT_OFFER = 16;
 export const SNAPSHOT_OFFER_BYTES = M_AUX;
-/** Why it is offered: OFFER_* of `snapshot/snapshot-sender`. */
+/** Why it is offered: OFFER_* of `replica/snapshot/sender`. */
 export const SNAPSHOT_OFFER_WHY = M_AUX2;
 
 /** Asks for a part of the snapshot at watermark SLOT; SLOT 0: for an offer of one whose watermark is the offset or above. */
 export const SNAPSHOT_FETCH = 17;
 /** First byte wanted. */
 export const SNAPSHOT_FETCH_OFFSET = M_AUX;
-/** FETCH_* of `snapshot/snapshot-sender`. */
+/** FETCH_* of `replica/snapshot/sender`. */
 export const SNAPSHOT_FETCH_WISH = M_AUX2;
 
 /** Bytes of the snapshot at watermark SLOT. */

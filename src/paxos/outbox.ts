@@ -1,6 +1,6 @@
 /**
  * The core's output: actions in the order in which they must be executed, as numbers in one preallocated array.
- * Only `group/group-driver` reads it; it executes persist → send → commit in exactly this order.
+ * Only `replica/group/driver` reads it; it executes persist → send → commit in exactly this order.
  *
  *   action  | the fields of a message | SEQUENCE | OP | FLAGS |
  *
@@ -9,8 +9,8 @@
  * @hot
  */
 import { assert } from '../base/assert.ts';
+import { OUTBOX_ACTIONS_MAX } from '../base/limits.ts';
 import type { Epoch, MemberIndex } from '../base/types.ts';
-import { OUTBOX_ACTIONS_MAX } from '../limits.ts';
 import { M_AUX, M_AUX2, M_EPOCH, M_FROM, M_KIND, M_SEQUENCE, M_TO } from './message.ts';
 
 /** Append a vote for SLOT at BALLOT; FLAGS says where the value is. SEQUENCE: its persist sequence. */

@@ -38,7 +38,7 @@ import {
   STOP_SIGN,
 } from './message.ts';
 import { ROLE, ROLE_NOW, ROLE_SERIAL, VALUE_NOOP, VALUE_RECORDED, VALUE_STAGED } from './outbox.ts';
-import { PromiseLedger } from './promise-ledger.ts';
+import { PromiseLedger } from './promise-tracker.ts';
 import { CANDIDATE, FOLLOWER, LEADER, type ReplicaState } from './replica-state.ts';
 import { PROPOSAL_AWAITED, PROPOSAL_CHOSEN, PROPOSAL_NONE, PROPOSAL_OPEN } from './slot-window.ts';
 

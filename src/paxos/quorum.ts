@@ -5,7 +5,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { popcount } from '../base/bits.ts';
-import { MEMBERS_MAX } from '../limits.ts';
+import { MEMBERS_MAX } from '../base/limits.ts';
 
 export class Quorums {
   /** Places of members, those that only follow included. */

@@ -13,9 +13,9 @@
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
+import { MEMBERS_MAX } from '../base/limits.ts';
 import type { Prng } from '../base/prng.ts';
 import type { MemberIndex, Slot, Tick } from '../base/types.ts';
-import { MEMBERS_MAX } from '../limits.ts';
 import {
   M_COMMIT,
   M_FROM,

@@ -4,9 +4,9 @@
  * @hot
  */
 import { assert } from '../base/assert.ts';
+import { MEMBERS_MAX } from '../base/limits.ts';
 import type { Prng } from '../base/prng.ts';
 import type { Ballot, MemberIndex, Sequence, Slot, Tick } from '../base/types.ts';
-import { MEMBERS_MAX } from '../limits.ts';
 import type { Configuration } from './configuration.ts';
 import { isStopSign, M_SEQUENCE, M_SLOT, M_VALUE_CRC, M_VALUE_LENGTH } from './message.ts';
 import { Outbox, SEND } from './outbox.ts';
@@ -15,7 +15,7 @@ import { SlotWindow } from './slot-window.ts';
 /** Answers whether the staged value (of the inbound message) has the same bytes as the one recorded for `slot`. */
 export type SameValue = (slot: Slot) => boolean;
 
-/** Roles as the status block shows them (ROLE_* of memory/descriptor). */
+/** Roles as the status block shows them (ROLE_* of platform/memory/layout). */
 export const FOLLOWER = 1;
 export const CANDIDATE = 2;
 export const LEADER = 3;

@@ -11,19 +11,17 @@
  */
 
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
+import { MEMBERS_MAX } from '../base/limits.ts';
 import type { Ballot, MemberIndex, Sequence, Slot } from '../base/types.ts';
-import { MEMBERS_MAX } from '../limits.ts';
 import { Acceptor } from './acceptor.ts';
 import { CatchUp } from './catch-up.ts';
 import type { Configuration } from './configuration.ts';
 import { Election } from './election.ts';
-import { EpochChange } from './epoch-change.ts';
-import { FollowerContact } from './follower-contact.ts';
-import { LeaderContact } from './leader-contact.ts';
-import { LeaderPlace } from './leader-place.ts';
+import { FollowerContact } from './follower-heartbeat.ts';
+import { LeaderContact } from './leader-heartbeat.ts';
 import { Learner } from './learner.ts';
 import { Lease, NO_LEASE } from './lease.ts';
-import { LeasePromise } from './lease-promise.ts';
+import { LeasePromise } from './lease-grant.ts';
 import {
   ACCEPT,
   ACCEPTED,
@@ -51,11 +49,13 @@ import {
   VOTE_VALUE,
 } from './message.ts';
 import { Outbox } from './outbox.ts';
+import { LeaderPlace } from './preferred-leader.ts';
 import { Proposer } from './proposer.ts';
+import { Rest } from './quiescence.ts';
 import { READ_BY_LEASE, ReadIndex } from './read-index.ts';
+import { EpochChange } from './reconfiguration.ts';
 import { Rejoin } from './rejoin.ts';
 import { FOLLOWER, LEADER, type ReplicaOptions, ReplicaState } from './replica-state.ts';
-import { Rest } from './rest.ts';
 
 export class Replica {
   readonly state: ReplicaState;

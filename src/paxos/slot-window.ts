@@ -8,8 +8,8 @@
  * @hot
  */
 import { assert } from '../base/assert.ts';
+import { ACCEPTOR_WINDOW_SLOTS } from '../base/limits.ts';
 import type { Slot } from '../base/types.ts';
-import { ACCEPTOR_WINDOW_SLOTS } from '../limits.ts';
 
 /** Nothing proposed by this leadership. */
 export const PROPOSAL_NONE = 0;

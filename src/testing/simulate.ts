@@ -2,9 +2,10 @@
  * Tries a machine on a simulated cluster, as many worlds as there are seeds, in this thread. Replicas crash and begin again from log and image, lose both, fall
  * silent, are cut off; frames get lost, clocks jump. Every replica must answer each command alike, and all must end in one state.
  */
+
+import { json } from '../api/codecs.ts';
 import { Prng } from '../base/prng.ts';
-import { json } from '../store/codecs.ts';
-import type { Machine, MachineDefinition } from '../typed/define-machine.ts';
+import type { Machine, MachineDefinition } from '../machine/define-machine.ts';
 import { SimulatedCluster, SimulatedMemory } from './simulated-cluster.ts';
 import { type Failure, WatchedMachines } from './watched-machine.ts';
 

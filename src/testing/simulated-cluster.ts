@@ -4,29 +4,30 @@
  *
  *   lane ─▶ leader ─▶ links ─▶ replicas ─▶ their machines         a replica that crashed begins again from its log and its newest image
  */
+
+import { crc32c } from '../base/crc32c.ts';
 import { type Config, validateOptions } from '../config/index.ts';
-import { Births, type ReplicaHomes } from '../engine/births.ts';
+import { LaneClient } from '../engine/calls/lane-client.ts';
+import { Router } from '../engine/calls/router.ts';
 import { volatileDirectory } from '../engine/open-cluster.ts';
-import type { Topology } from '../engine/placement.ts';
-import { Router } from '../engine/router.ts';
-import { makeReplyMemory } from '../group/command-batch.ts';
-import type { MachineFactory } from '../group/load-machine.ts';
-import { LaneClient } from '../lane/lane-client.ts';
-import { createLane } from '../lane/lane-writer.ts';
-import { makePortableBulk } from '../memory/bulk.ts';
-import { LANE_WRITES, RING_DATA_BYTES, WORKER_DOORBELL_WORD } from '../memory/descriptor.ts';
-import { AtomicsWaker, Doorbell } from '../memory/doorbell.ts';
-import { GroupBell } from '../memory/quiet-groups.ts';
-import { createRing } from '../memory/ring.ts';
-import { GroupBuilder, type WorkerClock } from '../runtime/group-builder.ts';
-import type { GroupHost } from '../runtime/group-host.ts';
-import { openHostedLog } from '../runtime/hosted-log.ts';
-import type { ReplicaHost } from '../runtime/replica-host.ts';
-import { StartProgress } from '../runtime/reports.ts';
-import type { HostedLog, WorkerData } from '../runtime/worker-data.ts';
-import { snapshotChecksum } from '../snapshot/snapshot-format.ts';
-import { MemoryTransport } from '../transport/memory-transport.ts';
-import { crc32c } from '../wire/crc32c.ts';
+import type { Topology } from '../engine/workers/topology.ts';
+import { Births, type ReplicaHomes } from '../engine/workers/worker-data.ts';
+import { makeReplyMemory } from '../machine/command-batch.ts';
+import type { MachineFactory } from '../machine/load.ts';
+import { makePortableBulk } from '../platform/memory/bulk-copy.ts';
+import { AtomicsWaker, Doorbell } from '../platform/memory/doorbell.ts';
+import { createLane } from '../platform/memory/lane-writer.ts';
+import { LANE_WRITES, RING_DATA_BYTES, WORKER_DOORBELL_WORD } from '../platform/memory/layout.ts';
+import { createRing } from '../platform/memory/ring.ts';
+import { GroupBell } from '../platform/memory/wakeup-bitmap.ts';
+import { GroupBuilder, type WorkerClock } from '../replica/worker/group-builder.ts';
+import type { GroupHost } from '../replica/worker/group-runner.ts';
+import { openHostedLog } from '../replica/worker/open-wal.ts';
+import type { HostedLog, WorkerData } from '../replica/worker/protocol.ts';
+import type { ReplicaHost } from '../replica/worker/scheduler.ts';
+import { StartProgress } from '../replica/worker/status-reporter.ts';
+import { snapshotChecksum } from '../storage/snapshot/format.ts';
+import { MemoryTransport } from '../transport/ring-transport.ts';
 import type { Failure } from './watched-machine.ts';
 
 /** Short waits make short worlds: a leader that vanished is replaced within ten ticks. */

@@ -1,9 +1,10 @@
 /** A real cluster in memory for tests of programs: small, quick to open and close, and its time can be moved. */
+
+import { type ByteHost, KvCalls, keysOfShards } from '../client/store/kv-calls.ts';
 import type { ClusterOptions } from '../config/index.ts';
+import type { Opened } from '../engine/calls/typed-handle.ts';
 import type { Cluster } from '../engine/cluster.ts';
 import { openCluster } from '../engine/open-cluster.ts';
-import { type ByteHost, KvCalls, keysOfShards } from '../store/host.ts';
-import type { Opened } from '../typed/typed-handle.ts';
 
 export interface TimeMachine {
   /** Lets log time pass at once: times to live and leases run out, without sleeping. What is held is held by log time too: a holder learns of it as after a pause. */

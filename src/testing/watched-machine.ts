@@ -2,9 +2,10 @@
  * The machines of all replicas of a world under one eye. Whoever applies a command first says what its reply is; every other replica must give the same, now
  * and after it began again.
  */
-import type { MachineFactory } from '../group/load-machine.ts';
-import type { MachineModule, MachineOptions, Reply, StateMachine } from '../group/state-machine.ts';
-import type { TypedMachine } from '../typed/define-machine.ts';
+
+import type { MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
+import type { TypedMachine } from '../machine/define-machine.ts';
+import type { MachineFactory } from '../machine/load.ts';
 
 /** Whatever was thrown. */
 export interface Failure {

@@ -1,14 +1,15 @@
 /**
- * The link status block: what the transport worker says about its links, without messages. Layout: LINK_* in memory/descriptor.
+ * The link status block: what the transport worker says about its links, without messages. Layout: LINK_* in platform/memory/layout.
  *
  *   transport worker ─ LinkStatusWriter ─▶ line per member ─ LinkStatusReader ─▶ coordinator, status page
- *                                                          └ state word ─▶ transport/memory-transport of the group workers
+ *                                                          └ state word ─▶ transport/ring-transport of the group workers
  */
 
+import { REASONS, type Reason, reasonOf } from '../api/link-reasons.ts';
 import type { ChannelKind, LinkSnapshot } from '../api/status.ts';
 import { assert } from '../base/assert.ts';
-import { MEMBERS_MAX } from '../limits.ts';
-import { loadNumber, storeNumber } from '../memory/counters.ts';
+import { MEMBERS_MAX } from '../base/limits.ts';
+import { loadNumber, storeNumber } from '../platform/memory/counters.ts';
 import {
   LINE_BYTES,
   LINE_WORDS,
@@ -38,8 +39,7 @@ import {
   LINK_RTT_WORD,
   LINK_STATE_WORD,
   LINK_UP,
-} from '../memory/descriptor.ts';
-import { REASONS, type Reason, reasonOf } from './reason.ts';
+} from '../platform/memory/layout.ts';
 
 /** The line of peers that did not prove to be a member. */
 export const STRANGERS_LINE = MEMBERS_MAX;

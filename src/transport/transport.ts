@@ -1,7 +1,7 @@
 /**
  * Transport port: moves frames between the workers of different replicas. One implementation per worker.
  *
- * A frame is a 64-byte header (wire/frame) and, for some kinds, the bytes of a value right behind it. Frames of one lane
+ * A frame is a 64-byte header (transport/frame) and, for some kinds, the bytes of a value right behind it. Frames of one lane
  * towards one member arrive in order or not at all; the two lanes overtake each other (S24).
  */
 import type { MemberIndex } from '../base/types.ts';

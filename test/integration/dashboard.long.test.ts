@@ -5,12 +5,12 @@ import { delimiter, join } from 'node:path';
 import { type Browser, chromium, type Page } from 'playwright-core';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { openDashboard } from '../../src/cli/demo/demo-dashboard.ts';
-import { ClientEndpoint } from '../../src/endpoint/client-endpoint.ts';
+import { openDashboard } from '../../src/cli/demo/dashboard.ts';
 import { kv, openCluster } from '../../src/index.ts';
-import { EventStreams } from '../../src/monitor/event-streams.ts';
-import { monitorRoutes } from '../../src/monitor/monitor-routes.ts';
 import type { ClientTarget } from '../../src/server/http/context.ts';
+import { ClientEndpoint } from '../../src/server/http/server.ts';
+import { monitorRoutes } from '../../src/server/monitor/routes.ts';
+import { EventStreams } from '../../src/server/monitor/sse.ts';
 import { SCENES, type Scene, watchScene } from '../support/monitor-scenes.ts';
 
 const SIZES = [

@@ -16,8 +16,8 @@ import {
 } from 'synod';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { COMMANDS } from '../../src/cli/commands.ts';
-import { ROUTES } from '../../src/endpoint/endpoint-routes.ts';
+import { COMMANDS } from '../../src/cli/command-list.ts';
+import { ROUTES } from '../../src/server/http/routes.ts';
 
 /** Types that the first release exports, and fields that programs read of them. */
 export type Old = [

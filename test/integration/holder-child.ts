@@ -1,7 +1,7 @@
 /** A process that holds one of everything through a client, tells its tokens, and goes on as if nothing had happened once it has lost all. */
 import { once } from 'node:events';
 import { kv, openClient } from '../../src/client/index.ts';
-import { barrier, election, lock, queue } from '../../src/recipes/index.ts';
+import { barrier, election, lock, queue } from '../../src/client/recipes/index.ts';
 import { codeOf } from '../support/code-of.ts';
 
 const client = openClient({ url: process.argv[2], timeout: 60_000 });

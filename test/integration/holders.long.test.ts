@@ -2,10 +2,10 @@
 import { fork } from 'node:child_process';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { ClientEndpoint } from '../../src/endpoint/client-endpoint.ts';
+import { barrier, election, lock, queue } from '../../src/client/recipes/index.ts';
+import { recipeStore } from '../../src/client/recipes/namespace.ts';
 import { kv } from '../../src/index.ts';
-import { barrier, election, lock, queue } from '../../src/recipes/index.ts';
-import { recipeStore } from '../../src/recipes/recipe-store.ts';
+import { ClientEndpoint } from '../../src/server/http/server.ts';
 import { openTestCluster } from '../../src/testing/index.ts';
 import { until } from '../support/until.ts';
 

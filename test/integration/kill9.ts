@@ -10,7 +10,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { Prng } from '../../src/base/prng.ts';
 import type { Durability } from '../../src/config/index.ts';
-import { findLogs, inspectLog } from '../../src/log/log-inspection.ts';
+import { findLogs, inspectLog } from '../../src/storage/wal/inspect.ts';
 
 export const SHARDS = 2;
 const KEYS = 48;

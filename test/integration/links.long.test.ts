@@ -1,7 +1,7 @@
 /** Links between real processes: over sockets, shared memory and libfabric's software providers. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { loadNative } from '../../src/addon/native-binding.ts';
+import { loadNative } from '../../src/platform/addon/binding.ts';
 import { LinkMaker } from '../native/link-kit.ts';
 import { type LinksKind, testLinks } from '../support/links-suite.ts';
 

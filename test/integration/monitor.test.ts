@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv, openCluster, openNode } from '../../src/index.ts';
-import type { Overview } from '../../src/monitor/overview.ts';
+import type { Overview } from '../../src/server/monitor/overview.ts';
 import { freePorts } from '../support/node-process.ts';
 
 const SMALL = { durability: 'memory', shards: 2, workers: 1, memoryLogBytes: 2 ** 25, monitorListen: 0 } as const;

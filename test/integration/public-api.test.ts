@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { LANES_PER_GROUP_MAX } from '../../src/base/limits.ts';
 import { type Cluster, type ClusterOptions, kv, type Lane, openCluster, SynodError } from '../../src/index.ts';
-import { LANES_PER_GROUP_MAX } from '../../src/limits.ts';
 import { effort } from '../support/effort.ts';
 import { until } from '../support/until.ts';
 

@@ -1,8 +1,8 @@
 /** Recipes on a real cluster whose leaders die meanwhile. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { lock, queue } from '../../src/client/recipes/index.ts';
 import { kv, openCluster } from '../../src/index.ts';
-import { lock, queue } from '../../src/recipes/index.ts';
 import { until } from '../support/until.ts';
 
 const test = suite('integration: recipes');

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { LOG_BLOCK_BYTES } from '../../src/base/limits.ts';
 import { type Cluster, type ClusterOptions, kv, openCluster } from '../../src/index.ts';
-import { LOG_BLOCK_BYTES } from '../../src/limits.ts';
 import { until } from '../support/until.ts';
 
 const COMMANDS = 120;

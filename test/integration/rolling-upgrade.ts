@@ -10,8 +10,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { HttpClient } from '../../src/cli/http-client.ts';
-import { kv } from '../../src/machines/kv-commands.ts';
+import { HttpClient } from '../../src/client/http/http-client.ts';
+import { kv } from '../../src/machine/kv/protocol/single-key.ts';
 import { freePorts } from '../support/node-process.ts';
 
 const HERE = fileURLToPath(new URL('../../src/cli/main.js', import.meta.url));

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SnapshotStatus } from '../../src/api/status.ts';
+import { LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import { type Cluster, type ClusterOptions, kv, openCluster } from '../../src/index.ts';
-import { LOG_SEGMENT_BYTES } from '../../src/limits.ts';
 import { effort } from '../support/effort.ts';
 import { until } from '../support/until.ts';
 

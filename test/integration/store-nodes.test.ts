@@ -1,10 +1,10 @@
 /** The typed store and a lock over three nodes in three processes, one of which is killed: each process works through its own node. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { lock } from '../../src/client/recipes/index.ts';
+import type { ByteHost } from '../../src/client/store/kv-calls.ts';
 import { kv } from '../../src/index.ts';
-import { kv as commands } from '../../src/machines/kv-commands.ts';
-import { lock } from '../../src/recipes/index.ts';
-import type { ByteHost } from '../../src/store/host.ts';
+import { kv as commands } from '../../src/machine/kv/protocol/single-key.ts';
 import { NodeCluster } from '../support/node-cluster.ts';
 import type { NodeProcess } from '../support/node-process.ts';
 

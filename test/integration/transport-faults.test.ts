@@ -1,7 +1,7 @@
 /** Links through a network that misbehaves (test/support/fault-proxy): noticed in time, made anew, memory bounded. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { PEER_RING_BYTES, SEND_BYTES_MAX } from '../../src/limits.ts';
+import { PEER_RING_BYTES, SEND_BYTES_MAX } from '../../src/base/limits.ts';
 import { FaultMesh } from '../support/fault-proxy.ts';
 import { openNodes, type TestNode } from '../support/transport-kit.ts';
 import { until } from '../support/until.ts';

@@ -4,11 +4,11 @@
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { BURST_BYTES_MAX, HANDSHAKE_MS_MAX, PENDING_MAX } from '../../src/limits.ts';
-import { BURST_DATA, BURST_HEADER_BYTES, BURST_PING, BurstHeaders } from '../../src/transport/burst.ts';
-import { encodeHello, HELLO_BYTES } from '../../src/transport/hello.ts';
-import type { Reason } from '../../src/transport/reason.ts';
-import { crc32c } from '../../src/wire/crc32c.ts';
+import type { Reason } from '../../src/api/link-reasons.ts';
+import { crc32c } from '../../src/base/crc32c.ts';
+import { BURST_BYTES_MAX, HANDSHAKE_MS_MAX, PENDING_MAX } from '../../src/base/limits.ts';
+import { BURST_DATA, BURST_HEADER_BYTES, BURST_PING, BurstHeaders } from '../../src/transport/channel/burst.ts';
+import { encodeHello, HELLO_BYTES } from '../../src/transport/connection/hello.ts';
 import { dialLane, dialRaw, type RawPeer } from '../support/raw-peer.ts';
 import { openNodes, type TestNode, writeFrame } from '../support/transport-kit.ts';
 import { until } from '../support/until.ts';
@@ -188,7 +188,7 @@ test('a member that asks without end and reads nothing back does not disturb the
   bulk.socket.pause();
   const headers = new BurstHeaders(1, 4242, 0);
   let sent = 0;
-  // Enough pings to fill every buffer on the way back, were each one answered and kept (transport/socket-channel keeps few).
+  // Enough pings to fill every buffer on the way back, were each one answered and kept (transport/channel/socket-channel keeps few).
   await until(() => {
     for (let i = 0; i < 2000 && sent < 60_000; i++, sent++) {
       headers.write(BURST_PING, 0, 0, sent);

@@ -1,7 +1,7 @@
 /** Nodes over real sockets: every frame whole, in order and at its worker; a slow worker or peer holds up itself. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { PEER_RING_BYTES, SEND_BYTES_MAX } from '../../src/limits.ts';
+import { PEER_RING_BYTES, SEND_BYTES_MAX } from '../../src/base/limits.ts';
 import { openNodes, type TestNode } from '../support/transport-kit.ts';
 import { until } from '../support/until.ts';
 

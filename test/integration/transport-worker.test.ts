@@ -3,14 +3,14 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { Piscina } from 'piscina';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { AtomicsWaker, Doorbell } from '../../src/platform/memory/doorbell.ts';
 import {
   WORKER_DOORBELL_WORD,
   WORKER_OWNER_WORD,
   WORKER_READY_WORD,
   WORKER_STOP_WORD,
-} from '../../src/memory/descriptor.ts';
-import { AtomicsWaker, Doorbell } from '../../src/memory/doorbell.ts';
-import type { TransportMessage } from '../../src/transport/transport-data.ts';
+} from '../../src/platform/memory/layout.ts';
+import type { TransportMessage } from '../../src/transport/link/worker-protocol.ts';
 import { TestNode } from '../support/transport-kit.ts';
 import { until } from '../support/until.ts';
 

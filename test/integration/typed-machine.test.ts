@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { lock } from '../../src/client/recipes/index.ts';
 import { kv, openCluster } from '../../src/index.ts';
-import { lock } from '../../src/recipes/index.ts';
-import type ledger from '../examples/ledger.ts';
+import type ledger from './examples/ledger.ts';
 
-const machine = new URL('../examples/ledger.js', import.meta.url);
+const machine = new URL('./examples/ledger.js', import.meta.url);
 
 const test = suite('integration: typed machine');
 

@@ -1,8 +1,8 @@
 /** Durability `memory` goes on beyond its memory, and loses nothing that was acknowledged while the process lives (S4). */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { REST_TICKS, TICK_MS } from '../../src/base/limits.ts';
 import { type Cluster, kv, openCluster } from '../../src/index.ts';
-import { REST_TICKS, TICK_MS } from '../../src/limits.ts';
 import { until } from '../support/until.ts';
 
 const test = suite('integration/volatile-log');

@@ -6,8 +6,9 @@
  *   │ └ to     └ round of the ballot
  *   └ from
  */
+
+import { NODE_ID_BITS } from '../../src/base/limits.ts';
 import type { Ballot } from '../../src/base/types.ts';
-import { NODE_ID_BITS } from '../../src/limits.ts';
 import { BALLOT_CHOSEN } from '../../src/paxos/ballot.ts';
 import {
   ACCEPT,

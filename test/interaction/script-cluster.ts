@@ -12,7 +12,7 @@ import { Configuration } from '../../src/paxos/configuration.ts';
 import * as M from '../../src/paxos/message.ts';
 import * as O from '../../src/paxos/outbox.ts';
 import type { Quorums } from '../../src/paxos/quorum.ts';
-import { recoverCommit, recoverPromise, recoverSequence, recoverValue } from '../../src/paxos/recover.ts';
+import { recoverCommit, recoverPromise, recoverSequence, recoverValue } from '../../src/paxos/recovery.ts';
 import { Replica } from '../../src/paxos/replica.ts';
 import type { LeaseTerms } from '../../src/paxos/replica-state.ts';
 import { CANDIDATE, LEADER } from '../../src/paxos/replica-state.ts';

@@ -2,43 +2,41 @@
 import { type Mutation, m } from './mutation.ts';
 
 export const CLIENT_MUTATIONS: readonly Mutation[] = [
+  m('server/http/server', 'if (!isLoopback(host))', 'if (false)', 'a web page reaches loopback by a name of its own', [
+    'client-endpoint',
+  ]),
   m(
-    'endpoint/client-endpoint',
-    'if (!isLoopback(host))',
-    'if (false)',
-    'a web page reaches loopback by a name of its own',
-    ['client-endpoint'],
-  ),
-  m(
-    'endpoint/endpoint-routes',
+    'server/http/routes',
     "route.method === 'POST' && exchange.mediaType !== BINARY",
     'false',
     'a web page sends commands',
     ['client-endpoint'],
   ),
   m(
-    'endpoint/http-exchange',
+    'server/http/exchange',
     'if (length <= bytesMax)',
     'if (true)',
     'a body without a declared length grows without bound',
     ['client-endpoint'],
   ),
   m(
-    'endpoint/client-endpoint',
+    'server/http/server',
     'tls === undefined && insecure !== true && !isLoopback(listen.host)',
     'false',
     'plain HTTP beyond loopback, unasked',
     ['client-endpoint'],
   ),
-  m('endpoint/endpoint-routes', '.catch(withoutDoubt)', '', 'a query is told to be in doubt', ['client-endpoint']),
+  m('server/http/routes', '.catch(withoutDoubt)', '', 'a query is told to be in doubt', ['client-endpoint']),
   m(
-    'cli/http-client',
+    'client/http/http-client',
     "onSilence: 'ERR_SYNOD_OUTCOME_UNKNOWN'",
     "onSilence: 'ERR_SYNOD_TIMEOUT'",
     'a command without an answer is sent to the next node',
-    ['cli/http-client'],
+    ['client/http/http-client'],
   ),
-  m('cli/http-client', 'isConnected = true;', '', 'a command that was sent counts as not sent', ['cli/http-client']),
+  m('client/http/http-client', 'isConnected = true;', '', 'a command that was sent counts as not sent', [
+    'client/http/http-client',
+  ]),
   m('config/validate', "if (!get(resolved, 'insecure'))", 'if (false)', 'plain text between machines, unasked', [
     'config/validate',
   ]),
@@ -56,28 +54,28 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
     'config/config-file',
   ]),
   m(
-    'engine/placement',
+    'engine/workers/topology',
     'return workerOfLog(logOfGroup(groupId, logs), workers);',
     'return groupId % workers;',
     'a group is looked for at a worker that does not host its log (S15)',
     ['placement', 'open-cluster'],
   ),
   m(
-    'memory/descriptor',
+    'platform/memory/layout',
     'WORKER_WORDS + (index - 1) * LINE_WORDS',
     'WORKER_DURABLE_WORD',
     'two logs of a worker share the word that says durable',
-    ['memory/descriptor', 'open-cluster'],
+    ['platform/memory/layout', 'open-cluster'],
   ),
   m(
-    'group/session-table',
+    'replica/apply/session-table',
     'if (known >= 0)',
     'if (known >= 0 && this.#ids[known] !== 0)',
     'a late opening revives a session that was closed (S17)',
-    ['unit/group/session-table'],
+    ['unit/replica/apply/session-table'],
   ),
-  m('group/session-table', 'while (id === this.ids[index])', 'while (false)', 'resume under the same id (E4)', [
-    'unit/group/session-table',
+  m('replica/apply/session-table', 'while (id === this.ids[index])', 'while (false)', 'resume under the same id (E4)', [
+    'unit/replica/apply/session-table',
   ]),
   m(
     'engine/calls/handle',
@@ -87,7 +85,7 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
     ['unit/engine/node'],
   ),
   m(
-    'engine/router',
+    'engine/calls/router',
     'if (this.#isFatal(view, member, status))\n                view.failure = error;\n            this.#host.onGroupError(group, member, error);',
     'this.#host.onGroupError(group, member, error);\n            if (this.#isFatal(view, member, status))\n                view.failure = error;',
     'tell of an error before the shard counts as failed',

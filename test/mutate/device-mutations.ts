@@ -48,17 +48,17 @@ export const DEVICE_MUTATIONS: readonly Mutation[] = [
     ['native/faults'],
   ),
   m(
-    'log/fs-device',
+    'storage/wal/fs-device',
     'constants.O_RDWR | this.#flush.openFlag',
     'constants.O_RDWR',
     'writes in pure Node count before they are flushed',
     CRASH,
   ),
   m(
-    'log/segment-spares',
+    'storage/wal/segment-pool',
     'syncDirectory(this.#directory, this.#fs);',
     '',
     'a retired file is written again before it has left the log, in pure Node',
-    ['unit/log/segment-spares'],
+    ['unit/storage/wal/segment-pool'],
   ),
 ];

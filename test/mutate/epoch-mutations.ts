@@ -1,7 +1,7 @@
 /** What goes wrong between two epochs where a rule for changing members is left out; the letters are those of PROTOCOL.md. */
 import { type Mutation, m } from './mutation.ts';
 
-const CORE = ['unit/paxos/epoch-change', 'property/core'];
+const CORE = ['unit/paxos/reconfiguration', 'property/core'];
 
 export const EPOCH_MUTATIONS: readonly Mutation[] = [
   m('paxos/learner', 'state.border === 0 && ', '', 'epoch: learn what stands above a stop-sign (M1)', [
@@ -27,23 +27,26 @@ export const EPOCH_MUTATIONS: readonly Mutation[] = [
     CORE,
   ),
   m(
-    'paxos/epoch-change',
+    'paxos/reconfiguration',
     'this.#roles.leasePromise.release();',
     '',
     'epoch: a lease of the old epoch binds the new one (M22)',
     CORE,
   ),
   m(
-    'group/member-change',
+    'replica/group/reconfiguration',
     'if (state.configuration.epoch !== set.epoch - 1)',
     'if (false)',
     'epoch: a wish for another epoch is taken for one of this (M23)',
-    ['unit/group/member-change'],
+    ['unit/replica/group/reconfiguration'],
   ),
-  m('lane/forward-desk', 'this.forwarder.rewind(taps);', '', 'epoch: commands that became void never come back (M24)', [
-    'unit/lane/forward',
-    'unit/group/member-change',
-  ]),
+  m(
+    'replica/requests/forwarding',
+    'this.forwarder.rewind(taps);',
+    '',
+    'epoch: commands that became void never come back (M24)',
+    ['unit/replica/requests/forward', 'unit/replica/group/reconfiguration'],
+  ),
   m(
     'paxos/quorum',
     'return popcount(members & this.voters) >= this.acceptQuorum;',
@@ -52,7 +55,7 @@ export const EPOCH_MUTATIONS: readonly Mutation[] = [
     ['unit/paxos/quorum', 'property/core'],
   ),
   m(
-    'paxos/epoch-change',
+    'paxos/reconfiguration',
     'this.#roles.proposer.stepDown();\n        state.beginEpoch',
     'state.beginEpoch',
     'epoch: a leadership goes on over the border (M7)',
@@ -66,32 +69,35 @@ export const EPOCH_MUTATIONS: readonly Mutation[] = [
     CORE,
   ),
   m(
-    'paxos/epoch-change',
+    'paxos/reconfiguration',
     'contact.endReads();',
     '',
     'epoch: lease and reads go on behind a stop-sign (M11, M12)',
     CORE,
   ),
   m(
-    'paxos/leader-contact',
+    'paxos/leader-heartbeat',
     'this.#readsEnd = this.roundSerial;',
     '',
     'epoch: a round confirms reads behind a stop-sign (M12)',
-    ['unit/paxos/leader-contact', 'property/core'],
+    ['unit/paxos/leader-heartbeat', 'property/core'],
   ),
   m(
-    'paxos/epoch-change',
+    'paxos/reconfiguration',
     'state.promiseSequence = state.lastSequence;',
     '',
     'epoch: answers wait neither for the mark nor for what lies before it (M8, M14)',
     CORE,
   ),
-  m('paxos/recover', 'state.beginEpoch(configuration);', '', 'epoch: a restart forgets in which epoch it voted (M14)', [
-    'unit/paxos/recover',
-    'property/core',
-  ]),
-  m('paxos/recover', 'state.border = commit;', '', 'epoch: a restart walks past a stop-sign (M4)', [
-    'unit/paxos/recover',
+  m(
+    'paxos/recovery',
+    'state.beginEpoch(configuration);',
+    '',
+    'epoch: a restart forgets in which epoch it voted (M14)',
+    ['unit/paxos/recovery', 'property/core'],
+  ),
+  m('paxos/recovery', 'state.border = commit;', '', 'epoch: a restart walks past a stop-sign (M4)', [
+    'unit/paxos/recovery',
     'property/core',
   ]),
   m(
@@ -102,66 +108,66 @@ export const EPOCH_MUTATIONS: readonly Mutation[] = [
     ['unit/paxos/rejoin', 'property/core'],
   ),
   m(
-    'paxos/epoch-change',
+    'paxos/reconfiguration',
     'message[M_SLOT] === state.commitWatermark',
     'true',
     'epoch: values of a later epoch are taken for those of this one (M19)',
     CORE,
   ),
   m(
-    'paxos/epoch-change',
+    'paxos/reconfiguration',
     'this.#roles.election.heartbeat();',
     '',
     'epoch: nobody hears that the stop-sign is chosen (M21)',
-    ['unit/paxos/epoch-change'],
+    ['unit/paxos/reconfiguration'],
   ),
   m(
     'paxos/proposer',
     'if (this.recoveryEnd === state.firstSlot)',
     'if (false)',
     'epoch: whoever left waits for a slot that nobody fills (M10)',
-    ['unit/group/member-change'],
+    ['unit/replica/group/reconfiguration'],
   ),
   m(
-    'snapshot/snapshot-taker',
+    'replica/snapshot/writer',
     'this.#driver.border.applied',
     'undefined',
     'epoch: a snapshot does not name its members (M13)',
-    ['unit/snapshot/snapshot-taker'],
+    ['unit/replica/snapshot/writer'],
   ),
   m(
-    'group/group-recovery',
+    'replica/group/recovery',
     'if (record.epoch > state.configuration.epoch)',
     'if (false)',
     'epoch: a start takes votes of a later epoch for those of the first (M14)',
-    ['unit/group/epoch-border'],
+    ['unit/replica/group/epoch-transition'],
   ),
   m(
-    'paxos/recover',
+    'paxos/recovery',
     'last >= truncationPoint && ',
     '',
     'epoch: a void stop-sign below a snapshot ends the epoch (M13)',
-    ['unit/paxos/recover'],
+    ['unit/paxos/recovery'],
   ),
   m(
-    'group/member-change',
+    'replica/group/reconfiguration',
     'ready.length >= majority(voters.length) && ',
     '',
     'epoch: a set begins whose quorum is not alive (M18)',
-    ['unit/group/member-change'],
+    ['unit/replica/group/reconfiguration'],
   ),
   m(
-    'paxos/leader-contact',
+    'paxos/leader-heartbeat',
     'this.#lastRound[member] > 0 && !this.isSilent(member)',
     '!this.isSilent(member)',
     'epoch: who has forgotten its votes begins a set of two (M18)',
-    ['unit/paxos/leader-contact'],
+    ['unit/paxos/leader-heartbeat'],
   ),
   m(
     'paxos/election',
     'this.#mayAsk)',
     'this.#mayStand)',
     'epoch: a standby that slept never hears that it was removed (M20)',
-    ['unit/paxos/epoch-change'],
+    ['unit/paxos/reconfiguration'],
   ),
 ];

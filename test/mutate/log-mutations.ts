@@ -2,86 +2,86 @@
 import { type Mutation, m } from './mutation.ts';
 
 const CUTS = ['power-cuts'];
-const HOST = ['unit/runtime/replica-host-log'];
+const HOST = ['unit/replica/worker/scheduler-log'];
 
 export const LOG_MUTATIONS: readonly Mutation[] = [
   m(
-    'log/recovery',
+    'storage/wal/recovery',
     'header.cut <= base ? header.incarnation : 0',
     'header.cut > base ? header.incarnation : 0',
     'a rotten header is damage at every later start (S12)',
-    ['unit/log/recovery-history'],
+    ['unit/storage/wal/recovery-history'],
   ),
-  m('log/recovery', 'header.base === base &&', '', 'a recycled segment counts under its old header (S11)', [
-    'unit/log/recovery',
+  m('storage/wal/recovery', 'header.base === base &&', '', 'a recycled segment counts under its old header (S11)', [
+    'unit/storage/wal/recovery',
     ...CUTS,
   ]),
   m(
-    'log/recovery',
+    'storage/wal/recovery',
     'if (this.#scan.isUnreadable(offset, LOG_BLOCK_BYTES))',
     'if (false)',
     'a block that cannot be read is cut like a torn one (S11)',
-    ['unit/log/recovery'],
+    ['unit/storage/wal/recovery'],
   ),
   m(
-    'log/recovery',
+    'storage/wal/recovery',
     'this.#serial = view.serial + 1;',
     'this.#serial = 0;',
     'a gap between segments does not show (S11)',
-    ['unit/log/recovery'],
+    ['unit/storage/wal/recovery'],
   ),
   m(
-    'log/record-header',
+    'storage/wal/headers',
     'return readPair(words, index + layout.SUBMISSION_POSITION_WORD) === position;',
     'return true;',
     'stale submissions of a recycled segment count (S11)',
-    ['unit/log', ...CUTS],
+    ['unit/storage/wal', ...CUTS],
   ),
   m(
-    'log/log-writer',
+    'storage/wal/writer',
     'this.#numbers[DURABLE] = this.#queue.segmentAt(entry) * LOG_SEGMENT_BYTES + end;',
     'this.#numbers[DURABLE] = this.appendedPosition;',
     'more counts as durable than the device said (S1)',
-    ['unit/log/log-writer', ...CUTS],
+    ['unit/storage/wal/writer', ...CUTS],
   ),
   m(
-    'log/log-writer',
+    'storage/wal/writer',
     'if (this.#opener.isFull && this.#offset > this.#aheadOffset * LAST_VALUES)\n            return -1;',
     '',
     'a full disk takes values until nothing is left for promises (S14)',
-    ['unit/log/log-writer'],
+    ['unit/storage/wal/writer'],
   ),
   m(
-    'log/log-writer',
+    'storage/wal/writer',
     'if (segment > this.#opener.openedSegment && !this.#opener.ensure(segment * LOG_SEGMENT_BYTES))\n            return false;',
     '',
     'a submission goes to a segment that is not open',
-    ['unit/log/log-writer'],
+    ['unit/storage/wal/writer'],
   ),
-  m('log/segment-opener', 'this.#waitTicks = SPACE_RETRY_TICKS;', '', 'a full disk is asked every turn', [
-    'unit/log/segment-opener',
+  m('storage/wal/segment-opener', 'this.#waitTicks = SPACE_RETRY_TICKS;', '', 'a full disk is asked every turn', [
+    'unit/storage/wal/segment-opener',
   ]),
-  m('log/segment-opener', 'this.#numbers[GENERATION] += 1;', '', 'two segments have one generation (S14)', [
-    'unit/log/segment-opener',
+  m('storage/wal/segment-opener', 'this.#numbers[GENERATION] += 1;', '', 'two segments have one generation (S14)', [
+    'unit/storage/wal/segment-opener',
     ...CUTS,
   ]),
-  m('runtime/replica-host', 'this.#watch.fail();', '', 'a failed log waits for an election timeout', HOST),
+  m('replica/worker/scheduler', 'this.#watch.fail();', '', 'a failed log waits for an election timeout', HOST),
   m(
-    'runtime/log-watch',
+    'replica/worker/wal-health',
     'this.#become(this.#log.isFull ? LOG_FULL : isSlow ? LOG_SLOW : LOG_SOUND);',
     'this.#become(isSlow ? LOG_SLOW : LOG_SOUND);',
     'a leader without space keeps the leadership',
     HOST,
   ),
-  m('runtime/log-watch', '&& this.#isOutrun()', '', 'every slow flush moves the leadership', [
-    'unit/runtime/log-watch',
+  m('replica/worker/wal-health', '&& this.#isOutrun()', '', 'every slow flush moves the leadership', [
+    'unit/replica/worker/wal-health',
   ]),
   m(
-    'paxos/leader-contact',
+    'paxos/leader-heartbeat',
     'this.#lastRound[m] >= round',
     'this.#lastRound[m] > 0',
     'an answer to an old round confirms a new one (S20)',
-    ['unit/paxos/leader-contact'],
+    ['unit/paxos/leader-heartbeat'],
   ),
   m(
     'paxos/catch-up',
@@ -98,24 +98,24 @@ export const LOG_MUTATIONS: readonly Mutation[] = [
     ['unit/paxos/catch-up', 'property/catch-up'],
   ),
   m(
-    'paxos/leader-contact',
+    'paxos/leader-heartbeat',
     'configuration.quorums.voters & ~this.#burdened',
     'configuration.quorums.voters',
     'leadership goes round where every disk is full',
-    ['unit/paxos/leader-contact', ...HOST],
+    ['unit/paxos/leader-heartbeat', ...HOST],
   ),
   m(
-    'engine/router',
+    'engine/calls/router',
     'logState !== LOG_FULL)\n            return undefined;',
     'logState !== LOG_FULL || true)\n            return undefined;',
     'commands wait for a full disk without a word',
-    ['unit/engine/router'],
+    ['unit/engine/calls/router'],
   ),
   m(
-    'engine/supervised-task',
+    'engine/workers/supervised-task',
     "if (message.kind === 'progress' || message.kind === 'starting')\n                    timer.refresh();",
     '',
     'a long recovery is given up',
-    ['unit/engine/supervisor'],
+    ['unit/engine/workers/supervisor'],
   ),
 ];

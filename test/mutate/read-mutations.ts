@@ -7,28 +7,28 @@ export const READ_MUTATIONS: readonly Mutation[] = [
     'property/lease',
   ]),
   m(
-    'paxos/lease-promise',
+    'paxos/lease-grant',
     'return leaseMs * this.#stretch + ROUNDING_MS;',
     'return leaseMs;',
     'the drift of the clocks is forgotten',
-    ['unit/paxos/lease-promise', 'property/lease'],
+    ['unit/paxos/lease-grant', 'property/lease'],
   ),
   m(
-    'group/group-driver',
+    'replica/group/driver',
     'checkLease() {\n        this.readClock();',
     'checkLease() {',
     'no look at the clock after the query',
-    ['unit/group/group-driver'],
+    ['unit/replica/group/driver'],
   ),
   m(
-    'lane/read-queue',
+    'replica/requests/read-queue',
     'if (this.#waits === FOR_LEASE && !this.#driver.checkLease()) {',
     'if (false) {',
     'a lease is not looked at after the query',
-    ['unit/lane/read-queue'],
+    ['unit/replica/requests/read-queue'],
   ),
-  m('group/group-driver', 'this.replica.leasePromise.restart();', '', 'a restarted acceptor promises at once', [
-    'unit/group/group-driver',
+  m('replica/group/driver', 'this.replica.leasePromise.restart();', '', 'a restarted acceptor promises at once', [
+    'unit/replica/group/driver',
   ]),
   m('paxos/lease', 'this.#isRevoked = true;', '', 'a transfer does not give the lease up', ['unit/paxos/lease']),
   m(
@@ -46,10 +46,10 @@ export const READ_MUTATIONS: readonly Mutation[] = [
     ['unit/paxos/read-index', 'property/lease'],
   ),
   m(
-    'group/session-table',
+    'replica/apply/session-table',
     'this.noteUnknown(before);\n        this.#nameAnew(index);',
     '',
     'an earlier life may go on with a resumed session',
-    ['unit/group/session-table', 'property/session'],
+    ['unit/replica/apply/session-table', 'property/session'],
   ),
 ];

@@ -54,13 +54,13 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     WALK,
   ),
   m(
-    'paxos/recover',
+    'paxos/recovery',
     'window.voteBallot[i] = ballot;',
     'window.voteBallot[i] = 0;',
     'small scope: recovery forgets ballots of votes',
     WALK,
   ),
-  m('paxos/recover', 'state.promisedBallot = ballot;', '', 'small scope: recovery forgets promises', WALK),
+  m('paxos/recovery', 'state.promisedBallot = ballot;', '', 'small scope: recovery forgets promises', WALK),
   m(
     'paxos/learner',
     '&& state.window.voteBallot[i] === state.heardBallot)',
@@ -97,7 +97,7 @@ export const SMALL_SCOPE_MUTATIONS: readonly Mutation[] = [
     ['property/acceptor'],
   ),
   m(
-    'paxos/promise-ledger',
+    'paxos/promise-tracker',
     'if (ballot < best)\n            return;\n        if (ballot > best)',
     'if (best !== 0 && ballot > best)\n            return;\n        if (ballot !== best)',
     'model: the lowest reported ballot wins (P6)',

@@ -6,7 +6,7 @@ import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { loadNative } from '../../src/addon/native-binding.ts';
+import { loadNative } from '../../src/platform/addon/binding.ts';
 
 const test = suite('native directory lock');
 const { binding } = loadNative('auto');
@@ -15,7 +15,7 @@ if (binding !== undefined) {
   test('a directory whose log another process has open is refused until that process is gone, however it went', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'synod-native-lock-'));
     const program = `
-      const { loadNative } = await import(${JSON.stringify(new URL('../../src/addon/native-binding.js', import.meta.url).href)});
+      const { loadNative } = await import(${JSON.stringify(new URL('../../src/platform/addon/binding.js', import.meta.url).href)});
       process.stdout.write(String(loadNative('required').binding.logOpen(process.argv[1], 'buffered', false)));
       setInterval(() => {}, 1000);`;
     const child = spawn(process.execPath, ['--input-type=module', '-e', program, directory]);

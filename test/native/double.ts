@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
-import type { NativeBinding } from '../../src/addon/native-binding.ts';
+import type { NativeBinding } from '../../src/platform/addon/binding.ts';
 import type { MediumEvent } from '../support/power-cut.ts';
 
 const ADDON = fileURLToPath(new URL('./double.node', import.meta.url));

@@ -4,7 +4,7 @@ import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { loadNative } from '../../src/addon/native-binding.ts';
+import { loadNative } from '../../src/platform/addon/binding.ts';
 import { loadDouble } from './double.ts';
 import { LogBench, nativeVariants, type Variant } from './log-bench.ts';
 

@@ -10,12 +10,12 @@ import { fileURLToPath } from 'node:url';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { loadNative } from '../../src/addon/native-binding.ts';
-import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, SUBMISSIONS_IN_FLIGHT_MAX } from '../../src/limits.ts';
-import { NativeDevice } from '../../src/log/native-device.ts';
-import { segmentFileName } from '../../src/log/segment.ts';
-import { alignedMemory } from '../../src/memory/aligned-memory.ts';
-import { WORKER_DURABLE_WORD, WORKER_WORDS } from '../../src/memory/descriptor.ts';
+import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, SUBMISSIONS_IN_FLIGHT_MAX } from '../../src/base/limits.ts';
+import { loadNative } from '../../src/platform/addon/binding.ts';
+import { alignedMemory } from '../../src/platform/memory/aligned-memory.ts';
+import { WORKER_DURABLE_WORD, WORKER_WORDS } from '../../src/platform/memory/layout.ts';
+import { NativeDevice } from '../../src/storage/wal/native-device.ts';
+import { segmentFileName } from '../../src/storage/wal/segment-reader.ts';
 import { until } from '../support/until.ts';
 import { type DoubleBinding, loadDouble } from './double.ts';
 

@@ -3,8 +3,8 @@
  * hands pointers around within a process; test/integration/links has it between processes.)
  */
 import { constants } from 'node:os';
-import type { FabricStatus, NativeBinding, SharedMailbox } from '../../src/addon/native-binding.ts';
-import { NATIVE_LINK_UP } from '../../src/addon/native-binding.ts';
+import type { FabricStatus, NativeBinding, SharedMailbox } from '../../src/platform/addon/binding.ts';
+import { NATIVE_LINK_UP } from '../../src/platform/addon/binding.ts';
 
 const { EAGAIN } = constants.errno;
 export const LINK_KINDS = ['shm', 'rdma(tcp)'] as const;

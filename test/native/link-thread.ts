@@ -1,6 +1,6 @@
 /** A thread for test/native/link: opens links and a provider of libfabric, lets them work, and never closes anything. */
 import { parentPort, workerData } from 'node:worker_threads';
-import { loadNative } from '../../src/addon/native-binding.ts';
+import { loadNative } from '../../src/platform/addon/binding.ts';
 import { type LinkKind, LinkMaker, sendSoon, takeAll } from './link-kit.ts';
 
 const { binding } = loadNative('required');

@@ -12,7 +12,7 @@ import {
   NATIVE_LINK_CLOSED,
   type NativeBinding,
   type SharedMailbox,
-} from '../../src/addon/native-binding.ts';
+} from '../../src/platform/addon/binding.ts';
 import { LINK_KINDS, type LinkKind, LinkMaker, type LinkPair, sendSoon, takeAll, turns } from './link-kit.ts';
 
 const { EBADMSG, EMSGSIZE, ENXIO, EPROTO } = constants.errno;

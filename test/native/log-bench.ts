@@ -2,11 +2,16 @@
 import { closeSync, mkdtempSync, openSync, readSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../src/limits.ts';
-import { NativeDevice, type NativeMode } from '../../src/log/native-device.ts';
-import { segmentFileName } from '../../src/log/segment.ts';
-import { alignedMemory } from '../../src/memory/aligned-memory.ts';
-import { DOORBELL_ASLEEP, DOORBELL_AWAKE, WORKER_DOORBELL_WORD, WORKER_WORDS } from '../../src/memory/descriptor.ts';
+import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
+import { alignedMemory } from '../../src/platform/memory/aligned-memory.ts';
+import {
+  DOORBELL_ASLEEP,
+  DOORBELL_AWAKE,
+  WORKER_DOORBELL_WORD,
+  WORKER_WORDS,
+} from '../../src/platform/memory/layout.ts';
+import { NativeDevice, type NativeMode } from '../../src/storage/wal/native-device.ts';
+import { segmentFileName } from '../../src/storage/wal/segment-reader.ts';
 import { probeTemporary } from '../support/probe-path.ts';
 import type { DoubleBinding } from './double.ts';
 

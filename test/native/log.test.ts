@@ -5,16 +5,16 @@ import { basename } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../src/base/errors.ts';
-import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, SUBMISSIONS_IN_FLIGHT_MAX } from '../../src/limits.ts';
-import { NativeDevice } from '../../src/log/native-device.ts';
-import { segmentFileName } from '../../src/log/segment.ts';
-import { alignedMemory } from '../../src/memory/aligned-memory.ts';
+import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, SUBMISSIONS_IN_FLIGHT_MAX } from '../../src/base/limits.ts';
+import { alignedMemory } from '../../src/platform/memory/aligned-memory.ts';
 import {
   DOORBELL_ASLEEP,
   DOORBELL_AWAKE,
   WORKER_DOORBELL_WORD,
   WORKER_LOG_ERROR_WORD,
-} from '../../src/memory/descriptor.ts';
+} from '../../src/platform/memory/layout.ts';
+import { NativeDevice } from '../../src/storage/wal/native-device.ts';
+import { segmentFileName } from '../../src/storage/wal/segment-reader.ts';
 import { type DoubleBinding, loadDouble } from './double.ts';
 import { LogBench, nativeVariants, SPARES, type Variant } from './log-bench.ts';
 

@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { loadNative } from '../../src/addon/native-binding.ts';
-import { loadMachine } from '../../src/group/load-machine.ts';
-import { nativeOpener } from '../../src/group/native-machine.ts';
 import { openCluster } from '../../src/index.ts';
+import { loadMachine } from '../../src/machine/load.ts';
+import { nativeOpener } from '../../src/machine/native-machine.ts';
+import { loadNative } from '../../src/platform/addon/binding.ts';
 import { MachineCalls } from '../support/machine-calls.ts';
 import { runSteps } from '../support/run-steps.ts';
 

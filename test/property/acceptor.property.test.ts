@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { ACCEPTOR_WINDOW_SLOTS } from '../../src/limits.ts';
+import { ACCEPTOR_WINDOW_SLOTS } from '../../src/base/limits.ts';
 import { Acceptor } from '../../src/paxos/acceptor.ts';
 import { BALLOT_CHOSEN, makeBallot } from '../../src/paxos/ballot.ts';
 import { Learner } from '../../src/paxos/learner.ts';

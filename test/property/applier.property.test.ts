@@ -5,9 +5,9 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { Applier } from '../../src/group/applier.ts';
-import { SessionTable } from '../../src/group/session-table.ts';
-import type { Command, CommandBatch, Replies, Reply, StateMachine } from '../../src/group/state-machine.ts';
+import type { Command, CommandBatch, Replies, Reply, StateMachine } from '../../src/api/state-machine.ts';
+import { Applier } from '../../src/replica/apply/applier.ts';
+import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import { BatchWriter } from '../support/batch-writer.ts';
 import { runSteps } from '../support/run-steps.ts';
 

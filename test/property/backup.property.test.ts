@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { restore } from '../../src/backup/restore-backup.ts';
-import { readRestored } from '../../src/directory/restored-home.ts';
-import { openSnapshotFile } from '../../src/snapshot/snapshot-files.ts';
-import { readSnapshot } from '../../src/snapshot/snapshot-format.ts';
-import { crc32c } from '../../src/wire/crc32c.ts';
+import { crc32c } from '../../src/base/crc32c.ts';
+import { restore } from '../../src/engine/backup/restore.ts';
+import { readRestored } from '../../src/storage/datadir/restored-directory.ts';
+import { openSnapshotFile } from '../../src/storage/snapshot/file-store.ts';
+import { readSnapshot } from '../../src/storage/snapshot/format.ts';
 import { backupOf, KvShard, SLOT } from '../support/backup-kit.ts';
 
 const shards = fc.array(fc.dictionary(fc.string({ minLength: 1, maxLength: 9 }), fc.string({ maxLength: 2000 })), {

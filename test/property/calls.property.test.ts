@@ -8,11 +8,11 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { ProposeOptions } from '../../src/api/options.ts';
 import { Prng } from '../../src/base/prng.ts';
+import { LaneClient } from '../../src/engine/calls/lane-client.ts';
 import type { Session } from '../../src/index.ts';
-import { LaneClient } from '../../src/lane/lane-client.ts';
-import type { ProposeOptions } from '../../src/lane/options.ts';
-import { LOG_FULL, LOG_SOUND } from '../../src/memory/descriptor.ts';
+import { LOG_FULL, LOG_SOUND } from '../../src/platform/memory/layout.ts';
 import { effort } from '../support/effort.ts';
 import { codeOf } from '../support/error-codes.ts';
 import { FakeCluster } from '../unit/engine/fake-cluster.ts';

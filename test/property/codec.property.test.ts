@@ -6,10 +6,6 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { highWord, lowWord } from '../../src/base/bits.ts';
-import { HEADER_FIELDS, HEADER_GROUP } from '../../src/log/log.ts';
-import { ENTRY_CRC_WORD, ENTRY_HEADER_BYTES, KIND_PROMISE, KIND_VOTE_AGAIN } from '../../src/log/record.ts';
-import { emptyRecord, isRecordHeaderValid, readRecordHeader, writeRecordHeader } from '../../src/log/record-header.ts';
-import { RECORD_SIZE_WORD } from '../../src/memory/descriptor.ts';
 import {
   hasValue,
   M_BALLOT,
@@ -23,7 +19,16 @@ import {
   MESSAGE_FIELDS,
   MESSAGE_KINDS,
 } from '../../src/paxos/message.ts';
-import { decodeFrame, encodeFrame, FRAME_GROUP_WORD, FRAME_HEADER_BYTES, isFrame } from '../../src/wire/frame.ts';
+import { RECORD_SIZE_WORD } from '../../src/platform/memory/layout.ts';
+import { ENTRY_CRC_WORD, ENTRY_HEADER_BYTES, KIND_PROMISE, KIND_VOTE_AGAIN } from '../../src/storage/wal/format.ts';
+import {
+  emptyRecord,
+  isRecordHeaderValid,
+  readRecordHeader,
+  writeRecordHeader,
+} from '../../src/storage/wal/headers.ts';
+import { HEADER_FIELDS, HEADER_GROUP } from '../../src/storage/wal/wal.ts';
+import { decodeFrame, encodeFrame, FRAME_GROUP_WORD, FRAME_HEADER_BYTES, isFrame } from '../../src/transport/frame.ts';
 import { command, followsModel } from '../support/commands.ts';
 import { message } from '../support/core.ts';
 

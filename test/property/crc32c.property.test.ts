@@ -1,7 +1,7 @@
 /** CRC-32C: equal to the bit-by-bit definition, and continuing over any split. */
 import fc from 'fast-check';
 import { suite } from 'uvu';
-import { crc32c } from '../../src/wire/crc32c.ts';
+import { crc32c } from '../../src/base/crc32c.ts';
 
 const test = suite('property/crc32c');
 

@@ -2,12 +2,12 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { BURST_DATA, BURST_HEADER_BYTES, BURST_NOTE, BurstHeaders } from '../../src/transport/burst.ts';
-import { decodeHello, encodeHello, HELLO_BYTES, type Hello, LEVEL } from '../../src/transport/hello.ts';
-import { REASONS, type Reason } from '../../src/transport/reason.ts';
+import { REASONS, type Reason } from '../../src/api/link-reasons.ts';
+import { crc32c } from '../../src/base/crc32c.ts';
+import { BURST_DATA, BURST_HEADER_BYTES, BURST_NOTE, BurstHeaders } from '../../src/transport/channel/burst.ts';
+import { decodeHello, encodeHello, HELLO_BYTES, type Hello, LEVEL } from '../../src/transport/connection/hello.ts';
 import { LANE_CONTROL } from '../../src/transport/transport.ts';
-import { crc32c } from '../../src/wire/crc32c.ts';
-import { FuzzTarget, fuzzFrames } from '../fuzz/frame-fuzz.ts';
+import { FuzzTarget, fuzzFrames } from '../faults/fuzz/frame-fuzz.ts';
 
 const test = suite('property/frame-fuzz');
 

@@ -5,14 +5,9 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { loadNative } from '../../src/addon/native-binding.ts';
-import { Applier } from '../../src/group/applier.ts';
-import { NativeMachine, nativeOpener } from '../../src/group/native-machine.ts';
-import { SessionTable } from '../../src/group/session-table.ts';
-import type { StateMachine } from '../../src/group/state-machine.ts';
-import { KvMachine } from '../../src/machines/kv.ts';
-import { kv } from '../../src/machines/kv-commands.ts';
-import { createMachine } from '../../src/machines/kv-native.ts';
+import type { StateMachine } from '../../src/api/state-machine.ts';
+import { createMachine } from '../../src/machine/kv/builtin.ts';
+import { KvMachine } from '../../src/machine/kv/machine.ts';
 import {
   encodeAtomic,
   encodeHistory,
@@ -20,7 +15,12 @@ import {
   encodeRange,
   encodeUpgrade,
   item,
-} from '../../src/machines/kv-requests.ts';
+} from '../../src/machine/kv/protocol/encode.ts';
+import { kv } from '../../src/machine/kv/protocol/single-key.ts';
+import { NativeMachine, nativeOpener } from '../../src/machine/native-machine.ts';
+import { loadNative } from '../../src/platform/addon/binding.ts';
+import { Applier } from '../../src/replica/apply/applier.ts';
+import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import { BatchWriter } from '../support/batch-writer.ts';
 import { check, operation } from '../support/kv-steps.ts';
 import { MachineCalls } from '../support/machine-calls.ts';

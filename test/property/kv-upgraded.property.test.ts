@@ -2,14 +2,10 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { loadNative } from '../../src/addon/native-binding.ts';
-import { nativeOpener } from '../../src/group/native-machine.ts';
-import type { StateMachine } from '../../src/group/state-machine.ts';
-import { KvMachine } from '../../src/machines/kv.ts';
-import { readAtomic, readHistory, readRange } from '../../src/machines/kv-answers.ts';
-import { KV_OK, kv } from '../../src/machines/kv-commands.ts';
-import { RANGE_AFTER, RANGE_COUNT, RANGE_REVERSE } from '../../src/machines/kv-layout.ts';
-import { createMachine } from '../../src/machines/kv-native.ts';
+import type { StateMachine } from '../../src/api/state-machine.ts';
+import { createMachine } from '../../src/machine/kv/builtin.ts';
+import { KvMachine } from '../../src/machine/kv/machine.ts';
+import { readAtomic, readHistory, readRange } from '../../src/machine/kv/protocol/decode.ts';
 import {
   encodeAtomic,
   encodeHistory,
@@ -17,7 +13,11 @@ import {
   encodeUpgrade,
   type Item,
   item,
-} from '../../src/machines/kv-requests.ts';
+} from '../../src/machine/kv/protocol/encode.ts';
+import { RANGE_AFTER, RANGE_COUNT, RANGE_REVERSE } from '../../src/machine/kv/protocol/layout.ts';
+import { KV_OK, kv } from '../../src/machine/kv/protocol/single-key.ts';
+import { nativeOpener } from '../../src/machine/native-machine.ts';
+import { loadNative } from '../../src/platform/addon/binding.ts';
 import { KvModel } from '../support/kv-model.ts';
 import { bytes, check, key, operation } from '../support/kv-steps.ts';
 import { MachineCalls } from '../support/machine-calls.ts';

@@ -6,9 +6,9 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { fromWords } from '../../src/base/bits.ts';
-import { LaneReader } from '../../src/lane/lane-reader.ts';
-import { createLane, LaneWriter } from '../../src/lane/lane-writer.ts';
-import { LANE_DATA_BYTES, LANE_TAIL_WORD, LANE_WRITES, TYPE_COMMAND } from '../../src/memory/descriptor.ts';
+import { LaneReader } from '../../src/platform/memory/lane-reader.ts';
+import { createLane, LaneWriter } from '../../src/platform/memory/lane-writer.ts';
+import { LANE_DATA_BYTES, LANE_TAIL_WORD, LANE_WRITES, TYPE_COMMAND } from '../../src/platform/memory/layout.ts';
 
 const test = suite('property/lane');
 

@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { GroupHost } from '../../src/runtime/group-host.ts';
+import type { GroupHost } from '../../src/replica/worker/group-runner.ts';
 import { effort } from '../support/effort.ts';
 import { InThreadCluster } from '../support/in-thread-cluster.ts';
 import { ListMachine, open, put } from '../support/list-lane.ts';

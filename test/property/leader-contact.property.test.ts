@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../src/base/prng.ts';
-import { LeaderContact } from '../../src/paxos/leader-contact.ts';
+import { LeaderContact } from '../../src/paxos/leader-heartbeat.ts';
 import { Lease } from '../../src/paxos/lease.ts';
 import { HEARTBEAT_REPLY, READ_INDEX } from '../../src/paxos/message.ts';
 import { READ_BY_ROUND, ReadIndex } from '../../src/paxos/read-index.ts';

@@ -7,7 +7,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../src/base/prng.ts';
 import { Lease } from '../../src/paxos/lease.ts';
-import { LeasePromise } from '../../src/paxos/lease-promise.ts';
+import { LeasePromise } from '../../src/paxos/lease-grant.ts';
 import { READ_INDEX, READ_INDEX_REPLY } from '../../src/paxos/message.ts';
 import { READ_BY_ROUND, ReadIndex } from '../../src/paxos/read-index.ts';
 import { LEADER, type LeaseTerms, type ReplicaState } from '../../src/paxos/replica-state.ts';

@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { LogWriter } from '../../src/log/log-writer.ts';
+import type { LogWriter } from '../../src/storage/wal/writer.ts';
 import { appendPromise, appendVote, type Fixture, type Kept, open, recover } from '../support/log-fixture.ts';
 import { TestMedium } from '../support/test-device.ts';
 

@@ -2,11 +2,11 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { StateMachine } from '../../src/group/state-machine.ts';
-import { createMachine as createAudit } from '../../src/machines/audit.ts';
-import { createMachine as createCounter } from '../../src/machines/counter.ts';
-import { createMachine as createKv } from '../../src/machines/kv.ts';
-import { kv } from '../../src/machines/kv-commands.ts';
+import type { StateMachine } from '../../src/api/state-machine.ts';
+import { createMachine as createCounter } from '../../src/machine/counter.ts';
+import { createMachine as createAudit } from '../../src/machine/kv/audit.ts';
+import { createMachine as createKv } from '../../src/machine/kv/machine.ts';
+import { kv } from '../../src/machine/kv/protocol/single-key.ts';
 import { MachineCalls } from '../support/machine-calls.ts';
 import { runSteps } from '../support/run-steps.ts';
 

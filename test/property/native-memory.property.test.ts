@@ -4,10 +4,10 @@ import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { loadNative } from '../../src/addon/native-binding.ts';
-import { makeNativeBulk } from '../../src/addon/native-memory.ts';
+import { crc32c } from '../../src/base/crc32c.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { crc32c } from '../../src/wire/crc32c.ts';
+import { loadNative } from '../../src/platform/addon/binding.ts';
+import { makeNativeBulk } from '../../src/platform/addon/memory.ts';
 
 const BUFFERS = 12;
 const STEPS = 400;

@@ -6,20 +6,20 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { makePortableBulk } from '../../src/memory/bulk.ts';
+import { crc32c } from '../../src/base/crc32c.ts';
+import { makePortableBulk } from '../../src/platform/memory/bulk-copy.ts';
+import { AtomicsWaker, Doorbell } from '../../src/platform/memory/doorbell.ts';
 import {
   RING_HEAD_WORD,
   RING_TAIL_WORD,
   TYPE_FRAME,
   WORKER_DOORBELL_WORD,
   WORKER_WORDS,
-} from '../../src/memory/descriptor.ts';
-import { AtomicsWaker, Doorbell } from '../../src/memory/doorbell.ts';
-import { createRing, RingConsumer, RingProducer } from '../../src/memory/ring.ts';
+} from '../../src/platform/memory/layout.ts';
+import { createRing, RingConsumer, RingProducer } from '../../src/platform/memory/ring.ts';
+import { FRAME_VALUE_CRC_WORD } from '../../src/transport/frame.ts';
+import { PeerLink } from '../../src/transport/link/peer-link.ts';
 import { createLinkStatus, LinkStatusWriter, readLinkStatus } from '../../src/transport/link-status.ts';
-import { PeerLink } from '../../src/transport/peer-link.ts';
-import { crc32c } from '../../src/wire/crc32c.ts';
-import { FRAME_VALUE_CRC_WORD } from '../../src/wire/frame.ts';
 import { duplexPair, lineOver, type PairEnd } from '../support/duplex-pair.ts';
 import { writeFrame } from '../support/transport-kit.ts';
 

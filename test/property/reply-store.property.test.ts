@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { ReplyStore } from '../../src/group/reply-store.ts';
-import { SESSION_INFLIGHT_MAX } from '../../src/limits.ts';
-import { REPLY_EVICTED, REPLY_HEADER_BYTES } from '../../src/memory/descriptor.ts';
+import { SESSION_INFLIGHT_MAX } from '../../src/base/limits.ts';
+import { REPLY_EVICTED, REPLY_HEADER_BYTES } from '../../src/platform/memory/layout.ts';
+import { ReplyStore } from '../../src/replica/apply/reply-store.ts';
 import { effort } from '../support/effort.ts';
 
 const SOURCE_BYTES = 1 << 16;

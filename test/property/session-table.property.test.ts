@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { DUPLICATE, FRESH, GAP, SessionTable } from '../../src/group/session-table.ts';
-import { SESSION_EXPIRY_MS, SESSIONS_MAX } from '../../src/limits.ts';
+import { SESSION_EXPIRY_MS, SESSIONS_MAX } from '../../src/base/limits.ts';
+import { DUPLICATE, FRESH, GAP, SessionTable } from '../../src/replica/apply/session-table.ts';
 import { command, followsModel } from '../support/commands.ts';
 
 interface ModelSession {

@@ -9,12 +9,12 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { crc32c } from '../../src/base/crc32c.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { FileSnapshots, type PublishTask } from '../../src/snapshot/snapshot-files.ts';
-import { readSnapshot, SnapshotEncoder } from '../../src/snapshot/snapshot-format.ts';
-import { SNAPSHOT_FAILED, SNAPSHOT_PUBLISHED, type SnapshotTarget } from '../../src/snapshot/snapshot-medium.ts';
-import { crc32c } from '../../src/wire/crc32c.ts';
-import { publish } from '../../workers/publish-snapshot.ts';
+import { FileSnapshots, type PublishTask } from '../../src/storage/snapshot/file-store.ts';
+import { readSnapshot, SnapshotEncoder } from '../../src/storage/snapshot/format.ts';
+import { SNAPSHOT_FAILED, SNAPSHOT_PUBLISHED, type SnapshotTarget } from '../../src/storage/snapshot/store.ts';
+import { publish } from '../../workers/snapshot-worker.ts';
 
 const RUNS = 40;
 const STEPS = 40;

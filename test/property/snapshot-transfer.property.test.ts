@@ -5,12 +5,12 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { FETCH_SLOTS_MAX } from '../../src/paxos/fetch-pace.ts';
+import { crc32c } from '../../src/base/crc32c.ts';
+import { FETCH_SLOTS_MAX } from '../../src/paxos/fetch-window.ts';
 import { SNAPSHOT_FETCH, SNAPSHOT_OFFER, SNAPSHOT_PART } from '../../src/paxos/message.ts';
-import { SnapshotReceiver } from '../../src/snapshot/snapshot-receiver.ts';
-import { SnapshotSender } from '../../src/snapshot/snapshot-sender.ts';
-import { SnapshotTurn } from '../../src/snapshot/snapshot-turn.ts';
-import { crc32c } from '../../src/wire/crc32c.ts';
+import { SnapshotReceiver } from '../../src/replica/snapshot/receiver.ts';
+import { SnapshotSender } from '../../src/replica/snapshot/sender.ts';
+import { SnapshotTurn } from '../../src/replica/snapshot/throttle.ts';
 import { message } from '../support/core.ts';
 import { DriverKit, GROUP } from '../support/driver-kit.ts';
 import { portableBulk } from '../support/in-thread-cluster.ts';

@@ -9,7 +9,7 @@ import { Prng } from '../../src/base/prng.ts';
 import { makeBallot } from '../../src/paxos/ballot.ts';
 import { Configuration } from '../../src/paxos/configuration.ts';
 import { ACCEPT, HEARTBEAT, LEARNED, M_VALUE_CRC, STATUS_REPLY } from '../../src/paxos/message.ts';
-import { recoverDoubt, recoverForgotten } from '../../src/paxos/recover.ts';
+import { recoverDoubt, recoverForgotten } from '../../src/paxos/recovery.ts';
 import { Replica } from '../../src/paxos/replica.ts';
 import { command, followsModel } from '../support/commands.ts';
 import { drain, message, TIMING } from '../support/core.ts';

@@ -6,7 +6,7 @@ import {
   type FlagValues,
   integerIn,
   parseFlags,
-} from '../../src/cli/flags.ts';
+} from '../../src/cli/args/flags.ts';
 
 /** A flag with a whole number, of which 0 may mean something of its own. */
 export function whole(name: string, preset: number | undefined, min: number, max: number, doc: string): FlagSetting {

@@ -11,8 +11,9 @@
  * `isForgetful` · S13 wiped and refused directories · S14, S16 snapshots and truncation under rot and crashes, judged by agreement · S19 log time, by agreement ·
  * S20 the history of reads · S22–S24 links and lives are made anew at each start. S10, S15, S21 and S26 are of code that is not there yet, or of names.
  */
+
+import { MEMBERS_MAX } from '../../src/base/limits.ts';
 import type { Ballot, MemberIndex, Slot } from '../../src/base/types.ts';
-import { MEMBERS_MAX } from '../../src/limits.ts';
 import { ACCEPTED, PROMISE } from '../../src/paxos/message.ts';
 import type { ReplicaState } from '../../src/paxos/replica-state.ts';
 

@@ -1,14 +1,14 @@
 /** The records of one submission, as they stand on a medium: for judges that ask the media and not the members. */
 import { align } from '../../src/base/bits.ts';
 import type { LogPosition } from '../../src/base/types.ts';
-import type { RecoveredRecord } from '../../src/log/log.ts';
 import {
   ENTRY_ALIGNMENT,
   ENTRY_SIZE_WORD,
   SUBMISSION_HEADER_BYTES,
   SUBMISSION_RECORDS_WORD,
-} from '../../src/log/record.ts';
-import { emptyRecord, readRecordHeader } from '../../src/log/record-header.ts';
+} from '../../src/storage/wal/format.ts';
+import { emptyRecord, readRecordHeader } from '../../src/storage/wal/headers.ts';
+import type { RecoveredRecord } from '../../src/storage/wal/wal.ts';
 
 const record = emptyRecord();
 

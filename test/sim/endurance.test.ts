@@ -1,7 +1,7 @@
 /** A cluster that runs on and on takes up no more disk than before; what would grow is noticed. `npm run sim:endurance` runs a day. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { LOG_SEGMENT_BYTES } from '../../src/limits.ts';
+import { LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import { effort } from '../support/effort.ts';
 import { Endurance, type EnduranceSample } from './endurance.ts';
 

@@ -4,8 +4,9 @@
  *
  *   tick │ clients, members … │ hourly: one member loses power; every sixth hour one is away until it needs a snapshot │ samples
  */
+
+import { LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { LOG_SEGMENT_BYTES } from '../../src/limits.ts';
 import { FaultCounts } from './fault-counts.ts';
 import { NO_FAULTS } from './faults.ts';
 import { History } from './history.ts';

@@ -1,5 +1,5 @@
 /** The fault classes of the simulator, each with its counter. A new class is a field here, a rate in faults.ts, and a strike where it belongs. */
-import { LOG_FAILED, LOG_FULL, LOG_SLOW } from '../../src/memory/descriptor.ts';
+import { LOG_FAILED, LOG_FULL, LOG_SLOW } from '../../src/platform/memory/layout.ts';
 
 /** What members made of faults: no fault itself. */
 const OUTCOMES: ReadonlySet<string> = new Set([

@@ -5,9 +5,11 @@
  *   submissions in log order   s1 s2 s3 │ s4 s5 │ s6
  *                              live     │ void  │ not below any durable floor: rot cannot be told from a torn write (S11)
  */
+
+import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { LogPosition } from '../../src/base/types.ts';
-import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../src/limits.ts';
+import { bytesOfValue } from '../../src/paxos/message.ts';
 import {
   ENTRY_HEADER_BYTES,
   ENTRY_KIND_WORD,
@@ -19,9 +21,8 @@ import {
   SUBMISSION_FLOOR_WORD,
   SUBMISSION_HEADER_BYTES,
   SUBMISSION_SIZE_WORD,
-} from '../../src/log/record.ts';
-import { kindHasValue, readPair } from '../../src/log/record-header.ts';
-import { bytesOfValue } from '../../src/paxos/message.ts';
+} from '../../src/storage/wal/format.ts';
+import { kindHasValue, readPair } from '../../src/storage/wal/headers.ts';
 import type { FaultCounts } from './fault-counts.ts';
 
 interface Submission {

@@ -2,12 +2,12 @@
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { LOG_BLOCK_BYTES } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { LOG_BLOCK_BYTES } from '../../src/limits.ts';
-import { HEADER_FIELDS } from '../../src/log/log.ts';
-import { KIND_FLOOR, KIND_PROMISE, SUBMISSION_HEADER_BYTES } from '../../src/log/record.ts';
-import { writeRecordHeader, writeSegmentHeader, writeSubmissionHeader } from '../../src/log/record-header.ts';
 import { M_KIND } from '../../src/paxos/message.ts';
+import { KIND_FLOOR, KIND_PROMISE, SUBMISSION_HEADER_BYTES } from '../../src/storage/wal/format.ts';
+import { writeRecordHeader, writeSegmentHeader, writeSubmissionHeader } from '../../src/storage/wal/headers.ts';
+import { HEADER_FIELDS } from '../../src/storage/wal/wal.ts';
 import { FaultCounts } from './fault-counts.ts';
 import { CrashPoints, type PersistPoint, PowerLoss } from './fault-crash-points.ts';
 import { DiskDamage } from './fault-damage.ts';

@@ -7,16 +7,16 @@
  *   members ─ on… ─────┘
  */
 import { fromWords } from '../../src/base/bits.ts';
-import type { MemberSet } from '../../src/base/member-set.ts';
 import type { GroupId, MemberIndex, Slot } from '../../src/base/types.ts';
-import type { RecoveredRecord } from '../../src/log/log.ts';
+import type { MemberSet } from '../../src/paxos/member-set.ts';
+import type { RecoveredRecord } from '../../src/storage/wal/wal.ts';
 import {
   FRAME_AUX_WORD,
   FRAME_BALLOT_WORD,
   FRAME_GROUP_WORD,
   FRAME_SLOT_WORD,
   FRAME_TYPE_WORD,
-} from '../../src/wire/frame.ts';
+} from '../../src/transport/frame.ts';
 import { AgreementChecker, LeadershipChecker, PersistenceChecker } from './checkers.ts';
 import { History } from './history.ts';
 import { VoteBook } from './vote-book.ts';

@@ -3,7 +3,7 @@
  *
  * A failure prints what would run it again, its last lines with every frame, and the smallest run that still fails in the same way.
  */
-import { FlagError, type FlagSetting, type FlagValues, oneOf } from '../../src/cli/flags.ts';
+import { FlagError, type FlagSetting, type FlagValues, oneOf } from '../../src/cli/args/flags.ts';
 import { JSON_FLAG, runCommand, whole } from './arguments.ts';
 import { type FaultMix, NO_FAULTS } from './faults.ts';
 import { gitCommit } from './git-commit.ts';

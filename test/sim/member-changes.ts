@@ -4,8 +4,9 @@
  *   a draw ─▶ some running member is asked for another set (sometimes two are, for two sets) ─▶ the first group decides, the others follow
  *   a new member starts once a set names it, perhaps at the place of one that left; who left every group and may go is taken away at once (M10)
  */
-import { dueSteps, firstMembers, type MemberSet, nextMembers, type WantedMember } from '../../src/base/member-set.ts';
+
 import type { Prng } from '../../src/base/prng.ts';
+import { dueSteps, firstMembers, type MemberSet, nextMembers, type WantedMember } from '../../src/paxos/member-set.ts';
 import { isUnsound, type Struck } from './fault-strikes.ts';
 import type { SimMember } from './sim-member.ts';
 

@@ -3,7 +3,6 @@
  * reading; a process that was stopped goes on with the reading of before (S21). Its ticks are another matter: they jump and stand still.
  */
 
-import type { DriverClock } from '../../src/group/ports.ts';
 import {
   ELECTION_JITTER_TICKS,
   ELECTION_TIMEOUT_TICKS,
@@ -11,8 +10,9 @@ import {
   REST_TICKS,
   RETRY_TICKS,
   WINDOW_SLOTS_MAX,
-} from '../../src/limits.ts';
+} from '../../src/base/limits.ts';
 import type { LeaseTerms, Timing } from '../../src/paxos/replica-state.ts';
+import type { DriverClock } from '../../src/replica/group/ports.ts';
 import type { FaultMix } from './faults.ts';
 
 /** Short waits and a small window reach their ends often; those of a real engine outlast the way between far members, or do not. */

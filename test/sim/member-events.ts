@@ -1,11 +1,12 @@
 /** What the life of a simulated member tells those who judge it. */
-import type { MemberSet } from '../../src/base/member-set.ts';
+
 import type { GroupId, MemberIndex, Slot } from '../../src/base/types.ts';
-import type { GroupDriver } from '../../src/group/group-driver.ts';
-import type { ForwardDesk } from '../../src/lane/forward-desk.ts';
-import type { RecoveredRecord } from '../../src/log/log.ts';
-import type { GroupHost } from '../../src/runtime/group-host.ts';
-import type { ReplicaHost } from '../../src/runtime/replica-host.ts';
+import type { MemberSet } from '../../src/paxos/member-set.ts';
+import type { GroupDriver } from '../../src/replica/group/driver.ts';
+import type { ForwardDesk } from '../../src/replica/requests/forwarding.ts';
+import type { GroupHost } from '../../src/replica/worker/group-runner.ts';
+import type { ReplicaHost } from '../../src/replica/worker/scheduler.ts';
+import type { RecoveredRecord } from '../../src/storage/wal/wal.ts';
 import type { MonotonyChecker } from './checkers.ts';
 import type { SimDevice } from './sim-disk.ts';
 import type { SimMachine } from './sim-machine.ts';

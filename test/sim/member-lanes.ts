@@ -1,13 +1,14 @@
 /** How clients reach a simulated member: by lanes that come and go with leadership, or as those of a node, which forwards. */
+
+import { crc32c } from '../../src/base/crc32c.ts';
+import { FORWARD_RUN_BYTES } from '../../src/base/limits.ts';
 import type { MemberIndex } from '../../src/base/types.ts';
-import type { GroupDriver } from '../../src/group/group-driver.ts';
-import { ForwardDesk } from '../../src/lane/forward-desk.ts';
-import { LaneTap } from '../../src/lane/lane-tap.ts';
-import { FORWARD_RUN_BYTES } from '../../src/limits.ts';
-import { makePortableBulk } from '../../src/memory/bulk.ts';
-import type { GroupHost } from '../../src/runtime/group-host.ts';
+import { makePortableBulk } from '../../src/platform/memory/bulk-copy.ts';
+import type { GroupDriver } from '../../src/replica/group/driver.ts';
+import { ForwardDesk } from '../../src/replica/requests/forwarding.ts';
+import { LaneTap } from '../../src/replica/requests/lane-server.ts';
+import type { GroupHost } from '../../src/replica/worker/group-runner.ts';
 import type { Transport } from '../../src/transport/transport.ts';
-import { crc32c } from '../../src/wire/crc32c.ts';
 import type { SimClient } from './sim-client.ts';
 
 /** Four runs: a queue of the real size costs more to make than a life. */

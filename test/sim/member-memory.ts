@@ -1,6 +1,7 @@
 /** Memory that the lives of a member use one after the other: nothing in it is read before it was written, and making it anew costs more than a life. */
+
+import { LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import type { GroupId, MemberIndex } from '../../src/base/types.ts';
-import { LOG_SEGMENT_BYTES } from '../../src/limits.ts';
 import { Outbox } from '../../src/paxos/outbox.ts';
 
 const CHUNKS = 2;

@@ -2,10 +2,11 @@
  * Where a simulated node stands among the members of its groups, and whom it finds at the other places: what a real node keeps in its directory. A place that became free is given to
  * the next new member, so two nodes can take different ones to be there.
  */
-import { firstMembers, type MemberSet } from '../../src/base/member-set.ts';
+
 import type { MemberIndex } from '../../src/base/types.ts';
-import { Roster } from '../../src/engine/roster.ts';
+import { Roster } from '../../src/engine/membership/member-table.ts';
 import { Configuration } from '../../src/paxos/configuration.ts';
+import { firstMembers, type MemberSet } from '../../src/paxos/member-set.ts';
 
 const HOSTING = { logs: 1, workers: 1 };
 

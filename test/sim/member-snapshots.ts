@@ -1,13 +1,14 @@
 /** The snapshots of one simulated member: shelves that outlive its crashes, and what is taken, rots and is installed in its lives. */
+
+import { crc32c } from '../../src/base/crc32c.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { Slot } from '../../src/base/types.ts';
-import type { GroupDriver } from '../../src/group/group-driver.ts';
-import { makePortableBulk } from '../../src/memory/bulk.ts';
-import type { GroupHost } from '../../src/runtime/group-host.ts';
-import { GroupSnapshots } from '../../src/snapshot/group-snapshots.ts';
-import { SnapshotTurn } from '../../src/snapshot/snapshot-turn.ts';
+import { makePortableBulk } from '../../src/platform/memory/bulk-copy.ts';
+import type { GroupDriver } from '../../src/replica/group/driver.ts';
+import { GroupSnapshots } from '../../src/replica/snapshot/manager.ts';
+import { SnapshotTurn } from '../../src/replica/snapshot/throttle.ts';
+import type { GroupHost } from '../../src/replica/worker/group-runner.ts';
 import type { Transport } from '../../src/transport/transport.ts';
-import { crc32c } from '../../src/wire/crc32c.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import type { CrashPoints } from './fault-crash-points.ts';
 import type { FaultMix } from './faults.ts';

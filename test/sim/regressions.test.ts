@@ -1,8 +1,8 @@
 /** Seeds that once failed, each with its story; where the old mistake can be put back, it must be found again. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { SessionTable } from '../../src/group/session-table.ts';
 import { Replica } from '../../src/paxos/replica.ts';
+import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import { effort } from '../support/effort.ts';
 import { withMistake } from '../support/mistake.ts';
 import { Simulator } from './simulator.ts';

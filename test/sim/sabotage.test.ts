@@ -1,10 +1,10 @@
 /** Whole runs of a core with a mistake in it: each judge of the simulator finds what it is there for. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { PersistLedger } from '../../src/group/persist-ledger.ts';
-import { FRESH, SessionTable } from '../../src/group/session-table.ts';
 import { Election } from '../../src/paxos/election.ts';
 import { Replica } from '../../src/paxos/replica.ts';
+import { FRESH, SessionTable } from '../../src/replica/apply/session-table.ts';
+import { PersistLedger } from '../../src/replica/group/persist-tracker.ts';
 import { effort } from '../support/effort.ts';
 import { withMistake } from '../support/mistake.ts';
 import { type FaultMix, MODERATE_FAULTS, NO_FAULTS } from './faults.ts';

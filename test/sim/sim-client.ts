@@ -12,11 +12,11 @@
 import { fromWords } from '../../src/base/bits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { GroupId, MemberIndex } from '../../src/base/types.ts';
-import { LaneClient } from '../../src/lane/lane-client.ts';
-import { createLane } from '../../src/lane/lane-writer.ts';
-import { LANE_WRITES, REPLY_OK } from '../../src/memory/descriptor.ts';
-import { AtomicsWaker, Doorbell } from '../../src/memory/doorbell.ts';
-import { createRing } from '../../src/memory/ring.ts';
+import { LaneClient } from '../../src/engine/calls/lane-client.ts';
+import { AtomicsWaker, Doorbell } from '../../src/platform/memory/doorbell.ts';
+import { createLane } from '../../src/platform/memory/lane-writer.ts';
+import { LANE_WRITES, REPLY_OK } from '../../src/platform/memory/layout.ts';
+import { createRing } from '../../src/platform/memory/ring.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import type { History } from './history.ts';
 import { COMMAND_BYTES, LARGE_BYTES, POISON } from './sim-machine.ts';

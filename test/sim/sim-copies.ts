@@ -4,7 +4,7 @@
  */
 import type { Prng } from '../../src/base/prng.ts';
 import type { LogPosition } from '../../src/base/types.ts';
-import type { GroupDriver } from '../../src/group/group-driver.ts';
+import type { GroupDriver } from '../../src/replica/group/driver.ts';
 import type { Struck } from './fault-strikes.ts';
 import type { FaultMix } from './faults.ts';
 import type { SimDisk } from './sim-disk.ts';

@@ -4,11 +4,11 @@
  */
 
 import { SynodError } from '../../src/base/errors.ts';
+import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, SUBMISSIONS_IN_FLIGHT_MAX } from '../../src/base/limits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { LogPosition } from '../../src/base/types.ts';
-import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, SUBMISSIONS_IN_FLIGHT_MAX } from '../../src/limits.ts';
-import type { LogDevice } from '../../src/log/log.ts';
-import { type SegmentReader, segmentFileName } from '../../src/log/segment.ts';
+import { type SegmentReader, segmentFileName } from '../../src/storage/wal/segment-reader.ts';
+import type { LogDevice } from '../../src/storage/wal/wal.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import type { CrashPoints } from './fault-crash-points.ts';
 import { DiskDamage } from './fault-damage.ts';

@@ -5,8 +5,9 @@
  *   command  | key | value | session's name | … |      reply | position in the group's order (53 bits) | value before | …, as long as the command |
  *   query    | key |                         reply | commands applied so far      (53 bits) | value        |
  */
+
+import type { Command, Reply, StateMachine } from '../../src/api/state-machine.ts';
 import { highWord } from '../../src/base/bits.ts';
-import type { Command, Reply, StateMachine } from '../../src/group/state-machine.ts';
 
 export const COMMAND_BYTES = 12;
 export const QUERY_BYTES = 8;

@@ -2,25 +2,26 @@
  * One simulated replica: the production log writer, recovery, drivers, hosts and sessions over a simulated disk and network. Its
  * disk outlives its crashes; everything else is made anew at each start. All its groups share one log, as those of a worker do.
  */
+
+import { crc32c, softwareChecksum } from '../../src/base/crc32c.ts';
 import { SynodError } from '../../src/base/errors.ts';
+import { LOG_BLOCK_BYTES } from '../../src/base/limits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { GroupId, MemberIndex } from '../../src/base/types.ts';
-import { Applier } from '../../src/group/applier.ts';
-import { makeReplyMemory } from '../../src/group/command-batch.ts';
-import { GroupDriver } from '../../src/group/group-driver.ts';
-import { recoverLoss, recoverRecord } from '../../src/group/group-recovery.ts';
-import { MemberChange } from '../../src/group/member-change.ts';
-import type { GroupObserver } from '../../src/group/ports.ts';
-import { SessionTable } from '../../src/group/session-table.ts';
-import { LOG_BLOCK_BYTES } from '../../src/limits.ts';
-import type { LogWriter } from '../../src/log/log-writer.ts';
-import { openLog } from '../../src/log/open-log.ts';
-import { makePortableBulk } from '../../src/memory/bulk.ts';
-import { recoverDoubt } from '../../src/paxos/recover.ts';
+import { makeReplyMemory } from '../../src/machine/command-batch.ts';
+import { recoverDoubt } from '../../src/paxos/recovery.ts';
 import { LEADER } from '../../src/paxos/replica-state.ts';
-import { GroupHost } from '../../src/runtime/group-host.ts';
-import { LogFailure, ReplicaHost } from '../../src/runtime/replica-host.ts';
-import { crc32c, softwareChecksum } from '../../src/wire/crc32c.ts';
+import { makePortableBulk } from '../../src/platform/memory/bulk-copy.ts';
+import { Applier } from '../../src/replica/apply/applier.ts';
+import { SessionTable } from '../../src/replica/apply/session-table.ts';
+import { GroupDriver } from '../../src/replica/group/driver.ts';
+import type { GroupObserver } from '../../src/replica/group/ports.ts';
+import { MemberChange } from '../../src/replica/group/reconfiguration.ts';
+import { recoverLoss, recoverRecord } from '../../src/replica/group/recovery.ts';
+import { GroupHost } from '../../src/replica/worker/group-runner.ts';
+import { LogFailure, ReplicaHost } from '../../src/replica/worker/scheduler.ts';
+import { openLog } from '../../src/storage/wal/open.ts';
+import type { LogWriter } from '../../src/storage/wal/writer.ts';
 import { MonotonyChecker } from './checkers.ts';
 import { visitRecords } from './durable-records.ts';
 import type { FaultCounts } from './fault-counts.ts';

@@ -6,10 +6,11 @@
  *
  *   send ─▶ cut? lost? doubled? ─▶ the way of its link (link-ways) ─▶ clogged link ─ flood ─▶ inbox ─▶ receive
  */
+
+import { ACCEPTOR_WINDOW_SLOTS } from '../../src/base/limits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { MemberIndex } from '../../src/base/types.ts';
-import { ACCEPTOR_WINDOW_SLOTS } from '../../src/limits.ts';
-import { RECORD_SIZE_WORD } from '../../src/memory/descriptor.ts';
+import { RECORD_SIZE_WORD } from '../../src/platform/memory/layout.ts';
 import type { FrameHandler, Transport } from '../../src/transport/transport.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import { LinkCuts } from './fault-links.ts';

@@ -1,8 +1,8 @@
 /** What a resumed session may say, and what it makes of writes that nobody answered. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { LaneClient } from '../../src/lane/lane-client.ts';
-import { REPLY_SESSION_EXPIRED, REPLY_SESSIONS_FULL } from '../../src/memory/descriptor.ts';
+import type { LaneClient } from '../../src/engine/calls/lane-client.ts';
+import { REPLY_SESSION_EXPIRED, REPLY_SESSIONS_FULL } from '../../src/platform/memory/layout.ts';
 import { History } from './history.ts';
 import { SimSession } from './sim-session.ts';
 

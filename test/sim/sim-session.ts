@@ -4,8 +4,8 @@
  *
  *   life ── ends, some writes unanswered ──▶ unsettled ── resumed: the last number applied ──▶ took effect │ never will
  */
-import type { LaneClient } from '../../src/lane/lane-client.ts';
-import { REPLY_SESSION_EXPIRED } from '../../src/memory/descriptor.ts';
+import type { LaneClient } from '../../src/engine/calls/lane-client.ts';
+import { REPLY_SESSION_EXPIRED } from '../../src/platform/memory/layout.ts';
 import type { History } from './history.ts';
 import type { RegisterOperation } from './linearizability.ts';
 

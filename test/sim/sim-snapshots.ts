@@ -1,9 +1,11 @@
 /**
  * The snapshots of one simulated group: durable once published, which takes its time and may fail; a crash takes the rest.
  */
+
+import { crc32c } from '../../src/base/crc32c.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { GroupId, Slot } from '../../src/base/types.ts';
-import { readSnapshot } from '../../src/snapshot/snapshot-format.ts';
+import { readSnapshot } from '../../src/storage/snapshot/format.ts';
 import {
   type OpenSnapshot,
   SNAPSHOT_FAILED,
@@ -12,8 +14,7 @@ import {
   SNAPSHOT_WRITING,
   type SnapshotMedium,
   type SnapshotTarget,
-} from '../../src/snapshot/snapshot-medium.ts';
-import { crc32c } from '../../src/wire/crc32c.ts';
+} from '../../src/storage/snapshot/store.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import type { CrashPoints } from './fault-crash-points.ts';
 import type { FaultMix } from './faults.ts';

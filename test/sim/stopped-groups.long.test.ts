@@ -1,8 +1,8 @@
 /** One group stops at a command that no machine can apply, members crash at every step of what follows, and then the machine is mended. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { LogWriter } from '../../src/log/log-writer.ts';
-import { StoppedGroups } from '../../src/runtime/stopped-groups.ts';
+import { StoppedGroups } from '../../src/replica/worker/stopped-groups.ts';
+import { LogWriter } from '../../src/storage/wal/writer.ts';
 import { NO_FAULTS } from './faults.ts';
 import { Simulator } from './simulator.ts';
 

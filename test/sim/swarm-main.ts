@@ -7,7 +7,7 @@
 import { fork, spawnSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
-import { type FlagSetting, type FlagValues, integerIn, oneOf } from '../../src/cli/flags.ts';
+import { type FlagSetting, type FlagValues, integerIn, oneOf } from '../../src/cli/args/flags.ts';
 import { JSON_FLAG, runCommand, whole } from './arguments.ts';
 import { gitCommit, seedOfCommit } from './git-commit.ts';
 import { runArguments } from './shrink.ts';

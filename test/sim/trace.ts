@@ -4,7 +4,7 @@
  */
 import type { MemberIndex, Tick } from '../../src/base/types.ts';
 import { MESSAGE_FIELDS } from '../../src/paxos/message.ts';
-import { decodeFrame } from '../../src/wire/frame.ts';
+import { decodeFrame } from '../../src/transport/frame.ts';
 import { describeMessage } from '../interaction/describe.ts';
 
 const LINES = 40;

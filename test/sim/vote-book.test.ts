@@ -1,10 +1,10 @@
 /** What the media say is chosen, and what members must not say before. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { RecoveredRecord } from '../../src/log/log.ts';
-import { KIND_LEARNED, KIND_PROMISE, KIND_VOTE, KIND_VOTE_AGAIN } from '../../src/log/record.ts';
-import { emptyRecord } from '../../src/log/record-header.ts';
 import { ACCEPTED, PREPARE, PROMISE } from '../../src/paxos/message.ts';
+import { KIND_LEARNED, KIND_PROMISE, KIND_VOTE, KIND_VOTE_AGAIN } from '../../src/storage/wal/format.ts';
+import { emptyRecord } from '../../src/storage/wal/headers.ts';
+import type { RecoveredRecord } from '../../src/storage/wal/wal.ts';
 import { VoteBook } from './vote-book.ts';
 
 const record = (kind: number, ballot: number, slot = 0, valueCrc = 1): RecoveredRecord => ({

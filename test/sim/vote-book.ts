@@ -9,11 +9,11 @@
  *   epochs                each has one configuration (I25), whose voters alone count (M6); what an epoch chose above its stop-sign is void (M1)
  */
 import { popcount } from '../../src/base/bits.ts';
+import { MEMBERS_MAX } from '../../src/base/limits.ts';
 import type { Ballot, MemberIndex, Slot } from '../../src/base/types.ts';
-import { MEMBERS_MAX } from '../../src/limits.ts';
-import type { RecoveredRecord } from '../../src/log/log.ts';
-import { KIND_EPOCH_MARK, KIND_MARK, KIND_PROMISE, KIND_VOTE, KIND_VOTE_AGAIN } from '../../src/log/record.ts';
 import { ACCEPTED, PREPARE, PROMISE } from '../../src/paxos/message.ts';
+import { KIND_EPOCH_MARK, KIND_MARK, KIND_PROMISE, KIND_VOTE, KIND_VOTE_AGAIN } from '../../src/storage/wal/format.ts';
+import type { RecoveredRecord } from '../../src/storage/wal/wal.ts';
 
 /** The votes of one slot in one ballot. */
 interface Candidate {

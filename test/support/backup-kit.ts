@@ -1,12 +1,13 @@
 /** Backups without a cluster: each shard is a kv machine in this thread, with some keys and a session. */
-import { encodeImage } from '../../src/backup/backup-format.ts';
-import { type BackupSource, takeBackup } from '../../src/backup/take-backup.ts';
+
+import { crc32c } from '../../src/base/crc32c.ts';
 import type { Slot } from '../../src/base/types.ts';
-import { Applier } from '../../src/group/applier.ts';
-import { SessionTable } from '../../src/group/session-table.ts';
-import { KvMachine } from '../../src/machines/kv.ts';
-import { kv } from '../../src/machines/kv-commands.ts';
-import { crc32c } from '../../src/wire/crc32c.ts';
+import { encodeImage } from '../../src/engine/backup/format.ts';
+import { type BackupSource, takeBackup } from '../../src/engine/backup/take.ts';
+import { KvMachine } from '../../src/machine/kv/machine.ts';
+import { kv } from '../../src/machine/kv/protocol/single-key.ts';
+import { Applier } from '../../src/replica/apply/applier.ts';
+import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import { MachineCalls } from './machine-calls.ts';
 
 export const SLOT = 7 as Slot;

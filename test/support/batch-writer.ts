@@ -11,7 +11,7 @@ import {
   TYPE_COMMAND,
   TYPE_OPEN_SESSION,
   TYPE_PADDING,
-} from '../../src/memory/descriptor.ts';
+} from '../../src/platform/memory/layout.ts';
 
 /** Values stand behind other bytes, as they do in the log. */
 const START = 24;

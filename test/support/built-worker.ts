@@ -1,12 +1,12 @@
 /** A worker alone in its cluster, run in this thread. */
 import { MessageChannel } from 'node:worker_threads';
 import * as assert from 'uvu/assert';
-import { createLane, LaneWriter } from '../../src/lane/lane-writer.ts';
-import { LANE_WRITES, ROLE_LEADER } from '../../src/memory/descriptor.ts';
-import { createRing, RingConsumer } from '../../src/memory/ring.ts';
-import { createStatusBlock, StatusReader } from '../../src/memory/status-block.ts';
-import { type BuiltWorker, buildWorker } from '../../src/runtime/build-worker.ts';
-import type { WorkerData, WorkerMessage } from '../../src/runtime/worker-data.ts';
+import { createLane, LaneWriter } from '../../src/platform/memory/lane-writer.ts';
+import { LANE_WRITES, ROLE_LEADER } from '../../src/platform/memory/layout.ts';
+import { createRing, RingConsumer } from '../../src/platform/memory/ring.ts';
+import { createStatusBlock, StatusReader } from '../../src/platform/memory/status-block.ts';
+import { type BuiltWorker, buildWorker } from '../../src/replica/worker/build.ts';
+import type { WorkerData, WorkerMessage } from '../../src/replica/worker/protocol.ts';
 import { makeHostedLog, makeWorkerData } from './worker-data.ts';
 
 /** The group that it hosts. */

@@ -3,9 +3,9 @@ import { createPrivateKey, webcrypto } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { makeAuthority, type Signed, signNode, validFor } from '../../src/cli/cert.ts';
-import type { TlsFiles } from '../../src/transport/tls-checks.ts';
-import { nodeName } from '../../src/transport/tls-identity.ts';
+import { makeAuthority, type Signed, signNode, validFor } from '../../src/cli/commands/cert-authority.ts';
+import type { TlsFiles } from '../../src/transport/tls/checks.ts';
+import { nodeName } from '../../src/transport/tls/identity.ts';
 
 export class TestCertificates {
   readonly directory: string;

@@ -16,11 +16,11 @@ import {
   LOG_SEGMENT_BYTES,
   LOG_SPARE_SEGMENTS_MAX,
   SUBMISSIONS_IN_FLIGHT_MAX,
-} from '../../src/limits.ts';
-import type { LogDevice } from '../../src/log/log.ts';
-import { segmentFileName } from '../../src/log/segment.ts';
-import { alignedMemory } from '../../src/memory/aligned-memory.ts';
-import { WORKER_WORDS } from '../../src/memory/descriptor.ts';
+} from '../../src/base/limits.ts';
+import { alignedMemory } from '../../src/platform/memory/aligned-memory.ts';
+import { WORKER_WORDS } from '../../src/platform/memory/layout.ts';
+import { segmentFileName } from '../../src/storage/wal/segment-reader.ts';
+import type { LogDevice } from '../../src/storage/wal/wal.ts';
 
 const CHUNKS = 2;
 const HEADER_BYTE = 0xee;

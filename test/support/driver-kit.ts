@@ -1,16 +1,17 @@
 /** One group driver alone: its log is durable on command, its peers are frames that the test writes and reads. */
+
+import { crc32c } from '../../src/base/crc32c.ts';
 import { Prng } from '../../src/base/prng.ts';
 import type { GroupId, MemberIndex, Slot } from '../../src/base/types.ts';
-import { Applier } from '../../src/group/applier.ts';
-import { GroupDriver } from '../../src/group/group-driver.ts';
-import type { GroupObserver } from '../../src/group/ports.ts';
-import { SessionTable } from '../../src/group/session-table.ts';
-import { BATCH_MAGIC, RECORD_SIZE_WORD, RECORD_TYPE_SHIFT, TYPE_FRAME } from '../../src/memory/descriptor.ts';
 import { Configuration } from '../../src/paxos/configuration.ts';
 import * as M from '../../src/paxos/message.ts';
+import { BATCH_MAGIC, RECORD_SIZE_WORD, RECORD_TYPE_SHIFT, TYPE_FRAME } from '../../src/platform/memory/layout.ts';
+import { Applier } from '../../src/replica/apply/applier.ts';
+import { SessionTable } from '../../src/replica/apply/session-table.ts';
+import { GroupDriver } from '../../src/replica/group/driver.ts';
+import type { GroupObserver } from '../../src/replica/group/ports.ts';
+import { decodeFrame, encodeFrame, FRAME_HEADER_BYTES } from '../../src/transport/frame.ts';
 import type { Transport } from '../../src/transport/transport.ts';
-import { crc32c } from '../../src/wire/crc32c.ts';
-import { decodeFrame, encodeFrame, FRAME_HEADER_BYTES } from '../../src/wire/frame.ts';
 import { type Fields, LEASE, message, TIMING } from './core.ts';
 import { portableBulk } from './in-thread-cluster.ts';
 import { ListMachine } from './lane-kit.ts';

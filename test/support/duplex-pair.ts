@@ -3,7 +3,7 @@
  * socket, nobody is called back from within a write.
  */
 import { Duplex } from 'node:stream';
-import type { Line } from '../../src/transport/line.ts';
+import type { Line } from '../../src/transport/connection/peer-socket.ts';
 
 export class PairEnd extends Duplex {
   other: PairEnd | undefined = undefined;

@@ -21,7 +21,7 @@ import {
   recoverPromise,
   recoverSequence,
   recoverValue,
-} from '../../src/paxos/recover.ts';
+} from '../../src/paxos/recovery.ts';
 import { Replica } from '../../src/paxos/replica.ts';
 import type { Timing } from '../../src/paxos/replica-state.ts';
 import { toMessage } from './core.ts';

@@ -3,30 +3,30 @@
  * left out. `turn()` gives every replica one turn of its duty cycle.
  */
 
+import type { StateMachine } from '../../src/api/state-machine.ts';
+import { crc32c } from '../../src/base/crc32c.ts';
+import { LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { Applier } from '../../src/group/applier.ts';
-import { GroupDriver } from '../../src/group/group-driver.ts';
-import { MemberChange } from '../../src/group/member-change.ts';
-import type { GroupObserver } from '../../src/group/ports.ts';
-import { SessionTable } from '../../src/group/session-table.ts';
-import type { StateMachine } from '../../src/group/state-machine.ts';
-import { ForwardDesk } from '../../src/lane/forward-desk.ts';
-import { LaneTap } from '../../src/lane/lane-tap.ts';
-import { createLane, LaneWriter } from '../../src/lane/lane-writer.ts';
-import { LOG_SEGMENT_BYTES } from '../../src/limits.ts';
-import type { Log, LogDevice } from '../../src/log/log.ts';
-import { VolatileChunks } from '../../src/log/volatile-chunks.ts';
-import { VolatileLog } from '../../src/log/volatile-log.ts';
-import { type Bulk, equalBytes } from '../../src/memory/bulk.ts';
-import { LANE_READS, LANE_WRITES, WORKER_WORDS } from '../../src/memory/descriptor.ts';
-import { AtomicsWaker } from '../../src/memory/doorbell.ts';
-import { createRing, RingConsumer } from '../../src/memory/ring.ts';
-import { makeVolatileControl } from '../../src/memory/volatile-memory.ts';
 import { Configuration } from '../../src/paxos/configuration.ts';
-import { GroupHost } from '../../src/runtime/group-host.ts';
-import { ReplicaHost } from '../../src/runtime/replica-host.ts';
-import { MemoryTransport } from '../../src/transport/memory-transport.ts';
-import { crc32c } from '../../src/wire/crc32c.ts';
+import { type Bulk, equalBytes } from '../../src/platform/memory/bulk-copy.ts';
+import { AtomicsWaker } from '../../src/platform/memory/doorbell.ts';
+import { createLane, LaneWriter } from '../../src/platform/memory/lane-writer.ts';
+import { LANE_READS, LANE_WRITES, WORKER_WORDS } from '../../src/platform/memory/layout.ts';
+import { createRing, RingConsumer } from '../../src/platform/memory/ring.ts';
+import { makeVolatileControl } from '../../src/platform/memory/volatile-memory.ts';
+import { Applier } from '../../src/replica/apply/applier.ts';
+import { SessionTable } from '../../src/replica/apply/session-table.ts';
+import { GroupDriver } from '../../src/replica/group/driver.ts';
+import type { GroupObserver } from '../../src/replica/group/ports.ts';
+import { MemberChange } from '../../src/replica/group/reconfiguration.ts';
+import { ForwardDesk } from '../../src/replica/requests/forwarding.ts';
+import { LaneTap } from '../../src/replica/requests/lane-server.ts';
+import { GroupHost } from '../../src/replica/worker/group-runner.ts';
+import { ReplicaHost } from '../../src/replica/worker/scheduler.ts';
+import { VolatileChunks } from '../../src/storage/wal/memory-chunks.ts';
+import { VolatileLog } from '../../src/storage/wal/memory-wal.ts';
+import type { Log, LogDevice } from '../../src/storage/wal/wal.ts';
+import { MemoryTransport } from '../../src/transport/ring-transport.ts';
 
 /** Routes of lanes name a node's worker by this. */
 export const NODE_SERIAL = 1;

@@ -9,8 +9,8 @@
  * They walk every open slot and allocate. Each throws at the first law that is broken.
  */
 import { ensures } from '../../src/base/assert.ts';
+import { ACCEPTOR_WINDOW_SLOTS } from '../../src/base/limits.ts';
 import type { Ballot, Sequence, Slot } from '../../src/base/types.ts';
-import { ACCEPTOR_WINDOW_SLOTS } from '../../src/limits.ts';
 import { BALLOT_CHOSEN, ballotNode } from '../../src/paxos/ballot.ts';
 import {
   ACCEPT,

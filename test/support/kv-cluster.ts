@@ -3,13 +3,13 @@
  * moved ahead. Each process of a test has a handle of its own, which can be cut off.
  */
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
+import type { ProposeOptions } from '../../src/api/options.ts';
+import { type Routing, shardOf } from '../../src/api/routing.ts';
 import { SynodError } from '../../src/base/errors.ts';
-import type { ProposeOptions } from '../../src/lane/options.ts';
-import { type Routing, shardOf } from '../../src/lane/routing.ts';
-import { BesideKv } from '../../src/machines/beside-kv.ts';
-import { CounterMachine } from '../../src/machines/counter.ts';
-import { KvMachine } from '../../src/machines/kv.ts';
-import type { ByteHost } from '../../src/store/host.ts';
+import type { ByteHost } from '../../src/client/store/kv-calls.ts';
+import { CounterMachine } from '../../src/machine/counter.ts';
+import { KvMachine } from '../../src/machine/kv/machine.ts';
+import { BesideKv } from '../../src/machine/kv/sidecar.ts';
 import { MachineCalls } from './machine-calls.ts';
 
 const START = performance.now();

@@ -1,7 +1,8 @@
 /** A client endpoint over kv machines in this thread. */
-import { ClientEndpoint } from '../../src/endpoint/client-endpoint.ts';
-import { shardOf } from '../../src/lane/routing.ts';
+
+import { shardOf } from '../../src/api/routing.ts';
 import type { ClientTarget } from '../../src/server/http/context.ts';
+import { ClientEndpoint } from '../../src/server/http/server.ts';
 import { KvCluster, KvProcess } from './kv-cluster.ts';
 
 class Target extends KvProcess implements ClientTarget {

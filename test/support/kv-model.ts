@@ -1,7 +1,7 @@
 /** What an upgraded kv machine must answer, written for clarity alone: plain maps, sorted anew for each question. */
 
-import type { AtomicAnswer, HistoryChange, ItemResult, RangeEntry } from '../../src/machines/kv-answers.ts';
-import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_NOT_FOUND, KV_OK } from '../../src/machines/kv-commands.ts';
+import type { AtomicAnswer, HistoryChange, ItemResult, RangeEntry } from '../../src/machine/kv/protocol/decode.ts';
+import type { Item } from '../../src/machine/kv/protocol/encode.ts';
 import {
   CHANGE_DELETE,
   CHANGE_EXPIRY,
@@ -17,8 +17,8 @@ import {
   ITEM_PUT,
   ITEM_TAKE,
   ITEM_TOUCH,
-} from '../../src/machines/kv-layout.ts';
-import type { Item } from '../../src/machines/kv-requests.ts';
+} from '../../src/machine/kv/protocol/layout.ts';
+import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_NOT_FOUND, KV_OK } from '../../src/machine/kv/protocol/single-key.ts';
 
 interface Entry {
   value: string;

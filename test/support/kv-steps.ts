@@ -1,6 +1,6 @@
 /** Arbitrary checks and operations of an upgraded kv machine, on few keys, so that they meet. */
 import fc from 'fast-check';
-import { type Item, item } from '../../src/machines/kv-requests.ts';
+import { type Item, item } from '../../src/machine/kv/protocol/encode.ts';
 
 export const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'latin1'));
 

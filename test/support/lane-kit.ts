@@ -1,7 +1,8 @@
 /** Both ends of a lane in one thread: commands as words, completions as readable records. */
+
+import type { Command, Reply, StateMachine } from '../../src/api/state-machine.ts';
 import { fromWords } from '../../src/base/bits.ts';
-import type { Command, Reply, StateMachine } from '../../src/group/state-machine.ts';
-import type { LaneWriter } from '../../src/lane/lane-writer.ts';
+import type { LaneWriter } from '../../src/platform/memory/lane-writer.ts';
 import {
   COMMAND_NUMBER_HIGH_MASK,
   RECORD_TYPE_SHIFT,
@@ -15,8 +16,8 @@ import {
   RUN_HEADER_BYTES,
   TYPE_COMMAND,
   TYPE_ROUTE,
-} from '../../src/memory/descriptor.ts';
-import type { RingConsumer } from '../../src/memory/ring.ts';
+} from '../../src/platform/memory/layout.ts';
+import type { RingConsumer } from '../../src/platform/memory/ring.ts';
 
 /** Publishes one record with `value` in its first word. */
 export function put(writer: LaneWriter, value: number, type = TYPE_COMMAND, bytes = 8): void {

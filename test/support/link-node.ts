@@ -2,8 +2,8 @@
  * A node of the transport in a process of its own, for tests of links between processes: rings, transport worker and group workers'
  * ends as in transport-kit, told what to do over the channel of `fork`. Run by test/support/links-suite.
  */
-import { loadNative, NATIVE_LINK_UP } from '../../src/addon/native-binding.ts';
-import type { TransportData } from '../../src/transport/transport-data.ts';
+import { loadNative, NATIVE_LINK_UP } from '../../src/platform/addon/binding.ts';
+import type { TransportData } from '../../src/transport/link/worker-protocol.ts';
 import { type Arrival, TestNode } from './transport-kit.ts';
 
 export type LinkNodeCommand =

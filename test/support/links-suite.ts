@@ -1,6 +1,6 @@
 /**
  * What must hold of links between processes, whatever carries them: three nodes, each in a process of its own. Run for shared
- * memory and libfabric's software providers by test/integration/links, and over kernel verbs by test/guest.
+ * memory and libfabric's software providers by test/integration/links, and over kernel verbs by test/platforms/guest.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { extname } from 'node:path';
@@ -8,7 +8,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { TransportData } from '../../src/transport/transport-data.ts';
+import type { TransportData } from '../../src/transport/link/worker-protocol.ts';
 import type { LinkNodeCommand, LinkNodeStatus, Received } from './link-node.ts';
 
 const ENTRY = fileURLToPath(new URL(`./link-node${extname(import.meta.url)}`, import.meta.url));

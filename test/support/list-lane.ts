@@ -1,6 +1,6 @@
 /** Commands over one lane to an in-thread cluster whose machines keep lists: put, open a session, see what was answered. */
 import * as assert from 'uvu/assert';
-import type { Command, Reply, StateMachine } from '../../src/group/state-machine.ts';
+import type { Command, Reply, StateMachine } from '../../src/api/state-machine.ts';
 import {
   RUN_COUNT_WORD,
   RUN_FIRST_LOW_WORD,
@@ -8,7 +8,7 @@ import {
   TYPE_COMMAND,
   TYPE_REPLIES,
   TYPE_ROUTE,
-} from '../../src/memory/descriptor.ts';
+} from '../../src/platform/memory/layout.ts';
 import type { InThreadCluster, TestLane } from './in-thread-cluster.ts';
 
 /** Appends each command's first word to a list, and answers with the list's length. */

@@ -1,14 +1,7 @@
 /** A durable log on a test medium: opens it, appends records with recognizable values, reads back what survived. */
 
-import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES } from '../../src/limits.ts';
-import { HEADER_FIELDS, HEADER_GROUP, type Log, type RecoveredRecord } from '../../src/log/log.ts';
-import type { LogWriter } from '../../src/log/log-writer.ts';
-import { openLog } from '../../src/log/open-log.ts';
-import { ENTRY_HEADER_BYTES, KIND_PROMISE, KIND_VOTE } from '../../src/log/record.ts';
-import type { LogIdentity } from '../../src/log/record-header.ts';
-import { kindHasValue } from '../../src/log/record-header.ts';
-import { type RecoveryReport, recoverLog } from '../../src/log/recovery.ts';
-import type { RecordVisitor } from '../../src/log/segment-scan.ts';
+import { crc32c, softwareChecksum } from '../../src/base/crc32c.ts';
+import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import {
   M_BALLOT,
   M_COMMIT,
@@ -19,7 +12,14 @@ import {
   M_VALUE_CRC,
   M_VALUE_LENGTH,
 } from '../../src/paxos/message.ts';
-import { crc32c, softwareChecksum } from '../../src/wire/crc32c.ts';
+import { ENTRY_HEADER_BYTES, KIND_PROMISE, KIND_VOTE } from '../../src/storage/wal/format.ts';
+import type { LogIdentity } from '../../src/storage/wal/headers.ts';
+import { kindHasValue } from '../../src/storage/wal/headers.ts';
+import { openLog } from '../../src/storage/wal/open.ts';
+import { type RecoveryReport, recoverLog } from '../../src/storage/wal/recovery.ts';
+import type { RecordVisitor } from '../../src/storage/wal/segment-scan.ts';
+import { HEADER_FIELDS, HEADER_GROUP, type Log, type RecoveredRecord } from '../../src/storage/wal/wal.ts';
+import type { LogWriter } from '../../src/storage/wal/writer.ts';
 import { TestDevice, type TestMedium } from './test-device.ts';
 
 export const IDENTITY: LogIdentity = { clusterId: 2 ** 50 + 7, nodeId: 3, logNumber: 1 };

@@ -1,5 +1,5 @@
 /** Calls a state machine as the applier does: payload in place, a reused reply. */
-import type { StateMachine } from '../../src/group/state-machine.ts';
+import type { StateMachine } from '../../src/api/state-machine.ts';
 
 const REPLY_BYTES = 1 << 20;
 

@@ -8,7 +8,7 @@ import {
   SNAPSHOT_WRITING,
   type SnapshotMedium,
   type SnapshotTarget,
-} from '../../src/snapshot/snapshot-medium.ts';
+} from '../../src/storage/snapshot/store.ts';
 
 export class MemoryTarget implements SnapshotTarget {
   readonly watermark: Slot;

@@ -1,6 +1,6 @@
 /** Clusters in nine states, as a monitor sees them: what the dashboard must show right. */
-import type { Observation } from '../../src/monitor/monitor.ts';
-import { Monitor } from '../../src/monitor/monitor.ts';
+import type { Observation } from '../../src/server/monitor/monitor.ts';
+import { Monitor } from '../../src/server/monitor/monitor.ts';
 
 type Member = Observation['nodes'][number];
 

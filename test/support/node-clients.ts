@@ -1,5 +1,5 @@
 /** Clients of nodes in one thread: each has a lane at one member, and keeps what it was answered. */
-import { REPLY_SESSION_OPENED } from '../../src/memory/descriptor.ts';
+import { REPLY_SESSION_OPENED } from '../../src/platform/memory/layout.ts';
 import type { InThreadCluster, TestLane } from './in-thread-cluster.ts';
 import { type Completion, put, takeCompletions } from './lane-kit.ts';
 

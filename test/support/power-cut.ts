@@ -7,8 +7,8 @@
  * Blocks tear at sectors, stores at words. Names change durably with the next sync of the directory; until then any of the changes may have
  * reached it.
  */
-import { LOG_SEGMENT_BYTES } from '../../src/limits.ts';
-import type { SegmentReader } from '../../src/log/segment.ts';
+import { LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
+import type { SegmentReader } from '../../src/storage/wal/segment-reader.ts';
 
 /** What the medium was asked; names are those in the log's directory, DIRECTORY for itself. */
 export interface MediumEvent {

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { NativeBinding } from '../../src/addon/native-binding.ts';
+import type { NativeBinding } from '../../src/platform/addon/binding.ts';
 
 export function probeTemporary(binding: Pick<NativeBinding, 'probePath'>): ReturnType<NativeBinding['probePath']> {
   const directory = mkdtempSync(join(tmpdir(), 'synod-probe-'));

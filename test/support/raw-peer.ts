@@ -1,7 +1,7 @@
 /** A peer that is no node: says the hello of one properly where asked to, then whatever a test wants it to say. */
 import { connect, type Socket } from 'node:net';
-import { Handshake } from '../../src/transport/handshake.ts';
-import type { Identity } from '../../src/transport/hello.ts';
+import { Handshake } from '../../src/transport/connection/handshake.ts';
+import type { Identity } from '../../src/transport/connection/hello.ts';
 import { lineOver } from './duplex-pair.ts';
 
 /** A connection that ignores errors and reads on; `isClosed` once the other end is gone. */

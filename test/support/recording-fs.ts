@@ -1,7 +1,7 @@
 /** node:fs that tells what it was asked, in the words of support/power-cut: the medium under the device in pure Node. */
 import * as nodeFs from 'node:fs';
 import { basename } from 'node:path';
-import type { FileCalls } from '../../src/log/segment-spares.ts';
+import type { FileCalls } from '../../src/storage/wal/segment-pool.ts';
 import type { MediumEvent } from './power-cut.ts';
 
 const { O_DSYNC } = nodeFs.constants;

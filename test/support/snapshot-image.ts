@@ -1,6 +1,7 @@
 /** The bytes of a whole snapshot of a replica that applied nothing. */
-import { SnapshotEncoder, type SnapshotName } from '../../src/snapshot/snapshot-format.ts';
-import { crc32c } from '../../src/wire/crc32c.ts';
+
+import { crc32c } from '../../src/base/crc32c.ts';
+import { SnapshotEncoder, type SnapshotName } from '../../src/storage/snapshot/format.ts';
 import { DriverKit } from './driver-kit.ts';
 
 /** It counts as having applied whatever `name` says. */

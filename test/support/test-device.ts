@@ -6,9 +6,9 @@
  * A submission's bytes are copied at submit, so that a writer which changes them later is caught (`hasChanged`).
  */
 import { SynodError } from '../../src/base/errors.ts';
-import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, SUBMISSIONS_IN_FLIGHT_MAX } from '../../src/limits.ts';
-import type { LogDevice } from '../../src/log/log.ts';
-import type { SegmentReader } from '../../src/log/segment.ts';
+import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, SUBMISSIONS_IN_FLIGHT_MAX } from '../../src/base/limits.ts';
+import type { SegmentReader } from '../../src/storage/wal/segment-reader.ts';
+import type { LogDevice } from '../../src/storage/wal/wal.ts';
 
 /** Segments by base; each grows as far as it was written. */
 export class TestMedium implements SegmentReader {

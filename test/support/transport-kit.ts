@@ -4,27 +4,27 @@
  */
 import { MessageChannel } from 'node:worker_threads';
 import type { LinkSnapshot } from '../../src/api/status.ts';
-import { TYPE_FRAME, WORKER_WORDS } from '../../src/memory/descriptor.ts';
-import { AtomicsWaker } from '../../src/memory/doorbell.ts';
-import { createRing } from '../../src/memory/ring.ts';
 import { ACCEPT, HEARTBEAT } from '../../src/paxos/message.ts';
-import { type BuiltTransport, buildTransport } from '../../src/transport/build-transport.ts';
-import { createLinkStatus, readLinkStatus, STRANGERS_LINE } from '../../src/transport/link-status.ts';
-import { MemoryTransport } from '../../src/transport/memory-transport.ts';
-import type { TlsFiles } from '../../src/transport/tls-checks.ts';
-import type {
-  TransportData,
-  TransportMember,
-  TransportMessage,
-  TransportWorker,
-} from '../../src/transport/transport-data.ts';
+import { AtomicsWaker } from '../../src/platform/memory/doorbell.ts';
+import { TYPE_FRAME, WORKER_WORDS } from '../../src/platform/memory/layout.ts';
+import { createRing } from '../../src/platform/memory/ring.ts';
 import {
   FRAME_GROUP_WORD,
   FRAME_HEADER_BYTES,
   FRAME_TYPE_WORD,
   FRAME_VALUE_CRC_WORD,
   FRAME_VALUE_LENGTH_WORD,
-} from '../../src/wire/frame.ts';
+} from '../../src/transport/frame.ts';
+import type {
+  TransportData,
+  TransportMember,
+  TransportMessage,
+  TransportWorker,
+} from '../../src/transport/link/worker-protocol.ts';
+import { createLinkStatus, readLinkStatus, STRANGERS_LINE } from '../../src/transport/link-status.ts';
+import { MemoryTransport } from '../../src/transport/ring-transport.ts';
+import type { TlsFiles } from '../../src/transport/tls/checks.ts';
+import { type BuiltTransport, buildTransport } from '../../src/transport/worker/build.ts';
 
 export interface NodeOptions {
   memberIndex: number;

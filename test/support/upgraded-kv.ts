@@ -1,7 +1,7 @@
 /** An upgraded kv machine to be called with texts. */
-import { KvMachine } from '../../src/machines/kv.ts';
-import { type AtomicAnswer, readAtomic } from '../../src/machines/kv-answers.ts';
-import { encodeAtomic, encodeUpgrade, type Item } from '../../src/machines/kv-requests.ts';
+import { KvMachine } from '../../src/machine/kv/machine.ts';
+import { type AtomicAnswer, readAtomic } from '../../src/machine/kv/protocol/decode.ts';
+import { encodeAtomic, encodeUpgrade, type Item } from '../../src/machine/kv/protocol/encode.ts';
 import { MachineCalls } from './machine-calls.ts';
 
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);

@@ -1,10 +1,10 @@
 /** What a worker alone in its cluster is born with: one group, a volatile log, the counter machine. */
 import type { MessagePort } from 'node:worker_threads';
-import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES } from '../../src/limits.ts';
-import { alignedMemory } from '../../src/memory/aligned-memory.ts';
-import { DOORBELL_WORDS, SNAPSHOT_TURN_BYTES, WORKER_WORDS } from '../../src/memory/descriptor.ts';
-import { createStatusBlock } from '../../src/memory/status-block.ts';
-import type { GroupData, HostedLog, WorkerData } from '../../src/runtime/worker-data.ts';
+import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
+import { alignedMemory } from '../../src/platform/memory/aligned-memory.ts';
+import { DOORBELL_WORDS, SNAPSHOT_TURN_BYTES, WORKER_WORDS } from '../../src/platform/memory/layout.ts';
+import { createStatusBlock } from '../../src/platform/memory/status-block.ts';
+import type { GroupData, HostedLog, WorkerData } from '../../src/replica/worker/protocol.ts';
 import { TIMING } from './core.ts';
 
 /** A volatile log and its groups. */

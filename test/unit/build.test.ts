@@ -34,7 +34,7 @@ test.before.each((context) => {
   for (const folder of ['dist/native', 'native/src/log', 'native/include', 'bin', 'node_modules']) {
     mkdirSync(join(root, folder), { recursive: true });
   }
-  for (const name of ['native/build.js', 'native/compile.js', 'src/base'])
+  for (const name of ['native/build.js', 'native/compile.js', 'src/base', 'src/platform'])
     cpSync(join(PROGRAMS, '..', name), join(root, 'dist', name), { recursive: true });
   writeFileSync(join(root, 'package.json'), '{ "type": "module" }');
   for (const name of ['node-addon-api', 'node-api-headers']) {

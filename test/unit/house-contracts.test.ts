@@ -1,8 +1,8 @@
 /** The rule about contracts can fail: it is shown what it must find, and what it must leave alone. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { contractViolations } from '../house/contracts.ts';
-import { parse } from '../house/source-file.ts';
+import { contractViolations } from '../architecture/contracts.ts';
+import { parse } from '../architecture/source-file.ts';
 
 // Made-up numbers, put together here so that they are no names of this file.
 const NUMBER = ['Z', '1'].join('');

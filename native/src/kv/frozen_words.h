@@ -1,4 +1,4 @@
-// A view of words as they were at one moment, read unit by unit while they change: twin of src/machines/frozen-words.
+// A view of words as they were at one moment, read unit by unit while they change: twin of src/machine/kv/copy-on-write.
 //
 //   words   | read: changes freely | not read yet: keep(line) before its first change |
 //           0                 cursor                                                 end

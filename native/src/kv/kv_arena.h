@@ -1,4 +1,4 @@
-// The memory of the kv store's blocks: twin of src/machines/kv-arena, to the word. A block's address is its word; 0 means none.
+// The memory of the kv store's blocks: twin of src/machine/kv/arena, to the word. A block's address is its word; 0 means none.
 #pragma once
 #include <cstdint>
 #include <memory>

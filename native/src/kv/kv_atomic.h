@@ -1,4 +1,4 @@
-// One command of several operations on the keys of an upgraded kv machine: twin of src/machines/kv-atomic, layout in src/machines/kv-layout.
+// One command of several operations on the keys of an upgraded kv machine: twin of src/machine/kv/transaction, layout in src/machine/kv/protocol/layout.
 //
 //   all checks -> which branch -> are all its numbers numbers? -> its operations, under one revision
 #pragma once

@@ -1,4 +1,4 @@
-// How a key lies in the kv store's arena: twin of src/machines/kv-block.
+// How a key lies in the kv store's arena: twin of src/machine/kv/block.
 //
 //   block  | SIZES | VALUE_LENGTH | REVISION x2 | key words | value words | ... | EXPIRY x2 where it EXPIRES |
 //   SIZES  | EXPIRES, 1 bit | key length | size class, 8 bits |           the expiry stands in the block's last two words

@@ -1,4 +1,4 @@
-// The newest changes of a kv machine, for watches: twin of src/machines/kv-history. A ring of words that grows, then forgets its oldest changes.
+// The newest changes of a kv machine, for watches: twin of src/machine/kv/history. A ring of words that grows, then forgets its oldest changes.
 //
 //   words   ... | forgotten | change | change |          positions rise for ever; a word stands at its position modulo the capacity
 //                         head              tail

@@ -1,4 +1,4 @@
-// The image of an upgraded kv machine (version 3, src/machines/kv-layout): all keys in their order as of one moment, read chunk by chunk while they
+// The image of an upgraded kv machine (version 3, src/machine/kv/protocol/layout): all keys in their order as of one moment, read chunk by chunk while they
 // change. A key that was not read yet is written down aside before its first change; reading merges both.
 //
 //   store   a b c | d e f g ...       aside   e as it was        next:  d from the store, e from aside, f from the store ...

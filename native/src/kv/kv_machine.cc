@@ -1,4 +1,4 @@
-// The ready-made key-value machine: twin of src/machines/kv. Commands come in batches; what each will touch is on its way while those before it are applied,
+// The ready-made key-value machine: twin of src/machine/kv/machine. Commands come in batches; what each will touch is on its way while those before it are applied,
 // so that the processor hardly waits for memory.
 //
 //   all commands: read, hash, fetch place in the table      then command i + ahead: fetch block      i: apply

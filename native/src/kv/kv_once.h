@@ -1,4 +1,4 @@
-// Commands that may arrive twice: twin of src/machines/kv-once. The reply to each is kept under its id for a while, among the keys, behind all texts.
+// Commands that may arrive twice: twin of src/machine/kv/idempotency. The reply to each is kept under its id for a while, among the keys, behind all texts.
 #pragma once
 #include <cstdint>
 #include <cstring>

@@ -1,4 +1,4 @@
-// Blocks in an order, for ranges and for what is due: a row of leaves with up to 256 blocks each, like src/machines/kv-order.
+// Blocks in an order, for ranges and for what is due: a row of leaves with up to 256 blocks each, like src/machine/kv/ordered-index.
 //
 //   leaves   [a c d ...] [k l ...] [p r s ...]          place = leaf and index, left where `seek` found it
 #pragma once

@@ -1,4 +1,4 @@
-// Answers what an upgraded kv machine is asked about many keys: twin of src/machines/kv-range. Nothing is changed but places in the orders.
+// Answers what an upgraded kv machine is asked about many keys: twin of src/machine/kv/range. Nothing is changed but places in the orders.
 #pragma once
 #include <cstdint>
 

@@ -1,4 +1,4 @@
-// The keys of one kv machine with their revisions, and what happens to them by time: twin of src/machines/kv-records.
+// The keys of one kv machine with their revisions, and what happens to them by time: twin of src/machine/kv/records.
 #pragma once
 #include <cstdint>
 #include <limits>

@@ -1,4 +1,4 @@
-// Answers of the kv machine while they are written. Layouts: src/machines/kv-commands and kv-layout.
+// Answers of the kv machine while they are written. Layouts: src/machine/kv/protocol/single-key and kv-layout.
 #pragma once
 #include <cstdint>
 

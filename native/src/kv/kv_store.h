@@ -1,4 +1,4 @@
-// Keys and values in flat memory: twin of src/machines/kv-store. Until the upgrade addresses of blocks and places in the table follow from the commands
+// Keys and values in flat memory: twin of src/machine/kv/hash-table. Until the upgrade addresses of blocks and places in the table follow from the commands
 // to the word, so that images of version 2 are equal.
 //
 //   table  | hash, block | hash, block | ...          block 0 = free, -1 = was removed                block: kv_block.h

@@ -1,8 +1,8 @@
 /** `synod transfer`: asks the leader of a shard to transfer leadership to another node. */
-import { GROUPS_MAX, NODE_ID_MAX } from '../../limits.ts';
-import { CLIENT_FLAGS, type CommandHelp, clientOf, printHelp } from '../client-flags.ts';
-import { EXIT_OK, REQUEST_EXITS } from '../exit-codes.ts';
-import { parseCall, parseIndex } from '../flags.ts';
+import { GROUPS_MAX, NODE_ID_MAX } from '../../base/limits.ts';
+import { CLIENT_FLAGS, type CommandHelp, clientOf, printHelp } from '../args/client-flags.ts';
+import { EXIT_OK, REQUEST_EXITS } from '../args/exit-codes.ts';
+import { parseCall, parseIndex } from '../args/flags.ts';
 
 const TRANSFER: CommandHelp = {
   usage: 'synod transfer <shard> <node> [flags]',

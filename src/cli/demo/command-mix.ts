@@ -1,6 +1,6 @@
 /**
  * The demo's commands: half puts, a quarter compare-and-swaps at the revision last seen, a quarter increments, in seeded
- * order over the keys of one shard. Encoded in place, all of one length (layouts: machines/audit, machines/kv-commands):
+ * order over the keys of one shard. Encoded in place, all of one length (layouts: machine/kv/audit, machine/kv/protocol/single-key):
  *
  *   0 client, number   16 op, key length   24 [revision or delta]   24 or 32 key   40 or 48 value, or filler, to the end
  *
@@ -10,8 +10,8 @@
 import { assert } from '../../base/assert.ts';
 import { fromWords, highWord, wordAt } from '../../base/bits.ts';
 import type { Prng } from '../../base/prng.ts';
-import { AUDIT_HEADER_BYTES } from '../../machines/audit.ts';
-import { mixDigest } from '../../machines/audit-report.ts';
+import { AUDIT_HEADER_BYTES } from '../../machine/kv/audit.ts';
+import { mixDigest } from '../../machine/kv/audit-report.ts';
 import {
   KV_CONFLICT,
   KV_HEADER_BYTES,
@@ -22,7 +22,7 @@ import {
   KV_REPLY_BYTES,
   KV_REPLY_REVISION_BYTE,
   KV_SWAP,
-} from '../../machines/kv-commands.ts';
+} from '../../machine/kv/protocol/single-key.ts';
 import { KEY_BYTES, type KeyTable } from '../load/key-table.ts';
 import type { LoadMix } from '../load/load-client.ts';
 

@@ -6,15 +6,7 @@
  */
 import { availableParallelism } from 'node:os';
 import { Histogram } from '../../base/histogram.ts';
-import { HeapMeter } from '../../runtime/allocation-meter.ts';
-import type { LoadClient } from '../load/load-client.ts';
-import { DemoCluster, makeClients } from './demo-cluster.ts';
-import type { LoadFigures } from './demo-dashboard.ts';
-import { DemoDirectory, DirectoryError } from './demo-directory.ts';
-import { DemoLoad, type Kill } from './demo-load.ts';
-import { type DemoOptions, demoHelp, parseDemoOptions } from './demo-options.ts';
-import { count, type DemoResult, gitCommit, latencyOf, liveLine, summaryTable, toJsonLine } from './demo-report.ts';
-import { type Verdict, verify } from './demo-verify.ts';
+import { HeapMeter } from '../../platform/allocation-meter.ts';
 import {
   bytesNeeded,
   commandsThatFit,
@@ -22,7 +14,15 @@ import {
   freeMemoryBytes,
   missingSpace,
   type SpaceDemand,
-} from './free-space.ts';
+} from '../load/free-space.ts';
+import type { LoadClient } from '../load/load-client.ts';
+import { DemoDirectory, DirectoryError } from '../load/scratch-directory.ts';
+import { DemoCluster, makeClients } from './cluster.ts';
+import type { LoadFigures } from './dashboard.ts';
+import { DemoLoad, type Kill } from './load.ts';
+import { type DemoOptions, demoHelp, parseDemoOptions } from './options.ts';
+import { count, type DemoResult, gitCommit, latencyOf, liveLine, summaryTable, toJsonLine } from './report.ts';
+import { type Verdict, verify } from './verify.ts';
 
 const EXIT_OK = 0;
 const EXIT_FAILED = 1;

@@ -10,8 +10,8 @@
  */
 import { assert } from '../../base/assert.ts';
 import { wordAt } from '../../base/bits.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { Prng } from '../../base/prng.ts';
-import { KEY_BYTES_MAX } from '../../limits.ts';
 import {
   KV_INCREMENT,
   KV_OPERAND_WORD,
@@ -20,7 +20,7 @@ import {
   KV_SWAP,
   kv,
   kvCommandBytes,
-} from '../../machines/kv-commands.ts';
+} from '../../machine/kv/protocol/single-key.ts';
 import { KEY_BYTES, type KeyTable, makeKeyTables } from './key-table.ts';
 import type { LoadMix } from './load-client.ts';
 

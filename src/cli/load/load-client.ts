@@ -10,7 +10,7 @@ import { assert } from '../../base/assert.ts';
 import type { Histogram } from '../../base/histogram.ts';
 import type { IssuedLedger } from './issued-ledger.ts';
 
-/** `status` is a REPLY_* of memory/descriptor. */
+/** `status` is a REPLY_* of platform/memory/layout. */
 export type OnCompleted = (number: number, status: number, bytes: Uint8Array, offset: number, length: number) => void;
 
 /** The part of the engine's Lane that the load uses. */

@@ -1,7 +1,7 @@
 /** `synod manifests`: files that run a cluster under compose, Kubernetes or systemd, and the container that they need. */
-import { type CommandHelp, commandHelp, HELP_FLAG } from '../client-flags.ts';
-import { EXIT_OK, EXIT_USAGE } from '../exit-codes.ts';
-import { FlagError, integerIn, oddIn, parseCall } from '../flags.ts';
+import { type CommandHelp, commandHelp, HELP_FLAG } from '../args/client-flags.ts';
+import { EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
+import { FlagError, integerIn, oddIn, parseCall } from '../args/flags.ts';
 import { alertsFile } from './alerts.ts';
 import { composeFile } from './compose.ts';
 import type { Deployment } from './deployment.ts';

@@ -5,7 +5,7 @@ import {
   PEER_CONTROL_RING_BYTES,
   PEER_RING_BYTES,
   SNAPSHOTS_KEPT,
-} from '../../limits.ts';
+} from '../../base/limits.ts';
 
 export interface Sized {
   members: number;

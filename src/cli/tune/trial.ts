@@ -1,9 +1,9 @@
 /** One trial of `synod tune`: a cluster with these settings in a scratch directory, under the load that is asked for. */
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
+import { groupOfKey } from '../../api/routing.ts';
 import { Histogram } from '../../base/histogram.ts';
 import { type Cluster, type ClusterOptions, openCluster } from '../../index.ts';
-import { groupOfKey } from '../../lane/routing.ts';
 import { CommandTable } from '../load/command-table.ts';
 import { awaitAnswers, drive, makeClients, refusedBy } from '../load/drive.ts';
 import type { Tuning } from './search.ts';

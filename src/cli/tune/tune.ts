@@ -10,13 +10,13 @@ import {
   SESSION_INFLIGHT_MAX,
   SNAPSHOT_LOG_BYTES_DEFAULT,
   WINDOW_SLOTS_MAX,
-} from '../../limits.ts';
-import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../client-flags.ts';
-import { DemoDirectory } from '../demo/demo-directory.ts';
-import { bytesNeeded, freeDiskBytes, missingSpace } from '../demo/free-space.ts';
-import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../exit-codes.ts';
-import { FlagError, type FlagSetting, integerIn, numberIn, oddIn, oneOf, parseCall } from '../flags.ts';
-import { withProgress } from '../progress.ts';
+} from '../../base/limits.ts';
+import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
+import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
+import { FlagError, type FlagSetting, integerIn, numberIn, oddIn, oneOf, parseCall } from '../args/flags.ts';
+import { bytesNeeded, freeDiskBytes, missingSpace } from '../load/free-space.ts';
+import { DemoDirectory } from '../load/scratch-directory.ts';
+import { withProgress } from '../output/progress.ts';
 import { type Choice, type Found, search, type Tuning } from './search.ts';
 import { type Size, sizeOf } from './sizing.ts';
 import { type Load, type Measured, runTrial } from './trial.ts';

@@ -3,20 +3,25 @@
  * engine hears of lanes that come and go, and of nothing else.
  */
 import { MessagePort } from 'node:worker_threads';
-import { loadNative } from '../../addon/native-binding.ts';
-import { NativeWaker } from '../../addon/native-memory.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId } from '../../base/types.ts';
-import { definitionOf } from '../../group/load-machine.ts';
-import { refusedOption } from '../../lane/call-check.ts';
-import { closed } from '../../lane/engine-errors.ts';
-import type { LaneClient } from '../../lane/lane-client.ts';
-import { isUpgrade } from '../../machines/kv-requests.ts';
-import { DOORBELL_WORDS, WORKER_DOORBELL_WORD, WORKER_OWNER_WORD, WORKER_READY_WORD } from '../../memory/descriptor.ts';
-import { AtomicsWaker, Doorbell } from '../../memory/doorbell.ts';
-import { type Opened, typedHandle } from '../../typed/typed-handle.ts';
+import { isUpgrade } from '../../machine/kv/protocol/encode.ts';
+import { definitionOf } from '../../machine/load.ts';
+import { loadNative } from '../../platform/addon/binding.ts';
+import { NativeWaker } from '../../platform/addon/memory.ts';
+import { AtomicsWaker, Doorbell } from '../../platform/memory/doorbell.ts';
+import {
+  DOORBELL_WORDS,
+  WORKER_DOORBELL_WORD,
+  WORKER_OWNER_WORD,
+  WORKER_READY_WORD,
+} from '../../platform/memory/layout.ts';
+import { closed } from './errors.ts';
 import { Handle, type WorkerSight } from './handle.ts';
-import type { FromThread, ThreadBirth, ToThread } from './thread-desk.ts';
+import type { LaneClient } from './lane-client.ts';
+import type { FromThread, ThreadBirth, ToThread } from './thread-ports.ts';
+import { type Opened, typedHandle } from './typed-handle.ts';
+import { refusedOption } from './validate.ts';
 
 export class ThreadHandle extends Handle {
   readonly machine: string;

@@ -1,8 +1,8 @@
 /** What an HTTP route handler receives, and what it needs from the cluster or node that it serves. */
 
-import type { HttpSessions, OpenSession } from '../../endpoint/http-sessions.ts';
-import type { ProposeOptions, ReadOptions } from '../../lane/options.ts';
-import type { Routing } from '../../lane/routing.ts';
+import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
+import type { Routing } from '../../api/routing.ts';
+import type { HttpSessions, OpenSession } from './sessions.ts';
 
 export interface RouteContext {
   target: ClientTarget;

@@ -1,5 +1,5 @@
 /** A machine whose replies depend on the replica: what no machine may do. */
-import type { MachineOptions, StateMachine } from '../../../src/group/state-machine.ts';
+import type { MachineOptions, StateMachine } from '../../../src/api/state-machine.ts';
 
 export function createMachine({ replicaIndex }: MachineOptions): StateMachine {
   return {

@@ -1,5 +1,5 @@
 /** A counter that throws at a command with the byte 13; a shard of it stops, others go on. */
-import type { StateMachine } from '../../../src/group/state-machine.ts';
+import type { StateMachine } from '../../../src/api/state-machine.ts';
 
 const UNLUCKY = 13;
 

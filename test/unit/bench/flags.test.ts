@@ -1,7 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { DEFAULTS, FLAGS, helpText, parseFlags, SUITES } from '../../../bench/flags.ts';
-import { FlagError, kebabCase } from '../../../src/cli/flags.ts';
+import { FlagError, kebabCase } from '../../../src/cli/args/flags.ts';
 
 const test = suite('bench flags');
 

@@ -1,9 +1,9 @@
 /** Layers become one value per setting, the strongest wins, and whatever is wrong is told with its source. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { integer, oneOf, text } from '../../../src/config/ranges.ts';
 import { type Layer, layerOfObject, resolveSettings } from '../../../src/config/resolve.ts';
 import type { Setting } from '../../../src/config/settings.ts';
+import { integer, oneOf, text } from '../../../src/config/value-types.ts';
 
 const TABLE: readonly Setting[] = [
   { name: 'shards', scope: 'both', default: 4, doc: 'groups', ...integer(1, 64) },

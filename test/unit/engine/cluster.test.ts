@@ -1,7 +1,7 @@
 /** What a cluster in one process adds to an engine: operations on any of its replicas. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { REPLY_OK, REPLY_QUERY_FAILED } from '../../../src/memory/descriptor.ts';
+import { REPLY_OK, REPLY_QUERY_FAILED } from '../../../src/platform/memory/layout.ts';
 import { codeOf, codeThrown } from '../../support/error-codes.ts';
 import { FakeCluster } from './fake-cluster.ts';
 

@@ -1,8 +1,8 @@
 /** The engine behind a handle: workers that come and go, events, limits and close, over groups that run on this thread. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { LANES_PER_GROUP_MAX } from '../../../src/limits.ts';
-import { GROUP_ERROR_LOG } from '../../../src/memory/descriptor.ts';
+import { LANES_PER_GROUP_MAX } from '../../../src/base/limits.ts';
+import { GROUP_ERROR_LOG } from '../../../src/platform/memory/layout.ts';
 import { codeOf, codeThrown } from '../../support/error-codes.ts';
 import { FakeCluster } from './fake-cluster.ts';
 

@@ -4,23 +4,23 @@
  */
 
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
-import type { OpenImage } from '../../../src/backup/image-shelf.ts';
 import { type ClusterOptions, validateOptions } from '../../../src/config/index.ts';
 import { Cluster } from '../../../src/engine/cluster.ts';
-import { InnerLinks } from '../../../src/engine/inner-links.ts';
-import type { Supervisor, WorkerSlot } from '../../../src/engine/supervisor.ts';
+import { InnerLinks } from '../../../src/engine/workers/local-links.ts';
+import type { Supervisor, WorkerSlot } from '../../../src/engine/workers/supervisor.ts';
+import { AtomicsWaker, Doorbell } from '../../../src/platform/memory/doorbell.ts';
 import {
   CLIENT_NEWS_WORD,
   DOORBELL_WORDS,
   WORKER_OWNER_WORD,
   WORKER_READY_WORD,
   WORKER_WORDS,
-} from '../../../src/memory/descriptor.ts';
-import { AtomicsWaker, Doorbell } from '../../../src/memory/doorbell.ts';
-import { StageTimes } from '../../../src/memory/stage-times.ts';
-import type { ControlMessage } from '../../../src/runtime/worker-data.ts';
+} from '../../../src/platform/memory/layout.ts';
+import { StageTimes } from '../../../src/platform/memory/stage-times.ts';
+import type { ControlMessage } from '../../../src/replica/worker/protocol.ts';
+import type { OpenImage } from '../../../src/storage/snapshot/reader.ts';
 import { until } from '../../support/until.ts';
-import { FakeGroup } from './fake-group.ts';
+import { FakeGroup } from './calls/fake-group.ts';
 
 const REPLICAS = 3;
 /** Until the groups leave the processor to others. */

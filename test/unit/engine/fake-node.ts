@@ -1,16 +1,16 @@
 /** A node's handle over a supervisor and a transport that only write down what they are told. */
 import { type NodeOptions, validateNodeOptions } from '../../../src/config/index.ts';
-import { Accord } from '../../../src/engine/members/accord.ts';
+import type { NodeMembers } from '../../../src/engine/membership/changes.ts';
+import { Accord } from '../../../src/engine/membership/feature-negotiation.ts';
 import { Node } from '../../../src/engine/node.ts';
-import type { NodeMembers } from '../../../src/engine/node-members.ts';
-import { SharedMemory } from '../../../src/engine/shared-memory.ts';
-import type { Supervisor, TransportHost, WorkerSlot } from '../../../src/engine/supervisor.ts';
-import { CLIENT_NEWS_WORD } from '../../../src/memory/descriptor.ts';
-import type { Doorbell } from '../../../src/memory/doorbell.ts';
-import { StageTimes } from '../../../src/memory/stage-times.ts';
-import { StatusWriter } from '../../../src/memory/status-block.ts';
-import type { ControlMessage } from '../../../src/runtime/worker-data.ts';
-import type { TransportControl } from '../../../src/transport/transport-data.ts';
+import { SharedMemory } from '../../../src/engine/workers/shared-memory.ts';
+import type { Supervisor, TransportHost, WorkerSlot } from '../../../src/engine/workers/supervisor.ts';
+import type { Doorbell } from '../../../src/platform/memory/doorbell.ts';
+import { CLIENT_NEWS_WORD } from '../../../src/platform/memory/layout.ts';
+import { StageTimes } from '../../../src/platform/memory/stage-times.ts';
+import { StatusWriter } from '../../../src/platform/memory/status-block.ts';
+import type { ControlMessage } from '../../../src/replica/worker/protocol.ts';
+import type { TransportControl } from '../../../src/transport/link/worker-protocol.ts';
 
 /** Node 20 of nodes 10, 20 and 30, on one worker. */
 export class FakeNode {

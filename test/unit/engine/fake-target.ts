@@ -2,7 +2,7 @@
  * A ClientTarget without a cluster: answers with what it was asked, or as told.
  */
 
-import type { ProposeOptions } from '../../../src/lane/options.ts';
+import type { ProposeOptions } from '../../../src/api/options.ts';
 import type { ClientTarget, TargetStatus } from '../../../src/server/http/context.ts';
 
 export class FakeTarget implements ClientTarget {

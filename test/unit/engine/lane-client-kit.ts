@@ -1,8 +1,8 @@
 /** The fast lane's client over a FakeGroup: commands whose words tell which they are, and their replies. */
 import * as assert from 'uvu/assert';
-import type { LaneClient } from '../../../src/lane/lane-client.ts';
-import { REPLY_OK } from '../../../src/memory/descriptor.ts';
-import type { FakeGroup } from './fake-group.ts';
+import type { LaneClient } from '../../../src/engine/calls/lane-client.ts';
+import { REPLY_OK } from '../../../src/platform/memory/layout.ts';
+import type { FakeGroup } from './calls/fake-group.ts';
 
 export const ALL = 1_000_000;
 

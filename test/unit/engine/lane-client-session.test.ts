@@ -1,8 +1,8 @@
 /** The fast lane's session: ended in the log, resumed under the same numbers. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { REPLY_SESSION_EXPIRED } from '../../../src/memory/descriptor.ts';
-import { FakeGroup } from './fake-group.ts';
+import { REPLY_SESSION_EXPIRED } from '../../../src/platform/memory/layout.ts';
+import { FakeGroup } from './calls/fake-group.ts';
 import { appliedOnce, expected, openLane, poll, publish } from './lane-client-kit.ts';
 
 const test = suite('lane client: sessions');

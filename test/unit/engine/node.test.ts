@@ -3,9 +3,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../src/base/errors.ts';
-import { SessionTable } from '../../../src/group/session-table.ts';
-import { LaneTap } from '../../../src/lane/lane-tap.ts';
-import { encodeUpgrade } from '../../../src/machines/kv-requests.ts';
+import { encodeUpgrade } from '../../../src/machine/kv/protocol/encode.ts';
 import {
   CLIENT_NEWS_WORD,
   GROUP_ERROR_LOG,
@@ -13,8 +11,10 @@ import {
   ROLE_FOLLOWER,
   ROLE_LEADER,
   ROLE_REMOVED,
-} from '../../../src/memory/descriptor.ts';
-import type { ControlMessage } from '../../../src/runtime/worker-data.ts';
+} from '../../../src/platform/memory/layout.ts';
+import { SessionTable } from '../../../src/replica/apply/session-table.ts';
+import { LaneTap } from '../../../src/replica/requests/lane-server.ts';
+import type { ControlMessage } from '../../../src/replica/worker/protocol.ts';
 import { LinkStatusWriter } from '../../../src/transport/link-status.ts';
 import { FakeNode } from './fake-node.ts';
 

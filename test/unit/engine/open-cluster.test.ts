@@ -8,7 +8,7 @@ import * as assert from 'uvu/assert';
 import { SynodError } from '../../../src/base/errors.ts';
 import type { ClusterOptions, Logger } from '../../../src/config/index.ts';
 import { openCluster } from '../../../src/engine/open-cluster.ts';
-import { kv } from '../../../src/machines/kv-commands.ts';
+import { kv } from '../../../src/machine/kv/protocol/single-key.ts';
 import { effort } from '../../support/effort.ts';
 
 const test = suite('open-cluster');

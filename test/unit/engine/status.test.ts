@@ -1,8 +1,8 @@
 /** status() says per shard and replica what the status blocks hold, per worker what it reported. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { LOG_SLOW, SNAPSHOT_FIGURES } from '../../../src/memory/descriptor.ts';
-import type { StatusWriter } from '../../../src/memory/status-block.ts';
+import { LOG_SLOW, SNAPSHOT_FIGURES } from '../../../src/platform/memory/layout.ts';
+import type { StatusWriter } from '../../../src/platform/memory/status-block.ts';
 import { FakeCluster } from './fake-cluster.ts';
 
 const test = suite('status');

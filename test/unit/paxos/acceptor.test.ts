@@ -1,12 +1,12 @@
 /** The acceptor's contracts, one by one. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { ACCEPTOR_WINDOW_SLOTS } from '../../../src/limits.ts';
+import { ACCEPTOR_WINDOW_SLOTS } from '../../../src/base/limits.ts';
 import { Acceptor } from '../../../src/paxos/acceptor.ts';
 import { BALLOT_CHOSEN, makeBallot } from '../../../src/paxos/ballot.ts';
 import { ACCEPT, PREPARE } from '../../../src/paxos/message.ts';
 import { VALUE_NOOP, VALUE_RECORDED, VALUE_STAGED } from '../../../src/paxos/outbox.ts';
-import { recoverPromise } from '../../../src/paxos/recover.ts';
+import { recoverPromise } from '../../../src/paxos/recovery.ts';
 import { drain, makeState, message, sent } from '../../support/core.ts';
 
 const LOW = makeBallot(1, 2);

@@ -1,7 +1,7 @@
 /** Packed ballots. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { BALLOT_ROUND_MAX, NODE_ID_MAX } from '../../../src/limits.ts';
+import { BALLOT_ROUND_MAX, NODE_ID_MAX } from '../../../src/base/limits.ts';
 import { BALLOT_CHOSEN, ballotNode, ballotRound, makeBallot, nextBallot } from '../../../src/paxos/ballot.ts';
 
 const test = suite('paxos/ballot');

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { Acceptor } from '../../../src/paxos/acceptor.ts';
 import { makeBallot } from '../../../src/paxos/ballot.ts';
 import { CatchUp } from '../../../src/paxos/catch-up.ts';
-import { FETCH_SLOTS_MAX } from '../../../src/paxos/fetch-pace.ts';
+import { FETCH_SLOTS_MAX } from '../../../src/paxos/fetch-window.ts';
 import { Learner } from '../../../src/paxos/learner.ts';
 import { ACCEPT, FETCH, FETCH_VOTE, LEARNED } from '../../../src/paxos/message.ts';
 import { drain, makeState, message } from '../../support/core.ts';

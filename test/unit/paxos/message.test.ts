@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { VALUE_BYTES_MAX } from '../../../src/limits.ts';
+import { VALUE_BYTES_MAX } from '../../../src/base/limits.ts';
 import {
   ACCEPT,
   bytesOfValue,

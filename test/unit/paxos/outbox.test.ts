@@ -2,7 +2,7 @@
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { OUTBOX_ACTIONS_MAX } from '../../../src/limits.ts';
+import { OUTBOX_ACTIONS_MAX } from '../../../src/base/limits.ts';
 import { M_AUX, M_KIND, M_TO } from '../../../src/paxos/message.ts';
 import { A_OP, Outbox, SEND } from '../../../src/paxos/outbox.ts';
 

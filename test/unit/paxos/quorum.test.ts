@@ -1,7 +1,7 @@
 /** Quorums, majority and flexible. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { MEMBERS_MAX } from '../../../src/limits.ts';
+import { MEMBERS_MAX } from '../../../src/base/limits.ts';
 import { majority, Quorums } from '../../../src/paxos/quorum.ts';
 
 const test = suite('paxos/quorum');

@@ -19,7 +19,7 @@ import {
   STOP_SIGN,
   TRANSFER,
 } from '../../../src/paxos/message.ts';
-import { recoverDoubt, recoverForgotten, recoverPromise, recoverValue } from '../../../src/paxos/recover.ts';
+import { recoverDoubt, recoverForgotten, recoverPromise, recoverValue } from '../../../src/paxos/recovery.ts';
 import { Rejoin } from '../../../src/paxos/rejoin.ts';
 import { Replica } from '../../../src/paxos/replica.ts';
 import { CANDIDATE } from '../../../src/paxos/replica-state.ts';

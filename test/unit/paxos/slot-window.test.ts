@@ -1,7 +1,7 @@
 /** The window of open slots. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { ACCEPTOR_WINDOW_SLOTS, WINDOW_SLOTS_MAX } from '../../../src/limits.ts';
+import { ACCEPTOR_WINDOW_SLOTS, WINDOW_SLOTS_MAX } from '../../../src/base/limits.ts';
 import { SlotWindow } from '../../../src/paxos/slot-window.ts';
 
 const test = suite('paxos/slot-window');

@@ -1,10 +1,10 @@
 /** A sound machine passes under every fault; each kind of mistake is found, told shortly, and repeated by its seed. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { structured } from '../../../src/store/structured.ts';
+import { structured } from '../../../src/api/structured-codec.ts';
+import { defineMachine } from '../../../src/machine/define-machine.ts';
 import { simulate } from '../../../src/testing/simulate.ts';
-import { defineMachine } from '../../../src/typed/define-machine.ts';
-import ledger from '../../examples/ledger.ts';
+import ledger from '../../integration/examples/ledger.ts';
 import { effort } from '../../support/effort.ts';
 
 const messageOf = async (run: Promise<unknown>): Promise<string> => {

@@ -1,7 +1,7 @@
 /** The engine in one thread: it answers, and nothing is lost while replicas crash and forget. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { CounterMachine } from '../../../src/machines/counter.ts';
+import { CounterMachine } from '../../../src/machine/counter.ts';
 import { SimulatedCluster, SimulatedMemory } from '../../../src/testing/simulated-cluster.ts';
 
 const COMMAND = new Uint8Array(Int32Array.of(3, 0).buffer);

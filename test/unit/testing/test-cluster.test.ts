@@ -1,8 +1,8 @@
 /** A cluster in memory whose time is moved. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { lock } from '../../../src/recipes/lock.ts';
-import { kv } from '../../../src/store/open-store.ts';
+import { lock } from '../../../src/client/recipes/lock.ts';
+import { kv } from '../../../src/client/store/open.ts';
 import { openTestCluster } from '../../../src/testing/test-cluster.ts';
 import { codeOf } from '../../support/code-of.ts';
 
@@ -25,7 +25,9 @@ test('times to live and leases run out without sleeping', async () => {
 });
 
 test("time passes beside a machine of one's own, too", async () => {
-  await using cluster = await openTestCluster({ machine: new URL('../../examples/ledger.js', import.meta.url) });
+  await using cluster = await openTestCluster({
+    machine: new URL('../../integration/examples/ledger.js', import.meta.url),
+  });
   await kv(cluster).put('a', 'x', { ttlMs: 1000 });
   await cluster.advance(1000);
   assert.is(await kv(cluster).get('a'), undefined);

@@ -1,8 +1,8 @@
 /** Machines that are compared: what differs between them is found, and what they throw ends the world instead of a shard. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { defineMachine } from '../../../src/machine/define-machine.ts';
 import { WatchedMachines } from '../../../src/testing/watched-machine.ts';
-import { defineMachine } from '../../../src/typed/define-machine.ts';
 import { MachineCalls } from '../../support/machine-calls.ts';
 
 const bytes = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value));

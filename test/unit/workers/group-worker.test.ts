@@ -10,8 +10,8 @@ import {
   WORKER_STOP_WORD,
   WORKER_THREAD_ID_WORD,
   WORKER_WORDS,
-} from '../../../src/memory/descriptor.ts';
-import type { WorkerMessage } from '../../../src/runtime/worker-data.ts';
+} from '../../../src/platform/memory/layout.ts';
+import type { WorkerMessage } from '../../../src/replica/worker/protocol.ts';
 import { run } from '../../../workers/group-worker.ts';
 import { makeWorkerData } from '../../support/worker-data.ts';
 

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { SnapshotEncoder } from '../../../src/snapshot/snapshot-format.ts';
-import { crc32c } from '../../../src/wire/crc32c.ts';
-import { publish } from '../../../workers/publish-snapshot.ts';
+import { crc32c } from '../../../src/base/crc32c.ts';
+import { SnapshotEncoder } from '../../../src/storage/snapshot/format.ts';
+import { publish } from '../../../workers/snapshot-worker.ts';
 
-const test = suite('workers/publish-snapshot');
+const test = suite('workers/snapshot-worker');
 const CHUNKS = 5;
 let directory = '';
 let count = 0;

@@ -1,12 +1,12 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { Command, Reply } from '../../../../src/api/state-machine.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { CommandMix } from '../../../../src/cli/demo/command-mix.ts';
 import { KEY_BYTES, makeKeyTables } from '../../../../src/cli/load/key-table.ts';
-import type { Command, Reply } from '../../../../src/group/state-machine.ts';
-import { createMachine } from '../../../../src/machines/audit.ts';
-import { decodeReport, reportQuery } from '../../../../src/machines/audit-report.ts';
-import { KV_CONFLICT, KV_INCREMENT, KV_OK, KV_PUT, KV_SWAP } from '../../../../src/machines/kv-commands.ts';
+import { createMachine } from '../../../../src/machine/kv/audit.ts';
+import { decodeReport, reportQuery } from '../../../../src/machine/kv/audit-report.ts';
+import { KV_CONFLICT, KV_INCREMENT, KV_OK, KV_PUT, KV_SWAP } from '../../../../src/machine/kv/protocol/single-key.ts';
 
 const CLIENT = 77;
 const PAYLOAD = 64;

@@ -8,7 +8,7 @@ import {
   TEMPLATE_PUT,
   TEMPLATE_SWAP,
 } from '../../../../src/cli/load/command-table.ts';
-import { createMachine } from '../../../../src/machines/kv.ts';
+import { createMachine } from '../../../../src/machine/kv/machine.ts';
 
 const PAYLOAD = 64;
 const KEYS = 40;

@@ -4,7 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { parse } from 'yaml';
 import { ALERTS, alertsFile } from '../../../../src/cli/manifests/alerts.ts';
-import { DESCRIPTIONS, nameOf } from '../../../../src/endpoint/metrics.ts';
+import { DESCRIPTIONS, nameOf } from '../../../../src/server/metrics/prometheus.ts';
 
 const test = suite('cli/manifests/alerts');
 

@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert';
 import { parse } from 'yaml';
 import { composeFile } from '../../../../src/cli/manifests/compose.ts';
 import { loadNodeConfig } from '../../../../src/config/index.ts';
-import { TlsMaterial } from '../../../../src/transport/tls-material.ts';
+import { TlsMaterial } from '../../../../src/transport/tls/certificates.ts';
 import { runCli } from '../../../support/run-cli.ts';
 
 const test = suite('cli/manifests/compose');

@@ -12,7 +12,7 @@ import {
   LANE_WRITES,
   LOG_FULL,
   LOG_SOUND,
-} from '../../../../src/memory/descriptor.ts';
+} from '../../../../src/platform/memory/layout.ts';
 import { codeOf } from '../../../support/error-codes.ts';
 import { FakeCluster } from '../fake-cluster.ts';
 

@@ -3,8 +3,8 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openPort } from '../../../../src/engine/calls/thread-handle.ts';
-import { encodeUpgrade } from '../../../../src/machines/kv-requests.ts';
-import { GROUP_ERROR_MACHINE, WORKER_READY_WORD } from '../../../../src/memory/descriptor.ts';
+import { encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
+import { GROUP_ERROR_MACHINE, WORKER_READY_WORD } from '../../../../src/platform/memory/layout.ts';
 import { codeOf } from '../../../support/error-codes.ts';
 import { FakeCluster } from '../fake-cluster.ts';
 

@@ -1,0 +1,110 @@
+/**
+ * Flags of the commands that talk to a running node, and how their help is put together.
+ */
+import { readFileSync } from 'node:fs';
+import { HttpClient, type HttpClientOptions } from '../../client/http/http-client.ts';
+import { withProgress } from '../output/progress.ts';
+import { EXIT_CODES, EXIT_OK } from './exit-codes.ts';
+import { anyText, describeFlags, FlagError, type FlagSetting, type FlagValues, integerIn } from './flags.ts';
+
+const URL_DEFAULT = 'http://127.0.0.1:7200';
+const TIMEOUT_MS_DEFAULT = 10_000;
+const TIMEOUT_MS_MAX = 2 ** 31 - 2000;
+
+export const JSON_FLAG: FlagSetting = { name: 'json', default: false, allowed: '', doc: 'one line of JSON' };
+export const HELP_FLAG: FlagSetting = { name: 'help', default: false, allowed: '', doc: 'this text' };
+
+/** For commands that replay the log of a node that does not run. */
+export const MACHINE_FLAG: FlagSetting = {
+  name: 'machine',
+  default: undefined,
+  ...anyText("'kv', 'counter', 'audit', or a path or URL; default: what the directory says"),
+  doc: 'the state machine that it ran',
+};
+
+export const CLIENT_FLAGS: readonly FlagSetting[] = [
+  {
+    name: 'url',
+    default: undefined,
+    ...anyText(`comma-separated; default SYNOD_URL, or ${URL_DEFAULT}`),
+    doc: 'client endpoints of nodes; the next is asked where one surely did nothing',
+  },
+  { name: 'timeout', default: TIMEOUT_MS_DEFAULT, ...integerIn(1, TIMEOUT_MS_MAX), doc: 'milliseconds' },
+  { name: 'tlsCa', default: undefined, ...anyText('a path'), doc: 'certificates that sign the nodes, for https' },
+  { name: 'tlsCert', default: undefined, ...anyText('a path'), doc: "this client's certificate" },
+  { name: 'tlsKey', default: undefined, ...anyText('a path'), doc: 'its private key' },
+  {
+    name: 'tokenFile',
+    default: undefined,
+    ...anyText('a path; default: the token in SYNOD_TOKEN'),
+    doc: 'token of synod token, for nodes that tell clients apart',
+  },
+  JSON_FLAG,
+  HELP_FLAG,
+];
+
+/** Throws FlagError for what is no URL of http or https. */
+export function clientOf(values: FlagValues, environment: NodeJS.ProcessEnv = process.env): HttpClient {
+  const watch = (answer: Promise<Uint8Array>, { host }: URL) =>
+    withProgress(() => `${host} has not answered yet`, answer);
+  return new HttpClient({ ...clientOptionsOf(values, environment), watch });
+}
+
+export function clientOptionsOf(values: FlagValues, environment: NodeJS.ProcessEnv = process.env): HttpClientOptions {
+  const given = values['url'] ?? (environment['SYNOD_URL'] || URL_DEFAULT);
+  const urls = String(given)
+    .split(',')
+    .map((text) => parseUrl(text.trim()));
+  const path = (name: string): string | undefined => values[name] as string | undefined;
+  const tls = { ca: path('tlsCa'), cert: path('tlsCert'), key: path('tlsKey') };
+  return { urls, timeoutMs: values['timeout'] as number, tls, token: tokenOf(path('tokenFile'), environment) };
+}
+
+/** Never from a flag: everybody on the machine can read those. */
+function tokenOf(path: string | undefined, environment: NodeJS.ProcessEnv): string | undefined {
+  const token = path === undefined ? (environment['SYNOD_TOKEN'] ?? '') : readToken(path);
+  if (/^[\x21-\x7e]*$/.test(token.trim())) return token.trim() || undefined;
+  throw new FlagError('--token-file', 'holds no token: one line that synod token made');
+}
+
+function readToken(path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch (error) {
+    throw new FlagError('--token-file', `${path} cannot be read (${(error as NodeJS.ErrnoException).code})`);
+  }
+}
+
+function parseUrl(text: string): URL {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if (url?.protocol === 'http:' || url?.protocol === 'https:') return url;
+  throw new FlagError('--url', `'${text.slice(0, 100)}' is no address; write http://host:port or https://host:port`);
+}
+
+export interface CommandHelp {
+  /** What is typed, without flags. */
+  usage: string;
+  summary: string;
+  /** Further lines. */
+  details?: readonly string[];
+  /** What one types. */
+  examples: readonly string[];
+  flags: readonly FlagSetting[];
+  exits: readonly number[];
+}
+
+export function commandHelp({ usage, summary, details = [], examples, flags, exits }: CommandHelp): string {
+  const codes = exits.map((code) => `  ${code}  ${EXIT_CODES[code]}`);
+  const more = details.length === 0 ? [] : ['', ...details];
+  const lines = [usage, '', summary, ...more, '', ...exampleLines(examples), '', describeFlags(flags)];
+  return [...lines, '', 'Exit codes:', ...codes].join('\n');
+}
+
+export function exampleLines(examples: readonly string[]): string[] {
+  return [examples.length === 1 ? 'Example:' : 'Examples:', ...examples.map((example) => `  ${example}`)];
+}
+
+export function printHelp(of: CommandHelp): number {
+  console.log(commandHelp(of));
+  return EXIT_OK;
+}

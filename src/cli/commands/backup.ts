@@ -1,0 +1,77 @@
+/**
+ * `synod backup <file>`: all shards of a running node, streamed into a file or to the standard output.
+ */
+
+import type { Slot } from '../../base/types.ts';
+import { backupStopped } from '../../engine/backup/offline-source.ts';
+import { writeBackup } from '../../engine/backup/writer.ts';
+import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp, MACHINE_FLAG } from '../args/client-flags.ts';
+import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
+import { anyText, FlagError, type FlagValues, parseCall } from '../args/flags.ts';
+import { Progress, sizeOf } from '../output/progress.ts';
+
+const HELP: CommandHelp = {
+  usage: 'synod backup <file> [flags]',
+  summary: 'Writes the state of every shard of a running node to a file, or to the standard output where it is -.',
+  details: [
+    'Everything acknowledged before the call is in it; each shard stands at one moment of its own. Commands go on meanwhile.',
+    'The file gets its name once it is whole. synod restore makes a new cluster of it.',
+    'With --directory the node does not run: its log is read to the end, or to the slots of --until, as long as it is kept.',
+  ],
+  examples: ['synod backup nightly.synod', "synod backup - | ssh store 'cat > nightly.synod'"],
+  flags: [
+    { name: 'directory', default: undefined, ...anyText('a path'), doc: 'of a node that does not run' },
+    { name: 'until', default: undefined, ...anyText('shard:slot, comma-separated'), doc: 'stops before these slots' },
+    MACHINE_FLAG,
+    ...CLIENT_FLAGS,
+  ],
+  exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY],
+};
+
+export async function runBackup(args: readonly string[]): Promise<number> {
+  const { values, words } = parseCall(HELP.flags, args, ['file']);
+  if (values['help'] === true) {
+    console.log(commandHelp(HELP));
+    return EXIT_OK;
+  }
+  const [file = ''] = words;
+  const parts = await partsOf(values);
+  const bytes = await writeBackup(counted(parts), file === '-' ? process.stdout : file);
+  if (values['json'] === true) (file === '-' ? console.error : console.log)(JSON.stringify({ file, bytes }));
+  else if (file !== '-') console.log(`${file}: ${sizeOf(bytes)}`);
+  return EXIT_OK;
+}
+
+async function partsOf(values: FlagValues): Promise<AsyncIterable<Uint8Array>> {
+  const { directory, until, machine } = values as { directory?: string; until?: string; machine?: string };
+  if (directory !== undefined) return backupStopped(directory, { machine, until: slotsOf(until ?? '') });
+  if (until !== undefined) throw new FlagError('--until', 'goes with --directory only');
+  const client = clientOf(values);
+  return await client.stream('/backup', { timeout: client.timeoutMs });
+}
+
+function slotsOf(text: string): Map<number, Slot> {
+  const pairs = text.split(',').filter((pair) => pair !== '');
+  return new Map(
+    pairs.map((pair) => {
+      const [, shard, slot] = /^(\d{1,4}):([1-9]\d{0,14})$/.exec(pair.trim()) ?? [];
+      if (slot === undefined)
+        throw new FlagError('--until', `'${pair.slice(0, 100)}' is not allowed; write shard:slot`);
+      return [Number(shard), Number(slot) as Slot];
+    }),
+  );
+}
+
+async function* counted(parts: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const progress = new Progress();
+  let bytes = 0;
+  try {
+    for await (const part of parts) {
+      bytes += part.length;
+      progress.tell(() => `${sizeOf(bytes)} so far`);
+      yield part;
+    }
+  } finally {
+    progress.end();
+  }
+}

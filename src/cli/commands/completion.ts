@@ -1,0 +1,50 @@
+/**
+ * `synod completion`: a script that lets a shell complete commands and flags. Flags come from each command's own help when they are asked
+ * for, so the script never grows old.
+ */
+import { type CommandHelp, commandHelp, HELP_FLAG } from '../args/client-flags.ts';
+import { EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
+import { FlagError, parseCall } from '../args/flags.ts';
+
+const HELP: CommandHelp = {
+  usage: 'synod completion <bash|zsh|fish>',
+  summary: 'Prints a script that completes commands and flags.',
+  examples: ['synod completion bash > ~/.local/share/bash-completion/completions/synod'],
+  flags: [HELP_FLAG],
+  exits: [EXIT_OK, EXIT_USAGE],
+};
+
+/** Words of the help: commands stand behind the name, flags begin with two dashes. */
+const BASH = `_synod() {
+  local word=\${COMP_WORDS[COMP_CWORD]} words
+  if [ "$COMP_CWORD" -eq 1 ]; then
+    words=$(synod --help | sed -nE 's/^  synod ([a-z]+) .*/\\1/p')
+  else
+    words=$(synod "\${COMP_WORDS[1]}" --help 2> /dev/null | grep -oE -- '--[a-z][a-z-]*' | sort -u)
+  fi
+  COMPREPLY=($(compgen -W "$words" -- "$word"))
+}
+complete -o default -F _synod synod
+`;
+
+const SCRIPTS: Readonly<Record<string, string>> = {
+  bash: BASH,
+  zsh: `autoload -U +X bashcompinit && bashcompinit\n${BASH}`,
+  fish: `complete -c synod -n __fish_use_subcommand -a "(synod --help | string match -rg '^  synod ([a-z]+) ')" -f
+complete -c synod -n 'not __fish_use_subcommand' -a "(synod (commandline -opc)[2] --help 2> /dev/null | string match -ar -- '--[a-z][a-z-]*' | sort -u)"
+`,
+};
+
+export async function runCompletion(args: readonly string[]): Promise<number> {
+  const { values, words } = parseCall(HELP.flags, args, ['shell']);
+  if (values['help'] === true) {
+    console.log(commandHelp(HELP));
+    return EXIT_OK;
+  }
+  const shell = words[0] ?? '';
+  if (!Object.hasOwn(SCRIPTS, shell)) {
+    throw new FlagError('<shell>', `'${shell.slice(0, 40)}' is unknown; known are ${Object.keys(SCRIPTS).join(', ')}`);
+  }
+  process.stdout.write(SCRIPTS[shell] as string);
+  return EXIT_OK;
+}

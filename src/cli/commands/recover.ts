@@ -1,0 +1,90 @@
+/**
+ * `synod recover <directory> --force-new-cluster`: the majority is lost for good, and one node goes on alone with what it knows. Without the flag it only tells.
+ */
+
+import type { Member } from '../../config/index.ts';
+import { formatAddress, SETTINGS } from '../../config/index.ts';
+import { forceNewCluster, type Recovery } from '../../engine/backup/force-new-cluster.ts';
+import { timeOf } from '../../storage/datadir/stamp-file.ts';
+import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG, MACHINE_FLAG } from '../args/client-flags.ts';
+import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
+import { anyText, FlagError, parseCall } from '../args/flags.ts';
+import { startOf, tellingShards } from './restore.ts';
+
+const HELP: CommandHelp = {
+  usage: 'synod recover <directory> [--force-new-cluster] [flags]',
+  summary: 'Says what a stopped node knows of every shard; with --force-new-cluster it becomes a cluster of its own.',
+  details: [
+    'Only where a majority of the members is lost for good: what they acknowledged without this node is lost with them. Of several nodes that are left, take the',
+    'one that knows most. Refused while a majority answers. The old directory is kept beside as replaced-<time>; revisions and fencing tokens go on higher.',
+  ],
+  examples: ['synod recover node-1', 'synod recover node-1 --force-new-cluster'],
+  flags: [
+    { name: 'forceNewCluster', default: false, allowed: '', doc: 'does it' },
+    { name: 'directory', default: undefined, ...anyText('a path'), doc: 'the directory, where no word names it' },
+    {
+      name: 'members',
+      default: undefined,
+      ...anyText('id@host:port, comma-separated; default: what the directory says'),
+      doc: 'where the members listened',
+    },
+    MACHINE_FLAG,
+    JSON_FLAG,
+    HELP_FLAG,
+  ],
+  exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_NO],
+};
+
+export async function runRecover(args: readonly string[]): Promise<number> {
+  const { values, words } = parseCall(HELP.flags, args, ['directory?']);
+  if (values['help'] === true) {
+    console.log(commandHelp(HELP));
+    return EXIT_OK;
+  }
+  const directory = words[0] ?? (values['directory'] as string | undefined);
+  if (directory === undefined) throw new FlagError('<directory>', 'is missing; --help tells how');
+  const isForced = values['forceNewCluster'] === true;
+  const addresses = addressesOf(values['members'] as string | undefined);
+  const machine = values['machine'] as string | undefined;
+  const recovery = await tellingShards((onProgress) =>
+    forceNewCluster(directory, { addresses, machine, isTrial: !isForced, onProgress }),
+  );
+  if (values['json'] === true) console.log(JSON.stringify({ ok: isForced, ...recovery }));
+  else for (const line of isForced ? told(recovery) : explained(recovery)) console.log(line);
+  return isForced ? EXIT_OK : EXIT_NO;
+}
+
+function addressesOf(text: string | undefined): Record<string, string> | undefined {
+  if (text === undefined) return undefined;
+  const setting = SETTINGS.find(({ name }) => name === 'members');
+  const members = setting?.read(text) as readonly Member[] | undefined;
+  if (members === undefined)
+    throw new FlagError('--members', `'${text.slice(0, 100)}' is not allowed; write id@host:port,…`);
+  return Object.fromEntries(members.map((member) => [member.id, formatAddress(member)]));
+}
+
+function explained(recovery: Recovery): string[] {
+  return [
+    ...known(recovery),
+    '',
+    'Nothing was changed. If the other members are lost for good, --force-new-cluster makes a new cluster of this node.',
+  ];
+}
+
+function told(recovery: Recovery): string[] {
+  const { directory, machine } = recovery;
+  return [...known(recovery), '', `${directory} is a new cluster now. ${startOf(directory, machine)}`];
+}
+
+function known({ directory, node, members, workedMs, shards, damages }: Recovery): string[] {
+  const others = members.filter((id) => id !== node).join(', ');
+  return [
+    `${directory} is node ${node} of ${members.join(', ')}, and worked last at ${timeOf({ madeMs: workedMs })} or later.`,
+    ...shards.map(({ shard, chosen, held, missing }) => {
+      const more = held > chosen ? `, and ${held - chosen - missing} more that may have been acknowledged` : '';
+      return `  shard ${shard}: all slots below ${chosen}${more}`;
+    }),
+    ...damages.map((text) => `  DAMAGE: ${text}`),
+    `What nodes ${others || '-'} acknowledged without it is lost.`,
+  ];
+}

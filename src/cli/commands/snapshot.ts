@@ -1,0 +1,141 @@
+/**
+ * `synod snapshot take`, `inspect` and `verify`. The first sends a request to a running node. The other two only read
+ * the snapshot directories of a cluster, node or replica, which may be in use.
+ */
+
+import { crc32c } from '../../base/crc32c.ts';
+import { GROUPS_MAX } from '../../base/limits.ts';
+import { inspectSnapshots, type SnapshotInspection, verifySnapshots } from '../../storage/snapshot/inspect.ts';
+import {
+  CLIENT_FLAGS,
+  type CommandHelp,
+  clientOf,
+  commandHelp,
+  HELP_FLAG,
+  JSON_FLAG,
+  printHelp,
+} from '../args/client-flags.ts';
+import { type CommandTable, dispatch } from '../args/dispatch.ts';
+import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_USAGE, REQUEST_EXITS } from '../args/exit-codes.ts';
+import { parseCall, parseIndex } from '../args/flags.ts';
+import { Progress, sizeOf } from '../output/progress.ts';
+
+const SNAPSHOT: CommandHelp = {
+  usage: 'synod snapshot take [shard] [flags]',
+  summary: 'Asks a node to take a snapshot of a shard, or of all. The status shows when it has.',
+  examples: ['synod snapshot take', 'synod snapshot take 3'],
+  flags: CLIENT_FLAGS,
+  exits: REQUEST_EXITS,
+};
+
+export async function runSnapshotTake(args: readonly string[]): Promise<number> {
+  const { values, words } = parseCall(SNAPSHOT.flags, args, ['shard?']);
+  if (values['help'] === true) return printHelp(SNAPSHOT);
+  const shard = words[0] === undefined ? undefined : parseIndex('<shard>', words[0], GROUPS_MAX - 1);
+  const answer = Buffer.from(await clientOf(values).post('/snapshot', { shard }, new Uint8Array(0))).toString();
+  const { shards } = JSON.parse(answer) as { shards: number[] };
+  console.log(
+    values['json'] === true ? JSON.stringify({ shards }) : `asked for a snapshot of shards ${shards.join(', ')}`,
+  );
+  return EXIT_OK;
+}
+
+/** `synod snapshot …`: everything about snapshots that the command line can do. */
+const SNAPSHOT_COMMANDS: CommandTable = {
+  inspect: {
+    summary: 'lists the snapshots in a directory',
+    load: () => Promise.resolve(runSnapshotInspect),
+  },
+  verify: {
+    summary: 'reads every block of the snapshots in a directory',
+    load: () => Promise.resolve(runSnapshotVerify),
+  },
+  take: {
+    summary: 'asks a running node for a snapshot',
+    load: () => Promise.resolve(runSnapshotTake),
+  },
+};
+
+export async function runSnapshot(args: readonly string[]): Promise<number> {
+  return await dispatch('synod snapshot', SNAPSHOT_COMMANDS, args);
+}
+
+const EXITS = [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_NO];
+const FLAGS = [JSON_FLAG, HELP_FLAG];
+const DETAILS = [
+  'The directory is that of a cluster, a node, a replica, or of its snapshots. Nothing is written.',
+  'A damaged one costs nothing by itself: the replica starts from the one before it, or gets one from another replica.',
+];
+
+const INSPECT: CommandHelp = {
+  usage: 'synod snapshot inspect <directory> [flags]',
+  summary: 'Lists every snapshot: shard, slot, size, age, state. Reads the first block of each.',
+  details: DETAILS,
+  examples: ['synod snapshot inspect node-1'],
+  flags: FLAGS,
+  exits: EXITS,
+};
+const VERIFY: CommandHelp = {
+  usage: 'synod snapshot verify <directory> [flags]',
+  summary: 'Reads every block of every published snapshot and says whether it is what was written.',
+  details: DETAILS,
+  examples: ['synod snapshot verify node-1'],
+  flags: FLAGS,
+  exits: EXITS,
+};
+
+const SECOND_MS = 1000;
+const MINUTE_MS = 60 * SECOND_MS;
+const HOUR_MS = 60 * MINUTE_MS;
+
+export async function runSnapshotInspect(args: readonly string[]): Promise<number> {
+  return look(INSPECT, args, (directory) => inspectSnapshots(directory, Date.now()));
+}
+
+export async function runSnapshotVerify(args: readonly string[]): Promise<number> {
+  const progress = new Progress();
+  let read = 0;
+  const checksum: typeof crc32c = (bytes, offset, length, seed) => {
+    read += length;
+    progress.tell(() => `${sizeOf(read)} read`);
+    return crc32c(bytes, offset, length, seed);
+  };
+  try {
+    return look(VERIFY, args, (directory) => verifySnapshots(directory, Date.now(), checksum));
+  } finally {
+    progress.end();
+  }
+}
+
+function look(help: CommandHelp, args: readonly string[], read: (directory: string) => SnapshotInspection[]): number {
+  const { values, words } = parseCall(help.flags, args, ['directory']);
+  if (values['help'] === true) {
+    console.log(commandHelp(help));
+    return EXIT_OK;
+  }
+  const directory = words[0] as string;
+  const snapshots = read(directory);
+  const ok = snapshots.every(({ problem }) => problem === null);
+  if (values['json'] === true) console.log(JSON.stringify({ ok, snapshots }));
+  else if (snapshots.length === 0) console.log(`no snapshots below ${directory}`);
+  else for (const snapshot of snapshots) console.log(lineOf(snapshot));
+  return ok ? EXIT_OK : EXIT_NO;
+}
+
+function lineOf({ path, shard, watermark, bytes, state, ageMs, chunks, problem }: SnapshotInspection): string {
+  const found = problem === null ? wordsOf(state, chunks) : `DAMAGED: ${problem}`;
+  const size = sizeOf(bytes).padStart(10);
+  return `shard ${shard}  slot ${String(watermark).padStart(12)}  ${size}  ${ageOf(ageMs).padStart(8)}  ${found}  ${path}`;
+}
+
+function wordsOf(state: SnapshotInspection['state'], chunks: number): string {
+  if (state === 'setAside') return 'set aside as damaged';
+  if (state === 'unfinished') return 'not finished';
+  return chunks < 0 ? 'published' : `sound, ${chunks} chunks`;
+}
+
+function ageOf(ms: number): string {
+  if (ms < 2 * MINUTE_MS) return `${Math.round(ms / SECOND_MS)} s`;
+  if (ms < 2 * HOUR_MS) return `${Math.round(ms / MINUTE_MS)} min`;
+  return `${Math.round(ms / HOUR_MS)} h`;
+}

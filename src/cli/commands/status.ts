@@ -1,0 +1,101 @@
+/**
+ * `synod status`: what a running node knows of itself and its cluster; also its metrics, and whether it is ready.
+ */
+
+import type { ClusterStatus, NodeStatus } from '../../api/status.ts';
+import { SynodError } from '../../base/errors.ts';
+import type { HttpClient } from '../../client/http/http-client.ts';
+import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp } from '../args/client-flags.ts';
+import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
+import { type FlagSetting, numberIn, parseCall } from '../args/flags.ts';
+import { sentenceOf } from '../output/node-view.ts';
+import { Progress } from '../output/progress.ts';
+import { statusTable } from '../output/status-table.ts';
+
+const POLL_MS = 100;
+const MS_PER_S = 1000;
+const WAIT_S_MAX = 3600;
+
+const OWN_FLAGS: readonly FlagSetting[] = [
+  {
+    name: 'wait',
+    default: undefined,
+    ...numberIn(0, WAIT_S_MAX),
+    doc: 'first wait until every shard has a leader, so many seconds at most',
+  },
+  { name: 'ready', default: false, allowed: '', doc: 'only say whether every shard has a leader' },
+  { name: 'metrics', default: false, allowed: '', doc: 'Prometheus text instead' },
+];
+
+const HELP: CommandHelp = {
+  usage: 'synod status [flags]',
+  summary: 'Prints what a running node knows: shards and leaders, watermarks, workers, links.',
+  examples: [
+    'synod status --wait 30',
+    'synod status --json | jq .shards',
+    'synod status --ready --url https://10.0.0.1:7201 --tls-ca ca.pem',
+  ],
+  flags: [...OWN_FLAGS, ...CLIENT_FLAGS],
+  exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY, EXIT_NO],
+};
+
+export async function runStatus(args: readonly string[]): Promise<number> {
+  const { values } = parseCall(HELP.flags, args);
+  if (values['help'] === true) {
+    console.log(commandHelp(HELP));
+    return EXIT_OK;
+  }
+  const client = clientOf(values);
+  const isJson = values['json'] === true;
+  const wait = values['wait'] as number | undefined;
+  if (wait !== undefined) await waitUntilReady(client, wait * MS_PER_S);
+  if (values['ready'] === true) return await tellReady(client, isJson);
+  if (values['metrics'] === true) {
+    process.stdout.write(await client.get('/metrics'));
+    return EXIT_OK;
+  }
+  const text = Buffer.from(await client.get('/status')).toString();
+  if (isJson) process.stdout.write(text);
+  else {
+    const status = JSON.parse(text) as ClusterStatus | NodeStatus;
+    console.log(`${await sentenceOf(client, status)}\n\n${statusTable(status)}`);
+  }
+  return EXIT_OK;
+}
+
+async function tellReady(client: HttpClient, isJson: boolean): Promise<number> {
+  const failure = await whyNotReady(client);
+  if (failure?.code === 'ERR_SYNOD_UNREACHABLE') throw failure;
+  if (isJson) console.log(JSON.stringify({ ready: failure === undefined }));
+  else console.log(failure === undefined ? 'ready' : failure.message);
+  return failure === undefined ? EXIT_OK : EXIT_NO;
+}
+
+/** Asks again until it is so; the last answer is the error where time is up. */
+async function waitUntilReady(client: HttpClient, waitMs: number): Promise<void> {
+  const progress = new Progress();
+  const deadline = performance.now() + waitMs;
+  try {
+    for (;;) {
+      const failure = await whyNotReady(client);
+      if (failure === undefined) return;
+      if (performance.now() > deadline) throw failure;
+      progress.tell(() => failure.message);
+      await new Promise((resolve) => {
+        setTimeout(resolve, POLL_MS);
+      });
+    }
+  } finally {
+    progress.end();
+  }
+}
+
+async function whyNotReady(client: HttpClient): Promise<SynodError | undefined> {
+  try {
+    await client.get('/readyz');
+    return undefined;
+  } catch (error) {
+    if (error instanceof SynodError && error.retryable) return error;
+    throw error;
+  }
+}

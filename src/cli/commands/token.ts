@@ -1,0 +1,64 @@
+/**
+ * `synod token`: a token for a client, and the line of the file `client.access` that lets it in. The file gets the digest alone.
+ *
+ *   synod token billing --role write --save billing.token >> access.yaml
+ */
+import { createHash, randomBytes } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import { ROLES } from '../../config/index.ts';
+import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
+import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
+import { anyText, FlagError, oneOf, parseCall } from '../args/flags.ts';
+
+const TOKEN_BYTES = 32;
+const OWNER_ONLY = 0o600;
+
+const HELP: CommandHelp = {
+  usage: 'synod token <name> [flags]',
+  summary: 'Makes a token, and prints the line that lets its owner in. The token itself is shown once, or saved.',
+  examples: ['synod token billing --role write --save billing.token >> access.yaml'],
+  flags: [
+    {
+      name: 'role',
+      default: 'read',
+      ...oneOf(ROLES),
+      doc: 'read: values and status; write: commands too; operate: everything',
+    },
+    { name: 'save', default: undefined, ...anyText('a path'), doc: 'file for the token, for its owner alone' },
+    JSON_FLAG,
+    HELP_FLAG,
+  ],
+  exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE],
+};
+
+/** Never over an old one, which somebody may still use. */
+function save(path: string, token: string): void {
+  try {
+    writeFileSync(path, `${token}\n`, { mode: OWNER_ONLY, flag: 'wx' });
+  } catch (error) {
+    throw new FlagError('--save', `${path} cannot be made (${(error as NodeJS.ErrnoException).code})`);
+  }
+}
+
+export async function runToken(args: readonly string[]): Promise<number> {
+  const { values, words } = parseCall(HELP.flags, args, ['name']);
+  if (values['help'] === true) {
+    console.log(commandHelp(HELP));
+    return EXIT_OK;
+  }
+  const name = words[0] as string;
+  if (!/^[A-Za-z][\w.-]{0,99}$/.test(name)) throw new FlagError('<name>', 'is letters, digits, dots and dashes');
+  const role = String(values['role']);
+  // The beginning lets scanners for secrets find one that got where it should not be.
+  const token = `synod_${randomBytes(TOKEN_BYTES).toString('base64url')}`;
+  const digest = `sha256:${createHash('sha256').update(token).digest('hex')}`;
+  const path = values['save'] as string | undefined;
+  if (path !== undefined) save(path, token);
+  if (values['json'] === true) {
+    console.log(JSON.stringify({ name, role, digest, ...(path === undefined ? { token } : { saved: path }) }));
+    return EXIT_OK;
+  }
+  console.log(`${name}: { role: ${role}, token: '${digest}' }`);
+  if (path === undefined) console.error(`The token, shown this once: ${token}`);
+  return EXIT_OK;
+}

@@ -1,0 +1,84 @@
+/** `synod top`: the dashboard in a terminal. It asks a node once a second, and judges it as the dashboard does. */
+import type { Monitor } from '../../server/monitor/monitor.ts';
+import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp } from '../args/client-flags.ts';
+import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
+import { type FlagSetting, parseCall } from '../args/flags.ts';
+import { monitorOf, viewOf } from '../output/node-view.ts';
+import { screenOf } from '../output/top-screen.ts';
+
+const LOOK_MS = 1000;
+const WIDTH_DEFAULT = 100;
+const HEIGHT_DEFAULT = 40;
+const HOME = '\x1b[H\x1b[J';
+const ALTERNATE_ON = '\x1b[?1049h\x1b[?25l';
+const ALTERNATE_OFF = '\x1b[?25h\x1b[?1049l';
+
+const OWN_FLAGS: readonly FlagSetting[] = [
+  { name: 'once', default: false, allowed: '', doc: 'print one screen and end; so it is where no terminal reads' },
+];
+
+const HELP: CommandHelp = {
+  usage: 'synod top [flags]',
+  summary: 'Shows a cluster live: does it serve, what may still fail, who leads what. Ctrl-C ends it.',
+  examples: ['synod top --url http://10.0.0.1:7201,http://10.0.0.2:7201'],
+  flags: [...OWN_FLAGS, ...CLIENT_FLAGS],
+  exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY],
+};
+
+export async function runTop(args: readonly string[]): Promise<number> {
+  const { values } = parseCall(HELP.flags, args);
+  if (values['help'] === true) {
+    console.log(commandHelp(HELP));
+    return EXIT_OK;
+  }
+  const client = clientOf(values);
+  let view = await viewOf(client);
+  const monitor = monitorOf(() => view);
+  const overview = monitor.look(Date.now());
+  if (values['json'] === true) console.log(JSON.stringify(overview));
+  else if (values['once'] === true || !process.stdout.isTTY) console.log(screen(monitor));
+  else {
+    await live(monitor, async () => {
+      view = await viewOf(client);
+    });
+  }
+  return EXIT_OK;
+}
+
+/** Draws until the user interrupts it; a node that does not answer is said on the last screen, and asked again. */
+async function live(monitor: Monitor, refresh: () => Promise<void>): Promise<void> {
+  const end = new AbortController();
+  process.once('SIGINT', () => end.abort());
+  process.once('SIGTERM', () => end.abort());
+  process.stdout.write(ALTERNATE_ON);
+  try {
+    while (!end.signal.aborted) {
+      process.stdout.write(HOME + screen(monitor));
+      await pause(end.signal);
+      const failure = await refresh().then(
+        () => undefined,
+        (error: unknown) => error,
+      );
+      if (failure === undefined) monitor.look(Date.now());
+      else process.stdout.write(`\nno news: ${String((failure as Error).message)}`);
+    }
+  } finally {
+    process.stdout.write(ALTERNATE_OFF);
+  }
+}
+
+function screen(monitor: Monitor): string {
+  const { columns = WIDTH_DEFAULT, rows = HEIGHT_DEFAULT, isTTY } = process.stdout;
+  if (monitor.overview === undefined) return '';
+  return screenOf(monitor.overview, monitor.past, { width: columns, height: rows - 1, hasColour: isTTY === true });
+}
+
+function pause(signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const timer = setTimeout(resolve, LOOK_MS);
+    signal.addEventListener('abort', () => {
+      clearTimeout(timer);
+      resolve();
+    });
+  });
+}

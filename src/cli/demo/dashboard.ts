@@ -1,0 +1,40 @@
+/**
+ * The dashboard of a demo: real commands, real faults. Its buttons end the workers of a replica, cut a link or hand a shard over, and the figure beside
+ * the sentence says how many acknowledged commands are missing: none, ever.
+ */
+import { watch } from '../../engine/start-monitor.ts';
+import type { Cluster } from '../../index.ts';
+import { observeCluster } from '../../server/monitor/observe.ts';
+import type { Order } from '../../server/monitor/overview.ts';
+import { watchFreeSpace } from '../../server/monitor/server.ts';
+
+/** What only the load knows, of the last second. */
+export interface LoadFigures {
+  inFlight: number;
+  p50: number | null;
+  p99: number | null;
+  lost: number;
+}
+
+const LISTEN = { host: '127.0.0.1', port: 0 };
+
+/** Resolves with the address of the page. It closes with the cluster. */
+export async function openDashboard(cluster: Cluster, figures: () => LoadFigures, directory: string): Promise<string> {
+  const free = watchFreeSpace(directory);
+  const unlinkedOf = (replica: number) => cluster.unlinkedOf(replica);
+  const observe = () => observeCluster(cluster.status(), { ...figures(), free: free() }, unlinkedOf);
+  const source = { cluster: 'demo', kind: 'replica', self: 0, canBreak: true, observe } as const;
+  await watch(cluster, LISTEN, source, { obey: (order) => obey(cluster, order) });
+  return cluster.monitor?.url ?? '';
+}
+
+type Breakable = Pick<Cluster, 'status' | 'terminateWorker' | 'transferLeadership' | 'setLink'>;
+
+export function obey(cluster: Breakable, order: Order): void {
+  if (order.kind === 'transfer') cluster.transferLeadership(order.shard, order.node);
+  else if (order.kind === 'cut' || order.kind === 'join')
+    cluster.setLink(order.node, order.other, order.kind === 'join');
+  else
+    for (const { replica, worker } of cluster.status().workers)
+      if (replica === order.node) cluster.terminateWorker(replica, worker);
+}

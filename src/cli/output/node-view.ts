@@ -1,0 +1,56 @@
+/** A running node as `synod top` and `synod status` judge it: by what its monitor saw, or by its status where it has none. */
+
+import type { ClusterStatus, NodeStatus } from '../../api/status.ts';
+import { SynodError } from '../../base/errors.ts';
+import type { HttpClient } from '../../client/http/http-client.ts';
+import { Monitor, type Observation } from '../../server/monitor/monitor.ts';
+import { observeOverview, observeStatus } from '../../server/monitor/observe.ts';
+import type { Overview } from '../../server/monitor/overview.ts';
+
+export interface NodeView {
+  kind: Overview['kind'];
+  self: number;
+  /** False while it may be starting: then it is no fault that nobody leads. */
+  hasServed: boolean;
+  observation: Observation;
+}
+
+export async function viewOf(client: HttpClient): Promise<NodeView> {
+  const overview = await overviewOf(client);
+  if (overview === undefined) return viewOfStatus(await jsonOf<ClusterStatus | NodeStatus>(client, '/status'));
+  const { kind, self, level } = overview;
+  return { kind, self, hasServed: level !== 'wait', observation: observeOverview(overview) };
+}
+
+/** A monitor that looks at what `view` gives. */
+export function monitorOf(view: () => NodeView): Monitor {
+  const { kind, self, hasServed } = view();
+  const started = hasServed ? { startedAt: 0 } : {};
+  return new Monitor({ cluster: '', kind, self, canBreak: false, ...started, observe: () => view().observation });
+}
+
+/** The sentence that the dashboard begins with. */
+export async function sentenceOf(client: HttpClient, status: ClusterStatus | NodeStatus): Promise<string> {
+  const { title, text } = (await overviewOf(client)) ?? monitorOf(() => viewOfStatus(status)).look(Date.now());
+  return `${title}. ${text}`;
+}
+
+export async function jsonOf<Content>(client: HttpClient, path: string): Promise<Content> {
+  return JSON.parse(Buffer.from(await client.get(path)).toString()) as Content;
+}
+
+function viewOfStatus(status: ClusterStatus | NodeStatus): NodeView {
+  const parts = 'id' in status ? status.shards : status.shards.flatMap(({ replicas }) => replicas);
+  const hasServed = parts.some(({ commitWatermark }) => commitWatermark > 0);
+  return { kind: 'id' in status ? 'node' : 'replica', self: 0, hasServed, observation: observeStatus(status) };
+}
+
+/** Undefined where the node has no monitor, or is of a version that knows no such path. */
+async function overviewOf(client: HttpClient): Promise<Overview | undefined> {
+  try {
+    return await jsonOf<Overview>(client, '/overview');
+  } catch (error) {
+    if (error instanceof SynodError && error.code === 'ERR_SYNOD_CONFIG') return undefined;
+    throw error;
+  }
+}

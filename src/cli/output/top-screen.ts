@@ -1,0 +1,94 @@
+/** One screen of `synod top`: the sentence, what is wrong, the last minutes, who leads what. Text in, text out. */
+import { STAGE_NAMES } from '../../api/status.ts';
+import type { MemberOverview, Overview, PastOverview } from '../../server/monitor/overview.ts';
+
+const SIGNS = { ok: '✓', wait: '…', warn: '!', bad: '✕' };
+const BARS = '▁▂▃▄▅▆▇█';
+const NAME_WIDTH = 14;
+const FIGURES_WIDTH = 38;
+/** Colours of the 16 that every terminal has. */
+const INK = { ok: 36, wait: 90, warn: 33, bad: 31 } as const;
+
+export interface ScreenOptions {
+  width: number;
+  height: number;
+  hasColour: boolean;
+}
+
+export function screenOf(now: Overview, past: PastOverview, { width, height, hasColour }: ScreenOptions): string {
+  const paint = (level: keyof typeof INK, text: string): string =>
+    hasColour ? `\x1b[${INK[level]}m${text}\x1b[0m` : text;
+  const cut = (text: string): string => (text.length > width ? `${text.slice(0, Math.max(0, width - 1))}…` : text);
+  const plotWidth = Math.max(0, width - NAME_WIDTH - 12);
+  const lines = [
+    paint(now.level, cut(`${SIGNS[now.level]} ${now.title}`)),
+    cut(`  ${now.text}`),
+    '',
+    ...now.problems.flatMap(({ level, what, why, where, command }) => [
+      paint(level, cut(`  ${what}: ${why}`)),
+      cut(`    ${where}: ${command}`),
+    ]),
+    cut(`${'commands/s'.padEnd(NAME_WIDTH)}${String(now.rate).padStart(10)}  ${barsOf(past.rate, plotWidth)}`),
+    cut(`${'latency ms'.padEnd(NAME_WIDTH)}${figuresOf({ p50: now.p50, p99: now.p99 })}`),
+    ...stagesOf(now).map(cut),
+    '',
+    cut(`${'node'.padEnd(NAME_WIDTH)}${FIGURE_NAMES}  shards that it leads`),
+    ...now.nodes.map((node, index) => cut(rowOf(node, index, now, width))),
+    '',
+    ...now.events
+      .toReversed()
+      .map(({ at, text }) => cut(`  ${new Date(at).toISOString().slice(11, 19)}  ${clean(text)}`)),
+  ];
+  return lines.slice(0, Math.max(1, height)).join('\n');
+}
+
+/** The medians of the stages of a command, where some were timed. */
+function stagesOf({ stages }: Pick<Overview, 'stages'>): string[] {
+  if (stages === null) return [];
+  const medians = Object.fromEntries(stages.map(([median], stage) => [STAGE_NAMES[stage], median]));
+  return [`${'of that'.padEnd(NAME_WIDTH)}${figuresOf(medians)}`];
+}
+
+function figuresOf(milliseconds: Readonly<Record<string, number | null>>): string {
+  return Object.entries(milliseconds)
+    .map(([name, ms]) => `${name} ${ms === null ? '–' : ms.toFixed(ms < 10 ? 2 : 0)}`)
+    .join('  ');
+}
+
+const FIGURE_NAMES = ['state', 'leads', 'behind', 'flush ms', 'log'].map((name) => name.padStart(7)).join(' ');
+
+function rowOf(node: MemberOverview, index: number, { leaders }: Overview, width: number): string {
+  const own = index.toString(36);
+  const leads = Array.from(leaders).filter((letter) => letter === own).length;
+  const flush = node.flushMs === null ? '–' : node.flushMs.toFixed(1);
+  const figures = [node.state, leads, node.behind ?? '–', flush, node.isHeard ? node.log : '–']
+    .map((value) => String(value).padStart(7))
+    .join(' ');
+  const room = Math.max(0, width - NAME_WIDTH - FIGURES_WIDTH - 4);
+  return `${clean(node.name)
+    .slice(0, NAME_WIDTH - 1)
+    .padEnd(NAME_WIDTH)}${figures}  ${mapOf(leaders, own, room)}`;
+}
+
+/** A cell per shard, or per several neighbours: full where all are led here, half where some are. */
+function mapOf(leaders: string, own: string, room: number): string {
+  const size = Math.max(1, Math.ceil(leaders.length / Math.max(1, room)));
+  let map = '';
+  for (let from = 0; from < leaders.length && room > 0; from += size) {
+    const group = leaders.slice(from, from + size);
+    const led = Array.from(group).filter((letter) => letter === own).length;
+    map += led === group.length ? '█' : led > 0 ? '▒' : group.includes('-') ? '✕' : '·';
+  }
+  return map;
+}
+
+function barsOf(values: readonly (number | null)[], width: number): string {
+  const shown = width === 0 ? [] : values.slice(-width);
+  const top = Math.max(1, ...shown.map((value) => value ?? 0));
+  return shown.map((value) => (value === null ? ' ' : BARS[Math.min(7, Math.floor((value / top) * 8))])).join('');
+}
+
+/** Names come from other machines: none of them may steer the terminal. */
+function clean(text: string): string {
+  return text.replace(/\p{Cc}/gu, '');
+}

@@ -1,0 +1,39 @@
+/** Resolves when `parties` processes wait at the same time. It opens once: the next round has another name. */
+import { SynodError } from '../../base/errors.ts';
+import { checkNames, HOLD } from '../store/check-options.ts';
+import type { Host } from '../store/kv-calls.ts';
+import type { HoldOptions } from '../store/types.ts';
+import { aborted, recipeStore, ttlOf } from './namespace.ts';
+import { stand } from './wait-queue.ts';
+
+/** That it is open is known so long to those who come late. */
+const OPEN_MS = 86_400_000;
+const OPEN = 'open';
+
+export async function barrier(
+  host: Host,
+  name: string,
+  options: Partial<HoldOptions> & { parties: number },
+): Promise<void> {
+  checkNames(options, { parties: true, ...HOLD });
+  const { parties, signal } = options;
+  if (!Number.isSafeInteger(parties) || parties < 1)
+    throw new SynodError('ERR_SYNOD_CONFIG', `parties is a whole number from 1 on, not ${parties}.`);
+  const line = recipeStore<string>(host, 'barrier', name);
+  const { store } = line;
+  const ttlMs = ttlOf(options);
+  while (!signal?.aborted) {
+    await using party = await stand(line, name, { key: `party/${crypto.randomUUID()}`, value: '' }, { ttlMs, signal });
+    const isOver = AbortSignal.any([party.signal, ...(signal === undefined ? [] : [signal])]);
+    const present = new Set<string>();
+    for await (const change of store.watch('', { initial: true, signal: isOver })) {
+      if (change.type === 'reset') present.clear();
+      if (change.type === 'delete') present.delete(change.key);
+      if (change.type === 'put' && change.key === OPEN) return;
+      if (change.type === 'put') present.add(change.key);
+      // Whoever sees all of them opens it for all: some may leave before others have looked.
+      if (present.size >= parties) await store.put(OPEN, '', { ttlMs: OPEN_MS });
+    }
+  }
+  throw aborted(signal as AbortSignal);
+}

@@ -1,0 +1,71 @@
+/** The application's own leader, which has nothing to do with those of the shards. */
+import type { ReadOptions } from '../../api/options.ts';
+import { checkNames, HOLD } from '../store/check-options.ts';
+import type { Host } from '../store/kv-calls.ts';
+import type { HoldOptions, Lock } from '../store/types.ts';
+import { type RecipeStore, recipeStore } from './namespace.ts';
+import { enter, type Place } from './wait-queue.ts';
+
+export interface Election {
+  /** Waits until this process leads; `value` tells the others where it is to be found. */
+  campaign(value?: string, options?: { signal?: AbortSignal }): Promise<Lock>;
+  leader(options?: ReadOptions): Promise<Leader | undefined>;
+  /** The leader as of now, then each change; undefined while there is none. */
+  watch(options?: { signal?: AbortSignal }): AsyncIterable<Leader | undefined>;
+}
+
+export interface Leader {
+  value: string;
+  token: number;
+}
+
+const SIGNAL = { signal: true } as const;
+
+export function election(host: Host, name: string, options: Partial<HoldOptions> = {}): Election {
+  checkNames(options, HOLD);
+  const line = recipeStore<Place>(host, 'election', name);
+  return {
+    async campaign(value = '', waiting = {}) {
+      checkNames(waiting, SIGNAL);
+      const signals = [options.signal, waiting.signal].filter((one) => one !== undefined);
+      const any = signals.length === 0 ? {} : { signal: AbortSignal.any(signals) };
+      return (await enter(line, name, { mode: 'exclusive', value }, { ...options, ...any })) as Lock;
+    },
+    async leader(reading) {
+      const entries = await line.store.list('', reading).toArray();
+      return firstOf(entries.map(({ value, revision }) => ({ value: value.value ?? '', token: revision })));
+    },
+    watch(watching = {}) {
+      checkNames(watching, SIGNAL);
+      return leaders(line, watching);
+    },
+  };
+}
+
+function firstOf(leaders: Iterable<Leader>): Leader | undefined {
+  let first: Leader | undefined;
+  for (const leader of leaders) if (first === undefined || leader.token < first.token) first = leader;
+  return first;
+}
+
+async function* leaders(
+  line: RecipeStore<Place>,
+  { signal }: { signal?: AbortSignal },
+): AsyncGenerator<Leader | undefined> {
+  const all = new Map<string, Leader>();
+  let told: number | undefined;
+  let isListed = false;
+  for await (const change of line.store.watch('', { initial: true, ...(signal === undefined ? {} : { signal }) })) {
+    if (change.type === 'reset') {
+      all.clear();
+      isListed = false;
+    } else if (change.type === 'ready') isListed = true;
+    else if (change.type === 'put') all.set(change.key, { value: change.value.value ?? '', token: change.revision });
+    else all.delete(change.key);
+    const leader = firstOf(all.values());
+    const token = leader?.token ?? 0;
+    if (!isListed || token === told) continue;
+    told = token;
+    yield leader;
+  }
+}

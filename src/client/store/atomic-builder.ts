@@ -1,0 +1,112 @@
+/** Several operations of a typed store as one command: `store.atomic().check(…).put(…).commit()`. */
+import { SynodError } from '../../base/errors.ts';
+import type { ItemResult } from '../../machine/kv/protocol/decode.ts';
+import { type Item, item } from '../../machine/kv/protocol/encode.ts';
+import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_OK } from '../../machine/kv/protocol/single-key.ts';
+import { COMMIT, checkNames, PART } from './check-options.ts';
+import type { StoreContext } from './context.ts';
+import type { AnyKey } from './keyspace.ts';
+import { attach, checkOf, checkTtl, notANumber, putOf, sameShard } from './operations.ts';
+import type { Expected, GuardOptions, Lease, Named, PutOptions } from './types.ts';
+
+interface Operation {
+  key: AnyKey;
+  item: Item;
+  /** What the operation gives to the results, where it gives something. */
+  read?: (result: ItemResult) => unknown;
+  lease?: Lease | undefined;
+}
+
+const decoder = new TextDecoder();
+
+export class AtomicChain {
+  readonly #store: StoreContext;
+  readonly #checks: Operation[] = [];
+  readonly #operations: Operation[] = [];
+  #others: Operation[] = [];
+
+  constructor(store: StoreContext) {
+    this.#store = store;
+  }
+
+  check(key: AnyKey, expected: Expected<unknown>): this {
+    this.#checks.push({ key, item: checkOf(this.#store, key, expected) });
+    return this;
+  }
+
+  get(key: AnyKey): this {
+    const read = ({ status, value, revision }: ItemResult): unknown =>
+      status === KV_OK ? { value: this.#store.codecOf(key).decode(value), revision } : undefined;
+    return this.#add({ key, item: item.get(this.#store.keys.encode(key)), read });
+  }
+
+  put(key: AnyKey, value: unknown, options: Pick<PutOptions, 'ttlMs' | 'lease'> = {}): this {
+    checkNames(options, PART);
+    return this.#add({ key, item: putOf(this.#store, key, value, options), lease: options.lease });
+  }
+
+  delete(key: AnyKey): this {
+    return this.#add({ key, item: item.delete(this.#store.keys.encode(key)) });
+  }
+
+  increment(key: AnyKey, by = 1, options: { ttlMs?: number } = {}): this {
+    checkNames(options, { ttlMs: true });
+    const name = this.#store.keys.encode(key);
+    // All numbers are judged before anything is written, so none may become something else on the way.
+    if (this.#operations.some((other) => other.read === undefined && Buffer.compare(other.item.key, name) === 0))
+      throw new SynodError(
+        'ERR_SYNOD_CONFIG',
+        `'${String(key)}' is written and added to in one command: do one of both.`,
+      );
+    const read = ({ value }: ItemResult): number => Number(decoder.decode(value));
+    return this.#add({ key, item: item.increment(name, by, checkTtl(options.ttlMs)), read });
+  }
+
+  #add(operation: Operation): this {
+    this.#operations.push(operation);
+    return this;
+  }
+
+  else(branch: (operations: AtomicChain) => unknown): this {
+    const other = new AtomicChain(this.#store);
+    branch(other);
+    this.#others = other.#operations;
+    return this;
+  }
+
+  async commit(options?: GuardOptions & Named): Promise<unknown> {
+    checkNames(options, COMMIT);
+    const all = [...this.#checks, ...this.#operations, ...this.#others];
+    const routes = all.map(({ key }) => this.#store.keys.route(key));
+    const route = routes[0];
+    if (route === undefined)
+      throw new SynodError('ERR_SYNOD_CONFIG', 'A command has an operation or a check at least.');
+    const routing = await this.#store.calls.host.routing;
+    for (const other of routes) sameShard(routing, route, other);
+    if (options?.held !== undefined && this.#others.length > 0)
+      throw new SynodError(
+        'ERR_SYNOD_CONFIG',
+        'A command that a lock guards has no `else`: it would be done without the lock.',
+      );
+    const itemsOf = (operations: readonly Operation[]): Item[] => operations.map((operation) => operation.item);
+    const items = {
+      checks: itemsOf(this.#checks),
+      operations: itemsOf(this.#operations),
+      others: itemsOf(this.#others),
+    };
+    const { status, revision, failed, results } = await this.#store.guarded(route, items, options);
+    if (status === KV_NOT_A_NUMBER)
+      throw notANumber(
+        all
+          .filter(({ read }) => read)
+          .map(({ key }) => String(key))
+          .join("', '"),
+      );
+    const done = status === KV_CONFLICT ? this.#others : this.#operations;
+    for (const { key, lease } of done)
+      attach(lease, { route: this.#store.keys.route(key), key: this.#store.keys.encode(key), revision });
+    const values = done.flatMap(({ read }, i) => (read === undefined ? [] : [read(results[i] as ItemResult)]));
+    if (status === KV_OK) return { ok: true, revision, results: values };
+    return { ok: false, failed: failed.map((i) => this.#checks[i]?.key), results: values };
+  }
+}

@@ -1,0 +1,194 @@
+/**
+ * The next changes of a shard behind a place in its history. All watchers of a process that stand at one place share the question, so that ten thousand
+ * of them ask as often as one.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import { shardOf } from '../../api/routing.ts';
+import { SynodError } from '../../base/errors.ts';
+import type { HistoryAnswer } from '../../machine/kv/protocol/decode.ts';
+import { KV_NOT_FOUND, KV_OK } from '../../machine/kv/protocol/single-key.ts';
+import { type ByteHost, KvCalls } from './kv-calls.ts';
+
+/** Behind this revision, without the first `skip` changes of the next one. */
+export interface Place {
+  after: number;
+  skip: number;
+}
+
+/** Pauses between questions while nothing happens. */
+const PAUSE_MS_MIN = 2;
+const PAUSE_MS_MAX = 20;
+/** While no replica answers. */
+const RETRY_MS = 100;
+const QUESTION_MS = 2000;
+/** Without a reason of its own each abort would make an error, and its stack. */
+const NOBODY = 'nobody listens';
+const LATER_THAN_ALL = Number.MAX_SAFE_INTEGER;
+
+/** Told once: the answer, or why there is none. Whoever waits for the promise needs neither. */
+export interface Listener {
+  hear?(answer: HistoryAnswer | undefined, error?: unknown): void;
+}
+
+/** What several ask together. Ten thousand that listen cost a call each, without a promise of their own. */
+export class Question {
+  readonly answer: Promise<HistoryAnswer>;
+  readonly #listeners = new Set<Listener>();
+  readonly #forget: (question: Question) => void;
+  /** Aborted once nobody listens. */
+  readonly #end = new AbortController();
+
+  constructor(
+    first: Listener,
+    ask: (question: Question) => Promise<HistoryAnswer>,
+    forget: (question: Question) => void,
+  ) {
+    this.#forget = forget;
+    this.#listeners.add(first);
+    this.answer = ask(this).finally(() => forget(this));
+    // Whoever has left hears no error either.
+    this.answer.then(
+      (answer) => this.#tell(answer),
+      (error) => this.#tell(undefined, error),
+    );
+  }
+
+  get isOver(): boolean {
+    return this.#listeners.size === 0;
+  }
+
+  get signal(): AbortSignal {
+    return this.#end.signal;
+  }
+
+  join(listener: Listener): void {
+    this.#listeners.add(listener);
+  }
+
+  leave(listener: Listener): void {
+    if (!this.#listeners.delete(listener) || !this.isOver) return;
+    // It ends now, so whoever comes later asks anew.
+    this.#forget(this);
+    this.#end.abort(NOBODY);
+  }
+
+  #tell(answer: HistoryAnswer | undefined, error?: unknown): void {
+    for (const listener of this.#listeners) listener.hear?.(answer, error);
+  }
+}
+
+export class Feeds {
+  static readonly #all = new WeakMap<ByteHost, Feeds>();
+  readonly #calls: KvCalls;
+  readonly #questions = new Map<string, Question>();
+
+  private constructor(host: ByteHost) {
+    this.#calls = KvCalls.of(host);
+  }
+
+  static of(host: ByteHost): Feeds {
+    const feeds = Feeds.#all.get(host) ?? new Feeds(host);
+    Feeds.#all.set(host, feeds);
+    return feeds;
+  }
+
+  /**
+   * Answered when there are changes, when history there is gone, or when the shard has moved on without any change behind the place. Whoever listens no
+   * longer leaves; nobody is asked for nobody.
+   */
+  next(route: string, place: Place, listener: Listener): Question {
+    const name = `${route}\0${place.after}\0${place.skip}`;
+    return this.#join(name, listener, (question) => this.#ask(route, place, question));
+  }
+
+  /** Answered with where the shard stands now, which all that begin in the same moment ask together. */
+  now(route: string, listener: Listener): Question {
+    return this.#join(route, listener, async (question) => {
+      await undefined;
+      // Who comes later may have written meanwhile.
+      this.#forget(route, question);
+      return patiently(
+        () => this.#calls.history(route, LATER_THAN_ALL, 0),
+        () => question.isOver,
+      );
+    });
+  }
+
+  #join(name: string, listener: Listener, ask: (question: Question) => Promise<HistoryAnswer>): Question {
+    const asked = this.#questions.get(name);
+    if (asked !== undefined) {
+      asked.join(listener);
+      return asked;
+    }
+    const question = new Question(listener, ask, (own) => this.#forget(name, own));
+    this.#questions.set(name, question);
+    return question;
+  }
+
+  #forget(name: string, question: Question): void {
+    if (this.#questions.get(name) === question) this.#questions.delete(name);
+  }
+
+  async #ask(route: string, { after, skip }: Place, question: Question): Promise<HistoryAnswer> {
+    const isOver = (): boolean => question.isOver;
+    const { host } = this.#calls;
+    for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
+      // What one replica has applied is chosen; one that is behind has nothing new, and is asked again.
+      const options = { consistency: 'stale', timeout: QUESTION_MS } as const;
+      const answer = await patiently(() => this.#calls.history(route, after, skip, options), isOver);
+      if (answer.status !== KV_OK || answer.changes.length > 0 || answer.revision > after) return answer;
+      if (answer.revision < after && (await this.#isAhead(route, after, isOver)))
+        return { ...answer, status: KV_NOT_FOUND };
+      if (host.moved === undefined) await pause(pauseMs);
+      else await host.moved(shardOf(route, await host.routing), after, question.signal);
+      if (isOver()) throw new SynodError('ERR_SYNOD_ABORTED', 'Nobody listens any more.');
+    }
+  }
+
+  /** The place is none of this shard: it was saved in another cluster, or in one that was not kept. */
+  async #isAhead(route: string, after: number, isOver: () => boolean): Promise<boolean> {
+    const { revision } = await patiently(() => this.#calls.history(route, LATER_THAN_ALL, 0), isOver);
+    return revision < after;
+  }
+}
+
+/** Asks again where no replica answers for a while, until nobody wants to know. */
+export async function patiently<Answer>(ask: () => Promise<Answer>, isOver: () => boolean): Promise<Answer> {
+  for (;;) {
+    try {
+      return await ask();
+    } catch (error) {
+      if (!isPassing(error) || isOver()) throw error;
+      await pause(RETRY_MS);
+    }
+  }
+}
+
+/** A question changes nothing: whatever became of it, it can be asked again. */
+function isPassing(error: unknown): boolean {
+  return error instanceof SynodError && (error.retryable || error.code === 'ERR_SYNOD_OUTCOME_UNKNOWN');
+}
+
+export const BEGIN = 'begin';
+
+/** The place of a watch in all its shards as a short text, to be saved and gone on from: `0:120.0,1:33.2`. */
+export function writeCursor(places: ReadonlyMap<number, Place>): string {
+  return [...places].map(([shard, { after, skip }]) => `${shard}:${after}.${skip}`).join(',');
+}
+
+/** Places of these shards; undefined where the cursor says to begin. Throws for what is no cursor of them. */
+export function readCursor(cursor: string, shards: readonly number[]): Map<number, Place> | undefined {
+  if (cursor === BEGIN) return undefined;
+  const places = new Map<number, Place>();
+  for (const part of cursor.split(',')) {
+    const numbers = /^(\d{1,4}):(\d{1,16})\.(\d{1,9})$/.exec(part)?.slice(1).map(Number);
+    if (numbers === undefined) break;
+    const [shard, after, skip] = numbers as [number, number, number];
+    places.set(shard, { after, skip });
+  }
+  if (places.size === shards.length && shards.every((shard) => places.has(shard))) return places;
+  throw new SynodError(
+    'ERR_SYNOD_CONFIG',
+    `'${cursor}' is no cursor of a watch of these keys: give the one that such a watch had, or none.`,
+  );
+}

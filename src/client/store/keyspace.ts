@@ -1,0 +1,173 @@
+/**
+ * The keys of one store: what program and machine call them, in which shard each lies, and ranges of them.
+ *
+ *   program    'ann'                     machine    '{acme}:ann' as bytes                 shard by    '{acme}:ann'
+ *
+ * Keys of recipes begin with a byte that no text begins with, so that stores of texts never meet them; ranges of bytes leave them out.
+ */
+
+import { type Routing, tagOf } from '../../api/routing.ts';
+import { SynodError } from '../../base/errors.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { encodeUtf8 } from '../../base/utf8.ts';
+import type { Keys } from './types.ts';
+
+export type AnyKey = string | Uint8Array;
+
+/** Keys in [from, to); `to` empty: to the last one. */
+export interface KeyRange {
+  from: Uint8Array;
+  to: Uint8Array;
+}
+
+export interface Keyspace {
+  /** By what the shard of a key is found. */
+  route(key: AnyKey): string;
+  encode(key: AnyKey): Uint8Array;
+  /** The machine's key as a text, which a command checks and takes without a copy between; undefined where `encode` must be asked. */
+  asText?(key: AnyKey): string | undefined;
+  decode(key: Uint8Array): AnyKey;
+  /** What the program calls a key whose bytes say this; absent where they are no text. */
+  ofText?(key: string): string;
+  /** The ranges of the machine's keys that `keys` means. */
+  ranges(keys: Keys<AnyKey>): KeyRange[];
+  /** By what the shard of all of them is found, where they surely have one. */
+  onlyRoute(keys: Keys<AnyKey>, routing: Routing): string | undefined;
+}
+
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+const NOTHING = new Uint8Array();
+/** The first byte of no text in UTF-8. */
+const BEHIND_TEXTS = Uint8Array.of(0xff);
+/** How all keys of recipes begin. */
+export const RECIPES = Uint8Array.of(0xff, ...encodeUtf8('synod'), 0);
+/** Characters of a route at most: each may take several bytes of a key. */
+const ROUTE_CHARACTERS = KEY_BYTES_MAX / 4;
+const HALF_PAIR = /\p{Surrogate}/u;
+const ENDS = ['key', 'from', 'to'];
+
+/** The first key behind all that begin so; empty where there is none. */
+function behind(prefix: Uint8Array): Uint8Array {
+  const last = prefix.findLastIndex((byte) => byte < 0xff);
+  if (last < 0) return NOTHING;
+  const next = prefix.slice(0, last + 1);
+  next[last] = next[last] + 1;
+  return next;
+}
+
+/** Also of what a query names, so that no machine has to refuse it. */
+function checked(key: Uint8Array): Uint8Array {
+  if (key.length > 0 && key.length <= KEY_BYTES_MAX) return key;
+  throw new SynodError('ERR_SYNOD_KEY', `A key has 1 to ${KEY_BYTES_MAX} bytes; this one has ${key.length}.`);
+}
+
+/** Whoever clears the keys of a misspelt range would clear all. */
+export function checkKeys(keys: Keys<AnyKey>): void {
+  if (typeof keys === 'string' || keys instanceof Uint8Array) return;
+  const isRange = typeof keys === 'object' && keys !== null && Object.keys(keys).every((name) => ENDS.includes(name));
+  if (isRange) return;
+  throw new SynodError('ERR_SYNOD_KEY', "Keys are a prefix ('' for all), { key } or { from, to }.");
+}
+
+const concat = (...parts: Uint8Array[]): Uint8Array => new Uint8Array(Buffer.concat(parts));
+const isBefore = (key: Uint8Array, to: Uint8Array): boolean => to.length === 0 || Buffer.compare(key, to) < 0;
+
+/** True where a range has the key. */
+export function contains(ranges: readonly KeyRange[], key: Uint8Array): boolean {
+  return ranges.some(({ from, to }) => Buffer.compare(key, from) >= 0 && isBefore(key, to));
+}
+
+/** Cuts the keys of recipes out of a range. */
+function withoutRecipes({ from, to }: KeyRange): KeyRange[] {
+  const end = behind(RECIPES);
+  const before = { from, to: isBefore(RECIPES, to) ? RECIPES : to };
+  const later = { from: Buffer.compare(from, end) < 0 ? end : from, to };
+  return [before, later].filter((range) => isBefore(range.from, range.to));
+}
+
+/** `inside` is what stands before every key: the machine's bytes of it. */
+function rangeOf(keys: Keys<AnyKey>, inside: Uint8Array, encode: (key: AnyKey) => Uint8Array): KeyRange {
+  if (typeof keys === 'string' || keys instanceof Uint8Array) {
+    const from = keys.length === 0 ? inside : encode(keys);
+    return { from, to: behind(from) };
+  }
+  if ('key' in keys) {
+    const from = encode(keys.key);
+    return { from, to: concat(from, Uint8Array.of(0)) };
+  }
+  const { from, to } = keys as { from?: AnyKey; to?: AnyKey };
+  return {
+    from: from === undefined || from.length === 0 ? inside : encode(from),
+    to: to === undefined || to.length === 0 ? behind(inside) : encode(to),
+  };
+}
+
+/** Keys are texts, behind a prefix that is not seen. */
+export function textKeys(prefix: string): Keyspace {
+  const isWhole = !HALF_PAIR.test(prefix);
+  const inside = encodeUtf8(prefix);
+  const encode = (key: AnyKey): Uint8Array => {
+    if (typeof key !== 'string')
+      throw new SynodError('ERR_SYNOD_KEY', `A key of this store is a string, not ${typeof key}.`);
+    // Halves of a pair all become one character in UTF-8: different keys would be one.
+    if (HALF_PAIR.test(key))
+      throw new SynodError('ERR_SYNOD_KEY', 'A key is whole Unicode: no half of a surrogate pair.');
+    return checked(encodeUtf8(prefix + key));
+  };
+  return {
+    route: (key) => prefix + key,
+    encode,
+    asText: (key) => (isWhole && typeof key === 'string' ? prefix + key : undefined),
+    decode: (key) => decoder.decode(key).slice(prefix.length),
+    ofText: (key) => (prefix === '' ? key : key.slice(prefix.length)),
+    ranges(keys) {
+      const { from, to } = rangeOf(keys, inside, encode);
+      return [{ from, to: to.length === 0 ? BEHIND_TEXTS : to }];
+    },
+    onlyRoute(keys, { byTag }) {
+      if (typeof keys === 'object' && 'key' in keys) return prefix + keys.key;
+      const start = typeof keys === 'string' ? prefix + keys : prefix;
+      return byTag && tagOf(start) !== start ? start : undefined;
+    },
+  };
+}
+
+/** Keys are bytes of any kind; one that is a text lies where that text does. */
+export function byteKeys(prefix: string): Keyspace {
+  const inside = encodeUtf8(prefix);
+  const encode = (key: AnyKey): Uint8Array => {
+    if (!(key instanceof Uint8Array)) throw new SynodError('ERR_SYNOD_KEY', 'A key of this store is a Uint8Array.');
+    return checked(concat(inside, key));
+  };
+  const route = (key: AnyKey): string => {
+    const all = encode(key);
+    try {
+      return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(all);
+    } catch {
+      return Buffer.from(all.subarray(0, ROUTE_CHARACTERS)).toString('latin1');
+    }
+  };
+  return {
+    route,
+    encode,
+    decode: (key) => key.slice(inside.length),
+    ranges: (keys) => withoutRecipes(rangeOf(keys, inside, encode)),
+    onlyRoute(keys, { byTag }) {
+      if (typeof keys === 'object' && 'key' in keys) return route(keys.key);
+      return byTag && tagOf(prefix) !== prefix ? prefix : undefined;
+    },
+  };
+}
+
+/** Keys of one recipe of one name: all in the shard of the key that has the name, unless each `isApart`. */
+export function recipeKeys(recipe: string, name: string, isApart = false): Keyspace {
+  const inside = concat(RECIPES, encodeUtf8(`${recipe}\0${name}\0`));
+  const encode = (key: AnyKey): Uint8Array => checked(concat(inside, encodeUtf8(key as string)));
+  return {
+    route: (key) => (isApart ? `${name}/${key}`.slice(0, ROUTE_CHARACTERS) : name),
+    encode,
+    decode: (key) => decoder.decode(key.subarray(inside.length)),
+    ranges: (keys) => [rangeOf(keys, inside, encode)],
+    onlyRoute: () => (isApart ? undefined : name),
+  };
+}

@@ -1,0 +1,234 @@
+/**
+ * What the typed store and the recipes ask of a handle, be it a cluster, a node or a client, and the calls of an upgraded kv machine on it. The
+ * first command to a shard of a cluster that was made by this version upgrades it; elsewhere the first call that needs the upgrade proposes it.
+ */
+import { createHash } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
+import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
+import { SynodError } from '../../base/errors.ts';
+import {
+  type AtomicAnswer,
+  type HistoryAnswer,
+  type RangeAnswer,
+  RangePage,
+  readAtomic,
+  readHistory,
+  readRange,
+} from '../../machine/kv/protocol/decode.ts';
+import {
+  encodeAtomic,
+  encodeHistory,
+  encodeOnce,
+  encodeRange,
+  encodeUpgrade,
+  type Item,
+} from '../../machine/kv/protocol/encode.ts';
+import { BESIDE_MARK_BYTES, besideMark, ONCE_ID_BYTES } from '../../machine/kv/protocol/layout.ts';
+import { KV_MALFORMED, KV_OK } from '../../machine/kv/protocol/single-key.ts';
+import { nameOfKvCall } from '../../machine/kv/protocol/trace-names.ts';
+
+export interface ByteHost {
+  propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
+  read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
+  /** A promise where it must be asked for first. */
+  readonly routing: Routing | Promise<Routing>;
+  /** Where each question is a request: resolves once a shard has moved on from a revision, or after a while. Who waits there need not ask again and again. */
+  moved?(shard: number, after: number, signal: AbortSignal): Promise<void>;
+}
+
+/** Of a command that takes effect once, however often it is sent under its id. */
+export interface NamedOptions extends ProposeOptions {
+  id?: string;
+}
+
+export interface AskedRange {
+  from: Uint8Array;
+  to: Uint8Array;
+  limit?: number;
+  flags?: number;
+}
+
+/** What stores and recipes work on: any handle, also one that speaks in the values of a machine of the user's own. */
+export type Host = ByteHost | { readonly inBytes: ByteHost };
+
+export { keysOfShards };
+
+/** A watch that has not begun by then finds no leader. */
+const BEGIN_MS = 1000;
+const MEET_MS = 1000;
+const MEET_RETRY_MS = 50;
+/** The reply to a command with an id is kept for a day. */
+const ID_KEPT_MS = 86_400_000;
+
+/** `route` is any key of the shard that is meant. One object serves a handle. */
+export class KvCalls {
+  static readonly #all = new WeakMap<ByteHost, KvCalls>();
+  readonly host: ByteHost;
+  /** Watches that are about to begin: what is written after their call comes after them. */
+  readonly #beginning = new Set<Promise<unknown>>();
+
+  /** While it is asked how the cluster routes. */
+  #opening: Promise<void> | undefined;
+  #isOpen = false;
+  /** Shards that this handle wrote nothing to, where every member surely knows the upgrade. */
+  #untouched: Set<number> | undefined;
+  #isBeside = false;
+
+  private constructor(host: ByteHost) {
+    this.host = host;
+    const { routing } = host;
+    if (routing instanceof Promise) {
+      // Each call asks again, until one is answered.
+      routing.catch(() => {});
+      return;
+    }
+    this.#open(routing);
+  }
+
+  /** Undefined where nothing needs to be waited for. */
+  #opened(): Promise<void> | undefined {
+    if (this.#isOpen) return undefined;
+    this.#opening ??= Promise.resolve(this.host.routing)
+      .then((routing) => this.#open(routing))
+      .finally(() => {
+        this.#opening = undefined;
+      });
+    return this.#opening;
+  }
+
+  #open(routing: Routing): void {
+    this.#isOpen = true;
+    this.#isBeside = routing.isKvBeside === true;
+    // A program that goes through nodes begins nothing: they have.
+    if (routing.byTag && this.host.moved === undefined) this.#untouched = new Set(keysOfShards(routing).keys());
+  }
+
+  static of(handle: Host): KvCalls {
+    const host = (handle as { inBytes?: ByteHost } | undefined)?.inBytes ?? (handle as ByteHost);
+    if (typeof host?.propose !== 'function')
+      throw new SynodError('ERR_SYNOD_CONFIG', 'A store or recipe works on a cluster, a node or a client.');
+    const calls = KvCalls.#all.get(host) ?? new KvCalls(host);
+    KvCalls.#all.set(host, calls);
+    return calls;
+  }
+
+  /** Writes of this handle wait until this is settled, for a moment at most: where nobody answers they have deadlines of their own. */
+  begins(watch: Promise<unknown>): void {
+    const settled: Promise<unknown> = Promise.race([watch.catch(() => {}), pause(BEGIN_MS, undefined, { ref: false })]);
+    this.#beginning.add(settled);
+    void settled.then(() => this.#beginning.delete(settled));
+  }
+
+  propose(route: string, command: Uint8Array, options?: NamedOptions): Promise<Uint8Array> {
+    const opened = this.#opened();
+    if (opened !== undefined) return opened.then(() => this.propose(route, command, options));
+    if (this.#untouched !== undefined) this.#touch(route, this.#untouched);
+    if (this.#beginning.size === 0) return this.#send(route, command, options);
+    return Promise.all(this.#beginning).then(() => this.#send(route, command, options));
+  }
+
+  #send(route: string, command: Uint8Array, options: NamedOptions | undefined): Promise<Uint8Array> {
+    if (options?.id === undefined) return this.host.propose(route, this.#marked(command), options);
+    const { id, ...calling } = options;
+    return this.host.propose(route, this.#marked(encodeOnce(idOf(route, id), ID_KEPT_MS, command)), calling);
+  }
+
+  read(route: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
+    const opened = this.#opened();
+    if (opened !== undefined) return opened.then(() => this.read(route, query, options));
+    return this.host.read(route, this.#marked(query), options);
+  }
+
+  #marked(payload: Uint8Array): Uint8Array {
+    if (!this.#isBeside) return payload;
+    const marked = new Uint8Array(BESIDE_MARK_BYTES + payload.length);
+    marked.set(besideMark());
+    marked.set(payload, BESIDE_MARK_BYTES);
+    return marked;
+  }
+
+  /** So history is known from the first change on. Commands of a handle keep their order: nobody waits. */
+  #touch(route: string, untouched: Set<number>): void {
+    if (!untouched.delete(shardOf(route, this.host.routing as Routing))) return;
+    if (untouched.size === 0) this.#untouched = undefined;
+    this.host.propose(route, this.#marked(encodeUpgrade())).catch(() => {});
+  }
+
+  async atomic(
+    route: string,
+    items: { checks?: readonly Item[]; operations: readonly Item[]; others?: readonly Item[] },
+    options?: NamedOptions,
+  ): Promise<AtomicAnswer> {
+    const command = encodeAtomic(items.checks ?? [], items.operations, items.others);
+    const propose = async (): Promise<AtomicAnswer> => readAtomic(await this.propose(route, command, options));
+    return this.#upgraded(route, propose);
+  }
+
+  /** A command that a machine knows only once it is upgraded. */
+  async proposeUpgraded(route: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+    const ask = async () => {
+      const reply = await this.propose(route, command, options);
+      return { status: reply[0], reply };
+    };
+    return (await this.#upgraded(route, ask)).reply;
+  }
+
+  range(route: string, range: AskedRange, options?: ReadOptions): Promise<RangeAnswer> {
+    const query = encodeRange(range.from, range.to, range.limit, range.flags);
+    return this.#upgraded(route, async () => readRange(await this.read(route, query, options)));
+  }
+
+  /** The same, to be read in place. */
+  page(route: string, range: AskedRange, options?: ReadOptions): Promise<RangePage> {
+    const query = encodeRange(range.from, range.to, range.limit, range.flags);
+    return this.#upgraded(route, async () => new RangePage(await this.read(route, query, options)));
+  }
+
+  history(route: string, after: number, skip: number, options?: ReadOptions): Promise<HistoryAnswer> {
+    const query = encodeHistory(after, skip);
+    return this.#upgraded(route, async () => readHistory(await this.read(route, query, options)));
+  }
+
+  async #upgraded<Answer extends { status: number }>(route: string, ask: () => Promise<Answer>): Promise<Answer> {
+    const answer = await ask();
+    if (answer.status !== KV_MALFORMED) return answer;
+    const upgrade = readAtomic(await this.#upgrade(route));
+    const again = upgrade.status === KV_OK ? await ask() : answer;
+    if (again.status !== KV_MALFORMED) return again;
+    throw new SynodError('ERR_SYNOD_CONFIG', 'The machine of this cluster is not `kv`, or takes no such command.');
+  }
+
+  /** The query of a program over HTTP, as it came. Where that needs the upgrade it is brought here: the program may have no right to write. */
+  async readFor(route: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
+    const reply = await this.host.read(route, query, options);
+    if (reply[0] !== KV_MALFORMED) return reply;
+    await this.#opened();
+    const name = nameOfKvCall(query, this.#isBeside);
+    if (name !== 'list' && name !== 'watch') return reply;
+    try {
+      await this.#upgrade(route);
+    } catch {
+      return reply;
+    }
+    return this.host.read(route, query, options);
+  }
+
+  /** A node that has just started hears from the others within moments that they know the upgrade. */
+  async #upgrade(route: string): Promise<Uint8Array> {
+    const deadline = performance.now() + MEET_MS;
+    for (;;) {
+      try {
+        return await this.host.propose(route, this.#marked(encodeUpgrade()));
+      } catch (error) {
+        if ((error as SynodError).code !== 'ERR_SYNOD_UPGRADING' || performance.now() > deadline) throw error;
+        await pause(MEET_RETRY_MS);
+      }
+    }
+  }
+}
+
+/** Of the command on this key: the same text means another one elsewhere. */
+function idOf(route: string, id: string): Uint8Array {
+  return createHash('sha256').update(`${id}\0${route}`).digest().subarray(0, ONCE_ID_BYTES);
+}

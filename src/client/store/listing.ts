@@ -1,0 +1,217 @@
+/**
+ * Many keys of a store: pages of every shard that may have some, merged by key. A page is fetched when an entry of it is asked for.
+ *
+ *   shard 0   a d f │ …        ─▶ a b c d …
+ *   shard 1   b c g │ …
+ */
+
+import { text } from '../../api/codecs.ts';
+import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
+import type { RangePage } from '../../machine/kv/protocol/decode.ts';
+import { item } from '../../machine/kv/protocol/encode.ts';
+import { RANGE_COUNT, RANGE_REVERSE } from '../../machine/kv/protocol/layout.ts';
+import type { StoreContext } from './context.ts';
+import type { AnyKey, KeyRange } from './keyspace.ts';
+import { keysOfShards } from './kv-calls.ts';
+import type { KeyedEntry, Keys, ListOptions } from './types.ts';
+
+/** Asked of each shard where the caller says how many it wants. */
+const LIMIT_MAX = 2 ** 31 - 1;
+
+/** A key of each shard that may have some of the keys. */
+export async function routesOf(store: StoreContext, keys: Keys<AnyKey>): Promise<string[]> {
+  const routing = await store.calls.host.routing;
+  const only = store.keys.onlyRoute(keys, routing);
+  return only === undefined ? keysOfShards(routing) : [only];
+}
+
+/** The first key behind this one. */
+export const behindKey = (key: Uint8Array): Uint8Array => {
+  const next = new Uint8Array(key.length + 1);
+  next.set(key);
+  return next;
+};
+
+const later = (a: Uint8Array, b: Uint8Array): Uint8Array => (Buffer.compare(a, b) < 0 ? b : a);
+const earlier = (a: Uint8Array, b: Uint8Array): Uint8Array => (a.length > 0 && Buffer.compare(a, b) < 0 ? a : b);
+
+/** What is left of a range behind a key, in the direction of the list. */
+function rest({ from, to }: KeyRange, after: Uint8Array, isReverse: boolean): KeyRange {
+  return isReverse ? { from, to: earlier(to, after) } : { from: later(from, behindKey(after)), to };
+}
+
+const isEmpty = ({ from, to }: KeyRange): boolean => to.length > 0 && Buffer.compare(from, to) >= 0;
+
+/** Entries of one shard, page by page. */
+class Pages {
+  readonly #store: StoreContext;
+  readonly #route: string;
+  readonly #options: ListOptions<AnyKey>;
+  /** What is left, the range of the page at hand included. */
+  #ranges: readonly KeyRange[];
+  #page: RangePage | undefined;
+
+  constructor(store: StoreContext, route: string, ranges: readonly KeyRange[], options: ListOptions<AnyKey>) {
+    this.#store = store;
+    this.#route = route;
+    this.#ranges = ranges;
+    this.#options = options;
+  }
+
+  /** Its next entry must be fetched first. */
+  get isDue(): boolean {
+    return this.#page === undefined && this.#ranges.length > 0;
+  }
+
+  async fill(): Promise<void> {
+    while (this.isDue) await this.#fetch();
+  }
+
+  /** Stands at the next entry; undefined at the end. */
+  get head(): RangePage | undefined {
+    return this.#page;
+  }
+
+  take(): void {
+    const page = this.#page as RangePage;
+    if (page.isLast) this.#leave(page);
+    else page.next();
+  }
+
+  #leave(page: RangePage): void {
+    const [range, ...others] = this.#ranges as [KeyRange, ...KeyRange[]];
+    const { reverse = false } = this.#options;
+    this.#ranges = page.hasMore ? [rest(range, page.key, reverse), ...others] : others;
+    this.#page = undefined;
+  }
+
+  async #fetch(): Promise<void> {
+    const { limit = 0, reverse = false, after: _after, ...options } = this.#options;
+    const asked = {
+      ...(this.#ranges[0] as KeyRange),
+      limit: Math.min(limit, LIMIT_MAX),
+      flags: reverse ? RANGE_REVERSE : 0,
+    };
+    const page = await this.#store.calls.page(this.#route, asked, this.#store.reading(options));
+    if (page.isAtEnd) this.#ranges = this.#ranges.slice(1);
+    else this.#page = page;
+  }
+}
+
+/** The entries of all shards in one order. Only a page is waited for, not each entry. */
+class Merged {
+  readonly #store: StoreContext;
+  readonly #shards: readonly Pages[];
+  readonly #isReverse: boolean;
+
+  private constructor(store: StoreContext, shards: readonly Pages[], isReverse: boolean) {
+    this.#store = store;
+    this.#shards = shards;
+    this.#isReverse = isReverse;
+  }
+
+  static async open(store: StoreContext, wanted: Keys<AnyKey>, options: ListOptions<AnyKey>): Promise<Merged> {
+    const { reverse = false, after } = options;
+    const { keys } = store;
+    const all = keys.ranges(wanted);
+    const behind = after === undefined ? all : all.map((range) => rest(range, keys.encode(after), reverse));
+    const ranges = (reverse ? behind.reverse() : behind).filter((range) => !isEmpty(range));
+    const routes = await routesOf(store, wanted);
+    const shards = routes.map((route) => new Pages(store, route, ranges, options));
+    return new Merged(store, shards, reverse);
+  }
+
+  /** Undefined where every shard has an entry at hand, or none left. */
+  fill(): Promise<unknown> | undefined {
+    if (!this.#shards.some(({ isDue }) => isDue)) return undefined;
+    return Promise.all(this.#shards.map((pages) => pages.fill()));
+  }
+
+  take(): KeyedEntry<AnyKey, unknown> | undefined {
+    let first: Pages | undefined;
+    for (const pages of this.#shards) if (pages.head !== undefined && this.#isBefore(pages, first)) first = pages;
+    if (first === undefined) return undefined;
+    const { keys } = this.#store;
+    const head = first.head as RangePage;
+    const key = keys.ofText === undefined ? keys.decode(head.key) : keys.ofText(head.keyText);
+    const codec = this.#store.codecOf(key);
+    const entry = {
+      key,
+      value: codec === text ? head.valueText : codec.decode(head.value),
+      revision: head.revision,
+    };
+    first.take();
+    return entry;
+  }
+
+  #isBefore({ head }: Pages, other: Pages | undefined): boolean {
+    if (other === undefined) return true;
+    const order = (head as RangePage).compare(other.head as RangePage);
+    return this.#isReverse ? order > 0 : order < 0;
+  }
+}
+
+export class Listed implements AsyncIterable<KeyedEntry<AnyKey, unknown>> {
+  readonly #store: StoreContext;
+  readonly #keys: Keys<AnyKey>;
+  readonly #options: ListOptions<AnyKey>;
+
+  constructor(store: StoreContext, keys: Keys<AnyKey>, options: ListOptions<AnyKey>) {
+    this.#store = store;
+    this.#keys = keys;
+    this.#options = options;
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<KeyedEntry<AnyKey, unknown>> {
+    const merged = await Merged.open(this.#store, this.#keys, this.#options);
+    for (let left = this.#options.limit ?? Number.POSITIVE_INFINITY; left > 0; left--) {
+      const pages = merged.fill();
+      if (pages !== undefined) await pages;
+      const entry = merged.take();
+      if (entry === undefined) return;
+      yield entry;
+    }
+  }
+
+  async toArray(): Promise<KeyedEntry<AnyKey, unknown>[]> {
+    const merged = await Merged.open(this.#store, this.#keys, this.#options);
+    const { limit = Number.POSITIVE_INFINITY } = this.#options;
+    const entries: KeyedEntry<AnyKey, unknown>[] = [];
+    while (entries.length < limit) {
+      const pages = merged.fill();
+      if (pages !== undefined) await pages;
+      const entry = merged.take();
+      if (entry === undefined) break;
+      entries.push(entry);
+    }
+    return entries;
+  }
+}
+
+export async function countKeys(store: StoreContext, keys: Keys<AnyKey>, options?: ReadOptions): Promise<number> {
+  const routes = await routesOf(store, keys);
+  const asked = routes.flatMap((route) => store.keys.ranges(keys).map((range) => ({ route, range })));
+  const pages = await Promise.all(
+    asked.map(({ route, range }) => store.calls.range(route, { ...range, flags: RANGE_COUNT }, store.reading(options))),
+  );
+  return pages.reduce((sum, { count }) => sum + count, 0);
+}
+
+export async function clearKeys(store: StoreContext, keys: Keys<AnyKey>, options?: ProposeOptions): Promise<number> {
+  const routes = await routesOf(store, keys);
+  const ranges = store.keys.ranges(keys);
+  const counts = await Promise.all(
+    routes.map(async (route) => {
+      let count = 0;
+      for (const { from, to } of ranges) {
+        for (let next: Uint8Array | undefined = from; next !== undefined; ) {
+          const { results } = await store.calls.atomic(route, { operations: [item.clear(next, to)] }, options);
+          count += results[0]?.revision ?? 0;
+          next = results[0]?.value.length ? results[0].value : undefined;
+        }
+      }
+      return count;
+    }),
+  );
+  return counts.reduce((sum, count) => sum + count, 0);
+}

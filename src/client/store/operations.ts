@@ -1,0 +1,116 @@
+/** Single operations of a typed store as checks and operations of the machine: what `put`, `atomic` and `transaction` share. */
+
+import { type Codec, noValue } from '../../api/codecs.ts';
+import type { ProposeOptions } from '../../api/options.ts';
+import { type Routing, shardOf, tagOf } from '../../api/routing.ts';
+import { SynodError } from '../../base/errors.ts';
+import { type Item, item } from '../../machine/kv/protocol/encode.ts';
+import { type HeldKey, Hold, lost } from './keep-alive.ts';
+import type { AnyKey, Keyspace } from './keyspace.ts';
+import type { NamedOptions } from './kv-calls.ts';
+import type { Expected, GuardOptions, Lease, Named, PutOptions } from './types.ts';
+
+export interface Coding {
+  readonly keys: Keyspace;
+  codecOf(key: AnyKey): Codec<unknown>;
+}
+
+/** What the machine takes: a thousand lives. */
+export const TTL_MS_MAX = 2 ** 52;
+
+/** Of a time that must be given. */
+export function wholeMs(name: string, ms: number | undefined): number {
+  if (Number.isSafeInteger(ms) && (ms as number) > 0 && (ms as number) <= TTL_MS_MAX) return ms as number;
+  throw new SynodError('ERR_SYNOD_CONFIG', `${name} is a whole number of milliseconds from 1 to 2^52, not ${ms}.`);
+}
+
+/** 0 where none is given. */
+export function checkTtl(ttlMs: number | undefined): number {
+  return ttlMs === undefined ? 0 : wholeMs('ttlMs', ttlMs);
+}
+
+export function checkOf({ keys, codecOf }: Coding, key: AnyKey, expected: Expected<unknown>): Item {
+  const name = keys.encode(key);
+  if (expected === 'absent') return item.revision(name, 0);
+  if (expected === 'present') return item.present(name);
+  if (Number.isSafeInteger(expected) && (expected as number) >= 0) return item.revision(name, expected as number);
+  if (typeof expected === 'object' && expected !== null && 'value' in expected)
+    return item.equals(name, codecOf(key).encode(expected.value));
+  throw new SynodError(
+    'ERR_SYNOD_CONFIG',
+    `'absent', 'present', a revision or { value } can be expected, not ${expected}.`,
+  );
+}
+
+/** The lease as it keeps its keys. Throws ERR_SYNOD_LOST for one that has run out or was given back. */
+function holdOf(lease: Lease): Hold {
+  if (!(lease instanceof Hold)) throw new SynodError('ERR_SYNOD_CONFIG', 'A lease is what `store.lease(…)` gave.');
+  if (lease.isOver) throw lost(lease.name, 'the lease has run out, or was given back');
+  return lease;
+}
+
+/** `kept`: without a time to live the one that runs goes on. */
+export function putOf(coding: Coding, key: AnyKey, value: unknown, options: PutOptions = {}, isKept = false): Item {
+  const encoded = coding.codecOf(key).encode(value);
+  const ttl = options.lease === undefined ? checkTtl(options.ttlMs) : holdOf(options.lease).ttlMs;
+  return item.put(coding.keys.encode(key), encoded, ttl === 0 && isKept ? -1 : ttl);
+}
+
+/** The key that was put with a lease is renewed with it from now on. Of a lease that was lost meanwhile it vanishes, and the write is done all the same. */
+export function attach(lease: Lease | undefined, key: HeldKey): void {
+  if (lease instanceof Hold) lease.add(key);
+}
+
+/** The lock that a write is given: the check that it is held, and the shard in which it can be looked at. */
+export function guardOf({ held }: GuardOptions): { check: Item; route: string; name: string } | undefined {
+  if (held === undefined) return undefined;
+  if (!(held instanceof Hold)) throw new SynodError('ERR_SYNOD_CONFIG', '`held` is what `lock(…)` gave.');
+  if (held.signal.aborted) throw held.signal.reason;
+  const { key, revision, route } = held.heldKey;
+  return { check: item.revision(key, revision), route, name: held.name };
+}
+
+/** Throws where two keys that one command names lie in different shards. */
+export function sameShard(routing: Routing, one: string, other: string): void {
+  const [first, second] = [shardOf(one, routing), shardOf(other, routing)];
+  if (first === second) return;
+  const tag = tagOf(one) === one ? '{…}' : `'{${tagOf(one)}}'`;
+  const cure = routing.byTag
+    ? `give both keys the same ${tag}, or write in two steps that can be repeated.`
+    : 'here the whole key decides on its shard: write in two steps that can be repeated.';
+  throw new SynodError(
+    'ERR_SYNOD_CROSS_SHARD',
+    `'${one}' lies in shard ${first}, '${other}' in shard ${second}. One command has one shard: ${cure}`,
+  );
+}
+
+export function notANumber(key: AnyKey): SynodError {
+  return noValue(
+    `What stands under '${String(key)}' is no whole number within 2^53, or the sum would be none. Nothing was changed.`,
+  );
+}
+
+/** What of the options is the call's own, with the id of a write of one command. */
+export function naming(options: (ProposeOptions & Named) | undefined): NamedOptions | undefined {
+  const { id } = options ?? {};
+  if (id === undefined) return calling(options);
+  if (typeof id === 'string' && id.length > 0) return { ...calling(options), id };
+  throw new SynodError('ERR_SYNOD_CONFIG', `id is a text that no other write has, not ${JSON.stringify(id)}.`);
+}
+
+/** Several commands under one id would all get the answer of the first. */
+export function unnamed<Options extends object>(options: Options | undefined): Options | undefined {
+  if (options === undefined || (options as Named).id === undefined) return options;
+  throw new SynodError(
+    'ERR_SYNOD_CONFIG',
+    'id: update and transaction write again where others were faster, so no one command has it. Put a marker of your own beside what you write.',
+  );
+}
+
+/** What of the options is the call's own. */
+export function calling(options: ProposeOptions | undefined): ProposeOptions | undefined {
+  if (options === undefined) return undefined;
+  const { timeout, signal } = options;
+  if (timeout === undefined && signal === undefined) return undefined;
+  return { ...(timeout === undefined ? {} : { timeout }), ...(signal === undefined ? {} : { signal }) };
+}

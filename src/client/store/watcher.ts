@@ -1,0 +1,391 @@
+/**
+ * A watch: the changes of some keys in every shard that may have them, each shard in its order. One page per shard is read ahead of the loop, so memory is
+ * bounded and a slow loop is a slow reader.
+ *
+ *   place in shard 0 ─▶ feeds ─▶ page ─┐
+ *   place in shard 1 ─▶ feeds ─▶ page ─┴▶ the loop            cursor = all places, moved change by change
+ *
+ * With `initial` the keys are listed first. Pages of the list are of different moments: a change is left out where the page with its key shows it already.
+ */
+
+import { shardOf } from '../../api/routing.ts';
+import { SynodError } from '../../base/errors.ts';
+import type { HistoryAnswer, HistoryChange, RangeAnswer } from '../../machine/kv/protocol/decode.ts';
+import { CHANGE_EXPIRY, CHANGE_PUT } from '../../machine/kv/protocol/layout.ts';
+import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
+import {
+  BEGIN,
+  Feeds,
+  type Listener,
+  type Place,
+  patiently,
+  type Question,
+  readCursor,
+  writeCursor,
+} from './change-feed.ts';
+import type { StoreContext } from './context.ts';
+import { type AnyKey, contains, type KeyRange } from './keyspace.ts';
+import { behindKey, routesOf } from './listing.ts';
+import type { Keys, Watch, WatchOptions } from './types.ts';
+
+export type Event =
+  | { type: 'put'; key: AnyKey; value: unknown; revision: number }
+  | { type: 'delete'; key: AnyKey; revision: number; isExpired: boolean }
+  | { type: 'reset' }
+  | { type: 'ready' };
+
+/** A page of the first list: keys up to `last` stood there at this revision. */
+interface Listed {
+  last: Uint8Array | undefined;
+  revision: number;
+}
+
+/** One shard of a watch, and the page that was read ahead in it. */
+class Shard implements Listener {
+  readonly number: number;
+  readonly route: string;
+  readonly #feeds: Feeds;
+  readonly #onPage: (shard: Shard) => void;
+  #question: Question | undefined;
+  place: Place = { after: 0, skip: 0 };
+  listed: Listed[] = [];
+  page: HistoryAnswer | undefined;
+  /** Why there is no page. */
+  error: unknown;
+
+  constructor(number: number, route: string, feeds: Feeds, onPage: (shard: Shard) => void) {
+    this.number = number;
+    this.route = route;
+    this.#feeds = feeds;
+    this.#onPage = onPage;
+  }
+
+  ask(): void {
+    this.page = undefined;
+    this.#question = this.#feeds.next(this.route, this.place, this);
+  }
+
+  hear(page: HistoryAnswer | undefined, error: unknown): void {
+    this.#question = undefined;
+    this.page = page;
+    this.error = error;
+    this.#onPage(this);
+  }
+
+  leave(): void {
+    this.#question?.leave(this);
+    this.#question = undefined;
+  }
+}
+
+/** Who waits for the next event. */
+interface Asker {
+  resolve(result: IteratorResult<Event>): void;
+  reject(error: unknown): void;
+}
+
+const OVER = { value: undefined, done: true } as const;
+
+export class Watcher implements Watch<Event> {
+  readonly #store: StoreContext;
+  readonly #keys: Keys<AnyKey>;
+  readonly #options: WatchOptions;
+  readonly #ranges: readonly KeyRange[];
+  /** Where it begins, which is settled at the call: what is written after it is seen. */
+  readonly #start: Promise<Shard[]>;
+  #shards: Shard[] = [];
+  /** Questions where the shards stand now, of a watch that begins there. */
+  #joins: Question[] = [];
+  readonly #joining: Listener = {};
+  /** Everything has to be listed first. */
+  #begins = false;
+  #listing: AsyncGenerator<Event> | undefined;
+  /** The shard whose page is read, and the next change there; behind it those whose pages wait. */
+  #shard: Shard | undefined;
+  #at = 0;
+  readonly #waiting: Shard[] = [];
+  #asker: Asker | undefined;
+  /** Who asked again before the answer. */
+  readonly #laterAskers: Asker[] = [];
+  /** While the start or the first list is waited for. */
+  #isBusy = false;
+  #isOver = false;
+
+  constructor(store: StoreContext, keys: Keys<AnyKey>, options: WatchOptions) {
+    this.#store = store;
+    this.#keys = keys;
+    this.#options = options;
+    this.#ranges = store.keys.ranges(keys);
+    this.#start = this.#place();
+    store.calls.begins(this.#start);
+    const { signal } = options;
+    if (signal?.aborted) this.#end();
+    else signal?.addEventListener('abort', this.#end, { once: true });
+  }
+
+  get cursor(): string {
+    const isWhole = this.#shards.length > 0 && !this.#begins && this.#shards.every(({ listed }) => listed.length === 0);
+    return isWhole ? writeCursor(new Map(this.#shards.map(({ number, place }) => [number, place]))) : this.#unread();
+  }
+
+  /** Before the first event it is where the watch was told to begin. */
+  #unread(): string {
+    const { after } = this.#options;
+    return this.#shards.length === 0 && typeof after === 'string' ? after : BEGIN;
+  }
+
+  async #place(): Promise<Shard[]> {
+    const routing = await this.#store.calls.host.routing;
+    const routes = await routesOf(this.#store, this.#keys);
+    const feeds = Feeds.of(this.#store.calls.host);
+    const shards = routes.map((route) => new Shard(shardOf(route, routing), route, feeds, this.#hear));
+    const { from, initial = false } = this.#options;
+    // As a database says it that has no cursor yet.
+    const after = this.#options.after ?? undefined;
+    if (typeof after === 'string') {
+      const places = readCursor(
+        after,
+        shards.map(({ number }) => number),
+      );
+      for (const shard of shards) shard.place = places?.get(shard.number) ?? shard.place;
+      this.#begins = places === undefined && initial;
+    } else if (after !== undefined || from !== undefined) {
+      const revision = after ?? Math.max(0, (from as number) - 1);
+      if (!Number.isSafeInteger(revision) || revision < 0) throw noRevision(after ?? from);
+      if (shards.length > 1 && revision !== 0) throw severalShards();
+      for (const shard of shards) shard.place = { after: revision, skip: 0 };
+    } else if (initial) this.#begins = true;
+    else await this.#joinNow(shards);
+    return shards;
+  }
+
+  async #joinNow(shards: readonly Shard[]): Promise<void> {
+    const feeds = Feeds.of(this.#store.calls.host);
+    this.#joins = shards.map(({ route }) => feeds.now(route, this.#joining));
+    if (this.#isOver) this.#leaveAll();
+    const answers = await Promise.all(this.#joins.map(({ answer }) => answer));
+    for (const [i, { revision }] of answers.entries()) (shards[i] as Shard).place = { after: revision, skip: 0 };
+  }
+
+  /** No generator: ten thousand watches of a process hear of a change, and each promise of theirs counts. */
+  [Symbol.asyncIterator](): AsyncIterator<Event> {
+    return {
+      next: () => new Promise(this.#onAsked),
+      return: async () => {
+        this.#end();
+        return OVER;
+      },
+    };
+  }
+
+  readonly #onAsked = (resolve: Asker['resolve'], reject: Asker['reject']): void => {
+    const asker = { resolve, reject };
+    if (this.#asker !== undefined) {
+      this.#laterAskers.push(asker);
+      return;
+    }
+    this.#asker = asker;
+    this.#serve();
+  };
+
+  /** Gives events while somebody asks for them and they are there. */
+  #serve(): void {
+    try {
+      while (this.#asker !== undefined) {
+        const event = this.#isOver ? undefined : this.#next();
+        if (event !== undefined) this.#give({ value: event, done: false });
+        else if (this.#isOver) this.#give(OVER);
+        else return;
+      }
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  #give(result: IteratorResult<Event>): void {
+    const asker = this.#asker;
+    this.#asker = this.#laterAskers.shift();
+    asker?.resolve(result);
+  }
+
+  #fail(error: unknown): void {
+    // Whoever ended the watch hears of nothing that came of it.
+    if (this.#isOver) return;
+    const asker = this.#asker;
+    this.#asker = this.#laterAskers.shift();
+    asker?.reject(error);
+    this.#end();
+  }
+
+  /** Undefined where it has to be waited for: whatever comes serves who asked. */
+  #next(): Event | undefined {
+    if (this.#isBusy) return undefined;
+    if (this.#shards.length === 0) {
+      this.#await(this.#start, (shards) => {
+        this.#shards = shards;
+        this.#begin();
+      });
+      return undefined;
+    }
+    const event = this.#listing === undefined ? this.#read() : undefined;
+    if (this.#listing !== undefined) this.#await(this.#listing.next(), this.#onListed);
+    return event;
+  }
+
+  #await<Found>(work: Promise<Found>, go: (found: Found) => void): void {
+    this.#isBusy = true;
+    const onFound = (found: Found): void => {
+      this.#isBusy = false;
+      if (this.#isOver) return;
+      go(found);
+      this.#serve();
+    };
+    work.then(onFound, (error) => this.#fail(error));
+  }
+
+  readonly #onListed = ({ done, value }: IteratorResult<Event>): void => {
+    if (done !== true) {
+      this.#give({ value, done: false });
+      return;
+    }
+    this.#listing = undefined;
+    this.#begin();
+  };
+
+  /** Lists the keys first where it must. */
+  #begin(): void {
+    if (this.#begins) this.#listing = this.#list();
+    else for (const shard of this.#shards) shard.ask();
+  }
+
+  readonly #hear = (shard: Shard): void => {
+    if (this.#shard === undefined) this.#open(shard);
+    else this.#waiting.push(shard);
+    this.#serve();
+  };
+
+  #open(shard: Shard | undefined): void {
+    this.#shard = shard;
+    this.#at = 0;
+  }
+
+  /** The next event of the pages that are there; asks for the page behind each one that ends. */
+  #read(): Event | undefined {
+    while (this.#shard !== undefined) {
+      const shard = this.#shard;
+      if (shard.page === undefined) throw shard.error;
+      if (shard.page.status !== KV_OK) {
+        this.#beginAgain(shard);
+        return undefined;
+      }
+      const event = this.#readPage(shard, shard.page);
+      if (event !== undefined) return event;
+      this.#open(this.#waiting.shift());
+      shard.ask();
+    }
+    return undefined;
+  }
+
+  #readPage(shard: Shard, { changes, hasMore, revision }: HistoryAnswer): Event | undefined {
+    while (this.#at < changes.length) {
+      const change = changes[this.#at] as HistoryChange;
+      this.#at += 1;
+      const isShown = isListed(shard, change);
+      shard.place = behind(shard.place, change);
+      if (!isShown && contains(this.#ranges, change.key)) return this.#eventOf(change);
+    }
+    if (!hasMore && revision > shard.place.after) shard.place = { after: revision, skip: 0 };
+    if (shard.listed.every((page) => page.revision <= shard.place.after)) shard.listed = [];
+    return undefined;
+  }
+
+  /** History is gone there. */
+  #beginAgain({ place }: Shard): void {
+    if (this.#options.initial !== true) throw gone(place.after);
+    this.#leaveAll();
+    this.#begins = true;
+    this.#begin();
+  }
+
+  #eventOf({ kind, key: name, value, revision }: HistoryChange): Event {
+    const key = this.#store.keys.decode(name);
+    if (kind !== CHANGE_PUT) return { type: 'delete', key, revision, isExpired: kind === CHANGE_EXPIRY };
+    return { type: 'put', key, value: this.#store.codecOf(key).decode(value), revision };
+  }
+
+  async *#list(): AsyncGenerator<Event> {
+    yield { type: 'reset' };
+    for (const shard of this.#shards) {
+      shard.listed = [];
+      for (const range of this.#ranges) yield* this.#listRange(shard, range);
+      const first = Math.min(...shard.listed.map(({ revision }) => revision));
+      shard.place = { after: first, skip: 0 };
+      if (shard.listed.every(({ revision }) => revision === first)) shard.listed = [];
+    }
+    this.#begins = false;
+    if (!this.#isOver) yield { type: 'ready' };
+  }
+
+  async *#listRange(shard: Shard, { from, to }: KeyRange): AsyncGenerator<Event> {
+    for (let next: Uint8Array | undefined = from; next !== undefined && !this.#isOver; ) {
+      const range: KeyRange = { from: next, to };
+      const page: RangeAnswer = await patiently(
+        () => this.#store.calls.range(shard.route, range),
+        () => this.#isOver,
+      );
+      const last: Uint8Array | undefined = page.hasMore ? page.entries.at(-1)?.key : undefined;
+      shard.listed.push({ last: last ?? (to.length > 0 ? to : undefined), revision: page.revision });
+      for (const { key: name, value, revision } of page.entries) {
+        const key = this.#store.keys.decode(name);
+        yield { type: 'put', key, value: this.#store.codecOf(key).decode(value), revision };
+      }
+      next = last === undefined ? undefined : behindKey(last);
+    }
+  }
+
+  #leaveAll(): void {
+    for (const question of this.#joins) question.leave(this.#joining);
+    for (const shard of this.#shards) shard.leave();
+    this.#waiting.length = 0;
+    this.#open(undefined);
+  }
+
+  readonly #end = (): void => {
+    this.#isOver = true;
+    this.#leaveAll();
+    this.#options.signal?.removeEventListener('abort', this.#end);
+    this.#serve();
+  };
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#end();
+  }
+}
+
+/** The place behind a change: without those of its own revision that were given. */
+function behind({ after, skip }: Place, { revision }: HistoryChange): Place {
+  return revision === after + 1 ? { after, skip: skip + 1 } : { after: revision - 1, skip: 1 };
+}
+
+function isListed({ listed }: Shard, { key, revision }: HistoryChange): boolean {
+  const page = listed.find(({ last }) => last === undefined || Buffer.compare(key, last) <= 0);
+  return page !== undefined && revision <= page.revision;
+}
+
+function gone(after: number): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_REVISION_GONE',
+    `Changes behind revision ${after} are not kept here: watch with initial: true, which begins again with all that stands there.`,
+  );
+}
+
+function noRevision(given: number | undefined): SynodError {
+  return new SynodError('ERR_SYNOD_CONFIG', `A watch begins at a revision or behind a cursor, not at ${given}.`);
+}
+
+function severalShards(): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_CROSS_SHARD',
+    'The keys lie in several shards, and each counts its revisions for itself: go on from the `cursor` of a watch, or from 1.',
+  );
+}

@@ -1,0 +1,136 @@
+/**
+ * The way back when a majority is lost for good: one member that is left becomes a cluster of its own, with all that it knows.
+ *
+ *   stopped directory ─▶ do others answer? a majority: refused ─▶ replay of each shard ─▶ reborn image ─▶ new-home in the same directory
+ *
+ * The old directory is kept beside, and `recovered.log` says what was done. Members that come back belong to the old cluster, and cannot vote in the new one.
+ */
+import { connect } from 'node:net';
+import { setImmediate as turn } from 'node:timers/promises';
+import { SynodError } from '../../base/errors.ts';
+import type { Slot } from '../../base/types.ts';
+import { loadNative } from '../../platform/addon/binding.ts';
+import { mintId } from '../../storage/datadir/files.ts';
+import { noteAct, type StoppedHome, takeStoppedHome } from '../../storage/datadir/offline-directory.ts';
+import { rebornId } from '../../storage/datadir/restored-directory.ts';
+import { snapshotChecksum } from '../../storage/snapshot/format.ts';
+import { NewHome, rebornImage, takeBackMove } from './new-directory.ts';
+import { type ShardReach, StoppedMember } from './offline-replica.ts';
+import type { BackupProgress } from './take.ts';
+
+const ANSWER_MS = 700;
+const US_PER_MS = 1000;
+
+export interface RecoverOptions {
+  /** Where the other members listen, by id: instead of what the directory says. */
+  addresses?: Readonly<Record<string, string>> | undefined;
+  /** The state machine that it ran: instead of what the directory says. */
+  machine?: string | undefined;
+  /** Only looks. */
+  isTrial?: boolean;
+  onProgress?(progress: BackupProgress): void;
+}
+
+export interface Recovery {
+  directory: string;
+  node: number;
+  /** Of the cluster that is given up. */
+  members: readonly number[];
+  /** The ready-made state machine that it ran; '' for one of your own. */
+  machine: string;
+  /** Wall-clock milliseconds at which the node last noted that it works. */
+  workedMs: number;
+  shards: ShardReach[];
+  damages: readonly string[];
+}
+
+/** Rejects with ERR_SYNOD_DIRECTORY_MISMATCH, ERR_SYNOD_DIRECTORY_LOCKED, ERR_SYNOD_CONFIG or ERR_SYNOD_QUORUM; then nothing was changed. */
+export async function forceNewCluster(path: string, options: RecoverOptions = {}): Promise<Recovery> {
+  takeBackMove(path);
+  const home = takeStoppedHome(path);
+  try {
+    await refuseQuorum(home, options.addresses ?? home.addresses);
+    const member = await StoppedMember.open(home, options.machine);
+    const { directory, nodeId: node, voterIds: members, workedMs } = home;
+    const { machine, damages } = member;
+    const recovery = { directory, node, members, machine, workedMs, shards: member.reach(), damages };
+    if (options.isTrial !== true) await begin(member, recovery, options);
+    return recovery;
+  } finally {
+    home.release();
+  }
+}
+
+async function begin(
+  member: StoppedMember,
+  { directory, node, members, machine, shards }: Recovery,
+  { onProgress }: RecoverOptions,
+): Promise<void> {
+  const clusterId = rebornId(mintId());
+  const home = new NewHome(directory, clusterId, snapshotChecksum(loadNative('auto').binding), true);
+  const leastRevision = Date.now() * US_PER_MS;
+  try {
+    for (const { shard, held } of shards) {
+      // A shard of which this member never heard may have given out revisions all the same.
+      const end = Math.max(1, held) as Slot;
+      const steps = member.replay(shard, end);
+      let step = steps.next();
+      while (step.done !== true) {
+        onProgress?.({ done: shard, shards: shards.length, bytes: home.bytes });
+        await turn();
+        step = steps.next();
+      }
+      for (const _step of home.add(shard, end, rebornImage(step.value.image(), machine, leastRevision))) {
+        onProgress?.({ done: shard, shards: shards.length, bytes: home.bytes });
+        await turn();
+      }
+    }
+    const { routesByTag, clusterId: from } = member.home;
+    const origin = { recovered: new Date().toISOString(), clusterId: from, node, members };
+    home.finish({ clusterId, shards: shards.length, routesByTag, origin });
+  } catch (error) {
+    home.abandon();
+    throw error;
+  }
+  const slots = shards.map(({ shard, chosen, held }) => `${shard}:${chosen}..${held}`).join(' ');
+  const text = `a new cluster ${clusterId} from node ${node} of ${members.join(', ')} (cluster ${member.home.clusterId}); slots ${slots}`;
+  noteAct(directory, 'recovered', text);
+}
+
+/** A majority that lives, this node counted, loses nothing: it only has to be started. */
+async function refuseQuorum(home: StoppedHome, addresses: Readonly<Record<string, string>>): Promise<void> {
+  const { nodeId, voterIds } = home;
+  const others = voterIds.filter((id) => id !== nodeId);
+  const unknown = others.filter((id) => addresses[id] === undefined);
+  if (unknown.length > 0) {
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      `${home.directory} does not say where nodes ${unknown.join(', ')} listen, so nobody can ask whether they live: name them with --members.`,
+    );
+  }
+  const answers = await Promise.all(others.map((id) => answersAt(addresses[id] as string)));
+  const alive = others.filter((_, index) => answers[index]);
+  const isVoter = others.length < voterIds.length;
+  if (2 * (alive.length + (isVoter ? 1 : 0)) <= voterIds.length || others.length === 0) return;
+  throw new SynodError(
+    'ERR_SYNOD_QUORUM',
+    `Node ${alive.join(' and node ')} still answer${alive.length === 1 ? 's' : ''}: with this one that is a majority, which has lost nothing. ` +
+      'Start this node as it is; or stop those that are to be given up. Nothing was changed.',
+  );
+}
+
+/** True where something listens: it gets no byte. */
+function answersAt(address: string): Promise<boolean> {
+  const at = address.lastIndexOf(':');
+  const host = address.slice(0, at).replace(/^\[(.*)\]$/, '$1');
+  return new Promise((settle) => {
+    const socket = connect({ host, port: Number(address.slice(at + 1)) });
+    const end = (isThere: boolean): void => {
+      clearTimeout(timer);
+      socket.destroy();
+      settle(isThere);
+    };
+    const timer = setTimeout(end, ANSWER_MS, false);
+    socket.once('connect', () => end(true)).once('error', () => end(false));
+  });
+}

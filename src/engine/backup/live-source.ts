@@ -1,0 +1,93 @@
+/**
+ * The backup source of a running cluster or node. For each shard it first waits until everything acknowledged so far
+ * has been applied here, and then requests a snapshot.
+ */
+
+import type { ProposeOptions, SessionOptions } from '../../api/options.ts';
+import { keysOfShards, type Routing } from '../../api/routing.ts';
+import { SynodError } from '../../base/errors.ts';
+import type { GroupId, Slot } from '../../base/types.ts';
+import { SNAPSHOT_FAILURES } from '../../platform/memory/layout.ts';
+import type { StatusReader } from '../../platform/memory/status-block.ts';
+import type { ImageShelf, OpenImage } from '../../storage/snapshot/reader.ts';
+import { machineInHead } from './format.ts';
+import type { BackupSource } from './take.ts';
+
+/** A query that any machine may receive. Only the read barrier matters, not the reply. */
+const BARRIER_QUERY = new Uint8Array(8);
+
+/** The parts of an engine that a backup uses. */
+export interface LiveBackupPort {
+  clusterId: number;
+  machine: Parameters<typeof machineInHead>[0];
+  /** The routing at startup. A node may still be negotiating whether hash tags apply. */
+  initialRouting: Routing;
+  routing: Routing | Promise<Routing>;
+  images(replica: number, shard: GroupId): ImageShelf;
+  /** The status of each replica of the shard in this process. */
+  statusesOf(shard: GroupId): StatusReader[];
+  failureOf(shard: GroupId): SynodError | undefined;
+  snapshot(shard: GroupId): void;
+  read(key: string, query: Uint8Array, options: ProposeOptions): Promise<unknown>;
+  session(options: SessionOptions): Promise<{ close(): void }>;
+}
+
+export function liveBackupSource(port: LiveBackupPort): BackupSource {
+  const keys = keysOfShards(port.initialRouting);
+  const failuresBefore = new Map<GroupId, number[]>();
+  return {
+    clusterId: port.clusterId,
+    shards: keys.length,
+    routesByTag: Promise.resolve(port.routing).then(({ byTag }) => byTag),
+    machine: machineInHead(port.machine),
+    settle: (shard, timeout) => awaitApplied(port, shard, keys[shard] as string, timeout),
+    ask: (shard) => {
+      if (!failuresBefore.has(shard)) failuresBefore.set(shard, snapshotFailures(port, shard));
+      port.snapshot(shard);
+    },
+    image: (shard, from) => openImage(port, shard, from),
+    failure: (shard) => port.failureOf(shard) ?? snapshotError(port, shard, failuresBefore.get(shard) ?? []),
+  };
+}
+
+/** Returns a slot that covers every command acknowledged before the call. */
+async function awaitApplied(port: LiveBackupPort, shard: GroupId, key: string, timeout?: number): Promise<Slot> {
+  const options = timeout === undefined ? {} : { timeout };
+  const applied = (): number => Math.max(...port.statusesOf(shard).map((status) => status.applied));
+  await port.read(key, BARRIER_QUERY, options).catch(ignoreMachineError);
+  const failure = port.failureOf(shard);
+  if (failure !== undefined) throw failure;
+  // An unused shard has no image, but it may hand out revisions later. Opening a session logs a first entry.
+  if (applied() === 0) (await port.session({ key, ...options })).close();
+  return Math.max(1, applied()) as Slot;
+}
+
+/** If the machine rejects the query, the read has passed its barrier all the same. */
+function ignoreMachineError(error: unknown): void {
+  const passedBarrier = ['ERR_SYNOD_MACHINE_FAILED', 'ERR_SYNOD_PAYLOAD_TOO_LARGE'];
+  if (!(error instanceof SynodError) || !passedBarrier.includes(error.code)) throw error;
+}
+
+async function openImage(port: LiveBackupPort, shard: GroupId, from: Slot): Promise<OpenImage | undefined> {
+  for (const replica of port.statusesOf(shard).keys()) {
+    const image = await port.images(replica, shard).open(from);
+    if (image !== undefined) return image;
+  }
+  return undefined;
+}
+
+/** The number of failed snapshots of each replica. */
+function snapshotFailures(port: LiveBackupPort, shard: GroupId): number[] {
+  return port.statusesOf(shard).map((status) => status.snapshot(SNAPSHOT_FAILURES));
+}
+
+/** Returns the error to report once every replica in this process has failed to take a snapshot. */
+function snapshotError(port: LiveBackupPort, shard: GroupId, before: readonly number[]): SynodError | undefined {
+  if (!snapshotFailures(port, shard).every((count, replica) => count > (before[replica] ?? 0))) return undefined;
+  const reason = port.statusesOf(shard)[0].snapshotFailure;
+  const isFull = /ENOSPC|EDQUOT|no space/i.test(reason);
+  return new SynodError(
+    isFull ? 'ERR_SYNOD_DISK_FULL' : 'ERR_SYNOD_DIRECTORY',
+    `Shard ${shard} has no snapshot for the backup (${reason}): ${isFull ? 'free some space' : 'check its directory'}, then try again.`,
+  );
+}

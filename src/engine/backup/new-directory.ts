@@ -1,0 +1,156 @@
+/**
+ * The directory of a cluster that begins with the state of another one: made beside, whole, then named. Where that fails, everything is as it was.
+ *
+ *   <directory>/restore.tmp/group-<g>/<slot>.snap ─▶ <directory>/snapshots ─▶ <directory>/restored.json: now it counts (storage/datadir/restored-directory)
+ *
+ * What a lost cluster left there goes to <directory>/replaced-<time>/, its identity first: a move that was broken off is taken back at the next attempt.
+ */
+import {
+  closeSync,
+  existsSync,
+  fsyncSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  renameSync,
+  rmdirSync,
+  rmSync,
+} from 'node:fs';
+import { join, resolve } from 'node:path';
+import { assert } from '../../base/assert.ts';
+import { SynodError } from '../../base/errors.ts';
+import type { GroupId, Slot } from '../../base/types.ts';
+import { raiseRevisions } from '../../machine/kv/bump-revisions.ts';
+import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
+import { mismatch, prepareDirectory, syncDirectory, unwritable, writeWhole } from '../../storage/datadir/files.ts';
+import { isRestored, type RestoredHome, writeRestored } from '../../storage/datadir/restored-directory.ts';
+import { snapshotFileName } from '../../storage/snapshot/file-store.ts';
+import type { Crc } from '../../storage/snapshot/format.ts';
+import { encodeImage } from './format.ts';
+
+const STAGE = 'restore.tmp';
+const SNAPSHOTS = 'snapshots';
+/** What file systems and their visitors leave in an empty directory. */
+const NOTHING = new Set([STAGE, 'lost+found', '.DS_Store']);
+const REPLACED = 'replaced-';
+const IDENTITY = 'node.json';
+/** They are of this directory, whatever cluster it belongs to. */
+const KEPT = /^(lock|.*\.log$|replaced-)/;
+
+export class NewHome {
+  readonly directory: string;
+  readonly #stage: string;
+  readonly #wasThere: boolean;
+  readonly #crc: Crc;
+  readonly #clusterId: number;
+  readonly #replaces: boolean;
+  bytes = 0;
+
+  /** Throws ERR_SYNOD_DIRECTORY_MISMATCH where something is there already, unless it `replaces` that. */
+  constructor(directory: string, clusterId: number, crc: Crc, replaces = false) {
+    this.#replaces = replaces;
+    this.directory = resolve(directory);
+    this.#stage = join(this.directory, STAGE);
+    this.#clusterId = clusterId;
+    this.#crc = crc;
+    this.#wasThere = existsSync(this.directory);
+    if (this.#wasThere && !replaces) refuseUsed(this.directory);
+    prepareDirectory(this.directory);
+    rmSync(this.#stage, { recursive: true, force: true });
+    mkdirSync(this.#stage);
+  }
+
+  /** Writes the image of a shard, a chunk a step; it is durable at the end. */
+  *add(group: GroupId, watermark: Slot, chunks: Iterable<Uint8Array>): Generator<void> {
+    const folder = join(this.#stage, `group-${group}`);
+    mkdirSync(folder);
+    const file = openSync(join(folder, snapshotFileName(watermark)), 'w');
+    try {
+      yield* encodeImage({ clusterId: this.#clusterId, group, watermark }, this.#crc, chunks, (block) => {
+        writeWhole(file, block);
+        this.bytes += block.length;
+      });
+      fsyncSync(file);
+    } catch (error) {
+      throw error instanceof SynodError ? error : unwritable(this.directory, error);
+    } finally {
+      closeSync(file);
+    }
+    syncDirectory(folder);
+  }
+
+  /** From now on it is a directory that a node or a cluster can start with. */
+  finish(home: RestoredHome): void {
+    syncDirectory(this.#stage);
+    if (this.#replaces) moveAside(this.directory);
+    renameSync(this.#stage, join(this.directory, SNAPSHOTS));
+    writeRestored(this.directory, home);
+  }
+
+  /** Leaves no trace. */
+  abandon(): void {
+    rmSync(this.#stage, { recursive: true, force: true });
+    if (!this.#wasThere) rmdirSync(this.directory);
+  }
+}
+
+function refuseUsed(directory: string): void {
+  const used = readdirSync(directory).filter((name) => !NOTHING.has(name));
+  if (used.length === 0) return;
+  const what = used.includes('lock') ? 'is in use' : `holds ${used.slice(0, 3).join(', ')}`;
+  throw mismatch(`${directory} ${what}: a backup is restored into a new or an empty directory. Nothing was changed.`);
+}
+
+function moveAside(directory: string): void {
+  const aside = join(directory, `${REPLACED}${new Date().toISOString().replaceAll(':', '-')}`);
+  mkdirSync(aside);
+  syncDirectory(directory);
+  const names = readdirSync(directory).filter((name) => !NOTHING.has(name) && !KEPT.test(name));
+  for (const name of [IDENTITY, ...names.filter((name) => name !== IDENTITY)])
+    renameSync(join(directory, name), join(aside, name));
+  syncDirectory(aside);
+  syncDirectory(directory);
+}
+
+/** A process that ended while it moved things aside left a directory without an identity: all of it comes back. */
+export function takeBackMove(directory: string): void {
+  const names = existsSync(directory) ? readdirSync(directory) : [];
+  const last = names
+    .filter((name) => name.startsWith(REPLACED))
+    .sort()
+    .at(-1);
+  if (last === undefined || names.includes(IDENTITY) || isRestored(directory)) return;
+  const aside = join(directory, last);
+  if (!names.includes(STAGE)) renameSync(join(directory, SNAPSHOTS), join(directory, STAGE));
+  const moved = readdirSync(aside).filter((name) => name !== IDENTITY);
+  for (const name of [...moved, IDENTITY]) renameSync(join(aside, name), join(directory, name));
+  rmdirSync(aside);
+  syncDirectory(directory);
+}
+
+/**
+ * The image of a shard as a new cluster begins with it: the same state and log time, no sessions, and no revision below `leastRevision`.
+ * A client of the lost cluster may have been answered for commands that the image lacks. With its session there it would go on as if nothing was missing.
+ * `chunks` are as an Applier gives them; `machine` is as the head of a backup names it.
+ */
+export function* rebornImage(
+  chunks: Iterator<Uint8Array>,
+  machine: string,
+  leastRevision: number,
+): Generator<Uint8Array> {
+  yield nextOf(chunks);
+  const table = new Float64Array(nextOf(chunks).slice().buffer);
+  const [serial = 0, end = 0] = table;
+  for (let i = 0; i < end; i++) if (table[IMAGE_HEADER + i * IMAGE_SESSION] !== 0) nextOf(chunks);
+  // Serials go on, so that no id of a session comes twice.
+  const none = new Float64Array(IMAGE_HEADER);
+  none[0] = serial;
+  yield new Uint8Array(none.buffer);
+  yield* raiseRevisions(machine, { [Symbol.iterator]: () => chunks }, leastRevision);
+}
+
+function nextOf(chunks: Iterator<Uint8Array>): Uint8Array {
+  const { value, done } = chunks.next();
+  assert(done !== true, 'an image has all its chunks');
+  return value as Uint8Array;
+}

@@ -1,0 +1,77 @@
+/**
+ * A backup of a node that does not run: each shard is replayed from its snapshots and log, to its end or to an earlier slot.
+ *
+ *   directory ─▶ stopped-member ─▶ takeBackup, as of a running one
+ */
+import { SynodError } from '../../base/errors.ts';
+import type { Slot } from '../../base/types.ts';
+import { takeStoppedHome } from '../../storage/datadir/offline-directory.ts';
+import { type Crc, snapshotBytes, snapshotChecksum } from '../../storage/snapshot/format.ts';
+import type { OpenImage } from '../../storage/snapshot/reader.ts';
+import { encodeImage } from './format.ts';
+import { StoppedMember } from './offline-replica.ts';
+import { type BackupProgress, type BackupSource, takeBackup } from './take.ts';
+
+export interface StoppedBackupOptions {
+  /** The state machine that it ran: instead of what the directory says. */
+  machine?: string | undefined;
+  /** Slots to stop before, by shard; all that the node has elsewhere. */
+  until?: ReadonlyMap<number, Slot>;
+  onProgress?(progress: BackupProgress): void;
+}
+
+/** Throws ERR_SYNOD_DIRECTORY_MISMATCH, ERR_SYNOD_DIRECTORY_LOCKED, ERR_SYNOD_CONFIG, ERR_SYNOD_LOG_DAMAGED. */
+export async function* backupStopped(path: string, options: StoppedBackupOptions = {}): AsyncGenerator<Uint8Array> {
+  const home = takeStoppedHome(path);
+  try {
+    const member = await StoppedMember.open(home, options.machine);
+    const [damage] = member.damages;
+    if (damage !== undefined)
+      throw new SynodError('ERR_SYNOD_LOG_DAMAGED', `${damage}. Use the directory of another node.`);
+    yield* takeBackup(stoppedSource(member, options.until ?? new Map()), options);
+  } finally {
+    home.release();
+  }
+}
+
+function stoppedSource(member: StoppedMember, until: ReadonlyMap<number, Slot>): BackupSource {
+  const { machine, home } = member;
+  const { clusterId, shards, routesByTag } = home;
+  const reach = member.reach();
+  const crc = snapshotChecksum(undefined);
+  return {
+    ...{ clusterId, shards, routesByTag, machine },
+    settle: async (shard) => {
+      const held = reach[shard]?.held ?? 0;
+      const end = until.get(shard) ?? Math.max(1, held);
+      if (end <= Math.max(1, held)) return end as Slot;
+      throw new SynodError(
+        'ERR_SYNOD_CONFIG',
+        `Shard ${shard} ends at slot ${held} here, before ${end}: name an earlier one.`,
+      );
+    },
+    ask: () => {},
+    image: async (shard, end) => imageOf(member, shard, end, crc),
+    failure: () => undefined,
+  };
+}
+
+/** A stream says beforehand how long it is: so the machine is asked for its image twice. */
+function imageOf(member: StoppedMember, group: number, watermark: Slot, crc: Crc): OpenImage {
+  const steps = member.replay(group, watermark);
+  let step = steps.next();
+  while (step.done !== true) step = steps.next();
+  const applier = step.value;
+  const name = { clusterId: member.home.clusterId, group, watermark };
+  const chunks = (): Iterable<Uint8Array> => ({ [Symbol.iterator]: () => applier.image() });
+  async function* parts(): AsyncGenerator<Uint8Array> {
+    let blocks: Uint8Array[] = [];
+    const steps = encodeImage(name, crc, chunks(), (block) => blocks.push(block.slice()));
+    for (let step = steps.next(); ; step = steps.next()) {
+      yield* blocks;
+      blocks = [];
+      if (step.done === true) return;
+    }
+  }
+  return { slot: watermark, bytes: snapshotBytes(chunks()), parts, close: async () => {} };
+}

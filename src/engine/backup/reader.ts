@@ -1,0 +1,163 @@
+/**
+ * Reads a backup from its first byte to its last, from a file or from the standard input.
+ *
+ *   open: head, and of a file its end ─▶ next ─▶ part ─▶ source: the bytes of its snapshot, in order ─▶ next … ─▶ the end
+ */
+import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
+import { SynodError } from '../../base/errors.ts';
+import type { SnapshotSource } from '../../storage/snapshot/format.ts';
+import {
+  BACKUP_FORMAT,
+  type BackupEnd,
+  type BackupHead,
+  type BackupPart,
+  contentOf,
+  cutShort,
+  endOf,
+  LINE_BYTES_MAX,
+  noBackup,
+} from './format.ts';
+
+const BUFFER_BYTES = 1 << 16;
+const NEW_LINE = 10;
+const STANDARD_INPUT = 0;
+/** A pipe without bytes is asked again so much later. */
+const PIPE_MS = 5;
+
+export class BackupReader {
+  readonly head: BackupHead;
+  readonly #name: string;
+  readonly #file: number;
+  readonly #buffer = new Uint8Array(BUFFER_BYTES);
+  #from = 0;
+  #end = 0;
+  /** Bytes taken. */
+  #position = 0;
+  #nextShard = 0;
+
+  /** `path`: '-' for the standard input. Throws ERR_SYNOD_BACKUP, ERR_SYNOD_DIRECTORY. */
+  constructor(path: string) {
+    this.#name = path === '-' ? 'the standard input' : path;
+    this.#file = path === '-' ? STANDARD_INPUT : openFile(path);
+    try {
+      this.head = this.#readHead();
+      this.#checkEnd();
+    } catch (error) {
+      this.close();
+      throw error;
+    }
+  }
+
+  #readHead(): BackupHead {
+    const line = this.#line();
+    const head = line === undefined ? undefined : contentOf<Partial<BackupHead>>(line);
+    if (head?.synod !== 'backup')
+      throw noBackup(`${this.#name} is no backup of Synod: name a file that synod backup wrote.`);
+    if (head.format === BACKUP_FORMAT) return head as BackupHead;
+    throw noBackup(
+      `${this.#name} has format ${head.format}, this version reads ${BACKUP_FORMAT}: restore it with the version that wrote it.`,
+    );
+  }
+
+  /** A file that is cut short is found out before anything is done with it. */
+  #checkEnd(): void {
+    const { size } = fstatSync(this.#file);
+    if (!fstatSync(this.#file).isFile()) return;
+    const tail = new Uint8Array(Math.min(size, LINE_BYTES_MAX));
+    readSync(this.#file, tail, 0, tail.length, size - tail.length);
+    if (endOf(tail, size)?.end !== this.head.id) throw cutShort(this.#name);
+  }
+
+  /** The next shard; undefined behind the last one. The source of the one before was read to its end. */
+  next(): BackupPart | undefined {
+    const before = this.#position;
+    const line = this.#line()?.length === 0 ? this.#line() : undefined;
+    const content = line === undefined ? undefined : contentOf<Partial<BackupPart & BackupEnd>>(line);
+    if (content === undefined) throw line === undefined ? cutShort(this.#name) : this.damaged();
+    if (content.shard === this.#nextShard && this.#nextShard < this.head.shards) {
+      this.#nextShard += 1;
+      return content as BackupPart;
+    }
+    const isEnd = content.end === this.head.id && content.bytes === before && this.#nextShard === this.head.shards;
+    if (!isEnd) throw this.damaged();
+    return undefined;
+  }
+
+  /** The snapshot of a part: read once, in order. */
+  source({ bytes }: BackupPart): SnapshotSource {
+    return {
+      size: bytes,
+      read: (_offset, target, size) => {
+        for (let done = 0; done < size; ) {
+          if (this.#from === this.#end && !this.#fill()) throw cutShort(this.#name);
+          const count = Math.min(size - done, this.#end - this.#from);
+          target.set(this.#buffer.subarray(this.#from, this.#from + count), done);
+          this.#take(count);
+          done += count;
+        }
+      },
+    };
+  }
+
+  damaged(cause?: unknown): SynodError {
+    return noBackup(
+      `${this.#name} is damaged near byte ${this.#position}: use another backup. Nothing was changed.`,
+      cause,
+    );
+  }
+
+  close(): void {
+    if (this.#file !== STANDARD_INPUT) closeSync(this.#file);
+  }
+
+  /** The next line without its end; undefined where the input ends before one. */
+  #line(): Uint8Array | undefined {
+    const parts: Uint8Array[] = [];
+    for (let length = 0; length <= LINE_BYTES_MAX; ) {
+      if (this.#from === this.#end && !this.#fill()) return undefined;
+      const at = this.#buffer.subarray(0, this.#end).indexOf(NEW_LINE, this.#from);
+      const end = at < 0 ? this.#end : at;
+      parts.push(this.#buffer.slice(this.#from, end));
+      length += end - this.#from;
+      this.#take(end - this.#from + (at < 0 ? 0 : 1));
+      if (at >= 0) return Buffer.concat(parts);
+    }
+    return new Uint8Array(0);
+  }
+
+  #take(count: number): void {
+    this.#from += count;
+    this.#position += count;
+  }
+
+  #fill(): boolean {
+    this.#from = 0;
+    this.#end = readSome(this.#file, this.#buffer);
+    return this.#end > 0;
+  }
+}
+
+function openFile(path: string): number {
+  try {
+    return openSync(path, 'r');
+  } catch (cause) {
+    const { code } = cause as NodeJS.ErrnoException;
+    throw new SynodError('ERR_SYNOD_DIRECTORY', `${path} cannot be read (${code}): check its path and rights.`, {
+      cause,
+    });
+  }
+}
+
+/** A pipe that has nothing yet may say so instead of waiting. */
+function readSome(file: number, target: Uint8Array): number {
+  for (;;) {
+    try {
+      return readSync(file, target, 0, target.length, null);
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      if (code === 'EOF') return 0;
+      if (code !== 'EAGAIN') throw error;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, PIPE_MS);
+    }
+  }
+}

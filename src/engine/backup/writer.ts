@@ -1,0 +1,50 @@
+/**
+ * Puts a backup where it is wanted: into a file that gets its name when it is whole and durable, or into a stream.
+ */
+import { type FileHandle, open, rm } from 'node:fs/promises';
+import { dirname, resolve } from 'node:path';
+import type { Writable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { SynodError } from '../../base/errors.ts';
+import { renameOver } from '../../platform/os.ts';
+import { syncDirectory, unwritable } from '../../storage/datadir/files.ts';
+import { cutShort, endOf, LINE_BYTES_MAX } from './format.ts';
+
+/** Writes `parts` to a path or a stream, which is not ended. Resolves to the bytes written; rejects where the last line is missing. */
+export async function writeBackup(parts: AsyncIterable<Uint8Array>, target: string | Writable): Promise<number> {
+  let bytes = 0;
+  async function* whole(): AsyncGenerator<Uint8Array> {
+    let tail: Uint8Array = new Uint8Array(0);
+    for await (const part of parts) {
+      bytes += part.length;
+      tail = Buffer.concat([tail, part.subarray(-LINE_BYTES_MAX)]).subarray(-LINE_BYTES_MAX);
+      yield part;
+    }
+    if (endOf(tail, bytes) === undefined) throw cutShort('The backup');
+  }
+  if (typeof target === 'string') await writeFile(whole(), resolve(target));
+  else await pipeline(whole, target, { end: false }).catch(refuseUnread);
+  return bytes;
+}
+
+async function writeFile(parts: AsyncIterable<Uint8Array>, path: string): Promise<void> {
+  const unfinished = `${path}.part`;
+  let file: FileHandle | undefined;
+  try {
+    file = await open(unfinished, 'w');
+    for await (const part of parts) await file.writeFile(part);
+    await file.sync();
+    await file.close();
+    renameOver(unfinished, path);
+    syncDirectory(dirname(path));
+  } catch (error) {
+    await file?.close();
+    await rm(unfinished, { force: true });
+    throw error instanceof SynodError ? error : unwritable(path, error);
+  }
+}
+
+function refuseUnread(error: unknown): never {
+  if (error instanceof SynodError) throw error;
+  throw new SynodError('ERR_SYNOD_ABORTED', 'Nobody reads the backup any more: it is not whole.', { cause: error });
+}

@@ -1,0 +1,91 @@
+/**
+ * The application thread's part: one asynchronous loop that routes, settles promises and sleeps on the client doorbell.
+ * A pending wait on shared memory does not keep the process alive; the running workers do.
+ */
+import { IDLE_MS } from '../../base/limits.ts';
+import type { Sleeper } from '../../platform/memory/doorbell.ts';
+
+/** Longest sleep while somebody waits: routes and deadlines are looked at so often at least. */
+const SLEEP_MS = 20;
+
+export class Pump {
+  readonly #sleeper: Sleeper;
+  readonly #turn: () => number;
+  readonly #isAwaited: () => boolean;
+  #timer: NodeJS.Timeout | undefined;
+  #sleepMs = 0;
+  #waiters: (() => void)[] = [];
+  #isStopped = false;
+  #done: Promise<void> | undefined;
+
+  /** `isAwaited`: calls are under way; asked with each beat of the timer. */
+  constructor(sleeper: Sleeper, turn: () => number, isAwaited = (): boolean => true) {
+    this.#sleeper = sleeper;
+    this.#turn = turn;
+    this.#isAwaited = isAwaited;
+  }
+
+  start(): void {
+    this.#pace(SLEEP_MS);
+    this.#done = this.#run().finally(() => clearInterval(this.#timer));
+  }
+
+  /** A call begins: its deadline counts. */
+  hurry(): void {
+    if (this.#sleepMs === IDLE_MS) this.#pace(SLEEP_MS);
+  }
+
+  /** One timer for all sleeps: one for each would cost a lone command more than a twentieth of its time. */
+  #pace(sleepMs: number): void {
+    if (sleepMs === this.#sleepMs) return;
+    this.#sleepMs = sleepMs;
+    clearInterval(this.#timer);
+    this.#timer = setInterval(() => {
+      this.#sleeper.rouse();
+      this.#pace(this.#isAwaited() || this.#waiters.length > 0 ? SLEEP_MS : IDLE_MS);
+    }, sleepMs).unref();
+  }
+
+  /** Resolves after the next wake-up, at the latest after SLEEP_MS; at once when the pump is stopped. */
+  nextWake(): Promise<void> {
+    if (this.#isStopped) return Promise.resolve();
+    this.hurry();
+    return new Promise((resolve) => {
+      this.#waiters.push(resolve);
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#sleeper.rouse();
+    await this.#done;
+    this.#wakeWaiters();
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#isStopped) {
+      if (this.#turn() > 0) {
+        this.#wakeWaiters();
+        await nextTurn();
+        continue;
+      }
+      this.#sleeper.prepare();
+      if (this.#turn() === 0) await this.#sleeper.asyncWait(Number.POSITIVE_INFINITY);
+      this.#sleeper.cancel();
+      this.#wakeWaiters();
+    }
+  }
+
+  #wakeWaiters(): void {
+    if (this.#waiters.length === 0) return;
+    const waiters = this.#waiters;
+    this.#waiters = [];
+    for (const wake of waiters) wake();
+  }
+}
+
+function nextTurn(): Promise<void> {
+  return new Promise((resolve) => {
+    setImmediate(resolve);
+  });
+}

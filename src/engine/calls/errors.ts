@@ -1,0 +1,94 @@
+/** What calls on a handle are refused with before anything is sent, and when it closes. */
+import { SynodError } from '../../base/errors.ts';
+import {
+  REPLY_EVICTED,
+  REPLY_NO_SPACE,
+  REPLY_QUERY_FAILED,
+  REPLY_SESSION_EXPIRED,
+  REPLY_TOO_LARGE,
+} from '../../platform/memory/layout.ts';
+
+/** What every call on a closed handle gets. */
+export function closed(): SynodError {
+  return new SynodError('ERR_SYNOD_CLOSED', 'The handle is closed: open it again.');
+}
+
+/** For commands that were published and not answered when their handle or session was closed. */
+export function unknown(what: string): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_OUTCOME_UNKNOWN',
+    `The ${what} was closed before the command was answered: it may or may not take effect.`,
+  );
+}
+
+/**
+ * For commands that were published and not answered when their shard failed here: others may choose them. So nothing that says that they can be tried
+ * again: the HTTP client would.
+ */
+export function publishedBefore(failure: SynodError): SynodError {
+  if (!failure.retryable) return failure;
+  return new SynodError(
+    'ERR_SYNOD_OUTCOME_UNKNOWN',
+    `The shard stopped before the command was answered: it may or may not take effect. ${failure.message}`,
+    { cause: failure },
+  );
+}
+
+export function tooLarge(length: number, max: number): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_PAYLOAD_TOO_LARGE',
+    `${length} bytes are more than payloadBytesMax (${max}): send less, or raise it at every replica.`,
+  );
+}
+
+export function sessionsFull(): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_SESSIONS_FULL',
+    'The session table of the shard is full: close clients that are not used.',
+  );
+}
+
+export function expired(): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_SESSION_EXPIRED',
+    'The session expired: earlier outcomes are unknown; open a new client.',
+  );
+}
+
+/** What a reply with a status other than REPLY_OK means; an error of the machine comes with its text. */
+export function replyError(
+  status: number,
+  isRead: boolean,
+  bytes: Uint8Array,
+  offset: number,
+  length: number,
+): SynodError {
+  switch (status) {
+    case REPLY_SESSION_EXPIRED:
+      return expired();
+    case REPLY_EVICTED:
+      return new SynodError(
+        'ERR_SYNOD_REPLY_EVICTED',
+        'The command was applied once, but its reply is no longer remembered: read the state.',
+      );
+    case REPLY_TOO_LARGE:
+      return isRead
+        ? new SynodError('ERR_SYNOD_PAYLOAD_TOO_LARGE', 'The answer is longer than an answer may be: ask for less.')
+        : new SynodError(
+            'ERR_SYNOD_REPLY_EVICTED',
+            'The command was applied once, but its reply is longer than a reply may be: read the state.',
+          );
+    case REPLY_NO_SPACE:
+      return new SynodError(
+        'ERR_SYNOD_DISK_FULL',
+        "This replica lacks what the answer must reflect, and its disk has no room for it: free some, ask another node, or read with consistency 'stale'.",
+      );
+    case REPLY_QUERY_FAILED:
+      return new SynodError(
+        'ERR_SYNOD_MACHINE_FAILED',
+        `The query threw: ${new TextDecoder().decode(bytes.slice(offset, offset + length))}`,
+      );
+    default:
+      return new SynodError('ERR_SYNOD_INVARIANT', `Unknown reply status ${status}: report this.`);
+  }
+}

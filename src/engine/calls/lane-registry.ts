@@ -1,0 +1,137 @@
+/**
+ * The lanes of a handle: each is a ring that the workers of its shard read, one per replica here, and a completion ring from each of them.
+ *
+ *   make ─▶ workers and router know it ─▶ … ─▶ end ─▶ its session ends in the log ─▶ remove
+ */
+import { SynodError } from '../../base/errors.ts';
+import { LANES_PER_GROUP_MAX } from '../../base/limits.ts';
+import type { GroupId } from '../../base/types.ts';
+import type { EngineConfig } from '../../config/types.ts';
+import { countShared } from '../../platform/memory/gc-pressure.ts';
+import { createLane } from '../../platform/memory/lane-writer.ts';
+import { LANE_WRITES } from '../../platform/memory/layout.ts';
+import { createRing } from '../../platform/memory/ring.ts';
+import type { LaneData } from '../../replica/worker/protocol.ts';
+import { mintId } from '../../storage/datadir/files.ts';
+import { LaneEndings } from './closing-lanes.ts';
+import { type Bell, LaneClient } from './lane-client.ts';
+import type { Router } from './router.ts';
+
+/** The workers, as whoever opens and closes lanes sees them. */
+export interface LaneWorkers {
+  /** Of the workers that host a group, by replica. */
+  bellsOf(group: GroupId): readonly Bell[];
+  /** `isKept`: its session outlives this handle. */
+  announce(lane: LaneClient, isKept: boolean): void;
+  withdraw(laneId: number, group: GroupId): void;
+}
+
+/** Lanes of all threads of the process by group, behind the id given last. */
+const countOf = (group: GroupId): number => 1 + group;
+
+export class LaneBook {
+  /** Shared with the books of other threads. */
+  readonly counts: SharedArrayBuffer;
+  readonly #countWords: Int32Array;
+  readonly #config: EngineConfig;
+  readonly #router: Router;
+  readonly #workers: LaneWorkers;
+  readonly #lanes = new Map<number, LaneClient>();
+  /** Lanes of sessions that outlive this handle. */
+  readonly #kept = new Set<LaneClient>();
+  readonly #endings = new LaneEndings((lane) => this.remove(lane));
+  /** Per group the highest watermark that this handle was answered at. */
+  readonly #seen: Float64Array<ArrayBuffer>[] = [];
+
+  constructor(config: EngineConfig, router: Router, workers: LaneWorkers, counts?: SharedArrayBuffer) {
+    this.#config = config;
+    this.#router = router;
+    this.#workers = workers;
+    this.counts = counts ?? new SharedArrayBuffer(4 * countOf(config.shards));
+    this.#countWords = new Int32Array(this.counts);
+  }
+
+  make(group: GroupId, kind: number): LaneClient {
+    const nonce = mintId();
+    return this.#make(group, kind, nonce, nonce, false);
+  }
+
+  /** To a session that outlives this handle: a new one, or with another `attempt` one that goes on. */
+  makeKept(group: GroupId, nonce: number, attempt: number): LaneClient {
+    const lane = this.#make(group, LANE_WRITES, nonce, attempt, true);
+    this.#kept.add(lane);
+    return lane;
+  }
+
+  /** Ends a session whose thread is gone, by going on with it. */
+  endSession(group: GroupId, nonce: number): void {
+    this.end(this.#make(group, LANE_WRITES, nonce, mintId(), false));
+  }
+
+  #make(group: GroupId, kind: number, nonce: number, attempt: number, isKept: boolean): LaneClient {
+    if (Atomics.add(this.#countWords, countOf(group), 1) >= LANES_PER_GROUP_MAX) {
+      this.uncount(group);
+      throw new SynodError(
+        'ERR_SYNOD_FULL',
+        `Shard ${group} has ${LANES_PER_GROUP_MAX} lanes already: close one first.`,
+      );
+    }
+    const { laneBytes, completionBytes, payloadBytesMax } = this.#config;
+    const bells = this.#workers.bellsOf(group);
+    const client = new LaneClient(
+      Atomics.add(this.#countWords, 0, 1) + 1,
+      group,
+      createLane(laneBytes, kind, nonce, attempt),
+      bells.map(() => createRing(completionBytes)),
+      bells,
+      kind !== LANE_WRITES,
+      payloadBytesMax,
+    );
+    this.#seen[group] ??= new Float64Array(1);
+    client.seen = this.#seen[group];
+    this.#lanes.set(client.laneId, client);
+    this.#workers.announce(client, isKept);
+    this.#router.addLane(client);
+    return client;
+  }
+
+  /** A lane is gone from the workers. */
+  uncount(group: GroupId): void {
+    Atomics.sub(this.#countWords, countOf(group), 1);
+  }
+
+  /** Lanes of a group as the worker of `replica` gets them at birth. */
+  of(replica: number, group: GroupId): LaneData[] {
+    return this.#router.lanesOf(group).map((lane) => lane.dataFor(replica));
+  }
+
+  /** Ends its session too. */
+  end(lane: LaneClient): void {
+    this.#kept.delete(lane);
+    this.#endings.add(lane);
+  }
+
+  /** Ends all but those whose sessions outlive this handle. */
+  endAll(): void {
+    for (const lane of [...this.#lanes.values()]) if (!this.#kept.has(lane)) this.end(lane);
+  }
+
+  /** Sessions that are being ended. */
+  get ending(): number {
+    return this.#endings.count;
+  }
+
+  /** Returns the work done. */
+  poll(): number {
+    return this.#endings.poll();
+  }
+
+  remove(lane: LaneClient): void {
+    this.#router.removeLane(lane);
+    this.#lanes.delete(lane.laneId);
+    this.#kept.delete(lane);
+    this.#workers.withdraw(lane.laneId, lane.shard);
+    const { laneBytes, completionBytes } = this.#config;
+    countShared(laneBytes + this.#workers.bellsOf(lane.shard).length * completionBytes);
+  }
+}

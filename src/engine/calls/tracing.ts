@@ -1,0 +1,123 @@
+/**
+ * What calls tell about themselves: traces for whoever subscribes to `node:diagnostics_channel`, and latencies for the monitor. A call that
+ * nobody traces costs a look at a flag and a counter; one in a few is timed, and always one at a time.
+ *
+ *   propose, read ─▶ CallMeter ─▶ synod:propose, synod:read (start, end, asyncStart, asyncEnd, error)
+ *                            └──▶ histogram ─▶ monitor
+ *
+ * What a trace needs lives as long as the call, so tracing thousands in flight keeps the garbage collector busy.
+ * Where there are more than TRACES_PER_SECOND, some are traced, and each trace says for how many calls it stands.
+ */
+import { tracingChannel } from 'node:diagnostics_channel';
+import type { ProposeOptions } from '../../api/options.ts';
+import type { SynodError } from '../../base/errors.ts';
+import { Histogram } from '../../base/histogram.ts';
+import { nameOfKvCall } from '../../machine/kv/protocol/trace-names.ts';
+import type { Proposals } from './proposals.ts';
+
+/** Message of the tracing channels. Keys and values are not in it. */
+export interface CallTrace {
+  /** 'put', 'get', 'transaction' and so on; 'propose' or 'read' for a machine of one's own. */
+  operation: string;
+  shard: number;
+  /** For how many calls it stands: itself, and those since the one before that were too many to be traced. */
+  calls: number;
+  /** Once it is over. */
+  durationMs?: number;
+  error?: SynodError;
+}
+
+type Operation = 'propose' | 'read';
+type Callee = Pick<Proposals, 'propose'> & { readonly lane: { readonly shard: number } };
+
+const CHANNELS = { propose: tracingChannel('synod:propose'), read: tracingChannel('synod:read') } as const;
+/** One call in so many is timed for the monitor: a power of two. */
+const TIMED_EACH = 64;
+const TRACES_PER_SECOND = 10_000;
+/** What was not used within a second is left for a burst. */
+const TRACES_KEPT = TRACES_PER_SECOND;
+const REFILL_MS = 10;
+
+export class CallMeter {
+  readonly #latency = new Histogram();
+  readonly #isKvBeside: boolean;
+  #calls = 0;
+  /** Timed calls that are under way. */
+  #timed = 0;
+  /** Calls that may be traced now. */
+  #traces = TRACES_KEPT;
+  #refill: NodeJS.Timeout | undefined;
+  /** Calls since the last trace of their kind. */
+  readonly #untraced = { propose: 0, read: 0 };
+
+  /** `isKvBeside`: the kv machine stands beside one of the user's own. */
+  constructor(isKvBeside = false) {
+    this.#isKvBeside = isKvBeside;
+  }
+
+  /** Makes the call, and returns it as it is. */
+  propose(operation: Operation, to: Callee, bytes: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+    if (CHANNELS[operation].hasSubscribers && this.#mayTrace(operation))
+      return this.#trace(operation, to, bytes, options);
+    this.#calls = (this.#calls + 1) & (TIMED_EACH - 1);
+    const call = to.propose(bytes, options);
+    if (this.#calls === 0 || this.#timed === 0) this.#time(call);
+    return call;
+  }
+
+  /** Median and p99 in milliseconds since the last time this was asked; null where nothing was timed. */
+  latencies(): { p50: number | null; p99: number | null } {
+    const latency = this.#latency;
+    if (latency.count === 0) return { p50: null, p99: null };
+    const found = { p50: latency.quantile(0.5), p99: latency.quantile(0.99) };
+    latency.reset();
+    return found;
+  }
+
+  #time(call: Promise<unknown>): void {
+    const start = performance.now();
+    this.#timed += 1;
+    const done = (): void => {
+      this.#timed -= 1;
+      this.#latency.record(performance.now() - start);
+    };
+    call.then(done, () => {
+      this.#timed -= 1;
+    });
+  }
+
+  #mayTrace(operation: Operation): boolean {
+    this.#untraced[operation] += 1;
+    if (this.#traces === 0) return false;
+    this.#traces -= 1;
+    this.#refill ??= setInterval(() => this.#allow(), REFILL_MS).unref();
+    return true;
+  }
+
+  #allow(): void {
+    this.#traces = Math.min(TRACES_KEPT, this.#traces + (TRACES_PER_SECOND * REFILL_MS) / 1000);
+    if (this.#traces < TRACES_KEPT) return;
+    clearInterval(this.#refill);
+    this.#refill = undefined;
+  }
+
+  #trace(operation: Operation, to: Callee, bytes: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+    const { start, end, asyncStart, asyncEnd, error: failed } = CHANNELS[operation];
+    const name = nameOfKvCall(bytes, this.#isKvBeside) ?? operation;
+    const trace: CallTrace = { operation: name, shard: to.lane.shard, calls: this.#untraced[operation] };
+    this.#untraced[operation] = 0;
+    const from = performance.now();
+    start.publish(trace);
+    const call = to.propose(bytes, options);
+    end.publish(trace);
+    const over = (error?: SynodError): void => {
+      trace.durationMs = performance.now() - from;
+      if (error === undefined) this.#latency.record(trace.durationMs);
+      else failed.publish(Object.assign(trace, { error }));
+      asyncStart.publish(trace);
+      asyncEnd.publish(trace);
+    };
+    call.then(() => over(), over);
+    return call;
+  }
+}

@@ -1,0 +1,64 @@
+/**
+ * A handle on a cluster whose machine `defineMachine` made: the same, but commands, queries and replies are values. The handle beneath stays as it is,
+ * for endpoints, stores and recipes, which speak in bytes.
+ */
+
+import { type Codec, json } from '../../api/codecs.ts';
+import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
+import { SynodError } from '../../base/errors.ts';
+import { type Machine, type MachineDefinition, TYPED_OK } from '../../machine/define-machine.ts';
+
+// biome-ignore lint/suspicious/noExplicitAny: reason: a machine of any types
+export type AnyMachine = Machine<any, any, any, any>;
+
+/** Takes a machine's type, or that of the module whose default export it is. */
+export type TypedCalls<M> = M extends { default: infer Default }
+  ? TypedCalls<Default>
+  : // biome-ignore lint/suspicious/noExplicitAny: reason: the state does not matter here
+    M extends Machine<infer Command, infer Query, infer Reply, any>
+    ? {
+        propose(key: string, command: Command, options?: ProposeOptions): Promise<Reply>;
+        tryPropose(key: string, command: Command): Promise<Reply> | undefined;
+        read(key: string, query: Query, options?: ReadOptions): Promise<Reply>;
+      }
+    : never;
+
+/** `Handle` as it is; for a machine of one's own, with its commands and replies instead of bytes. */
+export type Opened<Handle, M> = M extends AnyMachine | { default: AnyMachine }
+  ? Omit<Handle, 'propose' | 'tryPropose' | 'read'> & TypedCalls<M> & { readonly inBytes: Handle }
+  : Handle;
+
+interface ByteCalls {
+  propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
+  tryPropose(key: string, command: Uint8Array): Promise<Uint8Array> | undefined;
+  read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
+}
+
+/** `definition`: what `defineMachine` was given; undefined for any other machine, whose handle speaks in bytes. */
+export function typedHandle<Handle extends ByteCalls>(handle: Handle, definition: unknown): Handle {
+  if (definition === undefined) return handle;
+  const { codec = json } = definition as MachineDefinition<unknown, unknown, unknown, unknown>;
+  const calls: Record<PropertyKey, unknown> = { ...callsOf(handle, codec), inBytes: handle };
+  // Its private fields are those of the handle, so its methods run on that.
+  return new Proxy(handle, {
+    get(target, name) {
+      if (Object.hasOwn(calls, name)) return calls[name];
+      const value = Reflect.get(target, name, target) as unknown;
+      return typeof value === 'function' ? value.bind(target) : value;
+    },
+  });
+}
+
+function callsOf(handle: ByteCalls, codec: Codec<unknown>): Record<string, unknown> {
+  const decode = (reply: Uint8Array): unknown => {
+    if (reply[0] === TYPED_OK) return codec.decode(reply.slice(1));
+    throw new SynodError('ERR_SYNOD_VALUE', new TextDecoder().decode(reply.subarray(1)));
+  };
+  return {
+    propose: async (key: string, command: unknown, options?: ProposeOptions) =>
+      decode(await handle.propose(key, codec.encode(command), options)),
+    tryPropose: (key: string, command: unknown) => handle.tryPropose(key, codec.encode(command))?.then(decode),
+    read: async (key: string, query: unknown, options?: ReadOptions) =>
+      decode(await handle.read(key, codec.encode(query), options)),
+  };
+}

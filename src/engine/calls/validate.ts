@@ -1,0 +1,88 @@
+/**
+ * What a call brings is looked at before anything is claimed or queued for it: a call that cannot be sent fails alone, and with a typed error.
+ * Bytes and signals may come from another realm (a `vm` context, a test runner's environment), where `instanceof` says no.
+ */
+import { inspect, types } from 'node:util';
+import type { ProposeOptions } from '../../api/options.ts';
+import { SynodError } from '../../base/errors.ts';
+import { LANE_READS, LANE_READS_LEASE, LANE_READS_SESSION, LANE_READS_STALE } from '../../platform/memory/layout.ts';
+import { tooLarge } from './errors.ts';
+
+/** Why these bytes are no command or query of at most `bytesMax`, or undefined. */
+export function refusalOfBytes(bytes: unknown, bytesMax: number): SynodError | undefined {
+  if (!types.isUint8Array(bytes)) return refused(`A command or query is a Uint8Array, not ${shown(bytes)}.`);
+  if (bytes.length > bytesMax) return tooLarge(bytes.length, bytesMax);
+  if (bytes.length === 0 && isTransferred(bytes))
+    return refused('The buffer of the command or query was transferred to another thread: its bytes are gone.');
+  return undefined;
+}
+
+/** Throws where a command that is not proposed by a lane is none; nothing given is none to refuse. */
+export function checkBytes(bytes: Uint8Array | undefined, { payloadBytesMax }: { payloadBytesMax: number }): void {
+  const refusal = bytes === undefined ? undefined : refusalOfBytes(bytes, payloadBytesMax);
+  if (refusal !== undefined) throw refusal;
+}
+
+/** Why these options cannot be kept, or undefined. Nothing given and null are the same. */
+export function refusalOfOptions(options: ProposeOptions | null): SynodError | undefined {
+  if (typeof options !== 'object') return refusedOption('options', options, 'an object, as { timeout: 5000 }');
+  const { timeout, signal } = options ?? {};
+  if (!isTime(timeout ?? 0)) return refusedTimeout(timeout);
+  return isSignal(signal) ? undefined : refusedOption('signal', signal, 'an AbortSignal');
+}
+
+/** A timeout in which 0 means none. Throws ERR_SYNOD_CONFIG for what is no time. */
+export function patienceOf(timeout: number): number {
+  if (!isTime(timeout)) throw refusedTimeout(timeout);
+  return timeout === 0 ? Number.POSITIVE_INFINITY : timeout;
+}
+
+function isTime(timeout: unknown): boolean {
+  return typeof timeout === 'number' && !Number.isNaN(timeout);
+}
+
+function refusedTimeout(timeout: unknown): SynodError {
+  return refusedOption('timeout', timeout, 'a number of milliseconds');
+}
+
+/** An option of a call that has a value which it cannot have. */
+export function refusedOption(name: string, value: unknown, allowed: string): SynodError {
+  return refused(`${name}: ${shown(value)} is not allowed; allowed is ${allowed}`);
+}
+
+function refused(message: string): SynodError {
+  return new SynodError('ERR_SYNOD_CONFIG', message);
+}
+
+function isSignal(signal: AbortSignal | null | undefined): boolean {
+  if (signal === undefined || signal === null) return true;
+  return typeof signal.aborted === 'boolean' && typeof signal.addEventListener === 'function';
+}
+
+/** A view of a transferred buffer has no length any more, and cannot be copied. */
+function isTransferred(bytes: Uint8Array): boolean {
+  try {
+    return new Uint8Array(bytes).length > 0;
+  } catch {
+    return true;
+  }
+}
+
+function shown(value: unknown): string {
+  return inspect(value, { depth: 0, maxStringLength: 40, maxArrayLength: 4, breakLength: Number.POSITIVE_INFINITY });
+}
+
+const KINDS: ReadonlyMap<string, number> = new Map([
+  ['linearizable', LANE_READS],
+  ['lease', LANE_READS_LEASE],
+  ['session', LANE_READS_SESSION],
+  ['stale', LANE_READS_STALE],
+]);
+
+/** Kind of the lane for such reads; linearizable where nothing is said. Throws ERR_SYNOD_CONFIG for another word. */
+export function laneKindOf(consistency: string | undefined): number {
+  if (consistency === undefined) return LANE_READS;
+  const kind = KINDS.get(consistency);
+  if (kind !== undefined) return kind;
+  throw refusedOption('consistency', consistency, [...KINDS.keys()].join(', '));
+}

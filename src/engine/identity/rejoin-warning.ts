@@ -1,0 +1,58 @@
+/**
+ * Tells the user why a node does not vote yet, for whom it waits, and the way out. Again and again: a cluster that stands still must not look like one that
+ * is about to begin, and a log that cannot be given back fills the disk in silence.
+ */
+
+import type { LinkStatus, NodeShardStatus } from '../../api/status.ts';
+import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
+
+const NOTICE_MS = 10_000;
+
+export interface Noticed {
+  readonly links: readonly Pick<LinkStatus, 'node' | 'state' | 'reason'>[];
+  /** Takes long where there are thousands of shards. */
+  status(): { shards: readonly Pick<NodeShardStatus, 'leader' | 'role'>[] };
+  warn(text: string): void;
+}
+
+type Doubtful = Pick<OpenedNodeDirectory, 'isInDoubt' | 'isRefuted' | 'doubt'>;
+
+/** While the node runs; returns what ends it. `path`: the directory; undefined where the logs are in memory. */
+export function noticeDoubt(
+  node: Noticed,
+  directory: Doubtful,
+  path: string | undefined,
+  everyMs = NOTICE_MS,
+): () => void {
+  const timer = setInterval(() => {
+    const text = directory.isInDoubt ? noticeOf(node, directory, path) : lossOf(node);
+    if (text !== '') node.warn(text);
+  }, everyMs);
+  timer.unref();
+  return () => clearInterval(timer);
+}
+
+function noticeOf(node: Noticed, { doubt, isRefuted }: Doubtful, path: string | undefined): string {
+  const away = node.links.filter(({ state }) => state !== 'up');
+  const standsStill = isRefuted && node.status().shards.some(({ leader }) => leader === 0);
+  if (away.length === 0 && !standsStill) return '';
+  const why = `This node does not vote yet: ${doubt}.`;
+  const knowing = away.filter(({ reason }) => reason === 'wrongIncarnation');
+  if (knowing.length > 0)
+    return `${why} ${namesOf(knowing)} had this node with another directory: put that one back, or start here with an empty directory and lostReplicas: 'rejoin'.`;
+  const accept =
+    path === undefined ? '' : ` If this cannot be, close this node, run synod accept ${path}, and start it again.`;
+  if (away.length === 0)
+    return `${why} The members whose disks did not go back are too few: put back newer disks.${accept}`;
+  return `${why} It waits for ${namesOf(away)}.${accept}`;
+}
+
+/** It forgot votes, and has no voice before every other member told its promise; the mark of that in its log must stay. */
+function lossOf(node: Noticed): string {
+  const away = node.links.filter(({ state }) => state !== 'up');
+  if (away.length === 0 || node.status().shards.every(({ role }) => role !== 'rejoining')) return '';
+  return `This node lost log, and does not vote yet: it waits for ${namesOf(away)}, and keeps all of its log until then. Start ${namesOf(away)} with the directory that it had, or replace what is gone for good: synod member replace.`;
+}
+
+const namesOf = (links: readonly { node: number }[]): string =>
+  `${links.length === 1 ? 'node' : 'nodes'} ${links.map(({ node }) => node).join(', ')}`;

@@ -1,0 +1,123 @@
+/**
+ * A node's stamps, between its directory and its transport worker: nothing is shown to others before it is durable here, and no link goes on before what
+ * the peer showed is.
+ *
+ *   'seen' ─────▶ directory ─▶ 'kept': the link goes on
+ *   'wentBack' ─▶ directory: a start above what was told, without votes ─▶ every group worker begins anew ─▶ 'stamps': links may come again
+ *   'link' ─────▶ absentees ─▶ 'stamps': who is given up is refused      'givenUp' ─▶ this directory opens no more
+ */
+import { Absentees, givenUpText } from '../../storage/datadir/excluded-members.ts';
+import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
+import type { OwnStamps, TransportControl, TransportMessage } from '../../transport/link/worker-protocol.ts';
+import type { WorkerMemory } from '../workers/shared-memory.ts';
+import { type Noticed, noticeDoubt } from './rejoin-warning.ts';
+import { StampKeeper } from './stamp-renewal.ts';
+
+type Told<Kind> = Extract<TransportMessage, { kind: Kind }>;
+
+/** What of a node it needs. */
+export interface StampedNode extends Noticed {
+  tellTransport(message: TransportControl): void;
+  /** Ends every group worker; their next lives read the directory's state anew. */
+  beginAnew(): Promise<void>;
+}
+
+export class NodeStamps {
+  readonly #nodeIds: readonly number[];
+  readonly #directory: OpenedNodeDirectory;
+  readonly #node: StampedNode;
+  readonly #keeper: StampKeeper;
+  readonly #endNotice: () => void;
+  readonly #absentees: Absentees | undefined;
+  #isShutOut = false;
+
+  /** `nodeIds`: by place; `workers`: while they write, the stamp is renewed. */
+  constructor(
+    nodeIds: readonly number[],
+    directory: OpenedNodeDirectory,
+    node: StampedNode,
+    workers: readonly WorkerMemory[],
+  ) {
+    this.#nodeIds = nodeIds;
+    this.#directory = directory;
+    this.#node = node;
+    const { home, incarnation } = directory;
+    this.#absentees = home === undefined ? undefined : new Absentees(home, incarnation);
+    this.#endNotice = noticeDoubt(node, directory, home);
+    this.#keeper = new StampKeeper({
+      workers,
+      renew: async (worked) => {
+        if (await directory.renew(worked)) this.tell();
+      },
+      warn: (text) => node.warn(text),
+    });
+  }
+
+  /** The workers have stopped: what they did last is still told. */
+  close(): Promise<void> {
+    this.#endNotice();
+    return this.#keeper.close();
+  }
+
+  /** What the transport worker shows. */
+  get own(): OwnStamps {
+    const { starts, isInDoubt, isForgotten } = this.#directory;
+    const givenUp = this.#absentees?.givenUp ?? [];
+    return { starts, isSure: !isInDoubt && !isForgotten, givenUp, isShutOut: this.#isShutOut };
+  }
+
+  /** The stamp was renewed, or the doubt is over. */
+  tell(isAnew = false): void {
+    this.#node.tellTransport({ kind: 'stamps', stamps: this.own, isAnew });
+  }
+
+  /** What is forgotten here could not be held against the peer's disk later. Where it cannot be kept now the link goes on all the same: a full disk parts nobody. */
+  onSeen({ memberIndex, incarnation, bootCounter, mark, beat }: Told<'seen'>): void {
+    const id = this.#nodeIds[memberIndex] ?? 0;
+    if (id === 0) return;
+    const known = this.#directory.peer(id);
+    const isKnown = known.incarnation === incarnation && known.boots === bootCounter && (known.mark ?? 0) === mark;
+    this.#keep(`what node ${id} showed of itself`, () => {
+      if (isKnown) this.#directory.hearBeat(id, beat);
+      else this.#directory.notePeer(id, { incarnation, boots: bootCounter, mark, beat });
+    });
+    this.#node.tellTransport({ kind: 'kept', memberIndex, mark });
+  }
+
+  onLink({ memberIndex, isUp }: Told<'link'>): void {
+    const id = this.#nodeIds[memberIndex] ?? 0;
+    const before = this.#absentees?.givenUp;
+    if (isUp) this.#keep(`that node ${id} is there`, () => this.#absentees?.meet(id));
+    if (this.#absentees?.givenUp !== before) this.tell();
+  }
+
+  onGivenUp({ memberIndex }: Told<'givenUp'>): void {
+    const id = this.#nodeIds[memberIndex] ?? 0;
+    this.#isShutOut = true;
+    this.#keep('that this node was given up', () => this.#absentees?.shutOut(id));
+    this.#node.warn(`This node stays apart: ${givenUpText(id)}`);
+  }
+
+  #keep(what: string, write: () => void): void {
+    try {
+      write();
+    } catch (error) {
+      this.#node.warn(`${what} is not on the disk yet: ${String(error)}`);
+    }
+  }
+
+  async onWentBack({ memberIndex, told, isSure }: Told<'wentBack'>): Promise<void> {
+    const id = this.#nodeIds[memberIndex] ?? 0;
+    try {
+      this.#directory.refute(told, id, isSure);
+    } catch (error) {
+      this.#node.warn(
+        `${this.#directory.doubt}; that cannot be noted, so this node stays apart until it is started again: ${String(error)}`,
+      );
+      return;
+    }
+    this.#node.warn(`${this.#directory.doubt}. This node learns from the others before it votes.`);
+    await this.#node.beginAnew();
+    this.tell(true);
+  }
+}

@@ -1,0 +1,317 @@
+/**
+ * The members of a cluster at one of its nodes: looks at who is wanted before the log is asked, and keeps directory, threads and links at what the log says.
+ *
+ *   changeMembers ─▶ ids, addresses ─▶ does every new one answer, and wait for this cluster? ─▶ would a majority be alive? ─▶ membership
+ *   a group here has learned another set ─▶ membership ─▶ directory ─▶ links of the group workers and the transport worker
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { MemberStatus } from '../../api/status.ts';
+import { SynodError } from '../../base/errors.ts';
+import type { MemberIndex } from '../../base/types.ts';
+import { checkMembers, type Member } from '../../config/index.ts';
+import { evenWarning, type MemberEntry, type MemberSet, type WantedMember } from '../../paxos/member-set.ts';
+import type { ControlMessage, WorkerMessage } from '../../replica/worker/protocol.ts';
+import type { JoinedCluster, OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
+import type { makeAsk, NoAnswer, NodeAnswer } from '../../transport/connection/probe.ts';
+import type { TransportControl } from '../../transport/link/worker-protocol.ts';
+import { patienceOf, refusedOption } from '../calls/validate.ts';
+import type { SharedMemory } from '../workers/shared-memory.ts';
+import type { Accord } from './feature-negotiation.ts';
+import type { Roster } from './member-table.ts';
+import { ChangeProgress, type Told } from './progress.ts';
+import { Membership } from './tracker.ts';
+
+/** A node that is there answers a question within this. */
+const ANSWER_MS = 800;
+const ASK_AGAIN_MS = 150;
+/** No timer is longer. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+/** Of the first version that follows changes (LEVEL of transport/connection/hello). */
+const CHANGES_LEVEL = 2;
+
+/** Who shall be a member. Entries of `status().members` may be among them: who does not vote there stays a standby. */
+export type MembersWanted = string | readonly (string | Member | MemberStatus)[];
+
+export interface ChangeOptions {
+  /** Ids of members that follow without a vote, besides those whose entry says `votes: false`. */
+  standbys?: readonly number[] | undefined;
+  /** Refuse where the members are not those of this epoch any more (`status().epoch`). */
+  epoch?: number | undefined;
+  /** Milliseconds to wait; the change goes on after them. */
+  timeout?: number | undefined;
+}
+
+/** What the node's other parts are told. */
+export interface MembersHost {
+  post(group: number, message: ControlMessage): void;
+  /** To each worker, by its number. */
+  postEach(message: (worker: number) => ControlMessage): void;
+  transport(message: TransportControl): void;
+  isUp(place: MemberIndex): boolean;
+  /** Chosen slots that are known here, of all shards. */
+  slots(): number;
+  warn(text: string): void;
+}
+
+export interface NodeMembersParts {
+  id: number;
+  shards: number;
+  timeoutMs: number;
+  directory: OpenedNodeDirectory;
+  present: MemberSet;
+  roster: Roster;
+  accord: Pick<Accord, 'follow' | 'before'>;
+  memory: Pick<SharedMemory, 'linkTo'>;
+  workers: number;
+  ask: ReturnType<typeof makeAsk>;
+}
+
+/** What whoever asks for the members is told. */
+export interface AboutCluster extends JoinedCluster {
+  set: MemberSet;
+  /** Of the node that says this, while the members change. */
+  progress?: Told;
+}
+
+export function aboutCluster(
+  { clusterId, memberIds, routesByTag, givenName }: OpenedNodeDirectory,
+  shards: number,
+  set: MemberSet,
+  progress?: Told,
+): string {
+  return JSON.stringify({
+    clusterId,
+    memberIds,
+    shards,
+    ...(routesByTag === undefined ? {} : { routesByTag }),
+    ...(givenName === undefined ? {} : { givenName }),
+    set,
+    ...(progress === undefined ? {} : { progress }),
+  } satisfies AboutCluster);
+}
+
+export class NodeMembers {
+  readonly #parts: NodeMembersParts;
+  readonly #host: MembersHost;
+  readonly #membership: Membership;
+  readonly #progress: ChangeProgress;
+  #isReleased = false;
+
+  constructor(parts: NodeMembersParts, host: MembersHost) {
+    this.#parts = parts;
+    this.#host = host;
+    const { id, present, shards } = parts;
+    if (present.removed.includes(id))
+      host.warn(
+        `node ${id} was removed from the cluster: unless it is asked for what it has, close it and delete its directory`,
+      );
+    this.#membership = new Membership({
+      present,
+      shards,
+      want: (groupId, set, isAsking) => host.post(groupId, { kind: 'change', groupId, set, isAsking }),
+      onMembers: (set) => this.#adopt(set),
+    });
+    this.#progress = new ChangeProgress({
+      id: parts.id,
+      isChanging: () => this.isChanging,
+      members: () => this.entries,
+      own: () => this.#own,
+      tell: () => this.#tell(),
+      ask: async ({ id, host, port }) => {
+        const answer = await parts.ask({ nodeId: id, host, port }, ANSWER_MS).catch(() => undefined);
+        return answer === undefined || answer.about === ''
+          ? undefined
+          : (JSON.parse(answer.about) as AboutCluster).progress;
+      },
+    });
+  }
+
+  get epoch(): number {
+    return this.#membership.set.epoch;
+  }
+
+  /** With their places. */
+  get entries(): readonly MemberEntry[] {
+    return this.#membership.set.members;
+  }
+
+  get members(): MemberStatus[] {
+    return this.#membership.members.map((member) => ({ ...member, ...this.#progress.of(member.id) }));
+  }
+
+  get removed(): number[] {
+    return [...this.#membership.set.removed];
+  }
+
+  get #own(): Told {
+    return { shards: this.#membership.arrived, slots: this.#host.slots() };
+  }
+
+  get isChanging(): boolean {
+    return !this.#membership.isSettled;
+  }
+
+  onGroup(message: Extract<WorkerMessage, { kind: 'members' }>): void {
+    const { id, directory } = this.#parts;
+    this.#membership.onGroup(message);
+    if (this.#membership.isSettled && directory.former.length > 0) this.#note(this.#membership.set, []);
+    if (this.#isReleased || !message.set.removed.includes(id) || !this.#membership.isSettled) return;
+    this.#isReleased = true;
+    this.#host.warn(
+      `node ${id} was removed from the cluster, and nobody needs what it holds: close it, and delete its directory`,
+    );
+    this.#host.transport({ kind: 'leave' });
+  }
+
+  async change(members: MembersWanted, options: ChangeOptions = {}): Promise<void> {
+    const { standbys: named = [], epoch, timeout } = options;
+    const list: readonly unknown[] = Array.isArray(members) ? members : [];
+    const wanted = checkMembers(Array.isArray(members) ? list.map(withoutStatus) : members);
+    if (!Array.isArray(named) || !named.every(Number.isSafeInteger))
+      throw refusedOption('standbys', String(named), 'a list of ids');
+    const standbys = [...named, ...list.filter(isStandby).map(({ id }) => id)];
+    const patienceMs = patienceOf(timeout ?? this.#parts.timeoutMs);
+    if (patienceMs < 0) throw refusedOption('timeout', timeout, 'a number of milliseconds from 0 on');
+    const stranger = standbys.find((id) => wanted.every((member) => member.id !== id));
+    if (stranger !== undefined)
+      throw impossible(`Node ${stranger} is to be a standby, and no member: name it among them.`);
+    const present = this.#membership.set;
+    const [old] = this.#parts.accord.before(CHANGES_LEVEL);
+    if (old !== undefined) throw impossible(`Node ${old} runs a version that cannot follow: update every node first.`);
+    const looked = await Promise.all(
+      wanted.map((member) => this.#look(member, !standbys.includes(member.id), present)),
+    );
+    // Another change may have come to its end while the new ones were asked.
+    if (epoch !== undefined && epoch !== this.epoch)
+      throw new SynodError('ERR_SYNOD_MEMBERS_BUSY', 'The members changed meanwhile: look at them, and ask again.');
+    this.#requireQuorum(present.members, present, 'Without a majority of the present members nothing can change');
+    this.#requireQuorum(looked, present, 'Too few of the new voters would be there');
+    const warning = evenWarning(looked.filter(({ isVoter }) => isVoter).length);
+    if (warning !== undefined) this.#host.warn(warning);
+    await this.#wait(looked, patienceMs);
+  }
+
+  async #wait(wanted: readonly WantedMember[], patienceMs: number): Promise<void> {
+    const late = (): void => {
+      const text = 'The members are not changed yet. What was begun goes on: ask again, or look at status().members.';
+      this.#membership.giveUp(new SynodError('ERR_SYNOD_MEMBERS_BUSY', text));
+    };
+    const timer = Number.isFinite(patienceMs) ? setTimeout(late, Math.min(patienceMs, TIMER_MS_MAX)) : undefined;
+    try {
+      await this.#membership.change(wanted);
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  /** Present members are believed; who is new, or found elsewhere, must answer there. */
+  async #look({ id, host, port }: Member, isVoter: boolean, { members, removed }: MemberSet): Promise<WantedMember> {
+    const known = members.find((member) => member.id === id);
+    const wanted = { id, host, port, isVoter, incarnation: known?.incarnation ?? 0 };
+    const isThere = known !== undefined && known.host === host && known.port === port;
+    if (isThere || id === this.#parts.id || removed.includes(id)) return wanted;
+    const where = `Node ${id} at ${host}:${port}`;
+    const { hello } = await this.#ask({ nodeId: id, host, port }).catch((error: NoAnswer) => {
+      const remedy =
+        known === undefined ? 'start it with join: true, and the present members' : 'start it, or correct its address';
+      throw impossible(`${where} does not answer (${error.message}): ${remedy}.`);
+    });
+    if (hello.nodeId !== id)
+      throw impossible(`${where} says that it is node ${hello.nodeId}: correct the id or the address.`);
+    if (hello.clusterId !== this.#parts.directory.clusterId)
+      throw impossible(
+        `${where} belongs to another cluster: start it with join: true, an empty directory and the present members.`,
+      );
+    return known === undefined ? { ...wanted, incarnation: hello.incarnation } : wanted;
+  }
+
+  /** A new node that was just taken in does not answer for a moment. */
+  #ask(target: Parameters<NodeMembersParts['ask']>[0]): Promise<NodeAnswer> {
+    const { ask } = this.#parts;
+    return ask(target, ANSWER_MS).catch(async (error: NoAnswer) => {
+      if (error.reason === 'slow') throw error;
+      await delay(ASK_AGAIN_MS);
+      return await ask(target, ANSWER_MS);
+    });
+  }
+
+  #requireQuorum(members: readonly Pick<MemberEntry, 'id' | 'isVoter'>[], present: MemberSet, why: string): void {
+    const voters = members.filter(({ isVoter }) => isVoter);
+    const away = voters.filter(({ id }) => !this.#isAlive(id, present));
+    if (voters.length > 0 && 2 * away.length >= voters.length)
+      throw impossible(`${why}: no link to ${away.map(({ id }) => id).join(', ')}.`);
+  }
+
+  #isAlive(id: number, { members }: MemberSet): boolean {
+    const known = members.find((member) => member.id === id);
+    return known === undefined || id === this.#parts.id || this.#host.isUp(known.place);
+  }
+
+  /** Who the members are now: kept first, so that the next start finds them. */
+  #adopt(set: MemberSet): void {
+    const { roster, accord, id } = this.#parts;
+    accord.follow(othersOf(set, id));
+    // A shard that is an epoch behind may need the votes of those who leave, also after a restart.
+    this.#note(set, roster.besides(set));
+    const { come, moved } = roster.adopt(set);
+    for (const member of come) this.#link(member);
+    for (const { place, host, port } of moved)
+      this.#host.transport({ kind: 'address', memberIndex: place, host, port });
+    this.#tell();
+  }
+
+  #tell(): void {
+    const { directory, shards } = this.#parts;
+    const text = aboutCluster(directory, shards, this.#membership.set, this.#own);
+    this.#host.transport({ kind: 'about', text });
+  }
+
+  #note(set: MemberSet, former: readonly MemberEntry[]): void {
+    try {
+      this.#parts.directory.noteMembers(set, former);
+    } catch (error) {
+      this.#host.warn(`who the members are is in the log, and not beside it: ${String(error)}`);
+    }
+  }
+
+  #link({ id, place, host, port, incarnation }: MemberEntry): void {
+    const { memory, workers } = this.#parts;
+    this.#host.postEach((worker) => ({ kind: 'peer', peer: memory.linkTo(place, worker).peer }));
+    const member = { memberIndex: place, nodeId: id, host, port, incarnation, bootCounter: 0 };
+    const links = Array.from({ length: workers }, (_, worker) => memory.linkTo(place, worker).transport);
+    this.#host.transport({ kind: 'member', member, links });
+  }
+
+  close(error: SynodError): void {
+    this.#progress.close();
+    this.#membership.close(error);
+  }
+}
+
+/** Ids of all members but this node. */
+export function othersOf({ members }: MemberSet, own: number): number[] {
+  return members.map(({ id }) => id).filter((id) => id !== own);
+}
+
+/** What names a member in an entry of the status. */
+function withoutStatus(member: unknown): unknown {
+  if (typeof member !== 'object' || member === null) return member;
+  const {
+    votes: _votes,
+    isLearning: _is,
+    shardsArrived: _shards,
+    slotsBehind: _slots,
+    ...named
+  } = member as MemberStatus;
+  return named;
+}
+
+/** Whoever learns is to vote. */
+function isStandby(member: unknown): member is MemberStatus {
+  const { votes, isLearning = false } = member as MemberStatus;
+  return votes === false && !isLearning;
+}
+
+function impossible(text: string): SynodError {
+  return new SynodError('ERR_SYNOD_MEMBERS', `${text} Nothing was changed.`);
+}

@@ -1,0 +1,161 @@
+/**
+ * A new node finds the cluster that it is to join, and waits until the members take it in. Only then is its place known, and its threads begin.
+ *
+ *   ask the members who they are ─▶ directory of that cluster ─▶ answer questions, and ask again ─▶ a set names this node ─▶ open
+ *
+ * A node that was down while the members changed may know none of today's. Where the settings name some, it asks those first.
+ */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { SynodError } from '../../base/errors.ts';
+import { checkMembers, formatMember, type NodeConfig } from '../../config/index.ts';
+import { firstMembers, type MemberEntry, type MemberSet } from '../../paxos/member-set.ts';
+import { readJson } from '../../storage/datadir/files.ts';
+import type { JoinedCluster } from '../../storage/datadir/node-metadata.ts';
+import { MEMBERS_TO_REJOIN, type NodeFile, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
+import { answerQuestions, makeAsk } from '../../transport/connection/probe.ts';
+import type { TlsMaterial } from '../../transport/tls/certificates.ts';
+import type { AboutCluster } from './changes.ts';
+
+const ANSWER_MS = 1000;
+const ASK_AGAIN_MS = 200;
+/** So often it is asked whether all that answer know the new member. */
+const TURNS_MAX = 10;
+/** Who asks is no member yet. */
+const NOBODY = { clusterId: 0, incarnation: 0 };
+
+type Open = (joined: JoinedCluster | undefined) => OpenedNodeDirectory;
+
+/** The node's directory, once its place is known. Rejects with ERR_SYNOD_UNREACHABLE where no member answers in time, and with ERR_SYNOD_MEMBERS where the id was used before. */
+export async function takePlace(
+  config: NodeConfig,
+  material: TlsMaterial | undefined,
+  open: Open,
+): Promise<OpenedNodeDirectory> {
+  const path = join(config.directory ?? '', 'node.json');
+  const stored = config.directory !== undefined && existsSync(path) ? readJson<NodeFile>(path) : undefined;
+  const found = stored === undefined ? await findCluster(config, material) : await findNews(config, material, stored);
+  const directory = open(found);
+  try {
+    if (stored !== undefined && found !== undefined) directory.noteMembers(found.set, formerOf(stored, found.set));
+    else if (found?.isBack === 'member' && directory.isJoined) directory.noteMembers(found.set);
+    if (directory.isJoined && directory.members === undefined) await waitForPlace(config, material, directory);
+    return directory;
+  } catch (error) {
+    directory.release();
+    throw error;
+  }
+}
+
+/** What a node without a directory must know to belong to a cluster whose id does not follow from the settings. */
+async function findCluster(
+  config: NodeConfig,
+  material: TlsMaterial | undefined,
+): Promise<(AboutCluster & JoinedCluster) | undefined> {
+  if (config.join) return await findNewHome(config, material);
+  if (config.bootstrap || config.lostReplicas === 'refuse') return undefined;
+  const [about] = await askMembers(config, material, NOBODY);
+  if (about === undefined) return undefined;
+  const { members, removed, epoch } = about.set;
+  if (removed.includes(config.id)) throw usedBefore(config.id);
+  if (members.filter(({ isVoter }) => isVoter).length < MEMBERS_TO_REJOIN)
+    throw new SynodError(
+      'ERR_SYNOD_MEMBERS',
+      `Too few members vote to give back what node ${config.id} lost: where they have a majority, replace it by a new node (synod member replace).`,
+    );
+  return members.some(({ id }) => id === config.id)
+    ? { ...about, isBack: epoch > 1 ? 'member' : 'founder' }
+    : undefined;
+}
+
+/** What members say that the settings name and the directory does not know; undefined where there are none, or the members are those that it knows. */
+async function findNews(
+  config: NodeConfig,
+  material: TlsMaterial | undefined,
+  { clusterId, incarnation, memberIds, members: known }: NodeFile,
+): Promise<(AboutCluster & JoinedCluster) | undefined> {
+  const ids = known === undefined ? memberIds : [...known.members.map(({ id }) => id), ...known.removed];
+  const members = config.members.filter(({ id }) => !ids.includes(id));
+  const [about] = await askMembers({ ...config, members }, material, { clusterId, incarnation });
+  return about?.clusterId === clusterId && about.set.epoch > (known?.epoch ?? 1) ? about : undefined;
+}
+
+/** Who left, and may still be needed: nobody else has their places. */
+function formerOf({ members, memberIds, addresses = {} }: NodeFile, { members: present }: MemberSet): MemberEntry[] {
+  const isNoted = memberIds.every((id) => addresses[id] !== undefined);
+  const founders = isNoted ? checkMembers(memberIds.map((id) => `${id}@${addresses[id]}`)) : [];
+  return (members ?? firstMembers(founders)).members.filter(({ place }) => present.every((one) => one.place !== place));
+}
+
+async function findNewHome(config: NodeConfig, material: TlsMaterial | undefined): Promise<AboutCluster> {
+  const deadline = performance.now() + config.startTimeoutMs;
+  while (performance.now() < deadline) {
+    const [about] = await askMembers(config, material, NOBODY);
+    if (about !== undefined) return about;
+    await delay(ASK_AGAIN_MS);
+  }
+  const others = config.members.filter(({ id }) => id !== config.id).map(formatMember);
+  throw new SynodError(
+    'ERR_SYNOD_UNREACHABLE',
+    `No member answers node ${config.id}, which is to join: is one up at ${others.join(', ')}?`,
+  );
+}
+
+async function waitForPlace(
+  config: NodeConfig,
+  material: TlsMaterial | undefined,
+  directory: OpenedNodeDirectory,
+): Promise<void> {
+  const { id, shards, insecure, listen, members, logger } = config;
+  const { clusterId, incarnation, boots } = directory;
+  const self = { clusterId, nodeId: id, incarnation, bootCounter: boots, shards };
+  const waiting = await answerQuestions(material, insecure, self, listen);
+  const own = members.find((member) => member.id === id);
+  logger?.info({}, `waits to be taken in: synod member add ${own === undefined ? id : formatMember(own)}`);
+  try {
+    for (let turnsLeft = TURNS_MAX; ; ) {
+      const [newest, ...others] = await askMembers(config, material, directory);
+      if (newest !== undefined && isTaken(newest.set, id, incarnation)) {
+        // Who has not heard of it yet would turn it away, and warn.
+        const isHeard = others.every(({ set }) => set.epoch === newest.set.epoch);
+        if (isHeard || turnsLeft === 0) {
+          directory.noteMembers(newest.set);
+          return;
+        }
+        turnsLeft -= 1;
+      }
+      await delay(ASK_AGAIN_MS);
+    }
+  } finally {
+    waiting.close();
+  }
+}
+
+function isTaken({ members, removed }: MemberSet, id: number, incarnation: number): boolean {
+  const entry = members.find((member) => member.id === id);
+  if (removed.includes(id) || (entry !== undefined && entry.incarnation !== incarnation)) throw usedBefore(id);
+  return entry !== undefined;
+}
+
+function usedBefore(id: number): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_MEMBERS',
+    `Node ${id} was a member with another directory: give this one an id that was never used.`,
+  );
+}
+
+/** What the members say that answer; who knows the newest members comes first. */
+async function askMembers(
+  { id, shards, members, insecure }: NodeConfig,
+  material: TlsMaterial | undefined,
+  self: { clusterId: number; incarnation: number },
+): Promise<AboutCluster[]> {
+  const ask = makeAsk(material, insecure, { ...self, nodeId: id, bootCounter: 0, shards });
+  const others = members.filter((member) => member.id !== id).map((member) => ({ ...member, nodeId: member.id }));
+  const answers = await Promise.allSettled(others.map((member) => ask(member, ANSWER_MS)));
+  const told = answers.flatMap((answer) =>
+    answer.status === 'fulfilled' && answer.value.about !== '' ? [JSON.parse(answer.value.about) as AboutCluster] : [],
+  );
+  return told.sort((a, b) => b.set.epoch - a.set.epoch);
+}

@@ -1,0 +1,96 @@
+/** Puts a monitor beside a handle, where its settings ask for one. */
+
+import { MEMBERS_MAX } from '../base/limits.ts';
+import { type Address, type Config, formatAddress, isLoopback, type NodeConfig } from '../config/index.ts';
+import type { MonitorSource } from '../server/monitor/monitor.ts';
+import { certificateEndOf, type Extras, observeCluster, observeNode } from '../server/monitor/observe.ts';
+import { MemberNews } from '../server/monitor/peer-status.ts';
+import { MonitorServer, type MonitorServerOptions, watchFreeSpace } from '../server/monitor/server.ts';
+import type { Cluster } from './cluster.ts';
+import type { Node } from './node.ts';
+
+export async function watchCluster(cluster: Cluster, config: Config): Promise<void> {
+  const extras = extrasOf(cluster, config.directory);
+  const observe = () => observeCluster(cluster.status(), extras(), (replica) => cluster.unlinkedOf(replica));
+  await watch(cluster, config.monitorListen, {
+    cluster: 'cluster',
+    kind: 'replica',
+    self: 0,
+    canBreak: false,
+    observe,
+  });
+}
+
+export async function watchNode(node: Node, config: NodeConfig): Promise<void> {
+  const extras = extrasOf(node, config.directory);
+  const certificateEnd = () => certificateEndOf(config.tls?.cert);
+  const news = newsOf(node, config, certificateEnd);
+  const observe = () => {
+    const status = node.status();
+    const { entries } = node;
+    const ids = entries.map(({ id }) => id);
+    const heard = news.told();
+    const told = entries.map(({ place }) => heard[place]);
+    const own = { behind: news.behind, certificateEnd: certificateEnd() };
+    const seen = observeNode(status, ids, told, own, extras(), (id) => news.isSeen(id));
+    news.ask(status);
+    return {
+      ...seen,
+      nodes: seen.nodes.map((row, at) => ({ ...row, address: formatAddress(entries[at] as Address) })),
+    };
+  };
+  const source: MonitorSource = {
+    ...{ cluster: config.cluster, kind: 'node', canBreak: false, observe },
+    get self() {
+      const at = node.entries.findIndex(({ id }) => id === config.id);
+      return Math.max(0, at);
+    },
+  };
+  // Scrapers come here, and want to know what happens at the clients' endpoint.
+  const ownMetrics = node.clientUrl === undefined ? undefined : () => node.clientMetrics();
+  await watch(node, config.monitorListen, source, { ownMetrics });
+}
+
+/** The node answers others that watch, also where it has no monitor of its own. */
+function newsOf(node: Node, { directory }: NodeConfig, certificateEnd: () => number | null): MemberNews {
+  const self = node.place;
+  const hostOf = (member: number): string => node.entries.find(({ place }) => place === member)?.host ?? '';
+  const news = new MemberNews({
+    members: MEMBERS_MAX,
+    self,
+    status: () => node.status(),
+    certificateEnd,
+    free: watchFreeSpace(directory),
+    monitorPort: () => portFor(hostOf(self), node.monitor?.url),
+    urlOf: (member, port) => `http://${formatAddress({ host: hostOf(member), port })}/`,
+    send: (member, bytes) => node.sendNews(member, bytes),
+    now: () => performance.now(),
+  });
+  node.onNews = (member, bytes) => news.take(member, bytes);
+  return news;
+}
+
+/** A page on loopback is there for this machine alone. */
+function portFor(host: string, url: string | undefined): number {
+  if (url === undefined) return 0;
+  const { hostname, port } = new URL(url);
+  return isLoopback(hostname.replace(/^\[(.*)\]$/, '$1')) && !isLoopback(host) ? 0 : Number(port);
+}
+
+/** Opens a monitor; it closes with the handle. */
+export async function watch(
+  handle: Cluster | Node,
+  listen: Address | 'off',
+  source: MonitorSource,
+  more: Pick<MonitorServerOptions, 'obey' | 'ownMetrics'> = {},
+): Promise<void> {
+  if (listen === 'off') return;
+  const server = await MonitorServer.open({ source, target: handle, listen, ...more });
+  handle.monitor = server;
+  for (const event of ['leader', 'down', 'restart', 'stopped'] as const) handle.on(event, () => server.hurry());
+}
+
+function extrasOf(handle: Cluster | Node, directory: string | undefined): () => Extras {
+  const free = watchFreeSpace(directory);
+  return () => ({ ...handle.latencies(), inFlight: handle.inFlight, lost: null, free: free() });
+}

@@ -1,0 +1,169 @@
+/**
+ * All memory that threads share, made and owned by the application's thread, so that it outlives any worker (S22).
+ *
+ *   per process                   client doorbell, turn to take a snapshot; block and link status of the transport worker
+ *   per worker (replica, index)   worker block; per log that it hosts: log chunks, volatile control, images of its groups
+ *   per (replica, group)          status block
+ *   per worker index and ordered pair of members, one of them here   one bulk and one control ring
+ */
+
+import { assert } from '../../base/assert.ts';
+import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES, PEER_CONTROL_RING_BYTES, PEER_RING_BYTES } from '../../base/limits.ts';
+import type { MemberIndex } from '../../base/types.ts';
+import type { CommonConfig } from '../../config/index.ts';
+import { alignedMemory } from '../../platform/memory/aligned-memory.ts';
+import {
+  DOORBELL_WORDS,
+  logEndIndexOf,
+  SNAPSHOT_TURN_BYTES,
+  WORKER_WORDS,
+  workerWords,
+} from '../../platform/memory/layout.ts';
+import { createRing } from '../../platform/memory/ring.ts';
+import { createStatusBlock } from '../../platform/memory/status-block.ts';
+import { type ImageMemory, makeImageMemory, makeVolatileControl } from '../../platform/memory/volatile-memory.ts';
+import type { TransportLink } from '../../transport/link/worker-protocol.ts';
+import { createLinkStatus } from '../../transport/link-status.ts';
+import type { PeerLinkData } from '../../transport/transport.ts';
+import { InnerLinks } from './local-links.ts';
+import { groupsOfLog, logsOfWorker, type Topology } from './topology.ts';
+
+export interface WorkerMemory {
+  block: SharedArrayBuffer;
+  logs: LogMemory[];
+}
+
+/** Of one log. */
+export interface LogMemory {
+  logNumber: number;
+  chunks: SharedArrayBuffer[];
+  volatileControl: SharedArrayBuffer;
+  /** Of a volatile log, by group. */
+  images: ReadonlyMap<number, ImageMemory>;
+}
+
+/** Both lanes of one direction between two workers. */
+interface PairRings {
+  bulk: SharedArrayBuffer;
+  control: SharedArrayBuffer;
+}
+
+export class SharedMemory {
+  readonly clientDoorbell = new SharedArrayBuffer(DOORBELL_WORDS * 4);
+  readonly snapshotTurn = new SharedArrayBuffer(SNAPSHOT_TURN_BYTES);
+  readonly transportBlock = new SharedArrayBuffer(WORKER_WORDS * 4);
+  readonly linkStatus = createLinkStatus();
+  /** Links between the replicas here: up, unless a drill cuts one. */
+  readonly innerLinks: InnerLinks;
+  /** [replica][worker index]. */
+  readonly workers: readonly WorkerMemory[][];
+  /** [replica][group]. */
+  readonly status: readonly SharedArrayBuffer[][];
+  readonly #topology: Topology;
+  /** By worker index and the members that write and read. */
+  readonly #pairs = new Map<string, PairRings>();
+
+  constructor(config: CommonConfig, topology: Topology) {
+    this.#topology = topology;
+    this.innerLinks = new InnerLinks(topology.hosted);
+    this.workers = topology.hosted.map(() => makeWorkers(config, topology));
+    this.status = topology.hosted.map(() => Array.from({ length: config.shards }, () => createStatusBlock()));
+  }
+
+  /** Where a volatile log has the images of one of its groups. */
+  imagesOf(replica: number, group: number): ImageMemory {
+    const logs = this.workers[replica].flatMap((worker) => worker.logs);
+    const images = logs.map((log) => log.images.get(group)).find((found) => found !== undefined);
+    assert(images !== undefined, 'every group of a volatile log has a place for images');
+    return images as ImageMemory;
+  }
+
+  /** By replica and log: where it ended in order; 0 = it did not. */
+  logEnds(): number[][] {
+    return this.workers.map((workers) => {
+      const ends: number[] = [];
+      for (const { block, logs } of workers) {
+        const numbers = new Float64Array(block);
+        for (const [index, { logNumber }] of logs.entries()) ends[logNumber] = numbers[logEndIndexOf(index)];
+      }
+      return ends;
+    });
+  }
+
+  /** Links of a worker to the other members: rings that end at the same worker of a replica here, or at the transport worker. */
+  peersOf(replica: number, worker: number): PeerLinkData[] {
+    return this.#linksOf(replica, worker).map((link) => this.#peer(replica, worker, link));
+  }
+
+  /** Both ends of a worker's link to one member elsewhere. */
+  linkTo(memberIndex: MemberIndex, worker: number): { peer: PeerLinkData; transport: TransportLink } {
+    const transport = this.#link(worker, this.#topology.hosted[0], memberIndex);
+    return { peer: this.#peer(0, worker, transport), transport };
+  }
+
+  #peer(replica: number, worker: number, link: TransportLink): PeerLinkData {
+    const peer = this.#topology.hosted.indexOf(link.memberIndex);
+    if (peer >= 0) {
+      const { block } = this.workers[peer][worker] as WorkerMemory;
+      return { ...link, peerBlock: block, linkStatus: this.innerLinks.statusOf(replica) };
+    }
+    return { ...link, peerBlock: this.transportBlock, wakeKind: 'eventLoop', linkStatus: this.linkStatus };
+  }
+
+  /** The other ends of a worker's links to members elsewhere, named as the worker sees them. */
+  transportLinksOf(replica: number, worker: number): TransportLink[] {
+    return this.#linksOf(replica, worker).filter(({ memberIndex }) => !this.#topology.hosted.includes(memberIndex));
+  }
+
+  #linksOf(replica: number, worker: number): TransportLink[] {
+    const { nodeIds, hosted } = this.#topology;
+    const self = hosted[replica];
+    return nodeIds.flatMap((id, member) => (id === 0 || member === self ? [] : [this.#link(worker, self, member)]));
+  }
+
+  #link(worker: number, self: MemberIndex, memberIndex: MemberIndex): TransportLink {
+    const outbound = this.#rings(worker, self, memberIndex);
+    const inbound = this.#rings(worker, memberIndex, self);
+    return {
+      memberIndex,
+      outboundBulk: outbound.bulk,
+      outboundControl: outbound.control,
+      inboundBulk: inbound.bulk,
+      inboundControl: inbound.control,
+    };
+  }
+
+  #rings(worker: number, from: number, to: number): PairRings {
+    const name = `${worker} ${from} ${to}`;
+    const rings = this.#pairs.get(name) ?? {
+      bulk: createRing(PEER_RING_BYTES),
+      control: createRing(PEER_CONTROL_RING_BYTES),
+    };
+    this.#pairs.set(name, rings);
+    return rings;
+  }
+}
+
+/** Memory of all workers of a replica. */
+function makeWorkers(config: CommonConfig, { logs, workers }: Topology): WorkerMemory[] {
+  return Array.from({ length: workers }, (_, worker) => {
+    const numbers = logsOfWorker(worker, logs, workers);
+    return {
+      block: new SharedArrayBuffer(workerWords(numbers.length) * 4),
+      logs: numbers.map((logNumber) => makeLogMemory(config, logNumber, logs)),
+    };
+  });
+}
+
+function makeLogMemory(config: CommonConfig, logNumber: number, logs: number): LogMemory {
+  const volatileChunks = Math.max(2, Math.floor(config.memoryLogBytes / LOG_SEGMENT_BYTES));
+  const isVolatile = config.durability === 'memory';
+  const chunks = isVolatile ? volatileChunks : ENTRY_CHUNKS;
+  const imaged = isVolatile ? groupsOfLog(logNumber, logs, config.shards) : [];
+  return {
+    logNumber,
+    chunks: Array.from({ length: chunks }, () => alignedMemory(LOG_SEGMENT_BYTES)),
+    volatileControl: makeVolatileControl(chunks),
+    images: new Map(imaged.map((group) => [group, makeImageMemory(config.shards)])),
+  };
+}

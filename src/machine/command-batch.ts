@@ -1,0 +1,175 @@
+/**
+ * Commands on their way to a state machine, and its replies on their way back: many at once, so that what happens per command is little.
+ *
+ *   value | record | record | … ──gather──▶ GatheredCommands ──applyBatch──▶ ReplyRun | reply | reply | … ──▶ remembered as it stands
+ *
+ * @hot
+ */
+
+import type { Command, CommandBatch, Replies, Reply } from '../api/state-machine.ts';
+import { assert } from '../base/assert.ts';
+import { align, fromWords } from '../base/bits.ts';
+import { BATCH_COMMANDS_MAX, REPLY_BYTES_MAX, RUN_REPLY_BYTES } from '../base/limits.ts';
+import {
+  COMMAND_HEADER_BYTES,
+  COMMAND_NUMBER_HIGH_MASK,
+  COMMAND_NUMBER_LOW_WORD,
+  COMMAND_SESSION_WORD,
+  RECORD_ALIGNMENT,
+  RECORD_TYPE_SHIFT,
+  RECORD_TYPE_WORD,
+  REPLY_HEADER_BYTES,
+  REPLY_OK,
+  REPLY_SIZE_WORD,
+  REPLY_STATUS_WORD,
+  REPLY_TOO_LARGE,
+  TYPE_COMMAND,
+} from '../platform/memory/layout.ts';
+
+export class GatheredCommands implements CommandBatch {
+  bytes: Uint8Array = new Uint8Array(0);
+  words: Int32Array = new Int32Array(0);
+  count = 0;
+  readonly offsets = new Int32Array(BATCH_COMMANDS_MAX);
+  readonly lengths = new Int32Array(BATCH_COMMANDS_MAX);
+  readonly sessions = new Int32Array(BATCH_COMMANDS_MAX);
+  readonly numbers = new Float64Array(BATCH_COMMANDS_MAX);
+  logTimeMs = 0;
+  slot = 0;
+  /** Where each command's session stands in the session table. */
+  readonly places = new Int32Array(BATCH_COMMANDS_MAX);
+
+  get isFull(): boolean {
+    return this.count === BATCH_COMMANDS_MAX;
+  }
+
+  /** Becomes a batch of one. */
+  take({ bytes, words, offset, length, session, number, logTimeMs, slot }: Command): void {
+    this.bytes = bytes;
+    this.words = words;
+    this.offsets[0] = offset;
+    this.lengths[0] = length;
+    this.sessions[0] = session;
+    this.numbers[0] = number;
+    this.logTimeMs = logTimeMs;
+    this.slot = slot;
+    this.count = 1;
+  }
+
+  /**
+   * Takes commands of one session as long as they follow each other: the first of them stands at `from` and has `number`. Returns where the first record
+   * begins that is something else, or finds no room.
+   */
+  gather(from: number, end: number, place: number, number: number): number {
+    const { words, offsets, lengths, sessions, numbers, places } = this;
+    const session = words[(from >> 2) + COMMAND_SESSION_WORD];
+    let count = this.count;
+    let at = from;
+    let next = number;
+    while (at < end && count < BATCH_COMMANDS_MAX) {
+      const word = at >> 2;
+      const size = words[word];
+      const type = words[word + RECORD_TYPE_WORD];
+      // Whoever looks at the record next says what is wrong with it.
+      if (type >>> RECORD_TYPE_SHIFT !== TYPE_COMMAND || size < COMMAND_HEADER_BYTES || size > end - at) break;
+      if (words[word + COMMAND_SESSION_WORD] !== session) break;
+      if (fromWords(words[word + COMMAND_NUMBER_LOW_WORD], type & COMMAND_NUMBER_HIGH_MASK) !== next) break;
+      offsets[count] = at + COMMAND_HEADER_BYTES;
+      lengths[count] = size - COMMAND_HEADER_BYTES;
+      sessions[count] = session;
+      numbers[count] = next;
+      places[count] = place;
+      count += 1;
+      next += 1;
+      at += align(size, RECORD_ALIGNMENT);
+    }
+    this.count = count;
+    return at;
+  }
+}
+
+/** Replies one behind the other, in the layout in which a session remembers them (replica/apply/reply-store). */
+export class ReplyRun implements Replies {
+  readonly bytes: Uint8Array;
+  readonly words: Int32Array;
+  /** Payload of the next reply. */
+  offset = REPLY_HEADER_BYTES;
+  readonly capacity = REPLY_BYTES_MAX;
+  count = 0;
+
+  constructor() {
+    // Addresses for the largest replies there can be; memory comes with those that are written.
+    const memory = new SharedArrayBuffer(RUN_REPLY_BYTES + BATCH_COMMANDS_MAX * (REPLY_BYTES_MAX + REPLY_HEADER_BYTES));
+    this.bytes = new Uint8Array(memory);
+    this.words = new Int32Array(memory);
+  }
+
+  clear(): void {
+    this.offset = REPLY_HEADER_BYTES;
+    this.count = 0;
+  }
+
+  endMany(count: number, offset: number): void {
+    this.count += count;
+    this.offset = offset;
+  }
+
+  end(length: number): void {
+    assert(this.count < BATCH_COMMANDS_MAX, 'a batch is answered once');
+    const fits = isLength(length, REPLY_BYTES_MAX);
+    const bytes = fits ? length : 0;
+    const header = (this.offset - REPLY_HEADER_BYTES) >> 2;
+    this.words[header + REPLY_SIZE_WORD] = REPLY_HEADER_BYTES + bytes;
+    this.words[header + REPLY_STATUS_WORD] = fits ? REPLY_OK : REPLY_TOO_LARGE;
+    this.offset += align(REPLY_HEADER_BYTES + bytes, RECORD_ALIGNMENT);
+    this.count += 1;
+  }
+}
+
+/** Where machines put one reply, and one answer to a query, before it is copied: the groups of a thread share them. */
+export interface ReplyMemory {
+  reply: Uint8Array;
+  answer: Uint8Array;
+  /** Made for the first machine that takes batches. */
+  run?: ReplyRun;
+}
+
+export function makeReplyMemory(): ReplyMemory {
+  return {
+    reply: new Uint8Array(REPLY_BYTES_MAX),
+    answer: new Uint8Array(new SharedArrayBuffer(REPLY_BYTES_MAX)),
+  };
+}
+
+/** False for what a machine of the user may set besides: a fraction, a negative number, none at all. */
+export function isLength(length: number, capacity: number): boolean {
+  return length >= 0 && length <= capacity && Number.isInteger(length);
+}
+
+/** Digest of everything so far and of one reply more: `length` bytes from `word` on. `seed` is what else counts of it. */
+export function mixReply(digest: number, words: Int32Array, word: number, length: number, seed: number): number {
+  let hash = Math.imul(digest ^ seed, 0x9e3779b1);
+  const whole = length >> 2;
+  for (let i = 0; i < whole; i++) hash = Math.imul((hash ^ (hash >>> 15)) + words[word + i], 0x85ebca6b);
+  const rest = 8 * (length & 3);
+  if (rest > 0) hash = Math.imul((hash ^ (hash >>> 15)) + (words[word + whole] << (32 - rest)), 0x85ebca6b);
+  return hash ^ (hash >>> 13) ^ length;
+}
+
+export function emptyCommand(): Command {
+  const bytes = new Uint8Array(8);
+  return {
+    bytes,
+    words: new Int32Array(bytes.buffer),
+    offset: 0,
+    length: 0,
+    session: 0,
+    number: 0,
+    logTimeMs: 0,
+    slot: 0,
+  };
+}
+
+export function emptyReply(bytes: Uint8Array): Reply {
+  return { bytes, words: new Int32Array(bytes.buffer), offset: 0, capacity: bytes.length, length: 0 };
+}

@@ -1,0 +1,66 @@
+/**
+ * Revisions that a restored cluster gives out are higher than all that the lost one may have: commands after the backup, or of members that are gone, took
+ * some, and a fencing token must never come twice. So the image of a machine is rewritten before anybody starts from it: its revision rises, and its history
+ * is forgotten, so that a watch which saw more than was kept begins again.
+ *
+ *   kv   head │ …          audit   five chunks of its own │ kv's          any other   mark │ kv's │ its own,  or its own alone
+ */
+import { assert } from '../../base/assert.ts';
+import { fromWords, highWord } from '../../base/bits.ts';
+import { AUDIT_CHUNKS } from './audit.ts';
+import { DUMP_VERSION } from './machine.ts';
+import { IMAGE_VERSION } from './protocol/layout.ts';
+import { isMark } from './sidecar.ts';
+
+/** More than a shard changes between a backup and its loss: an hour at a million changes a second. Who knows of more says so. */
+export const REVISIONS_LOST_MAX = 2 ** 32;
+
+/** Word of an image's head at which the last revision stands. */
+const DUMP_REVISION = 1;
+const REVISION = 2;
+const FLOOR = 4;
+const HISTORY_BYTES = 6;
+
+/**
+ * `chunks` as `snapshot()` of the machine `machine` gave them, one at a time; each is valid until the next is asked for. The new revision is `least` at
+ * least: with one that rises, a backup that is restored twice gives out no token twice either.
+ */
+export function* raiseRevisions(machine: string, chunks: Iterable<Uint8Array>, least = 0): Generator<Uint8Array> {
+  const image = chunks[Symbol.iterator]();
+  const next = (): Uint8Array | undefined => {
+    const { value, done } = image.next();
+    return done === true ? undefined : value;
+  };
+  if (machine === 'audit') for (let i = 0; i < AUDIT_CHUNKS; i++) yield present(next());
+  if (machine !== 'kv' && machine !== 'audit') {
+    const first = next();
+    const isBeside = first !== undefined && isMark(first);
+    if (first !== undefined) yield first;
+    if (!isBeside) {
+      for (let chunk = next(); chunk !== undefined; chunk = next()) yield chunk;
+      return;
+    }
+  }
+  const head = new Int32Array(present(next()).slice().buffer);
+  const historyBytes = raise(head, least);
+  yield new Uint8Array(head.buffer);
+  for (let left = historyBytes; left > 0; ) left -= present(next()).length;
+  for (let chunk = next(); chunk !== undefined; chunk = next()) yield chunk;
+}
+
+/** Changes the head of a kv image; returns the bytes of history behind it, which are to be left out. */
+function raise(head: Int32Array, least: number): number {
+  const [version, bytes = 0] = [head[0], head[HISTORY_BYTES]];
+  assert(version === DUMP_VERSION || version === IMAGE_VERSION, 'an image of the kv machine has a known version');
+  const at = version === DUMP_VERSION ? DUMP_REVISION : REVISION;
+  const raised = Math.max(fromWords(head[at], head[at + 1]) + REVISIONS_LOST_MAX, least);
+  head.set([raised | 0, highWord(raised)], at);
+  if (version === DUMP_VERSION) return 0;
+  head.set([raised | 0, highWord(raised), 0], FLOOR);
+  return bytes;
+}
+
+function present(chunk: Uint8Array | undefined): Uint8Array {
+  assert(chunk !== undefined, 'an image has all its chunks');
+  return chunk as Uint8Array;
+}

@@ -1,0 +1,177 @@
+/**
+ * The newest changes of a kv machine, for watches: a ring of words that grows to HISTORY_BYTES_MAX, then forgets its oldest changes. Layout of
+ * a change: machine/kv/protocol/layout. Marks, one per 4 KiB, say which revision stands where, so that a watcher's place is found at once.
+ *
+ *   words   … | forgotten | change | change | change |          positions rise for ever; a word stands at its position modulo the capacity
+ *                         head                       tail
+ *
+ * @hot
+ */
+
+import type { Reply } from '../../api/state-machine.ts';
+import { assert } from '../../base/assert.ts';
+import { fromWords, highWord } from '../../base/bits.ts';
+import { ENTRY_HEADER_BYTES, HISTORY_BYTES_MAX, PAGE_HEADER_BYTES, RANGE_BYTES_MAX } from './protocol/layout.ts';
+
+const WORDS_MAX = HISTORY_BYTES_MAX / 4;
+const WORDS_MIN = 1 << 10;
+const HEADER_WORDS = ENTRY_HEADER_BYTES / 4;
+/** Words between two marks. */
+const MARK_WORDS = 1 << 10;
+const MARKS = 2 * (WORDS_MAX / MARK_WORDS);
+
+export class KvHistory {
+  #words: Int32Array = new Int32Array(WORDS_MIN);
+  #mask = WORDS_MIN - 1;
+  #head = 0;
+  #tail = 0;
+  /** Positions and revisions of changes at least MARK_WORDS apart; ring of marks [#firstMark, #marks). */
+  readonly #places = new Float64Array(MARKS);
+  readonly #revisions = new Float64Array(MARKS);
+  #firstMark = 0;
+  #marks = 0;
+  /** Revision of the last change that was forgotten; changes after it are known. */
+  floor: number;
+
+  constructor(floor: number) {
+    this.floor = floor;
+  }
+
+  get bytes(): number {
+    return 4 * (this.#tail - this.#head);
+  }
+
+  /** A change of a key, which stands in `words` with its value behind it. */
+  add(
+    kind: number,
+    revision: number,
+    words: Int32Array,
+    keyAt: number,
+    keyLength: number,
+    valueAt: number,
+    valueLength: number,
+  ): void {
+    const keyWords = (keyLength + 3) >> 2;
+    const valueWords = (valueLength + 3) >> 2;
+    this.#reserve(HEADER_WORDS + keyWords + valueWords);
+    this.#mark(revision);
+    let at = this.#tail;
+    this.#set(at, kind | (keyLength << 8));
+    this.#set(at + 1, valueLength);
+    this.#set(at + 2, revision);
+    this.#set(at + 3, highWord(revision));
+    at += HEADER_WORDS;
+    for (let i = 0; i < keyWords; i++) this.#set(at + i, words[keyAt + i]);
+    at += keyWords;
+    for (let i = 0; i < valueWords; i++) this.#set(at + i, words[valueAt + i]);
+    if ((valueLength & 3) > 0) this.#clearBehind(at + valueWords - 1, valueLength & 3);
+    this.#tail = at + valueWords;
+  }
+
+  #set(position: number, word: number): void {
+    this.#words[position & this.#mask] = word;
+  }
+
+  /** Bytes of the word behind the first `count` are none of the value's. */
+  #clearBehind(position: number, count: number): void {
+    this.#words[position & this.#mask] = this.#words[position & this.#mask] & ((1 << (8 * count)) - 1);
+  }
+
+  #mark(revision: number): void {
+    if (this.#marks > this.#firstMark && this.#tail - this.#places[(this.#marks - 1) % MARKS] < MARK_WORDS) return;
+    this.#places[this.#marks % MARKS] = this.#tail;
+    this.#revisions[this.#marks % MARKS] = revision;
+    this.#marks += 1;
+  }
+
+  /** Makes room for so many words: the ring grows, or the oldest changes go. */
+  #reserve(count: number): void {
+    assert(count <= WORDS_MAX, 'a change fits the history');
+    while (this.#tail - this.#head + count > WORDS_MAX) this.#forget();
+    while (this.#tail - this.#head + count > this.#mask + 1) {
+      const grown = new Int32Array(2 * (this.#mask + 1)); // reason: twelve times in the life of a machine
+      for (let at = this.#head; at < this.#tail; at++) grown[at & (grown.length - 1)] = this.#words[at & this.#mask];
+      this.#words = grown;
+      this.#mask = grown.length - 1;
+    }
+  }
+
+  #forget(): void {
+    this.floor = this.#revisionAt(this.#head);
+    this.#head += this.#sizeAt(this.#head);
+    while (this.#firstMark < this.#marks && this.#places[this.#firstMark % MARKS] < this.#head) this.#firstMark += 1;
+  }
+
+  #revisionAt(position: number): number {
+    return fromWords(this.#words[(position + 2) & this.#mask], this.#words[(position + 3) & this.#mask]);
+  }
+
+  /** Words of the change at a position. */
+  #sizeAt(position: number): number {
+    const keyLength = this.#words[position & this.#mask] >>> 8;
+    const valueLength = this.#words[(position + 1) & this.#mask];
+    return HEADER_WORDS + ((keyLength + 3) >> 2) + ((valueLength + 3) >> 2);
+  }
+
+  /** Position of the first change after a revision. */
+  #seek(after: number): number {
+    let low = this.#firstMark;
+    let high = this.#marks;
+    while (low < high) {
+      const middle = Math.floor((low + high) / 2);
+      if (this.#revisions[middle % MARKS] <= after) low = middle + 1;
+      else high = middle;
+    }
+    let at = low > this.#firstMark ? this.#places[(low - 1) % MARKS] : this.#head;
+    while (at < this.#tail && this.#revisionAt(at) <= after) at += this.#sizeAt(at);
+    return at;
+  }
+
+  /** Answers the changes after a revision, without the first `skip` of them, as far as they fit. The caller writes the head of the answer. */
+  read(after: number, skip: number, reply: Reply): void {
+    const room = reply.capacity < RANGE_BYTES_MAX ? reply.capacity : RANGE_BYTES_MAX;
+    let at = this.#seek(after);
+    for (let i = 0; i < skip && at < this.#tail; i++) at += this.#sizeAt(at);
+    let length = PAGE_HEADER_BYTES;
+    let count = 0;
+    while (at < this.#tail) {
+      const size = this.#sizeAt(at);
+      if (length + 4 * size > room && count > 0) break;
+      if (length + 4 * size <= reply.capacity) this.#copy(at, size, reply.words, (reply.offset + length) >> 2);
+      length += 4 * size;
+      at += size;
+      count += 1;
+    }
+    const word = reply.offset >> 2;
+    reply.words[word + 1] = count;
+    reply.words[word + 4] = at < this.#tail ? 1 : 0;
+    reply.words[word + 5] = 0;
+    reply.length = length;
+  }
+
+  #copy(position: number, count: number, target: Int32Array, to: number): void {
+    for (let i = 0; i < count; i++) target[to + i] = this.#words[(position + i) & this.#mask];
+  }
+
+  /** All of it in one piece, for an image. */
+  copy(): Int32Array {
+    const all = new Int32Array(this.#tail - this.#head); // reason: snapshots are not on the hot path
+    this.#copy(this.#head, all.length, all, 0);
+    return all;
+  }
+
+  /** Where the change at word `at` of a copy ends. */
+  static end(words: Int32Array, at: number): number {
+    return at + HEADER_WORDS + (((words[at] >>> 8) + 3) >> 2) + ((words[at + 1] + 3) >> 2);
+  }
+
+  /** Takes over whole changes of an image. */
+  load(words: Int32Array): void {
+    for (let at = 0; at < words.length; at = KvHistory.end(words, at)) {
+      const keyLength = words[at] >>> 8;
+      const valueAt = at + HEADER_WORDS + ((keyLength + 3) >> 2);
+      const revision = fromWords(words[at + 2], words[at + 3]);
+      this.add(words[at] & 0xff, revision, words, at + HEADER_WORDS, keyLength, valueAt, words[at + 1]);
+    }
+  }
+}

@@ -1,0 +1,218 @@
+/**
+ * The image of an upgraded kv machine (version 3, machine/kv/protocol/layout): all keys in their order as of one moment, read chunk by chunk while they change.
+ * A key that was not read yet is copied aside before its first change; reading merges the copies with what stands as it was.
+ *
+ *   store   a b c │ d e f g …       aside   e as it was        next:  d from the store, e from aside, f from the store …
+ *                 last key read
+ */
+import { fromWords, highWord } from '../../base/bits.ts';
+import { ARENA_PAGE_MASK } from './arena.ts';
+import { BLOCK_HEADER_WORDS, blockWords, compareKeys, lastWord } from './block.ts';
+import { type BlockWatcher, KvStore } from './hash-table.ts';
+import { KvHistory } from './history.ts';
+import { IMAGE_CHUNK_BYTES, IMAGE_HEAD_BYTES, IMAGE_RECORD_BYTES, IMAGE_VERSION } from './protocol/layout.ts';
+import type { KvRecords } from './records.ts';
+
+const CHUNK_WORDS = IMAGE_CHUNK_BYTES / 4;
+const HEAD_WORDS = IMAGE_HEAD_BYTES / 4;
+const RECORD_WORDS = IMAGE_RECORD_BYTES / 4;
+
+export class KvImage implements BlockWatcher {
+  readonly #store: KvStore;
+  readonly #aside = new KvStore();
+  /** Keys with a later one have changed since. */
+  readonly #revision: number;
+  readonly #head: Int32Array;
+  readonly #history: Int32Array;
+  /** The last key that was read; nothing before the first one. */
+  #last: Int32Array = new Int32Array(0);
+  #lastLength = 0;
+  /** The first key that may still stand as it did: what lies before it is read, aside, or newer. */
+  #next: Int32Array = new Int32Array(0);
+  #nextLength = 0;
+  #isStoreRead = false;
+  /** Bytes of blocks that are kept aside. */
+  bytesKept = 0;
+
+  constructor(records: KvRecords, history: KvHistory) {
+    const revision = records.revision[0];
+    const { floor, bytes } = history;
+    const { count } = records.store;
+    this.#store = records.store;
+    this.#revision = revision;
+    this.#head = Int32Array.of(
+      ...[IMAGE_VERSION, 0, revision, highWord(revision), floor, highWord(floor)],
+      ...[bytes, 0, count, highWord(count)],
+    );
+    this.#history = history.copy();
+    records.store.watcher = this;
+  }
+
+  beforeChange(block: number): void {
+    const store = this.#store;
+    if (store.revision(block) > this.#revision) return;
+    const page = store.page(block);
+    const key = (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
+    const length = store.keyLength(block);
+    if (compareKeys(page, key, length, this.#last, 0, this.#lastLength) <= 0) return;
+    const aside = this.#aside;
+    const hash = aside.hash(page, key, length);
+    if (aside.find(page, key, length, hash) !== 0) return;
+    const valueLength = store.valueLength(block);
+    const copy = aside.insert(page, key, length, hash, valueLength);
+    aside.setRevision(copy, store.revision(block));
+    const from = store.valueAt(block);
+    const to = aside.valueAt(copy);
+    for (let i = 0; i < (valueLength + 3) >> 2; i++) aside.page(copy)[to + i] = page[from + i];
+    aside.setExpiry(copy, hash, store.expiry(block));
+    this.bytesKept += 4 * blockWords(length, valueLength);
+  }
+
+  *chunks(): Generator<Uint8Array> {
+    try {
+      yield bytesOf(this.#head, HEAD_WORDS);
+      for (let at = 0; at < this.#history.length; ) {
+        let end = at;
+        while (end < this.#history.length && end - at < CHUNK_WORDS) end = KvHistory.end(this.#history, end);
+        yield bytesOf(this.#history.subarray(at, end), end - at);
+        at = end;
+      }
+      for (let chunk = this.#read(); chunk.length > 0; chunk = this.#read()) yield chunk;
+    } finally {
+      if (this.#store.watcher === this) this.#store.watcher = undefined;
+      this.bytesKept = 0;
+    }
+  }
+
+  /** The next keys as they were; empty behind the last one. */
+  #read(): Uint8Array {
+    const store = this.#store;
+    const chunk = new Chunk();
+    if (this.#isStoreRead) store.keys.last();
+    else if (this.#nextLength === 0) store.keys.first();
+    else store.seekKey(this.#next, 0, this.#nextLength);
+    while (chunk.size < CHUNK_WORDS) {
+      const own = this.#nextUnchanged();
+      this.#aside.keys.first();
+      const kept = this.#aside.keys.block;
+      if (own === 0 && kept === 0) break;
+      if (own !== 0 && (kept === 0 || this.#isBefore(own, kept))) {
+        this.#pass(store, own, chunk);
+        store.keys.next();
+      } else {
+        this.#pass(this.#aside, kept, chunk);
+        this.bytesKept -= 4 * blockWords(this.#aside.keyLength(kept), this.#aside.valueLength(kept));
+        this.#aside.remove(kept, this.#hashIn(this.#aside, kept));
+      }
+    }
+    this.#noteNext();
+    return bytesOf(chunk.words, chunk.size);
+  }
+
+  /** Where all has changed, each chunk would pass over all of it again. */
+  #noteNext(): void {
+    const block = this.#store.keys.block;
+    this.#isStoreRead = block === 0;
+    if (block === 0) return;
+    this.#nextLength = this.#store.keyLength(block);
+    this.#next = keyIn(this.#store, block);
+  }
+
+  /** The next block from the store's place on that stands as it did. */
+  #nextUnchanged(): number {
+    const { keys } = this.#store;
+    for (let block = keys.block; block !== 0; block = keys.block) {
+      if (this.#store.revision(block) <= this.#revision && !this.#isAside(block)) return block;
+      keys.next();
+    }
+    return 0;
+  }
+
+  #isAside(block: number): boolean {
+    if (this.#aside.count === 0) return false;
+    const key = (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
+    const length = this.#store.keyLength(block);
+    return this.#aside.find(this.#store.page(block), key, length, this.#hashIn(this.#store, block)) !== 0;
+  }
+
+  #hashIn(store: KvStore, block: number): number {
+    return store.hash(store.page(block), (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS, store.keyLength(block));
+  }
+
+  #isBefore(own: number, kept: number): boolean {
+    const [one, other] = [this.#store, this.#aside];
+    const key = (own & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
+    const otherKey = (kept & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
+    return compareKeys(one.page(own), key, one.keyLength(own), other.page(kept), otherKey, other.keyLength(kept)) < 0;
+  }
+
+  /** Writes a key, which is then the last one that was read. */
+  #pass(store: KvStore, block: number, chunk: Chunk): void {
+    this.#lastLength = store.keyLength(block);
+    this.#last = keyIn(store, block);
+    chunk.add(store, block);
+  }
+}
+
+function keyIn(store: KvStore, block: number): Int32Array {
+  const key = (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
+  return store.page(block).slice(key, key + ((store.keyLength(block) + 3) >> 2));
+}
+
+/** Words of whole keys. */
+class Chunk {
+  words = new Int32Array(2 * CHUNK_WORDS);
+  size = 0;
+
+  add(store: KvStore, block: number): void {
+    const keyLength = store.keyLength(block);
+    const length = store.valueLength(block);
+    const count = ((keyLength + 3) >> 2) + ((length + 3) >> 2);
+    const end = this.size + RECORD_WORDS + count;
+    if (end > this.words.length) {
+      const grown = new Int32Array(end);
+      grown.set(this.words);
+      this.words = grown;
+    }
+    const [expiry, revision] = [store.expiry(block), store.revision(block)];
+    this.words.set([keyLength, length, expiry, highWord(expiry), revision, highWord(revision)], this.size);
+    const from = (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
+    this.words.set(store.page(block).subarray(from, from + count), this.size + RECORD_WORDS);
+    if ((length & 3) > 0) this.words[end - 1] = lastWord(this.words[end - 1], length & 3);
+    this.size = end;
+  }
+}
+
+function bytesOf(words: Int32Array, count: number): Uint8Array {
+  return new Uint8Array(words.buffer, words.byteOffset, 4 * count);
+}
+
+/** Brings an image whose first chunk is `head` into empty records, chunk by chunk. */
+export function* loadImage(records: KvRecords, head: Int32Array, next: () => Int32Array): Generator<void> {
+  const history = records.upgrade(fromWords(head[4], head[5]));
+  records.revision[0] = fromWords(head[2], head[3]);
+  for (let left = head[6]; left > 0; yield) {
+    const words = next();
+    history.load(words);
+    left -= 4 * words.length;
+  }
+  for (let left = fromWords(head[8], head[9]); left > 0; yield) left -= loadKeys(records.store, next());
+}
+
+/** Returns how many there were. */
+function loadKeys(store: KvStore, words: Int32Array): number {
+  let count = 0;
+  for (let at = 0; at < words.length; count++) {
+    const [keyLength, length] = [words[at], words[at + 1]];
+    const key = at + RECORD_WORDS;
+    const value = key + ((keyLength + 3) >> 2);
+    const end = value + ((length + 3) >> 2);
+    const hash = store.hash(words, key, keyLength);
+    const block = store.insert(words, key, keyLength, hash, length);
+    store.setRevision(block, fromWords(words[at + 4], words[at + 5]));
+    store.page(block).set(words.subarray(value, end), store.valueAt(block));
+    store.setExpiry(block, hash, fromWords(words[at + 2], words[at + 3]));
+    at = end;
+  }
+  return count;
+}

@@ -1,0 +1,401 @@
+/**
+ * The ready-made key-value machine: put, get, delete, compare-and-swap and increment of one key (machine/kv/protocol/single-key); once it was upgraded also
+ * commands of several operations, ranges and history (machine/kv/protocol/layout), which files of their own answer.
+ * @hot
+ */
+
+import type { Command, MachineOptions, Reply, StateMachine } from '../../api/state-machine.ts';
+import { assert } from '../../base/assert.ts';
+import { fromWords, highWord } from '../../base/bits.ts';
+import { KEY_BYTES_MAX, PREFETCH_COMMANDS_MAX } from '../../base/limits.ts';
+import { CLASSES } from './block.ts';
+import { UNIT_WORDS } from './copy-on-write.ts';
+import type { KvStore, KvView } from './hash-table.ts';
+import { KvOnce } from './idempotency.ts';
+import { KvImage, loadImage } from './image.ts';
+import {
+  CHANGE_DELETE,
+  IMAGE_VERSION,
+  KV_ATOMIC,
+  KV_ONCE,
+  KV_RANGE,
+  KV_UPGRADE,
+  KV_UPGRADE_KEY,
+  KV_VERSION,
+  ONCE_HEADER_BYTES,
+} from './protocol/layout.ts';
+import {
+  hasOperand,
+  KV_CONFLICT,
+  KV_DELETE,
+  KV_GET,
+  KV_HEADER_BYTES,
+  KV_INCREMENT,
+  KV_MALFORMED,
+  KV_NOT_A_NUMBER,
+  KV_NOT_FOUND,
+  KV_OK,
+  KV_OPERAND_BYTES,
+  KV_OPERAND_WORD,
+  KV_PUT,
+  KV_REPLY_BYTES,
+  KV_SWAP,
+  KV_TTL_WORD,
+} from './protocol/single-key.ts';
+import { KvRange } from './range.ts';
+import { KvRecords } from './records.ts';
+import { KvAtomic } from './transaction.ts';
+
+const NUMBER_BYTES = 8;
+
+export class KvMachine implements StateMachine {
+  readonly contract = 2;
+  #records = new KvRecords();
+  #store = this.#records.store;
+  #atomic = new KvAtomic(this.#records);
+  #range = new KvRange(this.#records);
+  #once = new KvOnce(this.#records);
+  #image: KvImage | undefined;
+  #op = 0;
+  #keyLength = 0;
+  #keyWord = 0;
+  #valueWord = 0;
+  #valueLength = 0;
+  #hash = 0;
+  readonly #hashes = new Int32Array(PREFETCH_COMMANDS_MAX);
+
+  apply(command: Command, reply: Reply): void {
+    if (this.#records.history !== undefined) {
+      this.#records.elapse(command.logTimeMs);
+      const op = command.words[command.offset >> 2] & 0xff;
+      if (op === KV_ATOMIC) {
+        this.#atomic.apply(command, reply);
+        return;
+      }
+      if (op === KV_ONCE && isOnce(command)) {
+        this.#applyOnce(command, reply);
+        return;
+      }
+    }
+    if (!this.#parse(command)) {
+      this.#answer(reply, KV_MALFORMED, 0);
+      return;
+    }
+    const block = this.#live(command);
+    switch (this.#op) {
+      case KV_PUT:
+        this.#put(command, reply, block);
+        break;
+      case KV_GET:
+        this.#get(reply, block);
+        break;
+      case KV_DELETE:
+        this.#delete(reply, block);
+        break;
+      case KV_SWAP:
+        this.#swap(command, reply, block);
+        break;
+      case KV_INCREMENT:
+        this.#increment(command, reply, block);
+        break;
+      default:
+        this.#upgrade(command, reply);
+    }
+  }
+
+  #applyOnce(command: Command, reply: Reply): void {
+    const once = this.#once;
+    const keptMs = command.words[(command.offset >> 2) + 1];
+    if (once.find(command, reply)) return;
+    command.offset += ONCE_HEADER_BYTES;
+    command.length -= ONCE_HEADER_BYTES;
+    this.apply(command, reply);
+    once.keep(reply, command.logTimeMs + keptMs);
+  }
+
+  /** The one command of another kind that means something; every other is malformed, as it always was. */
+  #upgrade(command: Command, reply: Reply): void {
+    if (!isUpgrade(command)) {
+      this.#answer(reply, KV_MALFORMED, 0);
+      return;
+    }
+    if (this.#records.history === undefined) this.#records.upgrade(this.#records.revision[0]);
+    this.#records.writeHead(reply.words, reply.offset >> 2, KV_OK, this.#records.revision[0]);
+    reply.length = KV_REPLY_BYTES;
+  }
+
+  dueMs(): number {
+    return this.#records.dueMs();
+  }
+
+  elapse(logTimeMs: number): void {
+    this.#records.elapse(logTimeMs);
+  }
+
+  prefetch(words: Int32Array, payloads: Int32Array, count: number): void {
+    this.prefetchBehind(0, words, payloads, count);
+  }
+
+  /** Prefetch for commands that stand `header` bytes behind the payload's begin. */
+  prefetchBehind(header: number, words: Int32Array, payloads: Int32Array, count: number): void {
+    assert(count <= PREFETCH_COMMANDS_MAX, 'so many commands are announced at most');
+    const hashes = this.#hashes;
+    for (let i = 0; i < count; i++) {
+      const word = payloads[i] + (header >> 2);
+      const first = words[word];
+      const keyLength = (first >>> 8) & 0xffff;
+      const key = word + ((KV_HEADER_BYTES + (hasOperand(first & 0xff) ? KV_OPERAND_BYTES : 0)) >> 2);
+      hashes[i] = keyLength > KEY_BYTES_MAX ? 0 : this.#store.hash(words, key, keyLength);
+    }
+    this.#store.touch(hashes, count);
+  }
+
+  /** Get; of an upgraded machine also ranges and history. */
+  query(query: Command, reply: Reply): void {
+    if (this.#records.history !== undefined && (query.words[query.offset >> 2] & 0xff) >= KV_RANGE) {
+      this.#range.query(query, reply);
+      return;
+    }
+    if (!this.#parse(query) || this.#op !== KV_GET) {
+      this.#answer(reply, KV_MALFORMED, 0);
+      return;
+    }
+    const block = this.#store.find(query.words, this.#keyWord, this.#keyLength, this.#hash);
+    const isGone = block !== 0 && this.#records.isExpired(block, query.logTimeMs);
+    this.#get(reply, isGone ? 0 : block);
+  }
+
+  /** Finds the parts of a command; false when it is malformed. */
+  #parse(command: Command): boolean {
+    if (command.length < KV_HEADER_BYTES) return false;
+    const word = command.offset >> 2;
+    const first = command.words[word];
+    this.#op = first & 0xff;
+    this.#keyLength = (first >>> 8) & 0xffff;
+    const keyOffset = KV_HEADER_BYTES + (hasOperand(this.#op) ? KV_OPERAND_BYTES : 0);
+    const valueOffset = keyOffset + ((this.#keyLength + 3) & ~3);
+    if (this.#keyLength === 0 || this.#keyLength > KEY_BYTES_MAX || valueOffset > command.length) return false;
+    this.#keyWord = word + (keyOffset >> 2);
+    this.#valueWord = word + (valueOffset >> 2);
+    this.#valueLength = command.length - valueOffset;
+    this.#hash = this.#store.hash(command.words, this.#keyWord, this.#keyLength);
+    return true;
+  }
+
+  /** Block of the command's key; an expired one is removed. */
+  #live(command: Command): number {
+    return this.#records.live(command.words, this.#keyWord, this.#keyLength, this.#hash, command.logTimeMs);
+  }
+
+  #put(command: Command, reply: Reply, found: number): void {
+    const block = this.#write(command, found, this.#valueLength);
+    this.#copyValue(command.words, block);
+    const ttl = command.words[(command.offset >> 2) + KV_TTL_WORD];
+    const room = this.#store.setExpiry(block, this.#hash, ttl > 0 ? command.logTimeMs + ttl : 0);
+    this.#records.remember(room);
+    this.#answer(reply, KV_OK, room);
+  }
+
+  #swap(command: Command, reply: Reply, found: number): void {
+    const operand = (command.offset >> 2) + KV_OPERAND_WORD;
+    const expected = fromWords(command.words[operand], command.words[operand + 1]);
+    const actual = found === 0 ? 0 : this.#store.revision(found);
+    if (actual !== expected) {
+      this.#answer(reply, KV_CONFLICT, found);
+      return;
+    }
+    const block = this.#write(command, found, this.#valueLength);
+    this.#copyValue(command.words, block);
+    this.#records.remember(block);
+    this.#answer(reply, KV_OK, block);
+  }
+
+  #increment(command: Command, reply: Reply, found: number): void {
+    const isNumber = found === 0 || this.#store.valueLength(found) === NUMBER_BYTES;
+    const operand = (command.offset >> 2) + KV_OPERAND_WORD;
+    const delta = fromWords(command.words[operand], command.words[operand + 1]);
+    const sum = isNumber ? this.#numberOf(found) + delta : 0;
+    if (!isNumber || !Number.isSafeInteger(sum)) {
+      this.#answer(reply, KV_NOT_A_NUMBER, found);
+      return;
+    }
+    const block = this.#write(command, found, NUMBER_BYTES);
+    const words = this.#store.page(block);
+    const at = this.#store.valueAt(block);
+    words[at] = sum;
+    words[at + 1] = highWord(sum);
+    this.#records.remember(block);
+    this.#answer(reply, KV_OK, block);
+    const word = reply.offset >> 2;
+    reply.words[word + 4] = sum;
+    reply.words[word + 5] = highWord(sum);
+    reply.length = KV_REPLY_BYTES + NUMBER_BYTES;
+  }
+
+  /** The 8-byte number in a block; 0 for none. */
+  #numberOf(block: number): number {
+    if (block === 0) return 0;
+    const words = this.#store.page(block);
+    const at = this.#store.valueAt(block);
+    return fromWords(words[at], words[at + 1]);
+  }
+
+  #get(reply: Reply, block: number): void {
+    this.#answer(reply, block === 0 ? KV_NOT_FOUND : KV_OK, block);
+    if (block === 0) return;
+    const length = this.#store.valueLength(block);
+    reply.length = KV_REPLY_BYTES + length;
+    // A length beyond the capacity is answered with REPLY_TOO_LARGE; a throw here would stop the group for good.
+    if (reply.length > reply.capacity) return;
+    const words = this.#store.page(block);
+    const from = this.#store.valueAt(block);
+    const to = (reply.offset + KV_REPLY_BYTES) >> 2;
+    const count = (length + 3) >> 2;
+    for (let i = 0; i < count; i++) reply.words[to + i] = words[from + i];
+  }
+
+  #delete(reply: Reply, block: number): void {
+    this.#answer(reply, block === 0 ? KV_NOT_FOUND : KV_OK, block);
+    if (block !== 0) this.#records.remove(block, this.#hash, CHANGE_DELETE);
+  }
+
+  /** The key's block with room for a value of `length` bytes and the next revision; made when `found` is 0. */
+  #write(command: Command, found: number, length: number): number {
+    const store = this.#store;
+    const block =
+      found === 0
+        ? store.insert(command.words, this.#keyWord, this.#keyLength, this.#hash, length)
+        : store.resize(found, this.#hash, length);
+    const { revision } = this.#records;
+    revision[0] = revision[0] + 1;
+    store.setRevision(block, revision[0]);
+    return block;
+  }
+
+  #copyValue(words: Int32Array, block: number): void {
+    const own = this.#store.page(block);
+    const to = this.#store.valueAt(block);
+    const count = (this.#valueLength + 3) >> 2;
+    for (let i = 0; i < count; i++) own[to + i] = words[this.#valueWord + i];
+  }
+
+  #answer(reply: Reply, status: number, block: number): void {
+    const word = reply.offset >> 2;
+    const revision = block === 0 ? 0 : this.#store.revision(block);
+    reply.words[word] = status;
+    reply.words[word + 1] = 0;
+    reply.words[word + 2] = revision;
+    reply.words[word + 3] = highWord(revision);
+    reply.length = KV_REPLY_BYTES;
+  }
+
+  /**
+   * A view as of the call, read piece by piece while commands go on. It costs the old contents of what is overwritten before it is read, and
+   * before the upgrade a bit per 64 bytes of state at once. The chunk given is valid until the next is asked for.
+   */
+  snapshot(): Iterable<Uint8Array> {
+    const { history, revision } = this.#records;
+    if (history !== undefined) {
+      this.#image = new KvImage(this.#records, history);
+      return this.#image.chunks();
+    }
+    const view = this.#store.freeze();
+    return readView(this.#store, view, imageHead(view, revision[0])); // reason: snapshots are not on the hot path
+  }
+
+  memoryShare(): number {
+    return this.#store.memoryShare;
+  }
+
+  snapshotBytesKept(): number {
+    return LINE_BYTES * this.#store.linesKept + (this.#image?.bytesKept ?? 0);
+  }
+
+  *restore(chunks: Iterable<Uint8Array>): Generator<void> {
+    const image = chunks[Symbol.iterator]();
+    const head = takeWords(image);
+    this.#records = new KvRecords();
+    this.#store = this.#records.store;
+    this.#atomic = new KvAtomic(this.#records);
+    this.#range = new KvRange(this.#records);
+    this.#once = new KvOnce(this.#records);
+    this.#image = undefined;
+    if (head[0] === IMAGE_VERSION) {
+      yield* loadImage(this.#records, head.slice(), () => takeWords(image));
+      return;
+    }
+    assert(head.length === HEAD_WORDS && head[0] === DUMP_VERSION, 'an image of the kv machine begins with its head');
+    this.#records.revision[0] = fromWords(head[1], head[2]);
+    const header = head.subarray(HEADER_AT, FREE_AT); // reason: snapshots are not on the hot path
+    const { tableWords, arenaWords } = this.#store.clear(header, head.subarray(FREE_AT)); // reason: as above
+    for (let at = 0; at < tableWords; at += UNIT_WORDS) {
+      this.#store.fillTable(at, takeWords(image));
+      yield;
+    }
+    for (let at = 0; at < arenaWords; at += UNIT_WORDS) {
+      this.#store.fillArena(at, takeWords(image));
+      yield;
+    }
+    for (let slot = 0; this.#store.sort(slot, SORTED_SLOTS); slot += SORTED_SLOTS) yield;
+  }
+}
+
+const LINE_BYTES = 64;
+/** Slots of a restored table whose blocks are put in order at once: some milliseconds. */
+const SORTED_SLOTS = 1 << 12;
+/** Image of a machine that was not upgraded: the store's memory as it is. */
+export const DUMP_VERSION = 2;
+/** The first chunk: version, revision (2), the store's header (4), free blocks by size. */
+const HEADER_AT = 3;
+const FREE_AT = HEADER_AT + 4;
+const HEAD_WORDS = FREE_AT + CLASSES;
+
+function imageHead(view: KvView, revision: number): Int32Array {
+  const head = new Int32Array(HEAD_WORDS);
+  head.set([DUMP_VERSION, revision | 0, highWord(revision)]);
+  head.set(view.header, HEADER_AT);
+  head.set(view.free, FREE_AT);
+  return head;
+}
+
+function* readView(store: KvStore, view: KvView, head: Int32Array): Generator<Uint8Array> {
+  const bytes = new Uint8Array(view.unit.buffer);
+  try {
+    yield new Uint8Array(head.buffer);
+    while (!view.table.isRead) yield bytes.subarray(0, 4 * view.table.read()); // reason: snapshots are not on the hot path
+    while (!view.arena.isRead) yield bytes.subarray(0, 4 * view.arena.read()); // reason: as above
+  } finally {
+    store.thaw(view);
+  }
+}
+
+function takeWords(image: Iterator<Uint8Array>): Int32Array {
+  const { value, done } = image.next();
+  assert(done !== true, 'an image has all its chunks');
+  const chunk = value as Uint8Array;
+  const isAligned = (chunk.byteOffset & 3) === 0;
+  return isAligned
+    ? new Int32Array(chunk.buffer, chunk.byteOffset, chunk.length >> 2)
+    : new Int32Array(chunk.slice().buffer); // reason: snapshots are not on the hot path
+}
+
+/** With a time to keep its reply, and another command in it that is none of its kind. */
+function isOnce({ words, offset, length }: Command): boolean {
+  if (length <= ONCE_HEADER_BYTES || words[(offset >> 2) + 1] <= 0) return false;
+  return (words[(offset + ONCE_HEADER_BYTES) >> 2] & 0xff) !== KV_ONCE;
+}
+
+const UPGRADE_WORDS = new Int32Array(new TextEncoder().encode(KV_UPGRADE_KEY).buffer);
+
+function isUpgrade(command: Command): boolean {
+  const word = command.offset >> 2;
+  const { words, length } = command;
+  if (length !== KV_HEADER_BYTES + KV_UPGRADE_KEY.length || (words[word] & 0xff) !== KV_UPGRADE) return false;
+  if (words[word + 1] !== KV_VERSION) return false;
+  for (let i = 0; i < UPGRADE_WORDS.length; i++) if (words[word + 2 + i] !== UPGRADE_WORDS[i]) return false;
+  return true;
+}
+
+export function createMachine(_options: MachineOptions): StateMachine {
+  return new KvMachine();
+}

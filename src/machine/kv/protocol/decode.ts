@@ -1,0 +1,225 @@
+/** Readers of what an upgraded kv machine answers (machine/kv/protocol/layout). Keys and values are copies. */
+import { fromWords } from '../../../base/bits.ts';
+import { ENTRY_HEADER_BYTES, ITEM_RESULT_BYTES, PAGE_HEADER_BYTES } from './layout.ts';
+import { KV_CONFLICT, KV_OK, KV_REPLY_BYTES } from './single-key.ts';
+
+/** Of one operation: KV_OK, KV_NOT_FOUND, KV_CONFLICT or KV_NOT_A_NUMBER. */
+export interface ItemResult {
+  status: number;
+  revision: number;
+  value: Uint8Array;
+}
+
+export interface AtomicAnswer {
+  /** KV_OK, KV_CONFLICT where a check failed, KV_NOT_A_NUMBER, or KV_MALFORMED: also of a machine that was not upgraded. */
+  status: number;
+  revision: number;
+  /** Places of the checks that did not hold. */
+  failed: number[];
+  results: ItemResult[];
+}
+
+export interface RangeEntry {
+  key: Uint8Array;
+  value: Uint8Array;
+  revision: number;
+}
+
+export interface RangeAnswer {
+  status: number;
+  /** The machine's last revision at that moment. */
+  revision: number;
+  count: number;
+  hasMore: boolean;
+  entries: RangeEntry[];
+}
+
+export interface HistoryChange extends RangeEntry {
+  /** CHANGE_PUT, CHANGE_DELETE or CHANGE_EXPIRY. */
+  kind: number;
+}
+
+export interface HistoryAnswer {
+  /** KV_OK; KV_NOT_FOUND where changes after the revision were forgotten; KV_MALFORMED before the upgrade. */
+  status: number;
+  revision: number;
+  hasMore: boolean;
+  changes: HistoryChange[];
+}
+
+/** A text that is kept keeps the stretch alive that it was cut from. */
+const STRETCH_BYTES = 1024;
+
+const padded = (length: number): number => (length + 3) & ~3;
+
+class Words {
+  readonly #view: DataView;
+  readonly #bytes: Uint8Array;
+  at = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  }
+
+  get isAtEnd(): boolean {
+    return this.at >= this.#bytes.length;
+  }
+
+  word(): number {
+    this.at += 4;
+    return this.#view.getInt32(this.at - 4, true);
+  }
+
+  number(): number {
+    const low = this.word();
+    return fromWords(low, this.word());
+  }
+
+  bytes(length: number): Uint8Array {
+    const at = this.at;
+    this.at += padded(length);
+    return this.#bytes.slice(at, at + length);
+  }
+}
+
+export function readAtomic(reply: Uint8Array): AtomicAnswer {
+  const words = new Words(reply);
+  const status = words.word();
+  const count = words.word();
+  const revision = words.number();
+  const failed = Array.from({ length: count }, () => words.word());
+  const results: ItemResult[] = [];
+  if (status !== KV_OK && status !== KV_CONFLICT) return { status, revision, failed: [], results };
+  while (words.at + ITEM_RESULT_BYTES <= reply.length) {
+    const [one, length] = [words.word(), words.word()];
+    results.push({ status: one, revision: words.number(), value: words.bytes(length) });
+  }
+  return { status, revision, failed, results };
+}
+
+export function readRange(reply: Uint8Array): RangeAnswer {
+  const words = new Words(reply);
+  const status = words.word();
+  const count = words.word();
+  const revision = words.number();
+  if (reply.length <= KV_REPLY_BYTES) return { status, revision, count: 0, hasMore: false, entries: [] };
+  const hasMore = words.word() !== 0;
+  words.at = PAGE_HEADER_BYTES;
+  const entries: RangeEntry[] = [];
+  while (words.at + ENTRY_HEADER_BYTES <= reply.length) {
+    const [keyLength, length] = [words.word(), words.word()];
+    entries.push({ revision: words.number(), key: words.bytes(keyLength), value: words.bytes(length) });
+  }
+  return { status, revision, count, hasMore, entries };
+}
+
+/**
+ * The same page read in place, entry after entry: a list of texts makes each of them from the answer itself, without a copy between. Begins at the first
+ * entry.
+ */
+export class RangePage {
+  readonly status: number;
+  readonly hasMore: boolean;
+  readonly #bytes: Uint8Array;
+  readonly #reply: Buffer;
+  readonly #view: DataView;
+  #at = PAGE_HEADER_BYTES;
+  #valueAt = 0;
+  #end = 0;
+  #stretch = '';
+  #stretchAt = 0;
+
+  constructor(reply: Uint8Array) {
+    this.#bytes = new Uint8Array(reply.buffer, reply.byteOffset, reply.length);
+    this.#reply = Buffer.from(reply.buffer, reply.byteOffset, reply.length);
+    this.#view = new DataView(reply.buffer, reply.byteOffset, reply.length);
+    this.status = this.#view.getInt32(0, true);
+    this.hasMore = reply.length > KV_REPLY_BYTES && this.#view.getInt32(KV_REPLY_BYTES, true) !== 0;
+    this.#measure();
+  }
+
+  /** True where there is no entry. */
+  get isAtEnd(): boolean {
+    return this.#at >= this.#reply.length;
+  }
+
+  get isLast(): boolean {
+    return padded(this.#end) >= this.#reply.length;
+  }
+
+  next(): void {
+    this.#at = padded(this.#end);
+    this.#measure();
+  }
+
+  #measure(): void {
+    if (this.isAtEnd) return;
+    this.#valueAt = padded(this.#keyEnd);
+    this.#end = this.#valueAt + this.#view.getInt32(this.#at + 4, true);
+  }
+
+  get #keyEnd(): number {
+    return this.#at + ENTRY_HEADER_BYTES + this.#view.getInt32(this.#at, true);
+  }
+
+  get revision(): number {
+    return fromWords(this.#view.getInt32(this.#at + 8, true), this.#view.getInt32(this.#at + 12, true));
+  }
+
+  get key(): Uint8Array {
+    return this.#bytes.slice(this.#at + ENTRY_HEADER_BYTES, this.#keyEnd);
+  }
+
+  get value(): Uint8Array {
+    return this.#bytes.slice(this.#valueAt, this.#end);
+  }
+
+  get keyText(): string {
+    return this.#textOf(this.#at + ENTRY_HEADER_BYTES, this.#keyEnd);
+  }
+
+  get valueText(): string {
+    return this.#textOf(this.#valueAt, this.#end);
+  }
+
+  /** A call of the decoder costs more than a short text does, so those in ASCII are cut from a stretch that is decoded once. */
+  #textOf(from: number, to: number): string {
+    if (to - from > STRETCH_BYTES / 4 || !this.#isAscii(from, to)) return this.#reply.toString('utf8', from, to);
+    if (from < this.#stretchAt || to > this.#stretchAt + this.#stretch.length) {
+      this.#stretch = this.#reply.toString('latin1', from, from + STRETCH_BYTES);
+      this.#stretchAt = from;
+    }
+    return this.#stretch.slice(from - this.#stretchAt, to - this.#stretchAt);
+  }
+
+  /** Keys and values are padded to whole words. */
+  #isAscii(from: number, to: number): boolean {
+    let bits = 0;
+    for (let at = from; at < to; at += 4) bits |= this.#view.getInt32(at, true);
+    return (bits & 0x80808080) === 0;
+  }
+
+  /** As `Buffer.compare` of both keys. */
+  compare(other: RangePage): number {
+    const [from, to] = [other.#at + ENTRY_HEADER_BYTES, other.#keyEnd];
+    return this.#reply.compare(other.#reply, from, to, this.#at + ENTRY_HEADER_BYTES, this.#keyEnd);
+  }
+}
+
+export function readHistory(reply: Uint8Array): HistoryAnswer {
+  const words = new Words(reply);
+  const status = words.word();
+  words.word();
+  const revision = words.number();
+  if (reply.length <= KV_REPLY_BYTES) return { status, revision, hasMore: false, changes: [] };
+  const hasMore = words.word() !== 0;
+  words.at = PAGE_HEADER_BYTES;
+  const changes: HistoryChange[] = [];
+  while (!words.isAtEnd) {
+    const [kind, length] = [words.word(), words.word()];
+    const own = words.number();
+    changes.push({ kind: kind & 0xff, revision: own, key: words.bytes(kind >>> 8), value: words.bytes(length) });
+  }
+  return { status, revision, hasMore, changes };
+}

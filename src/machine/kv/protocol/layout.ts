@@ -1,0 +1,150 @@
+/**
+ * What the kv machine understands since it was upgraded, drawn once: commands of several operations, queries of ranges and of history, and
+ * the image. The five operations on one key stand in machine/kv/protocol/single-key, and stay as they are. All words are little-endian, keys and
+ * values are followed by zeros up to a multiple of 4, and numbers of two words are whole, low word first.
+ *
+ * UPGRADE, a command of 24 bytes. Until it stands in the log everything below is malformed and changes nothing, so that old logs give the
+ * replies that they gave. From then on each deletion and each expiry takes a revision, and changes are remembered for watches.
+ *
+ *   0   OP = 6 | 16 << 8             4   2, the version
+ *   8   'synod.kv.version'                                    reply: as that of get without a value, with the machine's last revision
+ *
+ * ATOMIC, a command: where all checks hold the first branch is done, else the second one, under one revision.
+ *
+ *   0   OP = 7                       4   CHECKS, how many
+ *   8   OPERATIONS of the branch     12  OPERATIONS of the else branch
+ *   16  checks, operations, operations of the else branch; each:
+ *
+ *       0   KIND | KEY_LENGTH << 8   4   VALUE_LENGTH
+ *       8   OPERAND: low, high       16  TTL_MS: low, high
+ *       24  key, value
+ *
+ *   check      REVISION   the key's revision is OPERAND; 0: there is no key
+ *              PRESENT    there is the key
+ *              EQUALS     there is the key, with this value
+ *   operation  PUT        sets the value; TTL_MS 0: it stays, -1: the time that runs goes on (none for a new key)
+ *              GET        answers value and revision
+ *              DELETE     answers the revision that it removed
+ *              INCREMENT  adds OPERAND to a whole number in decimal digits, from 0; TTL_MS is for a new key, others keep theirs
+ *              TOUCH      gives the key TTL_MS anew and no new revision; only where its revision is OPERAND, unless that is 0
+ *              CLEAR      deletes [key, value), value '' = to the last key, OPERAND keys at most; answers how many as its revision, and as its
+ *                         value the first key that is left, if one is
+ *              TAKE       takes OPERAND us from an allowance that refills steadily and holds TTL_MS us (not ms) at most. The value is the moment,
+ *                         in decimal us of log time, at which it is full again; the key expires then. Answers that moment less now; where
+ *                         there is not enough NOT_FOUND, what it would be, and nothing changes
+ *
+ * All checks, then all numbers are judged before anything is written, by what stood there before the command. Where an operation before it made a
+ * number something else, INCREMENT and TAKE answer NOT_A_NUMBER and leave it. Reply:
+ *
+ *   0   STATUS                       4   FAILED, how many checks did not hold
+ *   8   the machine's last revision, which is that of the command where it changed something
+ *   16  places of the failed checks, a word each
+ *   ..  per operation of the branch that was done:  STATUS | VALUE_LENGTH | revision: low, high | value
+ *
+ *   STATUS   OK; CONFLICT: a check failed, the else branch was done; NOT_A_NUMBER, MALFORMED: nothing was done, and 16 bytes are the reply
+ *
+ * RANGE, a query: keys in [from, to) in the order of their bytes.
+ *
+ *   0   OP = 8 | FLAGS << 8          4   LIMIT, 0 = as many as fit
+ *   8   FROM_LENGTH                  12  TO_LENGTH, 0 = to the last key
+ *   16  from, to                                              FLAGS   1 = the last one first, 2 = only count them, 4 = without `from` itself
+ *
+ *   0   STATUS = OK                  4   COUNT
+ *   8   the machine's last revision  16  1 where there are more, 0       then COUNT times: KEY_LENGTH | VALUE_LENGTH | revision | key | value
+ *
+ * An answer ends at LIMIT, or before the entry that would make it longer than RANGE_BYTES_MAX; one entry is always given.
+ *
+ * HISTORY, a query: the changes after a revision, in order.
+ *
+ *   0   OP = 9                       4   SKIP, so many changes of the next revision are known already
+ *   8   AFTER: low, high
+ *
+ *   0   STATUS: OK, or NOT_FOUND where history begins later        4   COUNT
+ *   8   the machine's last revision  16  1 where there are more, 0       then COUNT changes: KIND | KEY_LENGTH << 8 | VALUE_LENGTH | revision | key | value
+ *
+ *   KIND     CHANGE_PUT, CHANGE_DELETE, CHANGE_EXPIRY             The newest HISTORY_BYTES_MAX of changes, in this layout, are kept.
+ *
+ * ONCE, a command: another one that may arrive twice. The first time it is done, and its reply is kept for KEPT_MS of log time; a repeated one is answered
+ * with that and changes nothing. Of a reply above ONCE_REPLY_BYTES_MAX the first 16 bytes are kept. It takes a revision that no change has.
+ *
+ *   0   OP = 10                      4   KEPT_MS
+ *   8   ID, 16 bytes                 24  the command
+ *
+ * Time. A key is gone when its expiry <= log time. Before each command, and where log time passes without one, those that are due go in the order of
+ * (expiry, key), EXPIRIES_MAX at most; one that is named before its turn goes then. Each takes a revision of its own. Before the upgrade keys go where log time
+ * passes without a command, and as they are named, and take none.
+ *
+ * IMAGE, version 3, written by an upgraded machine; others write version 2, which nodes of the first release read. It depends on the state alone.
+ *
+ *   first chunk    3 | 0 | last revision ×2 | revision of the last change that history forgot ×2 | bytes of history | 0 | keys: low, high
+ *   then history   changes as above, without a gap, in chunks of whole changes
+ *   then all keys  KEY_LENGTH | VALUE_LENGTH | expiry ×2, 0 = never | revision ×2 | key | value     in the order of keys, in chunks of whole keys
+ *
+ * A chunk ends with the change or key by which it reaches IMAGE_CHUNK_BYTES.
+ */
+
+export const KV_UPGRADE = 6;
+export const KV_ATOMIC = 7;
+export const KV_RANGE = 8;
+export const KV_HISTORY = 9;
+export const KV_ONCE = 10;
+
+export const KV_VERSION = 2;
+export const KV_UPGRADE_KEY = 'synod.kv.version';
+
+/** Of a command of several operations, before its checks; and of one check or operation, before its key. */
+export const ATOMIC_HEADER_BYTES = 16;
+export const ITEM_HEADER_BYTES = 24;
+
+export const ITEM_PUT = 1;
+export const ITEM_GET = 2;
+export const ITEM_DELETE = 3;
+export const ITEM_INCREMENT = 5;
+export const ITEM_TOUCH = 6;
+export const ITEM_CLEAR = 7;
+export const ITEM_TAKE = 8;
+export const CHECK_REVISION = 16;
+export const CHECK_PRESENT = 17;
+export const CHECK_EQUALS = 18;
+
+/** TTL_MS of a put that leaves the time that runs alone. */
+export const TTL_KEPT = -1;
+
+export const ITEM_RESULT_BYTES = 16;
+
+export const ONCE_ID_BYTES = 16;
+export const ONCE_HEADER_BYTES = 8 + ONCE_ID_BYTES;
+export const ONCE_REPLY_BYTES_MAX = 1 << 16;
+/** Stands before ids among the keys: behind all texts, as the keys of recipes do. */
+export const ONCE_KEY: readonly number[] = [0xff, ...new TextEncoder().encode('synod'), 0, 0];
+
+export const RANGE_REVERSE = 1;
+export const RANGE_COUNT = 2;
+export const RANGE_AFTER = 4;
+
+/** Head of the answer to a range and to history; then head of each entry. */
+export const PAGE_HEADER_BYTES = 24;
+export const ENTRY_HEADER_BYTES = 16;
+
+export const CHANGE_PUT = 1;
+export const CHANGE_DELETE = 2;
+export const CHANGE_EXPIRY = 3;
+
+/** An answer of some 0.1 ms: longer ones would hold up the commands behind them. */
+export const RANGE_BYTES_MAX = 1 << 17;
+/** Changes remembered per shard. Several largest commands fit. */
+export const HISTORY_BYTES_MAX = 1 << 22;
+/** Keys that go at once because their time is over, or that one CLEAR deletes: some 0.5 ms. */
+export const EXPIRIES_MAX = 1000;
+
+export const IMAGE_VERSION = 3;
+export const IMAGE_HEAD_BYTES = 40;
+export const IMAGE_RECORD_BYTES = 24;
+export const IMAGE_CHUNK_BYTES = 1 << 16;
+
+/** Stands before commands and queries of a kv machine that is beside another one (machine/kv/sidecar). */
+export const BESIDE_MARK_BYTES = 16;
+
+export function besideMark(): Uint8Array {
+  return new TextEncoder().encode('synod.kv.beside\0');
+}

@@ -1,0 +1,157 @@
+/**
+ * The kv machine's commands and replies, drawn once, with encoders for clients.
+ *
+ * Command, 8-byte aligned:
+ *
+ *   0   OP | KEY_LENGTH << 8         4   TTL_MS (put; 0 = the key never expires)
+ *   8   expected revision (compare-and-swap; 0 = must not exist) or delta (increment): low, high; absent for other ops
+ *   ..  key, zeros to a multiple of 4
+ *   ..  value to the end (put, compare-and-swap)
+ *
+ * Reply:
+ *
+ *   0   STATUS                       4   0
+ *   8   the key's revision: low, high (0 = does not exist)
+ *   16  get: value; increment: the new number, low, high
+ *
+ * Revisions come from one counter of the machine: each change of any key takes the next one.
+ */
+import { fromWords, highWord, wordAt } from '../../../base/bits.ts';
+import { SynodError } from '../../../base/errors.ts';
+import { KEY_BYTES_MAX } from '../../../base/limits.ts';
+import { encodeUtf8, isShortAscii, SHORT_LENGTH } from '../../../base/utf8.ts';
+
+export const KV_PUT = 1;
+export const KV_GET = 2;
+export const KV_DELETE = 3;
+export const KV_SWAP = 4;
+export const KV_INCREMENT = 5;
+
+export const KV_OK = 0;
+export const KV_NOT_FOUND = 1;
+/** The revision is not the expected one; the reply carries the one that is there. */
+export const KV_CONFLICT = 2;
+/** The value is no 8-byte number, or the sum would be no safe integer. Nothing changed. */
+export const KV_NOT_A_NUMBER = 3;
+export const KV_MALFORMED = 4;
+
+export const KV_TTL_WORD = 1;
+/** 24 days: what a word holds. */
+export const KV_TTL_MS_MAX = 2 ** 31 - 1;
+/** Expected revision or delta. */
+export const KV_OPERAND_WORD = 2;
+export const KV_HEADER_BYTES = 8;
+export const KV_OPERAND_BYTES = 8;
+export const KV_REPLY_REVISION_BYTE = 8;
+export const KV_REPLY_BYTES = 16;
+
+/** True for operations with an operand. */
+export function hasOperand(op: number): boolean {
+  return op === KV_SWAP || op === KV_INCREMENT;
+}
+
+/** Bytes of a command with these lengths. */
+export function kvCommandBytes(op: number, keyLength: number, valueLength: number): number {
+  const key = (keyLength + 3) & ~3;
+  return KV_HEADER_BYTES + (hasOperand(op) ? KV_OPERAND_BYTES : 0) + key + valueLength;
+}
+
+/** The key that a command or query names; undefined where it is none of this machine's, or the key is no text. */
+export function keyOfKvCommand(command: Uint8Array): string | undefined {
+  if (command.length < KV_HEADER_BYTES) return undefined;
+  const view = new DataView(command.buffer, command.byteOffset, command.byteLength);
+  const head = view.getInt32(0, true);
+  const [op, length] = [head & 0xff, head >>> 8];
+  const at = kvCommandBytes(op, 0, 0);
+  if (op < KV_PUT || op > KV_INCREMENT || length === 0 || at + length > command.length) return undefined;
+  try {
+    return strictDecoder.decode(command.subarray(at, at + length));
+  } catch {
+    return undefined;
+  }
+}
+
+export interface KvReply {
+  /** 'ok', 'notFound', 'conflict', 'notANumber' or 'malformed'. */
+  status: 'ok' | 'notFound' | 'conflict' | 'notANumber' | 'malformed';
+  revision: number;
+  /** get: the value. */
+  value: Uint8Array | undefined;
+  /** increment: the new number. */
+  number: number | undefined;
+}
+
+const STATUSES = ['ok', 'notFound', 'conflict', 'notANumber', 'malformed'] as const;
+const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+type Bytes = Uint8Array | string;
+
+/** Commands of the ready-made key-value machine, for `propose` (get also for `read`), and the decoder of its replies. */
+export const kv = {
+  /** Sets a key. `ttlMs`: removed that much log time later, at most KV_TTL_MS_MAX; 0 = never. */
+  put: (key: Bytes, value: Bytes, ttlMs = 0): Uint8Array => encode(KV_PUT, key, value, ttlMs, 0),
+  get: (key: Bytes): Uint8Array => encode(KV_GET, key, '', 0, 0),
+  delete: (key: Bytes): Uint8Array => encode(KV_DELETE, key, '', 0, 0),
+  /** Sets a key whose revision is `expected`; 0 = that does not exist. */
+  compareAndSwap: (key: Bytes, expected: number, value: Bytes): Uint8Array => encode(KV_SWAP, key, value, 0, expected),
+  /** Adds to the 8-byte number under a key; a missing key counts from 0. A sum beyond 2^53 is refused: 'notANumber'. */
+  increment: (key: Bytes, delta = 1): Uint8Array => encode(KV_INCREMENT, key, '', 0, delta),
+  decodeReply,
+};
+
+/** The words before the key, written in one go: a view per command would cost more than all the rest. */
+const head = new Int32Array((KV_HEADER_BYTES + KV_OPERAND_BYTES) / 4);
+const headBytes = new Uint8Array(head.buffer);
+
+function encode(op: number, key: Bytes, value: Bytes, ttlMs: number, operand: number): Uint8Array {
+  const keyPart = isShortAscii(key) ? key : bytesOf(key);
+  const valuePart = isShortAscii(value) ? value : bytesOf(value);
+  if (keyPart === undefined || !isText(keyPart, key))
+    throw new SynodError('ERR_SYNOD_KEY', 'A key is bytes, or a string without half a surrogate pair.');
+  if (valuePart === undefined) throw new SynodError('ERR_SYNOD_CONFIG', 'A value is a string or a Uint8Array.');
+  if (keyPart.length === 0 || keyPart.length > KEY_BYTES_MAX) {
+    throw new SynodError('ERR_SYNOD_KEY', `A key has 1 to ${KEY_BYTES_MAX} bytes; this one has ${keyPart.length}.`);
+  }
+  if (!Number.isInteger(ttlMs) || ttlMs < 0 || ttlMs > KV_TTL_MS_MAX) {
+    throw new SynodError('ERR_SYNOD_CONFIG', `ttlMs is a whole number from 0 to ${KV_TTL_MS_MAX}, not ${ttlMs}.`);
+  }
+  if (!Number.isSafeInteger(operand)) {
+    throw new SynodError('ERR_SYNOD_CONFIG', `A revision or delta is a whole number within 2^53, not ${operand}.`);
+  }
+  const bytes = new Uint8Array(kvCommandBytes(op, keyPart.length, valuePart.length));
+  head[0] = op | (keyPart.length << 8);
+  head[1] = ttlMs;
+  head[2] = operand;
+  head[3] = highWord(operand);
+  const keyAt = kvCommandBytes(op, 0, 0);
+  for (let i = 0; i < keyAt; i++) bytes[i] = headBytes[i];
+  write(bytes, keyAt, keyPart);
+  write(bytes, keyAt + ((keyPart.length + 3) & ~3), valuePart);
+  return bytes;
+}
+
+/** Undefined where it is neither a string nor bytes; those may come from another realm. */
+function bytesOf(text: Bytes): Uint8Array | undefined {
+  if (typeof text === 'string') return encodeUtf8(text);
+  return ArrayBuffer.isView(text) && text.BYTES_PER_ELEMENT === 1 ? text : undefined;
+}
+
+/** UTF-8 has no form for half a surrogate pair: all such keys would be one and the same. Short ASCII texts, which are no bytes yet, have none. */
+function isText(part: Bytes, key: Bytes): boolean {
+  return typeof part === 'string' || typeof key !== 'string' || !/\p{Surrogate}/u.test(key);
+}
+
+function write(target: Uint8Array, at: number, part: Bytes): void {
+  if (typeof part === 'string') for (let i = 0; i < part.length; i++) target[at + i] = part.charCodeAt(i);
+  else if (part.length > SHORT_LENGTH) target.set(part, at);
+  else for (let i = 0; i < part.length; i++) target[at + i] = part[i];
+}
+
+function decodeReply(reply: Uint8Array): KvReply {
+  if (reply.length < KV_REPLY_BYTES) throw new RangeError('These bytes are too few for a reply of the kv machine.');
+  const status = STATUSES[wordAt(reply, 0)] ?? 'malformed';
+  const revision = fromWords(wordAt(reply, 8), wordAt(reply, 12));
+  const rest = reply.length - KV_REPLY_BYTES;
+  const number = rest === 8 ? fromWords(wordAt(reply, 16), wordAt(reply, 20)) : undefined;
+  return { status, revision, value: status === 'ok' && rest > 0 ? reply.slice(KV_REPLY_BYTES) : undefined, number };
+}

@@ -1,0 +1,68 @@
+/** What commands and queries of a kv machine are called in traces: as the methods of a store, `list` for ranges and `watch` for history. */
+
+import {
+  ATOMIC_HEADER_BYTES,
+  BESIDE_MARK_BYTES,
+  besideMark,
+  ITEM_CLEAR,
+  ITEM_DELETE,
+  ITEM_GET,
+  ITEM_HEADER_BYTES,
+  ITEM_INCREMENT,
+  ITEM_PUT,
+  ITEM_TAKE,
+  ITEM_TOUCH,
+  KV_ATOMIC,
+  KV_HISTORY,
+  KV_ONCE,
+  KV_RANGE,
+  KV_UPGRADE,
+  ONCE_HEADER_BYTES,
+} from './layout.ts';
+import { KV_DELETE, KV_GET, KV_INCREMENT, KV_PUT, KV_SWAP } from './single-key.ts';
+
+const NAMES = new Map([
+  [KV_PUT, 'put'],
+  [KV_GET, 'get'],
+  [KV_DELETE, 'delete'],
+  [KV_SWAP, 'put'],
+  [KV_INCREMENT, 'increment'],
+  [KV_UPGRADE, 'upgrade'],
+  [KV_RANGE, 'list'],
+  [KV_HISTORY, 'watch'],
+]);
+const ITEM_NAMES = new Map([
+  [ITEM_PUT, 'put'],
+  [ITEM_GET, 'get'],
+  [ITEM_DELETE, 'delete'],
+  [ITEM_INCREMENT, 'increment'],
+  [ITEM_TOUCH, 'touch'],
+  [ITEM_CLEAR, 'clear'],
+  [ITEM_TAKE, 'take'],
+]);
+
+/** Undefined for what is none of a kv machine's. `isBeside`: another machine has what is not marked. */
+export function nameOfKvCall(payload: Uint8Array, isBeside: boolean): string | undefined {
+  if (!isBeside) return nameOf(payload);
+  const isMarked = besideMark().every((byte, at) => payload[at] === byte);
+  return isMarked ? nameOf(payload.subarray(BESIDE_MARK_BYTES)) : undefined;
+}
+
+function nameOf(payload: Uint8Array): string | undefined {
+  const op = payload[0] ?? 0;
+  if (op === KV_ONCE) return nameOf(payload.subarray(ONCE_HEADER_BYTES));
+  return op === KV_ATOMIC && payload.length >= ATOMIC_HEADER_BYTES ? nameOfAtomic(payload) : NAMES.get(op);
+}
+
+/** One operation under conditions has its own name. */
+function nameOfAtomic(payload: Uint8Array): string {
+  const view = new DataView(payload.buffer, payload.byteOffset, payload.byteLength);
+  const [checks, operations, others] = [4, 8, 12].map((at) => view.getInt32(at, true)) as [number, number, number];
+  let at = ATOMIC_HEADER_BYTES;
+  for (let i = 0; i < checks && at + ITEM_HEADER_BYTES <= payload.length; i++)
+    at += ITEM_HEADER_BYTES + padded(view.getInt32(at, true) >>> 8) + padded(view.getInt32(at + 4, true));
+  const isOne = operations === 1 && others === 0;
+  return (isOne ? ITEM_NAMES.get(payload[at] ?? 0) : undefined) ?? 'transaction';
+}
+
+const padded = (length: number): number => (length + 3) & ~3;

@@ -1,0 +1,186 @@
+/**
+ * Answers what an upgraded kv machine is asked about many keys: a range in the order of their bytes, how many there are, and the changes after a
+ * revision (machine/kv/protocol/layout). Nothing is changed; keys whose time is over are passed over.
+ *
+ * @hot
+ */
+
+import type { Command, Reply } from '../../api/state-machine.ts';
+import { fromWords, highWord } from '../../base/bits.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { ARENA_PAGE_MASK } from './arena.ts';
+import { BLOCK_HEADER_WORDS, compareKeys, lastWord } from './block.ts';
+import {
+  ENTRY_HEADER_BYTES,
+  KV_HISTORY,
+  KV_RANGE,
+  PAGE_HEADER_BYTES,
+  RANGE_AFTER,
+  RANGE_BYTES_MAX,
+  RANGE_COUNT,
+  RANGE_REVERSE,
+} from './protocol/layout.ts';
+import { KV_MALFORMED, KV_NOT_FOUND, KV_OK, KV_REPLY_BYTES } from './protocol/single-key.ts';
+import type { KvRecords } from './records.ts';
+
+const QUERY_BYTES = 16;
+
+export class KvRange {
+  readonly #records: KvRecords;
+  #words: Int32Array = new Int32Array(0);
+  #flags = 0;
+  #fromAt = 0;
+  #fromLength = 0;
+  #toAt = 0;
+  #toLength = 0;
+  #logTimeMs = 0;
+
+  constructor(records: KvRecords) {
+    this.#records = records;
+  }
+
+  /** A range or history. */
+  query(query: Command, reply: Reply): void {
+    const word = query.offset >> 2;
+    const op = query.words[word] & 0xff;
+    if (query.length >= QUERY_BYTES && op === KV_HISTORY) this.#changes(query.words, word, reply);
+    else if (query.length >= QUERY_BYTES && op === KV_RANGE && this.#parse(query)) {
+      const limit = query.words[word + 1];
+      if ((this.#flags & RANGE_COUNT) !== 0) this.#writeHead(reply, this.#count(), false, PAGE_HEADER_BYTES);
+      else this.#entries(limit > 0 ? limit : Number.MAX_SAFE_INTEGER, reply);
+    } else {
+      this.#records.writeHead(reply.words, reply.offset >> 2, KV_MALFORMED, 0);
+      reply.length = KV_REPLY_BYTES;
+    }
+  }
+
+  #changes(words: Int32Array, word: number, reply: Reply): void {
+    const { history, revision } = this.#records;
+    const after = fromWords(words[word + 2], words[word + 3]);
+    const isKnown = history !== undefined && after >= history.floor;
+    this.#writeHead(reply, 0, false, PAGE_HEADER_BYTES);
+    if (isKnown) history.read(after, words[word + 1], reply);
+    else reply.words[reply.offset >> 2] = KV_NOT_FOUND;
+    reply.words[(reply.offset >> 2) + 2] = revision[0];
+    reply.words[(reply.offset >> 2) + 3] = highWord(revision[0]);
+  }
+
+  #parse(query: Command): boolean {
+    const word = query.offset >> 2;
+    this.#words = query.words;
+    this.#flags = (query.words[word] >>> 8) & 0xff;
+    this.#fromLength = query.words[word + 2];
+    this.#toLength = query.words[word + 3];
+    this.#logTimeMs = query.logTimeMs;
+    if (!isKeyLength(this.#fromLength) || !isKeyLength(this.#toLength)) return false;
+    this.#fromAt = word + QUERY_BYTES / 4;
+    this.#toAt = this.#fromAt + ((this.#fromLength + 3) >> 2);
+    return 4 * (this.#toAt - word) + this.#toLength <= query.length;
+  }
+
+  /** Goes to the first key of the range, or behind its last one. */
+  #begin(): void {
+    const { store } = this.#records;
+    if ((this.#flags & RANGE_REVERSE) !== 0) {
+      if (this.#toLength === 0) store.keys.last();
+      else store.seekKey(this.#words, this.#toAt, this.#toLength);
+      return;
+    }
+    const isFound = store.seekKey(this.#words, this.#fromAt, this.#fromLength);
+    if (isFound && (this.#flags & RANGE_AFTER) !== 0) store.keys.next();
+  }
+
+  /** The next block of the range in its direction; 0 at its end. */
+  #next(): number {
+    const { store } = this.#records;
+    for (;;) {
+      const isReverse = (this.#flags & RANGE_REVERSE) !== 0;
+      const block = isReverse ? store.keys.previous() : store.keys.block;
+      if (block === 0 || !this.#isInside(block, isReverse)) return 0;
+      if (!isReverse) store.keys.next();
+      if (!this.#records.isExpired(block, this.#logTimeMs)) return block;
+    }
+  }
+
+  #isInside(block: number, isReverse: boolean): boolean {
+    const { store } = this.#records;
+    const page = store.page(block);
+    const key = (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
+    const length = store.keyLength(block);
+    if (!isReverse)
+      return this.#toLength === 0 || compareKeys(this.#words, this.#toAt, this.#toLength, page, key, length) > 0;
+    const order = compareKeys(this.#words, this.#fromAt, this.#fromLength, page, key, length);
+    return order < 0 || (order === 0 && (this.#flags & RANGE_AFTER) === 0);
+  }
+
+  /** By the places of both ends; key by key only while some of the machine's keys are due and not gone yet. */
+  #count(): number {
+    const { store } = this.#records;
+    this.#flags = this.#flags & ~RANGE_REVERSE;
+    if (this.#records.dueMs() <= this.#logTimeMs) {
+      let count = 0;
+      for (this.#begin(); this.#next() !== 0; ) count += 1;
+      return count;
+    }
+    this.#begin();
+    const first = store.keys.rank;
+    if (this.#toLength === 0) store.keys.last();
+    else store.seekKey(this.#words, this.#toAt, this.#toLength);
+    const last = store.keys.rank;
+    return last > first ? last - first : 0;
+  }
+
+  #entries(limit: number, reply: Reply): void {
+    const room = reply.capacity < RANGE_BYTES_MAX ? reply.capacity : RANGE_BYTES_MAX;
+    let length = PAGE_HEADER_BYTES;
+    let count = 0;
+    this.#begin();
+    let block = this.#next();
+    while (block !== 0 && count < limit) {
+      const size = this.#sizeOf(block);
+      if (length + size > room && count > 0) break;
+      if (length + size <= reply.capacity) this.#write(block, reply.words, (reply.offset + length) >> 2);
+      length += size;
+      count += 1;
+      block = this.#next();
+    }
+    this.#writeHead(reply, count, block !== 0, length);
+  }
+
+  #writeHead(reply: Reply, count: number, hasMore: boolean, length: number): void {
+    const word = reply.offset >> 2;
+    this.#records.writeHead(reply.words, word, KV_OK, this.#records.revision[0]);
+    reply.words[word + 1] = count;
+    reply.words[word + 4] = hasMore ? 1 : 0;
+    reply.words[word + 5] = 0;
+    reply.length = length;
+  }
+
+  #sizeOf(block: number): number {
+    const { store } = this.#records;
+    return ENTRY_HEADER_BYTES + ((store.keyLength(block) + 3) & ~3) + ((store.valueLength(block) + 3) & ~3);
+  }
+
+  #write(block: number, target: Int32Array, to: number): void {
+    const { store } = this.#records;
+    const page = store.page(block);
+    const keyLength = store.keyLength(block);
+    const length = store.valueLength(block);
+    const revision = store.revision(block);
+    target[to] = keyLength;
+    target[to + 1] = length;
+    target[to + 2] = revision;
+    target[to + 3] = highWord(revision);
+    // Key and value stand behind each other in the block too.
+    const from = (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
+    const count = ((keyLength + 3) >> 2) + ((length + 3) >> 2);
+    const at = to + ENTRY_HEADER_BYTES / 4;
+    for (let i = 0; i < count; i++) target[at + i] = page[from + i];
+    if ((length & 3) > 0) target[at + count - 1] = lastWord(target[at + count - 1], length & 3);
+  }
+}
+
+/** An end may be the first key behind a longest one. */
+function isKeyLength(length: number): boolean {
+  return length >= 0 && length <= KEY_BYTES_MAX + 1;
+}

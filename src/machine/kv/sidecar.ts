@@ -1,0 +1,175 @@
+/**
+ * A machine of the user's own with a kv machine beside it, so that it has keys, locks and queues in the same cluster. Commands and queries for the kv
+ * machine begin with a mark of 16 bytes that nobody has by chance; all others reach the user's machine as they are. Until the first marked command
+ * comes there is no kv machine, and replies and images are those of the user's machine alone: old clusters open unchanged.
+ *
+ *   payload   mark │ kv command          image, once there is a kv machine:   mark │ the kv machine's chunks │ the user's
+ *
+ * @hot
+ */
+import type { Command, CommandBatch, MachineOptions, Replies, Reply, StateMachine } from '../../api/state-machine.ts';
+import { KvMachine } from './machine.ts';
+import { BESIDE_MARK_BYTES, besideMark } from './protocol/layout.ts';
+
+const MARK = new Int32Array(besideMark().buffer);
+
+export class BesideKv implements StateMachine {
+  readonly own: StateMachine;
+  readonly mark = new Uint8Array(MARK.buffer);
+  #kv: KvMachine | undefined;
+  prefetch?: NonNullable<StateMachine['prefetch']>;
+  applyBatch?: NonNullable<StateMachine['applyBatch']>;
+
+  readonly #hasTime: boolean;
+
+  constructor(own: StateMachine) {
+    this.own = own;
+    this.#hasTime = hearsOfTime(own);
+    if (own.contract === 2 && own.applyBatch !== undefined)
+      this.applyBatch = (batch, replies) => this.#applyBatch(batch, replies);
+    if (own.prefetch !== undefined) this.prefetch = (words, payloads, count) => this.#announce(words, payloads, count);
+  }
+
+  apply(command: Command, reply: Reply): void {
+    if (!isMarked(command.words, command.offset >> 2, command.length)) {
+      this.own.apply(command, reply);
+      return;
+    }
+    this.#kv ??= new KvMachine();
+    skipMark(command);
+    this.#kv.apply(command, reply);
+  }
+
+  /** As one batch where all commands are the user's machine's, else one by one, which must come to the same. */
+  #applyBatch(batch: CommandBatch, replies: Replies): void {
+    const { bytes, words, count, offsets, lengths, sessions, numbers, logTimeMs, slot } = batch;
+    let isOwn = true;
+    for (let i = 0; i < count && isOwn; i++) isOwn = !isMarked(words, offsets[i] >> 2, lengths[i]);
+    if (isOwn) {
+      this.own.applyBatch?.(batch, replies);
+      return;
+    }
+    for (let i = 0; i < count; i++) {
+      const [offset, length, session, number] = [offsets[i], lengths[i], sessions[i], numbers[i]];
+      const reply = {
+        bytes: replies.bytes,
+        words: replies.words,
+        offset: replies.offset,
+        capacity: replies.capacity,
+        length: 0,
+      };
+      this.apply({ bytes, words, offset, length, session, number, logTimeMs, slot }, reply);
+      replies.end(reply.length);
+    }
+  }
+
+  query(query: Command, reply: Reply): void {
+    if (!isMarked(query.words, query.offset >> 2, query.length)) {
+      this.own.query(query, reply);
+      return;
+    }
+    skipMark(query);
+    (this.#kv ?? new KvMachine()).query(query, reply);
+  }
+
+  /** The user's machine hears of its own commands only. */
+  #announce(words: Int32Array, payloads: Int32Array, count: number): void {
+    let own = 0;
+    for (let i = 0; i < count; i++) {
+      if (isMarked(words, payloads[i], BESIDE_MARK_BYTES)) continue;
+      payloads[own] = payloads[i];
+      own += 1;
+    }
+    if (own > 0) this.own.prefetch?.(words, payloads, own);
+  }
+
+  dueMs(): number {
+    const due = (this.#hasTime ? this.own.dueMs?.() : undefined) ?? Number.POSITIVE_INFINITY;
+    return this.#kv === undefined ? due : Math.min(due, this.#kv.dueMs());
+  }
+
+  elapse(logTimeMs: number): void {
+    if (this.#hasTime) this.own.elapse?.(logTimeMs);
+    this.#kv?.elapse(logTimeMs);
+  }
+
+  snapshot(): Iterable<Uint8Array> {
+    return this.#kv === undefined ? this.own.snapshot() : bothImages(this.#kv, this.own);
+  }
+
+  snapshotBytesKept(): number {
+    return (this.own.snapshotBytesKept?.() ?? 0) + (this.#kv?.snapshotBytesKept() ?? 0);
+  }
+
+  *restore(chunks: Iterable<Uint8Array>): Generator<unknown> {
+    const image = chunks[Symbol.iterator]();
+    const first = image.next();
+    this.#kv = undefined;
+    if (first.done === true || !isMark(first.value)) {
+      yield* stepsOf(this.own.restore(withFirst(first, image)));
+      return;
+    }
+    this.#kv = new KvMachine();
+    const rest = { [Symbol.iterator]: () => ({ next: () => image.next() }) }; // reason: snapshots are not on the hot path
+    yield* this.#kv.restore(rest);
+    yield* stepsOf(this.own.restore(rest));
+  }
+}
+
+/**
+ * Machines of the first release may have methods of their own that are called `applyBatch`, `dueMs` or `elapse`. So those are called where the machine says
+ * `contract: 2`. Later ones that do not say it have both for time, with the parameters that were documented, and a time from the first.
+ */
+function hearsOfTime(own: StateMachine): boolean {
+  if (own.contract === 2) return true;
+  if (typeof own.dueMs !== 'function' || typeof own.elapse !== 'function') return false;
+  if (own.dueMs.length !== 0 || own.elapse.length !== 1) return false;
+  try {
+    const due: unknown = own.dueMs();
+    return typeof due === 'number' && !Number.isNaN(due);
+  } catch {
+    return false;
+  }
+}
+
+function isMarked(words: Int32Array, word: number, length: number): boolean {
+  if (words[word] !== MARK[0] || length < BESIDE_MARK_BYTES) return false;
+  return words[word + 1] === MARK[1] && words[word + 2] === MARK[2] && words[word + 3] === MARK[3];
+}
+
+function skipMark(command: Command): void {
+  command.offset += BESIDE_MARK_BYTES;
+  command.length -= BESIDE_MARK_BYTES;
+}
+
+/** True for the first chunk of an image that has a kv machine's in it. */
+export function isMark(chunk: Uint8Array): boolean {
+  return chunk.length === BESIDE_MARK_BYTES && isMarked(new Int32Array(chunk.slice().buffer), 0, chunk.length);
+}
+
+/** Both as of the first chunk that is asked for: a machine's view may be made only then. */
+function* bothImages(kv: StateMachine, own: StateMachine): Generator<Uint8Array> {
+  const images = [kv, own].map((machine) => machine.snapshot()[Symbol.iterator]());
+  try {
+    const firsts = images.map((image) => image.next());
+    yield besideMark();
+    for (let i = 0; i < images.length; i++) {
+      for (let next = firsts[i]; next?.done === false; next = images[i]?.next()) yield next.value;
+    }
+  } finally {
+    for (let i = 0; i < images.length; i++) images[i]?.return?.();
+  }
+}
+
+function* stepsOf(steps: void | Iterable<unknown>): Generator<unknown> {
+  if (steps !== undefined) yield* steps;
+}
+
+function* withFirst(first: IteratorResult<Uint8Array, unknown>, rest: Iterator<Uint8Array>): Generator<Uint8Array> {
+  for (let next = first; next.done !== true; next = rest.next()) yield next.value;
+}
+
+/** What a module makes, with a kv machine beside it. */
+export function besideKv(createMachine: (options: MachineOptions) => StateMachine) {
+  return (options: MachineOptions): StateMachine => new BesideKv(createMachine(options));
+}

@@ -1,0 +1,91 @@
+/**
+ * Loads a machine module by ready-made name, path or URL, and holds it to what the engine calls. Relative paths count from the
+ * current directory.
+ */
+import { resolve } from 'node:path';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import {
+  KV_MACHINES,
+  type MachineModule,
+  type MachineOptions,
+  READY_MADE_MACHINES,
+  type StateMachine,
+} from '../api/state-machine.ts';
+import { SynodError } from '../base/errors.ts';
+import { moduleUrl } from '../platform/module-url.ts';
+
+export type MachineFactory = MachineModule['createMachine'];
+
+type LoadedModule = Partial<MachineModule> & { default?: Partial<MachineModule> & { definition?: unknown } };
+
+const METHODS = ['apply', 'query', 'snapshot', 'restore'] as const;
+/** Shared libraries of the systems that have the addon. */
+const LIBRARY = /\.(so|dylib)$/;
+/** Two letters at least, so that a drive letter is no scheme. */
+const SCHEME = /^[a-z][a-z0-9+.-]+:/i;
+
+/** Rejects with ERR_SYNOD_MACHINE_MODULE; so does what it returns, where the machine lacks a method. */
+export async function loadMachine(name: string): Promise<MachineFactory> {
+  const module = await importModule(name);
+  const createMachine = module.createMachine ?? module.default?.createMachine;
+  if (typeof createMachine !== 'function') {
+    throw new SynodError(
+      'ERR_SYNOD_MACHINE_MODULE',
+      `${name} does not export a function createMachine, nor by default a machine of defineMachine.`,
+    );
+  }
+  return (options) => {
+    const machine = createMachine(options);
+    checkMachine(name, machine);
+    return machine;
+  };
+}
+
+/** As a replica runs it: beside a machine that takes no kv commands stands one that does. */
+export async function loadHostedMachine(name: string): Promise<MachineFactory> {
+  const create = await loadMachine(name);
+  if (KV_MACHINES.includes(name)) return create;
+  const { besideKv } = (await import(moduleUrl('src/machine/kv/sidecar').href)) as Beside;
+  return besideKv(create);
+}
+
+/** What `defineMachine` was given, where the module's default export is a machine that it made. */
+export async function definitionOf(name: string): Promise<unknown> {
+  return (await importModule(name)).default?.definition;
+}
+
+/** Loaded like the ready-made machines, which groups do not know. */
+interface Beside {
+  besideKv(create: MachineFactory): MachineFactory;
+}
+
+async function importModule(name: string): Promise<LoadedModule> {
+  if (LIBRARY.test(name)) return { createMachine: (options) => openLibrary(name, options) };
+  try {
+    return (await import(urlOf(name))) as LoadedModule;
+  } catch (cause) {
+    if (cause instanceof SynodError) throw cause;
+    const isOutOfFiles = ['EMFILE', 'ENFILE'].includes((cause as NodeJS.ErrnoException | undefined)?.code ?? '');
+    const remedy = isOutOfFiles ? '. Too many files are open: raise the limit (ulimit -n, LimitNOFILE)' : '';
+    throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `${name} cannot be loaded: ${String(cause)}${remedy}`, { cause });
+  }
+}
+
+/** The machine of a shared library (native/include/synod_machine.h). */
+function openLibrary(name: string, { openNative }: MachineOptions): StateMachine {
+  const path = name.startsWith('file:') ? fileURLToPath(name) : resolve(name);
+  const machine = openNative?.(path) ?? 'nothing here can open it';
+  if (typeof machine !== 'string') return machine;
+  throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `${path} cannot be used as a state machine: ${machine}.`);
+}
+
+function urlOf(name: string): string {
+  if (Object.hasOwn(READY_MADE_MACHINES, name)) return moduleUrl(READY_MADE_MACHINES[name]).href;
+  return SCHEME.test(name) ? name : pathToFileURL(name).href;
+}
+
+function checkMachine(name: string, machine: StateMachine | undefined): void {
+  const missing = METHODS.filter((method) => typeof machine?.[method] !== 'function');
+  if (missing.length === 0) return;
+  throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `The machine that ${name} makes lacks ${missing.join(', ')}.`);
+}

@@ -1,0 +1,100 @@
+/**
+ * What a member answers to the leader's heartbeats: that it follows, at promise = ballot and once that is durable, and that it grants the lease.
+ *
+ *   HEARTBEAT ─▶ below the promise: REJECT
+ *             └▶ promise = its ballot, lease granted ─▶ HEARTBEAT_REPLY, held until the promise is durable
+ *
+ * @hot
+ */
+import { CONTRACTS, ensures, requires } from '../base/assert.ts';
+import type { Ballot, MemberIndex, Slot } from '../base/types.ts';
+import type { Acceptor } from './acceptor.ts';
+import type { Learner } from './learner.ts';
+import type { LeasePromise } from './lease-grant.ts';
+import {
+  HEARTBEAT,
+  HEARTBEAT_LEASE_MS,
+  HEARTBEAT_REPLY,
+  HEARTBEAT_REPLY_FLAGS,
+  HEARTBEAT_REPLY_PAYLOAD,
+  HEARTBEAT_ROUND,
+  M_BALLOT,
+  M_COMMIT,
+  M_FROM,
+  M_KIND,
+  REJECT,
+  REJECT_PROMISED,
+  REPLY_BURDENED,
+  REPLY_RESTS,
+  REPLY_STAMP,
+} from './message.ts';
+import type { Rest } from './quiescence.ts';
+import type { ReplicaState } from './replica-state.ts';
+
+export interface FollowerRoles {
+  learner: Learner;
+  leasePromise: LeasePromise;
+  rest: Rest;
+}
+
+export class FollowerContact {
+  readonly #state: ReplicaState;
+  readonly #acceptor: Acceptor;
+  readonly #learner: Learner;
+  readonly #lease: LeasePromise;
+  readonly #rest: Rest;
+
+  constructor(state: ReplicaState, acceptor: Acceptor, { learner, leasePromise, rest }: FollowerRoles) {
+    this.#state = state;
+    this.#acceptor = acceptor;
+    this.#learner = learner;
+    this.#lease = leasePromise;
+    this.#rest = rest;
+  }
+
+  /**
+   * A heartbeat at or above the promise, of the leader that this replica follows. The answer counts what the heartbeat says to be chosen: a leader that
+   * closes waits for that.
+   *
+   * requires H1: a heartbeat comes from a leader
+   * ensures  H3: no lease is granted by a member that voted for a stop-sign (S10)
+   * ensures  H2: it is answered only at promise = its ballot, once that promise is durable (S20)
+   */
+  answer(message: Float64Array): void {
+    const state = this.#state;
+    const ballot = message[M_BALLOT] as Ballot;
+    const from = message[M_FROM] as MemberIndex;
+    if (CONTRACTS) requires(message[M_KIND] === HEARTBEAT, 'H1: not a HEARTBEAT');
+    const sequence = this.#acceptor.promise(ballot);
+    const stamp = state.hasVotedForStop ? 0 : this.#lease.grant(from, ballot, message[HEARTBEAT_LEASE_MS]);
+    this.#learner.hear(ballot, message[M_COMMIT] as Slot);
+    const at = state.send(HEARTBEAT_REPLY, 1 << from, sequence);
+    const words = state.outbox.words;
+    words[at + M_BALLOT] = ballot;
+    words[at + HEARTBEAT_ROUND] = message[HEARTBEAT_ROUND];
+    const isBurdened = state.isBurdened || !state.mayLead || !state.hasState;
+    const rests = this.#rest.onHeartbeat(message);
+    words[at + HEARTBEAT_REPLY_FLAGS] =
+      REPLY_STAMP * stamp + (isBurdened ? REPLY_BURDENED : 0) + (rests ? REPLY_RESTS : 0);
+    words[at + HEARTBEAT_REPLY_PAYLOAD] = state.payload;
+    words[at + M_COMMIT] = state.commitWatermark;
+    if (CONTRACTS) ensures(stamp === 0 || !state.hasVotedForStop, 'H3: the new members owe this lease nothing');
+    if (CONTRACTS) ensures(state.promisedBallot === ballot, 'H2: answered at promise = ballot only');
+  }
+
+  /** A leader hands over: its last watermark spares its successor a question. */
+  hearLast(message: Float64Array): void {
+    if (message[M_BALLOT] === this.#state.promisedBallot)
+      this.#learner.hear(message[M_BALLOT] as Ballot, message[M_COMMIT] as Slot);
+  }
+
+  /** A heartbeat of a leader that is none any more. */
+  reject(to: MemberIndex, ballot: Ballot): void {
+    const state = this.#state;
+    const at = state.send(REJECT, 1 << to, state.promiseSequence);
+    const words = state.outbox.words;
+    words[at + M_BALLOT] = ballot;
+    words[at + REJECT_PROMISED] = state.promisedBallot;
+    words[at + M_COMMIT] = state.commitWatermark;
+  }
+}

@@ -1,0 +1,79 @@
+/**
+ * How long the last commands stayed in each stage of a worker that leads: the worker writes, the coordinator reads. A row that is read while it is
+ * written mixes two commands, which no figure over all rows shows.
+ *
+ *   Float64 index   0       1 …                                                                              then, per stage
+ *                   COUNT   STAGE_ROWS rows of a millisecond figure per stage; the oldest is written over   a histogram of all: buckets, sum
+ */
+import { hrtime } from 'node:process';
+import { assert } from '../../base/assert.ts';
+import type { StageHistogram } from '../../base/histogram.ts';
+import { STAGE_ROWS, STAGES, WORKER_STAGES_WORD, WORKER_STIRS_WORD } from './layout.ts';
+
+/** For a stage that nobody timed. */
+export const UNKNOWN_MS = -1;
+
+/** Upper bounds of the buckets; one more takes what is longer. */
+const BOUNDS_MS = Float64Array.of(0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 1000);
+const SUM = BOUNDS_MS.length + 1;
+const HISTOGRAMS = 1 + STAGE_ROWS * STAGES;
+const FIGURES = HISTOGRAMS + STAGES * (SUM + 1);
+
+/** Milliseconds on a clock that all threads of the process share. */
+export function processMs(): number {
+  const [seconds, nanoseconds] = hrtime();
+  return seconds * 1e3 + nanoseconds / 1e6;
+}
+
+export class StageTimes {
+  readonly #figures: Float64Array;
+
+  /** `block`: of the worker (WORKER_*). */
+  constructor(block: SharedArrayBuffer) {
+    assert(WORKER_STAGES_WORD + 2 * FIGURES <= WORKER_STIRS_WORD, 'the figures fit their part of the block');
+    this.#figures = new Float64Array(block, WORKER_STAGES_WORD * 4, FIGURES);
+  }
+
+  /** Commands written so far. */
+  get count(): number {
+    return this.#figures[0];
+  }
+
+  /** Milliseconds of each stage, from `from` on. */
+  add(ms: Float64Array, from: number): void {
+    assert(ms.length >= from + STAGES, 'a row has a figure for each stage');
+    const figures = this.#figures;
+    const row = 1 + (figures[0] % STAGE_ROWS) * STAGES;
+    for (let stage = 0; stage < STAGES; stage++) {
+      assert(ms[from + stage] >= 0 || ms[from + stage] === UNKNOWN_MS, 'no stage ends before it began');
+      figures[row + stage] = ms[from + stage];
+      if (ms[from + stage] !== UNKNOWN_MS) this.#tally(stage, row + stage);
+    }
+    figures[0] = figures[0] + 1;
+  }
+
+  #tally(stage: number, index: number): void {
+    const figures = this.#figures;
+    const at = HISTOGRAMS + stage * (SUM + 1);
+    let bucket = 0;
+    while (bucket < BOUNDS_MS.length && figures[index] > BOUNDS_MS[bucket]) bucket += 1;
+    figures[at + bucket] += 1;
+    figures[at + SUM] += figures[index];
+  }
+
+  histogram(stage: number): StageHistogram {
+    assert(stage >= 0 && stage < STAGES, 'there is no such stage');
+    const own = this.#figures.subarray(HISTOGRAMS + stage * (SUM + 1));
+    const within: number[] = [];
+    for (let bucket = 0; bucket < SUM; bucket++) within.push((within.at(-1) ?? 0) + own[bucket]);
+    return { boundsMs: [...BOUNDS_MS], within: within.slice(0, -1), count: within[SUM - 1], sumMs: own[SUM] };
+  }
+
+  /** Of one stage, the shortest first; those that are known. */
+  sorted(stage: number): Float64Array {
+    assert(stage >= 0 && stage < STAGES, 'there is no such stage');
+    const rows = Math.min(this.count, STAGE_ROWS);
+    const all = Float64Array.from({ length: rows }, (_, row) => this.#figures[1 + row * STAGES + stage]);
+    return all.filter((ms) => ms !== UNKNOWN_MS).sort();
+  }
+}

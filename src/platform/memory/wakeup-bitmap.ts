@@ -1,0 +1,82 @@
+/**
+ * Groups that a worker does not look at, because nobody uses them: a bit each in the worker's block. Whoever writes into a lane looks at the bit, and says
+ * where a group is wanted again; that costs one load while the group is in use.
+ *
+ *   worker                                client
+ *   set the bit                           publish in the lane
+ *   look at the group's lanes again       bit set? clear it, count, ring the doorbell
+ *
+ * The first lines are sequentially consistent, as those of a doorbell: one side sees the other's.
+ * @hot
+ */
+import { assert } from '../../base/assert.ts';
+import { GROUPS_MAX } from '../../base/limits.ts';
+import type { GroupId } from '../../base/types.ts';
+import type { Doorbell } from './doorbell.ts';
+import { WORKER_QUIET_WORD, WORKER_STIRS_WORD } from './layout.ts';
+
+const WORDS = GROUPS_MAX / 32;
+
+/** Rings a worker for one of its groups. */
+export class GroupBell {
+  readonly #words: Int32Array;
+  readonly #word: number;
+  readonly #bit: number;
+  readonly #doorbell: Pick<Doorbell, 'ring'>;
+
+  constructor(words: Int32Array, group: GroupId, doorbell: Pick<Doorbell, 'ring'>) {
+    assert(group >= 0 && group < GROUPS_MAX, 'the group has a bit');
+    this.#words = words;
+    this.#word = WORKER_QUIET_WORD + (group >> 5);
+    this.#bit = 1 << (group & 31);
+    this.#doorbell = doorbell;
+  }
+
+  /** Called after publishing. */
+  ring(): void {
+    if ((Atomics.load(this.#words, this.#word) & this.#bit) !== 0) {
+      Atomics.and(this.#words, this.#word, ~this.#bit);
+      Atomics.add(this.#words, WORKER_STIRS_WORD, 1);
+    }
+    this.#doorbell.ring();
+  }
+}
+
+/** The worker's side, one for each of its logs. */
+export class QuietGroups {
+  readonly #words: Int32Array;
+  /** Those of this log. */
+  readonly #own = new Int32Array(WORDS);
+  #stirs: number;
+
+  constructor(block: SharedArrayBuffer) {
+    this.#words = new Int32Array(block);
+    this.#stirs = Atomics.load(this.#words, WORKER_STIRS_WORD);
+  }
+
+  /** The group's lanes must be looked at after this call. */
+  add(group: GroupId): void {
+    assert(group >= 0 && group < GROUPS_MAX, 'the group has a bit');
+    const bit = 1 << (group & 31);
+    this.#own[group >> 5] = this.#own[group >> 5] | bit;
+    Atomics.or(this.#words, WORKER_QUIET_WORD + (group >> 5), bit);
+  }
+
+  delete(group: GroupId): void {
+    assert(group >= 0 && group < GROUPS_MAX, 'the group has a bit');
+    const bit = 1 << (group & 31);
+    this.#own[group >> 5] = this.#own[group >> 5] & ~bit;
+    Atomics.and(this.#words, WORKER_QUIET_WORD + (group >> 5), ~bit);
+  }
+
+  /** Tells of each group that a client wants again. */
+  poll(onStirred: (group: GroupId) => void): void {
+    const stirs = Atomics.load(this.#words, WORKER_STIRS_WORD);
+    if (stirs === this.#stirs) return;
+    this.#stirs = stirs;
+    for (let word = 0; word < WORDS; word++) {
+      let stirred = this.#own[word] & ~Atomics.load(this.#words, WORKER_QUIET_WORD + word);
+      for (let bit = 0; stirred !== 0; bit++, stirred >>>= 1) if ((stirred & 1) === 1) onStirred((word << 5) + bit);
+    }
+  }
+}

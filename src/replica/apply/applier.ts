@@ -1,0 +1,398 @@
+/**
+ * Applies the chosen values of a group to its state machine, slot by slot, command by command, exactly once per session
+ * number. Chosen before apply is the driver's duty; in order and once is this file's.
+ *
+ *   value: | batch header | record | record | … |  ─▶ session check per run ─▶ machine ─▶ remembered replies, digest
+ *
+ * @hot
+ */
+
+import type { Command, Reply, StateMachine } from '../../api/state-machine.ts';
+import { assert } from '../../base/assert.ts';
+import { align, fromWords } from '../../base/bits.ts';
+import { SynodError } from '../../base/errors.ts';
+import { PREFETCH_COMMANDS_MAX, REPLY_BYTES_MAX } from '../../base/limits.ts';
+import type { Slot } from '../../base/types.ts';
+import {
+  emptyCommand,
+  emptyReply,
+  GatheredCommands,
+  isLength,
+  makeReplyMemory,
+  mixReply,
+  type ReplyMemory,
+  ReplyRun,
+} from '../../machine/command-batch.ts';
+import { NativeMachine } from '../../machine/native-machine.ts';
+import {
+  BATCH_HEADER_BYTES,
+  BATCH_LOG_TIME_WORD,
+  BATCH_MAGIC,
+  COMMAND_HEADER_BYTES,
+  COMMAND_NUMBER_HIGH_MASK,
+  COMMAND_NUMBER_LOW_WORD,
+  COMMAND_SESSION_WORD,
+  RECORD_ALIGNMENT,
+  RECORD_HEADER_BYTES,
+  RECORD_TYPE_SHIFT,
+  RECORD_TYPE_WORD,
+  REPLY_HEADER_BYTES,
+  REPLY_OK,
+  REPLY_QUERY_FAILED,
+  REPLY_SIZE_WORD,
+  REPLY_STATUS_WORD,
+  REPLY_TOO_LARGE,
+  TYPE_CLOSE_SESSION,
+  TYPE_COMMAND,
+  TYPE_OPEN_SESSION,
+  TYPE_PADDING,
+  TYPE_RESUME_SESSION,
+} from '../../platform/memory/layout.ts';
+import { DigestBook } from './digest-history.ts';
+import { chainParts, stepsOf } from './image-chain.ts';
+import { NativeRuns } from './native-batch.ts';
+import { encodeMessage } from './query-error.ts';
+import { FRESH, type SessionTable } from './session-table.ts';
+
+const NONCE_BYTES = 8;
+
+/** The state machine threw; the cause is what it threw. */
+export class MachineFailure extends Error {
+  constructor(cause: unknown) {
+    super('the state machine threw', { cause });
+  }
+}
+
+export class Applier {
+  readonly #machine: StateMachine;
+  readonly #sessions: SessionTable;
+  readonly #command: Command;
+  readonly #reply: Reply;
+  readonly #query: Command;
+  readonly #queryReply: Reply;
+  readonly #batch = new GatheredCommands();
+  /** Where the machine is in native code. */
+  readonly #runs: NativeRuns | undefined;
+  readonly #number = new Float64Array(1);
+  readonly #memory: ReplyMemory;
+  readonly #logTime = new Float64Array(1);
+  readonly #payloads = new Int32Array(PREFETCH_COMMANDS_MAX);
+  readonly #digests = new DigestBook();
+  /** Order-sensitive digest of all replies so far. */
+  digest = 0;
+  /** Commands applied since start. */
+  commands = 0;
+  /** A restore has begun and not ended: there is no state to apply to or to ask. */
+  isRestoring = false;
+  queryLength = 0;
+  queryStatus = REPLY_OK;
+
+  constructor(machine: StateMachine, sessions: SessionTable, memory: ReplyMemory = makeReplyMemory()) {
+    this.#machine = machine;
+    this.#sessions = sessions;
+    this.#memory = memory;
+    this.#command = emptyCommand();
+    this.#reply = emptyReply(memory.reply);
+    this.#query = emptyCommand();
+    this.#queryReply = emptyReply(memory.answer);
+    this.#runs = NativeRuns.of(machine, sessions);
+  }
+
+  get logTimeMs(): number {
+    return this.#logTime[0];
+  }
+
+  /** Log time at which the machine wants to hear of it; Infinity where it does not. */
+  get dueMs(): number {
+    return this.isRestoring ? Number.POSITIVE_INFINITY : (this.#machine.dueMs?.() ?? Number.POSITIVE_INFINITY);
+  }
+
+  /** Memory of the last query's answer: `queryLength` bytes from 0. */
+  get queryBytes(): Uint8Array {
+    return this.#queryReply.bytes;
+  }
+
+  /**
+   * Applies the value of `slot`, the next one in order; length 0 is a no-op.
+   *
+   * requires V6: the state is whole: no image is being put in its place
+   */
+  applyValue(bytes: Uint8Array, words: Int32Array, offset: number, length: number, slot: Slot): void {
+    assert(!this.isRestoring, 'V6: values are applied to a whole state');
+    if (length > 0) {
+      assert(length >= BATCH_HEADER_BYTES && words[offset >> 2] === BATCH_MAGIC, 'a value is a batch');
+      const time = (offset >> 2) + BATCH_LOG_TIME_WORD;
+      const logTime = fromWords(words[time], words[time + 1]);
+      if (logTime > this.#logTime[0]) this.#logTime[0] = logTime;
+      this.#prepare(bytes, words, slot);
+      try {
+        this.#elapse();
+        this.#applyRecords(words, offset + BATCH_HEADER_BYTES, offset + length);
+      } catch (cause) {
+        throw cause instanceof SynodError || cause instanceof MachineFailure ? cause : new MachineFailure(cause);
+      }
+    }
+    this.#digests.note(slot + 1, this.digest);
+  }
+
+  #elapse(): void {
+    try {
+      this.#machine.elapse?.(this.#logTime[0]);
+    } catch (cause) {
+      throw new MachineFailure(cause);
+    }
+  }
+
+  #prepare(bytes: Uint8Array, words: Int32Array, slot: Slot): void {
+    const { logTimeMs } = this;
+    const command = this.#command;
+    command.bytes = bytes;
+    command.words = words;
+    command.slot = slot;
+    command.logTimeMs = logTimeMs;
+    const batch = this.#batch;
+    batch.bytes = bytes;
+    batch.words = words;
+    batch.slot = slot;
+    batch.logTimeMs = logTimeMs;
+    batch.count = 0;
+  }
+
+  /** Gathers commands until there are many, or a record of another kind needs all before it to be applied. */
+  #applyRecords(words: Int32Array, from: number, end: number): void {
+    const batch = this.#batch;
+    let at = this.#applyRuns(from, end);
+    while (at < end) {
+      const word = at >> 2;
+      const size = words[word];
+      assert(size >= RECORD_HEADER_BYTES && size <= end - at, 'a record lies inside its batch');
+      const type = words[word + RECORD_TYPE_WORD] >>> RECORD_TYPE_SHIFT;
+      if (type === TYPE_COMMAND) {
+        assert(size >= COMMAND_HEADER_BYTES, 'a command has a whole header');
+        const next = this.#gather(words, at, end);
+        at = next === at ? at + align(size, RECORD_ALIGNMENT) : next;
+        if (batch.isFull || this.#runs !== undefined) this.#applyGathered();
+      } else {
+        if (type !== TYPE_PADDING) this.#applyControl(words, word, type, size);
+        at += align(size, RECORD_ALIGNMENT);
+      }
+      at = this.#applyRuns(at, end);
+    }
+    this.#applyGathered();
+  }
+
+  /** Applies what a machine in native code takes at once from `from` on; returns where the next record stands. */
+  #applyRuns(from: number, end: number): number {
+    const runs = this.#runs;
+    let at = from;
+    while (runs !== undefined && at < end) {
+      this.#memory.run ??= new ReplyRun();
+      const next = runs.apply(this.#batch, this.#memory.run, at, end, this.digest);
+      this.digest = runs.digest;
+      this.commands += runs.commands;
+      if (next === at) break;
+      at = next;
+    }
+    return at;
+  }
+
+  /** Takes the run of commands that begins at `at`; returns where it ends, which is `at` where its session lives not, or has seen the first one. */
+  #gather(words: Int32Array, at: number, end: number): number {
+    const sessions = this.#sessions;
+    const word = at >> 2;
+    const session = words[word + COMMAND_SESSION_WORD];
+    const place = sessions.lookup(session);
+    if (place < 0) {
+      sessions.noteUnknown(session);
+      return at;
+    }
+    const high = words[word + RECORD_TYPE_WORD] & COMMAND_NUMBER_HIGH_MASK;
+    this.#number[0] = fromWords(words[word + COMMAND_NUMBER_LOW_WORD], high);
+    if (sessions.judge(place, this.#number, 0) !== FRESH) return at;
+    const { count } = this.#batch;
+    const next = this.#batch.gather(at, end, place, this.#number[0]);
+    sessions.advance(place, this.#batch.count - count, this.#logTime);
+    return next;
+  }
+
+  #applyGathered(): void {
+    const batch = this.#batch;
+    if (batch.count === 0) return;
+    if (this.#machine.applyBatch === undefined) this.#applyEach();
+    else this.#applyBatch();
+    this.commands += batch.count;
+    batch.count = 0;
+  }
+
+  #applyBatch(): void {
+    const batch = this.#batch;
+    this.#memory.run ??= new ReplyRun();
+    const replies = this.#memory.run;
+    replies.clear();
+    try {
+      this.#machine.applyBatch?.(batch, replies);
+    } catch (cause) {
+      throw new MachineFailure(cause);
+    }
+    if (replies.count !== batch.count) throw new MachineFailure(new Error('applyBatch ends one answer per command'));
+    const { words } = replies;
+    const { places, numbers, sessions } = batch;
+    let digest = this.digest;
+    let word = 0;
+    let first = 0;
+    let firstWord = 0;
+    for (let i = 0; i < batch.count; i++) {
+      const length = words[word + REPLY_SIZE_WORD] - REPLY_HEADER_BYTES;
+      const seed = (numbers[i] | 0) ^ sessions[i] ^ (words[word + REPLY_STATUS_WORD] << 24);
+      word += REPLY_HEADER_BYTES / 4;
+      digest = mixReply(digest, words, word, length, seed);
+      word += align(length, RECORD_ALIGNMENT) >> 2;
+      if (i + 1 < batch.count && places[i + 1] === places[first]) continue;
+      this.#sessions.rememberRun(places[first], words, firstWord, word - firstWord, i + 1 - first);
+      first = i + 1;
+      firstWord = word;
+    }
+    this.digest = digest;
+  }
+
+  #applyEach(): void {
+    const { count, offsets, lengths, sessions, numbers, places, words } = this.#batch;
+    if (this.#machine.prefetch !== undefined && count > 1) {
+      for (let i = 0; i < count; i++) this.#payloads[i] = offsets[i] >> 2;
+      this.#machine.prefetch(words, this.#payloads, count);
+    }
+    const command = this.#command;
+    for (let i = 0; i < count; i++) {
+      command.offset = offsets[i];
+      command.length = lengths[i];
+      command.session = sessions[i];
+      command.number = numbers[i];
+      this.#applyOne(command, places[i]);
+    }
+  }
+
+  #applyOne(command: Command, place: number): void {
+    const reply = this.#reply;
+    reply.length = 0;
+    try {
+      this.#machine.apply(command, reply);
+    } catch (cause) {
+      throw new MachineFailure(cause);
+    }
+    const fits = isLength(reply.length, REPLY_BYTES_MAX);
+    const length = fits ? reply.length : 0;
+    const status = fits ? REPLY_OK : REPLY_TOO_LARGE;
+    this.#sessions.remember(place, reply.words, length, status);
+    this.digest = mixReply(
+      this.digest,
+      reply.words,
+      0,
+      length,
+      (command.number | 0) ^ command.session ^ (status << 24),
+    );
+  }
+
+  #applyControl(words: Int32Array, word: number, type: number, size: number): void {
+    this.#applyGathered();
+    assert(size >= COMMAND_HEADER_BYTES, 'a session record has a whole header');
+    if (type === TYPE_OPEN_SESSION) {
+      assert(size >= COMMAND_HEADER_BYTES + NONCE_BYTES, 'a session is opened by its nonce');
+      const nonce = word + COMMAND_HEADER_BYTES / 4;
+      const id = this.#sessions.open(words[nonce], words[nonce + 1], this.#logTime[0]);
+      this.digest = Math.imul(this.digest ^ id, 0x9e3779b1);
+    } else if (type === TYPE_RESUME_SESSION) {
+      assert(size >= COMMAND_HEADER_BYTES + 2 * NONCE_BYTES, 'a session is resumed by its nonce and an attempt');
+      const at = word + COMMAND_HEADER_BYTES / 4;
+      const id = this.#sessions.resume(words[at], words[at + 1], words[at + 2], words[at + 3], this.#logTime[0]);
+      this.digest = Math.imul(this.digest ^ id, 0x9e3779b1);
+    } else if (type === TYPE_CLOSE_SESSION) {
+      this.#sessions.close(words[word + COMMAND_SESSION_WORD]);
+    } else {
+      throw new SynodError('ERR_SYNOD_INVARIANT', 'a batch holds commands and session records only');
+    }
+  }
+
+  /**
+   * The chunks of an image of everything that applying has made, frozen together as of now (S16): log time and digest, the sessions, the
+   * machine. Drained while commands go on.
+   *
+   * requires V6: the state is whole
+   */
+  image(): Iterator<Uint8Array> {
+    assert(!this.isRestoring, 'V6: an image is taken of a whole state');
+    const head = Float64Array.of(this.#logTime[0], this.digest, this.commands);
+    const sessions = this.#sessions.image();
+    const machine = this.#machine.snapshot()[Symbol.iterator]();
+    // A machine's view may be that of its first chunk, which is asked for now; and only what was begun can be ended early.
+    const parts = [
+      { first: sessions.next(), rest: sessions },
+      { first: machine.next(), rest: machine },
+    ];
+    return chainParts(new Uint8Array(head.buffer), parts); // reason: snapshots are not on the hot path
+  }
+
+  /** Bytes kept aside for the image that is being drained. */
+  imageBytesKept(): number {
+    return this.#machine.snapshotBytesKept?.() ?? 0;
+  }
+
+  /**
+   * Becomes what an image says, step by step. Until the last step digest and log time are those of before: they go with the watermark, which moves
+   * then. Where it ends early, or throws, nothing is good but another restore.
+   */
+  *restore(image: Iterator<Uint8Array>): Generator<void> {
+    this.isRestoring = true;
+    this.#digests.clear();
+    const { value, done } = image.next();
+    assert(done !== true, 'an image has a head');
+    const head = new Float64Array((value as Uint8Array).slice().buffer);
+    yield* this.#sessions.restore(image);
+    yield* stepsOf(this.#machine.restore({ [Symbol.iterator]: () => image }));
+    this.#logTime[0] = head[0];
+    this.digest = head[1];
+    this.commands = head[2];
+    this.isRestoring = false;
+  }
+
+  knowsDigestAt(watermark: Slot): boolean {
+    return this.#digests.has(watermark);
+  }
+
+  /** Digest when all slots below `watermark` were applied; only if known. */
+  digestAt(watermark: Slot): number {
+    return this.#digests.get(watermark);
+  }
+
+  /** What a machine in native code answers in one call, see `NativeMachine.queryRun`; the rest is for `query`. */
+  queryRun(queries: Uint8Array, replies: Uint8Array, places: Int32Array): number {
+    if (this.isRestoring || !(this.#machine instanceof NativeMachine)) return 0;
+    return this.#machine.queryRun(queries, replies, this.queryBytes, places, this.#logTime[0]);
+  }
+
+  /**
+   * Answers a query of `length` bytes at `offset` in at most `room` bytes; the answer stands in `queryBytes`.
+   *
+   * requires V6: the state is whole
+   */
+  query(bytes: Uint8Array, words: Int32Array, offset: number, length: number, room: number): void {
+    assert(!this.isRestoring, 'V6: queries are asked of a whole state');
+    const query = this.#query;
+    query.bytes = bytes;
+    query.words = words;
+    query.offset = offset;
+    query.length = length;
+    query.logTimeMs = this.#logTime[0];
+    const reply = this.#queryReply;
+    reply.capacity = room < reply.bytes.length ? room : reply.bytes.length;
+    reply.length = 0;
+    try {
+      this.#machine.query(query, reply);
+      const fits = isLength(reply.length, reply.capacity);
+      this.queryStatus = fits ? REPLY_OK : REPLY_TOO_LARGE;
+      this.queryLength = fits ? reply.length : 0;
+    } catch (error) {
+      this.queryStatus = REPLY_QUERY_FAILED;
+      this.queryLength = encodeMessage(error, reply.bytes, reply.capacity);
+    }
+  }
+}

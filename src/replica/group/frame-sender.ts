@@ -1,0 +1,151 @@
+/**
+ * The sending half of the group driver: turns a SEND action into frames, one per member, with the value copied straight from
+ * the log's in-memory tail into the peer ring.
+ * @hot
+ */
+import { assert } from '../../base/assert.ts';
+import type { GroupId, MemberIndex, Sequence, Slot } from '../../base/types.ts';
+import {
+  ACCEPT,
+  ACCEPTED,
+  bytesOfValue,
+  HEARTBEAT,
+  HEARTBEAT_APPLIED,
+  HEARTBEAT_DIGEST,
+  HEARTBEAT_REPLY,
+  hasValue,
+  LEARNED,
+  M_FROM,
+  M_KIND,
+  M_SEQUENCE,
+  M_SLOT,
+  M_TO,
+  M_VALUE_CRC,
+  M_VALUE_LENGTH,
+  MESSAGE_FIELDS,
+} from '../../paxos/message.ts';
+import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import { ENTRY_HEADER_BYTES, ENTRY_VALUE_CRC_WORD, ENTRY_VALUE_LENGTH_WORD } from '../../storage/wal/format.ts';
+import type { Log } from '../../storage/wal/wal.ts';
+import { encodeFrame, FRAME_HEADER_BYTES } from '../../transport/frame.ts';
+import type { Transport } from '../../transport/transport.ts';
+import type { Applier } from '../apply/applier.ts';
+import type { GroupObserver } from './ports.ts';
+import { Thrift, type ThriftState } from './quorum-wakeup.ts';
+import type { SlotIndex } from './slot-index.ts';
+
+/** How far the group is applied, for the digests that heartbeats carry, and how far it is chosen. */
+export interface Applied {
+  readonly appliedWatermark: Slot;
+  readonly applier: Applier;
+  readonly replica: { readonly state: ThriftState };
+}
+
+export class FrameSender {
+  readonly #groupId: GroupId;
+  readonly #transport: Transport;
+  readonly #bulk: Bulk;
+  readonly #index: SlotIndex;
+  readonly #applied: Applied;
+  readonly #outbound = new Float64Array(MESSAGE_FIELDS);
+  readonly #thrift = new Thrift();
+  #log: Log = undefined as unknown as Log;
+  /** Frames that found no room in a peer ring. */
+  unsent = 0;
+
+  constructor(groupId: GroupId, transport: Transport, bulk: Bulk, index: SlotIndex, applied: Applied) {
+    this.#groupId = groupId;
+    this.#transport = transport;
+    this.#bulk = bulk;
+    this.#index = index;
+    this.#applied = applied;
+  }
+
+  attachLog(log: Log): void {
+    this.#log = log;
+  }
+
+  /**
+   * Sends the action at `at` of `words` to its members.
+   *
+   * requires D1: its persist sequence is durable (I4)
+   */
+  transmit(words: Float64Array, at: number, durable: Sequence): void {
+    const message = this.#outbound;
+    const kind = words[at + M_KIND];
+    assert(words[at + M_SEQUENCE] <= durable, 'D1: nothing is answered before it is durable');
+    for (let field = 0; field < MESSAGE_FIELDS; field++) message[field] = words[at + field];
+    if (kind === HEARTBEAT || kind === HEARTBEAT_REPLY) this.#addDigest(message);
+    if (hasValue(kind) && !this.#locateValue(message)) return;
+    const spared = kind === ACCEPT ? this.#thrift.spare(message, this.#applied.replica.state) : 0;
+    for (let m = 0, to = words[at + M_TO]; to !== 0; m++, to >>>= 1)
+      if ((to & 1) === 1) this.#sendFrame(m, message, (spared & (1 << m)) !== 0);
+  }
+
+  /** Finds the value of the message's slot; for LEARNED takes length and checksum from its record. False: it is not the named one any more. */
+  #locateValue(message: Float64Array): boolean {
+    const position = this.#index.get(message[M_SLOT] as Slot);
+    if (position === 0 && message[M_VALUE_LENGTH] === 0) return true;
+    assert(position > 0, 'a value that is sent is recorded');
+    this.#log.locate(position);
+    const word = this.#log.readOffset >> 2;
+    const length = this.#log.readWords[word + ENTRY_VALUE_LENGTH_WORD];
+    const crc = this.#log.readWords[word + ENTRY_VALUE_CRC_WORD];
+    if (message[M_KIND] === LEARNED && message[M_VALUE_LENGTH] === -1) {
+      message[M_VALUE_LENGTH] = length;
+      message[M_VALUE_CRC] = crc;
+    }
+    return message[M_VALUE_LENGTH] === length && message[M_VALUE_CRC] === crc;
+  }
+
+  #sendFrame(member: MemberIndex, message: Float64Array, mayWait: boolean): void {
+    const transport = this.#transport;
+    const kind = message[M_KIND];
+    const valueLength = hasValue(kind) ? bytesOfValue(message[M_VALUE_LENGTH]) : 0;
+    const offset = transport.claim(
+      member,
+      FRAME_HEADER_BYTES + valueLength,
+      kind === ACCEPT || kind === LEARNED || valueLength > 0,
+    );
+    if (offset < 0) {
+      this.unsent += 1;
+      return;
+    }
+    encodeFrame(transport.outWords, offset >> 2, this.#groupId, message);
+    if (valueLength > 0) {
+      const log = this.#log;
+      const target = offset + FRAME_HEADER_BYTES;
+      this.#bulk.copy(log.readBytes, log.readOffset + ENTRY_HEADER_BYTES, transport.outBytes, target, valueLength);
+    }
+    transport.publish(mayWait);
+  }
+
+  /** Members that have room for `size` bytes, a bit each. */
+  roomFor(size: number, members: number): number {
+    let ready = 0;
+    for (let m = 0, left = members; left !== 0; m++, left >>>= 1)
+      if ((left & 1) === 1 && this.#transport.hasRoom(m, size)) ready |= 1 << m;
+    return ready;
+  }
+
+  /** A message came to the leader, and the core has not seen it yet. */
+  hear(message: Float64Array, observer: GroupObserver): void {
+    if (message[M_KIND] === ACCEPTED) this.#thrift.hear(message, this.#applied.replica.state);
+    else if (message[M_KIND] === HEARTBEAT_REPLY) this.#compareDigest(message, observer);
+  }
+
+  /** A leader compares the digest of a member's answer with its own at the same watermark. */
+  #compareDigest(message: Float64Array, observer: GroupObserver): void {
+    const { applier } = this.#applied;
+    const watermark = message[HEARTBEAT_APPLIED] as Slot;
+    if (watermark === 0 || !applier.knowsDigestAt(watermark)) return;
+    const isEqual = applier.digestAt(watermark) === message[HEARTBEAT_DIGEST];
+    observer.onDigest(message[M_FROM] as MemberIndex, watermark, isEqual);
+  }
+
+  /** Heartbeats carry the sender's applied watermark and digest in fields that they do not use otherwise. */
+  #addDigest(message: Float64Array): void {
+    message[HEARTBEAT_APPLIED] = this.#applied.appliedWatermark;
+    message[HEARTBEAT_DIGEST] = this.#applied.applier.digest;
+  }
+}

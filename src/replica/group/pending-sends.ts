@@ -1,0 +1,111 @@
+/**
+ * Sends that wait for their persist sequence, first in, first out: the executable form of "persist before send" (S1).
+ * A full queue drops the newest, visibly: the core takes it for a lost message.
+ * @hot
+ */
+import { assert } from '../../base/assert.ts';
+import type { Sequence, Slot } from '../../base/types.ts';
+import { ACCEPTED, ACCEPTED_END, M_AUX, M_BALLOT, M_KIND, M_SEQUENCE, M_SLOT, M_TO } from '../../paxos/message.ts';
+import { ACTION_FIELDS } from '../../paxos/outbox.ts';
+import type { FrameSender } from './frame-sender.ts';
+
+const CAPACITY_FIRST = 4;
+
+export class HeldSends {
+  words: Float64Array;
+  readonly #limit: number;
+  /** Sends that the memory holds: it doubles up to the limit, because most groups never hold many. */
+  #capacity: number;
+  #head = 0;
+  #count = 0;
+  dropped = 0;
+
+  constructor(limit: number) {
+    this.#limit = limit;
+    this.#capacity = Math.min(limit, CAPACITY_FIRST);
+    this.words = new Float64Array(this.#capacity * ACTION_FIELDS);
+  }
+
+  get isEmpty(): boolean {
+    return this.#count === 0;
+  }
+
+  /** Copies the action at `at` of `source`; false when the queue is full. */
+  push(source: Float64Array, at: number): boolean {
+    if (this.#count === this.#limit) {
+      this.dropped += 1;
+      return false;
+    }
+    if (this.#count === this.#capacity) this.#grow();
+    const to = ((this.#head + this.#count) % this.#capacity) * ACTION_FIELDS;
+    for (let i = 0; i < ACTION_FIELDS; i++) this.words[to + i] = source[at + i];
+    this.#count += 1;
+    return true;
+  }
+
+  /** Lays the queue out anew, oldest first. */
+  #grow(): void {
+    const old = this.words;
+    const capacity = Math.min(this.#limit, 2 * this.#capacity);
+    const words = new Float64Array(capacity * ACTION_FIELDS);
+    const head = this.#head * ACTION_FIELDS;
+    for (let i = 0; i < old.length; i++) words[i] = old[(head + i) % old.length];
+    this.words = words;
+    this.#capacity = capacity;
+    this.#head = 0;
+  }
+
+  /** Forgets them all, as if they were lost on their way. */
+  clear(): void {
+    this.#count = 0;
+  }
+
+  /** Index in `words` of the oldest send if `durable` covers its sequence, else -1. */
+  ready(durable: Sequence): number {
+    if (this.#count === 0) return -1;
+    const at = this.#head * ACTION_FIELDS;
+    return this.words[at + M_SEQUENCE] <= durable ? at : -1;
+  }
+
+  /** Forgets the oldest send: it left. */
+  pop(): void {
+    assert(this.#count > 0, 'nothing is held');
+    this.#head = (this.#head + 1) % this.#capacity;
+    this.#count -= 1;
+  }
+
+  /** True where the send at `next` is an ACCEPTED that prolongs the range of the one at `first`, which ends at `end` so far. */
+  continues(first: number, next: number, end: Slot): boolean {
+    const words = this.words;
+    return (
+      words[first + M_KIND] === ACCEPTED &&
+      words[next + M_KIND] === ACCEPTED &&
+      words[next + M_TO] === words[first + M_TO] &&
+      words[next + M_BALLOT] === words[first + M_BALLOT] &&
+      words[next + M_SLOT] === end &&
+      words[first + M_SLOT] !== words[first + ACCEPTED_END]
+    );
+  }
+
+  /** Sends everything that `durable` covers; consecutive ACCEPTED answers to one member leave as one range. Returns sends made. */
+  release(sender: FrameSender, durable: Sequence): number {
+    const words = this.words;
+    let sent = 0;
+    let at = this.ready(durable);
+    while (at >= 0) {
+      const first = at;
+      let end = words[at + M_AUX];
+      this.pop();
+      at = this.ready(durable);
+      while (at >= 0 && this.continues(first, at, end)) {
+        end = words[at + M_AUX];
+        this.pop();
+        at = this.ready(durable);
+      }
+      words[first + M_AUX] = end;
+      sender.transmit(words, first, durable);
+      sent += 1;
+    }
+    return sent;
+  }
+}

@@ -1,0 +1,111 @@
+/**
+ * A change of members that a group is asked for: the next set waits here until the group's leader may end the epoch with it.
+ *
+ *   the node's own thread ─▶ want ─┬─ leads here: the new voters have caught up, enough of all are alive ──▶ stop-sign
+ *   CHANGE of another member ──────┘└ another leads: CHANGE ─▶ it, again and again, where this node was asked first
+ *
+ * A wish is for one epoch, and ends soon unless it is repeated: nothing that somebody gave up happens later (M23).
+ */
+
+import { crc32c } from '../../base/crc32c.ts';
+import { ACCEPTOR_WINDOW_SLOTS, REST_TICKS } from '../../base/limits.ts';
+import type { Tick } from '../../base/types.ts';
+import { decodeMembers, encodeMembers, type MemberSet } from '../../paxos/member-set.ts';
+import { CHANGE, M_EPOCH, M_FROM, M_KIND, M_VALUE_CRC, M_VALUE_LENGTH, MESSAGE_FIELDS } from '../../paxos/message.ts';
+import { majority } from '../../paxos/quorum.ts';
+import { encodeFrame, FRAME_HEADER_BYTES } from '../../transport/frame.ts';
+import type { Transport } from '../../transport/transport.ts';
+import type { GroupDriver } from './driver.ts';
+
+/** A wish that is not repeated for so many ticks is over: before the group rests, whose time hardly passes. */
+const WISH_TICKS = REST_TICKS / 2;
+/** Ticks between two questions to the leader. */
+const ASK_TICKS = 5;
+
+export class MemberChange {
+  readonly #driver: GroupDriver;
+  readonly #transport: Transport;
+  #wanted: MemberSet | undefined;
+  #value: Uint8Array = new Uint8Array(0);
+  #untilTick: Tick = 0;
+  /** The leader is told from here. */
+  #isAsking = false;
+  #askTick: Tick = -ASK_TICKS;
+
+  constructor(driver: GroupDriver, transport: Transport) {
+    this.#driver = driver;
+    this.#transport = transport;
+    driver.onChange = (message, bytes, offset) => this.#onChange(message, bytes, offset);
+  }
+
+  /** The present epoch shall end, and `set` be the next one. `isAsking`: a leader elsewhere is told of it. */
+  want(set: MemberSet, isAsking: boolean): void {
+    this.#driver.replica.rest.stir();
+    this.#wanted = set;
+    this.#value = encodeMembers(set);
+    this.#isAsking = isAsking;
+    this.#untilTick = this.#driver.replica.state.tick + WISH_TICKS;
+  }
+
+  get isWaiting(): boolean {
+    return this.#wanted !== undefined;
+  }
+
+  #onChange(message: Float64Array, bytes: Uint8Array, offset: number): void {
+    const length = message[M_VALUE_LENGTH];
+    if (!this.#driver.replica.isLeader || crc32c(bytes, offset, length, 0) !== message[M_VALUE_CRC]) return;
+    this.want(decodeMembers(bytes.slice(offset, offset + length)), false);
+  }
+
+  /** One turn; returns the work done. */
+  work(): number {
+    const set = this.#wanted;
+    if (set === undefined) return 0;
+    const { isLeader, state } = this.#driver.replica;
+    if (state.tick > this.#untilTick || state.configuration.epoch >= set.epoch) {
+      this.#wanted = undefined;
+      return 0;
+    }
+    if (state.configuration.epoch !== set.epoch - 1) return 0;
+    if (!isLeader) return this.#isAsking ? this.#ask() : 0;
+    return this.#isDue(set) && this.#driver.border.propose(this.#value) ? 1 : 0;
+  }
+
+  /**
+   * Enough voters of the next epoch are alive to go on, and none has much to learn first: nobody leaves before who comes can stand in. The first group decides, so there it holds for
+   * all of them (M18); the others follow, be it without one that died meanwhile.
+   */
+  #isDue({ members }: MemberSet): boolean {
+    const { state, catchUp, epochs } = this.#driver.replica;
+    const { quorums } = state.configuration;
+    const voters = members.filter(({ isVoter }) => isVoter);
+    const isNear = (place: number): boolean =>
+      ((quorums.voters >>> place) & 1) === 1 ||
+      (epochs.isFit(place) && catchUp.commitOf(place) + ACCEPTOR_WINDOW_SLOTS / 2 >= state.commitWatermark);
+    const near = voters.filter(({ place }) => isNear(place));
+    const ready = near.filter(({ place }) => epochs.isFit(place));
+    const isFollowing = this.#driver.groupId > 0;
+    const awaited = voters.filter(({ place }) => !isFollowing || !epochs.isGone(place));
+    return ready.length >= majority(voters.length) && awaited.every(({ place }) => isNear(place));
+  }
+
+  #ask(): number {
+    const { state } = this.#driver.replica;
+    const leader = state.wayToLeader;
+    if (leader < 0 || state.tick - this.#askTick < ASK_TICKS) return 0;
+    this.#askTick = state.tick;
+    const value = this.#value;
+    const at = this.#transport.claim(leader, FRAME_HEADER_BYTES + value.length, true);
+    if (at < 0) return 0;
+    const message = new Float64Array(MESSAGE_FIELDS);
+    message[M_KIND] = CHANGE;
+    message[M_FROM] = state.configuration.self;
+    message[M_EPOCH] = state.configuration.epoch;
+    message[M_VALUE_LENGTH] = value.length;
+    message[M_VALUE_CRC] = crc32c(value, 0, value.length, 0);
+    encodeFrame(this.#transport.outWords, at >> 2, this.#driver.groupId, message);
+    this.#transport.outBytes.set(value, at + FRAME_HEADER_BYTES);
+    this.#transport.publish();
+    return 1;
+  }
+}

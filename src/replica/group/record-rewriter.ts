@@ -1,0 +1,141 @@
+/**
+ * Writes what a group that stands still needs of its log anew, behind everything else, so that the segments of other groups may go (S14). A start
+ * then finds its promise, every vote and every value from the truncation point on, though the old records are gone.
+ *
+ *   promise, truncation point, watermark ─▶ MARK      slots from the truncation point on: chosen ─▶ LEARNED, open ─▶ VOTE in the ballot voted last
+ *
+ * Each record says the last that is known, so the old records with any part of the new ones behind them mean what the old ones mean.
+ */
+import { assert } from '../../base/assert.ts';
+import type { Slot } from '../../base/types.ts';
+import {
+  bytesOfValue,
+  M_BALLOT,
+  M_COMMIT,
+  M_EPOCH,
+  M_KIND,
+  M_SEQUENCE,
+  M_SLOT,
+  M_VALUE_CRC,
+  M_VALUE_LENGTH,
+} from '../../paxos/message.ts';
+import {
+  ENTRY_GROUP_WORD,
+  ENTRY_HEADER_BYTES,
+  ENTRY_SLOT_WORD,
+  ENTRY_VALUE_CRC_WORD,
+  ENTRY_VALUE_LENGTH_WORD,
+  KIND_LEARNED,
+  KIND_VOTE,
+} from '../../storage/wal/format.ts';
+import { readPair } from '../../storage/wal/headers.ts';
+import { HEADER_FIELDS, HEADER_GROUP, type Log } from '../../storage/wal/wal.ts';
+import type { GroupDriver } from './driver.ts';
+import { markKind } from './epoch-transition.ts';
+
+/** Records and bytes written in one turn at most: old records are read from the medium, while other groups wait. */
+const RECORDS_PER_TURN = 32;
+const BYTES_PER_TURN = 1 << 18;
+
+/** The log has no room now. */
+const NO_ROOM = -1;
+
+/** True between two steps of the core of a group that has all that it needs: what it knows is what its records say. */
+export function isMovable({ replica }: GroupDriver): boolean {
+  const { state, outbox } = replica;
+  return outbox.count === 0 && !state.isRejoining && state.hasState && state.border === 0 && state.promisedBallot > 0;
+}
+
+export class RecordMover {
+  readonly #driver: GroupDriver;
+  readonly #log: Log;
+  readonly #header = new Float64Array(HEADER_FIELDS);
+  #isMarked = false;
+  #next: Slot = 0;
+  /** What is recorded from here on stands behind the mark already. */
+  readonly #stop: Slot;
+  /** Bytes written so far. */
+  bytes = 0;
+
+  constructor(driver: GroupDriver, log: Log) {
+    this.#driver = driver;
+    this.#log = log;
+    this.#stop = driver.replica.state.window.nextSlot;
+  }
+
+  /** One turn; true once everything is appended. While the log has no room it waits. */
+  work(): boolean {
+    if (!this.#isMarked && !this.#mark()) return false;
+    const limit = this.bytes + BYTES_PER_TURN;
+    this.#next = Math.max(this.#next, this.#driver.replica.state.truncationPoint);
+    for (let left = RECORDS_PER_TURN; this.#next < this.#stop; this.#next++) {
+      if (left-- === 0 || this.bytes >= limit) return false;
+      if (this.#isRecorded(this.#next) && !this.#move(this.#next)) return false;
+    }
+    return true;
+  }
+
+  /** Comes first: a record that speaks of a watermark stands behind the mark of the snapshot that brought it (S16). */
+  #mark(): boolean {
+    if (this.#log.stage(0) === NO_ROOM) return false;
+    const { promisedBallot, truncationPoint } = this.#driver.replica.state;
+    this.#append(markKind(this.#driver), promisedBallot, truncationPoint, 0, 0);
+    this.#isMarked = true;
+    return true;
+  }
+
+  #isRecorded(slot: Slot): boolean {
+    const { window } = this.#driver.replica.state;
+    if (slot >= window.base && window.recorded[window.index(slot)] === 0) return false;
+    return this.#driver.index.get(slot) > 0;
+  }
+
+  #move(slot: Slot): boolean {
+    const log = this.#log;
+    const { index, groupId } = this.#driver;
+    const position = index.get(slot);
+    log.locate(position);
+    const word = log.readOffset >> 2;
+    const length = log.readWords[word + ENTRY_VALUE_LENGTH_WORD];
+    const crc = log.readWords[word + ENTRY_VALUE_CRC_WORD];
+    assert(log.readWords[word + ENTRY_GROUP_WORD] === groupId, 'the record is of the group');
+    assert(readPair(log.readWords, word + ENTRY_SLOT_WORD) === slot, 'the record is of the slot');
+    const size = bytesOfValue(length);
+    const at = log.stage(size);
+    if (at === NO_ROOM) return false;
+    // Staging may have taken the memory in which the record was found.
+    log.locate(position);
+    const from = log.readOffset + ENTRY_HEADER_BYTES;
+    log.stagedBytes.set(log.readBytes.subarray(from, from + size), at);
+    const ballot = this.#openBallot(slot, length, crc);
+    index.set(slot, this.#append(ballot === 0 ? KIND_LEARNED : KIND_VOTE, ballot, slot, length, crc));
+    return true;
+  }
+
+  /** Ballot of the vote in a slot that is not known to be chosen; 0 for one that is. */
+  #openBallot(slot: Slot, length: number, crc: number): number {
+    const { window } = this.#driver.replica.state;
+    if (slot < window.base) return 0;
+    const i = window.index(slot);
+    assert(window.valueLength[i] === length && window.valueCrc[i] === crc, 'the record holds the value of the slot');
+    if (window.learned[i] === 1) return 0;
+    assert(window.voteBallot[i] > 0, 'a value that is not chosen was voted for');
+    return window.voteBallot[i];
+  }
+
+  #append(kind: number, ballot: number, slot: Slot, length: number, crc: number): number {
+    const { configuration, commitWatermark, lastSequence } = this.#driver.replica.state;
+    const header = this.#header;
+    header[M_KIND] = kind;
+    header[HEADER_GROUP] = this.#driver.groupId;
+    header[M_EPOCH] = configuration.epoch;
+    header[M_BALLOT] = ballot;
+    header[M_SLOT] = slot;
+    header[M_COMMIT] = commitWatermark;
+    header[M_VALUE_LENGTH] = length;
+    header[M_VALUE_CRC] = crc;
+    header[M_SEQUENCE] = lastSequence;
+    this.bytes += ENTRY_HEADER_BYTES + bytesOfValue(length);
+    return this.#log.append(header);
+  }
+}

@@ -1,0 +1,88 @@
+/**
+ * Feeds recovered log records of one group to its core and driver, in log order, before the first step.
+ */
+import { assert } from '../../base/assert.ts';
+import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
+import { Configuration } from '../../paxos/configuration.ts';
+import { isStopSign } from '../../paxos/message.ts';
+import {
+  recoverCommit,
+  recoverEpoch,
+  recoverForgotten,
+  recoverMark,
+  recoverPromise,
+  recoverSequence,
+  recoverValue,
+} from '../../paxos/recovery.ts';
+import type { ReplicaState } from '../../paxos/replica-state.ts';
+import {
+  KIND_EPOCH_MARK,
+  KIND_FLOOR,
+  KIND_LEARNED,
+  KIND_MARK,
+  KIND_PROMISE,
+  KIND_VOTE,
+  KIND_VOTE_AGAIN,
+} from '../../storage/wal/format.ts';
+import type { RecoveredRecord } from '../../storage/wal/wal.ts';
+
+/** Who is brought back: a driver, or somebody who only wants to know what it would hold. */
+export interface Recovering {
+  readonly groupId: GroupId;
+  readonly replica: { readonly state: ReplicaState };
+  readonly index: { cut(from: Slot): void };
+  /** Hears where stop-signs stand; absent where nobody asks who the members are. */
+  readonly border?: { note(slot: Slot): void };
+  recoverIndex(slot: Slot, position: LogPosition): void;
+}
+
+export function recoverRecord(driver: Recovering, record: RecoveredRecord): void {
+  const state = driver.replica.state;
+  assert(record.group === driver.groupId, 'a record is given to its own group');
+  if (record.epoch > state.configuration.epoch) beginEpoch(driver, record);
+  switch (record.kind) {
+    case KIND_PROMISE:
+      recoverCommit(state, record.commitWatermark);
+      recoverPromise(state, record.ballot, record.sequence);
+      break;
+    case KIND_MARK:
+    case KIND_EPOCH_MARK:
+      recoverMark(state, record.ballot, record.slot, record.sequence);
+      recoverCommit(state, record.commitWatermark);
+      break;
+    case KIND_VOTE:
+    case KIND_VOTE_AGAIN:
+    case KIND_LEARNED:
+      recoverCommit(state, record.commitWatermark);
+      recoverSlot(driver, record);
+      break;
+    case KIND_FLOOR:
+      break;
+    default:
+      assert(false, 'recovery knows every kind of record');
+  }
+  recoverSequence(state, record.sequence);
+}
+
+/**
+ * The first record of an epoch that is left: its mark, or one behind it where that was truncated. What was voted for before lies in an earlier epoch, and is
+ * void. Who the members are is known once the log is read to its end (epoch-border).
+ */
+function beginEpoch(driver: Recovering, { epoch, commitWatermark, ballot, sequence }: RecoveredRecord): void {
+  const { state } = driver.replica;
+  const { self, nodeId } = state.configuration;
+  recoverEpoch(state, Configuration.unknown(epoch, self, nodeId), commitWatermark, ballot, sequence);
+  driver.index.cut(commitWatermark);
+}
+
+/** Durable records are missing from here on: the group rejoins unless a promise stands behind this. */
+export function recoverLoss(driver: Recovering): void {
+  recoverForgotten(driver.replica.state);
+}
+
+function recoverSlot(driver: Recovering, record: RecoveredRecord): void {
+  const ballot = record.kind === KIND_LEARNED ? 0 : record.ballot;
+  recoverValue(driver.replica.state, record.slot, ballot, record.sequence, record.valueLength, record.valueCrc);
+  if (record.kind !== KIND_VOTE_AGAIN) driver.recoverIndex(record.slot, record.position);
+  if (isStopSign(record.valueLength)) driver.border?.note(record.slot);
+}

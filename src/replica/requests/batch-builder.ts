@@ -1,0 +1,185 @@
+/**
+ * Gathers runs of command records from the lanes of a group into one staged value (layout: Batch in platform/memory/layout).
+ * One copy per run; a padding record before a run makes source and destination agree modulo 64 (memcpy hole, native-facts 8).
+ *
+ *   staged value:  | batch header | pad | run of lane 0 | pad | run of lane 1 | …
+ *
+ * @hot
+ */
+import { assert } from '../../base/assert.ts';
+import { align, highWord } from '../../base/bits.ts';
+import { VALUE_BYTES_MAX } from '../../base/limits.ts';
+import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import {
+  BATCH_HEADER_BYTES,
+  BATCH_LOG_TIME_WORD,
+  BATCH_MAGIC,
+  BATCH_MAGIC_WORD,
+  COMMAND_HEADER_BYTES,
+  COMMAND_NUMBER_LOW_WORD,
+  COMMAND_SESSION_WORD,
+  RECORD_ALIGNMENT,
+  RECORD_SIZE_WORD,
+  RECORD_TYPE_SHIFT,
+  RECORD_TYPE_WORD,
+  TYPE_CLOSE_SESSION,
+  TYPE_COMMAND,
+  TYPE_OPEN_SESSION,
+  TYPE_PADDING,
+} from '../../platform/memory/layout.ts';
+import type { Log } from '../../storage/wal/wal.ts';
+
+/** Source and destination of a copy agree modulo this. */
+const COPY_CONGRUENCE = 64;
+
+/** High word of the nonces that leaders make up: those of clients are drawn, and have 21 bits there. */
+const OWN_NONCES = 1 << 30;
+
+/** Where runs of whole command records come from: lanes of this process, or what other nodes forwarded. */
+export interface RunSource {
+  /** What `take` found: `runSize` bytes at `runOffset` of `bytes`. */
+  readonly bytes: Uint8Array;
+  readonly runOffset: number;
+  readonly runSize: number;
+  /** Finds the next run, of about `maxBytes` at most; false when there is none. */
+  take(maxBytes: number): boolean;
+  /** The run was copied: true where the copy is whole, and the source is behind it. */
+  confirm(): boolean;
+}
+
+export class BatchBuilder {
+  readonly #log: Log;
+  readonly #bulk: Bulk;
+  readonly #bytesTarget: number;
+  /** Byte offset of the built value in the log's staged chunk. */
+  offset = 0;
+  /** Lane to begin with next time, so that no lane starves the others. */
+  #turn = 0;
+  #capacity = 0;
+  #length = 0;
+
+  constructor(log: Log, bulk: Bulk, bytesTarget: number) {
+    this.#log = log;
+    this.#bulk = bulk;
+    this.#bytesTarget = bytesTarget;
+  }
+
+  /** Bytes that the next batch may take: its first run alone may be larger than the target. 0 where nothing waits. */
+  next(lanes: readonly RunSource[]): number {
+    const count = lanes.length;
+    for (let n = 0; n < count; n++) {
+      const lane = lanes[(this.#turn + n) % count] as RunSource;
+      if (lane.take(this.#bytesTarget)) return this.#capacityFor(lane.runSize);
+    }
+    return 0;
+  }
+
+  #capacityFor(firstRun: number): number {
+    const run = firstRun > this.#bytesTarget ? firstRun : this.#bytesTarget;
+    return run + BATCH_HEADER_BYTES + 2 * COPY_CONGRUENCE;
+  }
+
+  /** Builds a batch from what the sources hold; returns its length, 0 when nothing waits or the log's tail is full. */
+  build(lanes: readonly RunSource[], logTimeMs: Float64Array): number {
+    this.#length = 0;
+    this.#capacity = 0;
+    const count = lanes.length;
+    for (let n = 0; n < count; n++) {
+      const lane = lanes[(this.#turn + n) % count] as RunSource;
+      if (!this.#gather(lane)) break;
+    }
+    this.#turn = count === 0 ? 0 : (this.#turn + 1) % count;
+    if (this.#length <= BATCH_HEADER_BYTES) return 0;
+    this.#writeHeader(logTimeMs);
+    return this.#length;
+  }
+
+  /** Builds a batch that tells the time alone; returns its length, 0 when the log's tail is full. */
+  buildEmpty(logTimeMs: Float64Array): number {
+    if (!this.#stage(0)) return 0;
+    this.#writeHeader(logTimeMs);
+    return this.#length;
+  }
+
+  /**
+   * Builds a batch of one command, with a session of its own around it: `session` is the id that the log gives out next. Returns its length, 0 when the
+   * log's tail is full.
+   */
+  buildAlone(command: Uint8Array, session: number, logTimeMs: Float64Array): number {
+    const size = COMMAND_HEADER_BYTES + command.length;
+    if (!this.#stage(size + 4 * COMMAND_HEADER_BYTES)) return 0;
+    // Nobody else waits for this session: its own id names it.
+    const at = this.#writeRecord(TYPE_OPEN_SESSION, COMMAND_HEADER_BYTES + 8, 0, 0);
+    this.#log.stagedWords[at] = session;
+    this.#log.stagedWords[at + 1] = OWN_NONCES;
+    const payload = this.#writeRecord(TYPE_COMMAND, size, 1, session);
+    this.#log.stagedBytes.set(command, 4 * payload);
+    this.#writeRecord(TYPE_CLOSE_SESSION, COMMAND_HEADER_BYTES, 0, session);
+    this.#writeHeader(logTimeMs);
+    return this.#length;
+  }
+
+  /** Returns the word at which the payload begins. */
+  #writeRecord(type: number, size: number, number: number, session: number): number {
+    const words = this.#log.stagedWords;
+    const word = (this.offset + this.#length) >> 2;
+    const end = word + align(size, RECORD_ALIGNMENT) / 4;
+    words.fill(0, word, end);
+    words[word + RECORD_SIZE_WORD] = size;
+    words[word + RECORD_TYPE_WORD] = type << RECORD_TYPE_SHIFT;
+    words[word + COMMAND_NUMBER_LOW_WORD] = number;
+    words[word + COMMAND_SESSION_WORD] = session;
+    this.#length = 4 * end - this.offset;
+    return word + COMMAND_HEADER_BYTES / 4;
+  }
+
+  /** Takes every run of one lane that fits; false when the batch is full. */
+  #gather(lane: RunSource): boolean {
+    for (;;) {
+      const room = this.#capacity === 0 ? this.#bytesTarget : this.#capacity - this.#length - COPY_CONGRUENCE;
+      if (room <= 0) return false;
+      if (!lane.take(room)) return true;
+      if (this.#capacity === 0 && !this.#stage(lane.runSize)) return false;
+      if (lane.runSize + COPY_CONGRUENCE > this.#capacity - this.#length) return false;
+      this.#copyRun(lane);
+    }
+  }
+
+  #stage(firstRun: number): boolean {
+    const capacity = this.#capacityFor(firstRun);
+    assert(capacity <= VALUE_BYTES_MAX, 'the largest command fits one value');
+    const at = this.#log.stage(capacity);
+    if (at < 0) return false;
+    assert(at % COPY_CONGRUENCE === 0, 'staged values are aligned');
+    this.offset = at;
+    this.#capacity = capacity;
+    this.#length = BATCH_HEADER_BYTES;
+    return true;
+  }
+
+  #copyRun(lane: RunSource): void {
+    const log = this.#log;
+    const at = this.offset + this.#length;
+    const pad = (lane.runOffset - at) & (COPY_CONGRUENCE - 1);
+    this.#bulk.copy(lane.bytes, lane.runOffset, log.stagedBytes, at + pad, lane.runSize);
+    const size = lane.runSize;
+    if (!lane.confirm()) return;
+    if (pad > 0) {
+      const word = at >> 2;
+      log.stagedWords[word + RECORD_SIZE_WORD] = pad;
+      log.stagedWords[word + RECORD_TYPE_WORD] = TYPE_PADDING << RECORD_TYPE_SHIFT;
+      // The same commands are the same value: nothing of what stood here before is chosen with them.
+      for (let i = 2; i < pad >> 2; i++) log.stagedWords[word + i] = 0;
+    }
+    this.#length += pad + size;
+  }
+
+  #writeHeader(logTimeMs: Float64Array): void {
+    const words = this.#log.stagedWords;
+    const word = this.offset >> 2;
+    words[word + BATCH_MAGIC_WORD] = BATCH_MAGIC;
+    words[word + BATCH_MAGIC_WORD + 1] = 0;
+    words[word + BATCH_LOG_TIME_WORD] = logTimeMs[0];
+    words[word + BATCH_LOG_TIME_WORD + 1] = highWord(logTimeMs[0]);
+  }
+}

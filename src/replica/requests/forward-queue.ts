@@ -1,0 +1,130 @@
+/**
+ * What another node forwarded to the leader of a group, in order, until a batch takes it: one bounded queue per member, so that no
+ * node crowds out another. What finds no room is dropped; the sender sends again what is not applied in time.
+ *
+ *   FORWARD frame ─▶ checked copy in the queue ─▶ BatchBuilder
+ *
+ *   | taken | SIZE | run … | SIZE | run … |  free  |        an empty queue begins anew at its start: it touches no more memory than ever waited,
+ *           head                          tail              and has no more than twice that; one end writes and reads, so it needs no ring
+ *
+ * @hot
+ */
+import { assert } from '../../base/assert.ts';
+import { align } from '../../base/bits.ts';
+import { FORWARD_QUEUE_BYTES, FORWARD_QUEUE_BYTES_MIN, FORWARD_RUN_BYTES_MAX } from '../../base/limits.ts';
+import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import {
+  COMMAND_HEADER_BYTES,
+  RECORD_ALIGNMENT,
+  RECORD_TYPE_SHIFT,
+  RECORD_TYPE_WORD,
+  TYPE_CLOSE_SESSION,
+  TYPE_COMMAND,
+  TYPE_OPEN_SESSION,
+  TYPE_RESUME_SESSION,
+} from '../../platform/memory/layout.ts';
+import type { RunSource } from './batch-builder.ts';
+
+/** In front of a run: its size. */
+const SIZE_BYTES = RECORD_ALIGNMENT;
+const NOTHING = new Uint8Array(0);
+/** Bytes of a record that opens a session: its nonce follows the header. */
+const OPEN_BYTES = COMMAND_HEADER_BYTES + 8;
+/** One that resumes it: an attempt besides. */
+const RESUME_BYTES = OPEN_BYTES + 8;
+
+export class ForwardedRuns implements RunSource {
+  bytes: Uint8Array = NOTHING;
+  runOffset = 0;
+  runSize = 0;
+  #words: Int32Array = new Int32Array(0);
+  /** What waits lies between them. */
+  #head = 0;
+  #tail = 0;
+  readonly #bulk: Bulk;
+  readonly #queueBytes: number;
+
+  constructor(bulk: Bulk, queueBytes = FORWARD_QUEUE_BYTES) {
+    this.#bulk = bulk;
+    this.#queueBytes = queueBytes;
+  }
+
+  /** Copies a run of `size` bytes in; false where it is refused: there is no room, or the copy is not what was sent (S24). */
+  push(bytes: Uint8Array, offset: number, size: number, crc: number): boolean {
+    if (size <= 0 || size > FORWARD_RUN_BYTES_MAX) return false;
+    const needed = SIZE_BYTES + align(size, RECORD_ALIGNMENT);
+    if (this.#tail - this.#head + needed > this.#queueBytes) return false;
+    if (this.#tail + needed > this.bytes.length) this.#makeRoom(needed);
+    const at = this.#tail + SIZE_BYTES;
+    this.#bulk.copy(bytes, offset, this.bytes, at, size);
+    if (this.#bulk.crc32c(this.bytes, at, size) !== crc || !isRun(this.#words, at, size)) return false;
+    this.#words[this.#tail >> 2] = size;
+    this.#tail += needed;
+    return true;
+  }
+
+  /** What waits moves to the start: of the same memory where half of it is free, or else of more. */
+  #makeRoom(needed: number): void {
+    const waiting = this.#tail - this.#head;
+    let length = this.bytes.length < FORWARD_QUEUE_BYTES_MIN ? FORWARD_QUEUE_BYTES_MIN : this.bytes.length;
+    while (length < 2 * waiting || length < waiting + needed) length *= 2;
+    if (length === this.bytes.length) this.bytes.copyWithin(0, this.#head, this.#tail);
+    else {
+      const memory = new SharedArrayBuffer(length);
+      const grown = new Uint8Array(memory);
+      if (waiting > 0) this.#bulk.copy(this.bytes, this.#head, grown, 0, waiting);
+      this.bytes = grown;
+      this.#words = new Int32Array(memory);
+    }
+    this.runOffset -= this.#head;
+    this.#head = 0;
+    this.#tail = waiting;
+  }
+
+  /** The next run as it was forwarded, whatever `maxBytes` says: a batch that has no room for it closes. */
+  take(maxBytes: number): boolean {
+    assert(maxBytes > 0, 'a run has room for something');
+    if (this.runSize > 0) return true;
+    if (this.#head === this.#tail) return false;
+    this.runOffset = this.#head + SIZE_BYTES;
+    this.runSize = this.#words[this.#head >> 2];
+    return true;
+  }
+
+  confirm(): boolean {
+    assert(this.runSize > 0, 'a run was taken');
+    this.#head += SIZE_BYTES + align(this.runSize, RECORD_ALIGNMENT);
+    this.runSize = 0;
+    assert(this.#head <= this.#tail, 'a run ends before the tail');
+    if (this.#head === this.#tail) this.clear();
+    return true;
+  }
+
+  /** A leadership began: what an earlier one did not take was sent again to others meanwhile, or will be. */
+  clear(): void {
+    this.#head = 0;
+    this.#tail = 0;
+    this.runSize = 0;
+  }
+}
+
+/** What a record of a type has at least; more than any has for types that no client writes. */
+function bytesOf(type: number): number {
+  if (type === TYPE_OPEN_SESSION) return OPEN_BYTES;
+  if (type === TYPE_RESUME_SESSION) return RESUME_BYTES;
+  return type === TYPE_COMMAND || type === TYPE_CLOSE_SESSION ? COMMAND_HEADER_BYTES : Number.POSITIVE_INFINITY;
+}
+
+/** Whole records that a log may hold, and nothing else: a malformed one would stop every replica that applies it. */
+function isRun(words: Int32Array, offset: number, size: number): boolean {
+  let at = offset;
+  const end = offset + size;
+  while (at < end) {
+    const bytes = words[at >> 2];
+    const type = words[(at >> 2) + RECORD_TYPE_WORD] >>> RECORD_TYPE_SHIFT;
+    if (bytes < COMMAND_HEADER_BYTES || bytes > end - at) return false;
+    if (bytes < bytesOf(type)) return false;
+    at += align(bytes, RECORD_ALIGNMENT);
+  }
+  return at === end;
+}

@@ -1,0 +1,72 @@
+/**
+ * Replies that the client of a lane has not got and that its session has no room to remember: thousands of short commands may have long replies, and one
+ * value holds them all. They wait here, at every replica that may have to answer the lane; eviction itself stays alike everywhere (S18).
+ *
+ *   applied ─▶ session's replies ─ about to be forgotten ─▶ held runs, until the client has them ─▶ completion ring
+ */
+import { assert } from '../../base/assert.ts';
+import { align } from '../../base/bits.ts';
+import { RECORD_ALIGNMENT, REPLY_SIZE_WORD } from '../../platform/memory/layout.ts';
+import type { ReplyStore } from '../apply/reply-store.ts';
+
+/** Per lane. The lane takes no further command while anything is to be passed on, so this is for what is under way. */
+const HELD_BYTES_MAX = 1 << 26;
+
+export interface HeldRun {
+  readonly first: number;
+  readonly count: number;
+  readonly words: Int32Array;
+}
+
+/** The replies of a run from `number` on. */
+function rest(run: HeldRun, number: number): HeldRun {
+  assert(number >= run.first && number < run.first + run.count, 'a run is read from a number that it holds');
+  let word = 0;
+  for (let n = run.first; n < number; n++) word += align(run.words[word + REPLY_SIZE_WORD], RECORD_ALIGNMENT) >> 2;
+  return { first: number, count: run.first + run.count - number, words: run.words.subarray(word) };
+}
+
+export class HeldReplies {
+  #runs: HeldRun[] = [];
+  #bytes = 0;
+
+  /** Number behind the last one held; 0 while nothing is. */
+  get end(): number {
+    const last = this.#runs.at(-1);
+    return last === undefined ? 0 : last.first + last.count;
+  }
+
+  /** The replies of one run from `number` on; undefined where it is not held. */
+  from(number: number): HeldRun | undefined {
+    const run = this.#runs.find(({ first, count }) => number < first + count);
+    if (run === undefined || run.first > number) return undefined;
+    return run.first === number ? run : rest(run, number);
+  }
+
+  /** Takes a run of about `bytesMax` from the oldest reply on, unless it is held, or would leave a gap. */
+  take(store: ReplyStore, bytesMax: number): void {
+    const number = store.oldestNumber;
+    if (this.#bytes >= HELD_BYTES_MAX || (this.end !== 0 && this.end !== number)) return;
+    const bytes = new Uint8Array(store.measure(number, bytesMax));
+    const words = new Int32Array(bytes.buffer);
+    const count = store.copy(number, bytes, words, 0, bytes.length);
+    assert(count > 0, 'the oldest reply is remembered until it is held');
+    this.#runs.push({ first: number, count, words });
+    this.#bytes += bytes.length;
+  }
+
+  /** The client has all replies below `number`. */
+  settle(number: number): void {
+    while (this.#runs.length > 0) {
+      const { first, count, words } = this.#runs[0] as HeldRun;
+      if (first + count > number) return;
+      this.#runs.shift();
+      this.#bytes -= words.byteLength;
+    }
+  }
+
+  clear(): void {
+    this.#runs = [];
+    this.#bytes = 0;
+  }
+}

@@ -1,0 +1,167 @@
+/**
+ * Builds one worker from what it received at birth: its groups (group-builder), its logs (hosted-log), transport, and the leaves that the duty
+ * cycle needs. Recovery happens here; nothing votes before it is over.
+ */
+
+import { crc32c } from '../../base/crc32c.ts';
+import { loadHostedMachine } from '../../machine/load.ts';
+import { loadNative, type NativeBinding } from '../../platform/addon/binding.ts';
+import { makeNativeBulk, NativeWaker } from '../../platform/addon/memory.ts';
+import { SpinningWaker } from '../../platform/addon/spinning-waker.ts';
+import { makePortableBulk } from '../../platform/memory/bulk-copy.ts';
+import { AtomicsWaker, Doorbell, Sleeper, type Waker } from '../../platform/memory/doorbell.ts';
+import { CLIENT_NEWS_WORD, logEndIndexOf, WORKER_DOORBELL_WORD } from '../../platform/memory/layout.ts';
+import { type LockName, LockPulse } from '../../storage/datadir/lock-heartbeat.ts';
+import { snapshotChecksum } from '../../storage/snapshot/format.ts';
+import { MemoryTransport } from '../../transport/ring-transport.ts';
+import type { PeerLinkData, WakeKind } from '../../transport/transport.ts';
+import { type AgentPorts, CLOCK_INDEX } from './event-loop.ts';
+import { GroupBuilder, type Post, type WorkerClock } from './group-builder.ts';
+import type { GroupHost } from './group-runner.ts';
+import { WorkerHost } from './multi-wal-scheduler.ts';
+import { openHostedLog, readyMessage } from './open-wal.ts';
+import type { WorkerData, WorkerMessage } from './protocol.ts';
+import type { DutyHost } from './scheduler.ts';
+import { StartProgress } from './status-reporter.ts';
+
+export interface BuiltWorker {
+  host: DutyHost;
+  /** As WorkerData says. */
+  forwards: boolean;
+  ports: Omit<AgentPorts, 'onControl'>;
+  ready: WorkerMessage;
+  /** Links to a member that came later. */
+  addPeer(peer: PeerLinkData): void;
+  close(): void;
+}
+
+/** `onLoaded` is told once all modules and the addon are loaded and nothing is opened; it may throw. */
+export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): void => {}): Promise<BuiltWorker> {
+  const createMachine = await loadHostedMachine(data.machine);
+  const binding = loadNative(data.native).binding;
+  onLoaded();
+  const bulk = binding === undefined ? makePortableBulk(crc32c) : makeNativeBulk(binding);
+  const wakerOf = (block: SharedArrayBuffer, kind: WakeKind = 'thread'): Waker =>
+    binding === undefined || kind === 'eventLoop' ? new AtomicsWaker(block) : new NativeWaker(binding, block);
+  const { spinUs = 0 } = data.tuning;
+  const ownWaker =
+    binding === undefined || spinUs === 0 ? wakerOf(data.block) : new SpinningWaker(binding, data.block, spinUs);
+  const transport = new MemoryTransport(data.peers, wakerOf);
+  const clientDoorbell = new Doorbell(data.clientDoorbell, 0, new AtomicsWaker(data.clientDoorbell));
+  const ringClient = (): void => void clientDoorbell.ring();
+  const clientWords = new Int32Array(data.clientDoorbell);
+  const tellClient = (): void => {
+    Atomics.add(clientWords, CLIENT_NEWS_WORD, 1);
+    ringClient();
+  };
+  const clock = makeClock(binding, data.block);
+  const readClock = guarded(clock, data.lock);
+  readClock();
+  const builder = new GroupBuilder({
+    data,
+    transport,
+    bulk,
+    clock,
+    createMachine,
+    tellClient,
+    post,
+    progress: new StartProgress(post),
+    checksum: snapshotChecksum(binding),
+    addon: binding,
+  });
+  const logs = data.logs.map((hosted, index) => openHostedLog(data, hosted, index, binding, builder, transport, post));
+  const hosts = logs.map(({ host }) => host);
+  const doubt = new DoubtWatch(() => post({ kind: 'sure' }));
+  const [only] = hosts;
+  const host: DutyHost = hosts.length === 1 && only !== undefined ? only : new WorkerHost(transport, hosts);
+  return {
+    host,
+    forwards: data.forwards,
+    ports: {
+      block: data.block,
+      sleeper: new Sleeper(data.block, WORKER_DOORBELL_WORD, ownWaker),
+      readClock,
+      clockMs: clock.ms,
+      ringClient,
+      report: () => {
+        builder.report(hosts);
+        doubt.look(hosts);
+      },
+      tickMs: data.tuning.tickMs,
+      pauseMs: (data.tuning.electionTimeoutTicks * data.tuning.tickMs) / 2,
+    },
+    ready: readyMessage(logs, binding !== undefined),
+    addPeer: (peer) => {
+      // Whoever was born meanwhile has it already.
+      if (!transport.knows(peer.memberIndex)) transport.add(peer);
+    },
+    close: () => {
+      const numbers = new Float64Array(data.block);
+      for (const [index, { log, close }] of logs.entries()) {
+        numbers[logEndIndexOf(index)] = log.log.durablePosition;
+        close();
+      }
+    },
+  };
+}
+
+/** Monotonic milliseconds into the worker block; through the addon without a box, and counting while the machine is suspended. */
+function makeClock(binding: NativeBinding | undefined, block: SharedArrayBuffer): WorkerClock {
+  const ms = new Float64Array(block, CLOCK_INDEX * 8, 1);
+  if (binding === undefined) {
+    const read = (): void => {
+      ms[0] = performance.now();
+    };
+    return { ms, read, countsSuspend: false };
+  }
+  const id = binding.attach(new Uint8Array(block));
+  return { ms, read: () => binding.clockMs(id, CLOCK_INDEX), countsSuspend: true };
+}
+
+/** Each turn begins with the clock, before anything is written or answered: by then nobody else may have taken the directory. */
+function guarded(clock: WorkerClock, lock: LockName | undefined): () => void {
+  if (lock === undefined) return clock.read;
+  const pulse = new LockPulse(lock);
+  return () => {
+    clock.read();
+    pulse.check(clock.ms[0]);
+  };
+}
+
+/** What it looks at of each log of the worker. */
+export interface WatchedLog {
+  readonly log: { readonly appendedPosition: number; readonly durablePosition: number };
+  readonly groups: readonly Pick<GroupHost, 'driver'>[];
+}
+
+/**
+ * Tells once when no group of a worker is in doubt any more (I24). Told too early, a crash would leave a member that passes for sound and lacks the promise
+ * that made it so: everything written until then must be durable first.
+ */
+export class DoubtWatch {
+  readonly #tell: () => void;
+  #isTold = false;
+  /** Per log, where it must be durable; empty as long as there is doubt. */
+  #ends: number[] = [];
+
+  constructor(tell: () => void) {
+    this.#tell = tell;
+  }
+
+  /** Once per tick. */
+  look(logs: readonly WatchedLog[]): void {
+    if (this.#isTold) return;
+    if (this.#ends.length === 0) {
+      if (logs.some(({ groups }) => groups.some(isOnWayBack))) return;
+      this.#ends = logs.map(({ log }) => log.appendedPosition);
+    }
+    if (logs.some(({ log }, index) => log.durablePosition < this.#ends[index])) return;
+    this.#isTold = true;
+    this.#tell();
+  }
+}
+
+function isOnWayBack({ driver }: Pick<GroupHost, 'driver'>): boolean {
+  const { isInDoubt, isRejoining } = driver.replica.state;
+  return isInDoubt || isRejoining;
+}

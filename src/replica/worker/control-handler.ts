@@ -1,0 +1,139 @@
+/**
+ * Handles the coordinator's control messages inside the duty cycle. Rare and off the hot path: allocation is allowed here.
+ */
+
+import type { AllocationMeter } from '../../platform/allocation-meter.ts';
+import { REPLY_QUERY_FAILED } from '../../platform/memory/layout.ts';
+import type { BuiltWorker } from './build.ts';
+import { makeTap } from './group-builder.ts';
+import type { ControlMessage, WorkerMessage } from './protocol.ts';
+import { DeviatingReplies } from './scheduler.ts';
+
+export class ControlDesk {
+  readonly #worker: BuiltWorker;
+  readonly #meter: AllocationMeter;
+  readonly #post: (message: WorkerMessage) => void;
+  readonly #receive: () => unknown;
+
+  constructor(
+    worker: BuiltWorker,
+    meter: AllocationMeter,
+    post: (message: WorkerMessage) => void,
+    receive: () => unknown,
+  ) {
+    this.#worker = worker;
+    this.#meter = meter;
+    this.#post = post;
+    this.#receive = receive;
+  }
+
+  handleAll(): void {
+    for (let message = this.#receive(); message !== undefined; message = this.#receive())
+      this.#handle(message as ControlMessage);
+  }
+
+  #handle(message: ControlMessage): void {
+    const host = this.#worker.host;
+    switch (message.kind) {
+      case 'lane':
+        host.group(message.lane.groupId)?.addLane(makeTap(message.lane, this.#worker.forwards));
+        break;
+      case 'closeLane':
+        for (const group of host.groups) group.removeLane(message.laneId);
+        break;
+      case 'suspect':
+        host.suspect(message.memberIndex);
+        break;
+      case 'transfer':
+        this.#transfer(message);
+        break;
+      case 'payload':
+        for (const { driver } of host.groups) driver.replica.state.payload = message.payload;
+        break;
+      case 'stir':
+        host.group(message.groupId)?.driver.replica.rest.stir();
+        break;
+      case 'leading':
+        this.#place(message);
+        break;
+      case 'handOver':
+        for (const group of host.groups) {
+          group.driver.replica.state.isBurdened = true;
+          host.group(group.groupId)?.leave();
+        }
+        break;
+      case 'change':
+        host.group(message.groupId)?.change?.want(message.set, message.isAsking);
+        break;
+      case 'peer':
+        this.#worker.addPeer(message.peer);
+        break;
+      case 'advance':
+        host.group(message.groupId)?.advanceLogTime(message.ms);
+        break;
+      case 'deviates':
+        this.#stop(message.groupId, message.slot);
+        break;
+      case 'snapshot':
+        host.group(message.groupId)?.snapshots?.ask();
+        break;
+      case 'published':
+        for (const group of host.groups) group.snapshots?.settle(message.id, message.failure);
+        break;
+      case 'allocation':
+        this.#measure(message.phase);
+        break;
+      case 'inspect':
+        this.#inspect(message.requestId, message.groupId, message.query);
+        break;
+    }
+  }
+
+  #transfer({ groupId, memberIndex, isOffer, last }: Extract<ControlMessage, { kind: 'transfer' }>): void {
+    const group = this.#worker.host.group(groupId);
+    if (group === undefined) return;
+    const { driver } = group;
+    const { isLeader, place } = driver.replica;
+    if (last !== undefined) group.leaveWith(last, memberIndex);
+    else if (isOffer !== true || (isLeader && place.isFit(memberIndex))) driver.transfer(memberIndex, true);
+  }
+
+  #place({ groupId, preferredMember, mayLead }: Extract<ControlMessage, { kind: 'leading' }>): void {
+    const replica = this.#worker.host.group(groupId)?.driver.replica;
+    if (replica === undefined) return;
+    replica.state.preferred = preferredMember;
+    replica.state.mayLead = mayLead;
+    replica.rest.stir();
+  }
+
+  #stop(groupId: number, slot: number): void {
+    const host = this.#worker.host;
+    const group = host.group(groupId);
+    if (group !== undefined) host.stop(group, new DeviatingReplies(slot));
+  }
+
+  /** Whoever measures reads the status too, which would be up to a tick older. */
+  #measure(phase: 'start' | 'stop'): void {
+    this.#worker.ports.report();
+    let commands = 0;
+    for (const group of this.#worker.host.groups) commands += group.driver.applier.commands;
+    if (phase === 'start') this.#meter.start(commands);
+    else this.#post({ kind: 'allocation', ...this.#meter.stop(commands) });
+  }
+
+  #inspect(requestId: number, groupId: number, query: Uint8Array): void {
+    const driver = this.#worker.host.group(groupId)?.driver;
+    if (driver === undefined) return;
+    const applier = driver.applier;
+    if (applier.isRestoring) {
+      const reply = new TextEncoder().encode('the replica is putting a snapshot in place: ask again');
+      this.#post({ kind: 'inspected', requestId, status: REPLY_QUERY_FAILED, applied: driver.appliedWatermark, reply });
+      return;
+    }
+    const bytes = new Uint8Array((query.length + 7) & ~7);
+    bytes.set(query);
+    applier.query(bytes, new Int32Array(bytes.buffer), 0, query.length, Number.MAX_SAFE_INTEGER);
+    const reply = applier.queryBytes.slice(0, applier.queryLength);
+    this.#post({ kind: 'inspected', requestId, status: applier.queryStatus, applied: driver.appliedWatermark, reply });
+  }
+}

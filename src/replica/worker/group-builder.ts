@@ -1,0 +1,355 @@
+/**
+ * Makes the groups of one worker: a driver each, with its machine and sessions, then its host over the recovered log, with lanes and snapshots;
+ * and reports on them.
+ */
+
+import { join } from 'node:path';
+import type { StateMachine } from '../../api/state-machine.ts';
+import { LOG_SEGMENT_BYTES, MEMORY_PERCENT_MAX, REST_TICKS, RETRY_TICKS } from '../../base/limits.ts';
+import { Prng } from '../../base/prng.ts';
+import type { GroupId } from '../../base/types.ts';
+import { makeReplyMemory, type ReplyMemory } from '../../machine/command-batch.ts';
+import type { MachineFactory } from '../../machine/load.ts';
+import { nativeOpener } from '../../machine/native-machine.ts';
+import { Configuration } from '../../paxos/configuration.ts';
+import type { MachineBinding } from '../../platform/addon/binding.ts';
+import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import { AtomicsWaker, Doorbell } from '../../platform/memory/doorbell.ts';
+import {
+  GROUP_ERROR_INVARIANT,
+  GROUP_ERROR_LOG,
+  GROUP_ERROR_MACHINE,
+  GROUP_ERROR_NONDETERMINISTIC,
+  ROLE_FOLLOWER,
+  ROLE_JOINING,
+  ROLE_REJOINING,
+  ROLE_REMOVED,
+} from '../../platform/memory/layout.ts';
+import { StageTimes } from '../../platform/memory/stage-times.ts';
+import { StatusReader, StatusWriter } from '../../platform/memory/status-block.ts';
+import { FileSnapshots } from '../../storage/snapshot/file-store.ts';
+import type { Crc } from '../../storage/snapshot/format.ts';
+import { SharedImages, volatileInterval } from '../../storage/snapshot/memory-store.ts';
+import type { Log } from '../../storage/wal/wal.ts';
+import type { Transport } from '../../transport/transport.ts';
+import { Applier, MachineFailure } from '../apply/applier.ts';
+import { SessionTable } from '../apply/session-table.ts';
+import { GroupDriver } from '../group/driver.ts';
+import type { DriverClock } from '../group/ports.ts';
+import { MemberChange } from '../group/reconfiguration.ts';
+import { ForwardDesk } from '../requests/forwarding.ts';
+import { LaneTap } from '../requests/lane-server.ts';
+import { GroupSnapshots, type GroupSnapshotsOptions } from '../snapshot/manager.ts';
+import { SnapshotTurn } from '../snapshot/throttle.ts';
+import { GroupHost } from './group-runner.ts';
+import type { GroupData, HostedLog, LaneData, LogData, WorkerData, WorkerMessage } from './protocol.ts';
+import { DeviatingReplies, LogFailure, type ReplicaHost } from './scheduler.ts';
+import { StageWatch } from './stage-timer.ts';
+import { LogReporter, type StartProgress, StatusObserver } from './status-reporter.ts';
+export interface WorkerClock extends DriverClock {
+  /** False for a clock that stands still with the machine: no lease may rest on it (S21). */
+  countsSuspend: boolean;
+}
+
+/** Added to an epoch that is founded, so that both states are told once. */
+const FOUNDED = 0.5;
+/** Answers to an earlier life of the worker name nothing of this one. */
+const PUBLISH_IDS_PER_LIFE = 2 ** 20;
+
+type SnapshotPlace = Pick<
+  GroupSnapshotsOptions,
+  'medium' | 'settle' | 'interval' | 'heldBytesMax' | 'crowdedBytes' | 'kept'
+>;
+
+/** Who joined later learns the first epoch like any other that is over. */
+function firstConfiguration({ memberNodeIds, memberIndex, logs }: WorkerData): Configuration {
+  if (memberNodeIds.length > 0) return new Configuration(1, memberNodeIds, memberIndex);
+  return Configuration.unknown(1, memberIndex, (logs[0] as HostedLog).log.nodeId);
+}
+
+export type Post = (message: WorkerMessage) => void;
+
+/** The worker's end of a lane. */
+export function makeTap({ laneId, lane, completions, doorbell }: LaneData, forwards: boolean): LaneTap {
+  const tap = new LaneTap(laneId, lane, completions, forwards);
+  if (doorbell !== undefined) tap.doorbell = new Doorbell(doorbell, 0, new AtomicsWaker(doorbell));
+  return tap;
+}
+
+export interface GroupBuilderOptions {
+  data: WorkerData;
+  transport: Transport;
+  bulk: Bulk;
+  clock: WorkerClock;
+  createMachine: MachineFactory;
+  /** Wakes the application's thread: a status block says something new. */
+  tellClient: () => void;
+  post: Post;
+  progress: StartProgress;
+  /** Of snapshot blocks. */
+  checksum: Crc;
+  /** For machines in native code. */
+  addon: MachineBinding | undefined;
+  /** Where several workers share a thread. */
+  replyMemory?: ReplyMemory;
+}
+
+/** Makes the groups of one worker. */
+export class GroupBuilder {
+  readonly #data: WorkerData;
+  readonly #transport: Transport;
+  readonly #bulk: Bulk;
+  readonly #clock: WorkerClock;
+  readonly #createMachine: MachineFactory;
+  readonly #tellClient: () => void;
+  readonly #post: Post;
+  readonly progress: StartProgress;
+  readonly #replyMemory: ReplyMemory;
+  #sibling: GroupDriver | undefined;
+  readonly #turn: SnapshotTurn;
+  readonly #checksum: Crc;
+  readonly #addon: MachineBinding | undefined;
+  readonly #stages: StageWatch | undefined;
+  #publishIds = 0;
+  readonly #status = new Map<GroupId, StatusWriter>();
+  readonly #sessions = new Map<GroupId, SessionTable>();
+  readonly #machines = new Map<GroupId, StateMachine>();
+  /** Epoch of each group that was told as founded; absent while nothing was told of it. */
+  readonly #founded = new Map<GroupId, number>();
+
+  constructor(options: GroupBuilderOptions) {
+    const { data, clock } = options;
+    this.#data = data;
+    this.#clock = clock;
+    this.#stages = data.tuning.timeStages === false ? undefined : new StageWatch(clock, new StageTimes(data.block));
+    this.#turn = new SnapshotTurn(clock.ms, data.snapshots.sendBytesPerSecond, undefined, data.snapshots.turn);
+    this.#checksum = options.checksum;
+    this.#addon = options.addon;
+    this.#replyMemory = options.replyMemory ?? makeReplyMemory();
+    this.#transport = options.transport;
+    this.#bulk = options.bulk;
+    this.#createMachine = options.createMachine;
+    this.#tellClient = options.tellClient;
+    this.#post = options.post;
+    this.progress = options.progress;
+  }
+
+  makeDriver(group: GroupData): GroupDriver {
+    const data = this.#data;
+    const { groupId } = group;
+    this.progress.goOn();
+    const sessions = new SessionTable();
+    this.#sessions.set(groupId, sessions);
+    const openNative = nativeOpener(this.#addon, groupId, data.memberIndex);
+    const machine = this.#createMachine({ groupId, replicaIndex: data.memberIndex, openNative });
+    this.#machines.set(groupId, machine);
+    const { heartbeatTicks, electionTimeoutTicks, electionJitterTicks, windowSlotsMax } = data.tuning;
+    const { leaseMs, clockDriftPpm: driftPpm } = data.tuning;
+    const driver = new GroupDriver({
+      groupId,
+      configuration: firstConfiguration(data),
+      timing: {
+        heartbeatTicks,
+        electionTimeoutTicks,
+        electionJitterTicks,
+        retryTicks: RETRY_TICKS,
+        windowSlotsMax,
+        restTicks: REST_TICKS,
+      },
+      lease: { leaseMs, driftPpm, countsSuspend: this.#clock.countsSuspend },
+      clock: this.#clock,
+      prng: new Prng(data.seed).fork(`group ${groupId} member ${data.memberIndex} epoch ${data.ownerEpoch}`),
+      preferred: group.preferredMember,
+      sibling: this.#sibling?.replica,
+      transport: this.#transport,
+      bulk: this.#bulk,
+      applier: new Applier(machine, sessions, this.#replyMemory),
+      observer: this.#observer(groupId, group.status),
+    });
+    this.#sibling ??= driver;
+    driver.replica.state.mayLead = group.mayLead;
+    driver.replica.state.payload = data.votePayload;
+    return driver;
+  }
+
+  /** Recovery is over: leaderships won by an earlier life of this worker are never taken for new ones. */
+  makeHost(group: GroupData, driver: GroupDriver, log: Log, logData: LogData): GroupHost {
+    const { tuning } = this.#data;
+    this.progress.goOn();
+    const serial = new StatusReader(group.status).leadership;
+    const status = this.#status.get(group.groupId) as StatusWriter;
+    status.clear();
+    status.setRole(driver.replica.state.isRejoining ? ROLE_REJOINING : ROLE_FOLLOWER);
+    driver.attachLog(log);
+    driver.finishRecovery(serial);
+    const snapshots = this.#makeSnapshots(group, driver, logData);
+    snapshots?.start();
+    const host = new GroupHost({
+      driver,
+      sessions: this.#sessions.get(group.groupId) as SessionTable,
+      log,
+      bulk: this.#bulk,
+      self: this.#data.laneReplica,
+      batchBytesTarget: tuning.batchBytesTarget,
+      payloadBytesMax: tuning.payloadBytesMax,
+      clockMs: this.#clock.ms,
+      snapshots,
+      stages: this.#stages,
+      desk: this.#data.forwards ? this.#makeDesk(driver) : undefined,
+      change: this.#data.forwards ? new MemberChange(driver, this.#transport) : undefined,
+    });
+    for (const lane of group.lanes) host.addLane(makeTap(lane, this.#data.forwards));
+    return host;
+  }
+
+  #makeDesk(driver: GroupDriver): ForwardDesk {
+    const { memberIndex, memberCount, ownerEpoch } = this.#data;
+    return new ForwardDesk({
+      groupId: driver.groupId,
+      self: memberIndex,
+      epoch: driver.replica.state.configuration.epoch,
+      transport: this.#transport,
+      bulk: this.#bulk,
+      clockMs: this.#clock.ms,
+      driver,
+      memberCount,
+      serial: ownerEpoch,
+    });
+  }
+
+  /** In the log's memory where it is volatile, as files otherwise; none where there is no place for either. */
+  #makeSnapshots(group: GroupData, driver: GroupDriver, log: LogData): GroupSnapshots | undefined {
+    const { snapshots } = this.#data;
+    const { groupId } = group;
+    const memory = log.images?.get(groupId);
+    if (memory !== undefined) {
+      const logBytes = log.chunks.length * LOG_SEGMENT_BYTES;
+      return this.#snapshotsOn(driver, log.clusterId, {
+        medium: new SharedImages(memory, log.clusterId, groupId, this.#checksum),
+        interval: () => volatileInterval(snapshots.everyBytes, logBytes, driver.replica.state.snapshotBytes),
+        heldBytesMax: logBytes / 4,
+        crowdedBytes: logBytes - LOG_SEGMENT_BYTES / 4,
+        kept: 1,
+      });
+    }
+    if (snapshots.directory === '') return undefined;
+    const medium = this.#fileSnapshots(join(snapshots.directory, `group-${groupId}`), log.clusterId, groupId);
+    const settle = (id: number, failure: string): void => void medium.settle(id, failure);
+    return this.#snapshotsOn(driver, log.clusterId, { medium, settle, kept: snapshots.kept });
+  }
+
+  #fileSnapshots(directory: string, clusterId: number, groupId: GroupId): FileSnapshots {
+    const nextId = (): number => {
+      this.#publishIds += 1;
+      return this.#data.ownerEpoch * PUBLISH_IDS_PER_LIFE + this.#publishIds;
+    };
+    return new FileSnapshots(directory, clusterId, groupId, nextId, (task) => this.#post({ kind: 'publish', task }));
+  }
+
+  #snapshotsOn(driver: GroupDriver, clusterId: number, where: SnapshotPlace): GroupSnapshots {
+    const { snapshots, memberIndex, ownerEpoch } = this.#data;
+    const { groupId } = driver;
+    return new GroupSnapshots({
+      driver,
+      clusterId,
+      crc: this.#checksum,
+      transport: this.#transport,
+      bulk: this.#bulk,
+      everyBytes: snapshots.everyBytes,
+      everyMs: snapshots.everyMs,
+      turn: this.#turn,
+      prng: new Prng(this.#data.seed).fork(`snapshots ${groupId} member ${memberIndex} epoch ${ownerEpoch}`),
+      warn: (message) => this.#post({ kind: 'warning', message }),
+      onRestoring: (bytes, total) => this.progress.tell('snapshot', bytes, total),
+      onFailure: (reason) => this.#status.get(groupId)?.setSnapshotFailure(reason),
+      ...where,
+    });
+  }
+
+  #observer(groupId: GroupId, block: SharedArrayBuffer): StatusObserver {
+    const status = new StatusWriter(block);
+    this.#status.set(groupId, status);
+    return new StatusObserver(
+      status,
+      this.#data.memberCount,
+      this.#data.memberIndex,
+      this.#tellClient,
+      (member, slot) => {
+        if (member === this.#data.memberIndex) throw new DeviatingReplies(slot);
+        this.#post({ kind: 'deviates', groupId, memberIndex: member, slot });
+      },
+    );
+  }
+
+  stopped(group: GroupHost, error: unknown): void {
+    const status = this.#status.get(group.groupId) as StatusWriter;
+    const slot = group.stoppedAt;
+    if (error instanceof MachineFailure) status.setError(GROUP_ERROR_MACHINE, slot, -1);
+    else if (error instanceof LogFailure) status.setError(GROUP_ERROR_LOG, slot, -1);
+    else if (error instanceof DeviatingReplies) {
+      status.setError(GROUP_ERROR_NONDETERMINISTIC, error.slot, this.#data.memberIndex);
+    } else status.setError(GROUP_ERROR_INVARIANT, slot, -1);
+    const message = error instanceof Error ? `${error.message} ${String(error.cause ?? '')}` : String(error);
+    this.#post({
+      kind: 'warning',
+      message: `shard ${group.groupId} stopped on replica ${this.#data.memberIndex} at slot ${slot}: ${message}`,
+    });
+    this.#tellClient();
+  }
+
+  makeLogReporter({ log, groups }: HostedLog): LogReporter {
+    const { memberIndex, tuning } = this.#data;
+    const name = `replica ${memberIndex} (${log.directory === '' ? 'in memory' : log.directory})`;
+    const statuses = groups.map(({ groupId }) => this.#status.get(groupId) as StatusWriter);
+    return new LogReporter(statuses, name, tuning.tickMs, (message) => this.#post({ kind: 'warning', message }));
+  }
+
+  /** For the status blocks, once per tick. */
+  report(hosts: readonly ReplicaHost[]): void {
+    for (let i = 0; i < hosts.length; i++) this.#reportLog(hosts[i] as ReplicaHost);
+  }
+
+  /** Log and snapshots, and the leader that a follower hears without a change of its own role. */
+  #reportLog({ log, groups, attended }: ReplicaHost): void {
+    // Where nothing happens the figures are those of before; the log's are read in the status of its first group.
+    const first = this.#status.get((groups[0] as GroupHost).groupId) as StatusWriter;
+    first.setLog(log.submissions, log.appendedPosition);
+    first.setLogKept(log.appendedPosition - log.firstPosition);
+    for (let i = 0; i < attended.length; i++) this.#reportGroup(attended[i] as GroupHost);
+  }
+
+  #reportGroup({ groupId, driver, snapshots, isRunning }: GroupHost): void {
+    const status = this.#status.get(groupId) as StatusWriter;
+    if (snapshots !== undefined) status.setSnapshots(snapshots.figures);
+    if (status.setCrowded(isCrowded(this.#machines.get(groupId) as StateMachine))) this.#tellClient();
+    const { leaderHint } = driver.replica.state;
+    if (status.leaderHint !== leaderHint) {
+      status.setLeaderHint(leaderHint);
+      this.#tellClient();
+    }
+    if (driver.replica.isLeader) status.setPayloads(driver.replica.state.payloads);
+    if (isRunning) this.#reportEpoch(driver, status);
+  }
+
+  /** An epoch is told of when it begins, and again when whoever left it may go. */
+  #reportEpoch({ groupId, replica, border }: GroupDriver, status: StatusWriter): void {
+    const { state, epochs } = replica;
+    const isNews = state.hasLeft && status.role !== ROLE_REMOVED;
+    if (!state.configuration.isMember) status.setRole(state.hasLeft ? ROLE_REMOVED : ROLE_JOINING);
+    else if (status.role === ROLE_JOINING) status.setRole(state.isRejoining ? ROLE_REJOINING : ROLE_FOLLOWER);
+    if (isNews) this.#tellClient();
+    const { members } = border;
+    if (members === undefined) return;
+    const told = members.epoch + (epochs.isFounded ? FOUNDED : 0);
+    if (this.#founded.get(groupId) === told) return;
+    this.#founded.set(groupId, told);
+    this.#post({ kind: 'members', groupId, set: members, isFounded: epochs.isFounded });
+  }
+}
+
+/** Machines of the first release may have a method of this name that means something else. */
+function isCrowded(machine: StateMachine): boolean {
+  return (
+    machine.contract === 2 && machine.memoryShare !== undefined && 100 * machine.memoryShare() > MEMORY_PERCENT_MAX
+  );
+}

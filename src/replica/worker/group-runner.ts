@@ -1,0 +1,350 @@
+/**
+ * One group on its worker: driver, lanes, batches, reads, completions. Knows when to do what; the driver knows how.
+ *
+ *   all replicas in one process: lanes come to the leader's worker           one node of several: lanes stay with the local replica
+ *   lanes ─▶ batch ─▶ slot ─▶ applied ─▶ completions                         it leads: as on the left, and what others forward
+ *                                                                            it follows: lanes ─▶ FORWARD ─▶ leader; applied ─▶ completions
+ * @hot
+ */
+import { assert, CONTRACTS, ensures } from '../../base/assert.ts';
+import type { GroupId, MemberIndex, Slot } from '../../base/types.ts';
+import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import { countShared } from '../../platform/memory/gc-pressure.ts';
+import { BATCH_HEADER_BYTES } from '../../platform/memory/layout.ts';
+import type { Log } from '../../storage/wal/wal.ts';
+import type { SessionTable } from '../apply/session-table.ts';
+import type { GroupDriver } from '../group/driver.ts';
+import type { MemberChange } from '../group/reconfiguration.ts';
+import { BatchBuilder, type RunSource } from '../requests/batch-builder.ts';
+import type { ForwardDesk } from '../requests/forwarding.ts';
+import type { LaneTap } from '../requests/lane-server.ts';
+import { ReadQueue } from '../requests/read-queue.ts';
+import type { GroupSnapshots } from '../snapshot/manager.ts';
+import type { StageWatch } from './stage-timer.ts';
+
+/** Slots proposed and applied per duty cycle at most: no source starves the others. */
+const PROPOSALS_PER_CYCLE = 4;
+const APPLIES_PER_CYCLE = 32;
+/** A machine may need several batches for what is due at one moment. One that is told so often and still waits for the same moment hears once a second. */
+const TELLINGS_MAX = 64;
+const TELLING_PAUSE_MS = 1000;
+
+export interface GroupHostOptions {
+  driver: GroupDriver;
+  sessions: SessionTable;
+  log: Log;
+  bulk: Bulk;
+  /** Index by which the routes of lanes name this replica. */
+  self: MemberIndex;
+  batchBytesTarget: number;
+  payloadBytesMax: number;
+  /** Monotonic milliseconds, written by the agent once per cycle. */
+  clockMs: Float64Array;
+  /** Undefined where the log is volatile. */
+  snapshots?: GroupSnapshots | undefined;
+  /** One node of several: the lanes of this process stay here, whoever leads. */
+  desk?: ForwardDesk | undefined;
+  /** Of the worker. */
+  stages?: StageWatch | undefined;
+  /** Undefined where the members are fixed. */
+  change?: MemberChange | undefined;
+}
+
+/** What a leader does before it hands over to `member`, or where that is -1 to whoever has everything first. */
+interface Farewell {
+  member: MemberIndex;
+  /** Undefined where nothing is added. */
+  command: Uint8Array | undefined;
+  /** Of the leadership that was asked for it. */
+  serial: number;
+}
+
+export class GroupHost {
+  readonly groupId: GroupId;
+  readonly driver: GroupDriver;
+  /** False once the group stopped on this replica: it takes no part any more. */
+  isRunning = true;
+  /** Commands completed since the host last looked: the client's doorbell is due. */
+  completed = 0;
+  readonly snapshots: GroupSnapshots | undefined;
+  readonly change: MemberChange | undefined;
+  readonly #log: Log;
+  readonly #sessions: SessionTable;
+  readonly #batch: BatchBuilder;
+  readonly #bulk: Bulk;
+  readonly #self: MemberIndex;
+  readonly #batchBytes: number;
+  readonly #payloadBytesMax: number;
+  readonly #clockMs: Float64Array;
+  readonly #taps: LaneTap[] = [];
+  readonly #desk: ForwardDesk | undefined;
+  readonly #stages: StageWatch | undefined;
+  readonly #sources: RunSource[] = [];
+  readonly #writers: LaneTap[] = [];
+  readonly #reads: ReadQueue[] = [];
+  /** Log time of the next batch, log time when the leadership began, clock at that moment (S19). */
+  readonly #logTime = new Float64Array(3);
+  #timedSerial = 0;
+  #farewell: Farewell | undefined;
+  /** Watermark that a leader which leaves told the others last. */
+  #toldCommit: Slot = -1;
+  /** Log time of the last batch without commands in this leadership. */
+  #toldMs = 0;
+  /** What the machine waited for then, and how many such batches in a row there were. */
+  #toldDue = 0;
+  #tellings = 0;
+
+  constructor(options: GroupHostOptions) {
+    this.driver = options.driver;
+    this.groupId = options.driver.groupId;
+    this.snapshots = options.snapshots;
+    this.change = options.change;
+    this.#log = options.log;
+    this.#sessions = options.sessions;
+    this.#bulk = options.bulk;
+    this.#self = options.self;
+    this.#batch = new BatchBuilder(options.log, options.bulk, options.batchBytesTarget);
+    this.#batchBytes = options.batchBytesTarget + BATCH_HEADER_BYTES;
+    this.#payloadBytesMax = options.payloadBytesMax;
+    this.#clockMs = options.clockMs;
+    this.#desk = options.desk;
+    this.#stages = options.stages;
+    if (this.#desk === undefined) return;
+    this.#sources.push(...this.#desk.sources);
+    this.#desk.onSource = (runs) => void this.#sources.push(runs);
+  }
+
+  addLane(tap: LaneTap): void {
+    this.driver.replica.rest.stir();
+    this.#taps.push(tap);
+    if (tap.isReads) this.#reads.push(new ReadQueue(tap, this.driver, this.#bulk, this.#payloadBytesMax, this.#log));
+    else {
+      this.#writers.push(tap);
+      this.#sources.push(tap.reader);
+    }
+  }
+
+  removeLane(laneId: number): void {
+    const at = this.#taps.findIndex((tap) => tap.laneId === laneId);
+    if (at < 0) return;
+    const [tap] = this.#taps.splice(at, 1);
+    (tap as LaneTap).leave(this.#sessions);
+    countShared((tap as LaneTap).reader.bytes.length + (tap as LaneTap).completions.bytes.length);
+    const writer = this.#writers.indexOf(tap as LaneTap);
+    if (writer >= 0) {
+      this.#writers.splice(writer, 1);
+      this.#sources.splice(this.#sources.indexOf((tap as LaneTap).reader), 1);
+    }
+    const reads = this.#reads.findIndex((queue) => queue.tap === tap);
+    if (reads >= 0) this.#reads.splice(reads, 1);
+  }
+
+  /** Nothing is to be done here before a frame, a lane or an order comes. `hearsLanes`: who writes into a lane says so. */
+  isQuiet(hearsLanes: boolean): boolean {
+    const { driver, change, snapshots } = this;
+    const { isResting, persistedSequence, lastSequence, commitWatermark } = driver.replica.state;
+    if (!isResting || persistedSequence !== lastSequence || driver.appliedWatermark !== commitWatermark) return false;
+    if (driver.replica.isLeader && driver.applier.dueMs !== Number.POSITIVE_INFINITY) return false;
+    if (change?.isWaiting === true || snapshots?.isBusy === true) return false;
+    for (let i = 0; i < this.#taps.length; i++)
+      if (!hearsLanes || (this.#taps[i] as LaneTap).isBusy(this.#sessions)) return false;
+    for (let i = 0; i < this.#reads.length; i++) if ((this.#reads[i] as ReadQueue).isBusy) return false;
+    return this.completed === 0;
+  }
+
+  /** First half of a turn: commands of the lanes are proposed, or forwarded. Returns the work done. */
+  order(): number {
+    if (!this.isRunning) return 0;
+    this.#stages?.look(this.driver, false);
+    this.#desk?.attend(this.#writers);
+    if (this.driver.replica.isLeader) return this.#lead();
+    return this.#desk === undefined ? 0 : this.#follow(this.#desk);
+  }
+
+  /** Second half: what is chosen is applied and answered, and so are reads. */
+  execute(): number {
+    if (!this.isRunning) return 0;
+    const driver = this.driver;
+    for (let i = 0; i < this.#writers.length; i++) (this.#writers[i] as LaneTap).attend(this.#sessions);
+    let work = driver.applyChosen(APPLIES_PER_CYCLE);
+    this.#stages?.look(driver, false);
+    if (driver.replica.isLeader || this.#desk !== undefined) {
+      work += this.#complete() + this.#read();
+      this.#stages?.look(driver, true);
+    }
+    if (this.change !== undefined) work += this.change.work();
+    if (this.snapshots !== undefined) work += this.snapshots.work(this.#log.appendedPosition, this.#log.firstPosition);
+    return work;
+  }
+
+  #lead(): number {
+    const driver = this.driver;
+    this.#followRoutes();
+    if (this.#farewell !== undefined) return this.#leave(this.#farewell);
+    let proposed = 0;
+    while (proposed < PROPOSALS_PER_CYCLE && this.#mayPropose()) {
+      this.#updateLogTime();
+      const length = this.#batch.build(this.#sources, this.#logTime);
+      if (length === 0) break;
+      driver.propose(this.#batch.offset, length);
+      proposed += 1;
+      this.#stages?.proposed(driver, this.#writers);
+    }
+    if (proposed === 0) proposed = this.#tellTime();
+    this.#desk?.announce(proposed);
+    return proposed;
+  }
+
+  /** Hands over to `member`, with a command that no other leader adds: it is the last one of this leadership, or has no effect at all. */
+  leaveWith(command: Uint8Array, member: MemberIndex): void {
+    const { isLeader, state, rest } = this.driver.replica;
+    if (!isLeader || state.isLeaving) return;
+    rest.stir();
+    this.#farewell = { member, command, serial: state.leadershipSerial };
+  }
+
+  /**
+   * Hands over before this replica stops. It proposes nothing more, so that its successor has everything that is chosen: one that lacked some would
+   * have to ask for it between two candidacies.
+   */
+  leave(): void {
+    const { isLeader, place, state, rest } = this.driver.replica;
+    if (!isLeader || place.successor < 0) return;
+    rest.stir();
+    state.lastLeadership = state.leadershipSerial;
+    this.#farewell = { member: -1, command: undefined, serial: state.leadershipSerial };
+    this.#toldCommit = -1;
+  }
+
+  /**
+   * Its value stands alone, behind everything that was proposed and applied here.
+   *
+   * ensures P21: nothing follows it in this ballot
+   */
+  #leave({ member, command, serial }: Farewell): number {
+    const { driver } = this;
+    const { state } = driver.replica;
+    if (serial !== state.leadershipSerial) this.#farewell = undefined;
+    else if (state.isLeaving && state.window.nextSlot === state.commitWatermark) {
+      if (member < 0) return this.#handOver();
+      this.#farewell = undefined;
+      driver.transfer(member, true);
+    } else if (command !== undefined && !state.isLeaving && driver.appliedWatermark === state.window.nextSlot) {
+      this.#updateLogTime();
+      if (!driver.canPropose(command.length + this.#batchBytes)) return 0;
+      const length = this.#batch.buildAlone(command, this.#sessions.nextId, this.#logTime);
+      if (length === 0) return 0;
+      driver.propose(this.#batch.offset, length);
+      state.lastLeadership = serial;
+      if (CONTRACTS) ensures(!driver.replica.canPropose, 'P21: the last value is the last one');
+    } else return 0;
+    return 1;
+  }
+
+  /** Everybody is told what is chosen; who has it all leads. */
+  #handOver(): number {
+    const { driver } = this;
+    const { catchUp, commitWatermark, place } = driver.replica;
+    const { successor } = place;
+    if (successor >= 0 && catchUp.commitOf(successor) >= commitWatermark) {
+      this.#farewell = undefined;
+      driver.transfer(successor);
+    } else if (this.#toldCommit !== commitWatermark) {
+      this.#toldCommit = commitWatermark;
+      driver.beginReadRound();
+    } else return 0;
+    return 1;
+  }
+
+  /** What the machine waits for happens though nobody writes: one batch without commands at a time says that log time has passed. */
+  #tellTime(): number {
+    const driver = this.driver;
+    const due = driver.applier.dueMs;
+    if (due === Number.POSITIVE_INFINITY || !driver.canPropose(this.#batchBytes)) return 0;
+    this.#updateLogTime();
+    if (due !== this.#toldDue) this.#tellings = 0;
+    const next = this.#toldMs + (this.#tellings < TELLINGS_MAX ? 1 : TELLING_PAUSE_MS);
+    if (this.#logTime[0] < due || this.#logTime[0] < next || driver.applier.logTimeMs < this.#toldMs) return 0;
+    const length = this.#batch.buildEmpty(this.#logTime);
+    if (length === 0) return 0;
+    driver.propose(this.#batch.offset, length);
+    this.#toldMs = this.#logTime[0];
+    this.#toldDue = due;
+    this.#tellings += 1;
+    return 1;
+  }
+
+  /** A command larger than a batch needs more room on its way than others do: without it the value would be lost there, and sent again late. */
+  #mayPropose(): boolean {
+    const { driver } = this;
+    if (!driver.canPropose(this.#batchBytes)) return false;
+    return this.#payloadBytesMax <= this.#batchBytes || driver.canPropose(this.#batch.next(this.#sources));
+  }
+
+  #follow(desk: ForwardDesk): number {
+    this.#followRoutes();
+    const sent = desk.follow(this.#writers);
+    if (sent > 0) this.driver.replica.rest.stir();
+    return sent;
+  }
+
+  #followRoutes(): void {
+    const serial = this.#desk?.serial ?? this.driver.replica.state.leadershipSerial;
+    for (let i = 0; i < this.#taps.length; i++) (this.#taps[i] as LaneTap).refresh(this.#self, serial);
+  }
+
+  /** Log time goes on from the last applied batch by this leader's own monotonic clock. */
+  #updateLogTime(): void {
+    const time = this.#logTime;
+    const serial = this.driver.replica.state.leadershipSerial;
+    if (serial !== this.#timedSerial) {
+      this.#timedSerial = serial;
+      time[1] = this.driver.applier.logTimeMs;
+      time[2] = this.#clockMs[0];
+      this.#toldMs = 0;
+    }
+    time[0] = Math.floor(time[1] + this.#clockMs[0] - time[2]);
+    assert(time[0] >= 0, 'log time is never negative');
+  }
+
+  /** Log time goes ahead at once, where this replica leads: for tests of programs that wait. */
+  advanceLogTime(ms: number): void {
+    if (!this.driver.replica.isLeader) return;
+    this.#updateLogTime();
+    this.#logTime[1] = this.#logTime[1] + ms;
+  }
+
+  /** A leader judges sessions only once everything that was ever acknowledged is applied here: an unknown one is gone then. */
+  #complete(): number {
+    const { isLeader, recoveryEnd, state } = this.driver.replica;
+    const applied = this.driver.appliedWatermark;
+    if (!state.hasState || (isLeader && applied < recoveryEnd)) return 0;
+    let completed = 0;
+    for (let i = 0; i < this.#taps.length; i++) {
+      const tap = this.#taps[i] as LaneTap;
+      if (tap.isActive) completed += this.#answered(tap, tap.complete(this.#sessions, isLeader, applied));
+    }
+    return completed;
+  }
+
+  #read(): number {
+    let answered = 0;
+    for (let i = 0; i < this.#reads.length; i++) {
+      const queue = this.#reads[i] as ReadQueue;
+      answered += this.#answered(queue.tap, queue.work());
+    }
+    return answered;
+  }
+
+  /** The engine's own thread is rung once per turn, for all groups; others at once. */
+  #answered(tap: LaneTap, count: number): number {
+    if (tap.doorbell === undefined) this.completed += count;
+    else if (count > 0) tap.doorbell.ring();
+    return count;
+  }
+
+  /** Slot at which a stopped group stands. */
+  get stoppedAt(): Slot {
+    return this.driver.appliedWatermark;
+  }
+}

@@ -1,0 +1,84 @@
+/**
+ * What one worker does in one turn when it hosts several logs: frames are taken once and go to the log of their group; everything else
+ * each log does for itself (replica-host).
+ *
+ *   links ─▶ frame ─▶ group ─▶ its log's ReplicaHost          turn: begin all │ frames │ finish all
+ *
+ * @hot
+ */
+import { assert } from '../../base/assert.ts';
+import type { GroupId, MemberIndex } from '../../base/types.ts';
+import { FRAME_GROUP_WORD, isFrame } from '../../transport/frame.ts';
+import type { FrameHandler, Transport } from '../../transport/transport.ts';
+import type { GroupHost } from './group-runner.ts';
+import { type DutyHost, framesPerTurn, type ReplicaHost } from './scheduler.ts';
+
+export class WorkerHost implements DutyHost {
+  readonly groups: readonly GroupHost[];
+  readonly #transport: Transport;
+  readonly #hosts: readonly ReplicaHost[];
+  readonly #hostOf: (ReplicaHost | undefined)[] = [];
+  readonly #onFrame: FrameHandler;
+  /** Frames that named no group of this worker or were malformed. */
+  refused = 0;
+
+  constructor(transport: Transport, hosts: readonly ReplicaHost[]) {
+    assert(hosts.length > 0, 'a worker hosts a log at least');
+    this.#transport = transport;
+    this.#hosts = hosts;
+    this.groups = hosts.flatMap((host) => host.groups);
+    for (const host of hosts) for (const { groupId } of host.groups) this.#hostOf[groupId] = host;
+    this.#onFrame = (words, bytes, offset, size) => this.#dispatch(words, bytes, offset, size);
+  }
+
+  group(id: GroupId): GroupHost | undefined {
+    return this.#hostOf[id]?.group(id);
+  }
+
+  get isQuiet(): boolean {
+    return this.#hosts.every((host) => host.isQuiet);
+  }
+
+  takeCompleted(): number {
+    let completed = 0;
+    for (let i = 0; i < this.#hosts.length; i++) completed += (this.#hosts[i] as ReplicaHost).takeCompleted();
+    return completed;
+  }
+
+  doWork(): number {
+    let awake = 0;
+    for (let i = 0; i < this.#hosts.length; i++) {
+      const host = this.#hosts[i] as ReplicaHost;
+      host.beginTurn();
+      awake += host.attended.length;
+    }
+    let work = this.#transport.poll(this.#onFrame, framesPerTurn(awake));
+    for (let i = 0; i < this.#hosts.length; i++) work += (this.#hosts[i] as ReplicaHost).finishTurn();
+    return work;
+  }
+
+  tick(): void {
+    for (let i = 0; i < this.#hosts.length; i++) (this.#hosts[i] as ReplicaHost).tick();
+  }
+
+  paused(): void {
+    for (let i = 0; i < this.#hosts.length; i++) (this.#hosts[i] as ReplicaHost).paused();
+  }
+
+  suspect(member: MemberIndex): void {
+    for (let i = 0; i < this.#hosts.length; i++) (this.#hosts[i] as ReplicaHost).suspect(member);
+  }
+
+  stop(group: GroupHost, error: unknown): void {
+    const host = this.#hostOf[group.groupId];
+    assert(host !== undefined, 'the group is one of this worker');
+    host.stop(group, error);
+  }
+
+  #dispatch(words: Int32Array, bytes: Uint8Array, offset: number, size: number): void {
+    const isWhole = isFrame(words, offset >> 2, size);
+    const host = isWhole ? this.#hostOf[words[(offset >> 2) + FRAME_GROUP_WORD]] : undefined;
+    if (host === undefined) this.refused += 1;
+    else host.onFrame(words, bytes, offset, size);
+  }
+}

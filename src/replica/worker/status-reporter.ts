@@ -1,0 +1,184 @@
+/**
+ * What the coordinator sees of one group on one replica: the status block, kept up to date by the driver's reports.
+ * @hot
+ */
+
+import { assert } from '../../base/assert.ts';
+import { MEMBERS_MAX } from '../../base/limits.ts';
+import type { MemberIndex, Slot } from '../../base/types.ts';
+import type { MemberSet } from '../../paxos/member-set.ts';
+import { CANDIDATE, LEADER } from '../../paxos/replica-state.ts';
+import { LOG_FAILED, LOG_FULL, LOG_SLOW } from '../../platform/memory/layout.ts';
+import type { StatusWriter } from '../../platform/memory/status-block.ts';
+import { startsAnew } from '../../storage/wal/device-errors.ts';
+import type { GroupObserver } from '../group/ports.ts';
+import type { WorkerMessage } from './protocol.ts';
+import type { LogObserver } from './wal-health.ts';
+
+export class StatusObserver implements GroupObserver {
+  readonly #status: StatusWriter;
+  /** Those that vote; and who follows without, a bit each. */
+  #memberCount: number;
+  #standbys = 0;
+  readonly #self: MemberIndex;
+  readonly #ringClient: () => void;
+  readonly #onDeviates: (member: MemberIndex, slot: Slot) => void;
+  /** Watermark at which each member first deviated and last agreed, in this leadership; 0 = never. */
+  readonly #deviatesAt = new Float64Array(MEMBERS_MAX);
+  readonly #agreedAt = new Float64Array(MEMBERS_MAX);
+  #blamed = 0;
+  #elections = 0;
+
+  /** `onDeviates` is told of the member whose replies differ; of this one, when most others differ from it. */
+  constructor(
+    status: StatusWriter,
+    memberCount: number,
+    self: MemberIndex,
+    ringClient: () => void,
+    onDeviates: (member: MemberIndex, slot: Slot) => void,
+  ) {
+    this.#status = status;
+    this.#memberCount = memberCount;
+    this.#self = self;
+    this.#ringClient = ringClient;
+    this.#onDeviates = onDeviates;
+  }
+
+  onMembers({ members }: MemberSet): void {
+    this.#memberCount = members.filter(({ isVoter }) => isVoter).length;
+    this.#standbys = members.reduce((bits, { place, isVoter }) => (isVoter ? bits : bits | (1 << place)), 0);
+  }
+
+  onRole(role: number, leadershipSerial: number, leader: MemberIndex): void {
+    const status = this.#status;
+    if (role === CANDIDATE) {
+      this.#elections += 1;
+      status.setElections(this.#elections);
+    }
+    status.setLeaderHint(leader);
+    if (role === LEADER) status.setLeadership(leadershipSerial);
+    status.setRole(role);
+    this.#deviatesAt.fill(0);
+    this.#agreedAt.fill(0);
+    this.#blamed = 0;
+    this.#ringClient();
+  }
+
+  onCommit(commitWatermark: Slot, ballot: number): void {
+    this.#status.setCommit(commitWatermark);
+    this.#status.setBallot(ballot);
+  }
+
+  onApplied(appliedWatermark: Slot, digest: number, commands: number): void {
+    this.#status.setApplied(appliedWatermark, digest);
+    this.#status.setCommands(commands);
+  }
+
+  /**
+   * A member's replies up to `watermark` equal this leader's, or not. Most of those that vote decide who deviates: with too few
+   * answers nobody is blamed yet.
+   */
+  onDigest(member: MemberIndex, watermark: Slot, isEqual: boolean): void {
+    if (isEqual) this.#agreedAt[member] = watermark;
+    else if (this.#deviatesAt[member] === 0) this.#deviatesAt[member] = watermark;
+    let deviating = 0;
+    for (let m = 0; m < MEMBERS_MAX; m++) if (this.#deviatesAt[m] > 0 && this.#votes(m)) deviating += 1;
+    if (deviating * 2 >= this.#memberCount) this.#blame(this.#self, watermark);
+    else for (let m = 0; m < MEMBERS_MAX; m++) this.#judge(m);
+  }
+
+  #judge(member: MemberIndex): void {
+    const slot = this.#deviatesAt[member];
+    if (slot === 0) return;
+    let agreeing = 1;
+    for (let m = 0; m < MEMBERS_MAX; m++) if (this.#agreedAt[m] >= slot && this.#votes(m)) agreeing += 1;
+    if (agreeing * 2 > this.#memberCount) this.#blame(member, slot);
+  }
+
+  #votes(member: MemberIndex): boolean {
+    return ((this.#standbys >>> member) & 1) === 0;
+  }
+
+  #blame(member: MemberIndex, slot: Slot): void {
+    const bit = 1 << member;
+    if ((this.#blamed & bit) !== 0) return;
+    this.#blamed |= bit;
+    this.#onDeviates(member, slot);
+  }
+}
+
+/** Tells the coordinator and the operator how a worker's log is doing: the status block of each of its groups, and a warning when it changes. */
+export class LogReporter implements LogObserver {
+  readonly #statuses: readonly StatusWriter[];
+  readonly #name: string;
+  readonly #tickMs: number;
+  readonly #warn: (text: string) => void;
+
+  /** `name` completes "the log of …". */
+  constructor(statuses: readonly StatusWriter[], name: string, tickMs: number, warn: (text: string) => void) {
+    assert(tickMs > 0, 'time passes');
+    this.#statuses = statuses;
+    this.#name = name;
+    this.#tickMs = tickMs;
+    this.#warn = warn;
+  }
+
+  onState(state: number, device: string): void {
+    for (let i = 0; i < this.#statuses.length; i++) this.#statuses[i].setLogState(state);
+    this.#warn(`the log of ${this.#name} ${textOf(state, device)}`);
+  }
+
+  onFlush(ticks: number): void {
+    assert(ticks >= 0, 'a flush ends after it began');
+    for (let i = 0; i < this.#statuses.length; i++) this.#statuses[i].setFlushMs(ticks * this.#tickMs);
+  }
+}
+
+function textOf(state: number, device: string): string {
+  if (state === LOG_FULL)
+    return 'finds no space: commands are refused here until some is freed; reads and elections go on.';
+  if (state === LOG_SLOW)
+    return 'is much slower than those of the other members: leadership moves away. Look at its device.';
+  if (state === LOG_FAILED)
+    return startsAnew(device)
+      ? 'failed: its worker starts anew from the medium by itself. Check the medium if this comes back.'
+      : 'failed and takes nothing more: check the medium, then restart this process. Nothing else brings it back.';
+  return 'is sound again.';
+}
+
+/** Messages of a start are so far apart at least. */
+const PROGRESS_INTERVAL_MS = 200;
+
+type Progress = Extract<WorkerMessage, { kind: 'progress' }>;
+type Sign = Progress | Extract<WorkerMessage, { kind: 'starting' }>;
+
+/** Tells the coordinator how far a starting worker has come: a sign of life that extends its deadline, and a figure for the operator. */
+export class StartProgress {
+  readonly #post: (message: Sign) => void;
+  readonly #now: () => number;
+  #toldMs = Number.NEGATIVE_INFINITY;
+  #wentOnMs: number;
+
+  constructor(post: (message: Sign) => void, now: () => number = () => performance.now()) {
+    this.#post = post;
+    this.#now = now;
+    this.#wentOnMs = now();
+  }
+
+  /** `bytes` of `total` at most are read. */
+  tell(what: Progress['what'], bytes: number, total: number): void {
+    assert(bytes >= 0 && bytes <= total, 'nothing is read twice');
+    const now = this.#now();
+    if (now - this.#toldMs < PROGRESS_INTERVAL_MS) return;
+    this.#toldMs = now;
+    this.#post({ kind: 'progress', what, bytes, total });
+  }
+
+  /** Nothing is read, but the start goes on: thousands of groups take their time. */
+  goOn(): void {
+    const now = this.#now();
+    if (now - this.#wentOnMs < PROGRESS_INTERVAL_MS) return;
+    this.#wentOnMs = now;
+    this.#post({ kind: 'starting' });
+  }
+}

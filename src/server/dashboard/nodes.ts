@@ -1,0 +1,160 @@
+/** Nodes by shards: who leads what, and which node is odd. In the demo also the buttons that break something. */
+import type { Level, MemberOverview, Order, Overview } from '../monitor/overview.ts';
+import { byId, element, fill, inside, makeSign, setSign } from './dom.ts';
+import { ago, bytes, milliseconds, short, whole } from './format.ts';
+import { drawMap } from './plots.ts';
+import { columnsOf } from './scale.ts';
+import { act } from './source.ts';
+import { state } from './state.ts';
+
+const FIGURES = ['leads', 'slots behind', 'flush', 'disk free'];
+const COLOURS = ['leads', 'follows', 'away', 'none', 'fresh', 'ink', 'paper'];
+/** From here on a member lags so far that it shows. */
+const BEHIND_SLOTS = 1000;
+
+export function buildNodes(now: Overview, show: () => void): void {
+  byId<HTMLTableElement>('nodes').tBodies[0]?.replaceChildren(...now.nodes.map(() => makeRow(show)));
+}
+
+function makeRow(show: () => void): HTMLTableRowElement {
+  const row = element('tr');
+  const name = element('th', { scope: 'row' });
+  name.append(makeSign(), element('b'), element('span', { className: 'small' }));
+  const canvas = element('canvas');
+  canvas.setAttribute('role', 'img');
+  canvas.addEventListener('click', ({ offsetX }) => {
+    const { size, columns } = columnsOf(state.leaders.length, canvas.clientWidth);
+    const shard = size * Math.floor((offsetX / canvas.clientWidth) * columns);
+    byId<HTMLInputElement>('shard').value = String(Math.min(state.leaders.length - 1, shard));
+    show();
+  });
+  const map = element('td', { className: 'wide' });
+  map.append(canvas);
+  const figures = FIGURES.map((label) => {
+    const cell = element('td', { className: 'number' });
+    cell.dataset['label'] = label;
+    cell.append(element('span'), element('span', { className: 'small' }));
+    return cell;
+  });
+  row.append(name, map, ...figures);
+  return row;
+}
+
+export function showNodes(now: Overview): void {
+  const { leaders } = state;
+  const field = byId<HTMLInputElement>('shard');
+  const selected = field.validity.valid && field.value !== '' ? field.valueAsNumber : undefined;
+  const style = getComputedStyle(document.body);
+  const colours = Object.fromEntries(COLOURS.map((name) => [name, style.getPropertyValue(`--${name}`)]));
+  const rows = byId<HTMLTableElement>('nodes').tBodies[0]?.rows ?? [];
+  for (const [index, row] of Array.from(rows).entries()) {
+    const node = now.nodes[index];
+    if (node === undefined) continue;
+    const leads = leaders.filter((leader) => leader === index).length;
+    showName(row, node, now);
+    showFigures(row, node, leads);
+    const canvas = inside<HTMLCanvasElement>(row, 'canvas');
+    canvas.setAttribute('aria-label', `${node.name} leads ${leads} of ${leaders.length} shards`);
+    drawMap(canvas, { leaders, self: index, isUp: node.state === 'up', moved: state.movedAt, selected, colours });
+  }
+  explainMap(now, selected);
+  if (now.canBreak) nameOrders(now, selected);
+}
+
+function showName(row: HTMLTableRowElement, node: MemberOverview, now: Overview): void {
+  const level: Level = { down: 'bad', starting: 'wait', up: node.log === 'sound' ? 'ok' : 'warn' }[node.state] as Level;
+  row.dataset['level'] = level;
+  setSign(row, level);
+  inside(row, 'b').textContent = node.name;
+  const isApart = node.unlinked.length > 0 && node.state === 'up';
+  const detail = inside(row, '.small');
+  detail.classList.toggle('trouble', isApart);
+  const others = node.unlinked.map((other) => now.nodes[other]?.name).join(', ');
+  const quiet = node.address !== '' && node.state === 'up' ? node.address : `${node.state} ${ago(now.at - node.since)}`;
+  detail.textContent = isApart ? `no link to ${others}` : quiet;
+}
+
+function showFigures(row: HTMLTableRowElement, node: MemberOverview, leads: number): void {
+  const { snapshotAgeMs, flushMs, free, behind } = node;
+  const isTold = node.state === 'up' && node.isHeard;
+  const whenUp = (text: string | null): string => (isTold && text !== null ? text : '–');
+  const figures: [boolean, string, string][] = [
+    [false, whole.format(leads), isTold ? String(node.restarts) : '–'],
+    [
+      (behind ?? 0) > BEHIND_SLOTS,
+      behind === null ? '–' : short(behind),
+      whenUp(snapshotAgeMs === null ? null : ago(snapshotAgeMs)),
+    ],
+    [node.log === 'slow', whenUp(flushMs === null ? null : milliseconds(flushMs)), whenUp(`${bytes(node.logRate)}/s`)],
+    [node.log === 'full', whenUp(free === null ? null : bytes(free)), whenUp(bytes(node.kept))],
+  ];
+  for (const [index, [isBad, text, below]] of figures.entries()) {
+    const [first, second] = Array.from(row.cells[index + 2]?.children ?? []);
+    if (first === undefined || second === undefined) continue;
+    first.className = isBad ? 'trouble' : '';
+    first.textContent = text;
+    second.textContent = below;
+  }
+}
+
+function explainMap(now: Overview, selected: number | undefined): void {
+  const { leaders } = state;
+  const without = leaders.filter((leader) => leader < 0).length;
+  const { size } = columnsOf(leaders.length, inside(document, 'canvas').clientWidth);
+  const legend =
+    size === 1
+      ? 'a column per shard, filled where its leader is'
+      : `a column per ${size} shards, filled as far as they are led here`;
+  const missing = `${whole.format(without)} ${without === 1 ? 'shard' : 'shards'} without a leader`;
+  fill('legend', without > 0 ? missing : legend);
+  const leader = selected === undefined ? undefined : now.nodes[leaders[selected] ?? -1];
+  const says = leader === undefined ? 'has no leader' : `is led by ${leader.name}`;
+  fill('shard-says', selected === undefined ? '' : says);
+}
+
+/** The buttons say what they will do, so that one click is enough. */
+function nameOrders(now: Overview, selected: number | undefined): void {
+  const { leaders } = state;
+  const leads = (index: number): number => leaders.filter((leader) => leader === index).length;
+  const up = now.nodes
+    .map(({ name, state: is }, index) => ({ name, is, index }))
+    .filter(({ is }) => is === 'up')
+    .sort((left, right) => leads(right.index) - leads(left.index));
+  const [busiest] = up;
+  const isWhole = up.length === now.nodes.length && now.level !== 'wait';
+  const shard = selected ?? leaders.indexOf(busiest?.index ?? -1);
+  const target = up.findLast(({ index }) => index !== leaders[shard]);
+  setOrder(
+    'kill',
+    'It comes back…',
+    isWhole && busiest && [`Kill ${busiest.name}`, { kind: 'kill', node: busiest.index }],
+  );
+  nameCut(now, leads);
+  const canTransfer = target !== undefined && (leaders[shard] ?? -1) >= 0;
+  setOrder(
+    'transfer',
+    'Hand over a shard',
+    canTransfer && [`Hand shard ${shard} to ${target.name}`, { kind: 'transfer', shard, node: target.index }],
+  );
+}
+
+/** The two that lead most are cut apart; the same button joins what is cut. */
+function nameCut({ nodes }: Overview, leads: (index: number) => number): void {
+  const cut = nodes.findIndex(({ unlinked }) => unlinked.length > 0);
+  const other = nodes[cut]?.unlinked[0];
+  if (other !== undefined) {
+    const words = `Join ${nodes[cut]?.name} and ${nodes[other]?.name}`;
+    setOrder('cut', '', [words, { kind: 'join', node: cut, other }]);
+    return;
+  }
+  const [one, two] = nodes.map((_, index) => index).sort((left, right) => leads(right) - leads(left));
+  if (one === undefined || two === undefined) return;
+  setOrder('cut', '', [`Cut ${nodes[one]?.name} from ${nodes[two]?.name}`, { kind: 'cut', node: one, other: two }]);
+}
+
+function setOrder(name: string, waiting: string, order: [string, Order] | false | undefined): void {
+  const button = inside<HTMLButtonElement>(document, `#break [data-order="${name}"]`);
+  button.disabled = !order;
+  button.textContent = order ? order[0] : waiting;
+  button.onclick = order ? () => void act(order[1]) : null;
+}

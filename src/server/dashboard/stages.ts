@@ -1,0 +1,52 @@
+/** The way of a command: where its time goes while the leader has it. */
+import type { Overview } from '../monitor/overview.ts';
+import { byId, element } from './dom.ts';
+import { milliseconds } from './format.ts';
+
+const STAGES: readonly [string, string][] = [
+  ['ring', 'until the leader took it'],
+  ['log', 'on the disk here'],
+  ['quorum', 'a majority has it too'],
+  ['apply', 'the machine ran it'],
+  ['reply', 'it waits for its caller'],
+];
+
+const table = byId<HTMLTableElement>('stages');
+
+export function buildStages(): void {
+  const rows = STAGES.map(([name, meaning]) => {
+    const row = element('tr');
+    const bar = element('td', { className: 'wide' });
+    bar.append(element('i'), element('i'));
+    row.append(
+      element('th', { scope: 'row', textContent: name }),
+      bar,
+      element('td', { className: 'number' }),
+      element('td', { className: 'number' }),
+      element('td', { className: 'small', textContent: meaning }),
+    );
+    return row;
+  });
+  table.tBodies[0]?.replaceChildren(...rows);
+}
+
+export function showStages({ stages }: Overview): void {
+  table.hidden = stages === null;
+  if (stages === null) return;
+  const starts = stages.map((_, index) => stages.slice(0, index).reduce((sum, [median]) => sum + median, 0));
+  const most = Math.max(0.001, ...stages.map(([, p99], index) => (starts[index] ?? 0) + p99));
+  const percent = (ms: number): string => `${(ms / most) * 100}%`;
+  for (const [index, [median, p99]] of stages.entries()) {
+    const cells = table.tBodies[0]?.rows[index]?.cells;
+    const [bar, tail] = Array.from(cells?.[1]?.children ?? []) as HTMLElement[];
+    const start = starts[index] ?? 0;
+    if (bar && tail) {
+      Object.assign(bar.style, { left: percent(start), width: percent(median) });
+      Object.assign(tail.style, { left: percent(start + median), width: percent(p99 - median) });
+    }
+    for (const [cell, value] of [median, p99].entries()) {
+      const target = cells?.[cell + 2];
+      if (target) target.textContent = milliseconds(value);
+    }
+  }
+}

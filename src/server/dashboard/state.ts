@@ -1,0 +1,58 @@
+/** What the page has heard, and what the reader looks at. */
+import type { Overview, PastOverview } from '../monitor/overview.ts';
+
+const PAST_SECONDS = 900;
+/** How long a shard that moved is marked. */
+const FRESH_MS = 6000;
+
+export interface PageState {
+  now: Overview | undefined;
+  past: PastOverview;
+  /** Place of each shard's leader, -1 = none. */
+  leaders: number[];
+  movedAt: Map<number, number>;
+  /** Since when nothing is heard. */
+  goneAt: number | undefined;
+  /** Second that is read in the plots; undefined = now. */
+  cursor: number | undefined;
+}
+
+export const state: PageState = {
+  now: undefined,
+  past: { from: 0, rate: [], p99: [] },
+  leaders: [],
+  movedAt: new Map(),
+  goneAt: undefined,
+  cursor: undefined,
+};
+
+/** One value per second of the clock; a second with several messages keeps its worst, so that a short dip is seen. */
+export function remember(told: Overview): void {
+  const { past, movedAt } = state;
+  if (past.rate.length === 0) past.from = Math.floor(told.at / 1000) * 1000;
+  const index = Math.max(0, Math.floor(told.at / 1000) - Math.floor(past.from / 1000));
+  put(past.rate, index, told.rate, Math.min);
+  put(past.p99, index, told.p99, Math.max);
+  const surplus = Math.max(0, past.rate.length - PAST_SECONDS);
+  past.from += surplus * 1000;
+  past.rate.splice(0, surplus);
+  past.p99.splice(0, surplus);
+  const next = Array.from(told.leaders, (letter) => (letter === '-' ? -1 : Number.parseInt(letter, 36)));
+  for (const [shard, leader] of next.entries()) {
+    if (leader !== (state.leaders[shard] ?? leader)) movedAt.set(shard, told.at);
+  }
+  for (const [shard, at] of movedAt) if (told.at - at > FRESH_MS) movedAt.delete(shard);
+  state.leaders = next;
+  state.now = told;
+  state.goneAt = undefined;
+}
+
+function put(
+  values: (number | null)[],
+  index: number,
+  value: number | null,
+  worst: (one: number, other: number) => number,
+): void {
+  while (values.length <= index) values.push(null);
+  if (value !== null) values[index] = worst(values[index] ?? value, value);
+}

@@ -1,0 +1,45 @@
+/** Who was refused at the client endpoint: every case is counted by its reason, and told in words unless the same was told moments ago. */
+import { Recent } from '../../base/log-throttle.ts';
+import type { Sample } from '../metrics/prometheus.ts';
+import { HttpError } from './exchange.ts';
+
+/**
+ * nobody: neither token nor certificate. token, certificate: not known. role: known, and may not do that. host: a web page with a name of its own for a
+ * loopback address. handshake: no connection came about.
+ */
+export type RefusalReason = 'nobody' | 'token' | 'certificate' | 'role' | 'host' | 'handshake';
+
+export class Refusal extends HttpError {
+  override readonly code = 'ERR_SYNOD_ACCESS';
+  readonly reason: RefusalReason;
+
+  constructor(status: 401 | 403, reason: RefusalReason, message: string) {
+    super(status, message);
+    this.reason = reason;
+  }
+}
+
+export class Refusals {
+  readonly #warn: (text: string) => void;
+  readonly #counts = new Map<RefusalReason, number>();
+  readonly #recent = new Recent(() => performance.now());
+
+  constructor(warn: (text: string) => void) {
+    this.#warn = warn;
+  }
+
+  /** `what`: method and path of the request, without keys and other words of the client's. */
+  add(reason: RefusalReason, address: string | undefined, what: string, why: string): void {
+    this.#counts.set(reason, (this.#counts.get(reason) ?? 0) + 1);
+    if (this.#recent.isNews(`${reason} ${address} ${what}`))
+      this.#warn(`client endpoint: ${what} of ${address ?? 'somebody who left'} was refused: ${why}`);
+  }
+
+  samples(): Sample[] {
+    return [...this.#counts].map(([reason, value]) => ({
+      name: 'synod_endpoint_refusals_total',
+      labels: { reason },
+      value,
+    }));
+  }
+}

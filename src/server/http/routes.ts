@@ -1,0 +1,185 @@
+/**
+ * What the client endpoint answers.
+ *
+ *   GET  /healthz    200 while the process runs
+ *   GET  /readyz     200 while every shard has a leader that answers and takes commands, else 503
+ *   GET  /status     status() as JSON
+ *   GET  /overview   what the monitor saw last, the sentence of the dashboard included; 404 without a monitor
+ *   GET  /metrics    Prometheus text
+ *   POST /propose?key=[&timeout=]                  body: command ─▶ reply
+ *   POST /read?key=[&consistency=][&timeout=]      body: query ──▶ answer
+ *   POST /session, /session/propose, /session/close    server/http/session-routes
+ *   GET  /routing    what decides on the shard of a key
+ *   GET, PUT, DELETE /kv/<key>, GET /watch         server/http/kv-routes
+ *   POST /transfer?shard=&to=                      leadership to a replica or node
+ *   POST /snapshot[?shard=]                        of one shard or all
+ *   POST /backup[?timeout=]                        all shards, each at one slot (engine/backup/format)
+ *   POST /members?members=[&standbys=][&epoch=]    exactly these from now on; answers once they hold
+ */
+import { pipeline } from 'node:stream/promises';
+import type { ReadOptions } from '../../api/options.ts';
+import { SynodError } from '../../base/errors.ts';
+import { GROUPS_MAX } from '../../base/limits.ts';
+import { KvCalls } from '../../client/store/kv-calls.ts';
+import type { Needed } from './auth.ts';
+import type { RouteContext, TargetStatus } from './context.ts';
+import { HttpError, type HttpExchange } from './exchange.ts';
+import { KV_PATH, knownRouting, serveKey, tellNews, watchKeys } from './kv-routes.ts';
+import { OPENAPI } from './openapi.ts';
+import { closeSession, openSession, proposeInSession } from './session-routes.ts';
+
+type Route = (exchange: HttpExchange, context: RouteContext) => Promise<void> | void;
+/** By path. */
+export type Routes = ReadonlyMap<string, RouteEntry>;
+
+export interface RouteEntry {
+  method: 'GET' | 'POST';
+  run: Route;
+  /** Who may ask, where `client.access` tells clients apart; operators alone where nothing is said. */
+  role?: Needed;
+}
+
+const BINARY = 'application/octet-stream';
+const PROMETHEUS = 'text/plain; version=0.0.4; charset=utf-8';
+/** The first is meant where none is named. */
+const CONSISTENCIES = ['linearizable', 'lease', 'session', 'stale'];
+const SHARD_MAX = GROUPS_MAX - 1;
+const NODE_MAX = 2 ** 20 - 1;
+const KEY_SHOWN_MAX = 100;
+
+export const ROUTES: Routes = new Map([
+  ['/healthz', { method: 'GET', role: 'anybody', run: (exchange) => exchange.json(200, { ok: true }) }],
+  ['/readyz', { method: 'GET', role: 'anybody', run: ready }],
+  ['/status', { method: 'GET', role: 'read', run: (exchange, { target }) => exchange.json(200, target.status()) }],
+  ['/overview', { method: 'GET', role: 'read', run: overview }],
+  ['/metrics', { method: 'GET', role: 'read', run: metrics }],
+  [
+    '/routing',
+    { method: 'GET', role: 'read', run: async (exchange, { target }) => exchange.json(200, knownRouting(target)) },
+  ],
+  ['/watch', { method: 'GET', role: 'read', run: watchKeys }],
+  ['/news', { method: 'GET', role: 'read', run: tellNews }],
+  ['/openapi.json', { method: 'GET', role: 'read', run: (exchange) => exchange.json(200, OPENAPI) }],
+  ['/propose', { method: 'POST', role: 'write', run: propose }],
+  ['/session', { method: 'POST', role: 'write', run: openSession }],
+  ['/session/propose', { method: 'POST', role: 'write', run: proposeInSession }],
+  ['/session/close', { method: 'POST', role: 'write', run: closeSession }],
+  ['/read', { method: 'POST', role: 'read', run: read }],
+  ['/transfer', { method: 'POST', role: 'operate', run: transfer }],
+  ['/snapshot', { method: 'POST', role: 'operate', run: snapshot }],
+  ['/backup', { method: 'POST', role: 'operate', run: backup }],
+  ['/members', { method: 'POST', role: 'operate', run: changeMembers }],
+]);
+
+/** The route of a request, and the role that it needs. Throws HttpError. */
+export function routeOf(exchange: HttpExchange, routes: Routes = ROUTES): { run: Route; role: Needed } {
+  if (routes === ROUTES && exchange.path.startsWith(KV_PATH)) {
+    const isRead = ['GET', 'HEAD'].includes(exchange.request.method ?? '');
+    return { run: serveKey, role: isRead ? 'read' : 'write' };
+  }
+  const route = routes.get(exchange.path);
+  if (route === undefined) throw new HttpError(404, `no such path; known are ${[...routes.keys()].join(', ')}`);
+  const { method } = exchange.request;
+  if (method !== route.method && !(method === 'HEAD' && route.method === 'GET')) {
+    const allow = route.method === 'GET' ? 'GET, HEAD' : route.method;
+    throw new HttpError(405, `${exchange.path} wants ${route.method}`, allow);
+  }
+  // Without this type a web page could send commands to a loopback address unasked: with it, a browser asks first and gets no leave.
+  if (route.method === 'POST' && exchange.mediaType !== BINARY) {
+    throw new HttpError(415, `${exchange.path} wants content-type: ${BINARY}`);
+  }
+  return { run: route.run, role: route.role ?? 'operate' };
+}
+
+function ready(exchange: HttpExchange, { target }: RouteContext): void {
+  const status = target.status();
+  const [withoutLeader, withoutSpace] = [unreadyShards(status), fullShards(status)];
+  const isReady = withoutLeader.length + withoutSpace.length === 0;
+  exchange.json(isReady ? 200 : 503, { ready: isReady, withoutLeader, withoutSpace });
+}
+
+function overview(exchange: HttpExchange, { target }: RouteContext): void {
+  if (target.overview === undefined) throw new HttpError(404, 'there is no monitor here: set monitorListen');
+  exchange.json(200, target.overview);
+}
+
+function metrics(exchange: HttpExchange, { target, ownMetrics }: RouteContext): void {
+  exchange.answer(200, PROMETHEUS, target.metrics() + ownMetrics());
+}
+
+async function propose(exchange: HttpExchange, context: RouteContext): Promise<void> {
+  const key = exchange.text('key');
+  const timeout = exchange.timeout(context.timeoutMs);
+  const command = await exchange.body(context.payloadBytesMax);
+  checkKey(context, key, command);
+  exchange.answer(200, BINARY, await context.target.propose(key, command, { timeout, signal: exchange.signal }));
+}
+
+async function read(exchange: HttpExchange, context: RouteContext): Promise<void> {
+  const key = exchange.text('key');
+  const timeout = exchange.timeout(context.timeoutMs);
+  const consistency = exchange.word('consistency', CONSISTENCIES);
+  const query = await exchange.body(context.payloadBytesMax);
+  checkKey(context, key, query);
+  const options = { consistency, timeout, signal: exchange.signal } as ReadOptions;
+  exchange.answer(200, BINARY, await KvCalls.of(context.target).readFor(key, query, options).catch(withoutDoubt));
+}
+
+/** The machine of another shard would take it without a word, and nobody who asks for the key would find it. */
+function checkKey({ target, keyOfCommand }: RouteContext, key: string, command: Uint8Array): void {
+  const named = keyOfCommand?.(command);
+  if (named === undefined || target.shardOf(named) === target.shardOf(key)) return;
+  const [wanted, given] = [named, key].map((text) => JSON.stringify(text.slice(0, KEY_SHOWN_MAX)));
+  throw new SynodError('ERR_SYNOD_KEY', `The body names the key ${wanted}, ?key= names ${given}, of another shard.`);
+}
+
+/** A query changes nothing: there is no outcome to be in doubt about. */
+function withoutDoubt(error: unknown): never {
+  if (!(error instanceof SynodError) || error.code !== 'ERR_SYNOD_OUTCOME_UNKNOWN') throw error;
+  throw new SynodError('ERR_SYNOD_TIMEOUT', 'No answer in time: has the shard a leader?', { cause: error });
+}
+
+function transfer(exchange: HttpExchange, { target }: RouteContext): void {
+  const shard = exchange.integer('shard', 0, SHARD_MAX);
+  const to = exchange.integer('to', 0, NODE_MAX);
+  target.transferLeadership(shard, to);
+  exchange.json(202, { shard, to });
+}
+
+function snapshot(exchange: HttpExchange, { target }: RouteContext): void {
+  const all = target.status().shards.map(({ shard }) => shard);
+  const shards = exchange.parameters.has('shard') ? [exchange.integer('shard', 0, SHARD_MAX)] : all;
+  for (const shard of shards) target.snapshot(shard);
+  exchange.json(202, { shards });
+}
+
+/** What can be refused is refused before the answer begins; one that breaks off later ends without its last line. */
+async function backup(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {
+  const parts = target.backupParts({ timeout: exchange.timeout(timeoutMs), signal: exchange.signal });
+  const { value: head } = await parts.next();
+  async function* all(): AsyncGenerator<Uint8Array> {
+    yield head as Uint8Array;
+    yield* parts;
+  }
+  await pipeline(all, exchange.stream(BINARY)).catch(() => {});
+}
+
+async function changeMembers(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {
+  if (target.changeMembers === undefined)
+    throw new SynodError('ERR_SYNOD_CONFIG', 'A cluster in one process keeps its replicas: move it to several nodes.');
+  const standbys = (exchange.parameters.get('standbys') ?? '').split(',').filter(Boolean).map(Number);
+  const epoch = exchange.parameters.has('epoch') ? exchange.integer('epoch', 1, Number.MAX_SAFE_INTEGER) : undefined;
+  await target.changeMembers(exchange.text('members'), { standbys, epoch, timeout: exchange.timeout(timeoutMs) });
+  exchange.json(200, { done: true });
+}
+
+/** Shards that answer reads and take no commands. */
+export function fullShards(status: TargetStatus): number[] {
+  return status.shards.filter(({ refusal }) => refusal !== undefined).map(({ shard }) => shard);
+}
+
+/** Shards that answer nobody at the moment: without a known leader, or stopped here. */
+export function unreadyShards(status: TargetStatus): number[] {
+  const first = status.id === undefined ? 0 : 1;
+  return status.shards.filter(({ leader, error }) => leader < first || error !== undefined).map(({ shard }) => shard);
+}

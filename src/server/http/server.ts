@@ -1,0 +1,282 @@
+/**
+ * The HTTP endpoint of a node or cluster: for the command line, probes and metrics. Bounded in connections, requests, headers,
+ * bodies and time; loopback, mutual TLS, or a loud option.
+ *
+ *   HTTP ─▶ limits ─▶ host? ─▶ route ─▶ access? ─▶ endpoint-routes ─▶ ClientTarget (a Cluster or a Node)
+ */
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { createServer as createTlsServer, type Server as TlsServer } from 'node:https';
+import type { AddressInfo, Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import type { SecureContextOptions } from 'node:tls';
+import { SynodError } from '../../base/errors.ts';
+import { type Address, formatAddress, isLoopback } from '../../config/index.ts';
+import { renderMetrics, type Sample } from '../metrics/prometheus.ts';
+import type { Access } from './auth.ts';
+import type { ClientTarget, RouteContext } from './context.ts';
+import { HttpError, HttpExchange } from './exchange.ts';
+import { KV_PATH } from './kv-routes.ts';
+import { Refusal, Refusals } from './rejections.ts';
+import { ROUTES, type Routes, routeOf } from './routes.ts';
+import { HttpSessions } from './sessions.ts';
+
+export interface ClientEndpointOptions {
+  target: ClientTarget;
+  listen: Address;
+  payloadBytesMax: number;
+  /** Default deadline of a request. */
+  timeoutMs: number;
+  /** Certificates, wanted beyond loopback unless `insecure`: clients are let in when `ca` signed theirs. */
+  tls?: SecureContextOptions | undefined;
+  insecure?: boolean | undefined;
+  /** Who may do what; who gets in may do everything where nothing is said. */
+  access?: Access | undefined;
+  /** Gets a line for whoever is refused. */
+  warn?: (text: string) => void;
+  keyOfCommand?: RouteContext['keyOfCommand'];
+  /** Prometheus text beside the target's; the endpoint's own where nothing is said. */
+  ownMetrics?: (() => string) | undefined;
+  /** What it answers; the paths for clients where nothing is said. */
+  routes?: Routes;
+  /** Name of the setting that says where it listens, for messages. */
+  setting?: string;
+}
+
+const CONNECTIONS_MAX = 256;
+const HEADER_BYTES_MAX = 8192;
+const HEADERS_MS_MAX = 5000;
+/** To send a whole request; and for an answer to be taken. */
+const REQUEST_MS_MAX = 30_000;
+const KEEP_ALIVE_MS = 5000;
+const CHECK_MS = 1000;
+/** How long a connection that was refused may take to close. */
+const LINGER_MS = 1000;
+/** How long `close` lets requests in flight finish, unless told otherwise. */
+const CLOSE_MS = 2000;
+const IDLE_LOOK_MS = 10;
+
+const SERVER_OPTIONS = {
+  maxHeaderSize: HEADER_BYTES_MAX,
+  headersTimeout: HEADERS_MS_MAX,
+  requestTimeout: REQUEST_MS_MAX,
+  keepAliveTimeout: KEEP_ALIVE_MS,
+  connectionsCheckingInterval: CHECK_MS,
+} as const;
+
+export class ClientEndpoint {
+  readonly #server: Server | TlsServer;
+  readonly #options: ClientEndpointOptions;
+  readonly #context: RouteContext;
+  readonly #routes: Routes;
+  /** By `path status`; paths are those of the table, so there are few. */
+  readonly #requests = new Map<string, number>();
+  readonly #refusals: Refusals;
+  /** The last answer on each connection. */
+  readonly #answers = new WeakMap<Duplex, ServerResponse>();
+  #access: Access | undefined;
+  #refusedConnections = 0;
+  #malformed = 0;
+
+  /** Rejects with ERR_SYNOD_CONFIG where it may not or cannot listen. */
+  static async open(options: ClientEndpointOptions): Promise<ClientEndpoint> {
+    const { listen, tls, insecure, setting = 'client.listen' } = options;
+    if (tls === undefined && insecure !== true && !isLoopback(listen.host)) {
+      throw new SynodError(
+        'ERR_SYNOD_CONFIG',
+        `${setting}: ${formatAddress(listen)} is reached from other machines: give tls, or client.insecure to let anybody in.`,
+      );
+    }
+    const endpoint = new ClientEndpoint(options);
+    await endpoint.#listen();
+    return endpoint;
+  }
+
+  private constructor(options: ClientEndpointOptions) {
+    this.#options = options;
+    this.#routes = options.routes ?? ROUTES;
+    this.#refusals = new Refusals(options.warn ?? (() => {}));
+    this.#access = options.access;
+    // Who has a token needs no certificate; who shows one that the authority did not sign is nobody.
+    this.#server = makeServer(options.tls, options.access === undefined);
+    this.#server.maxConnections = CONNECTIONS_MAX;
+    this.#server.on('request', (request: IncomingMessage, response: ServerResponse) => this.#serve(request, response));
+    this.#server.on('drop', () => {
+      this.#refusedConnections += 1;
+    });
+    this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, { remoteAddress }: Socket) =>
+      this.#refusals.add('handshake', remoteAddress, 'a connection', error.code ?? error.message),
+    );
+    this.#server.on('clientError', (error: NodeJS.ErrnoException, socket: Duplex) => this.#refuse(error, socket));
+    const { target, payloadBytesMax, timeoutMs, keyOfCommand } = options;
+    this.#context = {
+      target,
+      sessions: new HttpSessions(
+        (place) => target.session?.(place) ?? Promise.reject(new HttpError(404, 'there are no sessions here')),
+      ),
+      payloadBytesMax,
+      timeoutMs,
+      keyOfCommand,
+      ownMetrics: options.ownMetrics ?? (() => this.metrics()),
+    };
+  }
+
+  /** What the endpoint counts, as Prometheus text. */
+  metrics(): string {
+    return renderMetrics(this.#samples());
+  }
+
+  /** Where it listens; the port is the operating system's where 0 was asked for. */
+  get address(): Address {
+    const { address, port } = this.#server.address() as AddressInfo;
+    return { host: address, port };
+  }
+
+  get url(): string {
+    return `${this.#options.tls === undefined ? 'http' : 'https'}://${formatAddress(this.address)}`;
+  }
+
+  /** New connections are judged by these certificates; the others go on. */
+  renewTls(tls: SecureContextOptions): void {
+    (this.#server as TlsServer).setSecureContext(tls);
+  }
+
+  /** Requests are judged by this from now on. */
+  renewAccess(access: Access): void {
+    this.#access = access;
+  }
+
+  /** Takes no more requests and lets those in flight finish for a bounded time. Idempotent. */
+  async close(withinMs = CLOSE_MS): Promise<void> {
+    if (!this.#server.listening) return;
+    const closed = new Promise<void>((resolve) => {
+      this.#server.close(() => resolve());
+    });
+    // A connection whose last answer ends later would wait for another request.
+    const idle = setInterval(() => this.#server.closeIdleConnections(), IDLE_LOOK_MS);
+    const timer = setTimeout(() => this.#server.closeAllConnections(), withinMs);
+    await closed;
+    this.#context.sessions.close();
+    clearInterval(idle);
+    clearTimeout(timer);
+  }
+
+  #listen(): Promise<void> {
+    const { listen, setting = 'client.listen' } = this.#options;
+    const { host, port } = listen;
+    return new Promise((resolve, reject) => {
+      const fail = (cause: Error): void => {
+        const message = `${setting}: ${formatAddress(listen)} cannot be taken (${(cause as NodeJS.ErrnoException).code}): choose another.`;
+        reject(new SynodError('ERR_SYNOD_LISTEN', message, { cause }));
+      };
+      this.#server.once('error', fail);
+      this.#server.listen({ host, port }, () => {
+        this.#server.off('error', fail);
+        this.#server.on('error', () => {});
+        resolve();
+      });
+    });
+  }
+
+  #serve(request: IncomingMessage, response: ServerResponse): void {
+    // A client that stops sending is ended by requestTimeout; one that stops reading by this.
+    const { socket } = request;
+    this.#answers.set(socket, response);
+    socket.setTimeout(0);
+    response.once('prefinish', () => socket.setTimeout(REQUEST_MS_MAX));
+    const exchange = new HttpExchange(request, response);
+    const path = this.#nameOf(exchange.path);
+    response.once('close', () => this.#count(`${path} ${response.headersSent ? response.statusCode : 'gone'}`));
+    void this.#answer(exchange, path);
+  }
+
+  async #answer(exchange: HttpExchange, path: string): Promise<void> {
+    const { request } = exchange;
+    try {
+      this.#checkHost(exchange.authority);
+      const { run, role } = routeOf(exchange, this.#routes);
+      this.#access?.admit(request, role);
+      await run(exchange, this.#context);
+    } catch (error) {
+      if (error instanceof Refusal)
+        this.#refusals.add(error.reason, request.socket.remoteAddress, `${request.method} ${path}`, error.message);
+      exchange.fail(error);
+    }
+  }
+
+  /** The path without what the client put into it. */
+  #nameOf(path: string): string {
+    if (this.#routes.has(path)) return path;
+    return this.#routes === ROUTES && path.startsWith(KV_PATH) ? KV_PATH : 'other';
+  }
+
+  /** A web page whose name was made to mean a loopback address still sends its own name. */
+  #checkHost(authority: string): void {
+    if (this.#options.tls !== undefined || !isLoopback(this.#options.listen.host)) return;
+    const host = authority
+      .toLowerCase()
+      .replace(/:\d*$/, '')
+      .replace(/^\[(.*)\]$/, '$1');
+    if (!isLoopback(host)) throw new Refusal(403, 'host', 'this endpoint answers to loopback names only');
+  }
+
+  #count(key: string): void {
+    this.#requests.set(key, (this.#requests.get(key) ?? 0) + 1);
+  }
+
+  /** What is no HTTP, too long, or too slow. */
+  #refuse(error: NodeJS.ErrnoException, socket: Duplex): void {
+    this.#malformed += 1;
+    const status = REFUSALS[error.code ?? ''] ?? '400 Bad Request';
+    if (!(socket as Socket).writable) {
+      socket.destroy();
+      return;
+    }
+    // What is wrong may be the rest of a request that has its answer.
+    const answer = this.#answers.get(socket);
+    const isAnswered = answer?.headersSent === true && answer.getHeader('connection') === 'close';
+    socket.end(isAnswered ? '' : `HTTP/1.1 ${status}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n`);
+    // Who says nothing may not close either, and would keep its place for ever.
+    const timer = setTimeout(() => socket.destroy(), LINGER_MS);
+    socket.once('close', () => clearTimeout(timer));
+    socket.resume();
+  }
+
+  #samples(): Sample[] {
+    const requests = [...this.#requests].map(([key, value]) => {
+      const [path, status] = key.split(' ') as [string, string];
+      return { name: 'synod_endpoint_requests_total', labels: { path, status }, value };
+    });
+    const plain = (name: string, value: number): Sample => ({ name, labels: {}, value });
+    return [
+      ...requests,
+      ...this.#refusals.samples(),
+      plain('synod_endpoint_refused_connections_total', this.#refusedConnections),
+      plain('synod_endpoint_malformed_requests_total', this.#malformed),
+      plain('process_resident_memory_bytes', process.memoryUsage.rss()),
+      plain('process_cpu_seconds_total', cpuSeconds()),
+    ];
+  }
+}
+
+const REFUSALS: Readonly<Record<string, string>> = {
+  HPE_HEADER_OVERFLOW: '431 Request Header Fields Too Large',
+  ERR_HTTP_REQUEST_TIMEOUT: '408 Request Timeout',
+};
+
+const US_PER_SECOND = 1e6;
+
+function cpuSeconds(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / US_PER_SECOND;
+}
+
+function makeServer(tls: SecureContextOptions | undefined, needsCertificate: boolean): Server | TlsServer {
+  if (tls === undefined) return createServer(SERVER_OPTIONS);
+  const mutual = {
+    requestCert: true,
+    rejectUnauthorized: needsCertificate,
+    minVersion: 'TLSv1.3',
+    handshakeTimeout: HEADERS_MS_MAX,
+  } as const;
+  return createTlsServer({ ...SERVER_OPTIONS, ...mutual, ...tls });
+}

@@ -1,0 +1,66 @@
+/**
+ * Commands that take effect once however often they are sent, for any machine. They have paths of their own: a node of an earlier version would overlook
+ * a parameter of `/propose`, and apply the command again.
+ *
+ *   POST /session?key=  or  ?token=          ─▶ { token, lastApplied }
+ *   POST /session/propose?token=&number=     body: command ─▶ reply
+ *   POST /session/close?token=
+ */
+import { type ErrorCode, SynodError } from '../../base/errors.ts';
+import type { RouteContext } from './context.ts';
+import type { HttpExchange } from './exchange.ts';
+import { knownRouting } from './kv-routes.ts';
+
+/** A command is waited for at least so long, whatever its request does: a repeated request then finds its reply. */
+const AWAITED_MS = 60_000;
+/** Here they are answers that a client expects, not failures of the node. */
+const STATUS_OF: Partial<Record<ErrorCode, number>> = { ERR_SYNOD_REPLY_EVICTED: 409, ERR_SYNOD_SESSION_EXPIRED: 410 };
+
+export async function openSession(exchange: HttpExchange, context: RouteContext): Promise<void> {
+  const { sessions, target, timeoutMs } = context;
+  const timeout = exchange.timeout(timeoutMs);
+  const token = exchange.parameters.get('token');
+  // The shard of a key must be final.
+  knownRouting(target);
+  const opening = token === null ? sessions.begin(exchange.text('key'), timeout) : sessions.resume(token, timeout);
+  await opening.then(
+    (state) => exchange.json(200, state),
+    (error) => refuse(exchange, error),
+  );
+}
+
+export async function proposeInSession(exchange: HttpExchange, context: RouteContext): Promise<void> {
+  const { sessions, target, keyOfCommand } = context;
+  const token = exchange.text('token');
+  const number = exchange.integer('number', 1, Number.MAX_SAFE_INTEGER);
+  const timeout = exchange.timeout(context.timeoutMs);
+  const command = await exchange.body(context.payloadBytesMax);
+  const checkShard = (shard: number): void => {
+    const key = keyOfCommand?.(command);
+    if (key === undefined || target.shardOf(key) === shard) return;
+    throw new SynodError('ERR_SYNOD_KEY', "The body names a key of another shard than the session's.");
+  };
+  const timer = timeout === 0 ? undefined : setTimeout(() => exchange.fail(late()), timeout);
+  try {
+    const reply = await sessions.propose(token, { number, command, checkShard }, Math.max(timeout, AWAITED_MS));
+    exchange.answer(200, 'application/octet-stream', reply);
+  } catch (error) {
+    refuse(exchange, error);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+export async function closeSession(exchange: HttpExchange, { sessions, timeoutMs }: RouteContext): Promise<void> {
+  await sessions.end(exchange.text('token'), exchange.timeout(timeoutMs));
+  exchange.json(202, { closing: true });
+}
+
+function refuse(exchange: HttpExchange, error: unknown): void {
+  const status = STATUS_OF[(error as SynodError).code];
+  if (status === undefined) throw error;
+  exchange.fail(error, status);
+}
+
+const late = (): SynodError =>
+  new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', 'No reply in time: send the same command under the same number again.');

@@ -1,0 +1,37 @@
+/** The metrics of a handle in a registry of prom-client, for programs that have one already. The package itself is not needed here. */
+import { descriptionOf, familiesOf, type Sample, STAGE_METRICS, samplesOf } from './prometheus.ts';
+
+/** The part of prom-client's `Registry` that is used. */
+export interface MetricsRegistry {
+  registerMetric(metric: never): void;
+}
+
+/** Registers every metric of a cluster or node. Call it once the handle is open. */
+export function registerMetrics(registry: MetricsRegistry, handle: { status(): object }): void {
+  let taken: Map<string, Sample[]> | undefined;
+  // A registry asks for all its metrics in one turn: one status answers them.
+  const samples = (): Map<string, Sample[]> => {
+    if (taken !== undefined) return taken;
+    taken = familiesOf(samplesOf(handle.status()));
+    queueMicrotask(() => {
+      taken = undefined;
+    });
+    return taken;
+  };
+  for (const name of new Set([...samples().keys(), ...STAGE_METRICS])) {
+    const { type, help } = descriptionOf(name);
+    const metric = {
+      ...{ name, type, help },
+      get() {
+        const values = (samples().get(name) ?? []).map(({ suffix, labels, value }) => ({
+          labels,
+          value,
+          ...(suffix !== undefined && { metricName: name + suffix }),
+        }));
+        return { name: metric.name, type, help, values, aggregator: 'sum' };
+      },
+      reset() {},
+    };
+    registry.registerMetric(metric as never);
+  }
+}

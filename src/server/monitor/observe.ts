@@ -1,0 +1,176 @@
+/** Makes of `status()` what the monitor looks at: one row per replica of a cluster, or per node. */
+
+import { X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import type { ClusterStatus, NodeStatus, ReplicaStatus, WorkerStatus } from '../../api/status.ts';
+import type { Observation } from './monitor.ts';
+import type { LogState, Overview } from './overview.ts';
+
+export type Member = Observation['nodes'][number];
+/** What status does not have: latencies of callers, disks, what the demo counts. */
+export type Extras = Pick<Observation, 'inFlight' | 'p50' | 'p99' | 'lost'> & { free: number | null };
+
+const LOG_STATES: readonly LogState[] = ['sound', 'slow', 'full', 'failed'];
+const BASE_36 = 36;
+
+/** `unlinkedOf`: replicas that a drill cut off from this one. */
+export function observeCluster(
+  status: ClusterStatus,
+  extras: Extras,
+  unlinkedOf: (replica: number) => number[] = () => [],
+): Observation {
+  const { free, ...measured } = extras;
+  const count = status.shards[0]?.replicas.length ?? 0;
+  const nodes = Array.from({ length: count }, (_, replica) => {
+    const parts = status.shards.flatMap(({ replicas }) => replicas[replica] ?? []);
+    const ahead = status.shards.map(({ replicas }) => Math.max(0, ...replicas.map((other) => other.commitWatermark)));
+    const workers = status.workers.filter((worker) => worker.replica === replica);
+    const behind = parts.reduce(
+      (sum, part, shard) => sum + Math.max(0, (ahead[shard] ?? 0) - part.appliedWatermark),
+      0,
+    );
+    const unlinked = unlinkedOf(replica);
+    return { ...describeMember(workers, parts), name: `replica ${replica + 1}`, behind, free, unlinked };
+  });
+  const commands = status.shards.reduce(
+    (sum, { replicas }) => sum + Math.max(0, ...replicas.map((part) => part.commands)),
+    0,
+  );
+  return {
+    ...measured,
+    ...deviceOf(status.workers),
+    stages: stagesOf(status.workers.filter(({ replica }) => status.shards.some(({ leader }) => leader === replica))),
+    nodes,
+    commands,
+    leaders: lettersOf(status.shards.map(({ leader }) => leader)),
+  };
+}
+
+/** What a node told of itself: its row, and ids of the nodes that it has no link to. */
+export interface Told {
+  member: Partial<Member>;
+  unlinked: readonly number[];
+}
+
+/**
+ * A node's own part, and what the others told of theirs. `told`: by place in `ids`; undefined where nothing was heard lately. `isSeen`: others reach a node that
+ * this one does not.
+ */
+export function observeNode(
+  status: NodeStatus,
+  ids: readonly number[],
+  told: readonly (Told | undefined)[],
+  own: Partial<Member>,
+  extras: Extras,
+  isSeen: (id: number) => boolean = () => false,
+): Observation {
+  const { free, ...measured } = extras;
+  const away = unlinkedIds(status);
+  const placesOf = (nodes: readonly number[]): number[] =>
+    nodes.map((node) => ids.indexOf(node)).filter((at) => at >= 0);
+  const nodes = ids.map((id, index): Member => {
+    const name = `node ${id}`;
+    if (id === status.id)
+      return { ...describeMember(status.workers, status.shards), free, ...own, name, unlinked: placesOf(away) };
+    const { member = {}, unlinked = [] } = told[index] ?? {};
+    const isUp = !away.includes(id) || isSeen(id);
+    return { ...SILENT, ...member, name, unlinked: placesOf(unlinked), state: isUp ? (member.state ?? 'up') : 'down' };
+  });
+  const commands = status.shards.reduce((sum, part) => sum + part.commands, 0);
+  const leaders = lettersOf(status.shards.map(({ leader }) => ids.indexOf(leader)));
+  const stages = stagesOf(status.shards.some(({ leader }) => leader === status.id) ? status.workers : []);
+  return { ...measured, ...deviceOf(status.workers), stages, nodes, commands, leaders };
+}
+
+/** Ids of the nodes that this one has no link to. */
+export function unlinkedIds({ links }: Pick<NodeStatus, 'links'>): number[] {
+  return links.filter(({ state }) => state !== 'up').map(({ node }) => node);
+}
+
+/** Of a node that has told nothing lately. */
+const SILENT: Member = {
+  name: '',
+  address: '',
+  url: null,
+  state: 'up',
+  log: 'sound',
+  votes: true,
+  isHeard: false,
+  flushMs: null,
+  behind: null,
+  unlinked: [],
+  free: null,
+  logBytes: 0,
+  kept: 0,
+  restarts: 0,
+  snapshotAgeMs: null,
+  certificateEnd: null,
+};
+
+type Part = Pick<ReplicaStatus, 'role' | 'snapshot'>;
+
+export function describeMember(workers: readonly WorkerStatus[], parts: readonly Part[]): Member {
+  const sum = (figure: (worker: WorkerStatus) => number): number => workers.reduce((all, one) => all + figure(one), 0);
+  const isStarting = workers.some(({ isUp }) => !isUp) || parts.some(({ role }) => role === 'starting');
+  const ages = parts.map(({ snapshot }) => snapshot.ageMs).filter((age) => age >= 0);
+  return {
+    ...SILENT,
+    isHeard: true,
+    state: isStarting ? 'starting' : 'up',
+    log: LOG_STATES[Math.max(0, ...workers.map(({ log }) => LOG_STATES.indexOf(log)))] ?? 'sound',
+    votes: parts.every(({ role }) => role !== 'rejoining'),
+    flushMs: Math.max(0, ...workers.map(({ flushMs }) => flushMs)),
+    logBytes: sum(({ logBytes }) => logBytes),
+    kept: sum(({ logKeptBytes }) => logKeptBytes),
+    restarts: sum(({ restarts }) => restarts),
+    snapshotAgeMs: ages.length === 0 ? null : Math.max(...ages),
+  };
+}
+
+/** A worker that starts does not know its device yet. */
+function deviceOf(workers: readonly WorkerStatus[]): { device: string; durable: boolean } {
+  const known = workers.filter(({ device }) => device !== 'unknown');
+  return { device: known[0]?.device ?? 'unknown', durable: known.every(({ durable }) => durable) };
+}
+
+/** Over the workers that lead: the mean of their medians, and the worst p99. A node of an older version tells none. */
+function stagesOf(leading: readonly Partial<WorkerStatus>[]): Overview['stages'] {
+  const timed = leading.flatMap(({ stages = [] }) => (stages.length > 0 ? [stages] : []));
+  const [first] = timed;
+  if (first === undefined) return null;
+  return first.map((_, stage) => {
+    const figures = timed.flatMap((stages) => stages[stage] ?? []);
+    const sum = figures.reduce((all, { p50Ms }) => all + p50Ms, 0);
+    return [sum / figures.length, Math.max(...figures.map(({ p99Ms }) => p99Ms))];
+  });
+}
+
+function lettersOf(leaders: readonly number[]): string {
+  return leaders.map((leader) => (leader < 0 ? '-' : leader.toString(BASE_36))).join('');
+}
+
+/** What another process tells by its status alone, as `synod status` and `synod top` get it. */
+export function observeStatus(status: ClusterStatus | NodeStatus): Observation {
+  const unknown = { inFlight: 0, p50: null, p99: null, lost: null, free: null };
+  if (!('id' in status)) return observeCluster(status, unknown);
+  const ids = [status.id, ...status.links.map(({ node }) => node)].sort((left, right) => left - right);
+  const { host, port } = status.listen ?? { host: '', port: 0 };
+  return observeNode(status, ids, [], { address: `${host}:${port}` }, unknown);
+}
+
+/** What a monitor told, for another monitor that goes on from there. */
+export function observeOverview(overview: Overview): Observation {
+  const { acknowledged, nodes, ...rest } = overview;
+  return { ...rest, commands: acknowledged, nodes: nodes.map((node) => ({ ...node, logBytes: 0 })) };
+}
+
+/** When a certificate ends, in milliseconds since 1970; null where there is no file, or none that says it. Read anew each time: files are replaced in place. */
+export function certificateEndOf(path: string | undefined): number | null {
+  if (path === undefined) return null;
+  try {
+    const end = Date.parse(new X509Certificate(readFileSync(path)).validTo);
+    return Number.isNaN(end) ? null : end;
+  } catch {
+    return null;
+  }
+}

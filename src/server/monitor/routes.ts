@@ -1,0 +1,97 @@
+/**
+ * What the monitor's address answers: the dashboard, its news, and what probes and scrapers read. Nothing of it changes state, but for the
+ * orders that the demo's page gives.
+ */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { packageRoot } from '../../platform/module-url.ts';
+import { HttpError, type HttpExchange } from '../http/exchange.ts';
+import { ROUTES, type RouteEntry, type Routes } from '../http/routes.ts';
+import type { Order } from './overview.ts';
+import type { EventStreams } from './sse.ts';
+
+const READ_ONLY = ['/healthz', '/readyz', '/status', '/metrics', '/overview'];
+const ORDER_BYTES_MAX = 1000;
+
+export function monitorRoutes(streams: EventStreams, obey?: (order: Order) => void): Routes {
+  const orders = obey === undefined ? [] : [['/orders', { method: 'POST', run: ordering(obey) }] as const];
+  return new Map<string, RouteEntry>([
+    ...PAGE_PATHS.map((path) => [path, { method: 'GET', run: givePage }] as const),
+    ['/events', { method: 'GET', run: (exchange) => giveEvents(exchange, streams) }],
+    ...[...ROUTES].filter(([path]) => READ_ONLY.includes(path)),
+    ...orders,
+  ]);
+}
+
+function givePage(exchange: HttpExchange): void {
+  const file = pageFile(exchange.path);
+  if (file === undefined) throw new HttpError(404, 'no such page');
+  exchange.answer(200, file.type, file.content);
+}
+
+function giveEvents(exchange: HttpExchange, streams: EventStreams): void {
+  if (streams.isFull) throw new HttpError(503, 'too many pages are open: close some');
+  streams.add(exchange.stream('text/event-stream'));
+}
+
+function ordering(obey: (order: Order) => void): (exchange: HttpExchange) => Promise<void> {
+  return async (exchange) => {
+    const order = readOrder(new TextDecoder().decode(await exchange.body(ORDER_BYTES_MAX)));
+    if (order === undefined)
+      throw new HttpError(400, 'an order is kill { node }, transfer { shard, node }, or cut and join { node, other }');
+    obey(order);
+    exchange.json(202, order);
+  };
+}
+
+function readOrder(text: string): Order | undefined {
+  const { kind, node, shard, other } = parse(text);
+  const isPlace = (value: unknown): value is number => Number.isInteger(value) && (value as number) >= 0;
+  if (kind === 'kill' && isPlace(node)) return { kind, node };
+  if ((kind === 'cut' || kind === 'join') && isPlace(node) && isPlace(other)) return { kind, node, other };
+  return kind === 'transfer' && isPlace(node) && isPlace(shard) ? { kind, node, shard } : undefined;
+}
+
+function parse(text: string): Record<string, unknown> {
+  try {
+    const value: unknown = JSON.parse(text);
+    return typeof value === 'object' && value !== null ? (value as Record<string, unknown>) : {};
+  } catch {
+    return {};
+  }
+}
+
+/** A file of the dashboard's page, read once when the first browser asks. */
+interface PageFile {
+  type: string;
+  content: Uint8Array;
+}
+
+const SCRIPTS = ['app', 'dom', 'format', 'nodes', 'plots', 'scale', 'source', 'stages', 'state'];
+/** What needs no compiler stays among the sources. */
+const COMPILED = 'dist/src/server/dashboard/';
+const SOURCES = 'src/server/dashboard/';
+
+const PLACES: ReadonlyMap<string, { type: string; place: string }> = new Map([
+  ['/', { type: 'text/html; charset=utf-8', place: `${SOURCES}index.html` }],
+  ['/style.css', { type: 'text/css; charset=utf-8', place: `${SOURCES}style.css` }],
+  ...SCRIPTS.map((name): [string, { type: string; place: string }] => [
+    `/${name}.js`,
+    { type: 'text/javascript; charset=utf-8', place: `${COMPILED}${name}.js` },
+  ]),
+]);
+
+export const PAGE_PATHS: readonly string[] = [...PLACES.keys()];
+
+const read = new Map<string, PageFile>();
+
+export function pageFile(path: string): PageFile | undefined {
+  const file = PLACES.get(path);
+  if (file === undefined) return undefined;
+  const known = read.get(path);
+  if (known !== undefined) return known;
+  const content = readFileSync(join(packageRoot(), file.place));
+  const whole = { type: file.type, content };
+  read.set(path, whole);
+  return whole;
+}

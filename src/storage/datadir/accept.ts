@@ -1,0 +1,55 @@
+/** Takes a directory as it is: its member votes again without learning from the others what it may lack (T16). */
+import { existsSync, readdirSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { Absentees } from './excluded-members.ts';
+import { mismatch, readJson } from './files.ts';
+import { lockDirectory } from './lock.ts';
+import type { NodeFile } from './node-metadata.ts';
+import { noteAct } from './offline-directory.ts';
+import { checkArrived } from './restored-directory.ts';
+import { acceptStamp, hasStamp } from './stamp-file.ts';
+
+export interface Accepted {
+  home: string;
+  wasInDoubt: boolean;
+  /** Another member knows more: the next election needs all of them. */
+  needsAll: boolean;
+  /** When the member last wrote its stamp; 0 = not known. */
+  madeMs: number;
+}
+
+/** Of a node, or of every replica of a cluster. Throws ERR_SYNOD_DIRECTORY_MISMATCH, ERR_SYNOD_DIRECTORY_LOCKED. */
+export function acceptDirectory(path: string): Accepted[] {
+  const directory = resolve(path);
+  const homes = homesIn(directory);
+  if (homes.length === 0)
+    throw mismatch(
+      `${directory} is no directory of a node or cluster that was started by this version: check the path.`,
+    );
+  const { release } = lockDirectory(directory);
+  try {
+    checkArrived(directory);
+    return homes.map((home) => {
+      const accepted = { home, ...acceptStamp(home, (hasForgotten) => awaitPeers(home, hasForgotten)) };
+      if (accepted.wasInDoubt) noteAct(home, 'accepted', 'accepted');
+      return accepted;
+    });
+  } finally {
+    release();
+  }
+}
+
+/** The replicas of a cluster in one process have no `node.json`, and none of them is ever absent. */
+function awaitPeers(home: string, hasForgotten: boolean): void {
+  const path = join(home, 'node.json');
+  if (!existsSync(path)) return;
+  const node = readJson<NodeFile>(path);
+  new Absentees(home, node.incarnation).awaitPeers(node, hasForgotten);
+}
+
+function homesIn(directory: string): string[] {
+  if (!existsSync(directory)) return [];
+  if (hasStamp(directory)) return [directory];
+  const replicas = readdirSync(directory).filter((name) => name.startsWith('replica-'));
+  return replicas.map((name) => join(directory, name)).filter(hasStamp);
+}

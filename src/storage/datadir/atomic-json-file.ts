@@ -1,0 +1,62 @@
+/**
+ * One small JSON file that this process alone writes. At once, where somebody waits for it; or behind, so that no flush holds up the thread of an
+ * application: beside, flushed, and renamed only if nothing newer was written meanwhile.
+ */
+import { open, rm } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { DIRECTORY_FLUSH_FLAGS, renameOver } from '../../platform/os.ts';
+import { writeDurably } from './files.ts';
+
+/** Gets the descriptor of the new file. */
+type ContentOf<T> = (file: number) => T;
+
+export class OwnFile<T extends object> {
+  readonly #path: string;
+  #writes = 0;
+
+  constructor(path: string) {
+    this.#path = path;
+  }
+
+  write(content: T | ContentOf<T>): void {
+    this.#writes += 1;
+    writeDurably(dirname(this.#path), this.#path, content);
+  }
+
+  /** Resolves to true once it is durable; `onNamed` hears when it stands there. `isOurs`: the directory is still this process's. */
+  async writeBehind(contentOf: ContentOf<T>, isOurs: () => boolean, onNamed: (content: T) => void): Promise<boolean> {
+    const writes = ++this.#writes;
+    const beside = `${this.#path}.next`;
+    try {
+      const content = await writeBeside(beside, contentOf);
+      if (writes !== this.#writes || !isOurs()) return false;
+      renameOver(beside, this.#path);
+      onNamed(content);
+    } finally {
+      await rm(beside, { force: true });
+    }
+    await flushDirectory(dirname(this.#path));
+    return true;
+  }
+}
+
+async function writeBeside<T extends object>(path: string, contentOf: ContentOf<T>): Promise<T> {
+  const file = await open(path, 'w');
+  try {
+    const content = contentOf(file.fd);
+    await file.writeFile(`${JSON.stringify(content)}\n`);
+    await file.sync();
+    return content;
+  } finally {
+    await file.close();
+  }
+}
+
+async function flushDirectory(path: string): Promise<void> {
+  const directory = await open(path, DIRECTORY_FLUSH_FLAGS);
+  try {
+    await directory.sync();
+  } finally {
+    await directory.close();
+  }
+}

@@ -1,0 +1,304 @@
+/**
+ * The cluster's directory: who it belongs to, made once, checked at every start (S13), held by one process at a time.
+ *
+ *   <directory>/cluster.json                 format, cluster id, replicas, shards, logs, starts that all counted
+ *   <directory>/lock                         pid of the holder
+ *   <directory>/replica-<i>/identity.json    cluster id, node id, incarnation, boot counter, whether it forgot
+ *   <directory>/replica-<i>/stamp.json       whether this is a copy (stamp.ts)
+ *   <directory>/replica-<i>/log-<k>/         segments
+ *   <directory>/replica-<i>/snapshots/group-<g>/
+ */
+import { existsSync, readdirSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { type ClusterShape, checkIsReplica } from './convert-replica.ts';
+import {
+  hasSegments,
+  makeDirectory,
+  mintId,
+  mismatch,
+  prepareDirectory,
+  readJson,
+  syncDirectory,
+  writeDurably,
+} from './files.ts';
+import { lockDirectory } from './lock.ts';
+import type { LockName } from './lock-heartbeat.ts';
+import { forgetRestored, readRestored, shareState } from './restored-directory.ts';
+import { MemberStamp, type Origin, timeOf } from './stamp-file.ts';
+
+const FORMAT = 1;
+/** A leader must be elected without the replica that forgot. */
+const REPLICAS_TO_REJOIN = 3;
+
+/** The settings that a directory is made with. */
+export interface StoredConfig {
+  directory: string;
+  replicas: number;
+  shards: number;
+  /** Workers per replica = logs of a replica. */
+  workers: number;
+  /** What to do with a replica whose directory is missing or an old copy: refuse it, or let it come back without votes. */
+  lostReplicas: 'refuse' | 'rejoin';
+}
+
+interface ClusterFile {
+  format: number;
+  clusterId: number;
+  replicas: number;
+  shards: number;
+  logs: number;
+  /** Keys are routed by their part within `{…}`; absent where the directory was made before that, and then always the whole key decides. */
+  routesByTag?: boolean;
+  /** Starts that every replica has counted: one that counted less is an old copy. */
+  settledBoots: number;
+}
+
+interface IdentityFile {
+  clusterId: number;
+  nodeId: number;
+  incarnation: number;
+  boots: number;
+  /** The directory was lost or rolled back, and the replica's logs do not say so yet (S12). */
+  isForgotten: boolean;
+  /** For whom the home is moved to another machine. */
+  shape?: ClusterShape;
+}
+
+export interface OpenedDirectory {
+  clusterId: number;
+  /** Logs of every replica, fixed when the directory was made. */
+  logs: number;
+  /** The part of a key within `{…}` decides on its shard. */
+  routesByTag: boolean;
+  logDirectory(replica: number, log: number): string;
+  /** Empty where the logs are volatile. */
+  snapshotDirectory(replica: number): string;
+  /** The replica's logs must say that they forgot, before anything is voted. */
+  isForgotten(replica: number): boolean;
+  /** The replica's directory may be an old copy (I24): its groups take part accordingly. */
+  isInDoubt(replica: number): boolean;
+  /** Where a log must end at least (T18); 0 = not known. */
+  endOf(replica: number, log: number): number;
+  /** Every group of the replica holds what the others know. */
+  trust(replica: number): void;
+  /** What the user should know of this start. */
+  warnings: readonly string[];
+  /** All logs are open: this start counts, and what was forgotten is written where it must be. `short`: replicas with a log that ends too early. */
+  settle(short?: readonly number[]): void;
+  /** Whoever writes to the directory looks at it again; undefined where nobody can take it over. */
+  lock: LockName | undefined;
+  /** `ends`: by replica and log, where it ended in order. */
+  release(ends?: readonly (readonly number[])[]): void;
+}
+
+/** Takes the directory for this process; makes it at the first start. */
+export function openDirectory(asked: StoredConfig): OpenedDirectory {
+  // The process may change its working directory later, and workers begin anew.
+  const config = { ...asked, directory: resolve(asked.directory) };
+  prepareDirectory(config.directory);
+  const held = lockDirectory(config.directory);
+  try {
+    const cluster = readOrMakeCluster(config);
+    const boots = cluster.settledBoots + 1;
+    const losses = findLosses(config, cluster);
+    const identities = Array.from({ length: cluster.replicas }, (_, replica) =>
+      boot(config.directory, cluster, replica, boots, losses.get(replica) === 'lost'),
+    );
+    const stamps = identities.map(
+      (_, replica) => new MemberStamp(homeOf(config.directory, replica), boots, originOf(cluster, losses.get(replica))),
+    );
+    const warnings = copyWarnings(stamps);
+    return {
+      clusterId: cluster.clusterId,
+      logs: cluster.logs,
+      routesByTag: cluster.routesByTag === true,
+      logDirectory: (replica, log) => join(config.directory, `replica-${replica}`, `log-${log}`),
+      snapshotDirectory: (replica) => join(config.directory, `replica-${replica}`, 'snapshots'),
+      isForgotten: (replica) => identities[replica]?.isForgotten === true,
+      isInDoubt: (replica) => stamps[replica]?.isInDoubt === true,
+      endOf: (replica, log) => (losses.get(replica) === 'lost' ? 0 : (stamps[replica]?.endOf(log) ?? 0)),
+      trust: (replica) => stamps[replica]?.settle(),
+      warnings,
+      settle: (short = []) => {
+        for (const [replica, stamp] of stamps.entries()) stamp.checked(short.includes(replica));
+        for (const replica of new Set(short))
+          warnings.push(
+            `The logs of replica ${replica} are older than its directory. It learns from the others what it lacks before it counts.`,
+          );
+        settle(config.directory, { ...cluster, settledBoots: boots }, identities);
+      },
+      lock: held.name,
+      release: (ends = []) => {
+        if (held.isOurs()) for (const [replica, stamp] of stamps.entries()) stamp.close(ends[replica]);
+        held.release();
+      },
+    };
+  } catch (error) {
+    held.release();
+    throw error;
+  }
+}
+
+function homeOf(directory: string, replica: number): string {
+  return join(directory, `replica-${replica}`);
+}
+
+/** A replica that lost its directory has forgotten, which its logs will say: that needs no doubt beside it. An old copy is doubtful also where nobody notices copies. */
+function originOf(cluster: ClusterFile, loss: Loss | undefined): Origin {
+  if (loss === 'old') return 'empty';
+  return loss === 'lost' || cluster.settledBoots === 0 ? 'new' : 'known';
+}
+
+/** Replicas that are copies come back by themselves; what the user should know is what may be gone. */
+function copyWarnings(stamps: readonly MemberStamp[]): string[] {
+  const copies = stamps.flatMap(({ copy }, replica) => (copy === undefined ? [] : [{ replica, copy }]));
+  if (copies.length < stamps.length) {
+    return copies.map(
+      ({ replica, copy }) =>
+        `The directory of replica ${replica} is a copy of ${timeOf(copy)}. It learns from the others what it lacks before it counts.`,
+    );
+  }
+  if (copies.every(({ copy }) => copy.isWhole)) return [];
+  const oldest = Math.min(...copies.map(({ copy }) => copy.madeMs));
+  return [
+    `All replicas are copies, made while they worked. Commands acknowledged after ${timeOf({ madeMs: oldest })} may be gone.`,
+  ];
+}
+
+function readOrMakeCluster(config: StoredConfig): ClusterFile {
+  const path = join(config.directory, 'cluster.json');
+  if (!existsSync(path)) return makeCluster(config, path);
+  const cluster = readJson<ClusterFile>(path);
+  if (cluster.format !== FORMAT)
+    throw mismatch(`${path} has format ${cluster.format}, this version reads ${FORMAT}: use the version that made it.`);
+  if (cluster.shards !== config.shards) {
+    throw mismatch(
+      `${config.directory} was made with ${cluster.shards} shards, not ${config.shards}: open it with shards ${cluster.shards}, or use another directory.`,
+    );
+  }
+  if (cluster.replicas !== config.replicas) {
+    throw mismatch(
+      `${config.directory} was made with ${cluster.replicas} replicas, not ${config.replicas}: open it with replicas ${cluster.replicas}.`,
+    );
+  }
+  return cluster;
+}
+
+/** First start: replicas and their logs first, cluster.json last, so that a crash in between is a first start again. */
+function makeCluster(config: StoredConfig, path: string): ClusterFile {
+  const restored = readRestored(config.directory, config.shards);
+  const cluster = {
+    format: FORMAT,
+    clusterId: restored?.clusterId ?? mintId(),
+    replicas: config.replicas,
+    shards: config.shards,
+    logs: config.workers,
+    routesByTag: restored?.routesByTag ?? true,
+    settledBoots: 0,
+  };
+  for (let replica = 0; replica < cluster.replicas; replica++) {
+    makeReplica(config.directory, cluster, replica);
+    if (restored !== undefined) shareState(config.directory, homeOf(config.directory, replica));
+  }
+  writeDurably(config.directory, path, cluster);
+  forgetRestored(config.directory, false);
+  return cluster;
+}
+
+function makeReplica(directory: string, cluster: ClusterFile, replica: number): void {
+  const home = join(directory, `replica-${replica}`);
+  if (wasUsed(home)) {
+    throw mismatch(
+      `${home} was used, but cluster.json is missing beside it: restore that file, or use another directory.`,
+    );
+  }
+  for (let log = 0; log < cluster.logs; log++) makeDirectory(join(home, `log-${log}`));
+  const identity: IdentityFile = {
+    clusterId: cluster.clusterId,
+    nodeId: replica + 1,
+    incarnation: mintId(),
+    boots: 0,
+    isForgotten: false,
+  };
+  writeDurably(home, join(home, 'identity.json'), identity);
+  syncDirectory(directory);
+}
+
+/** True unless the home is absent or as `makeReplica` leaves it: only such a one may be made again. */
+function wasUsed(home: string): boolean {
+  if (!existsSync(home)) return false;
+  const path = join(home, 'identity.json');
+  if (existsSync(path) && readJson<IdentityFile>(path).boots > 0) return true;
+  return readdirSync(home).some((name) => name.startsWith('log-') && hasSegments(join(home, name)));
+}
+
+/** 'old': a copy of an earlier start. What it forgot the others know, and it comes back by itself. */
+type Loss = 'lost' | 'old';
+
+/** Replicas whose homes are missing or old copies; refused unless told otherwise, and unless the others suffice to bring them back (S13). */
+function findLosses(config: StoredConfig, cluster: ClusterFile): Map<number, Loss> {
+  const reasons: string[] = [];
+  const losses = new Map<number, Loss>();
+  for (let replica = 0; replica < cluster.replicas; replica++) {
+    const home = homeOf(config.directory, replica);
+    checkIsReplica(home);
+    const lost = whyLost(home, cluster);
+    const reason = lost ?? whyOld(home, cluster);
+    if (reason === undefined) continue;
+    losses.set(replica, lost === undefined ? 'old' : 'lost');
+    reasons.push(reason);
+  }
+  if (losses.size === 0) return losses;
+  const canReturn = cluster.replicas >= REPLICAS_TO_REJOIN && losses.size === 1;
+  const isAllowed = config.lostReplicas === 'rejoin' || [...losses.values()].includes('old');
+  if (isAllowed && canReturn) return losses;
+  throw mismatch(
+    `${reasons.join('; ')}: it may have forgotten votes. Restore its directory` +
+      (canReturn ? `, or open with lostReplicas: 'rejoin' to let it learn everything from the others.` : '.'),
+  );
+}
+
+function whyLost(home: string, cluster: ClusterFile): string | undefined {
+  const path = join(home, 'identity.json');
+  if (!existsSync(path)) return `${path} is missing`;
+  for (let log = 0; log < cluster.logs; log++) {
+    const directory = join(home, `log-${log}`);
+    if (!existsSync(directory)) return `${directory} is missing`;
+    if (cluster.settledBoots > 0 && !hasSegments(directory)) return `${directory} is empty`;
+  }
+  return undefined;
+}
+
+function whyOld(home: string, cluster: ClusterFile): string | undefined {
+  const { boots } = readJson<IdentityFile>(join(home, 'identity.json'));
+  if (boots >= cluster.settledBoots) return undefined;
+  return `${home} is an old copy (start ${boots} of ${cluster.settledBoots})`;
+}
+
+/** A replica's home must be the one that was made with the cluster; counts the start. */
+function boot(directory: string, cluster: ClusterFile, replica: number, boots: number, isLost: boolean): IdentityFile {
+  const home = join(directory, `replica-${replica}`);
+  const path = join(home, 'identity.json');
+  const fresh = { clusterId: cluster.clusterId, nodeId: replica + 1, incarnation: mintId(), boots, isForgotten: true };
+  const identity = existsSync(path) ? readJson<IdentityFile>(path) : fresh;
+  if (identity.clusterId !== cluster.clusterId)
+    throw mismatch(`${home} belongs to another cluster: put back the right directory.`);
+  if (identity.nodeId !== replica + 1)
+    throw mismatch(`${home} belongs to node ${identity.nodeId}: put the replica directories back in order.`);
+  if (isLost) for (let log = 0; log < cluster.logs; log++) makeDirectory(join(home, `log-${log}`));
+  const { replicas, shards, routesByTag = false } = cluster;
+  const shape = { replicas, shards, routesByTag };
+  const booted = { ...identity, boots, isForgotten: isLost || identity.isForgotten, shape };
+  writeDurably(home, path, booted);
+  return booted;
+}
+
+function settle(directory: string, cluster: ClusterFile, identities: IdentityFile[]): void {
+  for (const [replica, identity] of identities.entries()) {
+    if (!identity.isForgotten) continue;
+    identity.isForgotten = false;
+    const home = join(directory, `replica-${replica}`);
+    writeDurably(home, join(home, 'identity.json'), identity);
+  }
+  writeDurably(directory, join(directory, 'cluster.json'), cluster);
+}

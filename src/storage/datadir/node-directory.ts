@@ -1,0 +1,290 @@
+/**
+ * The directory of one node: made by an explicit act (S13), checked at every start, held by one process at a time.
+ *
+ *   <directory>/node.json     cluster, node, incarnation, starts, members, what peers showed of themselves
+ *   <directory>/stamp.json    whether this is a copy (stamp.ts)
+ *   <directory>/absent.json, given-up.json    after `synod accept` (absentees.ts)
+ *   <directory>/lock          the holder
+ *   <directory>/log-<k>/      segments
+ *   <directory>/snapshots/group-<g>/
+ *
+ * An empty directory is a new member of a new cluster only where `bootstrap` says so. Otherwise it may have been lost: it is
+ * refused, or comes back without votes (S12). Peers refuse an incarnation or a count of starts that they know better.
+ */
+import { createHash, randomInt } from 'node:crypto';
+import { existsSync, readdirSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import type { SynodError } from '../../base/errors.ts';
+import type { MemberSet } from '../../paxos/member-set.ts';
+import { movedCluster, readReplica } from './convert-replica.ts';
+import { checkNotGivenUp } from './excluded-members.ts';
+import { hasSegments, makeDirectory, mismatch, prepareDirectory, readJson } from './files.ts';
+import { lockDirectory } from './lock.ts';
+import {
+  FIRST_START,
+  FORMAT_CHANGED,
+  type JoinedCluster,
+  keyRuleOf,
+  MEMBERS_TO_REJOIN,
+  type NodeFile,
+  NodeHome,
+  type NodeIdentity,
+  type OpenedNodeDirectory,
+  type SeenPeer,
+  SNAPSHOTS,
+  UNSEEN,
+} from './node-metadata.ts';
+import { forgetRestored, isReborn, restoredNode } from './restored-directory.ts';
+import { hasStamp, mintMark } from './stamp-file.ts';
+
+const FORMAT = 1;
+/** Random part of an incarnation: a millisecond's many. */
+const INCARNATION_RANDOM = 2 ** 11;
+
+/** The same for all nodes of a cluster, and for no other name or set of members. */
+export function clusterIdOf(cluster: string, memberIds: readonly number[]): number {
+  const moved = movedCluster(cluster);
+  if (moved !== undefined) return moved.clusterId;
+  const text = `${cluster}\0${[...memberIds].sort((a, b) => a - b).join(',')}`;
+  return Number(createHash('sha256').update(text).digest().readBigUInt64LE() >> 11n) || 1;
+}
+
+/**
+ * Incarnations of one node are ordered by the time at which its directories were made, so that peers know a replacement from a lost
+ * directory that was found again: milliseconds, then random bits. Only an operator makes directories; no vote depends on the clock.
+ */
+function mintIncarnation(): number {
+  return Date.now() * INCARNATION_RANDOM + randomInt(INCARNATION_RANDOM);
+}
+
+/**
+ * A replacement that was made while the clock was behind looks older than what it replaces, and no peer takes it. As long as none did, nobody knows
+ * its incarnation: it gets a later one.
+ */
+function presentIncarnation({ isReplacement, incarnation, peers }: NodeFile): number {
+  const wasTaken = Object.keys(peers).length > 0;
+  return isReplacement && !wasTaken ? Math.max(incarnation, mintIncarnation()) : incarnation;
+}
+
+/** Takes the directory for this process. Throws ERR_SYNOD_DIRECTORY, ERR_SYNOD_DIRECTORY_MISMATCH, ERR_SYNOD_DIRECTORY_LOCKED. */
+export function openNodeDirectory(asked: NodeIdentity): OpenedNodeDirectory {
+  // The process may change its working directory later, and workers begin anew.
+  const identity = { ...asked, directory: resolve(asked.directory) };
+  prepareDirectory(identity.directory);
+  const held = lockDirectory(identity.directory);
+  try {
+    const path = join(identity.directory, 'node.json');
+    const former = existsSync(path) ? checked(identity, path) : adopted(identity);
+    const restored = former === undefined ? restoredNode(identity) : undefined;
+    const reborn = restored && { ...restored, format: FORMAT, incarnation: mintIncarnation() };
+    const stored = former ?? reborn ?? firstStart(identity, path);
+    const { machine, addresses } = identity;
+    const said = { ...(machine !== undefined && { machine }), ...(addresses !== undefined && { addresses }) };
+    const file = { ...stored, ...said, incarnation: presentIncarnation(stored), boots: stored.boots + 1 };
+    for (let log = 0; log < file.logs; log++) makeDirectory(join(identity.directory, `log-${log}`));
+    // A first start that broke off before its stamp was written is one still.
+    const isKnown = former !== undefined && (former.isSettled || hasStamp(identity.directory));
+    const origin = isKnown ? 'known' : stored.isReplacement || stored.isJoined === true ? 'new' : 'empty';
+    const home = new NodeHome(identity, path, file, held, origin);
+    forgetRestored(identity.directory, file.nodeId === Math.min(...file.memberIds));
+    return home;
+  } catch (error) {
+    held.release();
+    throw error;
+  }
+}
+
+/** A node without a directory: it forgets at exit, so only a bootstrap may begin with votes (S4). */
+export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>): OpenedNodeDirectory {
+  const { joined } = identity;
+  if (joined !== undefined) checkJoined(identity, joined);
+  else if (!identity.bootstrap && identity.lostReplicas === 'refuse')
+    throw refusedEmpty('A node with volatile logs', identity.memberIds.length);
+  const isNew = identity.bootstrap || (joined !== undefined && joined.isBack === undefined);
+  const peers = new Map<number, SeenPeer>();
+  let members: MemberSet | undefined;
+  let isInDoubt = identity.bootstrap && joined === undefined;
+  let routesByTag = joined?.routesByTag ?? firstRouting(identity.cluster);
+  const starts = [{ start: 1, mark: mintMark(), beat: 0 }];
+  return {
+    clusterId: joined?.clusterId ?? clusterIdOf(identity.cluster, identity.memberIds),
+    logs: 0,
+    incarnation: mintIncarnation(),
+    boots: 1,
+    starts,
+    isReplacement: !isNew,
+    isForgotten: !isNew,
+    get isInDoubt() {
+      return isInDoubt;
+    },
+    isRefuted: false,
+    doubt: isInDoubt ? FIRST_START : '',
+    trust: () => {
+      isInDoubt = false;
+    },
+    get routesByTag() {
+      return routesByTag ?? undefined;
+    },
+    get keys() {
+      return keyRuleOf(identity.cluster, routesByTag);
+    },
+    decideRouting: (byTag) => {
+      routesByTag = byTag;
+    },
+    givenName: joined?.givenName,
+    memberIds: joined?.memberIds ?? identity.memberIds,
+    isJoined: joined !== undefined && joined.isBack !== 'founder',
+    place: identity.memberIds.indexOf(identity.id),
+    get members() {
+      return members;
+    },
+    former: [],
+    noteMembers: (set) => {
+      members = set;
+    },
+    logDirectory: () => '',
+    snapshotDirectory: '',
+    peer: (nodeId) => peers.get(nodeId) ?? UNSEEN,
+    notePeer: (nodeId, seen) => void peers.set(nodeId, seen),
+    hearBeat: () => {},
+    renew: async () => false,
+    refute: () => {},
+    endOf: () => 0,
+    settle: () => {},
+    lock: undefined,
+    release: () => {
+      isInDoubt = false;
+    },
+  };
+}
+
+/** The home of a replica of a cluster in one process goes on as this node's directory. */
+function adopted(identity: NodeIdentity): NodeFile | undefined {
+  const { directory, cluster, memberIds } = identity;
+  const replica = readReplica(directory, cluster, memberIds);
+  if (replica === undefined) return undefined;
+  const { clusterId, nodeId, shards, logs, boots, isForgotten, routesByTag = false } = replica;
+  const file: NodeFile = {
+    ...{ format: FORMAT, clusterId, nodeId, memberIds: [...memberIds], shards, logs, routesByTag },
+    ...{ incarnation: mintIncarnation(), boots, isSettled: boots > 0, isReplacement: false, isForgotten, peers: {} },
+  };
+  return agreed(identity, file);
+}
+
+/** No identity stands here: a new cluster by explicit act, or a member that lost what it had. */
+function firstStart(identity: NodeIdentity, path: string): NodeFile {
+  const { directory, cluster, id, memberIds, shards, workers, bootstrap, lostReplicas } = identity;
+  // A cluster of the same name and members has the same id: nothing tells its files from those of an earlier one.
+  const used = readdirSync(directory).filter(
+    (name) =>
+      (name.startsWith('log-') && hasSegments(join(directory, name))) ||
+      (name === SNAPSHOTS && readdirSync(join(directory, name)).some((group) => group.startsWith('group-'))),
+  );
+  if (used.length > 0)
+    throw mismatch(
+      `${directory} holds ${used.join(', ')}, but ${path} is missing: restore that file, or use an empty directory.`,
+    );
+  if (identity.joined !== undefined) return joining(identity, identity.joined);
+  const canRejoin = memberIds.length >= MEMBERS_TO_REJOIN;
+  if (!bootstrap && (lostReplicas === 'refuse' || !canRejoin)) throw refusedEmpty(directory, memberIds.length);
+  return {
+    format: FORMAT,
+    clusterId: clusterIdOf(cluster, memberIds),
+    nodeId: id,
+    memberIds: [...memberIds],
+    shards,
+    logs: workers,
+    incarnation: mintIncarnation(),
+    boots: 0,
+    isSettled: false,
+    isReplacement: !bootstrap,
+    isForgotten: !bootstrap,
+    peers: {},
+    routesByTag: firstRouting(cluster),
+  };
+}
+
+/** Of a moved cluster its name says it; else the members agree upon it. */
+function firstRouting(cluster: string): boolean | null {
+  return movedCluster(cluster)?.routesByTag ?? null;
+}
+
+/** Who is new has no vote before the members take it in, by the incarnation that it gets here; who is back none before they gave it back (M16). */
+function joining(identity: NodeIdentity, joined: JoinedCluster): NodeFile {
+  checkJoined(identity, joined);
+  const { id, shards, workers } = identity;
+  const { clusterId, memberIds, routesByTag = null, givenName, isBack, set } = joined;
+  const isLost = isBack !== undefined;
+  const place = isBack === 'member' ? set?.members.find((member) => member.id === id)?.place : undefined;
+  return {
+    ...{ format: FORMAT, clusterId, nodeId: id, memberIds: [...memberIds], shards, logs: workers, routesByTag },
+    ...{ incarnation: mintIncarnation(), boots: 0, isSettled: false, isReplacement: isLost, isForgotten: isLost },
+    ...{ peers: {}, isJoined: isBack !== 'founder', ...(givenName !== undefined && { cluster: givenName }) },
+    // At once: without them it would wait to be taken in as a new node, which it is not.
+    ...(place !== undefined && { format: FORMAT_CHANGED, members: set, place }),
+  };
+}
+
+function checkJoined({ id, cluster, shards }: Omit<NodeIdentity, 'directory'>, joined: JoinedCluster): void {
+  const { clusterId, memberIds, givenName } = joined;
+  if (givenName === undefined ? clusterId !== clusterIdOf(cluster, memberIds) : givenName !== cluster)
+    throw mismatch(
+      `The cluster that node ${id} is to join has another name than '${cluster}': set cluster to its name.`,
+    );
+  if (joined.shards !== shards)
+    throw mismatch(
+      `The cluster that node ${id} is to join has ${joined.shards} shards, not ${shards}: set shards to that.`,
+    );
+}
+
+function refusedEmpty(what: string, members: number): SynodError {
+  const rejoin =
+    members >= MEMBERS_TO_REJOIN ? `; lostReplicas: 'rejoin' if it was lost, to learn everything from the others` : '';
+  return mismatch(`${what} is empty: set bootstrap: true if this is the first start of a new cluster${rejoin}.`);
+}
+
+/** The identity that stands here must be the one asked for. */
+function checked(identity: NodeIdentity, path: string): NodeFile {
+  const file = readJson<NodeFile>(path);
+  if (file.format !== FORMAT && file.format !== FORMAT_CHANGED)
+    throw mismatch(`${path} has format ${file.format}, this version reads ${FORMAT}: use the version that made it.`);
+  checkNotGivenUp(identity.directory, file.incarnation);
+  return agreed(identity, file);
+}
+
+function agreed(identity: NodeIdentity, file: NodeFile): NodeFile {
+  const { directory, id, memberIds, shards, lostReplicas } = identity;
+  if (file.nodeId !== id)
+    throw mismatch(`${directory} belongs to node ${file.nodeId}, not ${id}: put the directories back in order.`);
+  // Once the members have changed the log says who they are, or those who were asked.
+  const isFirstEpoch = file.members === undefined && file.isJoined !== true && identity.joined === undefined;
+  const known = { ...identity, memberIds: isFirstEpoch ? memberIds : file.memberIds };
+  if (
+    file.cluster === undefined
+      ? file.clusterId !== clusterIdOf(identity.cluster, known.memberIds)
+      : !isReborn(file, known)
+  )
+    throw mismatch(
+      `${directory} belongs to a cluster of nodes ${file.memberIds.join(', ')} or of another name: open it with those members and that name.`,
+    );
+  if (file.shards !== shards)
+    throw mismatch(
+      `${directory} was made with ${file.shards} shards, not ${shards}: open it with shards ${file.shards}, or use another directory.`,
+    );
+  const empty = emptyLog(directory, file);
+  if (empty === undefined) return file;
+  if (lostReplicas === 'rejoin' && memberIds.length >= MEMBERS_TO_REJOIN) return { ...file, isForgotten: true };
+  throw mismatch(
+    `${empty} was used and is empty now: it may have forgotten votes. Restore it, or open with lostReplicas: 'rejoin' to learn everything from the others.`,
+  );
+}
+
+/** A log that held something once, and holds nothing now. */
+function emptyLog(directory: string, file: NodeFile): string | undefined {
+  if (!file.isSettled || file.isForgotten) return undefined;
+  for (let log = 0; log < file.logs; log++) {
+    const path = join(directory, `log-${log}`);
+    if (!existsSync(path) || !hasSegments(path)) return path;
+  }
+  return undefined;
+}

@@ -1,0 +1,118 @@
+/**
+ * A directory that a backup was restored into, or that is left of a lost cluster, before its first start: the state of every shard at one slot, and no log.
+ * It fits any node of any set of members, and a cluster in one process.
+ *
+ *   restored.json │ snapshots/ ─┬─ openNode ─▶ node.json: the member with the lowest id brings the state, the others get it from there
+ *                               └─ openCluster ─▶ cluster.json, replica-<i>/snapshots: every replica has it
+ *
+ * `restored.json` becomes `origin.json` then, for whoever asks later where the state came from.
+ */
+import { createHash } from 'node:crypto';
+import { copyFileSync, existsSync, linkSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { makeDirectory, mismatch, readJson, syncDirectory, syncFile, writeDurably } from './files.ts';
+import type { NodeFile, NodeIdentity } from './node-metadata.ts';
+
+const FILE = 'restored.json';
+const ORIGIN = 'origin.json';
+const SNAPSHOTS = 'snapshots';
+const FORMAT = 1;
+
+export interface RestoredHome {
+  clusterId: number;
+  shards: number;
+  routesByTag: boolean;
+  /** Where the state came from, for people. */
+  origin: object;
+}
+
+/** Id of the cluster that begins with a backup: the same wherever that is restored, and none that a name gives. */
+export function rebornId(backup: number): number {
+  const digest = createHash('sha256').update(`synod backup ${backup}`).digest();
+  return Number(digest.readBigUInt64LE() >> 11n) || 1;
+}
+
+export function writeRestored(directory: string, home: RestoredHome): void {
+  writeDurably(directory, join(directory, FILE), { format: FORMAT, ...home });
+}
+
+export function isRestored(directory: string): boolean {
+  return existsSync(join(directory, FILE));
+}
+
+/** Undefined where the directory is none, or has started already. Throws ERR_SYNOD_DIRECTORY_MISMATCH for another number of shards. */
+export function readRestored(directory: string, shards: number): RestoredHome | undefined {
+  if (!isRestored(directory)) return undefined;
+  const path = join(directory, FILE);
+  const home = readJson<RestoredHome & { format: number }>(path);
+  if (home.format !== FORMAT)
+    throw mismatch(`${path} has format ${home.format}, this version reads ${FORMAT}: use the version that made it.`);
+  if (home.shards === shards) return home;
+  throw mismatch(
+    `${directory} was restored with ${home.shards} shards, not ${shards}: open it with shards ${home.shards}.`,
+  );
+}
+
+/** What the first start makes of a restored directory: that of this node, in a cluster of its own. */
+export function restoredNode(identity: NodeIdentity): Omit<NodeFile, 'format' | 'incarnation'> | undefined {
+  const { directory, cluster, id, memberIds, shards, workers } = identity;
+  const home = readRestored(directory, shards);
+  if (home === undefined) return undefined;
+  const { clusterId, routesByTag } = home;
+  return {
+    ...{ clusterId, cluster, nodeId: id, memberIds: [...memberIds], shards, logs: workers, routesByTag },
+    ...{ boots: 0, isSettled: false, isReplacement: false, isForgotten: false, peers: {} },
+  };
+}
+
+/** Its id does not follow from name and members, so both are compared. */
+export function isReborn(file: Pick<NodeFile, 'cluster' | 'memberIds'>, asked: NodeIdentity): boolean {
+  const isSame =
+    asked.memberIds.length === file.memberIds.length && file.memberIds.every((id) => asked.memberIds.includes(id));
+  return isSame && file.cluster === asked.cluster;
+}
+
+/** Gives the state to the replica in `home` as well: nothing changes a snapshot, so one file does for all. */
+export function shareState(directory: string, home: string): void {
+  const from = join(directory, SNAPSHOTS);
+  for (const group of existsSync(from) ? readdirSync(from) : []) {
+    const target = join(home, SNAPSHOTS, group);
+    makeDirectory(target);
+    for (const name of readdirSync(join(from, group))) linkOrCopy(join(from, group, name), join(target, name));
+    syncDirectory(target);
+  }
+}
+
+/** What an attempt before left half made is made anew. */
+function linkOrCopy(from: string, to: string): void {
+  rmSync(to, { force: true });
+  try {
+    linkSync(from, to);
+  } catch {
+    // A file system without links.
+    copyFileSync(from, to);
+    syncFile(to);
+  }
+}
+
+/**
+ * The directory has an identity of its own now. Two restored states are never quite the same, since revisions rise with the time: so only one member of a
+ * cluster `keepsState`.
+ */
+export function forgetRestored(directory: string, keepsState: boolean): void {
+  if (!isRestored(directory)) return;
+  if (!keepsState) rmSync(join(directory, SNAPSHOTS), { recursive: true, force: true });
+  renameSync(join(directory, FILE), join(directory, ORIGIN));
+}
+
+/** Throws ERR_SYNOD_DIRECTORY_MISMATCH for a node that still waits for the restored state: a majority of such nodes would begin with an empty one. */
+export function checkArrived(directory: string): void {
+  const path = join(directory, 'node.json');
+  if (!existsSync(join(directory, ORIGIN)) || !existsSync(path)) return;
+  const { shards, memberIds } = readJson<NodeFile>(path);
+  const folders = Array.from({ length: shards }, (_, group) => join(directory, SNAPSHOTS, `group-${group}`));
+  if (folders.every((one) => existsSync(one) && readdirSync(one).some((name) => name.endsWith('.snap')))) return;
+  throw mismatch(
+    `${directory} has not got the restored state yet, which node ${Math.min(...memberIds)} brings: let both run together first. Where that node is gone, restore the backup into new directories, and start them without it in --members. Nothing was changed.`,
+  );
+}

@@ -1,0 +1,208 @@
+/**
+ * Snapshots of one group whose log is volatile, in memory that the coordinator owns: a replacement worker finds them as it finds the log (S4), and
+ * the log may give up what is in them.
+ *
+ *   place     one published, one that is written, one that is received; each grows as far as it must
+ *   control   per place: | SIZE | published AT, ms | WATERMARK + 1, 0 = nothing is published here |      the last word makes it count
+ */
+import { assert } from '../../base/assert.ts';
+import { SynodError } from '../../base/errors.ts';
+import { VOLATILE_INTERVAL_BYTES } from '../../base/limits.ts';
+import type { GroupId, Slot } from '../../base/types.ts';
+import { IMAGE_NUMBERS, type ImageMemory } from '../../platform/memory/volatile-memory.ts';
+import { type Crc, SnapshotVerifier } from './format.ts';
+import {
+  type OpenSnapshot,
+  SNAPSHOT_FAILED,
+  SNAPSHOT_PUBLISHED,
+  SNAPSHOT_WRITING,
+  type SnapshotMedium,
+  type SnapshotTarget,
+} from './store.ts';
+
+const SIZE = 0;
+const AT = 1;
+const WATERMARK = 2;
+/** Memory is taken in such steps: a few system calls per image. */
+const GROW_BYTES = 1 << 22;
+
+/**
+ * Log bytes after which a group takes the next image: as many as two images, so that copying never costs more than a part of writing; `everyBytes` (0 =
+ * never) and an eighth of the log at most.
+ */
+export function volatileInterval(everyBytes: number, logBytes: number, imageBytes: number): number {
+  return Math.min(everyBytes, logBytes / 8, Math.max(VOLATILE_INTERVAL_BYTES, 2 * imageBytes));
+}
+
+interface Place {
+  readonly memory: SharedArrayBuffer;
+  /** Follows the memory as it grows. */
+  readonly bytes: Uint8Array;
+  /** Readers, and the one who writes. */
+  users: number;
+}
+
+export class SharedImages implements SnapshotMedium {
+  readonly #control: Float64Array;
+  readonly #places: readonly Place[];
+  readonly #clusterId: number;
+  readonly #group: GroupId;
+  readonly #crc: Crc;
+
+  constructor({ control, places }: ImageMemory, clusterId: number, group: GroupId, crc: Crc) {
+    this.#control = new Float64Array(control);
+    this.#places = places.map((memory) => ({ memory, bytes: new Uint8Array(memory), users: 0 }));
+    this.#clusterId = clusterId;
+    this.#group = group;
+    this.#crc = crc;
+  }
+
+  list(): Slot[] {
+    return this.#places
+      .map((_, place) => this.#number(place, WATERMARK) - 1)
+      .filter((watermark) => watermark >= 0)
+      .sort((a, b) => a - b);
+  }
+
+  open(watermark: Slot): OpenSnapshot {
+    const place = this.#find(watermark);
+    const { bytes } = this.#enter(place);
+    let isOpen = true;
+    return {
+      size: this.#number(place, SIZE),
+      read: (offset, target, size) => target.set(bytes.subarray(offset, offset + size)),
+      close: () => {
+        if (isOpen) this.#leave(place);
+        isOpen = false;
+      },
+    };
+  }
+
+  create(watermark: Slot): SnapshotTarget {
+    const place = this.#places.findIndex(({ users }, at) => users === 0 && this.#number(at, WATERMARK) === 0);
+    if (place < 0) throw new SynodError('ERR_SYNOD_FULL', 'every place for an image is in use: it is tried again');
+    const name = { clusterId: this.#clusterId, group: this.#group, watermark };
+    return new SharedTarget(name, this.#enter(place), this.#crc, (size) => {
+      this.#leave(place);
+      if (size === 0) return;
+      const at = place * IMAGE_NUMBERS;
+      this.#control[at + SIZE] = size;
+      this.#control[at + AT] = Date.now();
+      this.#control[at + WATERMARK] = watermark + 1;
+    });
+  }
+
+  /** Whoever reads it reads on. */
+  remove(watermark: Slot): void {
+    this.#control[this.#find(watermark) * IMAGE_NUMBERS + WATERMARK] = 0;
+  }
+
+  setAside(watermark: Slot): void {
+    this.remove(watermark);
+  }
+
+  /** What was verified when it was published stands in the memory of this process: if that rots, so does all else. */
+  verify(watermark: Slot): () => number {
+    const state = this.list().includes(watermark) ? SNAPSHOT_PUBLISHED : SNAPSHOT_FAILED;
+    return () => state;
+  }
+
+  bytes(): number {
+    return this.#places.reduce((sum, { memory }) => sum + memory.byteLength, 0);
+  }
+
+  publishedAt(watermark: Slot): number {
+    return this.list().includes(watermark) ? this.#number(this.#find(watermark), AT) : 0;
+  }
+
+  #number(place: number, index: number): number {
+    return this.#control[place * IMAGE_NUMBERS + index];
+  }
+
+  #find(watermark: Slot): number {
+    const place = this.#places.findIndex((_, at) => this.#number(at, WATERMARK) === watermark + 1);
+    assert(place >= 0, 'only a published image is asked for');
+    return place;
+  }
+
+  #enter(place: number): Place {
+    const entered = this.#places[place] as Place;
+    entered.users += 1;
+    return entered;
+  }
+
+  #leave(place: number): void {
+    (this.#places[place] as Place).users -= 1;
+  }
+}
+
+/** Verified while it grows: what came from a peer is not trusted before. */
+class SharedTarget implements SnapshotTarget {
+  readonly watermark: Slot;
+  readonly mayAppend = true;
+  size = 0;
+  failure = '';
+  readonly #place: Place;
+  readonly #verifier: SnapshotVerifier;
+  readonly #end: (size: number) => void;
+  #state = SNAPSHOT_WRITING;
+
+  /** `end` is told once, of the size that is published, or 0. */
+  constructor(
+    name: { clusterId: number; group: GroupId; watermark: Slot },
+    place: Place,
+    crc: Crc,
+    end: (size: number) => void,
+  ) {
+    this.watermark = name.watermark;
+    this.#place = place;
+    this.#end = end;
+    const read = (offset: number, target: Uint8Array, size: number): void =>
+      target.set(place.bytes.subarray(offset, offset + size));
+    this.#verifier = new SnapshotVerifier(read, name, crc);
+  }
+
+  append(bytes: Uint8Array): void {
+    assert(this.#state === SNAPSHOT_WRITING, 'an image that is not published yet grows');
+    const { memory } = this.#place;
+    const size = this.size + bytes.length;
+    if (size > memory.maxByteLength)
+      throw new SynodError(
+        'ERR_SYNOD_FULL',
+        `the image is larger than ${memory.maxByteLength} bytes, which memory has room for: use more shards, or a directory`,
+      );
+    if (size > memory.byteLength) memory.grow(Math.min(memory.maxByteLength, size + GROW_BYTES));
+    this.#place.bytes.set(bytes, this.size);
+    this.size = size;
+    this.#check(() => this.#verifier.advance(size));
+  }
+
+  publish(): void {
+    if (this.#state !== SNAPSHOT_WRITING) return;
+    this.#check(() => this.#verifier.finish(this.size));
+    if (this.#state === SNAPSHOT_WRITING) this.#settle(SNAPSHOT_PUBLISHED);
+  }
+
+  state(): number {
+    return this.#state;
+  }
+
+  abandon(): void {
+    if (this.#state === SNAPSHOT_WRITING) this.#settle(SNAPSHOT_FAILED);
+  }
+
+  #check(step: () => void): void {
+    try {
+      step();
+    } catch (error) {
+      this.failure = error instanceof Error ? error.message : String(error);
+      this.#settle(SNAPSHOT_FAILED);
+    }
+  }
+
+  #settle(state: number): void {
+    this.#state = state;
+    this.#verifier.close();
+    this.#end(state === SNAPSHOT_PUBLISHED ? this.size : 0);
+  }
+}

@@ -1,0 +1,97 @@
+/**
+ * Where the images of a shard stand, for whoever reads them from outside its worker: files, or memory that the worker shares.
+ */
+import { open as openFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setImmediate as turn } from 'node:timers/promises';
+import type { GroupId, Slot } from '../../base/types.ts';
+import type { ImageMemory } from '../../platform/memory/volatile-memory.ts';
+import { listSnapshots, snapshotFileName } from './file-store.ts';
+import { type Crc, SnapshotVerifier } from './format.ts';
+import { SharedImages } from './memory-store.ts';
+
+/** Handed on at once. */
+const PART_BYTES = 1 << 20;
+
+export interface OpenImage {
+  readonly slot: Slot;
+  readonly bytes: number;
+  /** All of it, once. What was given belongs to the receiver. */
+  parts(): AsyncGenerator<Uint8Array>;
+  close(): Promise<void>;
+}
+
+export interface ImageShelf {
+  /** The newest one, where its slot is at least `from`; undefined while there is none. */
+  open(from: Slot): Promise<OpenImage | undefined>;
+}
+
+/** Published snapshots are never changed; one that is removed is read to its end. */
+export function fileShelf(directory: string): ImageShelf {
+  return {
+    async open(from) {
+      const slot = listSnapshots(directory).at(-1) ?? 0;
+      if (slot === 0 || slot < from) return undefined;
+      const file = await openFile(join(directory, snapshotFileName(slot))).catch(gone);
+      if (file === undefined) return undefined;
+      const { size: bytes } = await file.stat();
+      async function* parts(): AsyncGenerator<Uint8Array> {
+        for (let at = 0; at < bytes; ) {
+          const part = new Uint8Array(Math.min(PART_BYTES, bytes - at));
+          const { bytesRead } = await (file as NonNullable<typeof file>).read(part, 0, part.length, at);
+          if (bytesRead === 0) throw new Error('a published snapshot became shorter');
+          at += bytesRead;
+          yield part.subarray(0, bytesRead);
+        }
+      }
+      return { slot, bytes, parts, close: () => file.close() };
+    },
+  };
+}
+
+/** A newer one took its place a moment ago. */
+function gone(error: unknown): undefined {
+  if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+}
+
+/** The worker may give up a place while it is read here: so an image is copied, and counts where its checksums hold. */
+export function memoryShelf(memory: ImageMemory, clusterId: number, group: GroupId, crc: Crc): ImageShelf {
+  return {
+    async open(from) {
+      const images = new SharedImages(memory, clusterId, group, crc);
+      const slot = images.list().at(-1) ?? 0;
+      if (slot === 0 || slot < from) return undefined;
+      const copy = await copyImage(images, { clusterId, group, watermark: slot }, crc).catch(() => undefined);
+      if (copy === undefined) return undefined;
+      async function* parts(): AsyncGenerator<Uint8Array> {
+        yield copy as Uint8Array;
+      }
+      return { slot, bytes: copy.length, parts, close: async () => {} };
+    },
+  };
+}
+
+async function copyImage(
+  images: SharedImages,
+  name: { clusterId: number; group: GroupId; watermark: Slot },
+  crc: Crc,
+): Promise<Uint8Array> {
+  const source = images.open(name.watermark);
+  const copy = new Uint8Array(source.size);
+  const read = (offset: number, target: Uint8Array, size: number): void =>
+    target.set(copy.subarray(offset, offset + size));
+  const verifier = new SnapshotVerifier(read, name, crc);
+  try {
+    for (let at = 0; at < copy.length; at += PART_BYTES) {
+      const size = Math.min(PART_BYTES, copy.length - at);
+      source.read(at, copy.subarray(at, at + size), size);
+      verifier.advance(at + size);
+      await turn();
+    }
+    verifier.finish(copy.length);
+    return copy;
+  } finally {
+    verifier.close();
+    source.close();
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * The memory of a volatile log: which chunk holds which segment. The table stands in the control block, which outlives the worker (S4).
+ *
+ *   control   Float64: | END | FIRST | chunk of segment n at n % chunks | … |
+ *
+ * A chunk that a retired segment gives back is the next one taken: a log that is given up as it grows stays in few chunks, and costs no fresh memory.
+ * @hot
+ */
+import { assert } from '../../base/assert.ts';
+import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
+import type { LogPosition } from '../../base/types.ts';
+import { VOLATILE_TABLE } from '../../platform/memory/volatile-memory.ts';
+
+/** Position behind the last whole record. */
+const END = 0;
+/** Base of the oldest segment that is kept. */
+const FIRST = 1;
+
+export class VolatileChunks {
+  readonly bytes: readonly Uint8Array[];
+  readonly words: readonly Int32Array[];
+  readonly #control: Float64Array;
+  readonly #free: Int32Array;
+  #freeCount = 0;
+  /** Base of the newest segment. */
+  readonly #last = new Float64Array(1);
+
+  constructor(chunks: readonly SharedArrayBuffer[], control: SharedArrayBuffer) {
+    assert(chunks.length >= 1, 'a volatile log has a chunk');
+    assert(control.byteLength >= (VOLATILE_TABLE + chunks.length) * 8, 'the control block has a place for each chunk');
+    for (const chunk of chunks) assert(chunk.byteLength >= LOG_SEGMENT_BYTES, 'a chunk must hold one segment');
+    this.bytes = chunks.map((chunk) => new Uint8Array(chunk, 0, LOG_SEGMENT_BYTES));
+    this.words = chunks.map((chunk) => new Int32Array(chunk, 0, LOG_SEGMENT_BYTES / 4));
+    this.#control = new Float64Array(control);
+    this.#free = new Int32Array(chunks.length);
+    this.#adopt();
+  }
+
+  /** What a predecessor left: segments from FIRST to the one in which END lies. What it entered beyond holds nothing yet. */
+  #adopt(): void {
+    const end = this.#control[END];
+    const used = new Set<number>();
+    this.#last[0] = end === 0 ? 0 : Math.floor((end - 1) / LOG_SEGMENT_BYTES) * LOG_SEGMENT_BYTES;
+    if (end > 0)
+      for (let base = this.#control[FIRST]; base <= this.#last[0]; base += LOG_SEGMENT_BYTES)
+        used.add(this.chunkOf(base));
+    for (let chunk = this.bytes.length - 1; chunk >= 0; chunk--) if (!used.has(chunk)) this.#give(chunk);
+    if (end === 0) this.#take(0);
+  }
+
+  get end(): LogPosition {
+    return this.#control[END];
+  }
+
+  set end(position: LogPosition) {
+    this.#control[END] = position;
+  }
+
+  get first(): LogPosition {
+    return this.#control[FIRST];
+  }
+
+  /** Base of the newest segment. */
+  get last(): LogPosition {
+    return this.#last[0];
+  }
+
+  get hasFree(): boolean {
+    return this.#freeCount > 0;
+  }
+
+  chunkOf(position: LogPosition): number {
+    return this.#control[VOLATILE_TABLE + (Math.floor(position / LOG_SEGMENT_BYTES) % this.bytes.length)];
+  }
+
+  /** Gives the next segment a chunk, which is returned. */
+  enterNext(): number {
+    this.#last[0] += LOG_SEGMENT_BYTES;
+    return this.#take(this.#last[0]);
+  }
+
+  /** The oldest segment is needed no more. */
+  retireFirst(): void {
+    assert(this.#control[FIRST] < this.#last[0], 'the segment that is being filled stays');
+    const chunk = this.chunkOf(this.#control[FIRST]);
+    // A worker that dies between the two leaves a chunk that its successor finds unused.
+    this.#control[FIRST] += LOG_SEGMENT_BYTES;
+    this.#give(chunk);
+  }
+
+  #take(base: LogPosition): number {
+    assert(this.#freeCount > 0, 'a segment needs a chunk');
+    this.#freeCount -= 1;
+    const chunk = this.#free[this.#freeCount];
+    this.#control[VOLATILE_TABLE + ((base / LOG_SEGMENT_BYTES) % this.bytes.length)] = chunk;
+    return chunk;
+  }
+
+  #give(chunk: number): void {
+    this.#free[this.#freeCount] = chunk;
+    this.#freeCount += 1;
+  }
+}

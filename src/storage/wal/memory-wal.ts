@@ -1,0 +1,246 @@
+/**
+ * The log of one worker without a medium (durability `memory`): the chunks are the log. They and the control block belong
+ * to the coordinator, so a replacement worker finds every vote that its predecessor gave (S4).
+ *
+ *   chunk     | one block unused, as segment headers take it | record | record | … | SIZE 0: goes on in the next chunk
+ *
+ * Records are those of storage/wal/format, incarnation 1, without submissions. A segment goes when all that its groups need of it stands in their
+ * snapshots, which are kept as the chunks are (replica/worker/wal-truncator, storage/snapshot/memory-store); its chunk is written again.
+ * @hot
+ */
+
+import { assert } from '../../base/assert.ts';
+import { align, highWord, lowWord } from '../../base/bits.ts';
+import { SynodError } from '../../base/errors.ts';
+import {
+  ENTRY_RESERVE_BYTES,
+  LOG_BLOCK_BYTES,
+  LOG_SEGMENT_BYTES,
+  VALUE_BYTES_MAX,
+  VOLATILE_FULL_TICKS,
+} from '../../base/limits.ts';
+import type { LogPosition } from '../../base/types.ts';
+import { bytesOfValue, M_KIND, M_VALUE_LENGTH } from '../../paxos/message.ts';
+import { ENTRY_ALIGNMENT, ENTRY_HEADER_BYTES, ENTRY_SIZE_WORD } from './format.ts';
+import { emptyRecord, isRecordHeaderValid, kindHasValue, readRecordHeader, writeRecordHeader } from './headers.ts';
+import type { VolatileChunks } from './memory-chunks.ts';
+import type { RecordVisitor } from './segment-scan.ts';
+import type { Log, LogDevice } from './wal.ts';
+
+const INCARNATION = 1;
+const NONE = -1;
+
+/** Indices into `#numbers`. */
+const SEGMENT_BASE = 0;
+const DURABLE = 1;
+/** Position of the record appended last. */
+const APPENDED = 2;
+const NUMBERS = 3;
+
+export class VolatileLog implements Log {
+  readonly device: LogDevice;
+  reserveBytes = ENTRY_RESERVE_BYTES;
+  readonly #chunks: VolatileChunks;
+  readonly #numbers = new Float64Array(NUMBERS);
+  #chunk = 0;
+  #offset = LOG_BLOCK_BYTES;
+  #staged = NONE;
+  #stagedRoom = 0;
+  #hasMoved = false;
+  /** Ticks for which values have found no room. */
+  #fullTicks = 0;
+  #isRefusing = false;
+  #readChunk = 0;
+  #readOffset = 0;
+
+  /** Goes on behind the last whole record, which `recoverVolatileLog` has read. */
+  constructor(device: LogDevice, chunks: VolatileChunks) {
+    assert(!device.durable, 'a volatile log stands on no medium');
+    this.device = device;
+    this.#chunks = chunks;
+    const end = Math.max(chunks.end, LOG_BLOCK_BYTES);
+    this.#chunk = chunks.chunkOf(chunks.last);
+    this.#numbers[SEGMENT_BASE] = chunks.last;
+    this.#numbers[DURABLE] = end;
+    this.#offset = end - chunks.last;
+  }
+
+  get appendedPosition(): LogPosition {
+    return this.#numbers[SEGMENT_BASE] + this.#offset;
+  }
+
+  /** There is no device to hand anything to. */
+  get submissions(): number {
+    return 0;
+  }
+
+  get durablePosition(): LogPosition {
+    return this.#numbers[DURABLE];
+  }
+
+  get stagedBytes(): Uint8Array {
+    return this.#chunks.bytes[this.#chunk];
+  }
+
+  get stagedWords(): Int32Array {
+    return this.#chunks.words[this.#chunk];
+  }
+
+  get readBytes(): Uint8Array {
+    return this.#chunks.bytes[this.#readChunk];
+  }
+
+  get readWords(): Int32Array {
+    return this.#chunks.words[this.#readChunk];
+  }
+
+  get readOffset(): number {
+    return this.#readOffset;
+  }
+
+  /** True where values have found no room for a while: a snapshot that would free some is late, or there is none. */
+  get isFull(): boolean {
+    return this.#fullTicks >= VOLATILE_FULL_TICKS;
+  }
+
+  /** Header-only appends end the staging; stage again after them. */
+  stage(valueBytes: number): number {
+    assert(valueBytes >= 0 && valueBytes <= VALUE_BYTES_MAX, 'a staged value is at most VALUE_BYTES_MAX long');
+    this.#staged = this.#place(align(ENTRY_HEADER_BYTES + valueBytes, ENTRY_ALIGNMENT), this.reserveBytes);
+    this.#isRefusing = this.#staged === NONE;
+    if (this.#isRefusing) return -1;
+    this.#fullTicks = 0;
+    this.#stagedRoom = valueBytes;
+    return this.#staged + ENTRY_HEADER_BYTES;
+  }
+
+  /** Small enough to be inlined by its caller: the position then travels without a box. */
+  append(header: Float64Array): LogPosition {
+    this.#write(header);
+    return this.#numbers[APPENDED];
+  }
+
+  #write(header: Float64Array): void {
+    const valueBytes = kindHasValue(header[M_KIND]) ? bytesOfValue(header[M_VALUE_LENGTH]) : 0;
+    const size = ENTRY_HEADER_BYTES + valueBytes;
+    let start = this.#staged;
+    if (valueBytes > 0) {
+      assert(start !== NONE, 'stage comes before append of a value');
+      assert(valueBytes <= this.#stagedRoom, 'the value fits what was staged');
+    } else {
+      start = this.#place(size, 0);
+      if (start === NONE)
+        throw new SynodError('ERR_SYNOD_FULL', 'The volatile log is full: give it more memory (memoryLogBytes).');
+    }
+    this.#staged = NONE;
+    const position = this.#numbers[SEGMENT_BASE] + start;
+    const words = this.#chunks.words[this.#chunk];
+    writeRecordHeader(words, start >> 2, header, size, INCARNATION, lowWord(position), highWord(position));
+    this.#offset = start + align(size, ENTRY_ALIGNMENT);
+    // Stored after the record is complete: it counts from here on.
+    this.#chunks.end = this.#numbers[SEGMENT_BASE] + this.#offset;
+    this.#numbers[APPENDED] = position;
+  }
+
+  /** Nothing to wait for: what was appended counts as durable. */
+  submit(_alone: boolean): number {
+    const appended = this.appendedPosition;
+    if (appended === this.#numbers[DURABLE]) return 0;
+    this.#numbers[DURABLE] = appended;
+    this.#hasMoved = true;
+    return 1;
+  }
+
+  tick(): void {
+    if (this.#isRefusing) this.#fullTicks += 1;
+  }
+
+  poll(): boolean {
+    const hasMoved = this.#hasMoved;
+    this.#hasMoved = false;
+    return hasMoved;
+  }
+
+  get firstPosition(): LogPosition {
+    return this.#chunks.first;
+  }
+
+  /** The segment that is being filled stays. */
+  retire(position: LogPosition): number {
+    let retired = 0;
+    while (this.#chunks.first + LOG_SEGMENT_BYTES <= position && this.#chunks.first < this.#numbers[SEGMENT_BASE]) {
+      this.#chunks.retireFirst();
+      retired += 1;
+    }
+    if (retired > 0) {
+      this.#isRefusing = false;
+      this.#fullTicks = 0;
+    }
+    return retired;
+  }
+
+  locate(position: LogPosition): void {
+    assert(position % ENTRY_ALIGNMENT === 0, 'records stand at multiples of 64');
+    assert(position < this.appendedPosition, 'only appended records can be located');
+    assert(position >= this.#chunks.first, 'what was given back is not located');
+    this.#readChunk = this.#chunks.chunkOf(position);
+    this.#readOffset = position % LOG_SEGMENT_BYTES;
+    const size = this.readWords[(this.#readOffset >> 2) + ENTRY_SIZE_WORD];
+    assert(size >= ENTRY_HEADER_BYTES, 'a record stands at the position');
+  }
+
+  /** A log without medium owes no floor. */
+  writeFloor(): boolean {
+    return false;
+  }
+
+  /** Offset at which a record of `recordBytes` may begin, in the next chunk if need be; NONE where none is left. */
+  #place(recordBytes: number, reserve: number): number {
+    const hasNext = this.#chunks.hasFree;
+    const limit = hasNext ? LOG_SEGMENT_BYTES : LOG_SEGMENT_BYTES - reserve;
+    if (this.#offset + recordBytes <= limit) return this.#offset;
+    if (!hasNext) return NONE;
+    if (this.#offset < LOG_SEGMENT_BYTES) this.stagedWords[(this.#offset >> 2) + ENTRY_SIZE_WORD] = 0;
+    this.#chunk = this.#chunks.enterNext();
+    this.#numbers[SEGMENT_BASE] = this.#chunks.last;
+    this.#offset = LOG_BLOCK_BYTES;
+    return this.#offset;
+  }
+}
+
+export interface VolatileRecovery {
+  records: number;
+  /** Bytes read. */
+  bytes: number;
+}
+
+/** Shows the records that a predecessor left in the chunks; memory that does not match its checksums is refused. */
+export function recoverVolatileLog(chunks: VolatileChunks, visitor: RecordVisitor): VolatileRecovery {
+  const { end, first } = chunks;
+  const record = emptyRecord();
+  let records = 0;
+  let position = first + LOG_BLOCK_BYTES;
+  while (position < end) {
+    const chunk = chunks.chunkOf(position);
+    const offset = position % LOG_SEGMENT_BYTES;
+    const words = chunks.words[chunk];
+    const size = words[(offset >> 2) + ENTRY_SIZE_WORD];
+    if (offset === 0) {
+      position += LOG_BLOCK_BYTES;
+    } else if (size === 0) {
+      position += LOG_SEGMENT_BYTES - offset;
+    } else {
+      if (!isRecordHeaderValid(words, offset >> 2, position)) {
+        throw new SynodError(
+          'ERR_SYNOD_LOG_DAMAGED',
+          `The memory of the log is damaged at position ${position}: start anew.`,
+        );
+      }
+      readRecordHeader(words, offset >> 2, position, record);
+      visitor(record, chunks.bytes[chunk], words, offset);
+      records++;
+      position += align(size, ENTRY_ALIGNMENT);
+    }
+  }
+  return { records, bytes: end - first };
+}

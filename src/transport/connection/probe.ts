@@ -1,0 +1,100 @@
+/**
+ * Asks a node who it is and who the members are, without a link: before a node joins, and before one is added. A node that waits to be added answers so too.
+ *
+ *   HELLO, a question ─▶ node ─▶ HELLO, which names its cluster, incarnation and shards │ text about the members ─▶ end
+ */
+
+import { REASONS, type Reason } from '../../api/link-reasons.ts';
+import { HANDSHAKE_MS_MAX } from '../../base/limits.ts';
+import type { TlsMaterial } from '../tls/certificates.ts';
+import { type Dial, makeDial, type Target } from './dialer.ts';
+import { Handshake } from './handshake.ts';
+import { decodeHello, encodeHello, HELLO_BYTES, type Hello, type Identity } from './hello.ts';
+import { Listener } from './listener.ts';
+
+const ANSWER_BYTES_MAX = 1 << 16;
+
+export interface NodeAnswer {
+  hello: Hello;
+  /** Empty where the node knows of no members. */
+  about: string;
+}
+
+/** Why a node did not answer, for people. */
+export class NoAnswer extends Error {
+  readonly reason: Reason;
+
+  constructor(reason: Reason, detail: string) {
+    super(detail === '' ? REASONS[reason].text : `${REASONS[reason].text} (${detail})`);
+    this.reason = reason;
+  }
+}
+
+/** Answers such questions, and nothing else, until it is closed. Rejects with ERR_SYNOD_LISTEN. */
+export async function answerQuestions(
+  material: TlsMaterial | undefined,
+  isInsecure: boolean,
+  self: Identity,
+  listen: { host: string; port: number },
+): Promise<{ port: number; close(): void }> {
+  const listener = new Listener(material, isInsecure, {
+    onRefused: () => {},
+    onLine: (line, release) =>
+      void new Handshake(line, {
+        ...{ self, answersOnly: true, expect: () => undefined },
+        ...{ onDone: release, onFailed: release },
+      }),
+  });
+  const { port } = await listener.listen(listen.host, listen.port);
+  return { port, close: () => listener.close() };
+}
+
+/** How a node with these certificates asks others. */
+export function makeAsk(
+  material: TlsMaterial | undefined,
+  isInsecure: boolean,
+  self: Identity,
+): (target: Target, withinMs?: number) => Promise<NodeAnswer> {
+  const dial = makeDial(material, isInsecure);
+  return (target, withinMs = HANDSHAKE_MS_MAX) => askNode(dial, target, self, withinMs);
+}
+
+/** Rejects with NoAnswer. */
+export function askNode(dial: Dial, target: Target, self: Identity, withinMs: number): Promise<NodeAnswer> {
+  return new Promise((resolve, reject) => {
+    let end = (): void => {};
+    const fail = (reason: Reason, detail: string): void => {
+      clearTimeout(timer);
+      end();
+      reject(new NoAnswer(reason, detail));
+    };
+    const timer = setTimeout(() => {
+      giveUp();
+      fail('slow', `${target.host}:${target.port}`);
+    }, withinMs);
+    const giveUp = dial(target, {
+      onFailed: fail,
+      onLine: ({ stream }) => {
+        end = () => void stream.destroy();
+        const parts: Buffer[] = [];
+        stream.on('error', () => {});
+        stream.on('data', (part: Buffer) => {
+          parts.push(part);
+          if (parts.reduce((sum, { length }) => sum + length, 0) > ANSWER_BYTES_MAX) fail('tooLong', 'its answer');
+        });
+        stream.once('close', () => {
+          const bytes = Buffer.concat(parts);
+          const hello = bytes.length < HELLO_BYTES ? 'notSynod' : decodeHello(bytes.subarray(0, HELLO_BYTES));
+          if (typeof hello === 'string') {
+            fail(hello, `${target.host}:${target.port}`);
+            return;
+          }
+          clearTimeout(timer);
+          resolve({ hello, about: bytes.subarray(HELLO_BYTES).toString() });
+        });
+        const question = { ...self, step: 1, lane: 0, linkNumber: 0, receiverId: target.nodeId, refusal: undefined };
+        stream.write(encodeHello({ ...question, isQuestion: true }));
+      },
+    });
+  });
+}

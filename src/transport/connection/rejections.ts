@@ -1,0 +1,54 @@
+/**
+ * Keeps account of who was turned away or cut off: every case is counted in the link status block, and reported in words unless
+ * the same was reported moments ago. A flood of strangers makes a counter run, not a log.
+ */
+
+import { REASONS, type Reason } from '../../api/link-reasons.ts';
+import { Recent } from '../../base/log-throttle.ts';
+import type { LinkStatusWriter } from '../link-status.ts';
+
+export interface Refusal {
+  /** -1 where nobody said to be a member. */
+  memberIndex: number;
+  /** It was the peer that refused. */
+  isByPeer: boolean;
+  address: string;
+  reason: Reason;
+  detail: string;
+}
+
+export type ReportRefusal = (refusal: Refusal, message: string) => void;
+
+export class Refusals {
+  readonly #lineOf: (memberIndex: number) => LinkStatusWriter;
+  readonly #nodeIdOf: (memberIndex: number) => number;
+  readonly #report: ReportRefusal;
+  readonly #recent: Recent;
+
+  constructor(
+    lineOf: (memberIndex: number) => LinkStatusWriter,
+    nodeIdOf: (memberIndex: number) => number,
+    report: ReportRefusal,
+    now: () => number,
+  ) {
+    this.#lineOf = lineOf;
+    this.#nodeIdOf = nodeIdOf;
+    this.#report = report;
+    this.#recent = new Recent(now);
+  }
+
+  add(refusal: Refusal): void {
+    this.#lineOf(refusal.memberIndex).addRefusal(refusal.reason);
+    const { memberIndex, isByPeer, reason, address } = refusal;
+    if (!this.#recent.isNews(`${memberIndex} ${isByPeer} ${reason} ${address}`)) return;
+    this.#report(refusal, messageOf(refusal, this.#nodeIdOf(memberIndex)));
+  }
+}
+
+function messageOf({ memberIndex, isByPeer, address, reason, detail }: Refusal, nodeId: number): string {
+  const who = memberIndex < 0 ? 'A stranger' : `Node ${nodeId}`;
+  const from = address === '' ? '' : ` at ${address}`;
+  const { text } = REASONS[reason];
+  const what = detail === '' ? text : `${text} (${detail})`;
+  return isByPeer ? `${who}${from} refused this node: ${what}.` : `${who}${from} was refused: ${what}.`;
+}

@@ -1,0 +1,90 @@
+/**
+ * When a connection that was agreed upon may carry frames. Until then its bytes wait in the sockets.
+ *
+ *   this node starts ─▶ every member is asked: all have answered, or ASK_MS_MAX have passed ─┐
+ *   the peer shows the stamp of a new start ─▶ it is kept durably here ──────────────────────┴▶ establish
+ *
+ * So a node whose disk went back hears of it before it promises or votes, and a peer that counted its answers still knows that after a restart.
+ */
+import { ASK_MS_MAX, HANDSHAKE_MS_MAX } from '../../base/limits.ts';
+import type { Established } from './peer-link.ts';
+
+type Establish = (memberIndex: number, established: Established) => void;
+
+export class Admission {
+  readonly #establish: Establish;
+  readonly #waiting = new Map<number, Established>();
+  /** By member: the mark that is not durable here yet. */
+  readonly #unkept = new Map<number, number>();
+  /** Members that have not answered since this node started. */
+  readonly #unheard: Set<number>;
+  #askedMs = -1;
+  /** This node went back: it has no voice until it began anew. */
+  #isHeld = false;
+
+  /** `asked`: members to ask first; none where this start has asked before. */
+  constructor(asked: readonly number[], establish: Establish) {
+    this.#unheard = new Set(asked);
+    this.#establish = establish;
+  }
+
+  get isHeld(): boolean {
+    return this.#isHeld;
+  }
+
+  isWaiting(memberIndex: number): boolean {
+    return this.#waiting.has(memberIndex);
+  }
+
+  /** A member has answered; `mark`: of a start that is new here. */
+  heard(memberIndex: number, mark: number | undefined): void {
+    this.#unheard.delete(memberIndex);
+    if (mark !== undefined) this.#unkept.set(memberIndex, mark);
+    this.#admit();
+  }
+
+  /** The member's stamp with this mark is durable here. */
+  kept(memberIndex: number, mark: number): void {
+    if (this.#unkept.get(memberIndex) === mark) this.#unkept.delete(memberIndex);
+    this.#admit();
+  }
+
+  agreed(memberIndex: number, established: Established): void {
+    this.#drop(memberIndex);
+    this.#waiting.set(memberIndex, established);
+    this.#admit();
+  }
+
+  /** `isTalking`: a handshake is under way. Far members need some round trips, and those are waited for. */
+  onTick(nowMs: number, isTalking: boolean): void {
+    if (this.#askedMs < 0) this.#askedMs = nowMs;
+    if (nowMs - this.#askedMs >= (isTalking ? HANDSHAKE_MS_MAX : ASK_MS_MAX)) this.#unheard.clear();
+    for (const [memberIndex, { lines }] of this.#waiting)
+      if (lines.some(({ stream }) => stream.destroyed)) this.#drop(memberIndex);
+    this.#admit();
+  }
+
+  /** Nothing is established until `release`. */
+  hold(): void {
+    this.#isHeld = true;
+    for (const memberIndex of [...this.#waiting.keys()]) this.#drop(memberIndex);
+  }
+
+  release(): void {
+    this.#isHeld = false;
+  }
+
+  #drop(memberIndex: number): void {
+    for (const { stream } of this.#waiting.get(memberIndex)?.lines ?? []) stream.destroy();
+    this.#waiting.delete(memberIndex);
+  }
+
+  #admit(): void {
+    if (this.#isHeld || this.#unheard.size > 0) return;
+    for (const [memberIndex, established] of [...this.#waiting]) {
+      if (this.#unkept.has(memberIndex)) continue;
+      this.#waiting.delete(memberIndex);
+      this.#establish(memberIndex, established);
+    }
+  }
+}

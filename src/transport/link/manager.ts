@@ -1,0 +1,394 @@
+/**
+ * All links of one node: dials the members of higher node id, accepts those of lower, and keeps what is known of each.
+ *
+ *   housekeeping: dial what is due │ end what is late │ ping, and end what is silent
+ *   accept(line) ─▶ handshake ─▶ pair of lanes ─┐
+ *   dial attempt ─▶ handshakes ─▶ pair of lanes ─┴▶ PeerLink.establish ─▶ frames
+ *
+ * One side dials, so no two connections of a pair can race; what is lost is an acceptor's own attempt, at most RECONNECT_MS_MAX.
+ */
+
+import { REASONS, type Reason } from '../../api/link-reasons.ts';
+import { assert } from '../../base/assert.ts';
+import { HANDSHAKE_MS_MAX, HOUSEKEEPING_MS_MAX, PING_MS, SILENT_MS_MAX } from '../../base/limits.ts';
+import { Prng } from '../../base/prng.ts';
+import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { ChannelUpgrader } from '../channel/channel.ts';
+import { BackOff } from '../connection/backoff.ts';
+import { DialAttempt } from '../connection/dial-attempt.ts';
+import { type Dial, type Elsewhere, turnElsewhere } from '../connection/dialer.ts';
+import { Handshake, type HandshakeFailure } from '../connection/handshake.ts';
+import { type Expected, type Hello, type KeyRule, noteHello, type Self, type ToldStamp } from '../connection/hello.ts';
+import type { Line } from '../connection/peer-socket.ts';
+import { Refusals } from '../connection/rejections.ts';
+import { LanePair } from '../connection/socket-pair.ts';
+import { LinkStatusWriter, STRANGERS_LINE } from '../link-status.ts';
+import { Admission } from './admission.ts';
+import { type LinkWorker, PeerLink } from './peer-link.ts';
+import type { LinkReports, OwnStamps } from './worker-protocol.ts';
+
+/** This thread had no turn for so long: what it did not hear meanwhile says nothing about the peers. */
+const HELD_UP_MS = 1.5 * HOUSEKEEPING_MS_MAX;
+
+export interface PeerMember extends Expected, Elsewhere {
+  memberIndex: number;
+  /** Rings of the group workers towards and from it. */
+  workers: readonly LinkWorker[];
+}
+
+export interface LinkManagerPorts {
+  self: Self;
+  peers: readonly PeerMember[];
+  linkStatus: SharedArrayBuffer;
+  bulk: Bulk;
+  dial: Dial;
+  upgraders: readonly ChannelUpgrader[];
+  seed: number;
+  /** Counts the lives of the transport worker within one start of the node. */
+  life: number;
+  reports: LinkReports;
+  now(): number;
+  /** There is something to do outside of a turn. */
+  wake(): void;
+  /** What whoever asks for the members is told. */
+  about?(): string;
+}
+
+interface Peer {
+  member: PeerMember;
+  link: PeerLink;
+  status: LinkStatusWriter;
+  backOff: BackOff;
+  /** Halves of a connection that the peer makes. */
+  accepting: LanePair;
+  attempt: { it: DialAttempt; startedMs: number } | undefined;
+  pingMs: number;
+}
+
+export class LinkManager {
+  readonly #ports: LinkManagerPorts;
+  readonly #self: Self;
+  readonly admission: Admission;
+  readonly #peers: Peer[] = [];
+  readonly #refusals: Refusals;
+  /** Handshakes of connections that others made. */
+  readonly #handshakes = new Map<Handshake, { startedMs: number; release: () => void }>();
+  readonly #prng: Prng;
+  #housekeptMs = 0;
+  #linkNumber: number;
+  #isClosed = false;
+
+  constructor(ports: LinkManagerPorts) {
+    this.#ports = ports;
+    this.#self = { ...ports.self };
+    // They are asked first what they know of this node; one of the first release need not know.
+    const asked = ports.self.stamp === undefined ? [] : ports.peers.map(({ memberIndex }) => memberIndex);
+    this.admission = new Admission(asked, (memberIndex, established) =>
+      this.#peerOf(memberIndex)?.link.establish(established),
+    );
+    // Of this life alone: numbers of an earlier one do not come again soon, though the seed is the same (S24).
+    this.#prng = new Prng(ports.seed).fork(`boot ${ports.self.bootCounter} life ${ports.life}`);
+    this.#linkNumber = this.#prng.next32();
+    for (const member of ports.peers) this.#peers.push(this.#makePeer(member));
+    const strangers = new LinkStatusWriter(ports.linkStatus, STRANGERS_LINE);
+    this.#refusals = new Refusals(
+      (memberIndex) => this.#peerOf(memberIndex)?.status ?? strangers,
+      (memberIndex) => this.#peerOf(memberIndex)?.member.nodeId ?? 0,
+      (refusal, message) => ports.reports.onRefusal(refusal, message),
+      ports.now,
+    );
+  }
+
+  get isStalled(): boolean {
+    return this.#peers.some(({ link }) => link.isStalled);
+  }
+
+  /** Moves what waits in the outbound rings; returns the work done. */
+  turn(): number {
+    let work = 0;
+    for (const { link } of this.#peers) work += link.turn();
+    return work;
+  }
+
+  /** A turn would find work. */
+  isDue(): boolean {
+    return this.#peers.some(({ link }) => link.isDue());
+  }
+
+  retryStalled(): void {
+    for (const { link } of this.#peers) link.retryStalled();
+  }
+
+  /** All links stand, and nobody is being met. */
+  get isSettled(): boolean {
+    return this.#handshakes.size === 0 && this.#peers.every(({ link, attempt }) => link.isUp && attempt === undefined);
+  }
+
+  housekeep(nowMs: number): void {
+    if (this.#isClosed) return;
+    const wasHeldUp = nowMs - this.#housekeptMs > HELD_UP_MS;
+    this.#housekeptMs = nowMs;
+    for (const [handshake, { startedMs }] of this.#handshakes) {
+      if (nowMs - startedMs > HANDSHAKE_MS_MAX) handshake.cancel('slow', 'no hello');
+    }
+    const isTalking = this.#handshakes.size > 0 || this.#peers.some(({ attempt }) => attempt?.it.isTalking === true);
+    this.admission.onTick(nowMs, isTalking);
+    for (const peer of this.#peers) {
+      if (peer.accepting.expire(nowMs - HANDSHAKE_MS_MAX)) this.#refuse(peer, 'slow', 'one lane without the other');
+      if (peer.attempt !== undefined && nowMs - peer.attempt.startedMs > HANDSHAKE_MS_MAX) {
+        peer.attempt.it.fail('slow', 'no answer');
+      }
+      // Timers may come a little early.
+      if (nowMs - peer.pingMs >= 0.95 * PING_MS) {
+        peer.pingMs = nowMs;
+        peer.link.ping();
+      }
+      if (wasHeldUp) peer.link.forgive();
+      peer.link.check(nowMs, SILENT_MS_MAX);
+      if (this.#isToDial(peer, nowMs)) this.#dial(peer, nowMs);
+    }
+  }
+
+  /** A connection that somebody made; `release` is called when its handshake is over. */
+  accept(line: Line, release: () => void): void {
+    if (this.#isClosed || this.admission.isHeld) {
+      line.stream.destroy();
+      release();
+      return;
+    }
+    // A handshake reads what is already there, and so may be over before its constructor returns.
+    const begun: { it: Handshake | undefined; isOver: boolean } = { it: undefined, isOver: false };
+    const over = (): void => {
+      begun.isOver = true;
+      if (begun.it !== undefined) this.#handshakes.delete(begun.it);
+      release();
+    };
+    begun.it = new Handshake(line, {
+      self: this.#self,
+      expect: (nodeId) => this.#expect(nodeId),
+      about: () => this.#ports.about?.() ?? '',
+      onDone: (done, hello) => {
+        over();
+        this.#onAccepted(done, hello);
+      },
+      onFailed: (failure) => {
+        over();
+        this.#refuseHandshake(failure);
+      },
+    });
+    if (!begun.isOver) this.#handshakes.set(begun.it, { startedMs: this.#ports.now(), release });
+  }
+
+  /** Somebody was turned away before there was a line. */
+  refuseStranger(reason: Reason, detail: string, address: string): void {
+    this.#refusals.add({ memberIndex: -1, isByPeer: false, address, reason, detail });
+  }
+
+  /** A member came; who had its place before is gone. */
+  add(member: PeerMember): void {
+    const at = this.#peers.findIndex((peer) => peer.member.memberIndex === member.memberIndex);
+    if (at >= 0) for (const before of this.#peers.splice(at, 1)) this.#end(before, 'stopping');
+    this.#peers.push(this.#makePeer(member));
+  }
+
+  #end(peer: Peer, reason: Reason): void {
+    peer.attempt?.it.fail(reason, '');
+    peer.accepting.drop();
+    peer.link.disconnect(reason, '');
+  }
+
+  /** The member is found elsewhere. */
+  readdress(memberIndex: number, host: string, port: number): void {
+    const peer = this.#peerOf(memberIndex);
+    if (peer === undefined) return;
+    Object.assign(peer.member, { host, port });
+    peer.backOff.reset();
+  }
+
+  /** What was open is decided: later hellos say so. */
+  decideKeys(keys: KeyRule): void {
+    this.#self.keys = keys;
+  }
+
+  /** This node's stamp is renewed, durably: peers with stamps of their own are told. `isAnew`: after its disk had gone back, as one that knows what it was told. */
+  renewStamp({ starts, isSure, givenUp }: OwnStamps, isAnew = false): void {
+    const { start, mark, beat } = starts[starts.length - 1];
+    this.#self.stamp = { mark, beat, isSure };
+    this.#self.starts = starts;
+    this.#self.givenUp = givenUp;
+    for (const { member, link } of this.#peers) if ((member.mark ?? 0) !== 0) link.tellBeat(beat);
+    if (!isAnew) return;
+    this.#self.bootCounter = start;
+    this.admission.release();
+    for (const { backOff } of this.#peers) backOff.reset();
+  }
+
+  sendNews(memberIndex: number, bytes: Uint8Array): void {
+    this.#peerOf(memberIndex)?.link.sendNews(bytes);
+  }
+
+  /** Ends every connection, so that all prove themselves anew (certificates changed). */
+  renew(): void {
+    for (const peer of this.#peers) {
+      peer.backOff.reset();
+      peer.link.disconnect('reloaded', '');
+    }
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#hangUp('stopping');
+    for (const upgrader of this.#ports.upgraders) upgrader.close();
+  }
+
+  /** Ends every connection, however far it came. */
+  #hangUp(reason: Reason): void {
+    this.admission.hold();
+    for (const handshake of [...this.#handshakes.keys()]) handshake.cancel(reason, '');
+    for (const peer of this.#peers) this.#end(peer, reason);
+  }
+
+  #makePeer(member: PeerMember): Peer {
+    const { linkStatus, bulk, upgraders, now } = this.#ports;
+    const status = new LinkStatusWriter(linkStatus, member.memberIndex);
+    const link = new PeerLink({
+      memberIndex: member.memberIndex,
+      shards: this.#self.shards,
+      workers: member.workers,
+      bulk,
+      status,
+      upgraders,
+      now,
+      nextLinkNumber: () => this.#nextLinkNumber(),
+      wake: () => this.#ports.wake(),
+      onUp: (kind) => {
+        peer.backOff.connected(now());
+        this.#ports.reports.onLink(member.memberIndex, true, kind, '');
+      },
+      onNews: (bytes) => this.#ports.reports.onNews?.(member.memberIndex, bytes),
+      onDown: (reason, detail, isViolation, address) => this.#onDown(peer, reason, detail, isViolation, address),
+      onBeat: (beat) => this.#onBeat(peer, beat),
+    });
+    const backOff = new BackOff(this.#prng.fork(`peer ${member.nodeId}`));
+    const peer: Peer = {
+      member: { ...member },
+      link,
+      status,
+      backOff,
+      accepting: new LanePair(),
+      attempt: undefined,
+      pingMs: 0,
+    };
+    return peer;
+  }
+
+  #onDown(peer: Peer, reason: Reason, detail: string, isViolation: boolean, address: string): void {
+    const { memberIndex } = peer.member;
+    peer.backOff.failed(this.#ports.now());
+    if (reason === 'reloaded') peer.backOff.reset();
+    if (isViolation) this.#refusals.add({ memberIndex, isByPeer: false, address, reason, detail });
+    this.#ports.reports.onLink(memberIndex, false, 'tcp', reason);
+  }
+
+  #isToDial({ member, link, attempt, backOff }: Peer, nowMs: number): boolean {
+    const isOurs = this.#self.nodeId < member.nodeId;
+    const isComing = attempt !== undefined || this.admission.isWaiting(member.memberIndex);
+    return isOurs && !link.isUp && !isComing && !this.admission.isHeld && backOff.isDue(nowMs);
+  }
+
+  #dial(peer: Peer, nowMs: number): void {
+    peer.status.setConnecting();
+    const { nodeId, host, port } = peer.member;
+    const attempt = new DialAttempt({ nodeId, host, port }, this.#nextLinkNumber(), {
+      self: this.#self,
+      dial: this.#ports.dial,
+      expect: (id) => (id === nodeId ? this.#expect(id) : undefined),
+      onHello: (_line, hello) => this.#onHello(peer, hello),
+      onConnected: (lines, linkNumber) => {
+        peer.attempt = undefined;
+        this.admission.agreed(peer.member.memberIndex, { lines, linkNumber, isDialer: true });
+      },
+      onFailed: (reason, detail, failure) => this.#onDialFailed(peer, reason, detail, failure),
+    });
+    // It cannot have failed yet: the network answers later.
+    peer.attempt = { it: attempt, startedMs: nowMs };
+  }
+
+  #onDialFailed(peer: Peer, reason: Reason, detail: string, failure: HandshakeFailure | undefined): void {
+    peer.attempt = undefined;
+    if (peer.link.isUp) return;
+    turnElsewhere(peer.member);
+    peer.status.setDown();
+    peer.status.setReason(reason);
+    peer.backOff.failed(this.#ports.now());
+    if (failure !== undefined) this.#refuseHandshake(failure, peer.member.memberIndex);
+    else if (REASONS[reason].isHostile) this.#refuse(peer, reason, detail);
+  }
+
+  #refuseHandshake(failure: HandshakeFailure, dialled = -1): void {
+    const { line, reason, detail, nodeId, isByPeer, hello } = failure;
+    if (reason === 'wentBack' && !isByPeer && hello?.told !== undefined) this.#onWentBack(hello, hello.told);
+    // Who connects and leaves without a word is nobody's news.
+    if (['closed', 'stopping', 'wentBack'].includes(reason)) return;
+    const memberIndex = this.#peers.find(({ member }) => member.nodeId === nodeId)?.member.memberIndex ?? dialled;
+    this.#refusals.add({ memberIndex, isByPeer, address: line.address, reason, detail });
+    const isMember = memberIndex >= 0 && hello?.clusterId === this.#self.clusterId && line.isNode(nodeId);
+    if (reason !== 'givenUp' || !isByPeer || !isMember) return;
+    // The other members would still learn from this node, and count its votes.
+    this.close();
+    this.#ports.reports.onGivenUp(memberIndex);
+  }
+
+  #refuse({ member: { memberIndex, host, port } }: Peer, reason: Reason, detail: string): void {
+    this.#refusals.add({ memberIndex, isByPeer: false, address: `${host}:${port}`, reason, detail });
+  }
+
+  #onAccepted(line: Line, hello: Hello): void {
+    const peer = this.#peers.find(({ member }) => member.nodeId === hello.nodeId);
+    assert(peer !== undefined, 'a hello was judged before it was accepted');
+    this.#onHello(peer, hello);
+    const lines = peer.accepting.add(line, hello.lane, hello.linkNumber, this.#ports.now());
+    if (lines === undefined) return;
+    this.admission.agreed(peer.member.memberIndex, { lines, linkNumber: hello.linkNumber, isDialer: false });
+  }
+
+  /** The disk of this node is not the newest that the peer knows: nothing more is said under what stands on it. */
+  #onWentBack({ nodeId, stamp }: Hello, told: ToldStamp): void {
+    const peer = this.#peers.find(({ member }) => member.nodeId === nodeId);
+    if (peer === undefined || this.admission.isHeld) return;
+    this.#hangUp('wentBack');
+    this.#ports.reports.onWentBack(peer.member.memberIndex, told, stamp?.isSure === true);
+  }
+
+  #onBeat({ member }: Peer, beat: number): void {
+    if (beat <= (member.beat ?? 0)) return;
+    member.beat = beat;
+    this.#reportSeen(member);
+  }
+
+  #reportSeen({ memberIndex, incarnation, bootCounter, mark = 0, beat = 0 }: PeerMember): void {
+    this.#ports.reports.onSeen(memberIndex, incarnation, bootCounter, mark, beat);
+  }
+
+  #onHello({ member }: Peer, hello: Hello): void {
+    const newMark = hello.stamp?.mark === member.mark ? undefined : hello.stamp?.mark;
+    this.#ports.reports.onTold(member.memberIndex, hello.keys, hello.level);
+    if (noteHello(member, hello)) this.#reportSeen(member);
+    this.admission.heard(member.memberIndex, newMark);
+  }
+
+  #expect(nodeId: number): Expected | undefined {
+    const peer = this.#peers.find(({ member }) => member.nodeId === nodeId);
+    return peer === undefined ? undefined : { ...peer.member, isLinked: peer.link.isUp };
+  }
+
+  #peerOf(memberIndex: number): Peer | undefined {
+    return this.#peers.find(({ member }) => member.memberIndex === memberIndex);
+  }
+
+  #nextLinkNumber(): number {
+    this.#linkNumber = (this.#linkNumber + 1) >>> 0;
+    return this.#linkNumber;
+  }
+}

@@ -1,0 +1,111 @@
+/**
+ * What a node's certificate files cannot do, seen before anybody is asked to trust them: else the only sign would be a cluster
+ * without a leader. Messages name the file and the command that mends it. Time is left out: the clock may be what is wrong.
+ */
+import { X509Certificate } from 'node:crypto';
+import { SynodError } from '../../base/errors.ts';
+import { nodeName, saysName } from './identity.ts';
+
+export interface TlsContents {
+  ca: Uint8Array;
+  certificate: Uint8Array;
+  key: Uint8Array;
+}
+
+const CERTIFICATE = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----.*?-----END (?:TRUSTED |X509 )?CERTIFICATE-----/gs;
+const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----/;
+/** A key that wants a passphrase, in either of its forms. */
+const ENCRYPTED = /-----BEGIN ENCRYPTED PRIVATE KEY-----|Proc-Type: 4,ENCRYPTED/;
+const SERVER_USE = '1.3.6.1.5.5.7.3.1';
+const CLIENT_USE = '1.3.6.1.5.5.7.3.2';
+/** DER begins with a sequence. */
+const DER_BYTE = 0x30;
+const CHAIN_LENGTH_MAX = 16;
+
+/** Throws ERR_SYNOD_TLS for files that nobody could use, whoever they are for. */
+export function checkForms(files: TlsFiles, contents: TlsContents): void {
+  const key = textOf(files.key, contents.key, 'pkey');
+  if (ENCRYPTED.test(key)) {
+    fail(files.key, 'has a passphrase, which nobody could type at a start', `openssl pkey -in ${files.key} -out …`);
+  }
+  if (!PRIVATE_KEY.test(key)) fail(files.key, 'holds no private key', 'give the key (PEM) as tls.key');
+  if (certificatesOf(files.certificate, contents.certificate).length === 0) {
+    fail(files.certificate, 'holds no certificate', "give the node's certificate (PEM) as tls.cert");
+  }
+  if (certificatesOf(files.ca, contents.ca).length === 0) {
+    fail(files.ca, 'holds no certificate', 'give the authority that signs the nodes (PEM) as tls.ca');
+  }
+}
+
+/** Throws ERR_SYNOD_TLS for a certificate that no other node would take from this one. */
+export function checkNode(files: TlsFiles, contents: TlsContents, nodeId: number): void {
+  const [own, ...chain] = certificatesOf(files.certificate, contents.certificate) as [X509Certificate];
+  const wanted = nodeName(nodeId, files.clusterName);
+  if (!saysName(own.subjectAltName, wanted)) {
+    const names = own.subjectAltName ?? 'nobody by a DNS name';
+    fail(files.certificate, `names ${names}, not ${wanted}`, `give node ${nodeId} its own, or check id and cluster`);
+  }
+  const uses = own.keyUsage as readonly string[] | undefined;
+  if (uses !== undefined && !(uses.includes(SERVER_USE) && uses.includes(CLIENT_USE))) {
+    const missing = uses.includes(SERVER_USE) ? 'clientAuth' : 'serverAuth';
+    const remedy = 'sign it with extendedKeyUsage = serverAuth, clientAuth: nodes dial and are dialled';
+    fail(files.certificate, `may not be used for ${missing}`, remedy);
+  }
+  if (!isSigned(own, chain, certificatesOf(files.ca, contents.ca))) {
+    const remedy = 'give the authority that signed it, and with it those of the other nodes';
+    fail(files.ca, `holds no authority that signed ${files.certificate}`, remedy);
+  }
+}
+
+/** Whether one of the authorities stands above the certificate, at once or through the chain beside it. */
+function isSigned(
+  own: X509Certificate,
+  chain: readonly X509Certificate[],
+  authorities: readonly X509Certificate[],
+): boolean {
+  let current: X509Certificate | undefined = own;
+  for (let length = 0; current !== undefined && length < CHAIN_LENGTH_MAX; length++) {
+    const lower: X509Certificate = current;
+    const signs = (upper: X509Certificate): boolean => lower.checkIssued(upper) && lower.verify(upper.publicKey);
+    if (authorities.some(signs)) return true;
+    current = chain.find((upper) => upper !== lower && signs(upper));
+  }
+  return false;
+}
+
+function certificatesOf(path: string, bytes: Uint8Array): X509Certificate[] {
+  const blocks = textOf(path, bytes, 'x509').match(CERTIFICATE) ?? [];
+  return blocks.map((block) => {
+    try {
+      return new X509Certificate(block);
+    } catch (cause) {
+      return fail(path, `holds a certificate that cannot be read (${String(cause)})`, 'copy the file again');
+    }
+  });
+}
+
+function textOf(path: string, bytes: Uint8Array, tool: 'pkey' | 'x509'): string {
+  if (bytes[0] === DER_BYTE) fail(path, 'is DER, not PEM', `openssl ${tool} -inform der -in ${path} -out …`);
+  if (bytes.subarray(0, 2).includes(0) || (bytes[0] === 0xff && bytes[1] === 0xfe)) {
+    fail(path, 'is UTF-16', 'save it as UTF-8');
+  }
+  return Buffer.from(bytes).toString('latin1');
+}
+
+function fail(path: string, problem: string, remedy: string): never {
+  throw new SynodError('ERR_SYNOD_TLS', `The file ${path} ${problem}: ${remedy}.`);
+}
+
+/** Certificates as files, so that they can be replaced while the node runs. */
+export interface TlsFiles {
+  /** Authorities that sign the certificates of this cluster's nodes, and of nobody else. */
+  ca: string;
+  certificate: string;
+  key: string;
+  /** Revoked certificates; '' = none. */
+  revoked: string;
+  /** The node that the certificate must prove; unlooked at where absent. */
+  nodeId?: number;
+  /** With a name, a node's certificate says `synod-node-<id>.<name>`; with '', `synod-node-<id>`. */
+  clusterName: string;
+}

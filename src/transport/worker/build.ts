@@ -1,0 +1,258 @@
+/**
+ * Builds a node's transport worker from what it received at birth: certificates, listener, links, duty cycle.
+ */
+import { isIP } from 'node:net';
+import { availableParallelism } from 'node:os';
+import { assert } from '../../base/assert.ts';
+import { crc32c } from '../../base/crc32c.ts';
+import { SynodError } from '../../base/errors.ts';
+import { linuxPart, loadNative, type NativeBinding } from '../../platform/addon/binding.ts';
+import { makeNativeBulk, NativeWaker } from '../../platform/addon/memory.ts';
+import { makePortableBulk } from '../../platform/memory/bulk-copy.ts';
+import { AtomicsWaker, Doorbell, Sleeper } from '../../platform/memory/doorbell.ts';
+import { WORKER_DOORBELL_WORD } from '../../platform/memory/layout.ts';
+import type { ChannelUpgrader } from '../channel/channel.ts';
+import { RdmaUpgrader } from '../channel/rdma-upgrader.ts';
+import { ShmUpgrader } from '../channel/shm-upgrader.ts';
+import { makeDial } from '../connection/dialer.ts';
+import type { Self } from '../connection/hello.ts';
+import { Listener } from '../connection/listener.ts';
+import { isLoopback } from '../connection/peer-socket.ts';
+import { LinkManager, type PeerMember } from '../link/manager.ts';
+import type { LinkWorker } from '../link/peer-link.ts';
+import type {
+  LinkReports,
+  TransportControl,
+  TransportData,
+  TransportLink,
+  TransportMember,
+  TransportMessage,
+  TransportWorker,
+} from '../link/worker-protocol.ts';
+import { TlsMaterial } from '../tls/certificates.ts';
+import { TransportAgent } from './event-loop.ts';
+
+/** A thread that waits for shared memory looks first for so long, where cores are to spare. */
+const SPIN_NS = 5000;
+const SPIN_CORES_MIN = 8;
+/** Certificate files are looked at so often. */
+const TLS_CHECK_MS = 2000;
+
+export interface BuiltTransport {
+  agent: TransportAgent;
+  links: LinkManager;
+  ready: TransportMessage;
+  /** A member came, or what is told of them changed. */
+  control(message: TransportControl): void;
+  /** Reads the certificate files again and has every peer prove itself anew. */
+  reloadTls(): Promise<void>;
+  close(): void;
+}
+
+type Post = (message: TransportMessage) => void;
+
+/**
+ * Rejects with ERR_SYNOD_CONFIG (plain text to other machines), ERR_SYNOD_TLS or ERR_SYNOD_LISTEN.
+ * `onLoaded` is told once all modules and the addon are loaded and nothing is opened; it may throw.
+ */
+export async function buildTransport(
+  data: TransportData,
+  post: Post,
+  onLoaded = (): void => {},
+): Promise<BuiltTransport> {
+  refusePlainText(data);
+  const binding = loadNative(data.native).binding;
+  onLoaded();
+  const material = data.tls === undefined ? undefined : await TlsMaterial.load(data.tls);
+  const now = (): number => performance.now();
+  // Nobody rings or wakes before `run`, which the agent's maker calls after this function.
+  const late: { agent: TransportAgent | undefined } = { agent: undefined };
+  let { about = '' } = data;
+  const links = new LinkManager({
+    self: selfOf(data),
+    peers: peersOf(data, binding),
+    linkStatus: data.linkStatus,
+    bulk: binding === undefined ? makePortableBulk(crc32c) : makeNativeBulk(binding),
+    dial: makeDial(material, data.insecureTransport),
+    upgraders: makeUpgraders(data, linuxPart(binding), now, post),
+    seed: data.seed,
+    life: data.ownerEpoch,
+    reports: makeReports(post),
+    now,
+    wake: () => late.agent?.wake(),
+    about: () => about,
+  });
+  if (data.stamps?.isShutOut === true) links.close();
+  const listener = new Listener(material, data.insecureTransport, {
+    onLine: (line, release) => links.accept(line, release),
+    onRefused: (reason, detail, address) => links.refuseStranger(reason, detail, address),
+  });
+  const bound = await listener.listen(data.listen.host, data.listen.port);
+  const tls = new TlsWatch(material, listener, links, post);
+  const agent = new TransportAgent(links, {
+    words: new Int32Array(data.block),
+    sleeper: new Sleeper(data.block, WORKER_DOORBELL_WORD, new AtomicsWaker(data.block)),
+    now,
+    onHousekeeping: (nowMs) => tls.onHousekeeping(nowMs),
+  });
+  late.agent = agent;
+  return {
+    agent,
+    links,
+    ready: { kind: 'ready', host: bound.host, port: bound.port, native: binding !== undefined },
+    reloadTls: () => tls.reload(),
+    control(message) {
+      if (message.kind === 'reloadTls') void tls.reload();
+      else if (message.kind === 'news') links.sendNews(message.memberIndex, message.bytes);
+      else if (message.kind === 'keys') links.decideKeys(message.keys);
+      else if (message.kind === 'address') links.readdress(message.memberIndex, message.host, message.port);
+      else if (message.kind === 'kept') links.admission.kept(message.memberIndex, message.mark);
+      else if (message.kind === 'about') about = message.text;
+      else if (message.kind === 'leave') links.close();
+      else if (message.kind === 'member') links.add(peerOf(message.member, data.workers, message.links, binding));
+      else links.renewStamp(message.stamps, message.isAnew);
+    },
+    close: () => {
+      links.close();
+      listener.close();
+    },
+  };
+}
+
+/** Faster channels that established links may agree upon. Both ends have the same list: notes name an upgrader by its place. */
+function makeUpgraders(
+  data: TransportData,
+  binding: NativeBinding | undefined,
+  now: () => number,
+  post: Post,
+): readonly ChannelUpgrader[] {
+  const { transport, rdmaProvider, insecureTransport, listen } = data;
+  return [
+    new ShmUpgrader({
+      binding,
+      isEnabled: transport === 'auto' || transport === 'shm',
+      spinNs: availableParallelism() >= SPIN_CORES_MIN ? SPIN_NS : 0,
+      now,
+    }),
+    new RdmaUpgrader({
+      binding,
+      isEnabled: transport === 'auto' || transport === 'rdma',
+      provider: rdmaProvider,
+      address: isIP(listen.host) !== 0 && !isAnyAddress(listen.host) ? listen.host : '',
+      isForSameHost: transport === 'rdma',
+      isInsecureAllowed: insecureTransport,
+      onStatus: (status) => {
+        // Without hardware `auto` is served well by the sockets; who asked for it is told why there is none.
+        if (status.state === 'failed' && transport === 'rdma') {
+          post({ kind: 'warning', message: `RDMA is not available, frames go over the sockets: ${status.why}` });
+        }
+      },
+      now,
+    }),
+  ];
+}
+
+const isAnyAddress = (host: string): boolean => host === '0.0.0.0' || host === '::';
+
+function selfOf(data: TransportData): Self {
+  const { clusterId, nodeId, incarnation, isReplacement = false, bootCounter, shards, stamps, keys = 'plain' } = data;
+  const self = { clusterId, nodeId, incarnation, isReplacement, bootCounter, shards, keys };
+  if (stamps === undefined) return self;
+  const { mark, beat } = stamps.starts[stamps.starts.length - 1];
+  return { ...self, stamp: { mark, beat, isSure: stamps.isSure }, starts: stamps.starts, givenUp: stamps.givenUp };
+}
+
+function refusePlainText({ tls, insecureTransport, listen, members, nodeId }: TransportData): void {
+  if (tls !== undefined || insecureTransport) return;
+  const hosts = [listen.host, ...members.filter((member) => member.nodeId !== nodeId).map(({ host }) => host)];
+  const outside = hosts.find((host) => !isLoopback(host));
+  if (outside === undefined) return;
+  throw new SynodError(
+    'ERR_SYNOD_CONFIG',
+    `Without tls nodes talk over loopback only, and ${outside} is not: make certificates (npx synod cert) and give them as tls, or set insecure: true where the network is yours alone.`,
+  );
+}
+
+function peersOf(data: TransportData, binding: NativeBinding | undefined): PeerMember[] {
+  const peers = data.members.filter(({ memberIndex }) => memberIndex !== data.memberIndex);
+  return peers.map((member) => {
+    const links = data.workers.map((worker) => {
+      const link = worker.links.find(({ memberIndex }) => memberIndex === member.memberIndex);
+      assert(link !== undefined, 'every worker has rings for every peer');
+      return link;
+    });
+    return peerOf(member, data.workers, links, binding);
+  });
+}
+
+/** `links`: of each worker. */
+function peerOf(
+  member: TransportMember,
+  workers: readonly TransportWorker[],
+  links: readonly TransportLink[],
+  binding: NativeBinding | undefined,
+): PeerMember {
+  return { ...member, workers: workers.map((worker, i) => linkWorker(worker, links[i] as TransportLink, binding)) };
+}
+
+function linkWorker(worker: TransportWorker, link: TransportLink, binding: NativeBinding | undefined): LinkWorker {
+  const waker = binding === undefined ? new AtomicsWaker(worker.block) : new NativeWaker(binding, worker.block);
+  return { ...link, groups: worker.groups, doorbell: new Doorbell(worker.block, WORKER_DOORBELL_WORD, waker) };
+}
+
+function makeReports(post: Post): LinkReports {
+  return {
+    onLink: (memberIndex, isUp, transport, reason) => post({ kind: 'link', memberIndex, isUp, transport, reason }),
+    onRefusal: ({ memberIndex, isByPeer, address, reason }, message) =>
+      post({ kind: 'refused', memberIndex, isByPeer, address, reason, message }),
+    onTold: (memberIndex, keys = 'plain', level) => post({ kind: 'told', memberIndex, keys, level }),
+    onNews: (memberIndex, bytes) => post({ kind: 'news', memberIndex, bytes }),
+    onSeen: (memberIndex, incarnation, bootCounter, mark, beat) =>
+      post({ kind: 'seen', memberIndex, incarnation, bootCounter, mark, beat }),
+    onWentBack: (memberIndex, { start, mark, beat }, isSure) =>
+      post({ kind: 'wentBack', memberIndex, told: { start, mark, beat }, isSure }),
+    onGivenUp: (memberIndex) => post({ kind: 'givenUp', memberIndex }),
+  };
+}
+
+/** Notices changed certificate files. One reading at a time. */
+class TlsWatch {
+  readonly #material: TlsMaterial | undefined;
+  readonly #listener: Listener;
+  readonly #links: LinkManager;
+  readonly #post: Post;
+  #checkedMs = 0;
+  #isBusy = false;
+
+  constructor(material: TlsMaterial | undefined, listener: Listener, links: LinkManager, post: Post) {
+    this.#material = material;
+    this.#listener = listener;
+    this.#links = links;
+    this.#post = post;
+  }
+
+  onHousekeeping(nowMs: number): void {
+    if (this.#material === undefined || this.#isBusy || nowMs - this.#checkedMs < TLS_CHECK_MS) return;
+    this.#checkedMs = nowMs;
+    void this.#checkFiles(this.#material);
+  }
+
+  async reload(): Promise<void> {
+    if (this.#material === undefined || this.#isBusy) return;
+    this.#isBusy = true;
+    try {
+      await this.#material.reload();
+      this.#listener.renew();
+      this.#links.renew();
+    } catch (error) {
+      const message = error instanceof Error ? error.message : String(error);
+      this.#post({ kind: 'warning', message: `The certificates that were in use stay: ${message}` });
+    } finally {
+      this.#isBusy = false;
+    }
+  }
+
+  async #checkFiles(material: TlsMaterial): Promise<void> {
+    if (await material.hasChanged()) await this.reload();
+  }
+}

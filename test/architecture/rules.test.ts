@@ -1,0 +1,178 @@
+/** The house rules can fail: each is shown what it must find, and what it must leave alone. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { dependencyViolations, importCycles, outboxViolations } from './dependencies.ts';
+import * as rules from './rules.ts';
+import { parse } from './source-file.ts';
+
+const HOT = '/**\n * Job.\n * @hot\n */\n';
+const ABSENT_MARKER = ['TO', 'DO'].join('');
+const FOREIGN_PATH = ['', 'home', 'someone', 'x'].join('/');
+
+type Rule = (file: ReturnType<typeof parse>) => string[];
+
+const test = suite('house');
+
+/** Every bad snippet gives exactly one violation, every good one none. */
+function separates(rule: Rule, path: string, bad: readonly string[], good: readonly string[]): void {
+  for (const text of bad) assert.is(rule(parse(path, text)).length, 1, `must be found: ${text}`);
+  for (const text of good) assert.equal(rule(parse(path, text)), [], `must pass: ${text}`);
+}
+
+test('the dependency rule', () => {
+  separates(
+    dependencyViolations,
+    'src/paxos/replica.ts',
+    [
+      "import { Ring } from '../memory/ring.ts';",
+      "import type { Ring } from '../memory/ring.ts';",
+      "import {\n  one,\n  two,\n} from '../wire/frame.ts';",
+      "import { readFileSync } from 'node:fs';",
+      "import 'piscina';",
+      "export { Ring } from '../memory/ring.ts';",
+      "const ring = await import('../memory/ring.ts');",
+    ],
+    ["import { align } from '../base/bits.ts';\nimport { B } from './ballot.ts';"],
+  );
+  separates(
+    dependencyViolations,
+    'src/engine/client.ts',
+    ["import type { GroupDriver } from '../replica/group/driver.ts';", "import { Piscina } from 'other';"],
+    [
+      "import type { LaneData } from '../replica/worker/protocol.ts';\nimport { Piscina } from 'piscina';",
+      "import { on } from 'node:events';",
+    ],
+  );
+  assert.match(dependencyViolations(parse('src/stray/file.ts', ''))[0] as string, /no area/);
+});
+
+test('one reader of the Outbox', () => {
+  const text = "import { Outbox } from '../../paxos/outbox.ts';";
+  assert.is(outboxViolations(parse('src/replica/apply/applier.ts', text)).length, 1);
+  assert.equal(outboxViolations(parse('src/replica/group/driver.ts', text)), []);
+});
+
+test('import cycles', () => {
+  const a = parse('src/base/a.ts', "import { b } from './b.ts';");
+  const b = parse('src/base/b.ts', "import { c } from './c.ts';");
+  assert.equal(importCycles([a, b, parse('src/base/c.ts', "import { a } from './a.ts';")]), [
+    'src/base/a.ts → src/base/b.ts → src/base/c.ts → src/base/a.ts',
+  ]);
+  assert.is(importCycles([a, b, parse('src/base/c.ts', "import type { a } from './a.ts';")]).length, 1);
+});
+
+test('a pure core', () => {
+  separates(
+    rules.coreViolations,
+    'src/paxos/replica.ts',
+    [
+      'async function f() {}',
+      'const t = Date.now();',
+      'Math.random();',
+      'Atomics.load(words, 0);',
+      'let slot = 5n;',
+      'setTimeout(f, 1);',
+      'console.error(1);',
+    ],
+    [
+      '// a Promise, async and Date in a comment',
+      "const text = 'await Promise';",
+      '/* Atomics\n async */ const x = 1;',
+    ],
+  );
+});
+
+test('silent hot files', () => {
+  separates(
+    rules.hotViolations,
+    'src/platform/memory/ring.ts',
+    [
+      'const a = 12n;',
+      'call(...rest);',
+      'bytes.subarray(1);',
+      'for (const x of list) f(x);',
+      'list.forEach(f);',
+      'for (;;) {\n  if (x) {\n    try {\n    } catch {\n    }\n  }\n}',
+    ].map((text) => HOT + text),
+    [
+      HOT + 'for (let i = 0; i < 9; i++) f(i);',
+      HOT + 'try {\n  f();\n} finally {\n  for (;;) {\n    g();\n  }\n}',
+      HOT + 'class A {\n  constructor(a: B) {\n    for (const x of a) f(...x);\n  }\n}',
+      HOT + '// reason: runs once\ncall(...rest);',
+      'for (const x of list) f(...x);',
+    ],
+  );
+  const after = `${HOT}class A {\n  constructor(a: B) {\n    f(a);\n  }\n  g() {\n    h(...x);\n  }\n}`;
+  assert.is(rules.hotViolations(parse('src/platform/memory/ring.ts', after)).length, 1);
+});
+
+test('constant messages of assertions', () => {
+  separates(
+    rules.assertMessageViolations,
+    'src/storage/wal/wal.ts',
+    ['assert(a, `b ${c}`);', 'requires(\n  a,\n  `b`,\n);'],
+    ["assert(a, 'b');\nconst text = `c`;", 'throw new Error(`c`);', 'other.assert(a, `b`);', 'assertPowerOfTwo(`b`);'],
+  );
+});
+
+test('index casts and the word "commit" in rings', () => {
+  separates(
+    rules.sourceViolations,
+    'src/platform/memory/ring.ts',
+    ['ring.commit();', 'const a = words[at] as number;', 'const b = this.numbers[NEXT]! - 1;'],
+    [
+      "values['timeout'] as number;",
+      'if (a[0] !== b) wait(1000);',
+      'const mask = 0x1fffff;',
+      '// console.log, 65536',
+      "f('commit(');",
+    ],
+  );
+  assert.equal(rules.sourceViolations(parse('src/platform/memory/status-block.ts', 'this.commit();')), []);
+});
+
+test('tests do not sleep', () => {
+  separates(
+    rules.testViolations,
+    'test/unit/a.test.ts',
+    ['await new Promise((resolve) => setTimeout(resolve, 100));'],
+    ['const timer = setTimeout(() => reject(late), LIMIT_MS);', '// test.only(', "test('a', f);"],
+  );
+});
+
+test('texts are finished and at home anywhere', () => {
+  separates(
+    rules.textViolations,
+    'src/ARCHITECTURE.md',
+    [
+      `${ABSENT_MARKER}: later`,
+      `see ${FOREIGN_PATH}`,
+      ['// @ts', 'nocheck'].join('-'),
+      ['// biome', 'ignore lint/x'].join('-'),
+    ],
+    [
+      'see https://example.org/work/item',
+      'ratio of log/work/total',
+      `// ${['biome', 'ignore'].join('-')} lint/x: because`,
+    ],
+  );
+});
+
+test('headers', () => {
+  separates(
+    rules.headerViolations,
+    'src/a.ts',
+    ["import 'b';", '// job'],
+    ['/** Job. */', '#!/usr/bin/env node\n/** Job. */'],
+  );
+});
+
+test('strings, comments and regular expressions are told from code', () => {
+  const code = (text: string) => parse('src/a.ts', text).codeLines.join('\n').replace(/ +/g, ' ');
+  assert.is(code("a('// no'); b"), "a(' '); b");
+  assert.is(code('a / b; c / d;'), 'a / b; c / d;');
+  assert.is(code("x.replace(/'/g, y); z('w')"), "x.replace( , y); z(' ')");
+  assert.is(code('`a\nb` c'), '` \n ` c');
+});
+
+test.run();

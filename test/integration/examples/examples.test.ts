@@ -1,0 +1,128 @@
+/** Every TypeScript program of the manual, read from its page and run. Addresses, and numbers that would depend on the clock, are swapped in plain sight. */
+import { once } from 'node:events';
+import type { Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { type Cluster, json, kv } from 'synod';
+import { openTestCluster, type TimeMachine } from 'synod/testing';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { ClientEndpoint } from '../../../src/server/http/server.ts';
+import { codeOf } from '../../support/code-of.ts';
+import { effort } from '../../support/effort.ts';
+import { Manual } from './manual.ts';
+
+const NODES = 'http://10.0.0.1:7201,http://10.0.0.2:7201';
+
+let cluster: Cluster & TimeMachine;
+let manual: Manual;
+
+const test = suite('examples');
+
+test.before(async () => {
+  manual = new Manual();
+  cluster = await openTestCluster({ shards: 4 });
+});
+test.after(async () => {
+  manual.close();
+  await cluster.close();
+});
+
+test('programs that print what they show', async () => {
+  const schema = { '~standard': { validate: (value: unknown) => ({ value }) } };
+  const around = { cluster, id: 'a', today: 'mon', z: { object: () => schema, array() {}, string() {} } };
+  const store = ['Values and types', 'Values and types 2', 'Keys that expire', 'Keys that expire 2', 'Leases'];
+  for (const name of [...store, 'Keys that belong together 2', 'Shared lock', 'Live configuration'])
+    await manual.run(name, around);
+  await cluster.advance(1_800_000);
+  assert.is(await kv(cluster).get('session/a'), undefined);
+  await manual.run('Testing your program');
+});
+
+test('a server that refuses what is too much', async () => {
+  const swaps = {
+    8080: "0, '127.0.0.1'",
+    '100, perMs: 60_000': '2, perMs: 3_600_000',
+    'timeout: 50': 'timeout: 60_000',
+  };
+  const { server } = await manual.run<{ server: Server }>('Rate limiter', { cluster }, swaps);
+  if (!server.listening) await once(server, 'listening');
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const statuses = [await fetch(url), await fetch(url), await fetch(url)].map(({ status }) => status);
+  server.close();
+  assert.equal(statuses, [200, 200, 429]);
+});
+
+test('a nightly job runs once at a time', async () => {
+  const written: string[] = [];
+  const sql = (_: unknown, text: string) => written.push(text);
+  const report = () => manual.run('Lock', { cluster, sql, report: () => 'twice' }).then(() => 'once');
+  await manual.run('Lock', { cluster, sql, report });
+  assert.equal([written, (await kv(cluster).get('nightly-report'))?.value], [['once'], 'done']);
+});
+
+test('a leader, a queue and a barrier', async () => {
+  const [leading, working] = [new AbortController(), new AbortController()];
+  const terms: number[] = [];
+  const schedule = ({ token }: { token: number }) => terms.push(token) === 2 && leading.abort();
+  await manual.run('Election', { cluster, schedule, signal: leading.signal });
+  assert.ok(terms[1] > terms[0]);
+  const send = async (_mail: object, { id }: { id: string }) => working.abort(id);
+  await manual.run('Queue', { cluster, send, signal: working.signal });
+  assert.is(working.signal.reason, 'order-17');
+  await Promise.all([1, 2, 3].map(() => manual.run('Barrier', { cluster, today: 'mon' })));
+});
+
+test('a copy that goes on', async () => {
+  const index = new Map<string, string>();
+  let saved: string | undefined;
+  for (const product of ['book', 'pen']) {
+    await kv(cluster).put(`product/${product}`, product);
+    const controller = new AbortController();
+    const save = (cursor: string): void => {
+      saved = cursor;
+      if (index.has(`product/${product}`) && cursor !== 'begin') controller.abort();
+    };
+    await manual.run('Watching', { cluster, index, saved, save, signal: controller.signal });
+  }
+  assert.equal([...index.values()], ['book', 'pen']);
+});
+
+test('money is moved once', async () => {
+  const transfer = (id: string, amount: number) =>
+    manual.run('Keys that belong together', { cluster, tenant: 'acme', id, amount });
+  const accounts = kv<number>(cluster, { prefix: '{acme}:', codec: json });
+  await accounts.put('ann', 100);
+  for (let i = 0; i < 2; i++) await transfer('order-17', 30);
+  assert.equal([(await accounts.get('ann'))?.value, (await accounts.get('bob'))?.value], [70, 30]);
+  assert.is(await codeOf(transfer('order-18', 1000)), 'Error: refused');
+});
+
+test("a machine of one's own, its test, and its clients", async () => {
+  const machine = await manual.save('ledger.js', manual.text('A machine in values'));
+  await manual.run('A machine in values 2');
+  await manual.run('Testing a machine');
+  await using bank = await openTestCluster({ machine });
+  const target = (bank as unknown as { inBytes: Cluster }).inBytes;
+  const listen = { host: '127.0.0.1', port: 0 };
+  const endpoint = await ClientEndpoint.open({ target, listen, payloadBytesMax: 1 << 16, timeoutMs: 60_000 });
+  try {
+    for (const name of ['Without embedding', 'Exactly once over HTTP'])
+      await manual.run(name, {}, { [NODES]: endpoint.url });
+    assert.is((await kv(bank).get('account-7'))?.value, 'hello');
+  } finally {
+    await endpoint.close(10);
+  }
+});
+
+test('calls are timed', async () => {
+  const seen: object[] = [];
+  await manual.run('Timing calls', { latency: { observe: (labels: object) => seen.push(labels) } });
+  await kv(cluster).put('timed', 'yes');
+  assert.equal(seen.at(-1), { operation: 'put', outcome: 'ok' });
+});
+
+test('no program was left out', () => assert.equal([...manual.unused], []));
+
+if (effort(false, true)) test('the compiler takes all of them', () => manual.checkTypes());
+
+test.run();

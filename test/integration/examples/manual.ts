@@ -1,0 +1,102 @@
+/** The TypeScript blocks of the manual as modules of a project that has Synod installed. */
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { format } from 'node:util';
+import { transform } from 'esbuild';
+import * as assert from 'uvu/assert';
+
+const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
+const PAGES = ['store', 'recipes', 'machines', 'using'];
+/** What the programs take from the application around them. */
+const AROUND = `
+declare const cluster: import('synod').Cluster, signal: AbortSignal, index: Map<string, string>;
+declare const id: string, today: string, tenant: string, amount: number, saved: string | undefined;
+declare function save(cursor: string): Promise<void>;
+declare function report(options: { signal: AbortSignal }): Promise<string>;
+declare function sql(text: TemplateStringsArray, ...values: (string | number)[]): Promise<void>;
+declare function schedule(term: { signal: AbortSignal; token: number }): Promise<void>;
+declare function send(mail: { to: string }, options: { id: string; signal: AbortSignal }): Promise<void>;
+declare const latency: { observe(labels: Record<string, string>, seconds: number): void };
+declare const z: { string(): string; array<T>(of: T): T[]; object<T>(shape: T): import('synod').Schema<T> };
+`;
+
+/** By heading; the second of a section is 'Heading 2'. */
+function blocksOf(page: string): [string, string][] {
+  const sections = readFileSync(join(ROOT, `src/docs/${page}.md`), 'utf8').split(/^## /m);
+  return sections.flatMap((section) =>
+    [...section.matchAll(/```ts\n(.*?)```/gs)].map(([, text], i): [string, string] => [
+      section.split('\n', 1)[0] + (i === 0 ? '' : ` ${i + 1}`),
+      text,
+    ]),
+  );
+}
+
+export class Manual {
+  readonly #blocks = new Map(PAGES.flatMap(blocksOf));
+  readonly unused = new Set(this.#blocks.keys());
+  readonly #home = mkdtempSync(join(tmpdir(), 'synod-examples-'));
+  #runs = 0;
+
+  constructor() {
+    mkdirSync(join(this.#home, 'node_modules'));
+    symlinkSync(ROOT, join(this.#home, 'node_modules/synod'));
+    writeFileSync(join(this.#home, 'package.json'), '{ "type": "module" }');
+  }
+
+  text(name: string): string {
+    const text = this.#blocks.get(name);
+    assert.ok(text, `the manual has no program '${name}'`);
+    this.unused.delete(name);
+    return text;
+  }
+
+  async save(file: string, text: string): Promise<string> {
+    const path = join(this.#home, file);
+    writeFileSync(path, (await transform(text, { loader: 'ts', target: 'node20' })).code);
+    return pathToFileURL(path).href;
+  }
+
+  /** Resolves with its exports. It must print what the comments behind `console.log` say. `around`: its free names; `swaps`: texts to replace. */
+  async run<Exports>(name: string, around: object = {}, swaps: Record<string, string> = {}): Promise<Exports> {
+    let text = this.text(name);
+    for (const [from, to] of Object.entries(swaps)) {
+      assert.ok(text.includes(from), `${name}: ${from}`);
+      text = text.replace(from, to);
+    }
+    const printed: string[] = [];
+    const scope = { ...around, console: { log: (...values: unknown[]) => printed.push(format(...values)) } };
+    this.#runs += 1;
+    const run = `example${this.#runs}`;
+    Reflect.set(globalThis, run, scope);
+    const url = await this.save(`${run}.js`, `const { ${Object.keys(scope)} } = ${run};\n${text}`);
+    const exports = await import(url).finally(() => Reflect.deleteProperty(globalThis, run));
+    const expected = [...text.matchAll(/console\.log\(.*\/\/ (.*)/g)].map(([, line]) => line);
+    assert.equal(printed, expected, name);
+    return exports;
+  }
+
+  checkTypes(): void {
+    const files = [...this.#blocks].map(([name, text]) => [/^\/\/ (\S+\.ts)/.exec(text)?.[1] ?? `${name}.ts`, text]);
+    const typeRoots = [join(ROOT, 'node_modules/@types')];
+    const compilerOptions = {
+      strict: true,
+      noEmit: true,
+      skipLibCheck: true,
+      module: 'nodenext',
+      lib: ['esnext'],
+      types: ['node'],
+      typeRoots,
+    };
+    files.push(['around.d.ts', AROUND], ['tsconfig.json', JSON.stringify({ compilerOptions, include: ['*.ts'] })]);
+    for (const [file, text] of files) writeFileSync(join(this.#home, file), text);
+    const { status, stdout } = spawnSync(join(ROOT, 'node_modules/.bin/tsc'), { cwd: this.#home, encoding: 'utf8' });
+    assert.is(status, 0, stdout);
+  }
+
+  close(): void {
+    rmSync(this.#home, { recursive: true, force: true });
+  }
+}

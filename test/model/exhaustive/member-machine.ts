@@ -1,0 +1,407 @@
+/**
+ * One member as a machine with finitely many states. A state is all that the member remembers, its log, what it holds back
+ * and all that it ever sent; a transition is run once on the real core, checked, and remembered.
+ *
+ *   state ── event ──▶ load the cells into the one replica ─▶ call ─▶ laws ─▶ execute the outbox ─▶ next state
+ *
+ * The network is the union of what all members ever sent: a message may be delivered at any time, any number of times, or never.
+ */
+
+import { ACCEPTOR_WINDOW_SLOTS, MEMBERS_MAX } from '../../../src/base/limits.ts';
+import type { Prng } from '../../../src/base/prng.ts';
+import { Configuration } from '../../../src/paxos/configuration.ts';
+import * as M from '../../../src/paxos/message.ts';
+import * as O from '../../../src/paxos/outbox.ts';
+import { Quorums } from '../../../src/paxos/quorum.ts';
+import {
+  recoverCommit,
+  recoverEpoch,
+  recoverPromise,
+  recoverSequence,
+  recoverValue,
+} from '../../../src/paxos/recovery.ts';
+import type { Replica } from '../../../src/paxos/replica.ts';
+import { CANDIDATE, FOLLOWER, LEADER, type Timing } from '../../../src/paxos/replica-state.ts';
+import { toMessage } from '../../support/core.ts';
+import { checkBasic, checkDelta, snapshotOf } from '../../support/invariants.ts';
+import {
+  asSet,
+  fillFromLog,
+  forgetUnread,
+  isDead,
+  lastValue,
+  type Profile,
+  STOP_VALUES,
+  VALUE_LENGTH,
+} from './effects.ts';
+import { Interner } from './interner.ts';
+import { Cells, type ReplicaClass } from './open-core.ts';
+import type { Scope } from './scopes.ts';
+
+/** Events; a number from 0 on is the delivery of that message. */
+export const CAMPAIGN = -1;
+export const PROPOSE = -2;
+export const PERSIST = -3;
+export const CRASH = -4;
+export const JUMP = -5;
+export const CHANGE = -6;
+export const ENTER = -7;
+export const OWN_EVENTS: readonly number[] = [CAMPAIGN, PROPOSE, PERSIST, CRASH, JUMP, CHANGE, ENTER];
+
+const TIMING: Timing = {
+  heartbeatTicks: 1,
+  electionTimeoutTicks: 1000,
+  electionJitterTicks: 0,
+  retryTicks: 1,
+  windowSlotsMax: 2,
+  restTicks: 0,
+};
+const PROFILES_MAX = 2 ** 16;
+/** Longer than every wait but the election timeout. */
+const JUMP_TICKS = 6;
+/** Without jumps nothing asks what time it is, who is how far, who leads, or who follows. */
+const UNREAD_WITHOUT_TIME = ['CatchUp', 'LeaderContact', 'Election', 'Rejoin', 'leaderHint', 'sentTick'];
+/** What a follower's proposer remembers is begun anew by the next candidacy, but for the number of the last attempt. */
+const UNREAD_BY_FOLLOWER = [
+  ...['ballot', 'promisedMembers', 'recoveryEnd', 'awaitedValues', '_ownVoteCursor', '_prepareTick', '_movedTick'],
+  ...['PromiseLedger', 'proposal', 'acceptedMembers', 'sentTick', 'reportedBallot', 'reportedLength', 'reportedCrc'],
+  ...['reportedHolders', 'reportedMembers'],
+];
+/** Read by the next candidacy only. */
+const UNREAD_WITHOUT_CAMPAIGN = ['seenBallot', '_attempt'];
+const UNREAD_BY_LEADER = ['PromiseLedger', 'promisedMembers', 'reportedMembers'];
+const steady = { range: (min: number) => min, fork: () => steady } as unknown as Prng;
+
+export interface Message {
+  words: Float64Array;
+  to: number;
+}
+
+export interface MemberState {
+  cells: Float64Array;
+  records: readonly Float64Array[];
+  durable: number;
+  held: readonly Float64Array[];
+  /** Ids of all messages that this member ever sent. */
+  sent: readonly number[];
+  campaigns: number;
+  proposals: number;
+  crashes: number;
+  jumps: number;
+  changes: number;
+  /** Value of the stop-sign behind which this member is; 0 in the first epoch. */
+  stop: number;
+  border: number;
+  isLeader: boolean;
+  canPropose: boolean;
+  nextSlot: number;
+  commit: number;
+  /** Number of the facts that the oracle judges: durable votes and applied values. */
+  facts: number;
+  /** Next state by event; -1 where the event is impossible. */
+  next: Map<number, number>;
+  profile: number;
+  /** The same state without the messages that can matter no more, by the profiles of all members. */
+  without: Map<number, number>;
+}
+
+export interface Facts {
+  /** Durable votes: ballot, slot, value, epoch. */
+  votes: readonly (readonly [ballot: number, slot: number, value: number, epoch?: number])[];
+  /** Value per slot below the commit watermark. */
+  applied: readonly number[];
+}
+
+/** What all machines of a group share. */
+export interface Tables {
+  messages: Interner<Message>;
+  facts: Interner<Facts>;
+  profiles: Interner<Profile>;
+}
+
+type Draft = Omit<
+  MemberState,
+  'border' | 'isLeader' | 'canPropose' | 'nextSlot' | 'commit' | 'facts' | 'profile' | 'next' | 'without'
+>;
+
+export class MemberMachine {
+  readonly states = new Interner<MemberState>();
+  readonly #index: number;
+  readonly #scope: Scope;
+  readonly #tables: Tables;
+  readonly #replica: Replica;
+  readonly #cells: Cells;
+  readonly #newborn: Float64Array;
+  /** By role, and whether the member may campaign again: the cells that are read from here on. */
+  readonly #readCells: Int32Array[] = [];
+  transitions = 0;
+
+  constructor(replicaClass: ReplicaClass, scope: Scope, index: number, tables: Tables) {
+    this.#index = index;
+    this.#scope = scope;
+    this.#tables = tables;
+    this.#replica = new replicaClass({
+      configuration: this.#configurationBehind(0),
+      timing: TIMING,
+      prng: steady,
+      sameValue: () => true,
+    });
+    const limits = new Map([
+      [ACCEPTOR_WINDOW_SLOTS, scope.slots],
+      [MEMBERS_MAX, scope.members],
+    ]);
+    this.#cells = new Cells(this.#replica, limits);
+    this.#newborn = this.#cells.save();
+    const always = scope.jumpsMax === 0 ? UNREAD_WITHOUT_TIME : [];
+    for (const role of [FOLLOWER, CANDIDATE, LEADER]) {
+      const byRole = role === FOLLOWER ? UNREAD_BY_FOLLOWER : role === LEADER ? UNREAD_BY_LEADER : [];
+      this.#readCells[2 * role] = this.#cells.readCells(new Set([...always, ...byRole]));
+      // A leader or candidate that steps down reads the attempt no more either.
+      this.#readCells[2 * role + 1] = this.#cells.readCells(
+        new Set([...always, ...byRole, ...(role === FOLLOWER ? UNREAD_WITHOUT_CAMPAIGN : ['seenBallot'])]),
+      );
+    }
+  }
+
+  /** The first state: just born, nothing logged. */
+  begin(): number {
+    const used = { campaigns: 0, proposals: 0, crashes: 0, jumps: 0, changes: 0, stop: 0 };
+    this.#load(this.#newborn, 0);
+    return this.#intern({ cells: this.#newborn, records: [], durable: 0, held: [], sent: [], ...used });
+  }
+
+  /** Voters of the epoch behind a stop-sign; all where it is 0: in the first epoch. */
+  #configurationBehind(stop: number): Configuration {
+    const { members, next = [], quorums } = this.#scope;
+    const ids = Array.from({ length: members }, (_, i) => i + 1);
+    if (stop === 0) return new Configuration(1, ids, this.#index, quorums);
+    return new Configuration(2, ids, this.#index, new Quorums(members, undefined, undefined, next[stop - STOP_VALUES]));
+  }
+
+  /** The cells hold numbers only: configuration and epoch follow from the stop-sign. */
+  #load(cells: Float64Array, stop: number): void {
+    const { state, outbox } = this.#replica;
+    this.#cells.load(cells);
+    state.configuration = this.#configurationBehind(stop);
+    outbox.epoch = state.configuration.epoch;
+  }
+
+  /** Number of the state after `event`, or -1 where it cannot happen. */
+  after(id: number, event: number): number {
+    const state = this.states.get(id);
+    const known = state.next.get(event);
+    if (known !== undefined) return known;
+    const next = this.#isPossible(state, event) ? this.#run(state, event) : -1;
+    state.next.set(event, next);
+    return next;
+  }
+
+  #isPossible(state: MemberState, event: number): boolean {
+    const { slots, campaigns, proposals, crashes, jumps, next } = this.#scope;
+    const self = this.#index;
+    if (event === CAMPAIGN) return state.campaigns < campaigns[self] && !state.isLeader;
+    if (event === PERSIST) return state.durable < state.records.length;
+    if (event === CRASH) return state.crashes < crashes[self];
+    if (event === JUMP) return state.jumps < jumps[self];
+    if (event === ENTER) return state.border !== 0;
+    const isOpen = state.canPropose && state.nextSlot < slots;
+    if (event === CHANGE) return isOpen && state.stop === 0 && state.changes === 0 && (next?.[self] ?? 0) !== 0;
+    if (event !== PROPOSE) return true;
+    return isOpen && state.proposals < proposals[self];
+  }
+
+  #run(state: MemberState, event: number): number {
+    this.transitions += 1;
+    this.#load(state.cells, state.stop);
+    if (event === CRASH) return this.#crash(state);
+    const replica = this.#replica;
+    const draft = { ...state };
+    const before = snapshotOf(replica.state);
+    if (event === PERSIST) this.#persist(draft);
+    else if (event === PROPOSE) this.#propose(draft);
+    else if (event === CAMPAIGN) this.#campaign(draft);
+    else if (event === JUMP) this.#jump(draft);
+    else if (event === CHANGE) this.#change(draft);
+    else if (event === ENTER) this.#enter(draft);
+    else replica.step(this.#tables.messages.get(event).words);
+    checkBasic(replica.state);
+    checkDelta(before, snapshotOf(replica.state));
+    this.#drain(draft);
+    draft.cells = this.#cells.save();
+    return this.#intern(draft);
+  }
+
+  #persist(draft: Draft): void {
+    const record = draft.records[draft.durable] as Float64Array;
+    draft.durable += 1;
+    this.#replica.persisted(record[M.M_SEQUENCE]);
+  }
+
+  /** A value is named by who proposed it, and as which of its proposals. */
+  #propose(draft: Draft): void {
+    draft.proposals += 1;
+    this.#replica.propose(VALUE_LENGTH, 10 * (this.#index + 1) + draft.proposals);
+  }
+
+  #change(draft: Draft): void {
+    draft.changes += 1;
+    this.#replica.epochs.proposeStop(VALUE_LENGTH, STOP_VALUES + this.#index);
+  }
+
+  #enter(draft: Draft): void {
+    draft.stop = lastValue(draft.records, this.#replica.state.border - 1);
+    this.#replica.epochs.enter(this.#configurationBehind(draft.stop));
+  }
+
+  /** Another member asks this one to lead, which any timeout could have done as well. */
+  #campaign(draft: Draft): void {
+    draft.campaigns += 1;
+    const { configuration, promisedBallot } = this.#replica.state;
+    const words = new Float64Array(M.MESSAGE_FIELDS);
+    const from = (this.#index + 1) % this.#scope.members;
+    words.set([M.TRANSFER, from, this.#index, configuration.epoch, promisedBallot]);
+    this.#replica.step(words);
+  }
+
+  #jump(draft: Draft): void {
+    draft.jumps += 1;
+    this.#replica.state.tick += JUMP_TICKS;
+    this.#replica.tick();
+  }
+
+  /** All but the durable records is lost. A record that became durable unannounced is one whose messages were lost. */
+  #crash(state: MemberState): number {
+    const records = state.records.slice(0, state.durable);
+    this.#load(this.#newborn, 0);
+    const replicaState = this.#replica.state;
+    let stop = 0;
+    for (const record of records) {
+      const [ballot, sequence] = [record[M.M_BALLOT], record[M.M_SEQUENCE]];
+      if (record[O.A_OP] === O.PERSIST_EPOCH) {
+        stop = lastValue(records, record[M.M_SLOT] - 1);
+        recoverEpoch(replicaState, this.#configurationBehind(stop), record[M.M_SLOT], ballot, sequence);
+        continue;
+      }
+      recoverCommit(replicaState, record[M.M_COMMIT]);
+      recoverSequence(replicaState, sequence);
+      if (record[O.A_OP] === O.PERSIST_PROMISE) recoverPromise(replicaState, ballot, sequence);
+      else {
+        const [slot, length, crc] = [record[M.M_SLOT], record[M.M_VALUE_LENGTH], record[M.M_VALUE_CRC]];
+        recoverValue(replicaState, slot as number, ballot, sequence, length as number, crc as number);
+      }
+    }
+    checkBasic(replicaState);
+    const cells = this.#cells.save();
+    return this.#intern({ ...state, cells, records, held: [], stop, crashes: state.crashes + 1 });
+  }
+
+  #drain(draft: Draft): void {
+    const { outbox, state } = this.#replica;
+    const records = [...draft.records];
+    const held = [...draft.held];
+    for (let i = 0; i < outbox.count; i++) {
+      const at = outbox.at(i);
+      const action = outbox.words.slice(at, at + O.ACTION_FIELDS);
+      const op = action[O.A_OP];
+      if (op === O.SEND) held.push(action);
+      else if (op !== O.COMMIT && op !== O.ROLE) records.push(action);
+    }
+    outbox.clear();
+    draft.records = records;
+    const isReady = (action: Float64Array): boolean => action[M.M_SEQUENCE] <= state.persistedSequence;
+    const sent = new Set(draft.sent);
+    for (const action of held) if (isReady(action) && this.#isHeeded(action)) this.#send(action, records, sent);
+    draft.held = asSet(held.filter((action) => !isReady(action)));
+    draft.sent = [...sent].sort((a, b) => a - b);
+  }
+
+  /** Without time and reads nobody heeds an answer to a heartbeat. */
+  #isHeeded(action: Float64Array): boolean {
+    return this.#scope.jumpsMax > 0 || action[M.M_KIND] !== M.HEARTBEAT_REPLY;
+  }
+
+  #send(action: Float64Array, records: readonly Float64Array[], sent: Set<number>): void {
+    for (let to = 0; to < this.#scope.members; to++) {
+      if ((action[M.M_TO] & (1 << to)) === 0) continue;
+      const words = toMessage(action, to);
+      if (words[M.M_VALUE_LENGTH] === -1) fillFromLog(words, records);
+      if (this.#scope.jumpsMax === 0) forgetUnread(words);
+      sent.add(this.#tables.messages.idOf(words.join(), () => ({ words, to })));
+    }
+  }
+
+  #intern(draft: Draft): number {
+    const { cells, records, durable, held, sent, campaigns, proposals, crashes, jumps, changes, stop } = draft;
+    const used = `${durable} ${campaigns} ${proposals} ${crashes} ${jumps} ${changes} ${stop}`;
+    const key = `${this.#fingerprint(cells, campaigns)}|${records.join(';')}|${held.join(';')}|${sent.join()}|${used}`;
+    return this.states.idOf(key, () => {
+      const { state } = this.#replica;
+      return {
+        ...{ cells, records, durable, held, sent, campaigns, proposals, crashes, jumps, changes, stop },
+        border: state.border,
+        isLeader: state.role === LEADER,
+        canPropose: this.#replica.canPropose,
+        nextSlot: state.window.nextSlot,
+        commit: state.commitWatermark,
+        facts: this.#factsOf(records, durable, state.commitWatermark),
+        profile: this.#profileOf(state.role, campaigns),
+        next: new Map(),
+        without: new Map(),
+      };
+    });
+  }
+
+  #fingerprint(cells: Float64Array, campaigns: number): string {
+    const isDone = campaigns >= this.#scope.campaigns[this.#index];
+    const read = this.#readCells[2 * this.#replica.state.role + (isDone ? 1 : 0)] as Int32Array;
+    let text = '';
+    for (let i = 0; i < read.length; i++) text += `${cells[read[i]]} `;
+    return text;
+  }
+
+  #profileOf(role: number, campaigns: number): number {
+    const promised = this.#replica.state.promisedBallot;
+    const mayCampaign = campaigns < this.#scope.campaigns[this.#index];
+    const key = `${role} ${promised} ${mayCampaign}`;
+    return this.#tables.profiles.idOf(key, () => ({ role, promised, mayCampaign }));
+  }
+
+  /** The state without those of its messages that would change nothing, now or ever. */
+  withoutDead(id: number, profiles: readonly number[]): number {
+    const state = this.states.get(id);
+    let all = 0;
+    for (const profile of profiles) all = all * PROFILES_MAX + profile;
+    const known = state.without.get(all);
+    if (known !== undefined) return known;
+    const mine = this.#tables.profiles.get(state.profile);
+    const isAlive = (message: number): boolean => {
+      const { words, to } = this.#tables.messages.get(message);
+      return !isDead(words, mine, this.#tables.profiles.get(profiles[to]));
+    };
+    const sent = state.sent.filter(isAlive);
+    let next = id;
+    if (sent.length < state.sent.length) {
+      this.#load(state.cells, state.stop);
+      next = this.#intern({ ...state, sent });
+    }
+    state.without.set(all, next);
+    return next;
+  }
+
+  #factsOf(records: readonly Float64Array[], durable: number, commit: number): number {
+    const votes = records
+      .slice(0, durable)
+      .filter((record) => record[O.A_OP] === O.PERSIST_VOTE)
+      .map(
+        (record) =>
+          [record[M.M_BALLOT], record[M.M_SLOT], record[M.M_VALUE_CRC], record[M.M_EPOCH]] as [
+            number,
+            number,
+            number,
+            number,
+          ],
+      );
+    const applied = Array.from({ length: commit }, (_, slot) => lastValue(records, slot));
+    return this.#tables.facts.idOf(`${this.#index}|${votes.join(';')}|${applied.join()}`, () => ({ votes, applied }));
+  }
+}

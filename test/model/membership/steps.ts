@@ -1,0 +1,345 @@
+/**
+ * What may happen next in a state of the model. `eachStep` gives each state that can follow, and how to tell the step.
+ *
+ * - A message that was sent stays a fact for ever. Whoever it is for may act on it at any time, in any order, or never: that is
+ *   loss, delay, reordering and repetition in one.
+ * - Votes and promises are durable before they are shown (S1, S2), so a crash loses only a leadership. A leader that crashed takes
+ *   no more steps; nobody continues its ballot.
+ * - Phase 1 is one step: what a member voted below a ballot that it promised cannot change any more.
+ * - Any node may learn a chosen slot as soon as it is chosen: that covers watermarks, LEARNED frames and snapshots.
+ */
+import { popcount } from '../../../src/base/bits.ts';
+import {
+  BEGUN_SHIFT,
+  BEHIND_SHIFT,
+  baseOf,
+  cells,
+  chosenAt,
+  DEAD,
+  eachApplied,
+  everybody,
+  FORGOT,
+  firstSlot,
+  flag,
+  GRANTS,
+  HOLDS,
+  has,
+  hasBegun,
+  isStop,
+  LEADERS,
+  LEASE_SHIFT,
+  type Leader,
+  leaders,
+  leads,
+  leaseOf,
+  membersOf,
+  NODES,
+  PROMISE_SHIFT,
+  prepareQuorum,
+  promise,
+  promiseOf,
+  proposalOf,
+  STOP,
+  type State,
+  scene,
+  setProposal,
+  votersOf,
+  WIPED,
+  without,
+  words,
+} from './world.ts';
+
+/** Takes a state, which is good until the next one, and a text for it. */
+export type Emit = (next: State, text: () => string) => void;
+
+const copy = new Int32Array(16);
+const fresh = (s: State): State => {
+  copy.set(s);
+  return copy;
+};
+export const name = (mask: number): string =>
+  `{${[...Array(scene.nodes).keys()]
+    .filter((n) => (mask >> n) & 1)
+    .map((n) => n + 1)
+    .join(',')}}`;
+export const valueName = (value: number): string => {
+  if (value === 0) return 'nothing';
+  const leader = leaders[(value & 7) - 1];
+  return isStop(value) ? `STOP→${name(choiceOf(leader))}` : `command ${'abcdefg'[leader.id - 1]}`;
+};
+export const leaderName = (leader: Leader): string => `leader ${leader.ballot} of epoch ${leader.epoch + 1}`;
+
+/** Members that a leader asks for, and their place among the choices. */
+const choiceIndex = (leader: Leader): number => (leader.ballot - 1) % scene.members[leader.epoch + 1].length;
+export const choiceOf = (leader: Leader): number => scene.members[leader.epoch + 1][choiceIndex(leader)];
+
+export function eachStep(s: State, emit: Emit): void {
+  for (const leader of leaders) {
+    if (!hasBegun(s, leader.epoch)) continue;
+    if (leads(s, leader)) {
+      propose(s, leader, emit);
+      votes(s, leader, emit);
+      if (scene.reads && leader.epoch === 0) takeLease(s, leader, emit);
+    } else elect(s, leader, emit);
+  }
+  for (let epoch = 1; epoch < scene.ballots.length; epoch++) begin(s, epoch, emit);
+  if (scene.reads) endLease(s, emit);
+  if (scene.forgets) {
+    learn(s, emit);
+    forget(s, emit);
+  }
+  if (scene.wipes) wipe(s, emit);
+  if (!has('M14')) forgetEpoch(s, emit);
+}
+
+/** Phase 1 by each prepare quorum, then phase 2 for what it demands. */
+function elect(s: State, leader: Leader, emit: Emit): void {
+  const { epoch } = leader;
+  const voters = votersOf(s, epoch);
+  const size = prepareQuorum(s, epoch);
+  for (let quorum = voters; quorum > 0; quorum = (quorum - 1) & voters) {
+    if (popcount(quorum) >= size && mayPromise(s, leader, quorum)) lead(s, leader, quorum, firstSlot(s, epoch), emit);
+  }
+  if (!has('M7') && epoch > 0) lead(s, leader, 0, firstSlot(s, epoch), emit);
+  // Who got a snapshot that does not name the epoch goes on in the old one, behind everything that the snapshot covers.
+  if (!has('M13') && epoch === 0 && hasBegun(s, 1) && firstSlot(s, 1) < scene.slots) {
+    for (let quorum = voters; quorum > 0; quorum = (quorum - 1) & voters)
+      if (popcount(quorum) >= size) lead(s, leader, quorum, firstSlot(s, 1), emit);
+  }
+}
+
+function mayPromise(s: State, leader: Leader, quorum: number): boolean {
+  for (let node = 0; node < scene.nodes; node++) if ((quorum >> node) & 1 && !mayAnswer(s, node, leader)) return false;
+  return true;
+}
+
+function mayAnswer(s: State, node: number, leader: Leader): boolean {
+  if (flag(s, node, FORGOT) || (flag(s, node, DEAD) && (leader.epoch === 0 || has('M16')))) return false;
+  if (leader.epoch === 0 && flag(s, node, GRANTS) && leader.ballot > leaseOf(s)) return false;
+  if (!scene.forgets) return true;
+  return leader.epoch === 0 ? !flag(s, node, HOLDS) || !has('M9') : flag(s, node, HOLDS) || !has('M8');
+}
+
+function lead(s: State, leader: Leader, quorum: number, base: number, emit: Emit): void {
+  const { epoch, ballot, cellOf } = leader;
+  const next = fresh(s);
+  next[LEADERS] |= 1 << leader.id;
+  if (base > firstSlot(s, epoch)) next[LEADERS] |= 1 << (BEHIND_SHIFT + leader.id);
+  for (let node = 0; node < scene.nodes; node++) if ((quorum >> node) & 1) promise(next, node, epoch, ballot);
+  let end = scene.slots;
+  while (end > base && reported(s, leader, quorum, end - 1) === 0) end--;
+  const found: string[] = [];
+  for (let slot = base; slot < end; slot++) {
+    const value = reported(s, leader, quorum, slot) || leader.id;
+    setProposal(next, cellOf[slot], value);
+    found.push(`slot ${slot}: ${valueName(value)}`);
+    if (isStop(value)) giveUpLease(next, leader);
+    if (isStop(value) && has('M2')) break;
+  }
+  const where = base > firstSlot(s, epoch) ? `, above the snapshot that ends at slot ${base}` : '';
+  const what = found.length > 0 ? `, and proposes again ${found.join(', ')}` : '';
+  emit(next, () => `${leaderName(leader)} is elected by ${name(quorum)}${where}${what}`);
+}
+
+/** Reported vote of the highest ballot below the leader's, 0 = none. */
+function reported(s: State, leader: Leader, quorum: number, slot: number): number {
+  let value = 0;
+  let highest = 0;
+  for (const other of leaders) {
+    const isOld = other.epoch < leader.epoch && !has('M5');
+    const isLower = other.epoch === leader.epoch && other.ballot < leader.ballot;
+    if ((!isOld && !isLower) || other.ballot < highest || slot < other.epoch) continue;
+    const cell = other.cellOf[slot];
+    for (let node = 0; node < scene.nodes; node++) {
+      if ((quorum >> node) & 1 && (s[NODES + node] >> cell) & 1) {
+        value = proposalOf(s, cell);
+        highest = other.ballot;
+      }
+    }
+  }
+  return value;
+}
+
+/** The next free slot gets a command or a stop-sign; nothing waits for the slots before it. */
+function propose(s: State, leader: Leader, emit: Emit): void {
+  const { epoch, cellOf, id } = leader;
+  let slot = scene.slots;
+  while (slot > baseOf(s, leader) && proposalOf(s, cellOf[slot - 1]) === 0) slot--;
+  if (slot === scene.slots) return;
+  if (has('M2') && hasProposedStop(s, leader)) return;
+  const command = fresh(s);
+  setProposal(command, cellOf[slot], id);
+  emit(command, () => `${leaderName(leader)} proposes ${valueName(id)} in slot ${slot}`);
+  if (epoch + 1 >= scene.ballots.length) return;
+  const stop = fresh(s);
+  setProposal(stop, cellOf[slot], id + STOP);
+  giveUpLease(stop, leader);
+  emit(stop, () => `${leaderName(leader)} proposes ${valueName(id + STOP)} in slot ${slot}`);
+}
+
+export function hasProposedStop(s: State, leader: Leader): boolean {
+  for (let slot = leader.epoch; slot < scene.slots; slot++) if (isStop(proposalOf(s, leader.cellOf[slot]))) return true;
+  return false;
+}
+
+function votes(s: State, leader: Leader, emit: Emit): void {
+  const { epoch, ballot, cellOf } = leader;
+  const voters = votersOf(s, epoch);
+  for (let slot = firstSlot(s, epoch); slot < scene.slots; slot++) {
+    const cell = cellOf[slot];
+    if (proposalOf(s, cell) === 0) continue;
+    for (let node = 0; node < scene.nodes; node++) {
+      if (((voters >> node) & 1) === 0 || (s[NODES + node] >> cell) & 1) continue;
+      if (promiseOf(s, node, epoch) > ballot || !mayAnswer(s, node, leader)) continue;
+      const next = fresh(s);
+      promise(next, node, epoch, ballot);
+      next[NODES + node] |= 1 << cell;
+      emit(
+        next,
+        () => `node ${node + 1} votes for ${valueName(proposalOf(s, cell))} in slot ${slot} of ${leaderName(leader)}`,
+      );
+    }
+  }
+}
+
+/** Somebody learns a stop-sign and enters the next epoch. */
+function begin(s: State, epoch: number, emit: Emit): void {
+  if (hasBegun(s, epoch)) return;
+  eachBeginning(s, epoch, (slot, stop) => {
+    const next = fresh(s);
+    next[LEADERS] |= (slot + 1 + choiceIndex(leaders[(stop & 7) - 1]) * 4) << (BEGUN_SHIFT + (epoch - 1) * 4);
+    emit(next, () => `epoch ${epoch + 1} begins at slot ${slot + 1} with the members ${name(membersOf(next, epoch))}`);
+  });
+}
+
+/** Calls visit(slot, stop-sign) for each stop-sign that somebody may take for the end of the epoch before. */
+export function eachBeginning(s: State, epoch: number, visit: (slot: number, stop: number) => void): void {
+  if (!hasBegun(s, epoch - 1)) return;
+  if (!has('M3')) {
+    for (const { epoch: of, slot, cell } of cells.map((c, cell) => ({ ...c, cell }))) {
+      const isVoted = s.some((word, at) => at >= NODES && at < words && (word >> cell) & 1);
+      if (of === epoch - 1 && isStop(proposalOf(s, cell)) && isVoted) visit(slot, proposalOf(s, cell));
+    }
+  } else if (!has('M4')) {
+    for (let slot = firstSlot(s, epoch - 1); slot < scene.slots; slot++) {
+      const value = chosenAt(s, epoch - 1, slot);
+      if (isStop(value)) visit(slot, value);
+    }
+  } else {
+    eachApplied(s, epoch - 1, (slot, value) => {
+      if (!isStop(value)) return undefined;
+      visit(slot, value);
+      return true;
+    });
+  }
+}
+
+/** Who grants a lease answers no later candidate until it is over; time is left out, so it may end at any step or never. */
+function takeLease(s: State, leader: Leader, emit: Emit): void {
+  if (leaseOf(s) !== 0 || (has('M11') && hasProposedStop(s, leader))) return;
+  const members = membersOf(s, 0);
+  for (let grants = members; grants > 0; grants = (grants - 1) & members) {
+    if (popcount(grants) + prepareQuorum(s, 0) <= popcount(members) || !arePromisedTo(s, leader, grants)) continue;
+    const next = fresh(s);
+    next[LEADERS] |= leader.ballot << LEASE_SHIFT;
+    for (let node = 0; node < scene.nodes; node++) if ((grants >> node) & 1) next[NODES + node] |= GRANTS;
+    emit(next, () => `${name(grants)} grant a lease to ${leaderName(leader)}`);
+  }
+}
+
+function arePromisedTo(s: State, leader: Leader, nodes: number): boolean {
+  for (let node = 0; node < scene.nodes; node++)
+    if ((nodes >> node) & 1 && (promiseOf(s, node, leader.epoch) !== leader.ballot || !mayConfirm(s, node)))
+      return false;
+  return true;
+}
+
+function dropLease(s: State): void {
+  s[LEADERS] &= ~(3 << LEASE_SHIFT);
+  for (let node = 0; node < scene.nodes; node++) s[NODES + node] &= ~GRANTS;
+}
+
+function endLease(s: State, emit: Emit): void {
+  if (leaseOf(s) === 0) return;
+  const next = fresh(s);
+  dropLease(next);
+  emit(next, () => 'the lease is over');
+}
+
+function giveUpLease(s: State, leader: Leader): void {
+  if (has('M11') && leader.epoch === 0 && leaseOf(s) === leader.ballot) dropLease(s);
+}
+
+/** True where what was applied before the second epoch can still be had from these nodes. */
+export function canServe(s: State, nodes: number, old: number): boolean {
+  let isOldWhole = popcount(nodes & old) >= prepareQuorum(s, 0);
+  for (let node = 0; node < scene.nodes; node++) {
+    if (((nodes >> node) & 1) === 0) continue;
+    if (flag(s, node, HOLDS) && !flag(s, node, FORGOT)) return true;
+    if ((old >> node) & 1 && flag(s, node, FORGOT)) isOldWhole = false;
+  }
+  return isOldWhole;
+}
+
+/** Who has learned everything through the stop-sign enters the second epoch, with an empty window: its old votes go. */
+function learn(s: State, emit: Emit): void {
+  if (!hasBegun(s, 1) || !canServe(s, everybody(), membersOf(s, 0))) return;
+  for (let node = 0; node < scene.nodes; node++) {
+    if (flag(s, node, HOLDS) || flag(s, node, FORGOT)) continue;
+    const next = fresh(s);
+    next[NODES + node] = (next[NODES + node] & ~votesOfFirst()) | HOLDS;
+    emit(next, () => `node ${node + 1} has learned everything through the stop-sign, and enters epoch 2`);
+  }
+}
+
+const votesOfFirst = (): number =>
+  cells.reduce((mask, { epoch }, cell) => (epoch === 0 ? mask | (1 << cell) : mask), 0);
+
+/** A removed member deletes its directory. */
+function forget(s: State, emit: Emit): void {
+  if (!hasBegun(s, 1)) return;
+  if (has('M10') && chosenAt(s, 1, firstSlot(s, 1)) === 0) return;
+  const removed = membersOf(s, 0) & ~membersOf(s, 1);
+  for (let node = 0; node < scene.nodes; node++) {
+    if (((removed >> node) & 1) === 0 || flag(s, node, FORGOT)) continue;
+    const next = fresh(s);
+    next[NODES + node] = (next[NODES + node] & ~HOLDS) | FORGOT;
+    emit(next, () => `node ${node + 1} is no member any more and deletes its data`);
+  }
+}
+
+/** One disk is lost. With M15 and M16 its id is gone for good; else an empty node goes on under it, at once or from the next epoch on. */
+function wipe(s: State, emit: Emit): void {
+  if ((s[LEADERS] & WIPED) !== 0) return;
+  for (let node = 0; node < scene.nodes; node++) {
+    const next = fresh(s);
+    next[LEADERS] |= WIPED;
+    next[NODES + node] = !has('M15') ? 0 : !has('M16') ? DEAD : s[NODES + node] | DEAD;
+    const end = !has('M15')
+      ? ' and goes on with an empty one under the same id'
+      : !has('M16')
+        ? ' and stays silent in epoch 1 only'
+        : '';
+    emit(next, () => `node ${node + 1} loses its disk${end}`);
+  }
+}
+
+/** Without M14: a restart finds records of an epoch that no record names, and drops them. */
+function forgetEpoch(s: State, emit: Emit): void {
+  const later = cells.reduce(
+    (mask, { epoch }, cell) => (epoch > 0 ? mask | (1 << cell) : mask),
+    15 << (PROMISE_SHIFT + 2),
+  );
+  for (let node = 0; node < scene.nodes; node++) {
+    if ((s[NODES + node] & later) === 0) continue;
+    const next = fresh(s);
+    next[NODES + node] &= ~later;
+    emit(next, () => `node ${node + 1} restarts, and drops the records of an epoch that it does not know`);
+  }
+}
+
+/** With S10 in the place of M11 and M12: who voted for a stop-sign confirms nothing. */
+export function mayConfirm(s: State, node: number): boolean {
+  if (without !== 'S10') return true;
+  return !cells.some(({ epoch }, cell) => epoch === 0 && isStop(proposalOf(s, cell)) && (s[NODES + node] >> cell) & 1);
+}

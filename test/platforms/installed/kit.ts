@@ -1,0 +1,78 @@
+/** What the suites of the installed package share: steps that are counted, commands, and tools of the registry. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+
+export const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..', '..');
+const COMMAND_MS_MAX = 300_000;
+
+export class Steps {
+  passed = 0;
+  failed = 0;
+
+  /** Counts a claim; what it throws is told. */
+  check(claim: string, prove: () => void): void {
+    try {
+      prove();
+      this.passed += 1;
+      console.log(`  ok      ${claim}`);
+    } catch (error) {
+      this.failed += 1;
+      const { stdout = '', stderr = '', message = String(error) } = error as Partial<Record<string, string>>;
+      console.log(`  FAILED  ${claim}\n${[message, stdout, stderr].filter((text) => text !== '').join('\n')}`);
+    }
+  }
+
+  /** Prints the closing line and sets the exit code. */
+  finish(): void {
+    console.log(`${this.passed} passed, ${this.failed} failed`);
+    process.exitCode = this.failed === 0 ? 0 : 1;
+  }
+}
+
+/** The output of a command that must succeed. */
+export function run(directory: string, command: string, ...args: string[]): string {
+  const options = { cwd: directory, encoding: 'utf8', timeout: COMMAND_MS_MAX, stdio: 'pipe' } as const;
+  return execFileSync(command, args, options);
+}
+
+/** True where the command runs; as root it is installed first, where apt-get is. */
+export function hasTool(command: string, ...debianPackages: string[]): boolean {
+  const isThere = (): boolean => spawnSync(command, ['--version']).status === 0;
+  if (isThere() || process.getuid?.() !== 0 || spawnSync('apt-get', ['--version']).status !== 0) return isThere();
+  const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive' };
+  spawnSync('apt-get', ['update', '-qq'], { env });
+  spawnSync('apt-get', ['install', '-y', '-qq', '--no-install-recommends', ...debianPackages], { env });
+  return isThere();
+}
+
+/** A scratch folder of this run; `use` gets it, and it is gone afterwards. */
+export function withFolder(use: (folder: string) => void): void {
+  const folder = mkdtempSync(join(tmpdir(), 'synod-installed-'));
+  try {
+    use(folder);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+/** Installs packages into a folder that has none. */
+export function install(folder: string, ...packages: string[]): void {
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(join(folder, 'package.json'), '{ "private": true }');
+  run(folder, 'npm', 'install', '--no-audit', '--no-fund', ...packages);
+}
+
+export function manual(): string {
+  return readFileSync(join(ROOT, 'src/docs/operating.md'), 'utf8');
+}
+
+/** The built package as npm would publish it. */
+export function pack(folder: string): string {
+  const [{ filename }] = JSON.parse(
+    run(ROOT, 'npm', 'pack', '--ignore-scripts', '--json', '--pack-destination', folder),
+  ) as [{ filename: string }];
+  return join(folder, filename);
+}

@@ -1,0 +1,33 @@
+/** What a member must know when others tell it of its own stamps. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { remembers } from '../../../src/base/generation-stamp.ts';
+
+const test = suite('base/generation-stamp');
+
+const STARTS = [
+  { start: 4, mark: 40, beat: 2 },
+  { start: 5, mark: 50, beat: 7 },
+  { start: 6, mark: 60, beat: 0 },
+];
+
+test('a start is remembered with its mark, up to its last beat', () => {
+  assert.ok(remembers(STARTS, { start: 5, mark: 50, beat: 7 }));
+  assert.ok(remembers(STARTS, { start: 6, mark: 60, beat: 0 }));
+  assert.not(remembers(STARTS, { start: 5, mark: 50, beat: 8 }), 'it went on working after this state of the disk');
+  assert.not(remembers(STARTS, { start: 5, mark: 51, beat: 0 }), 'another start was the fifth');
+  assert.not(remembers(STARTS, { start: 7, mark: 70, beat: 0 }));
+});
+
+test('what lies before the list counts as known, and so does nothing at all', () => {
+  assert.ok(remembers(STARTS, { start: 3, mark: 1, beat: 9 }));
+  assert.ok(remembers(STARTS, { start: 0, mark: 0, beat: 0 }));
+  assert.ok(remembers([], { start: 3, mark: 1, beat: 9 }));
+});
+
+test('a peer that was of the first release saw a start without its mark: no later one may be known', () => {
+  assert.ok(remembers(STARTS, { start: 6, mark: 0, beat: 0 }));
+  assert.not(remembers(STARTS, { start: 7, mark: 0, beat: 0 }));
+});
+
+test.run();

@@ -1,0 +1,37 @@
+/** How long an answer is awaited. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { AnswerWait } from '../../../src/base/retry-timeout.ts';
+
+const test = suite('base/retry-timeout');
+
+test('twice as long as the last answer took, within its bounds', () => {
+  const wait = new AnswerWait(5, 128);
+  assert.is(wait.time, 5);
+  wait.answered(13);
+  assert.equal([wait.time, wait.answerTime], [26, 13]);
+  wait.answered(1);
+  assert.is(wait.time, 5);
+  wait.answered(90);
+  assert.is(wait.time, 128);
+});
+
+test('longer each time that none comes, until one does or something else is asked', () => {
+  const wait = new AnswerWait(5, 128);
+  wait.lost();
+  wait.lost();
+  assert.is(wait.time, 20);
+  wait.begin();
+  assert.is(wait.time, 5);
+  for (let n = 0; n < 2000; n++) wait.lost();
+  assert.is(wait.time, 128);
+  wait.answered(2);
+  assert.is(wait.time, 5);
+});
+
+test('an answer does not come before its question', () => {
+  assert.throws(() => new AnswerWait(5, 128).answered(-1), /follows/);
+  assert.throws(() => new AnswerWait(9, 5), /two ends/);
+});
+
+test.run();

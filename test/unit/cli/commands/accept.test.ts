@@ -1,0 +1,25 @@
+/** `synod accept` as an operator meets it. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
+import { runCli } from '../../../support/run-cli.ts';
+
+const test = suite('cli/commands/accept');
+
+test('it says what it did, and what it may cost; a second time it changes nothing', async () => {
+  const directory = mkdtempSync(`${tmpdir()}/synod-accept-`);
+  try {
+    const identity = { cluster: 'c', id: 1, memberIds: [1, 2, 3], shards: 1, workers: 1, bootstrap: true };
+    openNodeDirectory({ ...identity, directory, lostReplicas: 'refuse' }).release();
+    assert.match((await runCli(['accept', directory])).stdout, /votes from its next start on; .* may be lost/);
+    assert.match((await runCli(['accept', directory])).stdout, /nothing was changed/);
+    assert.is(JSON.parse((await runCli(['accept', directory, '--json'])).stdout).ok, true);
+    assert.match((await runCli(['accept', '--help'])).stdout, /synod accept <directory>/);
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+});
+
+test.run();

@@ -1,0 +1,67 @@
+/** `synod backup` as an operator meets it: a whole file, or none and the reason. */
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { SynodError } from '../../../../src/base/errors.ts';
+import { ClientEndpoint } from '../../../../src/server/http/server.ts';
+import { backupOf, KvShard } from '../../../support/backup-kit.ts';
+import { type CliResult, runCli } from '../../../support/run-cli.ts';
+import { unpackFixture } from '../../../support/stored-directory.ts';
+import { FakeTarget } from '../../engine/fake-target.ts';
+
+const test = suite<{ root: string; target: FakeTarget; endpoint: ClientEndpoint }>('cli/commands/backup');
+
+test.before.each(async (context) => {
+  context.root = mkdtempSync(join(tmpdir(), 'synod-cli-backup-'));
+  context.target = new FakeTarget();
+  const listen = { host: '127.0.0.1', port: 0 };
+  const { target } = context;
+  context.endpoint = await ClientEndpoint.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
+});
+test.after.each(async ({ root, endpoint }) => {
+  await endpoint.close();
+  rmSync(root, { recursive: true });
+});
+
+const run = (endpoint: ClientEndpoint, directory: string, ...args: string[]): Promise<CliResult> =>
+  runCli(['backup', ...args, '--url', endpoint.url], { directory });
+
+test('a running node writes a file; what is cut short or refused leaves none', async ({ root, target, endpoint }) => {
+  const backup = await backupOf(new KvShard({ a: 'x'.repeat(100_000) }));
+  target.answer = async () => backup;
+  assert.match((await run(endpoint, root, 'file')).stdout, /^file: 1\d\d\.\d KiB\n$/);
+  assert.is(Buffer.compare(readFileSync(join(root, 'file')), backup), 0);
+  assert.equal(JSON.parse((await run(endpoint, root, 'file', '--json')).stdout), {
+    file: 'file',
+    bytes: backup.length,
+  });
+  target.answer = async () => backup.subarray(0, -10);
+  const cut = await run(endpoint, root, 'second');
+  assert.equal([cut.code, /ERR_SYNOD_BACKUP: .* cut short/.test(cut.stderr)], [1, true], cut.stderr);
+  target.answer = async () => {
+    throw new SynodError('ERR_SYNOD_NO_LEADER', 'nobody leads');
+  };
+  assert.is((await run(endpoint, root, 'second')).code, 3);
+  assert.equal(readdirSync(root), ['file']);
+});
+
+test('to the standard output nothing but the backup goes', async ({ root, target, endpoint }) => {
+  const backup = await backupOf(new KvShard());
+  target.answer = async () => backup;
+  const { code, stdout, stderr } = await run(endpoint, root, '-');
+  assert.equal([code, stderr, stdout], [0, '', Buffer.from(backup).toString()]);
+});
+
+test('a node that does not run is read from its directory', async ({ root, endpoint }) => {
+  unpackFixture('node-4fc4c1e.br', join(root, 'data'));
+  const args = ['file', '--directory', 'data', '--machine', 'kv', '--until', '0:2'];
+  assert.match((await run(endpoint, root, ...args)).stdout, /^file: /);
+  assert.match(readFileSync(join(root, 'file'), 'latin1'), /\n\{"shard":0,"slot":2,/);
+  assert.is((await run(endpoint, root, 'file', '--until', '0:2')).code, 2);
+  assert.is((await run(endpoint, root, 'file', '--directory', 'data', '--until', '0')).code, 2);
+  assert.match((await run(endpoint, root, '--help')).stdout, /^synod backup <file>/);
+});
+
+test.run();

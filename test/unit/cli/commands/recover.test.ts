@@ -1,0 +1,32 @@
+/** `synod recover` as an operator meets it: first it tells, then it acts. */
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { runCli } from '../../../support/run-cli.ts';
+import { unpackFixture } from '../../../support/stored-directory.ts';
+
+const test = suite('cli/commands/recover');
+
+test('it says what is known and what is lost; only the flag makes a new cluster', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'synod-cli-recover-'));
+  const run = (...args: string[]) => runCli(['recover', ...args], { directory });
+  try {
+    unpackFixture('node-4fc4c1e.br', join(directory, 'data'));
+    const told = await run('data', '--machine', 'kv');
+    assert.is(told.code, 5, told.stderr);
+    assert.match(told.stdout, /shard 0: all slots below \d+[\s\S]*Nothing was changed/);
+    const done = await run('--force-new-cluster', '--directory', 'data', '--machine', 'kv');
+    assert.is(done.code, 0, done.stderr);
+    assert.match(done.stdout, /is a new cluster now. Start it with\n {2}synod node --id 1 .* --directory \S+data$/m);
+    assert.ok(existsSync(join(directory, 'data/recovered.log')));
+    assert.is((await run()).code, 2);
+    assert.is((await run('data', '--members', 'nobody')).code, 2);
+    assert.match((await run('--help')).stdout, /^synod recover <directory>/);
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});
+
+test.run();

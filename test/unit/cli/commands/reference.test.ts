@@ -1,0 +1,68 @@
+import { readFileSync } from 'node:fs';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { ERROR_CODES } from '../../../../src/base/errors.ts';
+import { EXIT_CODES } from '../../../../src/cli/args/exit-codes.ts';
+import { kebabCase } from '../../../../src/cli/args/flags.ts';
+import { COMMANDS } from '../../../../src/cli/command-list.ts';
+import { DEMO_SETTINGS } from '../../../../src/cli/demo/options.ts';
+import { type Scope, SETTINGS, type Setting } from '../../../../src/config/settings.ts';
+import { ROUTES } from '../../../../src/server/http/routes.ts';
+
+const PAGE = readFileSync(new URL('../../../../../src/docs/reference.md', import.meta.url), 'utf8');
+
+/** First cells of the rows of a section's first table, without the back quotes. */
+function firstCells(heading: string): string[] {
+  const section = PAGE.slice(PAGE.indexOf(`\n${heading}\n`));
+  const table = /\n\| --- .*\n((?:\|.*\n)+)/.exec(section)?.[1] ?? '';
+  return table
+    .trim()
+    .split('\n')
+    .map((row) => (row.split('|')[1] as string).trim().replaceAll('`', ''));
+}
+
+const CONCERNS: Readonly<Record<Scope, string>> = { cluster: 'cluster', node: 'node', both: '' };
+const ROWS_BEFORE = ['| option | default | allowed | for | |', '| --- | --- | --- | --- | --- |'];
+
+function settingsTable(): string {
+  return [...ROWS_BEFORE, ...SETTINGS.map(row)].join('\n');
+}
+
+function row({ name, default: preset, allowed, scope, doc }: Setting): string {
+  const cells = [`\`${name}\``, preset === undefined ? '' : `\`${preset}\``, allowed, CONCERNS[scope], doc];
+  return `| ${cells.join(' | ')} |`;
+}
+
+const test = suite('reference');
+
+test('every error code is listed, with whether to try again, and no other', () => {
+  assert.equal(firstCells('## Errors'), Object.keys(ERROR_CODES));
+  for (const [code, { retryable }] of Object.entries(ERROR_CODES)) {
+    assert.ok(PAGE.includes(`| \`${code}\` | ${retryable ? 'yes' : 'no'} |`), code);
+  }
+});
+
+test('the table of options is the table of settings', () => {
+  assert.ok(PAGE.includes(`\n${settingsTable()}\n`), `put this into src/docs/reference.md:\n${settingsTable()}`);
+});
+
+test('every exit code is listed with its meaning, and no other', () => {
+  for (const [code, meaning] of Object.entries(EXIT_CODES))
+    assert.ok(PAGE.includes(`| \`${code}\` | ${meaning} |\n`), code);
+  assert.is(PAGE.match(/^\| `\d+` \|/gm)?.length, Object.keys(EXIT_CODES).length);
+});
+
+test('every path of the client endpoint is listed', () => {
+  for (const [path, { method }] of ROUTES) assert.ok(PAGE.includes(`| \`${method} ${path}`), path);
+});
+
+test('every command is listed', () => {
+  for (const name of Object.keys(COMMANDS)) assert.ok(PAGE.includes(`| \`synod ${name}`), name);
+});
+
+test('every flag of the demo is listed, and no other', () => {
+  const flags = DEMO_SETTINGS.map(({ name }) => `--${kebabCase(name)}`).filter((flag) => flag !== '--help');
+  assert.equal(firstCells('## The demo'), flags);
+});
+
+test.run();

@@ -1,0 +1,58 @@
+/** `synod status`: table, JSON, metrics, readiness, and waiting for it. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { TargetStatus } from '../../../../src/server/http/context.ts';
+import { ClientEndpoint } from '../../../../src/server/http/server.ts';
+import { type CliResult, runCli } from '../../../support/run-cli.ts';
+import { FakeTarget } from '../../engine/fake-target.ts';
+
+const test = suite('cli/commands/status');
+
+const PART = { shard: 0, error: undefined, role: 'follower', commands: 0, snapshot: { ageMs: -1 } };
+const LINKS = [{ node: 1, state: 'up' }];
+const READY = { id: 2, shards: [{ ...PART, leader: 1 }], workers: [], links: LINKS } as TargetStatus;
+const UNREADY = { id: 2, shards: [{ ...PART, leader: 0 }], workers: [], links: LINKS } as TargetStatus;
+
+let target: FakeTarget;
+let endpoint: ClientEndpoint;
+test.before.each(async () => {
+  target = new FakeTarget();
+  target.state = READY;
+  const listen = { host: '127.0.0.1', port: 0 };
+  endpoint = await ClientEndpoint.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
+});
+test.after.each(() => endpoint.close());
+
+const run = (...args: string[]): Promise<CliResult> => runCli(['status', ...args, '--url', endpoint.url]);
+
+test('table, JSON and metrics', async () => {
+  const { stdout } = await run();
+  assert.match(stdout, /^Serving\. Every shard has a leader/);
+  assert.match(stdout, /^node 2 · 1 shards/m);
+  assert.equal(JSON.parse((await run('--json')).stdout), JSON.parse(JSON.stringify(READY)));
+  assert.match((await run('--metrics')).stdout, /^synod_fake 1$/m);
+});
+
+test('readiness is an exit code', async () => {
+  assert.equal(await run('--ready'), { code: 0, stdout: 'ready\n', stderr: '' });
+  target.state = UNREADY;
+  assert.is((await run('--ready')).code, 5);
+  assert.equal(JSON.parse((await run('--ready', '--json')).stdout), { ready: false });
+  assert.is((await runCli(['status', '--ready', '--url', 'http://127.0.0.1:1'])).code, 3);
+});
+
+test('waiting ends when it is ready, or time is up', async () => {
+  target.state = UNREADY;
+  const { code, stderr } = await run('--wait', '0.2');
+  assert.is(code, 3);
+  assert.match(stderr, /ERR_SYNOD_NO_LEADER/);
+  let asked = 0;
+  target.status = () => {
+    asked += 1;
+    return asked < 4 ? UNREADY : READY;
+  };
+  assert.is((await run('--wait', '60')).code, 0);
+  assert.ok(asked >= 4);
+});
+
+test.run();

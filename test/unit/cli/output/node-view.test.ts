@@ -1,0 +1,62 @@
+/** What a monitor saw is taken over whole; without one the status is judged here. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { NodeStatus } from '../../../../src/api/status.ts';
+import { monitorOf, sentenceOf, viewOf } from '../../../../src/cli/output/node-view.ts';
+import { HttpClient } from '../../../../src/client/http/http-client.ts';
+import type { TargetStatus } from '../../../../src/server/http/context.ts';
+import { ClientEndpoint } from '../../../../src/server/http/server.ts';
+import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';
+import { FakeTarget } from '../../engine/fake-target.ts';
+
+const test = suite('cli/output/node-view');
+
+const PART = { shard: 0, leader: 1, error: undefined, role: 'follower', commands: 0, snapshot: { ageMs: -1 } };
+const STATUS = { id: 2, shards: [PART], workers: [], links: [{ node: 1, state: 'up' }] } as TargetStatus;
+
+async function asked(overview: object | undefined, ask: (client: HttpClient) => Promise<void>): Promise<void> {
+  const target = Object.assign(new FakeTarget(), { overview, state: STATUS });
+  const listen = { host: '127.0.0.1', port: 0 };
+  const endpoint = await ClientEndpoint.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
+  await ask(new HttpClient({ urls: [new URL(endpoint.url)], timeoutMs: 1000, tls: {} }));
+  await endpoint.close(0);
+}
+
+test('a monitor knows what a status does not: the disks of others', async () => {
+  const { overview } = watchScene(SCENES['disk-full'] ?? {}, Date.now());
+  await asked(overview, async (client) => {
+    const view = await viewOf(client);
+    const { title, problems, leaders } = monitorOf(() => view).look(Date.now());
+    assert.equal([title, leaders], [overview?.title, overview?.leaders]);
+    assert.is(problems[0]?.what, 'node 2: disk full');
+    assert.match(await sentenceOf(client, STATUS as unknown as NodeStatus), /^Serving, node 2 has a full disk\. /);
+  });
+});
+
+test('a cluster that served and lost its majority does not start', async () => {
+  const { overview } = watchScene(SCENES['no-quorum'] ?? {}, Date.now());
+  await asked(overview, async (client) => {
+    const view = await viewOf(client);
+    assert.is(monitorOf(() => view).look(Date.now()).title, 'Not serving');
+  });
+  for (const [commitWatermark, title] of [
+    [0, 'Starting'],
+    [7, 'Not serving'],
+  ] as const) {
+    const shards = [{ ...PART, leader: 0, commitWatermark }];
+    const alone = { ...STATUS, shards, links: [{ node: 1, state: 'down' }] } as unknown as NodeStatus;
+    await asked(undefined, async (client) =>
+      assert.match(await sentenceOf(client, alone), new RegExp(`^${title}\\. `)),
+    );
+  }
+});
+
+test('without a monitor the status alone is judged', async () => {
+  await asked(undefined, async (client) => {
+    const view = await viewOf(client);
+    assert.is(monitorOf(() => view).look(Date.now()).title, 'Serving');
+    assert.match(await sentenceOf(client, STATUS as unknown as NodeStatus), /^Serving\. /);
+  });
+});
+
+test.run();

@@ -1,0 +1,51 @@
+/** A line for people, after two seconds, and nothing of it left behind. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { Progress, sizeOf, withProgress } from '../../../../src/cli/output/progress.ts';
+
+const CLEARED = '\r\x1b[K';
+
+function make(isTTY: boolean) {
+  const world = { ms: 5000, written: [] as string[] };
+  const write = (text: string): unknown => world.written.push(text);
+  const progress = new Progress({ stream: { isTTY, columns: 24, write }, now: () => world.ms });
+  return { world, progress };
+}
+
+const test = suite('cli/output/progress');
+
+test('short work says nothing; long work a line that is written over and taken away', () => {
+  const { world, progress } = make(true);
+  progress.tell(() => 'reading');
+  progress.end();
+  assert.equal(world.written, []);
+  for (const after of [2000, 10, 240]) {
+    world.ms += after;
+    progress.tell(() => `record ${world.ms} of very many`);
+  }
+  progress.end();
+  assert.equal(world.written, [`${CLEARED}2 s: record 7000 of ver`, `${CLEARED}2 s: record 7250 of ver`, CLEARED]);
+});
+
+test('a program that reads the stream gets nothing', () => {
+  const { world, progress } = make(false);
+  world.ms += 9000;
+  progress.tell(() => 'reading');
+  progress.end();
+  assert.equal(world.written, []);
+});
+
+test('sizes are read by people', () => {
+  assert.equal([0, 1023, 1536, 5 * 2 ** 30].map(sizeOf), ['0 B', '1023 B', '1.5 KiB', '5.0 GiB']);
+});
+
+test('work gives what it gives, also where it fails', async () => {
+  const { progress } = make(true);
+  assert.is(await withProgress(() => '', Promise.resolve(7), progress), 7);
+  const failed = await withProgress(() => '', Promise.reject(new Error('no')), progress).catch(
+    ({ message }) => message,
+  );
+  assert.is(failed, 'no');
+});
+
+test.run();

@@ -1,0 +1,53 @@
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { screenOf } from '../../../../src/cli/output/top-screen.ts';
+import type { Overview } from '../../../../src/server/monitor/overview.ts';
+import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';
+
+const SIZE = { width: 80, height: 30, hasColour: false };
+
+const draw = (name: string, size = SIZE): string[] => {
+  const monitor = watchScene(SCENES[name] ?? {}, Date.now());
+  return screenOf(monitor.overview as Overview, monitor.past, size).split('\n');
+};
+
+const test = suite('cli/output/top-screen');
+
+test('the first line is the verdict, and every line fits the terminal', () => {
+  assert.is(draw('healthy')[0], '✓ Serving');
+  assert.is(draw('node-down')[0], '! Serving without node 3');
+  for (const name of Object.keys(SCENES)) {
+    for (const [width, height] of [
+      [80, 30],
+      [20, 5],
+      [1, 1],
+    ] as const) {
+      const lines = draw(name, { width, height, hasColour: false });
+      assert.ok(lines.length <= height && lines.every((line) => line.length <= width), `${name} at ${width}`);
+    }
+  }
+});
+
+test('the command that helps has a line of its own', () => {
+  assert.ok(draw('node-down').includes('    on 10.0.0.3: synod node --config synod.yaml'));
+});
+
+test('latencies are those of callers and of each stage', () => {
+  const lines = draw('healthy');
+  const at = lines.findIndex((one) => one.startsWith('latency'));
+  assert.match(lines[at] ?? '', /p50 1\.40 {2}p99 2\.\d\d$/);
+  assert.match(lines[at + 1] ?? '', /ring 0\.05 {2}log 0\.42 {2}quorum 0\.18 {2}apply 0\.01 {2}reply 0\.02$/);
+});
+
+test('a row has a cell per shard, and many shards share cells', () => {
+  const row = draw('healthy').find((line) => line.startsWith('node 1')) as string;
+  assert.match(row, /█··█··█··█··█··█$/);
+  assert.ok((draw('many-shards').find((line) => line.startsWith('node 4')) as string).length <= 80);
+});
+
+test('a name from another machine cannot steer the terminal', () => {
+  const monitor = watchScene({ members: { 1: { name: 'a\x1b[2Jb' } } }, Date.now());
+  assert.not.ok(screenOf(monitor.overview as Overview, monitor.past, SIZE).includes('\x1b'));
+});
+
+test.run();

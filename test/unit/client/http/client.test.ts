@@ -1,0 +1,173 @@
+/** The client over real HTTP: once is once, whatever becomes of answers and nodes. */
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { json } from '../../../../src/api/codecs.ts';
+import type { ReadOptions } from '../../../../src/api/options.ts';
+import { type ErrorCode, SynodError } from '../../../../src/base/errors.ts';
+import { openClient } from '../../../../src/client/http/client.ts';
+import { lock } from '../../../../src/client/recipes/lock.ts';
+import type { ByteHost } from '../../../../src/client/store/kv-calls.ts';
+import { kv } from '../../../../src/client/store/open.ts';
+import { codeOf } from '../../../support/code-of.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
+import { serve } from '../../../support/kv-endpoint.ts';
+import { until } from '../../../support/until.ts';
+
+const test = suite('client');
+
+test('a command whose answer was lost is sent again, and counted once', async () => {
+  const { cluster, target, endpoint, url } = await serve();
+  const other = await serve(cluster);
+  try {
+    await using client = openClient({ url: `${url},${other.url}` });
+    const store = kv<number>(client, { codec: json });
+    assert.is(await store.increment('n'), 1);
+    for (let n = 2; n < 6; n++) {
+      for (const node of [target, other.target]) node.lostAnswers = 1;
+      assert.is(await store.increment('n'), n);
+      assert.equal([target.lostAnswers, other.target.lostAnswers], [0, 0]);
+    }
+    await endpoint.close(10);
+    assert.is(await store.increment('n'), 6, 'the other node answers');
+  } finally {
+    await endpoint.close(10);
+    await other.endpoint.close(10);
+  }
+});
+
+test('a node that takes connections and says nothing keeps nobody from the others', async () => {
+  const { endpoint, url } = await serve();
+  const sockets = new Set<Socket>();
+  const silent = createServer((socket) => sockets.add(socket)).listen(0, '127.0.0.1');
+  await once(silent, 'listening');
+  try {
+    await using client = openClient({
+      url: `http://127.0.0.1:${(silent.address() as AddressInfo).port},${url}`,
+      timeout: 4000,
+    });
+    await kv(client).put('a', 'x');
+    assert.is((await kv(client).get('a'))?.value, 'x');
+    const connections = sockets.size;
+    for (let n = 0; n < 5; n++) await kv(client).put('a', 'y');
+    assert.is(sockets.size, connections, 'it is not asked first any more');
+  } finally {
+    for (const socket of sockets) socket.destroy();
+    silent.close();
+    await endpoint.close(10);
+  }
+});
+
+test('stores, watches and locks are those of a cluster', async () => {
+  const { endpoint, url } = await serve();
+  try {
+    await using client = openClient({ url });
+    const store = kv(client);
+    const changes = store.watch('a');
+    await store.put('a', 'x', { if: 'absent', ttlMs: 60_000 });
+    for await (const { type, key } of changes) {
+      assert.equal([type, key], ['put', 'a']);
+      break;
+    }
+    await using held = await lock(client, 'a');
+    assert.ok(await store.put('a', 'y', { held }));
+    assert.is(await store.count(''), 1);
+  } finally {
+    await endpoint.close(10);
+  }
+});
+
+test("a machine of the user's own gets its commands as they are", async () => {
+  const { cluster, endpoint, url } = await serve(new KvCluster(1, true, true));
+  try {
+    await using client = openClient({ url });
+    await client.propose('a', Uint8Array.of(1, 2, 3));
+    assert.equal(cluster.lastCommand, Uint8Array.of(1, 2, 3));
+    await kv(client).put('a', 'x');
+    assert.is((await kv(client).get('a'))?.value, 'x');
+  } finally {
+    await endpoint.close(10);
+  }
+});
+
+test('what may have been done is never told as surely not done, whatever the nodes say afterwards', async () => {
+  const { cluster, target, endpoint, url } = await serve();
+  try {
+    await using client = openClient({ url, timeout: 300 });
+    const store = kv<number>(client, { codec: json });
+    await store.increment('n');
+    target.lostAnswers = 1;
+    target.propose = refusing(target.propose.bind(target), 'ERR_SYNOD_NO_LEADER');
+    assert.is(await codeOf(store.increment('n')), 'ERR_SYNOD_OUTCOME_UNKNOWN');
+    assert.is((await kv<number>(cluster.process(), { codec: json }).get('n'))?.value, 2, 'it was done');
+    assert.is(await codeOf(store.increment('n')), 'ERR_SYNOD_NO_LEADER', 'nothing was done');
+  } finally {
+    await endpoint.close(10);
+  }
+});
+
+/** Takes one command more, then none. */
+function refusing(propose: ByteHost['propose'], code: ErrorCode): ByteHost['propose'] {
+  let left = 1;
+  return (...call) => (left-- > 0 ? propose(...call) : Promise.reject(new SynodError(code, 'Nobody leads.')));
+}
+
+test('an abort ends a call at once, also one that nobody answers', async () => {
+  const { target, endpoint, url } = await serve();
+  try {
+    await using client = openClient({ url, timeout: 60_000 });
+    await client.routing;
+    target.isCut = true;
+    const controller = new AbortController();
+    const { signal } = controller;
+    const calls = [client.propose('a', kv.put('a', 'x'), { signal }), client.read('a', kv.get('a'), { signal })];
+    const codes = Promise.all(calls.map(codeOf));
+    await until(() => target.travelling === 2);
+    controller.abort();
+    assert.equal(await codes, ['ERR_SYNOD_OUTCOME_UNKNOWN', 'ERR_SYNOD_ABORTED']);
+    assert.is(await codeOf(client.propose('a', kv.put('a', 'x'), { signal })), 'ERR_SYNOD_ABORTED');
+  } finally {
+    target.isCut = false;
+    await endpoint.close(10);
+  }
+});
+
+test('a session read sees what this client wrote, also where another node answers that lags', async () => {
+  const { cluster, endpoint, url } = await serve();
+  const other = await serve(new KvCluster(2));
+  const [behind, current] = [other.target.read.bind(other.target), cluster.process()];
+  other.target.read = (key, query, options?: ReadOptions) =>
+    options?.consistency === 'session' ? behind(key, query, options) : current.read(key, query, options);
+  try {
+    await using client = openClient({ url: [url, other.url] });
+    await kv(client).put('a', 'x');
+    await endpoint.close(10);
+    assert.is((await kv(client).get('a', { consistency: 'session' }))?.value, 'x');
+  } finally {
+    await endpoint.close(10);
+    await other.endpoint.close(10);
+  }
+});
+
+test('a deadline may be as far away as anybody likes', async () => {
+  const { endpoint, url } = await serve();
+  try {
+    await using client = openClient({ url, timeout: Number.POSITIVE_INFINITY });
+    await kv(client).put('a', 'x', { timeout: 2 ** 40 });
+    assert.is((await kv(client).get('a', { timeout: Number.POSITIVE_INFINITY }))?.value, 'x');
+  } finally {
+    await endpoint.close(10);
+  }
+});
+
+test('nobody there, a closed client and a wrong address are told', async () => {
+  await using client = openClient({ url: 'http://127.0.0.1:9', timeout: 100 });
+  assert.is(await codeOf(kv(client).get('a')), 'ERR_SYNOD_UNREACHABLE');
+  await client.close();
+  assert.is(await codeOf(kv(client).get('a')), 'ERR_SYNOD_CLOSED');
+  assert.throws(() => openClient({ url: 'localhost' }), /is no address/);
+  assert.throws(() => openClient({ url: [] }), /url: /);
+});
+
+test.run();

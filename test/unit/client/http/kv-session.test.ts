@@ -1,0 +1,89 @@
+/** Sessions of a client: each command once and in order, whatever becomes of answers and of the process. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { openClient } from '../../../../src/client/http/client.ts';
+import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { codeOf } from '../../../support/code-of.ts';
+import { serve } from '../../../support/kv-endpoint.ts';
+import { until } from '../../../support/until.ts';
+
+const numberIn = (reply: Uint8Array): number | undefined => kv.decodeReply(reply).number;
+
+const test = suite('client/http/kv-session');
+
+test('goes on in another process, which learns what took effect', async () => {
+  const { cluster, endpoint, url } = await serve();
+  try {
+    await using first = openClient({ url });
+    const session = await first.session({ key: 'orders' });
+    assert.equal([session.lastApplied, session.lastNumber], [0, 0]);
+    const replies = await Promise.all([1, 2, 3].map((by) => session.propose(kv.increment('n', by))));
+    assert.equal(replies.map(numberIn), [1, 3, 6]);
+    await using second = openClient({ url });
+    const resumed = await second.session({ token: session.token });
+    assert.equal([resumed.lastApplied, resumed.lastNumber], [3, 3]);
+    // What the life before still sends is not done: it could come between, or twice.
+    assert.is(await codeOf(session.propose(kv.increment('n', 99))), 'ERR_SYNOD_SESSION_EXPIRED');
+    assert.is(numberIn(await resumed.propose(kv.increment('n', 4))), 10);
+    const third = await first.session({ token: session.token });
+    assert.equal([third.lastApplied, await codeOf(resumed.propose(kv.get('n')))], [4, 'ERR_SYNOD_SESSION_EXPIRED']);
+    third.close();
+    const { commands } = cluster;
+    await until(() => cluster.commands > commands);
+    assert.is(await codeOf(second.session({ token: session.token })), 'ERR_SYNOD_SESSION_EXPIRED');
+    assert.is(await codeOf(third.propose(kv.get('n'))), 'ERR_SYNOD_CLOSED');
+    assert.is(await codeOf(second.session({ token: 'nonsense' })), 'ERR_SYNOD_CONFIG');
+  } finally {
+    await endpoint.close(10);
+  }
+});
+
+test('of several who resume at once one goes on', async () => {
+  const { endpoint, url } = await serve();
+  try {
+    await using client = openClient({ url });
+    const { token } = await client.session();
+    const sessions = await Promise.all([1, 2, 3, 4].map(() => client.session({ token })));
+    const codes = await Promise.all(sessions.map((session) => codeOf(session.propose(kv.increment('n')))));
+    assert.is(codes.filter((code) => code === 'none').length, 1);
+    assert.is((await client.session({ token })).lastApplied, 1);
+  } finally {
+    await endpoint.close(10);
+  }
+});
+
+test('after an unknown outcome nothing more is sent; who resumes knows', async () => {
+  const { target, endpoint, url } = await serve();
+  try {
+    await using client = openClient({ url, timeout: 200 });
+    const session = await client.session();
+    await session.propose(kv.increment('n'));
+    target.lostAnswers = 1000;
+    const both = [session.propose(kv.increment('n')), session.propose(kv.increment('n'))].map(codeOf);
+    assert.equal(await Promise.all(both), ['ERR_SYNOD_OUTCOME_UNKNOWN', 'ERR_SYNOD_OUTCOME_UNKNOWN']);
+    target.lostAnswers = 0;
+    assert.is(await codeOf(session.propose(kv.increment('n'))), 'ERR_SYNOD_OUTCOME_UNKNOWN');
+    const resumed = await client.session({ token: session.token });
+    assert.is(resumed.lastApplied, 2);
+    assert.is(numberIn(await resumed.propose(kv.increment('n'))), 3);
+  } finally {
+    await endpoint.close(10);
+  }
+});
+
+test('a command that was surely not done gives its number back', async () => {
+  const { endpoint, url } = await serve();
+  try {
+    await using client = openClient({ url });
+    const session = await client.session();
+    assert.is(await codeOf(session.propose(new Uint8Array(1 << 17))), 'ERR_SYNOD_PAYLOAD_TOO_LARGE');
+    assert.is(session.lastNumber, 0);
+    assert.is(numberIn(await session.propose(kv.increment('n'))), 1);
+    for (let n = 2; n <= 250; n++) await session.propose(kv.increment('n'));
+    assert.is((await client.session({ token: session.token })).lastApplied, 250);
+  } finally {
+    await endpoint.close(10);
+  }
+});
+
+test.run();

@@ -1,0 +1,71 @@
+/** Who waits for a shard hears of it once, by one request for all; where nobody can be asked, after a moment. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { ShardNews } from '../../../../src/client/http/watch-poller.ts';
+import { until } from '../../../support/until.ts';
+
+interface Asked {
+  after: string;
+  signal: AbortSignal;
+  answer(news: Record<string, number>): void;
+  fail(error: Error): void;
+}
+
+function listen() {
+  const asked: Asked[] = [];
+  const news = new ShardNews(
+    (after, signal) =>
+      new Promise((answer, fail) => {
+        asked.push({ after, signal, answer, fail });
+        signal.addEventListener('abort', () => fail(new Error('aborted')), { once: true });
+      }),
+  );
+  return { asked, news };
+}
+
+const forever = new AbortController().signal;
+const last = (asked: Asked[]): Asked => asked.at(-1) as Asked;
+
+const test = suite('client/http/watch-poller');
+
+test('one request asks for all shards that somebody waits for', async () => {
+  const { asked, news } = listen();
+  const told: string[] = [];
+  const wait = (shard: number, after: number) => news.wait(shard, after, forever).then(() => told.push(`${shard}`));
+  const both = [wait(1, 120), wait(3, 33)];
+  await until(() => asked.length === 2);
+  assert.ok(asked[0]?.signal.aborted);
+  assert.is(last(asked).after, '1:120,3:33');
+  last(asked).answer({ 1: 121 });
+  await both[0];
+  assert.equal(told, ['1']);
+  await until(() => asked.length === 3);
+  assert.is(last(asked).after, '1:121,3:33', 'whoever fetches now waits again in a moment');
+  const again = wait(1, 121);
+  assert.is(asked.length, 3);
+  last(asked).answer({ 1: 122, 3: 34 });
+  await Promise.all([again, both[1]]);
+  assert.equal(told.length, 3);
+  await news.wait(1, 100, forever);
+});
+
+test('nobody is asked for nobody', async () => {
+  const { asked, news } = listen();
+  const controller = new AbortController();
+  const waiting = news.wait(0, 5, controller.signal);
+  controller.abort();
+  await waiting;
+  assert.ok(last(asked).signal.aborted);
+  await news.wait(0, 5, controller.signal);
+  assert.is(asked.length, 1);
+});
+
+test('where no answer comes everybody looks for himself after a moment', async () => {
+  const { asked, news } = listen();
+  const waiting = news.wait(0, 5, forever);
+  last(asked).fail(new Error('404'));
+  await waiting;
+  assert.is(asked.length, 1);
+});
+
+test.run();

@@ -1,0 +1,57 @@
+/** Processes that wait for each other. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { barrier } from '../../../../src/client/recipes/barrier.ts';
+import { kv } from '../../../../src/client/store/open.ts';
+import { codeOf } from '../../../support/code-of.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
+import { until } from '../../../support/until.ts';
+
+const test = suite('client/recipes/barrier');
+
+test('nobody passes before all wait; one that was killed meanwhile does not count', async () => {
+  const cluster = new KvCluster();
+  let passed = 0;
+  const wait = (host = cluster.process(), options = {}) =>
+    barrier(host, 'start', { parties: 3, ttlMs: 200, ...options });
+  const killed = cluster.process();
+  const controller = new AbortController();
+  const never = codeOf(wait(killed, { signal: controller.signal }));
+  await until(() => cluster.commands > 1);
+  killed.isCut = true;
+  controller.abort();
+  await until(() => {
+    cluster.elapse();
+    return cluster.machines[0]?.dueMs() === Number.POSITIVE_INFINITY;
+  });
+  const parties = [wait(), wait()].map((one) => one.then(() => (passed += 1)));
+  const before = cluster.commands;
+  await until(() => cluster.commands > before + 6);
+  assert.is(passed, 0);
+  await wait();
+  await Promise.all(parties);
+  await wait();
+  assert.is(await never, 'ERR_SYNOD_ABORTED');
+});
+
+test('who tries again after a lost answer counts once', async () => {
+  const cluster = new KvCluster();
+  const host = cluster.process();
+  await kv(host).put('x', '');
+  host.lostAnswers = 1;
+  const wait = (process = host) => barrier(process, 'start', { parties: 2, ttlMs: 60_000 });
+  assert.is(await codeOf(wait()), 'ERR_SYNOD_OUTCOME_UNKNOWN');
+  let passed = 0;
+  const again = wait().then(() => (passed += 1));
+  const before = cluster.queries;
+  await until(() => cluster.queries > before + 20);
+  assert.is(passed, 0);
+  await wait(cluster.process());
+  await again;
+});
+
+test('a number of parties that cannot be is refused', async () => {
+  assert.is(await codeOf(barrier(new KvCluster().process(), 'start', { parties: 0 })), 'ERR_SYNOD_CONFIG');
+});
+
+test.run();

@@ -1,0 +1,31 @@
+/** Settings that every process sees changing. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { liveConfig } from '../../../../src/client/recipes/live-config.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
+import { until } from '../../../support/until.ts';
+
+const DEFAULTS = { defaults: { currency: 'EUR', itemsMax: 50 } };
+
+const test = suite('client/recipes/live-config');
+
+test('an update reaches all processes; one that is cut off goes on with what it has', async () => {
+  const cluster = new KvCluster();
+  const host = cluster.process();
+  await using one = await liveConfig(cluster.process(), 'checkout', DEFAULTS);
+  await using other = await liveConfig(host, 'checkout', DEFAULTS);
+  const seen: number[] = [];
+  other.on('change', ({ itemsMax }) => seen.push(itemsMax));
+  assert.equal(other.value, DEFAULTS.defaults);
+  host.isCut = true;
+  await Promise.all([1, 2, 3].map(() => one.update((now) => ({ ...now, itemsMax: now.itemsMax + 10 }))));
+  assert.is(one.value.itemsMax, 80);
+  assert.is(other.value.itemsMax, 50);
+  host.isCut = false;
+  await until(() => other.value.itemsMax === 80);
+  assert.is(seen.at(-1), 80);
+  await using late = await liveConfig(cluster.process(), 'checkout', DEFAULTS);
+  assert.equal(late.value, { currency: 'EUR', itemsMax: 80 });
+});
+
+test.run();

@@ -1,0 +1,100 @@
+/** Locks whose holder is killed, paused past its lease, and cut off; readers and writers; the token at the store. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { lock } from '../../../../src/client/recipes/lock.ts';
+import { kv } from '../../../../src/client/store/open.ts';
+import { codeOf } from '../../../support/code-of.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
+import { until } from '../../../support/until.ts';
+
+const test = suite('client/recipes/lock');
+
+test('one holder at a time; the next one has a higher token; one command to take it and one to give it back', async () => {
+  const cluster = new KvCluster();
+  const host = cluster.process();
+  await kv(host).put('warm', 'x');
+  const before = cluster.commands;
+  const first = await lock(host, 'job');
+  assert.is(cluster.commands - before, 1);
+  assert.is(await lock(cluster.process(), 'job', { ifAvailable: true }), undefined);
+  const taken = cluster.commands;
+  const next = lock(host, 'job');
+  await first.release();
+  const second = await next;
+  assert.ok(second.token > first.token);
+  await second.release();
+  assert.is(cluster.commands - taken, 3);
+});
+
+test('a holder that was killed loses it when its time is over', async () => {
+  const cluster = new KvCluster();
+  const killed = cluster.process();
+  const first = await lock(killed, 'job', { ttlMs: 500 });
+  killed.isCut = true;
+  const second = await lock(cluster.process(), 'job');
+  assert.ok(second.token > first.token);
+  await until(() => first.signal.aborted);
+  await second.release();
+});
+
+test('a holder that was paused past its lease is refused by the store before it knows', async () => {
+  const cluster = new KvCluster();
+  const paused = cluster.process();
+  const first = await lock(paused, 'job', { ttlMs: 10_000 });
+  await kv(paused).put('job', 'by the first', { held: first });
+  cluster.advance(10_000);
+  const second = await lock(cluster.process(), 'job');
+  await kv(cluster.process()).put('job', 'by the second', { held: second });
+  assert.not(first.signal.aborted, 'it does not know yet');
+  assert.is(await codeOf(kv(paused).put('job', 'late', { held: first })), 'ERR_SYNOD_LOST');
+  assert.is(await codeOf(kv(paused).delete('job', { held: first })), 'ERR_SYNOD_LOST');
+  assert.is((await kv(paused).get('job'))?.value, 'by the second');
+  await first.release();
+  assert.is(await lock(cluster.process(), 'job', { ifAvailable: true }), undefined, 'the second one has it still');
+  await second.release();
+});
+
+test('a holder that is cut off is told by its signal, and gives nothing back that is not its own', async () => {
+  const cluster = new KvCluster();
+  const host = cluster.process();
+  const first = await lock(host, 'job', { ttlMs: 200 });
+  host.isCut = true;
+  await until(() => first.signal.aborted);
+  assert.is(first.signal.reason.code, 'ERR_SYNOD_LOST');
+  const second = await lock(cluster.process(), 'job', { ttlMs: 100_000 });
+  host.isCut = false;
+  await first.release();
+  assert.is(await lock(host, 'job', { ifAvailable: true }), undefined);
+  await second.release();
+});
+
+test('many read or one writes, in the order in which they came', async () => {
+  const cluster = new KvCluster();
+  const take = (mode: 'shared' | 'exclusive') => lock(cluster.process(), 'book', { mode });
+  const tryToRead = () => lock(cluster.process(), 'book', { ifAvailable: true, mode: 'shared' });
+  const readers = [await take('shared'), await take('shared')];
+  const writer = take('exclusive');
+  await until(async () => {
+    const reader = await tryToRead();
+    await reader?.release();
+    return reader === undefined;
+  });
+  for (const reader of readers) await reader.release();
+  const written = await writer;
+  assert.is(await tryToRead(), undefined);
+  await written.release();
+  await (await take('shared')).release();
+});
+
+test('a mode that is none does not make readers of writers', async () => {
+  assert.is(await codeOf(lock(new KvCluster().process(), 'book', { mode: 'write' as never })), 'ERR_SYNOD_CONFIG');
+});
+
+test('a lock guards keys of its own shard only', async () => {
+  const host = new KvCluster(64).process();
+  await using held = await lock(host, 'job');
+  assert.is(await codeOf(kv(host).put('other', 'x', { held })), 'ERR_SYNOD_CROSS_SHARD');
+  assert.ok(await kv(host).put('{job}other', 'x', { held }));
+});
+
+test.run();

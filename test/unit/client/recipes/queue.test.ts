@@ -1,0 +1,90 @@
+/** Jobs are kept, told apart by id, delayed and given new tries; workers: queue-workers. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { type Codec, json } from '../../../../src/api/codecs.ts';
+import { queue } from '../../../../src/client/recipes/queue.ts';
+import { codeOf } from '../../../support/code-of.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
+import { until } from '../../../support/until.ts';
+
+const test = suite('client/recipes/queue');
+
+test('a repeated add is one job, also after it was done', async () => {
+  const mails = queue<string>(new KvCluster(4).process(), 'mails');
+  await mails.add('hello', { id: 'order-17' });
+  await mails.add('hello', { id: 'order-17' });
+  assert.equal(await mails.status(), { waiting: 1, taken: 0, failed: 0 });
+  const controller = new AbortController();
+  const done: string[] = [];
+  const working = mails.process(async ({ id }) => void done.push(id), { signal: controller.signal });
+  await until(async () => (await mails.status()).waiting === 0);
+  await mails.add('hello', { id: 'order-17' });
+  await mails.add('bye');
+  await until(() => done.length === 2);
+  controller.abort();
+  await working;
+  assert.is(done.filter((id) => id === 'order-17').length, 1);
+});
+
+test('a delayed job comes when log time says so', async () => {
+  const cluster = new KvCluster();
+  const mails = queue<string>(cluster.process(), 'mails');
+  await mails.add('later', { delayMs: 60_000 });
+  await mails.add('now');
+  const controller = new AbortController();
+  const done: string[] = [];
+  const working = mails.process(async ({ value }) => void done.push(value), { signal: controller.signal });
+  // Taken jobs are held by log time too: the first one is given back before time is moved.
+  await until(async () => (await mails.status()).waiting === 1 && (await mails.status()).taken === 0);
+  cluster.advance(60_000);
+  await until(() => done.length === 2);
+  controller.abort();
+  await working;
+  assert.equal(done, ['now', 'later']);
+});
+
+test('a job that cannot be read fails alone', async () => {
+  const host = new KvCluster().process();
+  await queue<number>(host, 'sums').add(1, { id: 'old' });
+  const word: Codec<string> = {
+    encode: json.encode,
+    decode(value) {
+      const found: unknown = json.decode(value);
+      if (typeof found === 'string') return found;
+      throw new Error('no word');
+    },
+  };
+  const words = queue<string>(host, 'sums', { codec: word, attemptsMax: 1 });
+  const controller = new AbortController();
+  const done: string[] = [];
+  const working = words.process(async ({ value }) => void done.push(value), { signal: controller.signal });
+  await words.add('new');
+  await Promise.race([working, until(async () => done.length === 1 && (await words.status()).failed === 1)]);
+  for await (const { id, error } of words.failed()) assert.equal([id, error], ['old', 'no word']);
+  controller.abort();
+  await working;
+});
+
+test('a job that fails too often is put aside with its error, and can be tried again', async () => {
+  const mails = queue<string>(new KvCluster().process(), 'mails', { attemptsMax: 1 });
+  await mails.add('broken', { id: 'b' });
+  const controller = new AbortController();
+  let isMended = false;
+  const work = async (): Promise<void> => {
+    if (!isMended) throw new Error('no such address');
+  };
+  const working = mails.process(work, { signal: controller.signal });
+  await until(async () => (await mails.status()).failed === 1);
+  for await (const job of mails.failed()) assert.equal(job, { id: 'b', value: 'broken', error: 'no such address' });
+  isMended = true;
+  assert.is(await mails.retry('b'), true);
+  assert.is(await mails.retry('unknown'), false);
+  await until(async () => Object.values(await mails.status()).every((count) => count === 0));
+  controller.abort();
+  await working;
+  assert.is(await codeOf(mails.process(work, { concurrency: 0 })), 'ERR_SYNOD_CONFIG');
+  assert.is(await codeOf(mails.process(undefined as never)), 'ERR_SYNOD_CONFIG');
+  assert.throws(() => queue(new KvCluster().process(), 'mails', { attemptsMax: 0 }), /attemptsMax is/);
+});
+
+test.run();

@@ -1,0 +1,125 @@
+/** What is held for a while: renewed, lost in time, given back. */
+import { setImmediate as turn } from 'node:timers/promises';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { Hold } from '../../../../src/client/store/keep-alive.ts';
+import { KvCalls } from '../../../../src/client/store/kv-calls.ts';
+import { item } from '../../../../src/machine/kv/protocol/encode.ts';
+import { KvCluster, type KvProcess } from '../../../support/kv-cluster.ts';
+import { until } from '../../../support/until.ts';
+import { bytes } from '../../../support/upgraded-kv.ts';
+
+const KEY = bytes('key');
+
+async function take(host: KvProcess, ttlMs: number): Promise<Hold> {
+  const calls = KvCalls.of(host);
+  const since = performance.now();
+  const { revision } = await calls.atomic('a', { operations: [item.put(KEY, KEY, ttlMs)] });
+  return new Hold(calls, 'a', { route: 'a', key: KEY, revision }, ttlMs, since);
+}
+
+const isThere = async (cluster: KvCluster): Promise<boolean> => {
+  const { results } = await KvCalls.of(cluster.process()).atomic('a', { operations: [item.get(KEY)] });
+  return results[0]?.status === 0;
+};
+
+/** The clock and the timers of this process, moved by hand: timers that are due come once the event loop is free. */
+class BlockedLoop {
+  #ms = performance.now();
+  readonly #timers = new Map<object, { at: number; call(): void }>();
+  readonly #real = { now: performance.now, setTimeout: globalThis.setTimeout, clearTimeout: globalThis.clearTimeout };
+
+  constructor() {
+    performance.now = () => this.#ms;
+    globalThis.setTimeout = ((call: () => void, after: number) => {
+      const timer = { unref: () => {} };
+      this.#timers.set(timer, { at: this.#ms + after, call });
+      return timer;
+    }) as never;
+    globalThis.clearTimeout = (timer) => void this.#timers.delete(timer as object);
+  }
+
+  /** Work takes so long, then timers that are due are called. */
+  block(ms: number): void {
+    this.#ms += ms;
+    for (const [timer, { at, call }] of [...this.#timers]) if (at <= this.#ms && this.#timers.delete(timer)) call();
+  }
+
+  [Symbol.dispose](): void {
+    const { now, ...timers } = this.#real;
+    performance.now = now;
+    Object.assign(globalThis, timers);
+  }
+}
+
+const test = suite('client/store/keep-alive');
+
+test('work that blocks the event loop for half of its time, again and again, loses nothing', async () => {
+  using loop = new BlockedLoop();
+  for (const freeMs of [0, 1, 1000, 1999, 2000]) {
+    const cluster = new KvCluster();
+    const host = cluster.process();
+    // Other threads apply what was sent; its answer waits for the event loop.
+    host.propose = async (key, command) => {
+      const reply = cluster.apply(key, command);
+      await turn();
+      return reply;
+    };
+    const hold = await take(host, 6000);
+    for (let round = 0; round < 5; round++) {
+      loop.block(freeMs);
+      await turn();
+      loop.block(3000);
+      loop.block(1);
+      await turn();
+      await turn();
+    }
+    assert.ok(!hold.signal.aborted && (await isThere(cluster)), `free for ${freeMs} ms`);
+    await hold.release();
+  }
+});
+
+test('it renews itself, and its key is gone once it is released', async () => {
+  const cluster = new KvCluster();
+  const hold = await take(cluster.process(), 1500);
+  const before = cluster.commands;
+  await until(() => cluster.commands >= before + 2);
+  assert.ok(!hold.signal.aborted && (await isThere(cluster)));
+  await hold.release();
+  await hold.release();
+  assert.not(await isThere(cluster));
+  assert.not(hold.signal.aborted, 'released is not lost');
+});
+
+test('a holder that is cut off loses it by its own clock', async () => {
+  const cluster = new KvCluster();
+  const host = cluster.process();
+  const hold = await take(host, 150);
+  host.isCut = true;
+  await until(() => hold.signal.aborted);
+  assert.is(hold.signal.reason.code, 'ERR_SYNOD_LOST');
+  await hold.release();
+});
+
+test('one whose key is gone learns it from the next renewal, and leaves the key of another alone', async () => {
+  const cluster = new KvCluster();
+  const hold = await take(cluster.process(), 3000);
+  cluster.advance(4000);
+  const other = await take(cluster.process(), 10_000);
+  await until(() => hold.signal.aborted);
+  assert.match(hold.signal.reason.message, /its key is gone/);
+  await hold.release();
+  assert.ok((await isThere(cluster)) && other.token > hold.token);
+  await other.release();
+});
+
+test('what went by a command of the holder is not given back again', async () => {
+  const cluster = new KvCluster();
+  const hold = await take(cluster.process(), 10_000);
+  hold.settle();
+  const { commands } = cluster;
+  await hold.release();
+  assert.is(cluster.commands, commands);
+});
+
+test.run();

@@ -1,0 +1,60 @@
+/** Keys of programs as keys of the machine, and ranges of them. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { byteKeys, contains, RECIPES, recipeKeys, textKeys } from '../../../../src/client/store/keyspace.ts';
+
+const ROUTING = { shards: 4, byTag: true };
+const hex = (key: Uint8Array): string => Buffer.from(key).toString('latin1');
+const ranges = (found: { from: Uint8Array; to: Uint8Array }[]) => found.map(({ from, to }) => [hex(from), hex(to)]);
+
+const test = suite('client/store/keyspace');
+
+test('a prefix stands before every key and is not seen', () => {
+  const keys = textKeys('{acme}:');
+  assert.is(keys.route('ann'), '{acme}:ann');
+  assert.is(keys.decode(keys.encode('Zoë')), 'Zoë');
+  assert.is(textKeys('').decode(textKeys('').encode('\ufeffa')), '\ufeffa');
+  assert.throws(() => keys.encode(Uint8Array.of(1)), /is a string/);
+  assert.throws(() => keys.encode('a\ud800'), /whole Unicode/);
+});
+
+test('a prefix, one key and a range mean what they say, within the prefix of the store', () => {
+  const keys = textKeys('p/');
+  assert.equal(ranges(keys.ranges('')), [['p/', 'p0']]);
+  assert.equal(ranges(keys.ranges('a')), [['p/a', 'p/b']]);
+  assert.equal(ranges(keys.ranges({ key: 'a' })), [['p/a', 'p/a\0']]);
+  assert.equal(ranges(keys.ranges({ from: 'a', to: 'c' })), [['p/a', 'p/c']]);
+  assert.equal(ranges(keys.ranges({ from: 'a' })), [['p/a', 'p0']]);
+});
+
+test('texts and bytes never meet the keys of recipes', () => {
+  const own = recipeKeys('lock', 'job').encode('x');
+  assert.not(contains(textKeys('').ranges(''), own));
+  const all = byteKeys('').ranges(new Uint8Array());
+  assert.is(all.length, 2);
+  assert.not(contains(all, own));
+  assert.ok(contains(all, Uint8Array.of(255)) && contains(all, Uint8Array.of(255, 255, 1)));
+  assert.equal(byteKeys('').ranges(RECIPES), []);
+  assert.ok(contains(recipeKeys('lock', 'job').ranges(''), own));
+});
+
+test('bytes that are a text lie where the text does; others have a place too', () => {
+  const keys = byteKeys('');
+  assert.is(keys.route(new TextEncoder().encode('ann')), 'ann');
+  assert.is(keys.route(Uint8Array.of(0xc3, 0x28)), 'Ã(');
+  assert.throws(() => keys.encode('ann'), /is a Uint8Array/);
+});
+
+test('one shard is asked where all keys surely lie there', () => {
+  assert.is(textKeys('{acme}:').onlyRoute('x', ROUTING), '{acme}:x');
+  assert.is(textKeys('').onlyRoute('{acme', ROUTING), undefined);
+  assert.is(textKeys('').onlyRoute({ key: 'a' }, ROUTING), 'a');
+  assert.is(textKeys('{acme}:').onlyRoute('x', { shards: 4, byTag: false }), undefined);
+  assert.is(byteKeys('{acme}:').onlyRoute(new Uint8Array(), ROUTING), '{acme}:');
+  assert.is(byteKeys('').onlyRoute({ key: Uint8Array.of(65) }, ROUTING), 'A');
+  assert.is(recipeKeys('lock', 'job').onlyRoute('', ROUTING), 'job');
+  assert.is(recipeKeys('rate', 'api', true).onlyRoute('', ROUTING), undefined);
+  assert.is(recipeKeys('rate', 'api', true).route('ann'), 'api/ann');
+});
+
+test.run();

@@ -1,0 +1,69 @@
+/** Calls of an upgraded machine, and the upgrade by the first of them. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { shardOf } from '../../../../src/api/routing.ts';
+import { type ByteHost, KvCalls, keysOfShards } from '../../../../src/client/store/kv-calls.ts';
+import { item } from '../../../../src/machine/kv/protocol/encode.ts';
+import { KV_OK, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
+import { bytes } from '../../../support/upgraded-kv.ts';
+
+const NONE = new Uint8Array();
+
+const test = suite('client/store/kv-calls');
+
+test('a shard of an old cluster is upgraded by the first call that needs it, once', async () => {
+  const cluster = new KvCluster(2, false);
+  const calls = KvCalls.of(cluster.process());
+  const operations = [item.put(bytes('a'), bytes('x'))];
+  assert.is((await calls.atomic('a', { operations })).status, KV_OK);
+  assert.is(cluster.commands, 3);
+  assert.is((await calls.atomic('a', { operations })).revision, 2);
+  assert.is(cluster.commands, 4);
+  for (const route of keysOfShards(cluster.routing)) {
+    assert.is((await calls.range(route, { from: NONE, to: NONE })).status, KV_OK);
+    assert.is((await calls.history(route, 0, 0)).status, KV_OK);
+  }
+  assert.is(cluster.commands, 5, 'the other shard, by a query');
+});
+
+test('a shard of a new one before its first change, so that its history is whole', async () => {
+  const cluster = new KvCluster();
+  const calls = KvCalls.of(cluster.process());
+  await Promise.all(['x', 'y'].map((value) => calls.propose('a', kv.put('a', value))));
+  assert.is(cluster.commands, 3);
+  assert.is((await calls.history('a', 0, 0)).changes.length, 2);
+});
+
+test('a machine that is none of ours says so', async () => {
+  const malformed = async (): Promise<Uint8Array> => Uint8Array.of(4, ...new Uint8Array(15));
+  const host: ByteHost = { routing: { shards: 1, byTag: true }, propose: malformed, read: malformed };
+  let message = '';
+  await KvCalls.of(host)
+    .history('a', 0, 0)
+    .catch((error: Error) => (message = error.message));
+  assert.match(message, /is not `kv`/);
+});
+
+test('there is a key for each shard', () => {
+  const routing = { shards: 16, byTag: false };
+  assert.equal(
+    keysOfShards(routing).map((key) => shardOf(key, routing)),
+    Array.from({ length: 16 }, (_, shard) => shard),
+  );
+});
+
+test('what is written after a watch began comes after it', async () => {
+  const calls = KvCalls.of(new KvCluster().process());
+  const order: string[] = [];
+  let begin = (): void => {};
+  calls.begins(new Promise<void>((resolve) => (begin = resolve)).then(() => order.push('begun')));
+  const written = calls.propose('a', bytes('x')).then(() => order.push('written'));
+  calls.begins(Promise.reject(new Error('a watch that fails holds nobody up')));
+  await new Promise((resolve) => setImmediate(resolve));
+  begin();
+  await written;
+  assert.equal(order, ['begun', 'written']);
+});
+
+test.run();

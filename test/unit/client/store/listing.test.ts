@@ -1,0 +1,73 @@
+/** Many keys, over shards and pages. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { kv } from '../../../../src/client/store/open.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
+
+const COUNT = 400;
+const name = (n: number): string => `k/${String(n).padStart(4, '0')}`;
+const all = Array.from({ length: COUNT }, (_, n) => name(n));
+
+async function filled(shards: number) {
+  const store = kv(new KvCluster(shards).process());
+  await Promise.all(all.map((key) => store.put(key, 'v'.repeat(1500))));
+  await store.put('other', 'x');
+  return store;
+}
+
+const test = suite('client/store/listing');
+
+test('entries of all shards come in the order of their keys, both ways, page by page', async () => {
+  for (const shards of [1, 4]) {
+    const store = await filled(shards);
+    const keys = async (options: object): Promise<string[]> =>
+      (await store.list('k/', options).toArray()).map(({ key }) => key);
+    assert.equal(await keys({}), all);
+    assert.equal(await keys({ reverse: true }), [...all].reverse());
+    assert.equal(await keys({ limit: 3 }), all.slice(0, 3));
+    assert.equal(await keys({ limit: 3, after: name(7) }), all.slice(8, 11));
+    assert.equal(await keys({ limit: 2, after: name(7), reverse: true }), [name(6), name(5)]);
+  }
+});
+
+test('a limit that is none is refused', () => {
+  const store = kv(new KvCluster().process());
+  for (const limit of [-1, Number.NaN]) assert.throws(() => store.list('', { limit }), /limit is a number/);
+});
+
+test('a loop that ends early fetches no more pages', async () => {
+  const cluster = new KvCluster();
+  const store = kv(cluster.process());
+  for (const key of all) await store.put(key, 'v'.repeat(1500));
+  await store.count('');
+  const before = cluster.queries;
+  for await (const { key } of store.list('')) if (key === name(5)) break;
+  assert.is(cluster.queries, before + 1);
+});
+
+test('count and clear take prefixes, keys and ranges, in all shards', async () => {
+  const store = await filled(4);
+  assert.is(await store.count('k/'), COUNT);
+  assert.is(await store.count({ from: name(10), to: name(20) }), 10);
+  assert.is(await store.clear({ from: name(10), to: name(20) }), 10);
+  assert.is(await store.clear({ key: name(20) }), 1);
+  assert.is(await store.clear('k/'), COUNT - 11);
+  assert.equal(
+    (await store.list('').toArray()).map(({ key }) => key),
+    ['other'],
+  );
+});
+
+test('keys of any bytes are listed, the longest too', async () => {
+  const store = kv(new KvCluster(4).process(), { keys: 'bytes' });
+  const keys = [Uint8Array.of(0), Uint8Array.of(0, 0), Uint8Array.of(128, 255), new Uint8Array(1024).fill(255)];
+  for (const key of keys) await store.put(key, Uint8Array.of(1));
+  assert.equal(
+    (await store.list(new Uint8Array()).toArray()).map(({ key }) => key),
+    keys,
+  );
+  assert.is(await store.count({ key: keys[3] as Uint8Array }), 1);
+  assert.is(await store.clear(new Uint8Array()), 4);
+});
+
+test.run();

@@ -1,0 +1,175 @@
+/** The typed store, call by call. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { json } from '../../../../src/api/codecs.ts';
+import { kv } from '../../../../src/client/store/open.ts';
+import { codeOf } from '../../../support/code-of.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
+import { until } from '../../../support/until.ts';
+
+const test = suite('client/store/store');
+
+test('a value comes with its revision; an empty one is told from none', async () => {
+  const store = kv(new KvCluster(4).process());
+  assert.is(await store.get('a'), undefined);
+  const revision = await store.put('a', '');
+  assert.equal(await store.get('a'), { value: '', revision });
+  assert.is(await store.delete('a'), true);
+  assert.is(await store.delete('a'), false);
+});
+
+test('a conditional write says whether it was done', async () => {
+  const store = kv(new KvCluster().process());
+  const first = await store.put('a', 'x', { if: 'absent' });
+  assert.is(await store.put('a', 'y', { if: 'absent' }), undefined);
+  assert.is(await store.put('a', 'y', { if: (first as number) + 1 }), undefined);
+  assert.ok(await store.put('a', 'y', { if: first as number }));
+  assert.ok(await store.put('a', 'z', { if: { value: 'y' }, ttlMs: 1000 }));
+  assert.is(await store.delete('a', { if: { value: 'y' } }), false);
+  assert.is(await store.delete('a', { if: 'present' }), true);
+});
+
+test('a time to live passes where nothing is written, and ends with the value', async () => {
+  const cluster = new KvCluster();
+  const store = kv(cluster.process());
+  await store.put('a', 'x', { ttlMs: 60_000 });
+  await store.put('b', 'x', { ttlMs: 60_000 });
+  await store.put('b', 'y');
+  await store.put('c', 'x', { ttlMs: 60_000 });
+  assert.is(await store.touch('c', { ttlMs: 200_000 }), true);
+  assert.is(await store.touch('d', { ttlMs: 1 }), false);
+  cluster.advance(100_000);
+  assert.equal(
+    [await store.get('a'), (await store.get('b'))?.value, (await store.get('c'))?.value],
+    [undefined, 'y', 'x'],
+  );
+});
+
+test('a counter is what the codec reads as a number, and what was put can be added to', async () => {
+  const host = new KvCluster().process();
+  const store = kv<number>(host, { codec: json });
+  assert.is(await store.increment('n', 5), 5);
+  assert.is((await store.get('n'))?.value, 5);
+  await store.put('n', -2);
+  assert.is(await store.increment('n'), -1);
+  assert.is((await kv(host).get('n'))?.value, '-1');
+  await kv(host).put('n', 'text');
+  assert.is(await codeOf(store.increment('n')), 'ERR_SYNOD_VALUE');
+  assert.is(await codeOf(store.increment('n', 0.5)), 'ERR_SYNOD_CONFIG');
+});
+
+test('a write that is made again under its id takes effect once, and gets the first answer', async () => {
+  for (const byTag of [true, false]) {
+    const store = kv(new KvCluster(4, byTag).process());
+    assert.is(await store.increment('n', 5, { id: 'order-17' }), 5);
+    assert.is(await store.increment('n', 5, { id: 'order-17' }), 5);
+    assert.is(await store.increment('m', 5, { id: 'order-17' }), 5);
+    assert.is(await store.increment('n', 5, { id: 'order-18' }), 10);
+    const revision = await store.put('a', 'x', { id: 'a' });
+    await store.put('a', 'y');
+    assert.is(await store.put('a', 'x', { id: 'a' }), revision);
+    assert.is((await store.get('a'))?.value, 'y');
+    const paid = () => store.atomic().check('a', 'present').delete('a').increment('n', 1).commit({ id: 'paid' });
+    assert.equal(await paid(), await paid());
+    assert.is(await codeOf(store.put('a', 'x', { id: '' })), 'ERR_SYNOD_CONFIG');
+    assert.is(await codeOf(store.update('a', () => 'x', { id: 'a' } as object)), 'ERR_SYNOD_CONFIG');
+    assert.is(await codeOf((async () => store.transaction(() => 1, { id: 'a' } as object))()), 'ERR_SYNOD_CONFIG');
+  }
+});
+
+test('no update of another is lost, and the time that runs is kept', async () => {
+  const cluster = new KvCluster();
+  const stores = Array.from({ length: 10 }, () => kv<number>(cluster.process(), { codec: json }));
+  await stores[0]?.put('n', 0, { ttlMs: 60_000 });
+  await Promise.all(stores.map((store) => store.update('n', (n = 0) => n + 1)));
+  assert.is((await stores[0]?.get('n'))?.value, 10);
+  cluster.advance(60_000);
+  assert.is(await stores[0]?.get('n'), undefined);
+});
+
+test('a write whose lease was lost meanwhile is still told as done', async () => {
+  const host = new KvCluster().process();
+  const store = kv(host);
+  const lease = await store.lease({ ttlMs: 300 });
+  const propose = host.propose.bind(host);
+  host.propose = async (...call) => {
+    const reply = await propose(...call);
+    host.propose = propose;
+    host.isCut = true;
+    await until(() => lease.signal.aborted);
+    host.isCut = false;
+    return reply;
+  };
+  const answer = await store.atomic().increment('n').put('a', 'x', { lease }).commit();
+  assert.ok(answer.ok);
+  assert.is(await codeOf(store.put('a', 'x', { lease })), 'ERR_SYNOD_LOST');
+});
+
+test('a lease that was given back takes no more keys', async () => {
+  const store = kv(new KvCluster().process());
+  const lease = await store.lease({ ttlMs: 60_000 });
+  await lease.release();
+  assert.is(await codeOf(store.put('a', 'x', { lease })), 'ERR_SYNOD_LOST');
+  assert.is(await store.get('a'), undefined);
+});
+
+test('keys vanish with their lease, unless somebody else wrote them', async () => {
+  const cluster = new KvCluster(4);
+  const [own, other] = [kv(cluster.process()), kv(cluster.process())];
+  const lease = await own.lease({ ttlMs: 2000 });
+  for (const key of ['a', 'b', 'c']) await own.put(key, 'x', { lease });
+  await other.put('b', 'y');
+  const renewed = cluster.commands;
+  await until(() => cluster.commands > renewed + 8);
+  assert.is(lease.signal.aborted, false);
+  await lease.release();
+  assert.equal(
+    (await own.list('').toArray()).map(({ key }) => key),
+    ['b'],
+  );
+  assert.is(await codeOf(own.put('d', 'x', { lease: { ...lease } as never })), 'ERR_SYNOD_CONFIG');
+});
+
+test('what would do something else than it says is refused, and nothing is done', async () => {
+  const host = new KvCluster().process();
+  const store = kv(host);
+  await store.put('a', 'x');
+  const refused = [
+    () => store.clear({ prefix: 'b' } as never),
+    () => store.count(null as never),
+    () => store.get('k'.repeat(1025)),
+    () => store.put('k'.repeat(1025), 'x', { ttlMs: 5 }),
+    () => store.put('a', 'y', { ttlMs: Number.MAX_SAFE_INTEGER }),
+    () => store.put('a', 'y', { if: Number.NaN }),
+    () => store.touch('a', {} as never),
+    () => store.lease({} as never),
+    () => kv(host, { codec: json }).update('a', async () => 'y'),
+    () => kv(host, { codec: json }).put('a', 5n),
+  ];
+  const codes = [];
+  for (const call of refused) codes.push(await codeOf(call()));
+  const [keys, config, value] = ['ERR_SYNOD_KEY', 'ERR_SYNOD_CONFIG', 'ERR_SYNOD_VALUE'];
+  assert.equal(codes, [keys, keys, keys, keys, config, config, config, config, value, value]);
+  assert.throws(() => store.list(undefined as never), /Keys are a prefix/);
+  assert.throws(() => kv({} as never), /works on a cluster, a node or a client/);
+  assert.throws(() => kv(host, { codec: 'json' as never }), /`codec` is one such as/);
+  assert.equal(await store.list('').toArray(), [{ key: 'a', value: 'x', revision: 1 }]);
+});
+
+test('an option of the store is that of reads that name none', async () => {
+  const host = new KvCluster().process();
+  const asked: unknown[] = [];
+  const read = host.read.bind(host);
+  host.read = (key, query, options) => {
+    asked.push((options as { consistency?: string } | undefined)?.consistency);
+    return read(key, query, options);
+  };
+  const store = kv(host, { consistency: 'stale' });
+  await store.get('a');
+  await store.get('a', { consistency: 'lease' });
+  await store.count('');
+  assert.equal(asked.slice(0, 3), ['stale', 'lease', 'stale']);
+  assert.is(store.shardOf('a'), 0);
+});
+
+test.run();

@@ -1,0 +1,93 @@
+/** Reading, deciding and writing as if alone. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { json } from '../../../../src/api/codecs.ts';
+import { kv } from '../../../../src/client/store/open.ts';
+import { attempts } from '../../../../src/client/store/transaction.ts';
+import { codeOf } from '../../../support/code-of.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
+
+const accounts = (cluster: KvCluster) => kv<number>(cluster.process(), { prefix: '{bank}:', codec: json });
+
+const test = suite('client/store/transaction');
+
+test('transfers between few accounts by many processes lose and make no money', async () => {
+  const cluster = new KvCluster(4);
+  const first = accounts(cluster);
+  const names = ['ann', 'bob', 'eve'];
+  for (const name of names) await first.put(name, 100);
+  await Promise.all(
+    Array.from({ length: 30 }, (_, i) =>
+      accounts(cluster).transaction(async (tx) => {
+        const [from, to] = [names[i % 3] as string, names[(i + 1 + (i % 2)) % 3] as string];
+        const amount = 1 + (i % 7);
+        tx.put(from, ((await tx.get(from))?.value ?? 0) - amount);
+        tx.put(to, ((await tx.get(to))?.value ?? 0) + amount);
+      }),
+    ),
+  );
+  const entries = await first.list('').toArray();
+  assert.is(
+    entries.reduce((sum, { value }) => sum + value, 0),
+    300,
+  );
+});
+
+test('it sees what it wrote itself, and writes nothing where it throws', async () => {
+  const store = accounts(new KvCluster());
+  await store.transaction(async (tx) => {
+    tx.put('a', 1);
+    assert.equal(await tx.get('a'), { value: 1, revision: 0 });
+    tx.delete('a');
+    assert.is(await tx.get('a'), undefined);
+    tx.put('b', 2);
+  });
+  assert.equal(
+    (await store.list('').toArray()).map(({ key }) => key),
+    ['b'],
+  );
+  const refused = store.transaction((tx) => {
+    tx.put('b', 3);
+    throw new Error('refused');
+  });
+  assert.is(await codeOf(refused), 'Error: refused');
+  assert.is((await store.get('b'))?.value, 2);
+});
+
+test('what was read and has changed makes it run again, also where it only read', async () => {
+  const store = accounts(new KvCluster());
+  await store.put('a', 1);
+  await store.put('b', 1);
+  let runs = 0;
+  const sum = await store.transaction(async (tx) => {
+    const a = await tx.get('a');
+    if (runs++ === 0) await store.atomic().put('a', 5).put('b', 5).commit();
+    return (a?.value ?? 0) + ((await tx.get('b'))?.value ?? 0);
+  });
+  assert.equal([sum, runs], [10, 2]);
+});
+
+test('keys of two shards are told at the first that does not belong', async () => {
+  const store = kv(new KvCluster(64).process());
+  const mixed = store.transaction(async (tx) => {
+    await tx.get('a');
+    await tx.get('b');
+  });
+  assert.is(await codeOf(mixed), 'ERR_SYNOD_CROSS_SHARD');
+});
+
+test('attempts are counted, and end with the loop', async () => {
+  const seen: number[] = [];
+  for await (const attempt of attempts()) if (seen.push(attempt) === 3) break;
+  assert.equal(seen, [1, 2, 3]);
+});
+
+test('they end when the time is over, or when the caller says so', async () => {
+  const all = async (options: Parameters<typeof attempts>[0]): Promise<void> => {
+    for await (const _attempt of attempts(options));
+  };
+  assert.is(await codeOf(all({ timeout: 5 })), 'ERR_SYNOD_TIMEOUT');
+  assert.is(await codeOf(all({ signal: AbortSignal.abort() })), 'ERR_SYNOD_ABORTED');
+});
+
+test.run();

@@ -1,0 +1,96 @@
+/** A directory is made whole or not at all, and nothing that stood there is lost. */
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { crc32c } from '../../../../src/base/crc32c.ts';
+import { NewHome, rebornImage, takeBackMove } from '../../../../src/engine/backup/new-directory.ts';
+import { readRestored } from '../../../../src/storage/datadir/restored-directory.ts';
+import { CLUSTER, KvShard, SLOT, snapshotOf } from '../../../support/backup-kit.ts';
+
+const test = suite<{ root: string }>('engine/backup/new-directory');
+const HOME = { clusterId: CLUSTER, shards: 1, routesByTag: true, origin: {} };
+
+test.before.each((context) => {
+  context.root = mkdtempSync(join(tmpdir(), 'synod-home-'));
+});
+test.after.each(({ root }) => rmSync(root, { recursive: true }));
+
+function fill(home: NewHome): KvShard {
+  const shard = new KvShard({ a: '1' });
+  for (const _step of home.add(0, SLOT, shard.chunks()));
+  return shard;
+}
+
+test('it counts once it is finished, and an abandoned one leaves no trace', ({ root }) => {
+  const directory = join(root, 'a', 'b');
+  const first = new NewHome(directory, CLUSTER, crc32c);
+  fill(first);
+  assert.is(readRestored(directory, 1), undefined);
+  first.abandon();
+  assert.not(existsSync(directory));
+  mkdirSync(join(directory, 'lost+found'), { recursive: true });
+  const second = new NewHome(directory, CLUSTER, crc32c);
+  const shard = fill(second);
+  second.finish(HOME);
+  assert.is(readRestored(directory, 1)?.clusterId, CLUSTER);
+  const [file] = readdirSync(join(directory, 'snapshots/group-0')) as [string];
+  assert.is(Buffer.compare(readFileSync(join(directory, 'snapshots/group-0', file)), snapshotOf(shard, 0)), 0);
+});
+
+test('a directory that holds anything is refused, unless it is to be replaced', ({ root }) => {
+  writeFileSync(join(root, 'node.json'), '{}');
+  assert.throws(() => new NewHome(root, CLUSTER, crc32c), /holds node.json: .*Nothing was changed/);
+  writeFileSync(join(root, 'lock'), '');
+  assert.throws(() => new NewHome(root, CLUSTER, crc32c), /is in use/);
+  mkdirSync(join(root, 'snapshots/group-0'), { recursive: true });
+  const home = new NewHome(root, CLUSTER, crc32c, true);
+  fill(home);
+  home.finish(HOME);
+  const aside = readdirSync(root).find((name) => name.startsWith('replaced-')) as string;
+  assert.equal(readdirSync(join(root, aside)).sort(), ['node.json', 'snapshots']);
+  assert.equal(readdirSync(root).sort(), ['lock', aside, 'restored.json', 'snapshots']);
+});
+
+test('a move that was broken off is taken back, and one that went through is not', ({ root }) => {
+  for (const name of ['node.json', 'stamp.json']) writeFileSync(join(root, name), name);
+  const aside = join(root, 'replaced-2026');
+  for (const path of [aside, join(root, 'restore.tmp')]) mkdirSync(path);
+  renameSync(join(root, 'node.json'), join(aside, 'node.json'));
+  takeBackMove(root);
+  assert.equal(readdirSync(root).sort(), ['node.json', 'restore.tmp', 'stamp.json']);
+  takeBackMove(root);
+  const home = new NewHome(root, CLUSTER, crc32c, true);
+  fill(home);
+  home.finish(HOME);
+  takeBackMove(root);
+  assert.not(existsSync(join(root, 'node.json')));
+  rmSync(join(root, 'restored.json'));
+  takeBackMove(root);
+  assert.ok(existsSync(join(root, 'node.json')), 'all was moved, but the new state did not count yet');
+});
+
+test('keys stay, sessions go, revisions rise above all that were given out', () => {
+  const old = new KvShard({ a: '1', b: '2' });
+  const [first, second] = [old.sessions.open(3, 4, 0), old.sessions.open(5, 6, 0)];
+  old.sessions.close(first);
+  const reborn = new KvShard().restore(rebornImage(old.applier.image(), 'kv', 10 ** 15));
+  assert.equal([reborn.get('a'), reborn.get('b'), reborn.sessions.count], ['1', '2', 0]);
+  assert.is(reborn.sessions.lookup(second), -1);
+  assert.ok(reborn.sessions.open(7, 8, 0) > second, 'no id comes twice');
+  assert.ok(reborn.put('a', '3') > 10 ** 15);
+  const again = new KvShard().restore(rebornImage(old.applier.image(), 'kv', 0));
+  assert.ok(again.put('a', '3') > old.put('a', '3') + 1e9, 'also where the clock is wrong');
+});
+
+test.run();

@@ -1,0 +1,64 @@
+/** A backup holds every shard as of a moment after the call, or says why it cannot. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { SynodError } from '../../../../src/base/errors.ts';
+import { type BackupProgress, takeBackup } from '../../../../src/engine/backup/take.ts';
+import { collect, KvShard, SLOT, sourceOf } from '../../../support/backup-kit.ts';
+import { codeOf } from '../../../support/error-codes.ts';
+
+const test = suite('engine/backup/take');
+
+test('every shard is settled before any is asked for, and waited for until its image is new enough', async () => {
+  const calls: string[] = [];
+  const shards = [new KvShard({ a: '1' }), new KvShard()];
+  const source = sourceOf(shards);
+  const progress: BackupProgress[] = [];
+  let looks = 0;
+  const parts = takeBackup(
+    {
+      ...source,
+      settle: async (shard, timeout) => {
+        calls.push(`settle ${shard} ${timeout}`);
+        return SLOT;
+      },
+      ask: (shard) => void calls.push(`ask ${shard}`),
+      image: async (shard, from) => {
+        assert.is(from, SLOT);
+        looks += 1;
+        return looks < 3 ? undefined : await source.image(shard, from);
+      },
+    },
+    { timeout: 50, onProgress: (state) => progress.push(state) },
+  );
+  const bytes = await collect(parts);
+  assert.equal(calls, ['settle 0 50', 'settle 1 50', 'ask 0', 'ask 1']);
+  assert.equal(progress.at(-1), { done: 2, shards: 2, bytes: bytes.length });
+});
+
+test('a shard that will have no image ends it with the reason; so does who asked for it', async () => {
+  const none = { image: async () => undefined };
+  const full = new SynodError('ERR_SYNOD_DISK_FULL', 'full');
+  const failing = sourceOf([new KvShard()], { ...none, failure: () => full });
+  assert.is(await codeOf(collect(takeBackup(failing))), 'ERR_SYNOD_DISK_FULL');
+  const controller = new AbortController();
+  const parts = takeBackup(sourceOf([new KvShard()], none), { signal: controller.signal });
+  await parts.next();
+  controller.abort();
+  assert.is(await codeOf(parts.next()), 'ERR_SYNOD_ABORTED');
+});
+
+test('an image is closed also where nobody reads it to its end', async () => {
+  let closed = 0;
+  const source = sourceOf([new KvShard({ a: 'x'.repeat(50_000) })]);
+  const image = async (shard: number) => {
+    const found = await source.image(shard, SLOT);
+    if (found === undefined) throw new Error('there is one');
+    return { ...found, close: async () => void closed++ };
+  };
+  const parts = takeBackup({ ...source, image });
+  for (let i = 0; i < 3; i++) await parts.next();
+  await parts.return(undefined);
+  assert.is(closed, 1);
+});
+
+test.run();

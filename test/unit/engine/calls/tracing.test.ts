@@ -1,0 +1,93 @@
+import { channel, tracingChannel } from 'node:diagnostics_channel';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { CallMeter, type CallTrace } from '../../../../src/engine/calls/tracing.ts';
+
+const REPLY = new Uint8Array(1);
+const calling = (shard: number, answer: () => Promise<Uint8Array> = () => Promise.resolve(REPLY)) => ({
+  lane: { shard },
+  propose: answer,
+});
+
+const test = suite('engine/call-meter');
+
+test('a subscriber hears of each call without key or value, with its duration or its error', async () => {
+  const heard: string[] = [];
+  const note =
+    (event: string) =>
+    (message: unknown): void => {
+      const { operation, shard, durationMs, error, ...others } = message as CallTrace;
+      assert.equal(others, { calls: 1 });
+      heard.push(`${event} ${operation} ${shard} ${durationMs !== undefined} ${error?.message}`);
+    };
+  const subscribers = { start: note('start'), end: note('end'), asyncEnd: note('asyncEnd'), error: note('error') };
+  const traced = tracingChannel('synod:propose');
+  traced.subscribe(subscribers as never);
+  const meter = new CallMeter();
+  await meter.propose('propose', calling(3), REPLY);
+  await meter
+    .propose(
+      'propose',
+      calling(1, () => Promise.reject(new Error('no'))),
+      REPLY,
+    )
+    .catch(() => {});
+  traced.unsubscribe(subscribers as never);
+  await meter.propose('propose', calling(2), REPLY);
+  assert.equal(heard, [
+    'start propose 3 false undefined',
+    'end propose 3 false undefined',
+    'asyncEnd propose 3 true undefined',
+    'start propose 1 false undefined',
+    'end propose 1 false undefined',
+    'error propose 1 true no',
+    'asyncEnd propose 1 true no',
+  ]);
+});
+
+test('one subscriber to any of the five channels is enough', async () => {
+  let count = 0;
+  const listener = () => {
+    count += 1;
+  };
+  const ends = channel('tracing:synod:read:asyncEnd');
+  ends.subscribe(listener);
+  await new CallMeter().propose('read', calling(0), REPLY);
+  ends.unsubscribe(listener);
+  assert.is(count, 1);
+});
+
+test('of too many calls a part is traced, and the traces say for how many they stand', async () => {
+  const traced: CallTrace[] = [];
+  const ends = channel('tracing:synod:read:end');
+  const listener = (message: unknown): void => void traced.push(message as CallTrace);
+  ends.subscribe(listener);
+  const meter = new CallMeter();
+  const calls = 20_000;
+  for (let call = 0; call < calls; call += 1) void meter.propose('read', calling(0), REPLY);
+  const burst = traced.length;
+  assert.ok(burst >= 1000 && burst < calls, 'a burst is traced whole up to a bound');
+  let later = 0;
+  for (; traced.length === burst; later += 1) {
+    await new Promise((resolve) => setImmediate(resolve));
+    void meter.propose('read', calling(0), REPLY);
+  }
+  ends.unsubscribe(listener);
+  assert.is(
+    traced.reduce((sum, trace) => sum + trace.calls, 0),
+    calls + later,
+  );
+});
+
+test('a part of the calls is timed, and what was told begins anew', async () => {
+  const meter = new CallMeter();
+  assert.equal(meter.latencies(), { p50: null, p99: null });
+  await meter.propose('read', calling(0), REPLY);
+  assert.is.not(meter.latencies().p50, null, 'a lone call is');
+  for (let call = 0; call < 200; call += 1) await meter.propose('read', calling(0), REPLY);
+  const { p50, p99 } = meter.latencies();
+  assert.ok(p50 !== null && p99 !== null && p50 <= p99);
+  assert.equal(meter.latencies(), { p50: null, p99: null });
+});
+
+test.run();

@@ -1,0 +1,48 @@
+/** A handle is backed up from what its replicas have taken since the call, or says why they have nothing. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { Slot } from '../../../src/base/types.ts';
+import { SNAPSHOT_FAILURES, SNAPSHOT_FIGURES } from '../../../src/platform/memory/layout.ts';
+import { collect } from '../../support/backup-kit.ts';
+import { codeOf } from '../../support/error-codes.ts';
+import { FakeCluster } from './fake-cluster.ts';
+
+const test = suite('engine/backed-engine');
+
+test('every replica is asked for a snapshot of every shard; the first that has one gives it', () =>
+  FakeCluster.run(async (fake) => {
+    fake.openImage = async (replica, shard, from) => {
+      assert.ok(from >= 1, 'a shard that nobody used is used now');
+      if (replica === 0) return undefined;
+      async function* parts(): AsyncGenerator<Uint8Array> {
+        yield Buffer.from(`image ${shard} of ${replica}`);
+      }
+      return { slot: 5 as Slot, bytes: 12, parts, close: async () => {} };
+    };
+    const text = Buffer.from(await collect(fake.cluster.backupParts())).toString();
+    assert.match(text, /^\{"synod":"backup".*"clusterId":7,"shards":2,"routesByTag":true,"machine":"kv"/);
+    assert.match(text, /image 0 of 1\n\{"shard":1,"slot":5,"bytes":12\} \w+\nimage 1 of 1/);
+    const asked = fake.posted.filter(({ message }) => message.kind === 'snapshot');
+    assert.is(asked.length, 6);
+  }, 2));
+
+test('where all replicas failed to take one, the reason is told', () =>
+  FakeCluster.run(async (fake) => {
+    const parts = fake.cluster.backupParts();
+    await parts.next();
+    const figures = new Float64Array(SNAPSHOT_FIGURES);
+    figures[SNAPSHOT_FAILURES] = 1;
+    for (const { status } of fake.groups[0].replicas) {
+      status.setSnapshots(figures);
+      status.setSnapshotFailure('ENOSPC: no space left on device');
+    }
+    assert.is(await codeOf(parts.next()), 'ERR_SYNOD_DISK_FULL');
+  }));
+
+test('a handle that is closed makes none', () =>
+  FakeCluster.run(async ({ cluster }) => {
+    await cluster.close();
+    assert.is(await codeOf(cluster.backupParts().next()), 'ERR_SYNOD_CLOSED');
+  }));
+
+test.run();

@@ -1,0 +1,87 @@
+/** A node that does not vote says why, for whom it waits, and what to do. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { LinkStatus } from '../../../../src/api/status.ts';
+import { noticeDoubt } from '../../../../src/engine/identity/rejoin-warning.ts';
+
+const test = suite('doubt-notice');
+
+type Link = Pick<LinkStatus, 'node' | 'state' | 'reason'>;
+
+/** The first notice. */
+function notice(links: Link[], path?: string, isRefuted = false, isInDoubt = true): Promise<string> {
+  // The notice itself keeps no process alive.
+  const alive = setInterval(() => {}, 1000);
+  return new Promise((resolve) => {
+    const node = {
+      links,
+      status: () => ({
+        shards: [
+          { leader: 1, role: 'follower' as const },
+          { leader: 0, role: 'rejoining' as const },
+        ],
+      }),
+      warn: (text: string) => {
+        end();
+        clearInterval(alive);
+        resolve(text);
+      },
+    };
+    const doubt = 'the first start needs every member once';
+    const end = noticeDoubt(node, { isInDoubt, isRefuted, doubt }, path, 1);
+  });
+}
+
+test('it names the members that are away, and the explicit way out', async () => {
+  const text = await notice(
+    [
+      { node: 2, state: 'up', reason: '' },
+      { node: 3, state: 'down', reason: 'unreachable' },
+    ],
+    './data',
+  );
+  assert.match(text, /does not vote yet: the first start needs every member once. It waits for node 3./);
+  assert.match(text, /run synod accept .\/data/);
+});
+
+test('members that know another directory of this node are no reason to wait', async () => {
+  const text = await notice([{ node: 3, state: 'down', reason: 'wrongIncarnation' }]);
+  assert.match(text, /node 3 had this node with another directory: .*lostReplicas: 'rejoin'/);
+});
+
+test('where most disks went back nobody can lead, though all are up', async () => {
+  const text = await notice([{ node: 3, state: 'up', reason: '' }], './data', true);
+  assert.match(text, /did not go back are too few: put back newer disks. If this cannot be, .* synod accept .\/data/);
+});
+
+test('a node that lost log names those without whom it neither votes nor gives its log back', async () => {
+  const text = await notice([{ node: 4, state: 'down', reason: 'unreachable' }], './data', false, false);
+  assert.match(text, /lost log, .* waits for node 4, and keeps all of its log until then. Start node 4/);
+});
+
+test('while all members are up, shards are not looked at: there may be thousands that nobody uses', async () => {
+  let looks = 0;
+  await new Promise<void>((resolve) => {
+    const alive = setInterval(() => {}, 1000);
+    const end = noticeDoubt(
+      {
+        get links() {
+          looks += 1;
+          if (looks === 3) {
+            end();
+            clearInterval(alive);
+            resolve();
+          }
+          return [];
+        },
+        status: () => assert.unreachable('nothing is asked of the shards') as never,
+        warn: () => assert.unreachable('nothing is amiss'),
+      },
+      { isInDoubt: false, isRefuted: false, doubt: '' },
+      undefined,
+      1,
+    );
+  });
+});
+
+test.run();

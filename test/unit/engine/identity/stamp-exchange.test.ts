@@ -1,0 +1,80 @@
+/** Stamps between a node's directory and its transport worker: durable first, then shown; kept first, then linked. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { NodeStamps } from '../../../../src/engine/identity/stamp-exchange.ts';
+import type { OpenedNodeDirectory, SeenPeer } from '../../../../src/storage/datadir/node-metadata.ts';
+import type { TransportControl } from '../../../../src/transport/link/worker-protocol.ts';
+
+const test = suite('node-stamps');
+
+const SEEN = { kind: 'seen', memberIndex: 1, incarnation: 5, bootCounter: 3, mark: 9, beat: 0 } as const;
+
+function setUp(failure = '') {
+  const calls: string[] = [];
+  let peer: SeenPeer = { incarnation: 0, boots: 0 };
+  const note = (text: string): void => {
+    calls.push(text);
+    if (failure !== '') throw new Error(failure);
+  };
+  const directory = {
+    starts: [{ start: 2, mark: 4, beat: 1 }],
+    isInDoubt: false,
+    isForgotten: false,
+    doubt: 'the disk went back',
+    peer: () => peer,
+    notePeer: (id: number, seen: SeenPeer) => {
+      note(`note ${id}`);
+      peer = seen;
+    },
+    hearBeat: (id: number, beat: number) => note(`beat ${id} ${beat}`),
+    refute: (_told: unknown, by: number, isSure: boolean) => note(`refuted by ${by}${isSure ? '' : ', in doubt'}`),
+  } as unknown as OpenedNodeDirectory;
+  const node = {
+    links: [],
+    status: () => ({ shards: [] }),
+    warn: (text: string) => void calls.push(`warn ${text}`),
+    tellTransport: (message: TransportControl) =>
+      void calls.push(message.kind === 'stamps' ? `stamps${message.isAnew ? ' anew' : ''}` : message.kind),
+    beginAnew: async () => void calls.push('begin anew'),
+  };
+  const stamps = new NodeStamps([1, 2], directory, node, []);
+  return { stamps, calls };
+}
+
+test('a new start of a peer is kept before its link goes on; a beat is only heard', () => {
+  const { stamps, calls } = setUp();
+  stamps.onSeen(SEEN);
+  stamps.onSeen({ ...SEEN, beat: 4 });
+  assert.equal(calls, ['note 2', 'kept', 'beat 2 4', 'kept']);
+});
+
+test('what cannot be kept is said, and parts nobody', () => {
+  const { stamps, calls } = setUp('no space');
+  stamps.onSeen(SEEN);
+  const warning = 'warn what node 2 showed of itself is not on the disk yet: Error: no space';
+  assert.equal(calls, ['note 2', warning, 'kept']);
+});
+
+test('a disk that went back: noted, then every worker begins anew, then links may come again', async () => {
+  const { stamps, calls } = setUp();
+  await stamps.onWentBack({ kind: 'wentBack', memberIndex: 0, told: { start: 3, mark: 1, beat: 0 }, isSure: true });
+  const warning = 'warn the disk went back. This node learns from the others before it votes.';
+  assert.equal(calls, ['refuted by 1', warning, 'begin anew', 'stamps anew']);
+});
+
+test('where that cannot be noted the node stays apart', async () => {
+  const { stamps, calls } = setUp('no space');
+  await stamps.onWentBack({ kind: 'wentBack', memberIndex: 0, told: { start: 3, mark: 1, beat: 0 }, isSure: true });
+  assert.is(calls.length, 2);
+  assert.match(calls[1], /stays apart/);
+});
+
+test('a node that was given up says so, and no later transport worker links it', () => {
+  const { stamps, calls } = setUp();
+  assert.not(stamps.own.isShutOut);
+  stamps.onGivenUp({ kind: 'givenUp', memberIndex: 1 });
+  assert.match(calls.join(), /stays apart: node 2 went on without this node/);
+  assert.ok(stamps.own.isShutOut);
+});
+
+test.run();

@@ -1,0 +1,89 @@
+/** What a new node learns from the hellos of the others before it acts, and what waits for nodes of an earlier version. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { shardOf } from '../../../../src/api/routing.ts';
+import { Accord, type AgreedKeys } from '../../../../src/engine/membership/feature-negotiation.ts';
+import { encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
+import { codeOf } from '../../../support/code-of.ts';
+
+const ROUTING = { shards: 64, byTag: false };
+
+function meet(routesByTag: boolean | undefined, others = [1, 3]) {
+  const directory: AgreedKeys & { routesByTag: boolean | undefined } = {
+    routesByTag,
+    decideRouting(byTag) {
+      this.routesByTag = byTag;
+    },
+  };
+  return { directory, accord: new Accord(ROUTING, others, directory) };
+}
+
+const test = suite('engine/accord');
+
+test('nodes that are all new go by the part within braces, once each has heard all others', () => {
+  const { accord, directory } = meet(undefined);
+  assert.is(accord.heard(1, 'open', 1), undefined);
+  assert.is(accord.heard(1, 'open', 1), undefined);
+  assert.ok(accord.isOpen);
+  assert.is(accord.heard(3, 'open', 1), 'tag');
+  assert.equal([accord.isOpen, directory.routesByTag], [false, true]);
+  assert.is(accord.shardOf('{a}b'), accord.shardOf('{a}c'));
+  assert.is(accord.heard(3, 'tag', 1), undefined, 'nothing more is decided');
+});
+
+test('one that comes later goes as the first that knows', () => {
+  for (const decided of ['tag', 'plain'] as const) {
+    const { accord, directory } = meet(undefined);
+    accord.heard(1, 'open', 1);
+    assert.is(accord.heard(3, decided, 1), decided);
+    assert.is(directory.routesByTag, decided === 'tag');
+    assert.is(accord.shardOf('{a}b'), shardOf('{a}b', { ...ROUTING, byTag: decided === 'tag' }));
+  }
+});
+
+test('a directory that knows asks nobody, nor does a node without others', () => {
+  assert.equal(meet(false).accord.routing, { shards: 64, byTag: false });
+  assert.equal(meet(true).accord.routing, { shards: 64, byTag: true });
+  assert.equal(meet(undefined, []).accord.routing, { shards: 64, byTag: true });
+});
+
+test('before that only keys with braces wait, no longer than their call', async () => {
+  const { accord } = meet(undefined);
+  assert.is(accord.shardOf('a'), shardOf('a', ROUTING));
+  assert.throws(() => accord.shardOf('{a}b'), /node\.ready/);
+  assert.equal(
+    [accord.mustWait('a'), accord.mustWait('{a}b'), accord.mustWait('a', encodeUpgrade())],
+    [false, true, true],
+  );
+  assert.is(await codeOf(accord.decided({ timeout: 1 }, 1000)), 'ERR_SYNOD_TIMEOUT');
+  assert.is(await codeOf(accord.decided({ signal: AbortSignal.abort() }, 1000)), 'ERR_SYNOD_ABORTED');
+  const waiting = accord.decided({ timeout: 0 }, 1000);
+  accord.heard(1, 'tag', 1);
+  await waiting;
+  assert.not(accord.mustWait('{a}b'));
+});
+
+test('a command that earlier versions take otherwise waits until all are at this one', () => {
+  const { accord } = meet(false);
+  assert.is(accord.refusalOf(Uint8Array.of(1)), undefined);
+  assert.is(accord.refusalOf(encodeUpgrade())?.code, 'ERR_SYNOD_UPGRADING');
+  accord.heard(1, 'plain', 1);
+  accord.heard(3, 'plain', 0);
+  assert.match(accord.refusalOf(encodeUpgrade())?.message ?? '', /node 3 /);
+  accord.heard(3, 'plain', 1);
+  assert.is(accord.refusalOf(encodeUpgrade()), undefined);
+  assert.is(meet(true).accord.refusalOf(encodeUpgrade()), undefined, 'earlier versions have no link to such a cluster');
+});
+
+test('who left holds nothing back, and who said nothing is not taken for an old one', () => {
+  const { accord } = meet(false);
+  accord.heard(1, 'plain', 1);
+  assert.equal(accord.before(2), [1]);
+  assert.match(accord.refusalOf(encodeUpgrade())?.message ?? '', /node 3 /);
+  accord.follow([1]);
+  assert.is(accord.refusalOf(encodeUpgrade()), undefined);
+  accord.follow([4]);
+  assert.equal(accord.before(2), []);
+});
+
+test.run();

@@ -1,0 +1,68 @@
+/** Whatever step of opening fails, threads end and the directory is free. */
+
+import { spawnSync } from 'node:child_process';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { Engine } from '../../../src/engine/engine.ts';
+import { compileEarly, openHandle } from '../../../src/engine/open.ts';
+
+/** The steps of an opening, in order; `failing` throws. */
+async function stepsOf(failing: string): Promise<string[]> {
+  const steps: string[] = [];
+  const step = (name: string): void => {
+    steps.push(name);
+    if (name === failing) throw new Error(name);
+  };
+  const handle = {
+    async begin(settle: () => void) {
+      step('begin');
+      settle();
+    },
+    close: async () => step('close'),
+  } as unknown as Engine;
+  const directory = { settle: () => step('settle'), release: () => step('release') };
+  const make = (): Engine => {
+    step('make');
+    return handle;
+  };
+  const opened = openHandle(directory, make, async () => step('join'));
+  await opened.catch((error: Error) => steps.push(`rejects ${error.message}`));
+  return steps;
+}
+
+const test = suite('open-workers');
+
+test('the directory is settled when all logs are open', async () => {
+  assert.equal(await stepsOf('none'), ['make', 'begin', 'settle', 'join']);
+});
+
+test('a handle that cannot be made gives the directory back; one that was made does so as it closes', async () => {
+  assert.equal(await stepsOf('make'), ['make', 'release', 'rejects make']);
+  assert.equal(await stepsOf('begin'), ['make', 'begin', 'close', 'rejects begin']);
+  assert.equal(await stepsOf('join'), ['make', 'begin', 'settle', 'join', 'close', 'rejects join']);
+});
+
+test('the flag is set where V8 knows it', () => {
+  const flags: string[] = [];
+  for (const version of ['11.3.244.8-node.33', '12.4.254.21-node.33', '13.6.233.10-node.28'])
+    compileEarly(version, (flag) => void flags.push(flag));
+  assert.equal(flags, ['--interrupt-budget=6000']);
+});
+
+test('with it a function is compiled after fewer calls', () => {
+  if (Number.parseInt(process.versions.v8, 10) >= 12) return;
+  const url = new URL('../../../src/engine/open.js', import.meta.url).href;
+  // Bit 4 of the status: compiled by the optimizing compiler.
+  const callsUntilCompiled = (before: string): number => {
+    const program = `import { compileEarly } from '${url}'; ${before}
+      const sum = (n) => { let s = 0; for (let i = 0; i < n; i++) s += i; return s; };
+      let calls = 0; while ((%GetOptimizationStatus(sum) & 16) === 0) { sum(10); calls++; } console.log(calls);`;
+    const flags = ['--allow-natives-syntax', '--no-concurrent-recompilation', '--input-type=module'];
+    const { stdout, stderr } = spawnSync(process.execPath, [...flags, '-e', program], { encoding: 'utf8' });
+    assert.ok(Number(stdout) > 0, stderr);
+    return Number(stdout);
+  };
+  assert.ok(3 * callsUntilCompiled('compileEarly();') < callsUntilCompiled(''));
+});
+
+test.run();

@@ -1,0 +1,85 @@
+/** What workers are told of who should lead, and when. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { Leading } from '../../../../src/engine/workers/leader-balancer.ts';
+import { ROLE_LEADER } from '../../../../src/platform/memory/layout.ts';
+import { createStatusBlock, StatusWriter } from '../../../../src/platform/memory/status-block.ts';
+import type { ControlMessage } from '../../../../src/replica/worker/protocol.ts';
+
+const SHARDS = 3;
+
+/** One of three nodes, with id 20; all shards are led here. */
+function make(canLead?: (shard: number, node: number) => boolean, preferredNodes?: number[]) {
+  const voters = [0, 1, 2];
+  const blocks = Array.from({ length: SHARDS }, () => createStatusBlock());
+  const writers = blocks.map((block) => new StatusWriter(block));
+  for (const writer of writers) writer.setRole(ROLE_LEADER);
+  const topology = { logs: 1, workers: 1, nodeIds: [10, 20, 30], hosted: [1], voters, preferredNodes };
+  const leading = new Leading({ shards: SHARDS, canLead }, topology, [blocks]);
+  const posted: ControlMessage[] = [];
+  const warnings: string[] = [];
+  const births = blocks.map((_, shard) => leading.placeOf(0, shard));
+  leading.begin({ post: (_replica, _group, message) => posted.push(message), warn: (text) => warnings.push(text) });
+  leading.end();
+  const turn = (): ControlMessage[] => {
+    leading.turn();
+    return posted.splice(0);
+  };
+  return { leading, voters, writers, warnings, births, turn };
+}
+
+const test = suite('engine/workers/leader-balancer');
+
+test('a worker knows from its birth who should lead and whether it may, and hears of what changes', () => {
+  let banned = 1;
+  const { births, voters, turn } = make((shard, node) => node === 20 && shard !== banned);
+  assert.equal(births, [
+    { preferredMember: 0, mayLead: true },
+    { preferredMember: 1, mayLead: false },
+    { preferredMember: 2, mayLead: true },
+  ]);
+  assert.equal(turn(), []);
+  banned = 2;
+  assert.equal(turn(), [
+    { kind: 'leading', groupId: 1, preferredMember: 1, mayLead: true },
+    { kind: 'leading', groupId: 2, preferredMember: 2, mayLead: false },
+  ]);
+  voters.pop();
+  assert.equal(turn(), [{ kind: 'leading', groupId: 2, preferredMember: 0, mayLead: false }]);
+  assert.equal(turn(), []);
+});
+
+test('where canLead throws others lead, and somebody hears of it once', () => {
+  const { births, warnings, turn } = make(() => {
+    throw new Error('asleep');
+  });
+  assert.ok(births.every(({ mayLead }) => !mayLead));
+  turn();
+  turn();
+  assert.is(warnings.length, 1);
+  assert.match(warnings[0] as string, /canLead threw.*node 20.*asleep/);
+});
+
+test('a busy node offers a shard to an idle one, by the commands of ten seconds', () => {
+  const { writers, turn } = make();
+  for (const writer of writers) writer.setCommands(1e6);
+  assert.equal(turn(), [], 'what was counted before the start tells nothing');
+  for (const writer of writers) writer.setCommands(2e6);
+  writers[0].setLog(1, 1e8);
+  const posted = Array.from({ length: 10 }, () => turn()).flat();
+  assert.equal(posted, [{ kind: 'transfer', groupId: 0, memberIndex: 0, isOffer: true }]);
+});
+
+test('where the settings say who leads, load moves no shard', () => {
+  const { births, writers, turn } = make(undefined, [20, 30]);
+  assert.equal(
+    births.map(({ preferredMember }) => preferredMember),
+    [1, 2, 1],
+  );
+  turn();
+  for (const writer of writers) writer.setCommands(1e6);
+  writers[0].setLog(1, 1e8);
+  assert.equal(Array.from({ length: 10 }, () => turn()).flat(), []);
+});
+
+test.run();

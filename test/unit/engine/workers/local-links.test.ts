@@ -1,0 +1,29 @@
+/** A link between replicas of one process is up until a drill cuts it, and is cut for both. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { InnerLinks } from '../../../../src/engine/workers/local-links.ts';
+
+const test = suite('engine/workers/local-links');
+
+test('both ends lose a link, and have it again', () => {
+  const links = new InnerLinks([0, 1, 2]);
+  links.set(0, 2, false);
+  assert.equal(
+    [0, 1, 2].map((replica) => links.cutFrom(replica)),
+    [[2], [], [0]],
+  );
+  links.set(2, 0, true);
+  assert.equal(links.cutFrom(0), []);
+});
+
+test('there is none to oneself, or to nobody', () => {
+  const links = new InnerLinks([0, 1, 2]);
+  for (const [one, other] of [
+    [1, 1],
+    [0, 3],
+    [-1, 0],
+  ] as const)
+    assert.throws(() => links.set(one, other, false), /There is no link between replicas/);
+});
+
+test.run();

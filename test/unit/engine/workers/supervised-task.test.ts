@@ -1,0 +1,82 @@
+/** One task over its lives, on a real thread with a fake worker. What holds for several of them is in supervisor.test. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { SupervisedTask } from '../../../../src/engine/workers/supervised-task.ts';
+import { AtomicsWaker } from '../../../../src/platform/memory/doorbell.ts';
+import { WORKER_OWNER_WORD, WORKER_THREAD_ID_WORD, WORKER_WORDS } from '../../../../src/platform/memory/layout.ts';
+import type { WorkerData, WorkerMessage } from '../../../../src/replica/worker/protocol.ts';
+import { codeOf } from '../../../support/error-codes.ts';
+import { until } from '../../../support/until.ts';
+import { lifeWord } from './fake-worker.ts';
+
+const START_MS = 10_000;
+const WATCH_MS = 20;
+
+function makeTask(machine: string, told: (text: string) => void, startTimeoutMs = START_MS) {
+  const block = new SharedArrayBuffer(WORKER_WORDS * 4);
+  return new SupervisedTask<WorkerData, WorkerMessage>({
+    name: 'It',
+    entry: new URL('./fake-worker.js', import.meta.url),
+    block,
+    waker: new AtomicsWaker(block),
+    startTimeoutMs,
+    suspect: 'nothing',
+    silentBeatsMax: 10,
+    watchMs: WATCH_MS,
+    birthData: () => ({ block, machine }) as unknown as WorkerData,
+    cleanUp: () => told('clean'),
+    onMessage: () => {},
+    onUp: () => told('up'),
+    onDown: () => told('down'),
+    onWarning: told,
+  });
+}
+
+const test = suite('supervised-task');
+
+test('a life is counted before it begins, and is up once it is ready', async () => {
+  const told: string[] = [];
+  const task = makeTask('loop', (text) => told.push(text));
+  await task.launch();
+  assert.equal([task.epoch, task.words[WORKER_OWNER_WORD], task.isUp, task.restarts], [1, 1, true, 0]);
+  assert.is(task.ready?.device, 'fake');
+  await task.close();
+  assert.equal(told, ['up']);
+});
+
+test('a thread that stands still is reported, then ended, and its successor takes over', async () => {
+  const told: string[] = [];
+  let hear = (): void => {};
+  const isBack = new Promise<void>((resolve) => {
+    hear = resolve;
+  });
+  const task = makeTask('stands still', (text) => {
+    told.push(text);
+    if (text === 'up' && told.includes('clean')) hear();
+  });
+  await task.launch();
+  task.supervise();
+  await isBack;
+  assert.equal(told.slice(0, 5), ['up', 'It has stood still for 0.1 s', 'down', 'clean', 'up']);
+  await task.close();
+});
+
+test('what a thread had open that died before the close is closed', async () => {
+  const told: string[] = [];
+  const task = makeTask('loop', (text) => told.push(text));
+  await task.launch();
+  await task.terminate();
+  await task.close();
+  assert.equal(told, ['up', 'clean']);
+});
+
+test('a thread that still loads when nobody waits any more is not ended before it is through', async () => {
+  const task = makeTask('loads', () => {}, 1);
+  assert.is(await codeOf(task.launch()), 'ERR_SYNOD_WORKER_START');
+  await until(() => Atomics.load(task.words, WORKER_THREAD_ID_WORD) !== 0);
+  await task.terminate();
+  assert.equal([task.words[lifeWord(1)], task.isUp], [1, false]);
+  await task.close();
+});
+
+test.run();

@@ -1,0 +1,55 @@
+/** A machine in values: commands, queries, snapshots, and what its codec cannot read. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { json, text } from '../../../src/api/codecs.ts';
+import { defineMachine, TYPED_OK, TYPED_REFUSED } from '../../../src/machine/define-machine.ts';
+import { MachineCalls } from '../../support/machine-calls.ts';
+import { runSteps } from '../../support/run-steps.ts';
+
+const OPTIONS = { groupId: 0, replicaIndex: 0 };
+const dice = defineMachine<{ sides: number }, string, number, { rolls: number[] }>({
+  init: () => ({ rolls: [] }),
+  apply(state, { sides }, { random, logTimeMs }) {
+    state.rolls.push(1 + Math.floor(random() * sides), logTimeMs);
+    return state.rolls.at(-2) as number;
+  },
+  query: ({ rolls }, _query, { logTimeMs }) => rolls.length + logTimeMs,
+});
+
+const test = suite('machine/define-machine');
+
+test('replicas answer alike, random numbers included, and go on from a snapshot', () => {
+  const machines = [1, 2].map(() => dice.createMachine(OPTIONS));
+  const calls = machines.map((machine) => new MachineCalls(machine));
+  const replies = calls.map((one) => Array.from({ length: 50 }, () => [...one.apply(json.encode({ sides: 6 }), 7)]));
+  assert.equal(replies[0], replies[1]);
+  assert.ok(new Set(replies[0]?.map(String)).size > 3);
+  const restored = dice.createMachine(OPTIONS);
+  runSteps(restored.restore(machines[0]?.snapshot() ?? []));
+  const answer = new MachineCalls(restored).query(json.encode(''), 5);
+  assert.equal([answer[0], json.decode(answer.slice(1))], [TYPED_OK, 105]);
+});
+
+test('a command that its codec cannot read changes nothing and stops nothing', () => {
+  const machine = dice.createMachine(OPTIONS);
+  const calls = new MachineCalls(machine);
+  const reply = calls.apply(text.encode('{'));
+  assert.is(reply[0], TYPED_REFUSED);
+  assert.match(text.decode(reply.slice(1)), /cannot read this command/);
+  assert.is(json.decode(calls.query(json.encode('')).slice(1)), 0);
+  assert.throws(() => calls.query(text.encode('{')), /is no JSON/);
+});
+
+test('replicas answer alike to what they cannot read, whatever their codecs say', () => {
+  const replies = ['Unexpected end', 'Expected a name at 1', undefined].map((words) => {
+    const decode = (): never => {
+      throw words && new Error(words);
+    };
+    const machine = defineMachine({ ...dice.definition, codec: { ...json, decode } });
+    return new MachineCalls(machine.createMachine(OPTIONS)).apply(text.encode('{'));
+  });
+  assert.equal(replies[1], replies[0]);
+  assert.equal(replies[2], replies[0]);
+});
+
+test.run();

@@ -1,0 +1,42 @@
+/** Size classes of blocks, and the order of keys by their bytes. */
+import fc from 'fast-check';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { CLASSES, classOf, classWords, compareKeys, lastWord } from '../../../../src/machine/kv/block.ts';
+
+const wordsOf = (key: Uint8Array, filler: number): Int32Array => {
+  const bytes = new Uint8Array((key.length + 7) & ~3).fill(filler);
+  bytes.set(key);
+  return new Int32Array(bytes.buffer);
+};
+
+const test = suite('machine/kv/block');
+
+test('a class holds what it was chosen for, and wastes at most half, or a fifth where sizes are fine', () => {
+  for (const words of [1, 16, 17, 33, 48, 49, 65, 80, 81, 97, 129, 1000, 2 ** 18 + 4096]) {
+    const plain = classWords(classOf(words, false));
+    const fine = classWords(classOf(words, true));
+    assert.ok(plain >= words && plain < Math.max(17, 2 * words), `${words} in ${plain}`);
+    assert.ok(fine >= words && fine <= Math.max(16, 1.25 * words + 1) && fine % 4 === 0, `${words} in ${fine}`);
+    assert.ok(classOf(words, false) < CLASSES, 'images of version 2 know powers of two');
+  }
+});
+
+test('keys compare as their bytes do, whatever stands behind them', () => {
+  const key = fc.uint8Array({ maxLength: 10, max: 3 });
+  fc.assert(
+    fc.property(key, key, (one, other) => {
+      const order = compareKeys(wordsOf(one, 0x77), 0, one.length, wordsOf(other, 0), 0, other.length);
+      assert.is(Math.sign(order), Buffer.compare(one, other));
+    }),
+    { numRuns: 2000 },
+  );
+});
+
+test('bytes above 127 come last', () => {
+  const [low, high] = [Uint8Array.of(1, 2, 3, 127), Uint8Array.of(1, 2, 3, 128)];
+  assert.ok(compareKeys(wordsOf(low, 0), 0, 4, wordsOf(high, 0), 0, 4) < 0);
+  assert.is(lastWord(-1, 2), 0xffff);
+});
+
+test.run();

@@ -1,0 +1,66 @@
+/** The newest changes: found by revision, forgotten by bytes. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { KvHistory } from '../../../../src/machine/kv/history.ts';
+import { type HistoryAnswer, readHistory } from '../../../../src/machine/kv/protocol/decode.ts';
+import { CHANGE_PUT, HISTORY_BYTES_MAX, RANGE_BYTES_MAX } from '../../../../src/machine/kv/protocol/layout.ts';
+
+function answer(history: KvHistory, after: number, skip: number, capacity: number): Uint8Array {
+  const bytes = new Uint8Array(1 << 20);
+  const reply = { bytes, words: new Int32Array(bytes.buffer), offset: 0, capacity, length: 0 };
+  history.read(after, skip, reply);
+  return bytes.slice(0, reply.length);
+}
+
+const read = (history: KvHistory, after: number, skip = 0): HistoryAnswer =>
+  readHistory(answer(history, after, skip, 1 << 20));
+
+/** A change with a key of 4 bytes, which is its revision, and a value of so many. */
+function add(history: KvHistory, revision: number, valueLength: number): void {
+  const words = new Int32Array(1 + ((valueLength + 3) >> 2)).fill(revision);
+  history.add(CHANGE_PUT, revision, words, 0, 4, 1, valueLength);
+}
+
+const test = suite('machine/kv/history');
+
+test('forgets its oldest changes and says up to which', () => {
+  const history = new KvHistory(0);
+  const size = 1000;
+  const count = 3 * Math.floor(HISTORY_BYTES_MAX / (20 + size));
+  for (let revision = 1; revision <= count; revision++) add(history, revision, size);
+  assert.ok(history.bytes <= HISTORY_BYTES_MAX && history.bytes > HISTORY_BYTES_MAX - 2 * size);
+  assert.is(history.floor, count - history.bytes / (20 + size));
+  for (const after of [history.floor, history.floor + 1, count - 500, count - 1])
+    assert.is(read(history, after).changes[0]?.revision, after + 1);
+  assert.equal(read(history, count).changes, []);
+});
+
+test('an answer ends where it is long enough, and the next one goes on', () => {
+  const history = new KvHistory(0);
+  for (let revision = 1; revision <= 100; revision++) add(history, revision, 10_000);
+  const first = read(history, 0);
+  assert.ok(first.hasMore && first.changes.length === Math.floor(RANGE_BYTES_MAX / 10_020));
+  assert.is(read(history, first.changes.length).changes[0]?.revision, first.changes.length + 1);
+  const tooLong = answer(history, 0, 0, 5000);
+  assert.is(tooLong.length, 24 + 10_020, 'a change that does not fit is told by its length');
+  assert.ok(tooLong.subarray(24).every((byte) => byte === 0));
+});
+
+test('changes of one revision are passed over one by one', () => {
+  const history = new KvHistory(5);
+  for (let i = 0; i < 4000; i++) add(history, 6, 8);
+  add(history, 7, 8);
+  assert.is(read(history, 5, 3999).changes.length, 2);
+  assert.is(read(history, 6).changes[0]?.revision, 7);
+});
+
+test('a copy is taken over whole', () => {
+  const history = new KvHistory(0);
+  for (let revision = 1; revision <= 50; revision++) add(history, revision, revision);
+  const other = new KvHistory(0);
+  other.load(history.copy());
+  assert.equal(read(other, 0), read(history, 0));
+  assert.is(KvHistory.end(history.copy(), 0), 6);
+});
+
+test.run();

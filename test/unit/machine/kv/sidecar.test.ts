@@ -1,0 +1,142 @@
+/** A kv machine beside another one: neither hears of the other's commands, and without it nothing changes. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { StateMachine } from '../../../../src/api/state-machine.ts';
+import { ReplyRun } from '../../../../src/machine/command-batch.ts';
+import { CounterMachine } from '../../../../src/machine/counter.ts';
+import { encodeAtomic, encodeUpgrade, item } from '../../../../src/machine/kv/protocol/encode.ts';
+import { besideMark } from '../../../../src/machine/kv/protocol/layout.ts';
+import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { BesideKv } from '../../../../src/machine/kv/sidecar.ts';
+import { MachineCalls } from '../../../support/machine-calls.ts';
+import { runSteps } from '../../../support/run-steps.ts';
+import { bytes } from '../../../support/upgraded-kv.ts';
+
+const one = new Uint8Array(Int32Array.of(1, 0).buffer);
+const marked = (payload: Uint8Array): Uint8Array => Uint8Array.of(...besideMark(), ...payload);
+const imageOf = (machine: StateMachine): Uint8Array[] => Array.from(machine.snapshot(), (chunk) => chunk.slice());
+
+const test = suite('machine/kv/sidecar');
+
+test('without a command for it there is no kv machine: replies and images are those of the own one', () => {
+  const [machine, alone] = [new BesideKv(new CounterMachine()), new CounterMachine()];
+  const [calls, expected] = [new MachineCalls(machine), new MachineCalls(alone)];
+  for (let i = 0; i < 3; i++) assert.equal(calls.apply(one), expected.apply(one));
+  assert.is(kv.decodeReply(calls.query(marked(kv.get('a')))).status, 'notFound');
+  assert.equal(imageOf(machine), imageOf(alone));
+  const restored = new BesideKv(new CounterMachine());
+  runSteps(restored.restore(imageOf(alone)));
+  assert.equal(new MachineCalls(restored).query(one), calls.query(one));
+  assert.is(machine.dueMs(), Number.POSITIVE_INFINITY);
+});
+
+test('both go on from one image, which is that of its moment', () => {
+  const machine = new BesideKv(new CounterMachine());
+  const calls = new MachineCalls(machine);
+  calls.apply(one);
+  calls.apply(marked(encodeUpgrade()));
+  calls.apply(marked(encodeAtomic([], [item.put(bytes('a'), bytes('x'), 50)])));
+  assert.is(machine.dueMs(), 50);
+  const image = machine.snapshot()[Symbol.iterator]();
+  const chunks = [(image.next().value as Uint8Array).slice()];
+  calls.apply(marked(kv.put('a', 'late')));
+  for (let next = image.next(); next.done !== true; next = image.next()) chunks.push(next.value.slice());
+  assert.is(machine.snapshotBytesKept(), 0);
+  const restored = new BesideKv(new CounterMachine());
+  runSteps(restored.restore(chunks));
+  const late = new MachineCalls(restored);
+  assert.equal(late.query(one), calls.query(one));
+  assert.equal(kv.decodeReply(late.query(marked(kv.get('a')))).value, bytes('x'));
+  restored.elapse(50);
+  assert.is(kv.decodeReply(late.query(marked(kv.get('a')), 50)).status, 'notFound');
+});
+
+test('a machine that hears of its commands hears of its own alone', () => {
+  const heard: number[] = [];
+  const own = new CounterMachine() as StateMachine;
+  own.prefetch = (words, payloads, count) => {
+    for (let i = 0; i < count; i++) heard.push(words[payloads[i] as number] as number);
+  };
+  const machine = new BesideKv(own);
+  const words = new Int32Array(Uint8Array.of(...one, ...marked(one), ...one).buffer);
+  machine.prefetch?.(words, Int32Array.of(0, 2, 8), 3);
+  machine.prefetch?.(words, Int32Array.of(2), 1);
+  assert.equal(heard, [1, 1]);
+  assert.is(new BesideKv(new CounterMachine()).prefetch, undefined);
+});
+
+test('methods of the first release that have a name of today are left to their machine', () => {
+  const own = (methods: object): StateMachine => Object.assign(new CounterMachine(), { contract: undefined }, methods);
+  const fail = (): never => {
+    throw new Error('not meant for the engine');
+  };
+  for (const methods of [
+    { applyBatch: fail, elapse: fail, dueMs: fail },
+    { elapse: fail, dueMs: () => 'monday' },
+    { elapse: (_ms: number, _unit: string) => fail(), dueMs: () => 7 },
+    { elapse: fail },
+  ]) {
+    const machine = new BesideKv(own(methods));
+    assert.is(machine.applyBatch, undefined);
+    assert.is(machine.dueMs(), Number.POSITIVE_INFINITY);
+    machine.elapse(50);
+  }
+});
+
+test('a machine that hears of time does so, whether it says its contract or was written before that', () => {
+  for (const contract of [2, undefined]) {
+    const times: number[] = [];
+    const machine = new BesideKv(
+      Object.assign(new CounterMachine(), {
+        contract,
+        dueMs: () => 7,
+        elapse: (ms: number) => void times.push(ms),
+      }) as StateMachine,
+    );
+    assert.is(machine.dueMs(), 7);
+    machine.elapse(50);
+    assert.equal(times, [50]);
+  }
+});
+
+test('a machine that takes its commands at once still does, and answers alike where one of them is for the other machine', () => {
+  const sizes: number[] = [];
+  const make = (): BesideKv => {
+    const own: StateMachine = new CounterMachine();
+    const applyBatch = own.applyBatch?.bind(own);
+    own.applyBatch = (batch, replies) => {
+      sizes.push(batch.count);
+      applyBatch?.(batch, replies);
+    };
+    return new BesideKv(own);
+  };
+  const payloads = [one, one, marked(kv.put('a', 'x')), one];
+  const lengths = Int32Array.from(payloads, ({ length }) => length);
+  const offsets = Int32Array.of(0, 8, 16, 48);
+  const bytes = new Uint8Array(56);
+  payloads.forEach((payload, i) => void bytes.set(payload, offsets[i]));
+  const run = (machine: BesideKv, count: number): number[] => {
+    const replies = new ReplyRun();
+    const numbers = Float64Array.of(1, 2, 3, 4);
+    const common = {
+      bytes,
+      words: new Int32Array(bytes.buffer),
+      sessions: new Int32Array(4),
+      numbers,
+      logTimeMs: 0,
+      slot: 0,
+    };
+    machine.applyBatch?.({ ...common, count, offsets, lengths }, replies);
+    return [...replies.bytes.slice(0, replies.offset)];
+  };
+  run(make(), 2);
+  assert.equal(sizes, [2]);
+  const machine = make();
+  const replies = run(machine, 4);
+  const calls = new MachineCalls(new BesideKv(new CounterMachine()));
+  const expected = payloads.map((payload) => [...calls.apply(payload)]);
+  for (const reply of expected) assert.ok(replies.join().includes(reply.join()));
+  assert.is(new BesideKv({ apply() {}, query() {}, snapshot: () => [], restore() {} }).applyBatch, undefined);
+});
+
+test.run();

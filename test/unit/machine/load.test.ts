@@ -1,0 +1,118 @@
+/** Loading machines: ready-made ones by name, modules by path and URL, and what is said of those that are none. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, relative } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { READY_MADE_MACHINES } from '../../../src/api/state-machine.ts';
+import { SynodError } from '../../../src/base/errors.ts';
+import { KvMachine } from '../../../src/machine/kv/machine.ts';
+
+import { BesideKv } from '../../../src/machine/kv/sidecar.ts';
+import { definitionOf, loadHostedMachine, loadMachine } from '../../../src/machine/load.ts';
+
+const OPTIONS = { groupId: 3, replicaIndex: 1 };
+const WHOLE = `
+export const createMachine = (options) => ({
+  options, apply() {}, query() {}, snapshot: () => [], restore() {},
+});`;
+
+const test = suite('machine/load');
+let directory = '';
+
+test.before(() => {
+  directory = mkdtempSync(join(tmpdir(), 'synod-machine-'));
+});
+test.after(() => rmSync(directory, { recursive: true }));
+
+function moduleOf(name: string, text: string): string {
+  const path = join(directory, name);
+  writeFileSync(path, text);
+  return path;
+}
+
+/** What loading `name` and making a machine is refused with. */
+async function refusal(name: string): Promise<SynodError> {
+  try {
+    (await loadMachine(name))(OPTIONS);
+  } catch (error) {
+    if (error instanceof SynodError) return error;
+    throw error;
+  }
+  throw new Error('it was not refused');
+}
+
+test('every ready-made machine loads by name and is whole', async () => {
+  for (const name of Object.keys(READY_MADE_MACHINES)) {
+    const machine = (await loadMachine(name))(OPTIONS);
+    assert.type(machine.apply, 'function');
+  }
+});
+
+test('a module loads by absolute path, relative path, file URL and data URL, and gets its options', async () => {
+  const path = moduleOf('whole.mjs', WHOLE);
+  const data = `data:text/javascript,${encodeURIComponent(WHOLE)}`;
+  for (const name of [path, relative(process.cwd(), path), pathToFileURL(path).href, data]) {
+    const machine = (await loadMachine(name))(OPTIONS) as unknown as { options: unknown };
+    assert.equal(machine.options, OPTIONS);
+  }
+});
+
+test('a machine of defineMachine loads from the default export of its module, and tells its definition', async () => {
+  const path = moduleOf(
+    'typed.mjs',
+    `const machine = { apply() {}, query() {}, snapshot() { return []; }, restore() {} };
+    export default { definition: 5, createMachine: () => machine };`,
+  );
+  assert.type((await loadMachine(path))(OPTIONS).apply, 'function');
+  assert.is(await definitionOf(path), 5);
+  assert.is(await definitionOf('kv'), undefined);
+});
+
+test('a replica runs a kv machine beside any machine that takes no kv commands', async () => {
+  const path = moduleOf('whole.mjs', WHOLE);
+  assert.instance((await loadHostedMachine(path))(OPTIONS), BesideKv);
+  assert.instance((await loadHostedMachine('counter'))(OPTIONS), BesideKv);
+  assert.instance((await loadHostedMachine('kv'))(OPTIONS), KvMachine);
+});
+
+test('a module that is not there, or throws, is refused with its cause', async () => {
+  const missing = await refusal(join(directory, 'missing.mjs'));
+  assert.is(missing.code, 'ERR_SYNOD_MACHINE_MODULE');
+  assert.match(missing.message, /missing\.mjs cannot be loaded/);
+  const throwing = await refusal(moduleOf('throwing.mjs', 'throw new Error("no licence")'));
+  assert.match(throwing.message, /no licence/);
+  assert.is((throwing.cause as Error).message, 'no licence');
+});
+
+test('names that every object has are no ready-made machines', async () => {
+  const error = await refusal('constructor');
+  assert.is(error.code, 'ERR_SYNOD_MACHINE_MODULE');
+  assert.ok(error.message.includes(join(process.cwd(), 'constructor')), 'it is a path');
+});
+
+test('a module without createMachine is refused', async () => {
+  for (const text of ['export const machine = {};', 'export const createMachine = {};']) {
+    const error = await refusal(`data:text/javascript,${encodeURIComponent(text)}`);
+    assert.is(error.code, 'ERR_SYNOD_MACHINE_MODULE');
+    assert.match(error.message, /does not export a function createMachine/);
+  }
+});
+
+test('a machine that lacks methods is refused, and the methods are named', async () => {
+  const path = moduleOf('half.mjs', 'export const createMachine = () => ({ apply() {}, snapshot: 1, restore() {} });');
+  const error = await refusal(path);
+  assert.is(error.code, 'ERR_SYNOD_MACHINE_MODULE');
+  assert.match(error.message, /lacks query, snapshot\.$/);
+  const none = await refusal(moduleOf('none.mjs', 'export const createMachine = () => undefined;'));
+  assert.match(none.message, /lacks apply, query, snapshot, restore\.$/);
+});
+
+test('where files run out the limit is named', async () => {
+  const module = 'data:text/javascript,throw Object.assign(new Error("EMFILE"), { code: "EMFILE" })';
+  const error = await loadMachine(module).catch((reason: Error) => reason);
+  assert.match((error as Error).message, /cannot be loaded.*ulimit -n/);
+});
+
+test.run();

@@ -1,0 +1,78 @@
+/** Leaders go back to where they belong, and only there, then and when that makes sense. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { Prng } from '../../../src/base/prng.ts';
+import { CatchUp } from '../../../src/paxos/catch-up.ts';
+import { LeaderContact } from '../../../src/paxos/leader-heartbeat.ts';
+import { Lease, NO_LEASE } from '../../../src/paxos/lease.ts';
+import { LeaderPlace } from '../../../src/paxos/preferred-leader.ts';
+import { LEADER } from '../../../src/paxos/replica-state.ts';
+import { makeState, TIMING } from '../../support/core.ts';
+
+const LONGEST = 50 * TIMING.electionTimeoutTicks;
+
+/** Member 0 leads in the place of member 2. */
+function make(preferred = 2) {
+  const state = makeState(0, 3);
+  state.role = LEADER;
+  state.preferred = preferred;
+  state.leadershipSerial = 1;
+  const contact = new LeaderContact(state, new Lease(state, NO_LEASE));
+  contact.reset();
+  const catchUp = new CatchUp(state);
+  const place = new LeaderPlace(state, contact, catchUp, new Prng(3));
+  /** Ticks until the leader hands over, while member 2 answers; -1 where it never does. */
+  const wait = (isBurdened = false): number => {
+    for (let ticks = 1; ticks <= 2 * LONGEST; ticks++) {
+      state.tick += 1;
+      contact.onReply(2, 0, isBurdened);
+      if (place.onTick() === 2) return ticks;
+    }
+    return -1;
+  };
+  return { state, wait };
+}
+
+const test = suite('paxos/preferred-leader');
+
+test('a leader hands back to the preferred member once that was fit for a while', () => {
+  const { wait } = make();
+  const first = wait();
+  assert.ok(first > LONGEST / 2 && first <= LONGEST + 1);
+  assert.is(wait(), 2 * (first - 1), 'a TRANSFER that was lost is repeated');
+});
+
+test('a member that could not lead is asked ever more rarely; where it led for long, it is asked as soon as at first', () => {
+  const { state, wait } = make();
+  const first = wait();
+  state.leadershipSerial = 2;
+  assert.is(wait(), 2 * (first - 1) + 1);
+  state.tick += 5 * LONGEST;
+  state.leadershipSerial = 3;
+  assert.is(wait(), first);
+});
+
+test('it stays where it is preferred itself, where nobody is, and where an operator put it', () => {
+  assert.is(make(0).wait(), -1);
+  assert.is(make(-1).wait(), -1);
+  const { state, wait } = make();
+  state.isAppointed = true;
+  assert.is(wait(), -1);
+});
+
+test('a member that carries a burden, or lags by more than a window, gets nothing back', () => {
+  assert.is(make().wait(true), -1);
+  const { state, wait } = make();
+  state.window.advance(TIMING.windowSlotsMax + 1);
+  assert.is(wait(), -1);
+});
+
+test('whoever the application wants to lead no more hands on at once, again while that is lost, and stays where nobody is fit', () => {
+  const { state, wait } = make(0);
+  state.tick = 1000;
+  state.mayLead = false;
+  assert.equal([wait(), wait()], [1, TIMING.electionTimeoutTicks]);
+  assert.is(wait(true), -1);
+});
+
+test.run();

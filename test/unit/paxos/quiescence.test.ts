@@ -1,0 +1,112 @@
+/** When a group rests, and what ends that. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { HEARTBEAT, HEARTBEAT_REPLY, REPLY_RESTS } from '../../../src/paxos/message.ts';
+import { Rest } from '../../../src/paxos/quiescence.ts';
+import { FOLLOWER, LEADER } from '../../../src/paxos/replica-state.ts';
+import { makeState, message, TIMING } from '../../support/core.ts';
+
+const REST_TICKS = 100;
+
+/** Member 0 of three, after a time without anything to do. */
+function make(role = LEADER, members = 3) {
+  const state = makeState(0, members, undefined, { ...TIMING, restTicks: REST_TICKS });
+  state.role = role;
+  state.tick = REST_TICKS;
+  const alive = new Set([1, 2]);
+  const roles = {
+    catchUp: { isAlive: (member: number) => alive.has(member) },
+    place: { isMoving: false },
+    reads: { isAsking: false },
+  };
+  const rest = new Rest(state, roles as unknown as ConstructorParameters<typeof Rest>[1]);
+  const told: string[] = [];
+  rest.onStirred = () => told.push('stirred');
+  const answer = (from: number, round = 7, rests = REPLY_RESTS): boolean => {
+    rest.onReply(message(HEARTBEAT_REPLY, { from, aux: round, aux2: rests }));
+    return state.isResting;
+  };
+  return { state, rest, roles, alive, told, answer };
+}
+
+const test = suite('paxos/quiescence');
+
+test('Z4: a leader rests once all who live rest, and no sooner', () => {
+  const { state, rest, answer } = make();
+  rest.onTick(7);
+  assert.is(state.restRound, 7);
+  assert.not(answer(1), 'member 2 lives');
+  assert.not(answer(2, 6), 'an answer to an earlier heartbeat');
+  assert.not(answer(2, 7, 0));
+  assert.ok(answer(2, 8));
+  assert.not(answer(1, 9, 0), 'one has something to do');
+});
+
+test('Z4: who is gone is not waited for, but a quorum is', () => {
+  const { rest, alive, answer } = make();
+  rest.onTick(7);
+  alive.delete(2);
+  assert.ok(answer(1));
+  alive.clear();
+  assert.not(answer(1, 8, 0));
+});
+
+test('Z3: nobody but a leader hears that others rest', () => {
+  const { answer } = make(FOLLOWER);
+  assert.throws(() => answer(1), /Z3/);
+});
+
+test('a leader asks for nothing while something is open, awaited or about to move', () => {
+  const busy: ((made: ReturnType<typeof make>) => void)[] = [
+    ({ state }) => void (state.tick -= 1),
+    ({ state }) => void state.nextSequence(),
+    ({ state }) => state.window.occupy(state.commitWatermark),
+    ({ state }) => void (state.isInDoubt = true),
+    ({ state }) => void (state.isRestoring = true),
+    ({ roles }) => void (roles.place.isMoving = true),
+  ];
+  for (const [index, begin] of busy.entries()) {
+    const made = make();
+    begin(made);
+    made.rest.onTick(7);
+    assert.is(made.state.restRound, 0, `case ${index}`);
+  }
+});
+
+test('Z2: a follower rests where it was asked to, lacks nothing and waits for nothing', () => {
+  const { state, rest, roles } = make(FOLLOWER);
+  const hear = (length: number, commit = 0): boolean => {
+    const rests = rest.onHeartbeat(message(HEARTBEAT, { length, commit }));
+    assert.is(state.isResting, rests);
+    return rests;
+  };
+  assert.ok(hear(1));
+  assert.not(hear(0), 'the leader is awake');
+  assert.not(hear(1, 5), 'slots are missing here');
+  roles.reads.isAsking = true;
+  assert.not(hear(1));
+});
+
+test('Z1: whatever comes in ends the rest, tells the host, and begins the time anew', () => {
+  const { state, rest, told, answer } = make();
+  rest.onTick(7);
+  answer(1);
+  answer(2);
+  rest.stir();
+  rest.stir();
+  assert.equal([state.isResting, state.restRound, told], [false, 0, ['stirred']]);
+  state.tick += REST_TICKS - 1;
+  rest.onTick(9);
+  assert.is(state.restRound, 0);
+  state.tick += 1;
+  rest.onTick(9);
+  assert.is(state.restRound, 9);
+});
+
+test('a member alone rests without asking anybody', () => {
+  const { state, rest } = make(LEADER, 1);
+  rest.onTick(1);
+  assert.ok(state.isResting);
+});
+
+test.run();

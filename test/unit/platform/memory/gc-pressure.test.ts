@@ -1,0 +1,35 @@
+/** Shared memory that nobody holds any more is found in a thread that makes no other garbage. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { countShared } from '../../../../src/platform/memory/gc-pressure.ts';
+import { until } from '../../../support/until.ts';
+
+const BYTES = 1 << 20;
+const BUFFERS = 400;
+
+const test = suite('platform/memory/gc-pressure');
+
+test('shared buffers that come and go do not add up', () => {
+  const before = process.memoryUsage().arrayBuffers;
+  let seen = 0;
+  for (let n = 0; n < BUFFERS; n++) {
+    seen += new SharedArrayBuffer(BYTES).byteLength;
+    countShared(BYTES);
+  }
+  assert.is(seen, BUFFERS * BYTES);
+  assert.ok(process.memoryUsage().arrayBuffers - before < (BUFFERS / 2) * BYTES);
+});
+
+test('what lived for a while is found too', async () => {
+  const before = process.memoryUsage().arrayBuffers;
+  let held = Array.from({ length: BUFFERS }, () => new SharedArrayBuffer(BYTES));
+  // Several small collections go by.
+  for (let n = 0; n < BUFFERS; n++) countShared(BYTES);
+  assert.is(held.length, BUFFERS);
+  held = [];
+  for (let n = 0; n < BUFFERS; n++) countShared(BYTES);
+  const isFree = (): boolean => process.memoryUsage().arrayBuffers - before < (BUFFERS / 2) * BYTES;
+  await until(isFree);
+});
+
+test.run();

@@ -1,0 +1,34 @@
+/** A task that nobody waits for any more ends before it touches anything. */
+import { threadId } from 'node:worker_threads';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import {
+  WORKER_LOADED_WORD,
+  WORKER_OWNER_WORD,
+  WORKER_THREAD_ID_WORD,
+  WORKER_WORDS,
+} from '../../../../src/platform/memory/layout.ts';
+import { beginTask, noteLoaded } from '../../../../src/platform/memory/task-startup.ts';
+
+const test = suite('platform/memory/task-startup');
+
+test('its owner begins, and may be ended once it has loaded everything', () => {
+  const words = new Int32Array(WORKER_WORDS);
+  words[WORKER_OWNER_WORD] = 3;
+  beginTask(words, 3);
+  assert.equal([words[WORKER_THREAD_ID_WORD], words[WORKER_LOADED_WORD]], [threadId, 0]);
+  noteLoaded(words, 3);
+  assert.is(words[WORKER_LOADED_WORD], 1);
+});
+
+test('S22: one that was replaced or given up, before or while it loads, goes no further', () => {
+  const words = new Int32Array(WORKER_WORDS);
+  words[WORKER_OWNER_WORD] = 4;
+  assert.throws(() => beginTask(words, 3), /Another task owns/);
+  beginTask(words, 4);
+  words[WORKER_OWNER_WORD] = 0;
+  assert.throws(() => noteLoaded(words, 4), /or none/);
+  assert.is(words[WORKER_LOADED_WORD], 0);
+});
+
+test.run();

@@ -1,0 +1,29 @@
+import { existsSync } from 'node:fs';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { SynodError } from '../../../src/base/errors.ts';
+import { moduleUrl, moduleUrlFrom } from '../../../src/platform/module-url.ts';
+
+const test = suite('platform/module-url');
+
+test('every entry of a thread is where it is looked for', () => {
+  for (const path of [
+    'workers/group-worker',
+    'workers/transport-worker',
+    'workers/snapshot-worker',
+    'src/machine/kv/machine',
+  ]) {
+    assert.ok(existsSync(moduleUrl(path)), path);
+  }
+});
+
+test('inside a bundle it says what to do', () => {
+  for (const here of [undefined, 'file:///app/dist/server/main.mjs']) {
+    assert.throws(
+      () => moduleUrlFrom(here, 'workers/group-worker'),
+      (error: SynodError) => error.code === 'ERR_SYNOD_CONFIG' && /leave it external/.test(error.message),
+    );
+  }
+});
+
+test.run();

@@ -1,0 +1,82 @@
+/** Whom a leader leaves asleep for a lone command. */
+import fc from 'fast-check';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { Configuration } from '../../../../src/paxos/configuration.ts';
+import { ACCEPT, ACCEPTED } from '../../../../src/paxos/message.ts';
+import { SPARED_BYTES_MAX, SPARED_SLOTS_MAX, Thrift } from '../../../../src/replica/group/quorum-wakeup.ts';
+import { message } from '../../../support/core.ts';
+import { batchOf, DriverKit } from '../../../support/driver-kit.ts';
+
+const test = suite('replica/group/quorum-wakeup');
+
+/** Member 0 leads, and has sent slot 0. */
+function leaderOf(nodeIds = [1, 2, 3]) {
+  const thrift = new Thrift();
+  const state = { tick: 0, commitWatermark: 0, selfBit: 1, configuration: new Configuration(1, nodeIds, 0) };
+  const send = (slot = state.commitWatermark, length = 100): number =>
+    thrift.spare(message(ACCEPT, { slot, length }), state);
+  const answer = (from: number, slot: number): void =>
+    thrift.hear(message(ACCEPTED, { from, slot, aux: slot + 1 }), state);
+  const choose = (...voters: number[]): void => {
+    for (const from of voters) answer(from, state.commitWatermark);
+    state.commitWatermark += 1;
+  };
+  assert.is(send(), 0, 'nobody has answered yet');
+  return { state, send, answer, choose };
+}
+
+test('who answered too late is spared, until it is the one that answers in time', () => {
+  const { send, answer, choose } = leaderOf();
+  choose(1);
+  answer(2, 0);
+  assert.is(send(), 0b100);
+  choose(2);
+  answer(1, 1);
+  assert.is(send(), 0b010);
+  assert.is(send(), 0, 'what is sent again wakes all');
+});
+
+test('all are woken for a long value, behind an open slot, and in a new tick', () => {
+  const { state, send, choose } = leaderOf();
+  choose(1);
+  assert.is(send(1, SPARED_BYTES_MAX + 1), 0);
+  choose(1);
+  assert.is(send(3), 0);
+  choose(1);
+  state.tick += 1;
+  assert.is(send(), 0);
+  choose(1);
+  assert.is(send(4, SPARED_BYTES_MAX), 0b100);
+});
+
+test('those that are woken are a quorum, and nobody sleeps through more than a few slots', () => {
+  const spells = fc.array(fc.tuple(fc.subarray([1, 2, 3, 4]), fc.nat(3 * SPARED_SLOTS_MAX)));
+  const holds = fc.property(spells, (drawn) => {
+    const { state, send, choose } = leaderOf([1, 2, 3, 4, 5]);
+    let slept = 0;
+    for (const voters of drawn.flatMap(([each, slots]) => new Array<number[]>(slots).fill(each))) {
+      choose(...voters);
+      const spared = send();
+      slept = spared === 0 ? 0 : slept + 1;
+      assert.ok(state.configuration.quorums.isAcceptQuorum(0b11111 & ~spared));
+      assert.ok(slept <= SPARED_SLOTS_MAX);
+    }
+  });
+  fc.assert(holds);
+});
+
+test('a driver sends to all, and tells its transport who may wait', () => {
+  const kit = new DriverKit(0, 3);
+  kit.lead();
+  const waits: unknown[] = [];
+  kit.transport.publish = (mayWait?: boolean) => void waits.push(mayWait);
+  const slot = kit.propose(batchOf('first'));
+  kit.flush();
+  const ballot = kit.driver.replica.state.promisedBallot;
+  for (const from of [2, 1]) kit.receive(ACCEPTED, { from, ballot, slot, aux: slot + 1 });
+  kit.propose(batchOf('second'));
+  assert.equal(waits, [false, false, true, false]);
+});
+
+test.run();

@@ -1,0 +1,137 @@
+/** Groups that are quiet are left alone until something comes for them. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { AWAKE_AT_START, REST_FACTOR } from '../../../../src/base/limits.ts';
+import { WORKER_WORDS } from '../../../../src/platform/memory/layout.ts';
+import { GroupBell, QuietGroups } from '../../../../src/platform/memory/wakeup-bitmap.ts';
+import { Attention } from '../../../../src/replica/worker/active-groups.ts';
+import type { GroupHost } from '../../../../src/replica/worker/group-runner.ts';
+
+function make() {
+  const block = new SharedArrayBuffer(WORKER_WORDS * 4);
+  const groups = [0, 1, 2].map((groupId) => ({
+    groupId,
+    isRunning: true,
+    /** What it says each time that it is asked; the last word holds. */
+    quiet: [false],
+    isQuiet(): boolean {
+      return this.quiet.length > 1 ? (this.quiet.shift() as boolean) : this.quiet[0];
+    },
+    driver: { replica: { rest: { onStirred: () => {} }, state: { isResting: false, leaderHint: 1 }, isLeader: false } },
+  }));
+  const attention = new Attention(groups as unknown as GroupHost[], new QuietGroups(block));
+  /** A group is left alone at the tick after the one that told of it. */
+  const release = (): void => {
+    attention.release();
+    attention.release();
+  };
+  const attended = (): number[] => attention.attended.map(({ groupId }) => groupId).sort();
+  return { block, groups, attention, attended, release };
+}
+
+const test = suite('replica/worker/active-groups');
+
+test('who is quiet is left alone until it is attended, stirs, or a client writes', () => {
+  const { block, groups, attention, attended, release } = make();
+  for (const group of groups) group.quiet = [true];
+  release();
+  assert.equal(attended(), []);
+  attention.attend(groups[0] as unknown as GroupHost);
+  groups[1]?.driver.replica.rest.onStirred();
+  new GroupBell(new Int32Array(block), 2, { ring: () => true }).ring();
+  assert.equal(attended(), [0, 1]);
+  attention.poll();
+  assert.equal(attended(), [0, 1, 2]);
+});
+
+test('what came for a group that rests at once is in its status before it is left alone', () => {
+  const { groups, attention, attended, release } = make();
+  for (const group of groups) group.quiet = [true];
+  release();
+  attention.attend(groups[0] as unknown as GroupHost);
+  attention.attend(groups[1] as unknown as GroupHost, true);
+  attention.release();
+  assert.equal(attended(), [0], 'the other one only had its tick');
+  attention.release();
+  assert.equal(attended(), []);
+});
+
+test('a lane that is written into at the last moment is not missed', () => {
+  const { groups, attended, release } = make();
+  (groups[1] as (typeof groups)[0]).quiet = [true, true, false];
+  release();
+  assert.equal(attended(), [0, 1, 2]);
+});
+
+test('a group that stopped is attended no more', () => {
+  const { groups, attention, attended } = make();
+  (groups[1] as (typeof groups)[0]).isRunning = false;
+  attention.release();
+  attention.attend(groups[1] as unknown as GroupHost);
+  assert.equal(attended(), [0, 2]);
+});
+
+test('groups begin at rest, and wake a few at a time; then those that have lost their leader', () => {
+  const woken: number[] = [];
+  const groups = Array.from({ length: 2 * AWAKE_AT_START }, (_, groupId) => {
+    const replica = { rest: { onStirred: () => {}, wake: () => {} }, state: { isResting: false, leaderHint: -1 } };
+    replica.rest.wake = () => {
+      woken.push(groupId);
+      replica.state.isResting = false;
+      replica.state.leaderHint = 0;
+      replica.rest.onStirred();
+    };
+    return { groupId, isRunning: true, isQuiet: () => replica.state.isResting, driver: { replica } };
+  });
+  const attention = new Attention(groups as unknown as GroupHost[]);
+  const release = (): void => {
+    attention.release();
+    attention.release();
+  };
+  release();
+  assert.is(attention.attended.length, AWAKE_AT_START);
+  attention.wake();
+  assert.equal(woken, [], 'those that are awake already count');
+  for (const { driver } of groups.slice(0, AWAKE_AT_START)) {
+    driver.replica.state.leaderHint = 0;
+    driver.replica.state.isResting = true;
+  }
+  release();
+  attention.wake();
+  assert.equal(
+    woken,
+    Array.from({ length: AWAKE_AT_START }, (_, n) => AWAKE_AT_START + n),
+  );
+  for (const { driver } of groups) driver.replica.state.isResting = true;
+  release();
+  (groups[7] as (typeof groups)[0]).driver.replica.state.leaderHint = -1;
+  attention.wake();
+  assert.is(woken.length, AWAKE_AT_START, 'once');
+  attention.wakeAnew();
+  attention.wake();
+  assert.is(woken.at(-1), 7);
+});
+
+test('every group that rests has its turn once in REST_FACTOR ticks', () => {
+  const { attention } = make();
+  const counts = Array.from({ length: REST_FACTOR }, () => attention.countPhases());
+  const due = counts.reduce((sum, count) => sum + count, 0);
+  assert.is(due, attention.phases);
+  assert.is(new Set(Array.from({ length: due }, () => attention.nextPhase())).size, due);
+  assert.ok(counts.filter((count) => count > 0).length <= REST_FACTOR / 100, 'many at a time');
+});
+
+test('a group at rest whose records are in the way is attended when the log has grown, or is full', () => {
+  const { groups, attention, attended, release } = make();
+  for (const group of groups) group.quiet = [true];
+  Object.assign(groups[1], { snapshots: { isInTheWay: () => true } });
+  Object.assign(groups[2], { snapshots: { isInTheWay: () => false } });
+  const swept = (appendedPosition: number, isFull = false): number[] => {
+    release();
+    attention.sweep({ appendedPosition, firstPosition: 0, isFull });
+    return attended();
+  };
+  assert.equal([swept(4096), swept(1 << 22), swept(1 << 22), swept(1 << 22, true)], [[], [1], [], [1]]);
+});
+
+test.run();

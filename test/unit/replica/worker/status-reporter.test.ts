@@ -1,0 +1,144 @@
+/** What the coordinator sees, and who is blamed for deviating replies. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { firstMembers } from '../../../../src/paxos/member-set.ts';
+import { CANDIDATE, LEADER } from '../../../../src/paxos/replica-state.ts';
+import { LOG_FAILED, LOG_FULL, LOG_SLOW, LOG_SOUND } from '../../../../src/platform/memory/layout.ts';
+import { createStatusBlock, StatusReader, StatusWriter } from '../../../../src/platform/memory/status-block.ts';
+import { LogReporter, StartProgress, StatusObserver } from '../../../../src/replica/worker/status-reporter.ts';
+
+function make(members = 3) {
+  const block = createStatusBlock();
+  const blamed: [number, number][] = [];
+  let rung = 0;
+  const observer = new StatusObserver(
+    new StatusWriter(block),
+    members,
+    0,
+    () => {
+      rung += 1;
+    },
+    (member, slot) => blamed.push([member, slot]),
+  );
+  return { observer, reader: new StatusReader(block), blamed, rung: () => rung };
+}
+
+const test = suite('replica/worker/status-reporter');
+
+test('a role is shown with its leadership serial, and the client is rung', () => {
+  const { observer, reader, rung } = make();
+  observer.onRole(CANDIDATE, 0, -1);
+  observer.onRole(LEADER, 1, 0);
+  assert.equal([reader.role, reader.leadership, reader.leaderHint, reader.elections, rung()], [LEADER, 1, 0, 1, 2]);
+});
+
+test('watermarks and commands are shown', () => {
+  const { observer, reader } = make();
+  observer.onCommit(5, 77);
+  observer.onApplied(4, 99, 1000);
+  assert.equal([reader.commit, reader.ballot, reader.applied, reader.commands], [5, 77, 4, 1000]);
+  assert.equal([reader.sampleApplied(), reader.sampledDigest], [4, 99]);
+});
+
+test('one deviating member of three is blamed once another agrees behind that slot', () => {
+  const { observer, blamed } = make();
+  observer.onDigest(2, 10, false);
+  observer.onDigest(1, 9, true);
+  assert.equal(blamed, []);
+  observer.onDigest(1, 10, true);
+  observer.onDigest(2, 20, false);
+  assert.equal(blamed, [[2, 10]]);
+});
+
+test('when most others deviate it is this replica that does', () => {
+  const { observer, blamed } = make();
+  observer.onDigest(1, 10, false);
+  observer.onDigest(2, 11, false);
+  assert.equal(blamed, [[0, 11]]);
+});
+
+test('a standby never outvotes those that vote, and is blamed by them', () => {
+  const { observer, blamed } = make(1);
+  const { members } = firstMembers([1, 2].map((id) => ({ id, host: 'h', port: id })));
+  observer.onMembers({ epoch: 2, removed: [], members: members.map((one) => ({ ...one, isVoter: one.id === 1 })) });
+  observer.onDigest(1, 10, false);
+  assert.equal(blamed, [[1, 10]]);
+});
+
+test('agreement blames nobody', () => {
+  const { observer, blamed } = make(5);
+  for (let m = 1; m < 5; m++) observer.onDigest(m, 10, true);
+  assert.equal(blamed, []);
+});
+
+// What status and operator hear of a log.
+
+test('every state stands in the status of each group, and is told once, with the log it is about', () => {
+  const blocks = [createStatusBlock(), createStatusBlock()];
+  const said: string[] = [];
+  const reporter = new LogReporter(
+    blocks.map((block) => new StatusWriter(block)),
+    'replica 1 (/data/log-0)',
+    10,
+    (text) => said.push(text),
+  );
+  for (const state of [LOG_FULL, LOG_SLOW, LOG_FAILED, LOG_SOUND]) {
+    reporter.onState(state, 'buffered');
+    for (const block of blocks) assert.is(new StatusReader(block).logState, state);
+  }
+  reporter.onFlush(7);
+  for (const block of blocks) assert.is(new StatusReader(block).flushMs, 70);
+  assert.is(said.length, 4);
+  for (const text of said) assert.match(text, 'replica 1 (/data/log-0)');
+  for (const [index, word] of ['no space', 'slower', 'failed', 'sound again'].entries())
+    assert.match(said[index], word);
+  new StatusWriter(blocks[0]).clear();
+  assert.is(new StatusReader(blocks[0]).logState, LOG_SOUND);
+});
+
+// Signs of life of a starting worker: regular, not many.
+
+test('the first figure is told at once, the next ones a while apart', () => {
+  let now = 1000;
+  const told: unknown[] = [];
+  const progress = new StartProgress(
+    (message) => told.push(message),
+    () => now,
+  );
+  for (let step = 0; step <= 100; step++) {
+    progress.tell('log', step, 100);
+    now += 10;
+  }
+  assert.equal(told.length, 6, 'one second, every 200 ms');
+  assert.equal(told[0], { kind: 'progress', what: 'log', bytes: 0, total: 100 });
+  assert.equal(told[1], { kind: 'progress', what: 'log', bytes: 20, total: 100 });
+});
+
+test('a start that reads nothing and takes long says that it goes on', () => {
+  let now = 1000;
+  const told: unknown[] = [];
+  const progress = new StartProgress(
+    (message) => told.push(message),
+    () => now,
+  );
+  for (let group = 0; group < 50; group++) {
+    progress.goOn();
+    now += 10;
+  }
+  assert.equal(told, [{ kind: 'starting' }, { kind: 'starting' }]);
+});
+
+test('more than there is cannot be read', () => {
+  const progress = new StartProgress(() => {});
+  assert.throws(() => progress.tell('snapshot', 2, 1), /twice/);
+});
+
+test('of a log that failed it says who must act', () => {
+  const said: string[] = [];
+  const reporter = new LogReporter([], 'replica 1', 10, (text) => said.push(text));
+  for (const device of ['direct', 'buffered']) reporter.onState(LOG_FAILED, device);
+  assert.match(said[0], /starts anew.*by itself/);
+  assert.match(said[1], /restart this process/);
+});
+
+test.run();

@@ -1,0 +1,155 @@
+/** The typed store over HTTP: values, ETags, conditions, and changes as events. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { SynodError } from '../../../../src/base/errors.ts';
+import { readRange } from '../../../../src/machine/kv/protocol/decode.ts';
+import { encodeRange } from '../../../../src/machine/kv/protocol/encode.ts';
+import { KV_OK } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { serve } from '../../../support/kv-endpoint.ts';
+import { until } from '../../../support/until.ts';
+
+const test = suite('server/http/kv-routes');
+
+async function withServer(check: (url: string) => Promise<void>): Promise<void> {
+  const { endpoint, url } = await serve();
+  try {
+    await check(url);
+  } finally {
+    await endpoint.close(10);
+  }
+}
+
+test('a value comes back as it was put, with its revision as ETag', () =>
+  withServer(async (url) => {
+    const at = `${url}/kv/${encodeURIComponent('user/Zoë')}`;
+    assert.is((await fetch(at)).status, 404);
+    const put = await fetch(at, { method: 'PUT', body: Uint8Array.of(0, 255) });
+    assert.equal(await put.json(), { revision: 1 });
+    const got = await fetch(at);
+    assert.is(got.headers.get('etag'), put.headers.get('etag'));
+    assert.equal([...new Uint8Array(await got.arrayBuffer())], [0, 255]);
+    assert.is((await fetch(at, { method: 'HEAD' })).status, 200);
+    assert.is((await fetch(at, { method: 'DELETE' })).status, 200);
+    assert.is((await fetch(at, { method: 'DELETE' })).status, 404);
+  }));
+
+test('conditions are those of HTTP', () =>
+  withServer(async (url) => {
+    const put = async (headers: Record<string, string>, method = 'PUT') =>
+      (await fetch(`${url}/kv/a`, { method, headers, ...(method === 'PUT' ? { body: 'x' } : {}) })).status;
+    assert.is(await put({ 'if-match': '*' }), 412);
+    assert.is(await put({ 'if-none-match': '*' }), 200);
+    assert.is(await put({ 'if-none-match': '*' }), 412);
+    assert.is(await put({ 'if-match': '"1"' }), 200);
+    assert.is(await put({ 'if-match': '"1"' }), 412);
+    assert.is(await put({ 'if-match': '"1"' }, 'DELETE'), 412);
+    assert.is(await put({ 'if-match': '"2"' }, 'DELETE'), 200);
+    for (const wrong of [{ 'if-match': 'W/"1"' }, { 'if-none-match': '"1"' }]) assert.is(await put(wrong), 400);
+  }));
+
+test('who may only read finds a shard that nobody wrote to empty', () =>
+  withServer(async (url) => {
+    const headers = { 'content-type': 'application/octet-stream' };
+    const all = encodeRange(new Uint8Array(), new Uint8Array());
+    const response = await fetch(`${url}/read?key=0`, { method: 'POST', headers, body: all });
+    const { status, entries } = readRange(new Uint8Array(await response.arrayBuffer()));
+    assert.equal([status, entries], [KV_OK, []]);
+  }));
+
+test('a repeated request is answered as the first one, and changes nothing', () =>
+  withServer(async (url) => {
+    const send = async (method: string, key: string, name: string, body?: string) => {
+      const headers = { 'idempotency-key': name };
+      const response = await fetch(`${url}/kv/${key}`, { method, headers, ...(body === undefined ? {} : { body }) });
+      return [response.status, await response.json()];
+    };
+    const first = await send('PUT', 'a', 'order-17', 'x');
+    await fetch(`${url}/kv/a`, { method: 'PUT', body: 'y' });
+    assert.equal(await send('PUT', 'a', 'order-17', 'x'), first);
+    assert.is(await (await fetch(`${url}/kv/a`)).text(), 'y');
+    assert.equal((await send('PUT', 'b', 'order-17', 'z'))[0], 200, 'of another key it is another request');
+    assert.is(await (await fetch(`${url}/kv/b`)).text(), 'z');
+    assert.equal(await send('DELETE', 'a', 'order-18'), [200, { deleted: true }]);
+    assert.equal(await send('DELETE', 'a', 'order-18'), [200, { deleted: true }]);
+  }));
+
+test('who waits for news is answered when a shard has moved on, or when its time is over', () =>
+  withServer(async (url) => {
+    const ask = async (query: string): Promise<[number, object]> => {
+      const response = await fetch(`${url}/news?${query}`);
+      return [response.status, (await response.json()) as object];
+    };
+    await fetch(`${url}/kv/0`, { method: 'PUT', body: 'x' });
+    await fetch(`${url}/kv/1`, { method: 'PUT', body: 'x' });
+    assert.equal(await ask('after=0:1000,1:1000&timeout=1'), [200, {}]);
+    const [status, news] = await ask('after=0:0,1:0');
+    assert.is(status, 200);
+    assert.is(Object.keys(news).length, 1);
+    for (const wrong of ['after=2:0', 'after=x', 'after=', 'other=1']) assert.is((await ask(wrong))[0], 400);
+  }));
+
+test('what cannot be is refused with what to do', () =>
+  withServer(async (url) => {
+    const statusOf = async (path: string, method = 'GET') => (await fetch(url + path, { method })).status;
+    assert.is(await statusOf('/kv/'), 400);
+    assert.is(await statusOf('/kv/%ff'), 400);
+    assert.is(await statusOf(`/kv/${'k'.repeat(2000)}`), 400);
+    assert.is(await statusOf('/kv/a', 'PATCH'), 405);
+    assert.is(await statusOf('/kv/a?ttlMs=0', 'PUT'), 400);
+    assert.is(await statusOf('/watch?cursor=nonsense'), 200, 'told as an event');
+  }));
+
+test('changes are events; the id of the last one goes on', () =>
+  withServer(async (url) => {
+    const put = (key: string, body: string | Uint8Array<ArrayBuffer>) =>
+      fetch(`${url}/kv/${key}`, { method: 'PUT', body });
+    await put('a', 'first');
+    const events = async (path: string, count: number): Promise<string[]> => {
+      const response = await fetch(url + path);
+      let text = '';
+      for await (const chunk of response.body as unknown as AsyncIterable<Uint8Array>) {
+        text += new TextDecoder().decode(chunk);
+        if (text.split('\n\n').length > count) break;
+      }
+      return text.split('\n\n').slice(0, count);
+    };
+    const [reset, first, ready] = await events('/watch?initial=true', 3);
+    assert.match(reset as string, /event: reset/);
+    assert.match(first as string, /event: put\ndata: \{"key":"a","revision":1,"value":"first"\}/);
+    const cursor = /id: (.*)/.exec(ready as string)?.[1] as string;
+    await put('a', Uint8Array.of(255));
+    await fetch(`${url}/kv/a`, { method: 'DELETE' });
+    const later = await events(`/watch?cursor=${cursor}`, 2);
+    assert.match(later[0] as string, /"base64":"\/w=="/);
+    assert.match(later[1] as string, /event: delete\ndata: \{"key":"a","revision":3,"isExpired":false\}/);
+  }));
+
+test('a watch that ends while the endpoint closes keeps it open no longer', async () => {
+  const { target, endpoint, url } = await serve();
+  const { body } = await fetch(`${url}/watch`);
+  let isClosed = false;
+  const closing = endpoint.close(60_000).then(() => (isClosed = true));
+  target.read = () => Promise.reject(new SynodError('ERR_SYNOD_CLOSED', 'Closed.'));
+  let text = '';
+  for await (const chunk of body as unknown as AsyncIterable<Uint8Array>) text += new TextDecoder().decode(chunk);
+  assert.match(text, /ERR_SYNOD_CLOSED/);
+  await until(() => isClosed, 1000);
+  await closing;
+});
+
+test('a long watch of long values leaves nothing behind for each of them', () =>
+  withServer(async (url) => {
+    const warnings: Error[] = [];
+    const note = (warning: Error): unknown => warnings.push(warning);
+    process.on('warning', note);
+    const { body } = await fetch(`${url}/watch`);
+    const value = 'x'.repeat(60_000);
+    for (let i = 0; i < 20; i++) await fetch(`${url}/kv/a`, { method: 'PUT', body: value });
+    let length = 0;
+    for await (const chunk of body as unknown as AsyncIterable<Uint8Array>)
+      if ((length += chunk.length) > 20 * value.length) break;
+    process.off('warning', note);
+    assert.equal(warnings, []);
+  }));
+
+test.run();

@@ -1,0 +1,54 @@
+/** The description says what the server answers: every path and method of either is known to the other. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { OPENAPI } from '../../../../src/server/http/openapi.ts';
+import { ROUTES } from '../../../../src/server/http/routes.ts';
+import { serve } from '../../../support/kv-endpoint.ts';
+
+const BINARY = { 'content-type': 'application/octet-stream' };
+
+const test = suite('server/http/openapi');
+
+test('every path of the server is described with its method, and no other', () => {
+  const described = Object.entries(OPENAPI.paths)
+    .filter(([path]) => path !== '/kv/{key}')
+    .map(([path, item]) => `${Object.keys(item)} ${path}`);
+  const served = [...ROUTES].map(([path, { method }]) => `${method.toLowerCase()} ${path}`);
+  assert.equal(described.sort(), served.sort());
+  assert.equal(Object.keys(OPENAPI.paths['/kv/{key}']), ['get', 'put', 'delete']);
+});
+
+test('the server answers each described operation with a status and a type that are described', async () => {
+  const { target, endpoint, url } = await serve();
+  const session = { token: '1', lastNumber: 0, propose: async () => new Uint8Array(1), detach() {}, close() {} };
+  Object.assign(target, { session: async () => session });
+  const controller = new AbortController();
+  try {
+    for (const [path, item] of Object.entries(OPENAPI.paths)) {
+      for (const [method, operation] of Object.entries(item)) {
+        const { parameters, responses } = operation as {
+          parameters: { name: string; required: boolean; example?: string }[];
+          responses: object;
+        };
+        const query = new URLSearchParams(
+          parameters
+            .filter(({ required, example }) => required || example !== undefined)
+            .map(({ name, example = '1' }): [string, string] => [name, example]),
+        );
+        const body = method === 'get' || method === 'delete' ? {} : { body: 'x', headers: BINARY };
+        const at = `${url}${path.replace('{key}', 'a')}?${query}`;
+        const { signal } = controller;
+        const response = await fetch(at, { method: method.toUpperCase(), signal, ...body });
+        const expected = (responses as Record<string, { content: object }>)[response.status];
+        assert.ok(expected, `${method} ${path}: ${response.status}`);
+        const type = (response.headers.get('content-type') ?? '').split(';')[0] as string;
+        assert.equal(Object.keys(expected.content), [type], path);
+      }
+    }
+  } finally {
+    controller.abort();
+    await endpoint.close(10);
+  }
+});
+
+test.run();

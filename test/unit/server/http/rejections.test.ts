@@ -1,0 +1,26 @@
+/** Every refusal counts; the log gets each kind once in a while. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { Refusals } from '../../../../src/server/http/rejections.ts';
+
+const test = suite('server/http/rejections');
+
+test('equal ones are counted, and told once', () => {
+  const said: string[] = [];
+  const refusals = new Refusals((text) => said.push(text));
+  for (let time = 0; time < 3; time++) refusals.add('token', '10.0.0.5', 'POST /propose', 'unknown');
+  refusals.add('role', undefined, 'POST /transfer', 'a lesser role');
+  assert.equal(
+    refusals.samples().map(({ labels, value }) => [labels['reason'], value]),
+    [
+      ['token', 3],
+      ['role', 1],
+    ],
+  );
+  assert.equal(said, [
+    'client endpoint: POST /propose of 10.0.0.5 was refused: unknown',
+    'client endpoint: POST /transfer of somebody who left was refused: a lesser role',
+  ]);
+});
+
+test.run();

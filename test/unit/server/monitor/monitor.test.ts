@@ -1,0 +1,117 @@
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { Monitor, type MonitorSource, type Observation, PAST_SECONDS } from '../../../../src/server/monitor/monitor.ts';
+
+const START = 1_800_000_000_000;
+
+const observation = (changes: Partial<Observation> = {}): Observation => ({
+  nodes: [1, 2, 3].map((id) => ({
+    ...{ name: `node ${id}`, address: '', url: null, state: 'up', log: 'sound', votes: true, flushMs: 1, behind: 0 },
+    ...{
+      unlinked: [],
+      free: 1,
+      kept: 0,
+      restarts: 0,
+      snapshotAgeMs: null,
+      logBytes: 0,
+      isHeard: true,
+      certificateEnd: null,
+    },
+  })) as Observation['nodes'],
+  leaders: '012',
+  commands: 0,
+  inFlight: 0,
+  ...{ p50: null, p99: null, stages: null, device: 'direct', durable: true, lost: null },
+  ...changes,
+});
+
+/** A monitor whose source tells what the test put there last. */
+function watching(): {
+  monitor: Monitor;
+  see: (at: number, changes?: Partial<Observation>) => ReturnType<Monitor['look']>;
+} {
+  let next = observation();
+  const source: MonitorSource = { cluster: 'c', kind: 'node', self: 0, canBreak: false, observe: () => next };
+  const monitor = new Monitor(source);
+  return {
+    monitor,
+    see(at, changes) {
+      next = observation(changes);
+      return monitor.look(START + at);
+    },
+  };
+}
+
+const test = suite('server/monitor/monitor');
+
+test('counters become rates per second', () => {
+  const { see } = watching();
+  assert.is(see(0, { commands: 500 }).rate, 0);
+  assert.is(see(2000, { commands: 2500 }).rate, 1000);
+  assert.is(see(3000, { commands: 0 }).rate, 0, 'a counter that began anew is no negative rate');
+});
+
+test('a state has the time since when it holds', () => {
+  const { see } = watching();
+  see(0);
+  const down = observation().nodes.map((node, index) => (index === 1 ? { ...node, state: 'down' as const } : node));
+  assert.is(see(1000, { nodes: down }).since, START + 1000);
+  const later = see(5000, { nodes: down });
+  assert.is(later.since, START + 1000);
+  assert.is(later.nodes[1]?.since, START + 1000);
+  assert.is(later.nodes[0]?.since, START);
+  assert.equal(
+    later.events.map(({ text }) => text),
+    ['node 2 is down'],
+  );
+});
+
+test('the past has one value per second, the worst of each, and a bounded length', () => {
+  const { monitor, see } = watching();
+  see(0);
+  see(1000, { commands: 1000, p99: 4 });
+  see(1500, { commands: 1100, p99: 9 });
+  see(4000, { commands: 1100 });
+  assert.equal(monitor.past.rate, [0, 200, null, null, 0]);
+  assert.equal(monitor.past.p99, [null, 9, null, null, null]);
+  for (let second = 5; second < 2 * PAST_SECONDS; second += 1) see(second * 1000);
+  assert.is(monitor.past.rate.length, PAST_SECONDS);
+  assert.is(monitor.past.from, START + PAST_SECONDS * 1000);
+});
+
+test('a clock that is set begins a new past instead of a long gap', () => {
+  const { monitor, see } = watching();
+  see(0);
+  see(1e12);
+  assert.equal([monitor.past.from, monitor.past.rate.length], [START + 1e12, 1]);
+  see(5e11);
+  assert.equal([monitor.past.from, monitor.past.rate.length], [START + 5e11, 1]);
+});
+
+test('shards without a leader are a start until each had one, and trouble after that', () => {
+  const { see } = watching();
+  assert.is(see(0, { leaders: '--0' }).title, 'Starting');
+  see(1000);
+  assert.is(see(2000, { leaders: '--0' }).level, 'warn');
+});
+
+test('a start that takes a minute is none', () => {
+  const { see } = watching();
+  assert.is(see(0, { leaders: '---' }).title, 'Starting');
+  assert.is(see(59_000, { leaders: '---' }).title, 'Starting');
+  assert.is(see(60_000, { leaders: '---' }).title, 'Not serving');
+});
+
+test('listeners hear each look until they end', () => {
+  const { monitor, see } = watching();
+  let heard = 0;
+  const end = monitor.listen(() => {
+    heard += 1;
+  });
+  see(0);
+  end();
+  see(1000);
+  assert.is(heard, 1);
+});
+
+test.run();

@@ -1,0 +1,93 @@
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { ClusterStatus, NodeStatus } from '../../../../src/api/status.ts';
+import { certificateEndOf, observeCluster, observeNode } from '../../../../src/server/monitor/observe.ts';
+import { TestCertificates } from '../../../support/certificates.ts';
+
+const EXTRAS = { inFlight: 3, p50: 1, p99: 2, lost: null, free: 7 };
+
+const worker = (changes: object): object => ({
+  ...{ replica: 0, worker: 0, isUp: true, restarts: 0, device: 'direct', durable: true, log: 'sound' },
+  ...{ flushMs: 1, logBytes: 10, logKeptBytes: 5 },
+  ...changes,
+});
+const part = (changes: object): object => ({
+  ...{ role: 'follower', commitWatermark: 10, appliedWatermark: 10, commands: 4, snapshot: { ageMs: -1 } },
+  ...changes,
+});
+
+const test = suite('server/monitor/observe');
+
+test('a cluster has a row per replica: its workers together, and how far it lags', () => {
+  const status = {
+    shards: [
+      { leader: 1, replicas: [part({ appliedWatermark: 7 }), part({ role: 'leader', snapshot: { ageMs: 50 } })] },
+      { leader: -1, replicas: [part({ role: 'rejoining' }), part({ commands: 6, snapshot: { ageMs: 90 } })] },
+    ],
+    workers: [
+      worker({ replica: 1, worker: 1, device: 'unknown', durable: false }),
+      worker({}),
+      worker({ worker: 1, log: 'full', flushMs: 9, restarts: 2 }),
+      worker({ replica: 1, isUp: false }),
+    ],
+  } as unknown as ClusterStatus;
+  const { nodes, leaders, commands, device, durable, inFlight } = observeCluster(status, EXTRAS);
+  assert.equal([leaders, commands, device, durable, inFlight], ['1-', 10, 'direct', true, 3]);
+  const [first, second] = nodes;
+  assert.equal([first?.state, first?.log, first?.votes, first?.behind, first?.flushMs], ['up', 'full', false, 3, 9]);
+  assert.equal([first?.restarts, first?.logBytes, first?.kept, first?.snapshotAgeMs], [2, 20, 10, null]);
+  assert.equal([second?.state, second?.snapshotAgeMs, second?.free], ['starting', 90, 7]);
+});
+
+test('stages are those of the workers that lead: the mean of their medians, the worst p99', () => {
+  const timed = (p50Ms: number, p99Ms: number): object => ({ stages: [{ stage: 'log', timed: 1, p50Ms, p99Ms }] });
+  const workers = [
+    worker(timed(1, 9)),
+    worker({ ...timed(3, 5), worker: 1 }),
+    worker({ ...timed(80, 90), replica: 1 }),
+  ];
+  const stagesOf = (leader: number) =>
+    observeCluster({ shards: [{ leader, replicas: [part({})] }], workers } as unknown as ClusterStatus, EXTRAS).stages;
+  assert.equal([stagesOf(0), stagesOf(1), stagesOf(-1)], [[[2, 9]], [[80, 90]], null]);
+});
+
+const NODE = {
+  id: 5,
+  shards: [
+    { leader: 9, ...part({}) },
+    { leader: 0, ...part({}) },
+  ],
+  workers: [worker({})],
+  links: [
+    { node: 2, state: 'up' },
+    { node: 9, state: 'down' },
+  ],
+} as unknown as NodeStatus;
+
+test('a node tells its own part, and who is without a link', () => {
+  const { nodes, leaders } = observeNode(NODE, [2, 5, 9], [], { address: '10.0.0.5:7101' }, EXTRAS);
+  assert.is(leaders, '2-');
+  assert.equal(
+    nodes.map(({ name, state, isHeard }) => `${name} ${state} ${isHeard}`),
+    ['node 2 up false', 'node 5 up true', 'node 9 down false'],
+  );
+  assert.equal([nodes[1]?.unlinked, nodes[1]?.address], [[2], '10.0.0.5:7101']);
+});
+
+test('rows of the others are what they told; one that others reach is up', () => {
+  const told = [{ member: { log: 'full', behind: 4, isHeard: true }, unlinked: [5, 77] } as const];
+  const { nodes } = observeNode(NODE, [2, 5, 9], told, {}, EXTRAS, (id) => id === 9);
+  assert.equal([nodes[0]?.log, nodes[0]?.behind, nodes[0]?.unlinked], ['full', 4, [1]]);
+  assert.equal([nodes[2]?.state, nodes[2]?.isHeard, nodes[2]?.behind], ['up', false, null]);
+});
+
+test('a certificate of one day ends tomorrow', async () => {
+  const certificates = await TestCertificates.make();
+  const { certificate, key } = await certificates.node(1);
+  const days = ((certificateEndOf(certificate) ?? 0) - Date.now()) / 86_400_000;
+  assert.ok(days > 0.9 && days < 1.1, String(days));
+  for (const path of [undefined, '/nowhere', key]) assert.is(certificateEndOf(path), null);
+  certificates.remove();
+});
+
+test.run();

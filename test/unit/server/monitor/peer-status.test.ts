@@ -1,0 +1,109 @@
+/** Nodes that watch hear from all others; nobody speaks unasked, and nothing that another says can do harm. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { NodeStatus } from '../../../../src/api/status.ts';
+import { MemberNews } from '../../../../src/server/monitor/peer-status.ts';
+
+const test = suite('server/monitor/peer-status');
+
+const worker = { isUp: true, log: 'slow', flushMs: 3, logBytes: 10, logKeptBytes: 5, restarts: 1 };
+
+/** Ids are 1, 2, 3. */
+function statusOf(id: number, applied: number, down: readonly number[]): NodeStatus {
+  const others = [1, 2, 3].filter((other) => other !== id);
+  return {
+    id,
+    shards: [{ role: 'follower', commitWatermark: applied + 1, appliedWatermark: applied, snapshot: { ageMs: 7 } }],
+    workers: [worker],
+    links: others.map((node) => ({ node, state: down.includes(node) ? 'down' : 'up' })),
+  } as unknown as NodeStatus;
+}
+
+/** Three nodes whose words arrive at once. */
+function trio(applied: readonly number[]) {
+  const clock = { ms: 0 };
+  const down = [new Set<number>(), new Set<number>(), new Set<number>()];
+  let sent = 0;
+  const status = (self: number) => statusOf(self + 1, applied[self] ?? 0, [...(down[self] ?? [])]);
+  const nodes: MemberNews[] = [0, 1, 2].map(
+    (self) =>
+      new MemberNews({
+        ...{
+          members: 3,
+          self,
+          free: () => 9,
+          certificateEnd: () => 5,
+          monitorPort: () => (self === 1 ? 7301 : 0),
+          now: () => clock.ms,
+        },
+        status: () => status(self),
+        urlOf: (member, port) => `http://10.0.0.${member}:${port}/`,
+        send(member, bytes) {
+          sent += 1;
+          if (down[self]?.has(member + 1) !== true) nodes[member]?.take(self, bytes);
+        },
+      }),
+  );
+  const ask = (self: number): void => nodes[self]?.ask(status(self));
+  return { clock, nodes, ask, down, sent: () => sent };
+}
+
+test('whoever asks gets the rows of all others, and how far each is', () => {
+  const { nodes, ask, sent } = trio([100, 40, 130]);
+  assert.is(sent(), 0);
+  ask(0);
+  assert.is(sent(), 4);
+  const [own, second, third] = nodes[0]?.told() ?? [];
+  assert.is(own, undefined);
+  const { log, flushMs, free, behind, url, isHeard, restarts } = second?.member ?? {};
+  assert.equal(
+    [log, flushMs, free, behind, url, isHeard, restarts],
+    ['slow', 3, 9, 61, 'http://10.0.0.1:7301/', true, 1],
+  );
+  assert.equal([third?.member.behind, third?.member.url, nodes[0]?.behind], [0, null, 31]);
+  assert.equal(nodes[1]?.told(), [undefined, undefined, undefined]);
+});
+
+test('who is silent for long has told nothing', () => {
+  const { clock, nodes, ask } = trio([1, 1, 1]);
+  ask(0);
+  clock.ms = 3500;
+  assert.ok(nodes[0]?.told()[1]);
+  clock.ms = 3501;
+  assert.is(nodes[0]?.told()[1], undefined);
+  assert.is(nodes[0]?.behind, 0);
+});
+
+test('a node that only this one cannot reach is seen by the others, once all had time to notice', () => {
+  const { clock, nodes, ask, down } = trio([1, 1, 1]);
+  down[0]?.add(3);
+  for (; clock.ms <= 2500; clock.ms += 500) {
+    ask(0);
+    assert.is(nodes[0]?.isSeen(3), false, String(clock.ms));
+  }
+  ask(0);
+  assert.is(nodes[0]?.isSeen(3), true);
+  down[1]?.add(3);
+  clock.ms += 500;
+  ask(0);
+  assert.is(nodes[0]?.isSeen(3), false);
+});
+
+test('what is no news, or of another version, is taken as far as it goes', () => {
+  const { nodes } = trio([1, 1, 1]);
+  const odd = [
+    '',
+    '[]',
+    'null',
+    '{"log":"<b>","restarts":-1,"flushMs":"x","unlinked":["a",null],"monitorPort":1e9}',
+    '\xff',
+  ];
+  for (const words of odd) {
+    nodes[0]?.take(1, new TextEncoder().encode(words));
+    const { member, unlinked } = nodes[0]?.told()[1] ?? { member: {}, unlinked: [] };
+    assert.equal([member.log, member.restarts, member.flushMs, member.url], ['sound', 0, null, null], words);
+    assert.ok(unlinked.every((id) => id === 0));
+  }
+});
+
+test.run();

@@ -1,0 +1,60 @@
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { ClientTarget } from '../../../../src/server/http/context.ts';
+import type { Overview } from '../../../../src/server/monitor/overview.ts';
+import { MonitorServer, overviewSamples, watchFreeSpace } from '../../../../src/server/monitor/server.ts';
+import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';
+import { until } from '../../../support/until.ts';
+
+const target = { status: () => ({ shards: [] }), metrics: () => '' } as unknown as ClientTarget;
+
+const test = suite('server/monitor/server');
+
+test('a change is looked at soon, and several together once', async () => {
+  let looks = 0;
+  const observe = () => {
+    looks += 1;
+    const measured = { inFlight: 0, p50: null, p99: null, stages: null, device: 'fs', durable: true, lost: null };
+    return { nodes: [], leaders: '0', commands: looks, ...measured };
+  };
+  const source = { cluster: 'c', kind: 'node', self: 0, canBreak: false, observe } as const;
+  const server = await MonitorServer.open({ source, target, listen: { host: '127.0.0.1', port: 0 } });
+  try {
+    assert.is(looks, 1);
+    const looked = new Promise<number>((resolve) => {
+      server.monitor.listen(({ acknowledged }) => resolve(acknowledged));
+    });
+    server.hurry();
+    server.hurry();
+    assert.is(await looked, 2);
+    assert.is(server.overview?.acknowledged, 2);
+  } finally {
+    await server.close(0);
+  }
+});
+
+test('free space is told once it is known, and null where there is no directory', async () => {
+  const free = watchFreeSpace('.');
+  assert.is(free(), null);
+  await until(() => free() !== null);
+  assert.ok((free() as number) > 0);
+  assert.is(watchFreeSpace(undefined)(), null);
+});
+
+const told = (overview: Overview | undefined): Record<string, number> =>
+  Object.fromEntries(overviewSamples(overview as Overview).map(({ name, value }) => [name, value]));
+
+test('a node without a quorum says so, with its own disk and lag', () => {
+  const found = told(watchScene(SCENES['no-quorum'] ?? {}, Date.now()).overview);
+  assert.equal([found['synod_cluster_level'], found['synod_cluster_voting'], found['synod_cluster_needed']], [3, 1, 2]);
+  assert.equal([found['synod_calls_p50_seconds'], found['synod_node_disk_free_bytes']], [0.0014, 212e9]);
+  assert.not.ok('synod_node_certificate_end_seconds' in found);
+});
+
+test('a cluster in one process has no node of its own', () => {
+  const { overview } = watchScene({}, Date.now());
+  const found = told({ ...(overview as Overview), kind: 'replica', p99: null });
+  assert.not.ok('synod_node_disk_free_bytes' in found || 'synod_calls_p99_seconds' in found);
+});
+
+test.run();

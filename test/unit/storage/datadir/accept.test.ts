@@ -1,0 +1,54 @@
+/** An operator takes a directory as it is. */
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { acceptDirectory } from '../../../../src/storage/datadir/accept.ts';
+import { openDirectory } from '../../../../src/storage/datadir/cluster-directory.ts';
+import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
+
+const test = suite('accept-directory');
+let root = '';
+
+test.before.each(() => {
+  root = mkdtempSync(join(tmpdir(), 'synod-accept-'));
+});
+
+test.after.each(() => {
+  rmSync(root, { recursive: true, force: true });
+});
+
+const NODE = { cluster: 'c', id: 1, memberIds: [1, 2, 3], shards: 1, workers: 1, bootstrap: true };
+
+test('a node of a first start votes without the member that never came, and this is on record', () => {
+  const open = () => openNodeDirectory({ ...NODE, directory: root, lostReplicas: 'refuse' });
+  const first = open();
+  assert.ok(first.isInDoubt);
+  assert.throws(() => acceptDirectory(root), /held by process/);
+  first.release();
+  assert.equal(
+    acceptDirectory(root).map(({ home, wasInDoubt }) => [home, wasInDoubt]),
+    [[root, true]],
+  );
+  assert.ok(existsSync(join(root, 'accepted.log')));
+  assert.not(acceptDirectory(root)[0]?.wasInDoubt);
+  const second = open();
+  assert.not(second.isInDoubt);
+  second.release();
+});
+
+test('of a cluster in one process every replica is looked at', () => {
+  openDirectory({ directory: root, replicas: 3, shards: 1, workers: 1, lostReplicas: 'refuse' }).release();
+  assert.equal(
+    acceptDirectory(root).map(({ wasInDoubt }) => wasInDoubt),
+    [false, false, false],
+  );
+});
+
+test('what is no directory of ours is refused, and left alone', () => {
+  for (const path of [root, join(root, 'nowhere')]) assert.throws(() => acceptDirectory(path), /check the path/);
+  assert.not(existsSync(join(root, 'nowhere')));
+});
+
+test.run();

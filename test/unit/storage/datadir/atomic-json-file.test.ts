@@ -1,0 +1,58 @@
+/** A small file is written at once or behind; what is newer wins, and nothing is left beside it. */
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { OwnFile } from '../../../../src/storage/datadir/atomic-json-file.ts';
+
+const test = suite('own-file');
+const ours = () => true;
+const unexpected = (): void => assert.unreachable();
+let root = '';
+
+test.before.each(() => {
+  root = mkdtempSync(join(tmpdir(), 'synod-own-'));
+});
+
+test.after.each(() => {
+  rmSync(root, { recursive: true, force: true });
+});
+
+const path = () => join(root, 'own.json');
+const read = () => JSON.parse(readFileSync(path(), 'utf8')).n;
+
+test('what is written behind is told once it stands there, and names its own file', async () => {
+  const file = new OwnFile<{ n: number }>(path());
+  file.write({ n: 1 });
+  const named: number[] = [];
+  assert.ok(
+    await file.writeBehind(
+      (fd) => ({ n: statSync(`/dev/fd/${fd}`).ino }),
+      ours,
+      ({ n }) => named.push(n),
+    ),
+  );
+  assert.equal([named, read()], [[statSync(path()).ino], named[0]]);
+});
+
+test('something newer, another owner, or a failure leaves the file as it is, and nothing beside it', async () => {
+  const file = new OwnFile<{ n: number }>(path());
+  const overtaken = file.writeBehind(() => ({ n: 1 }), ours, unexpected);
+  file.write({ n: 2 });
+  assert.not(await overtaken);
+  assert.not(
+    await file.writeBehind(
+      () => ({ n: 3 }),
+      () => false,
+      unexpected,
+    ),
+  );
+  const failing = (): never => {
+    throw new Error('no space');
+  };
+  const failure = await file.writeBehind(failing, ours, unexpected).catch((error: Error) => error.message);
+  assert.equal([failure, read(), readdirSync(root)], ['no space', 2, ['own.json']]);
+});
+
+test.run();

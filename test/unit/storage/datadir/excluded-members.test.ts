@@ -1,0 +1,70 @@
+/** Whom an accepted directory gives up, and when (T16). */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { firstMembers } from '../../../../src/paxos/member-set.ts';
+import { Absentees, checkNotGivenUp } from '../../../../src/storage/datadir/excluded-members.ts';
+import type { NodeFile } from '../../../../src/storage/datadir/node-metadata.ts';
+
+const test = suite('absentees');
+
+const OWN = 10;
+let home = '';
+test.before.each(() => {
+  home = mkdtempSync(join(tmpdir(), 'synod-absentees-'));
+});
+test.after.each(() => rmSync(home, { recursive: true }));
+
+/** Every step reads the file anew, as after a restart. */
+const opened = (): Absentees => new Absentees(home, OWN);
+const givenUp = (): number[] => opened().givenUp.map(({ incarnation }) => incarnation);
+
+/** Node 1 is accepted; the incarnation of each member is ten times its id. */
+function accept(memberIds: number[], standby = 0): void {
+  const peers = Object.fromEntries(memberIds.map((id) => [id, { incarnation: 10 * id, boots: 1 }]));
+  const set = firstMembers(memberIds.map((id) => ({ id, host: 'here', port: id })));
+  const members = { ...set, members: set.members.map((one) => ({ ...one, isVoter: one.id !== standby })) };
+  opened().awaitPeers(
+    { nodeId: 1, memberIds, peers, ...(standby > 0 && { members }) } as Partial<NodeFile> as NodeFile,
+    true,
+  );
+}
+
+test('nobody is given up before a majority has met, and then the rest is', () => {
+  accept([1, 2, 3, 4, 5]);
+  for (const id of [2, 2]) opened().meet(id);
+  assert.equal(givenUp(), []);
+  opened().meet(4);
+  assert.equal(givenUp(), [30, 50]);
+  opened().meet(5);
+  assert.equal(givenUp(), [30], 'a link that was admitted in the same moment counts');
+});
+
+test('a standby makes no majority, and gives up nobody', () => {
+  accept([1, 2, 3, 4], 4);
+  opened().meet(4);
+  assert.equal(givenUp(), []);
+  rmSync(join(home, 'absent.json'));
+  accept([1, 2, 3, 4], 1);
+  opened().meet(2);
+  assert.equal(givenUp(), []);
+});
+
+test('a second consent takes nobody back, and another directory at the path knows of none', () => {
+  accept([1, 2, 3]);
+  opened().meet(2);
+  accept([1, 2, 3]);
+  assert.equal(givenUp(), [30]);
+  assert.equal(new Absentees(home, OWN + 1).givenUp, []);
+});
+
+test('a directory that was given up opens no more; its successor does', () => {
+  checkNotGivenUp(home, OWN);
+  opened().shutOut(3);
+  assert.throws(() => checkNotGivenUp(home, OWN), /node 3 went on without this node.*'rejoin'/);
+  checkNotGivenUp(home, OWN + 1);
+});
+
+test.run();

@@ -1,0 +1,54 @@
+/** Who holds a directory shows that it lives, and notices when somebody took it over. */
+import { mkdtempSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { SynodError } from '../../../../src/base/errors.ts';
+import { hasPulse, LockPulse, PULSE_MS } from '../../../../src/storage/datadir/lock-heartbeat.ts';
+
+const test = suite('lock-pulse');
+let root = '';
+let path = '';
+
+test.before.each(() => {
+  root = mkdtempSync(join(tmpdir(), 'synod-pulse-'));
+  path = join(root, 'lock');
+  writeFileSync(path, 'me');
+  utimesSync(path, 1, 1);
+});
+
+test.after.each(() => {
+  rmSync(root, { recursive: true, force: true });
+});
+
+test('a turn shows the pulse when it is due, and costs nothing before', () => {
+  const pulse = new LockPulse({ path, content: 'me' });
+  pulse.check(1000);
+  assert.ok(statSync(path).mtimeMs > 1000);
+  utimesSync(path, 1, 1);
+  pulse.check(1000 + PULSE_MS - 1);
+  assert.is(statSync(path).mtimeMs, 1000);
+  pulse.check(1000 + PULSE_MS);
+  assert.ok(statSync(path).mtimeMs > 1000);
+});
+
+test('who was suspended while another took over stops before it writes anything', () => {
+  const pulse = new LockPulse({ path, content: 'me' });
+  pulse.check(0);
+  writeFileSync(path, 'another');
+  assert.throws(
+    () => pulse.check(PULSE_MS),
+    (error: SynodError) => error.code === 'ERR_SYNOD_DIRECTORY_LOCKED' && /took over/.test(error.message),
+  );
+  rmSync(path);
+  assert.throws(() => pulse.check(PULSE_MS), /took over/);
+});
+
+test('a lock that stands still, or goes away, has no pulse', () => {
+  assert.not(hasPulse(path, 100));
+  rmSync(path);
+  assert.not(hasPulse(path, 100));
+});
+
+test.run();

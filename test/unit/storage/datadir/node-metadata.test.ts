@@ -1,0 +1,97 @@
+/** What a node's directory remembers of its own starts and of its peers', and what it becomes when others know better. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { remembers } from '../../../../src/base/generation-stamp.ts';
+import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
+import type { OpenedNodeDirectory } from '../../../../src/storage/datadir/node-metadata.ts';
+
+const test = suite('node-home');
+let root = '';
+
+function open(bootstrap = false): OpenedNodeDirectory {
+  const identity = {
+    cluster: 'c',
+    id: 2,
+    memberIds: [1, 2, 3],
+    shards: 4,
+    workers: 2,
+    lostReplicas: 'refuse' as const,
+  };
+  return openNodeDirectory({ ...identity, directory: join(root, 'data'), bootstrap });
+}
+
+/** A first start is over: logs hold something, and the node votes. */
+test.before.each(() => {
+  root = mkdtempSync(join(tmpdir(), 'synod-home-'));
+  const directory = open(true);
+  for (let log = 0; log < directory.logs; log++) writeFileSync(join(directory.logDirectory(log), '0.seg'), 'x');
+  directory.settle();
+  directory.trust();
+  directory.release();
+});
+
+test.after.each(() => {
+  rmSync(root, { recursive: true, force: true });
+});
+
+test('a renewed stamp is durable when that is told; an idle node writes none, but what peers showed', async () => {
+  const directory = open();
+  directory.notePeer(3, { incarnation: 77, boots: 4, mark: 5, beat: 0 });
+  directory.hearBeat(3, 2);
+  assert.not(await directory.renew(false));
+  assert.ok(await directory.renew(true));
+  const { starts } = JSON.parse(readFileSync(join(root, 'data', 'stamp.json'), 'utf8'));
+  assert.equal(starts.at(-1), [2, directory.starts.at(-1)?.mark, 1]);
+  directory.release();
+  assert.not(await directory.renew(true));
+  const again = open();
+  assert.equal(again.peer(3), { incarnation: 77, boots: 4, mark: 5, beat: 2 });
+  again.release();
+});
+
+test('a renewal that something newer overtakes changes nothing', async () => {
+  const directory = open();
+  const renewal = directory.renew(true);
+  directory.release();
+  const before = readFileSync(join(root, 'data', 'stamp.json'), 'utf8');
+  assert.not(await renewal);
+  assert.is(readFileSync(join(root, 'data', 'stamp.json'), 'utf8'), before);
+});
+
+test('a node that others know better begins a start above what it was told, and is refuted until it is trusted', () => {
+  const directory = open();
+  const told = { start: 9, mark: 123, beat: 4 };
+  directory.refute(told, 3, true);
+  assert.equal([directory.boots, directory.isInDoubt, directory.isRefuted], [10, true, true]);
+  assert.match(directory.doubt, /node 2 went back to 20.*, node 3 knows later answers/);
+  directory.release();
+  const again = open();
+  assert.equal([again.boots, again.isRefuted, remembers(again.starts, told)], [11, true, true]);
+  again.trust();
+  assert.equal([again.isInDoubt, again.isRefuted], [false, false]);
+  again.refute({ start: 20, mark: 1, beat: 0 }, 1, false);
+  assert.equal([again.isInDoubt, again.isRefuted], [true, false], 'who forgot something itself refutes nobody (T11)');
+  again.release();
+});
+
+test('logs that end before the place noted at the close make doubt, also after a crash', () => {
+  open().release([8192, 4096]);
+  const directory = open();
+  assert.equal([directory.endOf(0), directory.endOf(1), directory.isInDoubt], [8192, 4096, false]);
+  directory.settle([0]);
+  assert.ok(directory.isInDoubt);
+  assert.match(directory.doubt, /logs of node 2 are older/);
+  directory.release();
+  const again = open();
+  assert.ok(again.isInDoubt);
+  again.trust();
+  again.release();
+  const sound = open();
+  assert.is(sound.endOf(0), 0);
+  sound.release();
+});
+
+test.run();

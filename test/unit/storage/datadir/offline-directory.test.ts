@@ -1,0 +1,45 @@
+/** Tools work on the directory of a node only while it does not run, and know whose it is. */
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { openDirectory } from '../../../../src/storage/datadir/cluster-directory.ts';
+import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
+import { noteAct, takeStoppedHome } from '../../../../src/storage/datadir/offline-directory.ts';
+import { writeRestored } from '../../../../src/storage/datadir/restored-directory.ts';
+
+const test = suite<{ root: string }>('storage/datadir/offline-directory');
+
+test.before.each((context) => {
+  context.root = mkdtempSync(join(tmpdir(), 'synod-stopped-'));
+});
+test.after.each(({ root }) => rmSync(root, { recursive: true }));
+
+test('what the last start said is known, and nobody else gets in meanwhile', ({ root }) => {
+  const identity = { directory: root, cluster: 'c', id: 2, memberIds: [1, 2], shards: 3, workers: 1 };
+  const said = { machine: 'audit', addresses: { 1: 'a:1', 2: 'b:2' } };
+  const open = () => openNodeDirectory({ ...identity, ...said, bootstrap: true, lostReplicas: 'refuse' });
+  const running = open();
+  assert.throws(() => takeStoppedHome(root), /is held by/);
+  running.release();
+  const home = takeStoppedHome(root);
+  assert.equal([home.nodeId, home.memberIds, home.shards, home.machine], [2, [1, 2], 3, 'audit']);
+  assert.equal(home.addresses, said.addresses);
+  assert.ok(home.workedMs > 0);
+  assert.throws(open, /is held by/);
+  home.release();
+  noteAct(root, 'done', 'this');
+  noteAct(root, 'done', 'that');
+  assert.match(readFileSync(join(root, 'done.log'), 'utf8'), /^20\S+ this\n20\S+ that\n$/);
+});
+
+test('what is none is refused with what it is', ({ root }) => {
+  assert.throws(() => takeStoppedHome(root), /is no directory of a node/);
+  writeRestored(root, { clusterId: 1, shards: 1, routesByTag: true, origin: {} });
+  assert.throws(() => takeStoppedHome(root), /has not started yet: start it/);
+  openDirectory({ directory: root, replicas: 1, shards: 1, workers: 1, lostReplicas: 'refuse' }).release();
+  assert.throws(() => takeStoppedHome(root), /holds all replicas of a cluster in one process/);
+});
+
+test.run();

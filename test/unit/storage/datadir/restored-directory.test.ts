@@ -1,0 +1,84 @@
+/** A restored directory becomes that of any node, or of a cluster in one process, once. */
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { acceptDirectory } from '../../../../src/storage/datadir/accept.ts';
+import { openDirectory } from '../../../../src/storage/datadir/cluster-directory.ts';
+import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
+import type { NodeIdentity } from '../../../../src/storage/datadir/node-metadata.ts';
+import { readRestored, rebornId, writeRestored } from '../../../../src/storage/datadir/restored-directory.ts';
+
+const test = suite<{ root: string }>('storage/datadir/restored-directory');
+const HOME = { clusterId: 99, shards: 2, routesByTag: true, origin: { backup: 1 } };
+const IMAGE = 'snapshots/group-1/0000000000000007.snap';
+
+test.before.each((context) => {
+  context.root = mkdtempSync(join(tmpdir(), 'synod-restored-'));
+  mkdirSync(join(context.root, 'snapshots/group-1'), { recursive: true });
+  writeFileSync(join(context.root, IMAGE), 'state');
+  writeRestored(context.root, HOME);
+});
+test.after.each(({ root }) => rmSync(root, { recursive: true }));
+
+const asked = (directory: string, changes: Partial<NodeIdentity> = {}): NodeIdentity => ({
+  ...{ directory, cluster: 'mine', id: 4, memberIds: [6, 4, 5], shards: 2, workers: 3 },
+  ...{ bootstrap: false, lostReplicas: 'refuse' as const },
+  ...changes,
+});
+
+test('the member with the lowest id brings the state, and all wait for each other', ({ root }) => {
+  const first = openNodeDirectory(asked(root));
+  assert.equal([first.clusterId, first.logs, first.routesByTag, first.isInDoubt], [99, 3, true, true]);
+  first.release();
+  assert.ok(existsSync(join(root, IMAGE)) && existsSync(join(root, 'origin.json')));
+  assert.is(readRestored(root, 2), undefined);
+  openNodeDirectory(asked(root)).release();
+  for (const changes of [{ cluster: 'other' }, { memberIds: [4, 5] }, { id: 5 }])
+    assert.throws(() => openNodeDirectory(asked(root, changes)), /belongs to/);
+});
+
+test('others get it from there', ({ root }) => {
+  openNodeDirectory(asked(root, { id: 5 })).release();
+  assert.not(existsSync(join(root, 'snapshots')));
+});
+
+test('every replica of a cluster in one process has it', ({ root }) => {
+  const options = { directory: root, replicas: 3, shards: 2, workers: 1, lostReplicas: 'refuse' as const };
+  const cluster = openDirectory(options);
+  assert.equal([cluster.clusterId, cluster.isInDoubt(1)], [99, false]);
+  cluster.release();
+  for (const replica of [0, 1, 2]) assert.ok(existsSync(join(root, `replica-${replica}`, IMAGE)));
+  assert.not(existsSync(join(root, 'snapshots')));
+  openDirectory(options).release();
+});
+
+test('another number of shards is refused, with the right one; then nothing has changed', ({ root }) => {
+  const before = readdirSync(root);
+  assert.throws(
+    () => openNodeDirectory(asked(root, { shards: 4 })),
+    /restored with 2 shards, not 4: open it with shards 2/,
+  );
+  assert.equal(readdirSync(root), before);
+});
+
+test('the id of a restored cluster follows from the backup', () => {
+  assert.is(rebornId(5), rebornId(5));
+  assert.is.not(rebornId(5), rebornId(6));
+  assert.ok(Number.isSafeInteger(rebornId(5)) && rebornId(5) > 0);
+});
+
+test('a node is accepted only once it has the state of every shard: two without would serve an empty one', ({
+  root,
+}) => {
+  openNodeDirectory(asked(root, { id: 5 })).release();
+  for (const group of [0, 1]) {
+    mkdirSync(join(root, `snapshots/group-${group}`), { recursive: true });
+    assert.throws(() => acceptDirectory(root), /has not got the restored state yet, which node 4 brings/);
+    writeFileSync(join(root, `snapshots/group-${group}/0000000000000007.snap`), 'state');
+  }
+  assert.ok(acceptDirectory(root)[0]?.wasInDoubt);
+});
+
+test.run();

@@ -1,0 +1,145 @@
+/** Which device a path gets, and what is said of its durability. */
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
+import { loadNative, type NativeBinding } from '../../../../src/platform/addon/binding.ts';
+import { alignedMemory } from '../../../../src/platform/memory/aligned-memory.ts';
+import { WORKER_WORDS } from '../../../../src/platform/memory/layout.ts';
+import { MEDIUM_FLUSH } from '../../../../src/platform/os.ts';
+import {
+  type DeviceOptions,
+  MemoryDevice,
+  type OpenedDevice,
+  openDevice,
+} from '../../../../src/storage/wal/open-device.ts';
+import { hasCode } from '../../../support/device-suite.ts';
+import { probeTemporary } from '../../../support/probe-path.ts';
+
+const VOLATILE = '/dev/shm';
+const { binding } = loadNative('auto');
+const chunks = [alignedMemory(LOG_SEGMENT_BYTES)];
+const block = new SharedArrayBuffer(WORKER_WORDS * 4);
+
+const test = suite<{ directory: string }>('storage/wal/open-device');
+const withAddon = binding === undefined ? test.skip : test;
+const withVolatile = binding?.probePath(VOLATILE).volatile ? test : test.skip;
+
+test.before.each((context) => {
+  context.directory = join(mkdtempSync(join(tmpdir(), 'synod-open-')), 'log');
+});
+test.after.each(({ directory }) => rmSync(join(directory, '..'), { recursive: true }));
+
+/** What was opened, closed again. */
+function opened(directory: string, durability: DeviceOptions['durability'], addon = binding): OpenedDevice {
+  const result = openDevice({ durability, directory, chunks, block, binding: addon });
+  result.device.close();
+  return result;
+}
+
+/** The addon on a path that takes no direct writes. */
+function withoutDirect(addon: NativeBinding): NativeBinding {
+  return { ...addon, probePath: (path) => ({ ...addon.probePath(path), direct: false }) };
+}
+
+test('memory makes no directory and is not durable', ({ directory }) => {
+  const { device, durable, reason } = opened(directory, 'memory');
+  assert.is(device.name, 'memory');
+  assert.not(durable);
+  assert.match(reason, /nothing is kept/);
+  assert.not(existsSync(directory));
+});
+
+withAddon('a volume without locks is said to have none', ({ directory }) => {
+  assert.is(opened(directory, 'buffered').warning, undefined);
+  const addon: NativeBinding = { ...binding!, probePath: (path) => ({ ...binding!.probePath(path), locks: false }) };
+  assert.match(opened(directory, 'buffered', addon).warning ?? '', /has no flock: .* Mount the volume with locks/);
+});
+
+test('fs needs no addon, and auto without one is fs', ({ directory }) => {
+  for (const durability of ['fs', 'auto'] as const) {
+    const { device, durable } = openDevice({ durability, directory, chunks, block, binding: undefined });
+    device.close();
+    assert.is(device.name, 'fs');
+    assert.is(durable, device.durable);
+    assert.ok(existsSync(directory));
+  }
+  assert.is(opened(directory, 'fs').reason.split(';')[0], `asked for (${MEDIUM_FLUSH.means})`);
+});
+
+test('what only the addon can do is refused without it, with advice', ({ directory }) => {
+  for (const durability of ['dax', 'direct', 'buffered'] as const) {
+    const open = () => openDevice({ durability, directory, chunks, block, binding: undefined });
+    assert.throws(open, hasCode('ERR_SYNOD_DURABILITY'));
+    assert.throws(open, /npm run build/);
+  }
+});
+
+withAddon('auto is direct where the path allows it, buffered elsewhere', ({ directory }) => {
+  const { direct } = probeTemporary(binding!);
+  assert.is(opened(directory, 'auto').device.name, direct ? 'direct' : 'buffered');
+  const elsewhere = opened(directory, 'auto', withoutDirect(binding!));
+  assert.is(elsewhere.device.name, 'buffered');
+  assert.match(elsewhere.reason, /buffered/);
+});
+
+withAddon('direct where the path does not allow it is refused, not replaced', ({ directory }) => {
+  assert.throws(() => opened(directory, 'direct', withoutDirect(binding!)), hasCode('ERR_SYNOD_DURABILITY'));
+});
+
+withAddon('buffered is what was asked for, although direct would work', ({ directory }) => {
+  const { device, reason } = opened(directory, 'buffered');
+  assert.is(device.name, 'buffered');
+  assert.match(reason, /^asked for \(write \+ fdatasync/);
+});
+
+withAddon('persistent memory is the first choice, and refused where stores are not durable', ({ directory }) => {
+  const { dax } = probeTemporary(binding!);
+  if (!dax) assert.throws(() => opened(directory, 'dax'), hasCode('ERR_SYNOD_DURABILITY'));
+  if (!dax) assert.throws(() => opened(directory, 'dax'), /MAP_SYNC/);
+  const isTried: string[] = [];
+  const persistent: NativeBinding = {
+    ...binding!,
+    probePath: (path) => ({ ...binding!.probePath(path), dax: true }),
+    logOpen: (path, mode, mayUseRing) => {
+      isTried.push(mode);
+      return binding!.logOpen(path, 'buffered', mayUseRing);
+    },
+  };
+  assert.is(opened(directory, 'auto', persistent).device.name, 'dax');
+  assert.equal(isTried, ['dax']);
+});
+
+withVolatile('nothing on a volatile file system is called durable', () => {
+  const directory = mkdtempSync(join(VOLATILE, 'synod-open-'));
+  try {
+    for (const durability of ['auto', 'dax', 'buffered', 'fs'] as const) {
+      const { device, durable, reason } = opened(directory, durability);
+      assert.not(durable, durability);
+      assert.not(device.durable, durability);
+      assert.match(reason, /volatile/);
+    }
+    assert.throws(() => opened(directory, 'direct'), hasCode('ERR_SYNOD_DURABILITY'));
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});
+
+// The device of a volatile log.
+
+test('says that it is not durable', () => {
+  const device = new MemoryDevice();
+  assert.equal([device.name, device.durable, device.error()], ['memory', false, 0]);
+});
+
+test('counts every submission at once', () => {
+  const device = new MemoryDevice();
+  for (let n = 0; n < 3; n++) device.submit();
+  assert.is(device.durableCount(), 3);
+});
+
+test('has no medium to read from', () => assert.throws(() => new MemoryDevice().read(), /no medium/));
+
+test.run();

@@ -1,0 +1,32 @@
+/** What holds for both kinds of log. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { GROUPS_MAX, LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
+import { makeVolatileControl } from '../../../../src/platform/memory/volatile-memory.ts';
+import { VolatileChunks } from '../../../../src/storage/wal/memory-chunks.ts';
+import { VolatileLog } from '../../../../src/storage/wal/memory-wal.ts';
+import { type Log, type LogDevice, reserveBytesFor } from '../../../../src/storage/wal/wal.ts';
+import { appendPromise, appendVote, open } from '../../../support/log-fixture.ts';
+import { TestMedium } from '../../../support/test-device.ts';
+
+const test = suite('storage/wal/wal');
+
+const LOGS: Record<string, () => Log> = {
+  durable: () => open(new TestMedium()).log,
+  volatile: () => {
+    const chunks = new VolatileChunks([new SharedArrayBuffer(LOG_SEGMENT_BYTES)], makeVolatileControl(1));
+    return new VolatileLog({ name: 'memory', durable: false } as LogDevice, chunks);
+  },
+};
+
+for (const [kind, make] of Object.entries(LOGS)) {
+  test(`S23: a ${kind} log that is full of values still takes the hard state of as many groups as there can be`, () => {
+    const log = make();
+    log.reserveBytes = reserveBytesFor(GROUPS_MAX);
+    const value = new Uint8Array(1 << 17);
+    for (let slot = 0; log.stage(value.length) >= 0; slot++) appendVote(log, slot, value);
+    for (let record = 0; record < 2 * GROUPS_MAX; record++) assert.ok(appendPromise(log, 1) > 0);
+  });
+}
+
+test.run();

@@ -1,0 +1,41 @@
+/** One node asks another who it is, without a link. */
+import { createServer } from 'node:net';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { answerQuestions, makeAsk, NoAnswer } from '../../../../src/transport/connection/probe.ts';
+
+const SELF = { clusterId: 7, nodeId: 4, incarnation: 99, bootCounter: 1, shards: 2 };
+const ASKER = { clusterId: 0, nodeId: 1, incarnation: 5, bootCounter: 1, shards: 1 };
+const HERE = { host: '127.0.0.1', port: 0 };
+const ask = makeAsk(undefined, false, ASKER);
+
+const test = suite('transport/connection/probe');
+
+test('a node that waits says who it is, also to members of another cluster', async () => {
+  const waiting = await answerQuestions(undefined, false, SELF, HERE);
+  const { hello, about } = await ask({ nodeId: 4, host: HERE.host, port: waiting.port });
+  waiting.close();
+  assert.equal([hello.nodeId, hello.incarnation, hello.clusterId, hello.shards, about], [4, 99, 7, 2, '']);
+});
+
+test('who is not there, or is somebody else, is told apart', async () => {
+  const reasonOf = async (port: number): Promise<string> => {
+    try {
+      await ask({ nodeId: 4, host: HERE.host, port }, 2000);
+      return 'answered';
+    } catch (error) {
+      return error instanceof NoAnswer ? error.reason : String(error);
+    }
+  };
+  const server = createServer((socket) => socket.resume().end('HTTP/1.1 400 Bad Request'));
+  const port = await new Promise<number>((resolve) => {
+    server.listen(HERE, () => resolve((server.address() as { port: number }).port));
+  });
+  assert.is(await reasonOf(port), 'notSynod');
+  await new Promise((resolve) => {
+    server.close(resolve);
+  });
+  assert.is(await reasonOf(port), 'unreachable');
+});
+
+test.run();
