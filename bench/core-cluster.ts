@@ -56,7 +56,7 @@ export class CoreCluster {
             electionJitterTicks: ELECTION_JITTER_TICKS,
             retryTicks: RETRY_TICKS,
             windowSlotsMax,
-            restTicks: 0,
+            quiesceTicks: 0,
           },
           prng: prng.fork(`member-${id}`),
           preferred: index === 0 ? 0 : -1,

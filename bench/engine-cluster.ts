@@ -7,7 +7,7 @@ import { groupOfKey } from '../src/api/routing.ts';
 import type { ClusterStatus } from '../src/api/status.ts';
 import { assert } from '../src/base/assert.ts';
 import type { Histogram } from '../src/base/histogram.ts';
-import { CommandTable, type PromiseCommands } from '../src/cli/load/command-table.ts';
+import { EncodedCommands, type PromiseCommands } from '../src/cli/load/command-table.ts';
 import { awaitAnswers, completedBy, drive, makeClients, pollAll, refusedBy, yieldLoop } from '../src/cli/load/drive.ts';
 import type { LoadClient } from '../src/cli/load/load-client.ts';
 import { type Cluster, openCluster } from '../src/index.ts';
@@ -31,14 +31,14 @@ export class EngineCluster {
   readonly plan: ClusterPlan;
   cluster: Cluster | undefined;
   readonly #latency: Histogram;
-  readonly #tables: readonly CommandTable[];
+  readonly #tables: readonly EncodedCommands[];
   #clients: readonly LoadClient[] = [];
 
   constructor(plan: ClusterPlan, latency: Histogram) {
     const { settings, shards } = plan;
     this.plan = plan;
     this.#latency = latency;
-    this.#tables = CommandTable.perShard(settings.keys, shards, settings.payload, settings.seed, (key) =>
+    this.#tables = EncodedCommands.perShard(settings.keys, shards, settings.payload, settings.seed, (key) =>
       groupOfKey(key, shards),
     );
   }
@@ -64,7 +64,7 @@ export class EngineCluster {
 
   /** Keys in an order that visits all shards, with a command and a query for each. */
   promiseCommands(): PromiseCommands {
-    return CommandTable.toPromiseCommands(this.#tables);
+    return EncodedCommands.toPromiseCommands(this.#tables);
   }
 
   /** Proposes the next command with each call. */

@@ -9,7 +9,7 @@
 
 import { Histogram } from '../src/base/histogram.ts';
 import { LOG_BLOCK_BYTES } from '../src/base/limits.ts';
-import { CommandTable } from '../src/cli/load/command-table.ts';
+import { EncodedCommands } from '../src/cli/load/command-table.ts';
 import { createMachine } from '../src/machine/kv/builtin.ts';
 import { nativeOpener } from '../src/machine/native-machine.ts';
 import { majority } from '../src/paxos/quorum.ts';
@@ -82,7 +82,7 @@ function openRawRing({ replicas, keys, payload, seed }: Settings): RawRing {
   const machines = Array.from({ length: replicas }, (_, replicaIndex) =>
     createMachine({ groupId: 0, replicaIndex, openNative }),
   );
-  return new RawRing(machines, CommandTable.ofOneShard(keys, payload, seed));
+  return new RawRing(machines, EncodedCommands.ofOneShard(keys, payload, seed));
 }
 
 function rawRing({ settings }: Context): Subject {

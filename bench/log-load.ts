@@ -12,7 +12,7 @@ import { PARK_US_MAX } from '../src/base/limits.ts';
 import { M_BALLOT, M_EPOCH, M_KIND, M_SEQUENCE, M_SLOT, M_VALUE_CRC, M_VALUE_LENGTH } from '../src/paxos/message.ts';
 import type { Sleeper } from '../src/platform/memory/doorbell.ts';
 import { KIND_VOTE } from '../src/storage/wal/format.ts';
-import { HEADER_FIELDS, HEADER_GROUP, type Log } from '../src/storage/wal/wal.ts';
+import { HEADER_FIELDS, HEADER_GROUP, type Wal } from '../src/storage/wal/wal.ts';
 import type { LogTarget } from './log-target.ts';
 
 /** A power of two above every depth. */
@@ -65,7 +65,7 @@ export class LogLoad {
     }
   }
 
-  #append(log: Log, alone: boolean): boolean {
+  #append(log: Wal, alone: boolean): boolean {
     const start = this.isTimed ? performance.now() : 0;
     const at = log.stage(this.#value.length);
     if (at < 0) return false;
@@ -82,14 +82,14 @@ export class LogLoad {
     return true;
   }
 
-  #submitTimed(log: Log, alone: boolean): void {
+  #submitTimed(log: Wal, alone: boolean): void {
     const start = performance.now();
     const made = log.submit(alone);
     if (made > 0) this.submitLatency.record((performance.now() - start) * 1e3);
     this.submissions += made;
   }
 
-  #sleep(log: Log, sleeper: Sleeper): void {
+  #sleep(log: Wal, sleeper: Sleeper): void {
     assert(log.device.error() === 0, 'the device works');
     sleeper.prepare();
     if (this.#reap(log)) sleeper.cancel();
@@ -97,7 +97,7 @@ export class LogLoad {
   }
 
   /** True where something became durable. */
-  #reap(log: Log): boolean {
+  #reap(log: Wal): boolean {
     if (!log.poll()) return false;
     const now = this.isTimed ? performance.now() : 0;
     const durable = log.durablePosition;

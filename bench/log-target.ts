@@ -12,10 +12,10 @@ import { WORKER_DOORBELL_WORD, WORKER_WORDS } from '../src/platform/memory/layou
 import { makeVolatileControl } from '../src/platform/memory/volatile-memory.ts';
 import { openWorkerLog } from '../src/replica/worker/open-wal.ts';
 import { openDevice } from '../src/storage/wal/open-device.ts';
-import type { Log } from '../src/storage/wal/wal.ts';
+import type { Wal } from '../src/storage/wal/wal.ts';
 
 export interface LogTarget {
-  log: Log;
+  log: Wal;
   /** Why it is this device. */
   reason: string;
   /** The device rings it. */

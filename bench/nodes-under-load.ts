@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import { groupOfKey } from '../src/api/routing.ts';
 import { type CertificateFiles, makeCertificates } from '../src/cli/commands/cert-authority.ts';
-import { CommandTable, type PromiseCommands } from '../src/cli/load/command-table.ts';
+import { EncodedCommands, type PromiseCommands } from '../src/cli/load/command-table.ts';
 import { type Node, type NodeOptions, openNode } from '../src/index.ts';
 import { freePorts, NodeProcess } from '../test/support/node-process.ts';
 import type { Settings } from './flags.ts';
@@ -29,14 +29,14 @@ export interface NodesPlan {
 
 export class NodesUnderLoad {
   readonly node: Node;
-  readonly tables: readonly CommandTable[];
+  readonly tables: readonly EncodedCommands[];
   readonly #others: readonly NodeProcess[];
 
   private constructor(node: Node, others: readonly NodeProcess[], { settings }: NodesPlan) {
     const { keys, shards, payload, seed } = settings;
     this.node = node;
     this.#others = others;
-    this.tables = CommandTable.perShard(keys, shards, payload, seed, (key) => groupOfKey(key, shards));
+    this.tables = EncodedCommands.perShard(keys, shards, payload, seed, (key) => groupOfKey(key, shards));
   }
 
   static async open(plan: NodesPlan): Promise<NodesUnderLoad> {
@@ -77,7 +77,7 @@ export class NodesUnderLoad {
 
   /** Keys in an order that visits all shards, with a command and a query for each. */
   promiseCommands(): PromiseCommands {
-    return CommandTable.toPromiseCommands(this.tables);
+    return EncodedCommands.toPromiseCommands(this.tables);
   }
 
   /** Waits until the links are carried as the case asks. */

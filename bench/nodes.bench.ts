@@ -13,7 +13,7 @@
  */
 import { Histogram } from '../src/base/histogram.ts';
 import { LOG_BLOCK_BYTES } from '../src/base/limits.ts';
-import { CommandTable } from '../src/cli/load/command-table.ts';
+import { EncodedCommands } from '../src/cli/load/command-table.ts';
 import { awaitAnswers, completedBy, drive, makeClients, refusedBy } from '../src/cli/load/drive.ts';
 import { DEFAULTS, type Settings } from './flags.ts';
 import { type BenchCase, type Context, type Subject, windowed } from './harness.ts';
@@ -104,7 +104,7 @@ async function laneSubject(context: Context, variant: Variant, reads?: 'lineariz
   const latency = new Histogram();
   const nodes = await open(context, variant);
   if (reads !== undefined) await writeKeys(nodes.node, nodes.promiseCommands());
-  const queriesOf = (table: CommandTable) => new QueryMix(CommandTable.toPromiseCommands([table]), settings.seed);
+  const queriesOf = (table: EncodedCommands) => new QueryMix(EncodedCommands.toPromiseCommands([table]), settings.seed);
   const mixes = reads === undefined ? nodes.tables : nodes.tables.map(queriesOf);
   const clients = makeClients(nodes.node, mixes, settings.inFlight, latency, reads && { reads });
   await awaitAnswers(clients);

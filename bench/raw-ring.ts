@@ -7,7 +7,7 @@
 import type { StateMachine } from '../src/api/state-machine.ts';
 import { align } from '../src/base/bits.ts';
 import { BATCH_COMMANDS_MAX } from '../src/base/limits.ts';
-import type { CommandTable } from '../src/cli/load/command-table.ts';
+import type { EncodedCommands } from '../src/cli/load/command-table.ts';
 import { emptyCommand, emptyReply, GatheredCommands, ReplyRun } from '../src/machine/command-batch.ts';
 import { KV_OK } from '../src/machine/kv/protocol/single-key.ts';
 import {
@@ -26,7 +26,7 @@ export class RawRing {
   readonly #producers: readonly RingProducer[];
   readonly #consumers: readonly RingConsumer[];
   readonly #machines: readonly StateMachine[];
-  readonly #table: CommandTable;
+  readonly #table: EncodedCommands;
   readonly #batch = new GatheredCommands();
   readonly #replies = new ReplyRun();
   readonly #command = emptyCommand();
@@ -35,7 +35,7 @@ export class RawRing {
   refused = 0;
   #replyHash = 0;
 
-  constructor(machines: readonly StateMachine[], table: CommandTable) {
+  constructor(machines: readonly StateMachine[], table: EncodedCommands) {
     const turnBytes = TURN_COMMANDS * (COMMAND_HEADER_BYTES + table.payloadBytes);
     const rings = machines.map(() => createRing(Math.max(RING_BYTES_MIN, 2 ** Math.ceil(Math.log2(2 * turnBytes)))));
     this.#machines = machines;

@@ -8,7 +8,7 @@ import { NativeChecksum, softwareChecksum } from '../src/base/crc32c.ts';
 import { Histogram } from '../src/base/histogram.ts';
 import { LOG_SEGMENT_BYTES } from '../src/base/limits.ts';
 import { loadNative } from '../src/platform/addon/binding.ts';
-import { recoverLog } from '../src/storage/wal/recovery.ts';
+import { recoverWal } from '../src/storage/wal/recovery.ts';
 import { SegmentFile } from '../src/storage/wal/segment-file.ts';
 import { FileSegmentReader } from '../src/storage/wal/segment-reader.ts';
 import type { Settings } from './flags.ts';
@@ -52,7 +52,7 @@ function scan(directory: string, size: number): Subject {
   return {
     operation: 'bytes',
     window() {
-      const report = recoverLog(new FileSegmentReader(directory), IDENTITY, checksum, () => {});
+      const report = recoverWal(new FileSegmentReader(directory), IDENTITY, checksum, () => {});
       records = report.records;
       bytes = report.segments * LOG_SEGMENT_BYTES;
       return bytes;

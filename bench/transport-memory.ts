@@ -9,13 +9,13 @@ import { AtomicsWaker } from '../src/platform/memory/doorbell.ts';
 import { TYPE_FRAME, WORKER_WORDS } from '../src/platform/memory/layout.ts';
 import { createRing } from '../src/platform/memory/ring.ts';
 import { FRAME_HEADER_BYTES, FRAME_TYPE_WORD } from '../src/transport/frame.ts';
-import { MemoryTransport } from '../src/transport/ring-transport.ts';
+import { RingTransport } from '../src/transport/ring-transport.ts';
 import type { Subject } from './harness.ts';
 
 const WINDOW = 2000;
 
 class Pair {
-  readonly #ends: readonly [MemoryTransport, MemoryTransport];
+  readonly #ends: readonly [RingTransport, RingTransport];
   readonly #size: number;
   readonly #value: Uint8Array;
 
@@ -25,11 +25,11 @@ class Pair {
     const [bulkA, bulkB] = [createRing(PEER_RING_BYTES), createRing(PEER_RING_BYTES)];
     const [controlA, controlB] = [createRing(PEER_CONTROL_RING_BYTES), createRing(PEER_CONTROL_RING_BYTES)];
     const peerBlock = new SharedArrayBuffer(WORKER_WORDS * 4);
-    const end = (member: number, out: number): MemoryTransport => {
+    const end = (member: number, out: number): RingTransport => {
       const [outboundBulk, inboundBulk] = out === 0 ? [bulkA, bulkB] : [bulkB, bulkA];
       const [outboundControl, inboundControl] = out === 0 ? [controlA, controlB] : [controlB, controlA];
       const link = { memberIndex: member, outboundBulk, outboundControl, inboundBulk, inboundControl, peerBlock };
-      return new MemoryTransport([link], (block) => new AtomicsWaker(block));
+      return new RingTransport([link], (block) => new AtomicsWaker(block));
     };
     this.#ends = [end(1, 0), end(0, 1)];
   }

@@ -16,7 +16,7 @@ import {
 } from '../src/transport/frame.ts';
 import type { TransportData } from '../src/transport/link/worker-protocol.ts';
 import { createLinkStatus, readLinkStatus } from '../src/transport/link-status.ts';
-import { MemoryTransport } from '../src/transport/ring-transport.ts';
+import { RingTransport } from '../src/transport/ring-transport.ts';
 import type { TlsFiles } from '../src/transport/tls/checks.ts';
 import type { FrameHandler } from '../src/transport/transport.ts';
 import { type BuiltTransport, buildTransport } from '../src/transport/worker/build.ts';
@@ -30,7 +30,7 @@ export interface Carrier {
 }
 
 export class BenchNode {
-  readonly end: MemoryTransport;
+  readonly end: RingTransport;
   readonly #data: TransportData;
   readonly #peer: number;
   #built: BuiltTransport | undefined = undefined;
@@ -43,7 +43,7 @@ export class BenchNode {
     const links = workers.flatMap((worker) =>
       worker.links.map((link) => ({ ...link, peerBlock: block, wakeKind: 'eventLoop' as const, linkStatus })),
     );
-    this.end = new MemoryTransport(links, (memory) => new AtomicsWaker(memory));
+    this.end = new RingTransport(links, (memory) => new AtomicsWaker(memory));
   }
 
   /** The port that it listens at. */

@@ -8,8 +8,8 @@ import { AllocationMeter } from '../src/platform/allocation-meter.ts';
 import { logEndIndexOf, logErrorWordOf, WORKER_READY_WORD } from '../src/platform/memory/layout.ts';
 import { beginTask, noteLoaded } from '../src/platform/memory/task-startup.ts';
 import { buildWorker } from '../src/replica/worker/build.ts';
-import { ControlDesk } from '../src/replica/worker/control-handler.ts';
-import { GroupAgent } from '../src/replica/worker/event-loop.ts';
+import { ControlHandler } from '../src/replica/worker/control-handler.ts';
+import { WorkerLoop } from '../src/replica/worker/event-loop.ts';
 import type { WorkerData, WorkerMessage } from '../src/replica/worker/protocol.ts';
 
 /** The piscina task. */
@@ -24,8 +24,8 @@ export async function run(data: WorkerData): Promise<void> {
   try {
     const meter = new AllocationMeter();
     const worker = await buildWorker(data, post, () => noteLoaded(words, data.ownerEpoch));
-    const desk = new ControlDesk(worker, meter, post, () => receiveMessageOnPort(data.control)?.message);
-    const agent = new GroupAgent(worker.host, { ...worker.ports, onControl: () => desk.handleAll() });
+    const desk = new ControlHandler(worker, meter, post, () => receiveMessageOnPort(data.control)?.message);
+    const agent = new WorkerLoop(worker.host, { ...worker.ports, onControl: () => desk.handleAll() });
     Atomics.store(words, WORKER_READY_WORD, 1);
     post(worker.ready);
     agent.run();

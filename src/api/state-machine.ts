@@ -130,7 +130,7 @@ export interface MachineModule {
 }
 
 /** Ready-made machines by name; anything else given as `machine` is the URL or path of a module. */
-export const READY_MADE_MACHINES: Readonly<Record<string, string>> = {
+export const BUILTIN_MACHINES: Readonly<Record<string, string>> = {
   kv: 'src/machine/kv/builtin',
   counter: 'src/machine/counter',
   audit: 'src/machine/kv/audit',

@@ -2,7 +2,7 @@
  * A member's stamp: start, random mark of that start, and beat, which counts up while it works. Its peers keep the newest one that they saw. A member that
  * is told of a stamp of its own and does not know it has forgotten: its disk went back.
  */
-export interface Stamp {
+export interface GenerationStamp {
   start: number;
   /** 0 = not known: the member was of the first release. */
   mark: number;
@@ -10,14 +10,14 @@ export interface Stamp {
 }
 
 /** The directory of a peer that an accepted member went on without. */
-export interface GivenUp {
+export interface ExcludedMember {
   incarnation: number;
   /** The accepted member is known to have forgotten answers. Otherwise only a stamp that the peer tells can show it. */
   hasForgotten: boolean;
 }
 
 /** Does a member know a stamp that others saw of it? `starts`: its own ones, oldest first, the present one last. What lies before them counts as known. */
-export function remembers(starts: readonly Stamp[], told: Stamp): boolean {
+export function remembers(starts: readonly GenerationStamp[], told: GenerationStamp): boolean {
   const oldest = starts[0];
   if (told.start === 0 || oldest === undefined) return true;
   const present = starts[starts.length - 1];

@@ -131,7 +131,7 @@ export const RECONNECT_MS_MAX = 750;
 /** Who starts waits so long for the answers of all members before it takes part: each that is up has dialled by then. */
 export const ASK_MS_MAX = 1000;
 /** While a member works, its stamp is renewed so often. */
-export const STAMP_MS = 10_000;
+export const STAMP_RENEWAL_MS = 10_000;
 /** A worker that takes nothing from its full ring for so long loses frames, so that the others of the connection get theirs. */
 export const STALL_BULK_MS = 200;
 export const STALL_CONTROL_MS = 20;
@@ -189,9 +189,9 @@ export const ELECTION_JITTER_TICKS = 30;
 /** A clock that is not broken runs true to a thousandth; the operating system corrects one by half of that at most. */
 export const CLOCK_DRIFT_PPM = 1000;
 /** A group rests after so many ticks in which nothing was asked of it; */
-export const REST_TICKS = 100;
+export const QUIESCE_TICKS = 100;
 /** its time passes so many times slower then. */
-export const REST_FACTOR = 1000;
+export const QUIESCE_FACTOR = 1000;
 /** Groups of a log that elect their leaders at the same time, where no more are in use: together they take a part of a tick. */
 export const AWAKE_AT_START = 256;
 /** Unanswered ACCEPTs are sent again after this long. */

@@ -5,7 +5,7 @@ const QUIET_MS = 5000;
 /** So many are remembered; beyond it all others share one place. */
 const REMEMBERED_MAX = 256;
 
-export class Recent {
+export class LogThrottle {
   readonly #lastMs = new Map<string, number>();
   readonly #now: () => number;
 
@@ -14,7 +14,7 @@ export class Recent {
     this.#now = now;
   }
 
-  isNews(wanted: string): boolean {
+  shouldLog(wanted: string): boolean {
     const now = this.#now();
     const full = this.#lastMs.size >= REMEMBERED_MAX;
     const key = full && !this.#lastMs.has(wanted) ? 'others' : wanted;

@@ -5,7 +5,7 @@
  */
 import { assert } from './assert.ts';
 
-export class AnswerWait {
+export class RetryTimeout {
   readonly #timeMin: number;
   readonly #timeMax: number;
   #answerTime = 0;

@@ -7,7 +7,7 @@ const NAME_LENGTH_MAX = 100;
 const MISSPELT_MAX = 3;
 
 /** The known name that a misspelt one most likely means. */
-export function nearest(name: string, names: readonly string[]): string | undefined {
+export function suggestName(name: string, names: readonly string[]): string | undefined {
   if (name.length > NAME_LENGTH_MAX) return undefined;
   const plain = (text: string): string => text.toLowerCase().replace(/[^a-z0-9]/g, '');
   const wanted = plain(name);

@@ -8,7 +8,7 @@
  *   file ────┘                      defaults ──────────────▶└
  */
 import { SynodError } from '../base/errors.ts';
-import { nearest } from '../base/suggest.ts';
+import { suggestName } from '../base/suggest.ts';
 import type { Setting } from './settings.ts';
 import { show } from './value-types.ts';
 
@@ -92,7 +92,7 @@ export function fail(name: string, source: string, value: unknown, allowed: stri
 
 function failUnknown(name: string, source: string, names: readonly string[]): never {
   const at = source === '' ? '' : ` (${source})`;
-  const near = nearest(name, names);
+  const near = suggestName(name, names);
   const hint = near === undefined ? `known are ${names.join(', ')}` : `did you mean ${near}?`;
   throw new SynodError('ERR_SYNOD_CONFIG', `${shorten(name)}${at}: unknown option; ${hint}`);
 }

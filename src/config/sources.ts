@@ -3,7 +3,7 @@
  * variable says nothing.
  */
 import { SynodError } from '../base/errors.ts';
-import { nearest } from '../base/suggest.ts';
+import { suggestName } from '../base/suggest.ts';
 import type { Given, Layer } from './resolve.ts';
 import { flagOf, SETTINGS, type Setting, variableOf } from './settings.ts';
 
@@ -51,7 +51,7 @@ export function layerOfEnvironment(settings: readonly Setting[], environment: En
 
 function refuseMisspelt(variable: string, known: readonly string[]): void {
   const bare = (name: string): string => name.slice(PREFIX.length);
-  const near = nearest(bare(variable), known.map(bare));
+  const near = suggestName(bare(variable), known.map(bare));
   if (near === undefined || near.length < TELLING_LENGTH) return;
   throw new SynodError('ERR_SYNOD_CONFIG', `${variable} (environment): unknown option; did you mean ${PREFIX}${near}?`);
 }

@@ -13,8 +13,8 @@ import type { GroupId } from '../base/types.ts';
 import type { EngineConfig } from '../config/types.ts';
 import { encodeUpgrade } from '../machine/kv/protocol/encode.ts';
 import type { LaneData, WorkerMessage } from '../replica/worker/protocol.ts';
-import type { MonitorPart } from '../server/monitor/monitor.ts';
-import type { ImageShelf } from '../storage/snapshot/reader.ts';
+import type { MonitorHandle } from '../server/monitor/monitor.ts';
+import type { SnapshotReader } from '../storage/snapshot/reader.ts';
 import { type LiveBackupPort, liveBackupSource } from './backup/live-source.ts';
 import { type BackupOptions, takeBackup } from './backup/take.ts';
 import { writeBackup } from './backup/writer.ts';
@@ -22,7 +22,7 @@ import { closed } from './calls/errors.ts';
 import { Handle } from './calls/handle.ts';
 import type { LaneClient } from './calls/lane-client.ts';
 import { publishHandle } from './calls/lifecycle-events.ts';
-import { type ThreadBirth, ThreadDesk } from './calls/thread-ports.ts';
+import { type ThreadInit, ThreadPorts } from './calls/thread-ports.ts';
 import { Allocations, type Inspection, Inspections } from './workers/inspections.ts';
 import type { SharedMemory } from './workers/shared-memory.ts';
 import type { Supervisor, WorkerSlot } from './workers/supervisor.ts';
@@ -33,7 +33,7 @@ const MONITOR_CLOSE_MS = 500;
 /** The parameter means nothing: programs of the first release write one. */
 export class Engine<_Router = unknown> extends Handle {
   /** The dashboard, probes and metrics, where `monitorListen` asks for them. */
-  monitor: MonitorPart | undefined;
+  monitor: MonitorHandle | undefined;
   protected readonly workers: Supervisor;
   readonly #parts: EngineParts;
   readonly #config: EngineConfig;
@@ -41,7 +41,7 @@ export class Engine<_Router = unknown> extends Handle {
   readonly #release: () => void;
   readonly #inspections = new Inspections();
   readonly #allocations = new Allocations();
-  readonly #threads: ThreadDesk;
+  readonly #threads: ThreadPorts;
 
   constructor(parts: EngineParts) {
     const { config, topology, routing, memory, makeWorkers, release } = parts;
@@ -52,7 +52,7 @@ export class Engine<_Router = unknown> extends Handle {
     this.#memory = memory;
     this.#release = release;
     this.workers = makeWorkers(this);
-    this.#threads = new ThreadDesk({
+    this.#threads = new ThreadPorts({
       announce: (lanes) => this.#announce(lanes),
       withdraw: (laneId, group) => this.withdrawLane(laneId, group),
       endSession: (group, nonce) => this.lanes.endSession(group, nonce),
@@ -87,7 +87,7 @@ export class Engine<_Router = unknown> extends Handle {
     return this.#threads.open(Promise.resolve(this.routing).then((routing) => this.#birth(routing)));
   }
 
-  #birth(routing: Routing): ThreadBirth {
+  #birth(routing: Routing): ThreadInit {
     const { shards, machine, payloadBytesMax, laneBytes, completionBytes } = this.#config;
     const { timeoutMs, waitersMax, closeTimeoutMs, native } = this.#config;
     const limits = { payloadBytesMax, laneBytes, completionBytes, timeoutMs, waitersMax, closeTimeoutMs };
@@ -292,7 +292,7 @@ export interface EngineParts {
   /** What workers learn of leading at their births. */
   leading: { payload: number };
   /** Where a replica here keeps the images of a group. */
-  images(replica: number, group: GroupId): ImageShelf;
+  images(replica: number, group: GroupId): SnapshotReader;
   /** The last step of closing. */
   release(): void;
 }

@@ -20,24 +20,24 @@ import { readLinkStatus } from '../transport/link-status.ts';
 import { closed } from './calls/errors.ts';
 import { checkBytes } from './calls/validate.ts';
 import { Engine, type EngineParts } from './engine.ts';
-import type { ChangeOptions, MembersHost, MembersWanted, NodeMembers } from './membership/changes.ts';
-import type { Accord } from './membership/feature-negotiation.ts';
+import type { ChangeOptions, MembersHost, MembershipChanges, MembersWanted } from './membership/changes.ts';
+import type { FeatureNegotiation } from './membership/feature-negotiation.ts';
 import { describeLinks, describeNode } from './status.ts';
 import type { Inspection } from './workers/inspections.ts';
 import type { SharedMemory } from './workers/shared-memory.ts';
-import type { TransportHost, WorkerSlot } from './workers/supervisor.ts';
+import type { TransportSupervisor, WorkerSlot } from './workers/supervisor.ts';
 
 export interface NodeParts extends EngineParts {
   config: NodeConfig;
   memory: SharedMemory;
-  accord: Accord;
+  accord: FeatureNegotiation;
   /** Makes the transport worker, which reports to the node; it is started later. */
-  makeTransport(node: Node): TransportHost;
+  makeTransport(node: Node): TransportSupervisor;
   /** Its votes do not count yet without those of all others (I24). */
   isInDoubt(): boolean;
   /** Renews the stamp of the directory for the last time, once the workers have stopped, and tells the others. */
   closeStamps(): Promise<void>;
-  makeMembers(host: MembersHost): NodeMembers;
+  makeMembers(host: MembersHost): MembershipChanges;
 }
 
 /** The only replica of the process. */
@@ -46,11 +46,11 @@ const HERE = 0;
 export class Node extends Engine {
   readonly #config: NodeConfig;
   readonly #linkStatus: SharedArrayBuffer;
-  readonly #transport: TransportHost;
+  readonly #transport: TransportSupervisor;
   readonly #isInDoubt: () => boolean;
-  readonly #accord: Accord;
+  readonly #accord: FeatureNegotiation;
   readonly #closeStamps: () => Promise<void>;
-  readonly #members: NodeMembers;
+  readonly #members: MembershipChanges;
   #endpoint: NodeEndpoint | undefined;
   /** Hears what the other nodes say of themselves. */
   onNews: ((member: number, bytes: Uint8Array) => void) | undefined;

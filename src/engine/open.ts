@@ -7,15 +7,15 @@ import { NativeWaker } from '../platform/addon/memory.ts';
 import { AtomicsWaker } from '../platform/memory/doorbell.ts';
 import { moduleUrl } from '../platform/module-url.ts';
 import { snapshotChecksum } from '../storage/snapshot/format.ts';
-import { fileShelf, type ImageShelf, memoryShelf } from '../storage/snapshot/reader.ts';
+import { fileSnapshotReader, memorySnapshotReader, type SnapshotReader } from '../storage/snapshot/reader.ts';
 import type { Engine, EngineParts } from './engine.ts';
 import { SnapshotPublisher } from './workers/snapshot-publisher.ts';
 import { Supervisor, type WorkerSlot } from './workers/supervisor.ts';
 import { logsOfWorker, routingOf } from './workers/topology.ts';
-import type { Births } from './workers/worker-data.ts';
+import type { WorkerDataFactory } from './workers/worker-data.ts';
 
 /** The parts of a handle that a cluster and a node have alike. `release`: gives the directory back; hears where the logs of each replica end. */
-export function openWorkers(births: Births, release: (ends: number[][]) => void): EngineParts {
+export function openWorkers(births: WorkerDataFactory, release: (ends: number[][]) => void): EngineParts {
   const { config, topology, homes, memory, leading } = births;
   const load = loadNative(config.native);
   const { binding } = load;
@@ -87,11 +87,11 @@ export function openWorkers(births: Births, release: (ends: number[][]) => void)
 }
 
 /** Files where logs are durable, shared memory elsewhere. */
-function shelfOf({ homes, memory, config }: Births, replica: number, group: GroupId): ImageShelf {
+function shelfOf({ homes, memory, config }: WorkerDataFactory, replica: number, group: GroupId): SnapshotReader {
   const directory = homes.snapshotDirectory(replica);
-  if (directory !== '') return fileShelf(join(directory, `group-${group}`));
+  if (directory !== '') return fileSnapshotReader(join(directory, `group-${group}`));
   const images = memory.imagesOf(replica, group);
-  return memoryShelf(images, homes.clusterId, group, snapshotChecksum(loadNative(config.native).binding));
+  return memorySnapshotReader(images, homes.clusterId, group, snapshotChecksum(loadNative(config.native).binding));
 }
 
 /** Makes a handle and starts it; what fails leaves no thread behind and gives the directory back. `join`: what is left to do once its workers run. */

@@ -4,12 +4,12 @@ import { MEMBERS_MAX } from '../base/limits.ts';
 import { type Address, type Config, formatAddress, isLoopback, type NodeConfig } from '../config/index.ts';
 import type { MonitorSource } from '../server/monitor/monitor.ts';
 import { certificateEndOf, type Extras, observeCluster, observeNode } from '../server/monitor/observe.ts';
-import { MemberNews } from '../server/monitor/peer-status.ts';
+import { PeerStatusExchange } from '../server/monitor/peer-status.ts';
 import { MonitorServer, type MonitorServerOptions, watchFreeSpace } from '../server/monitor/server.ts';
 import type { Cluster } from './cluster.ts';
 import type { Node } from './node.ts';
 
-export async function watchCluster(cluster: Cluster, config: Config): Promise<void> {
+export async function startClusterMonitor(cluster: Cluster, config: Config): Promise<void> {
   const extras = extrasOf(cluster, config.directory);
   const observe = () => observeCluster(cluster.status(), extras(), (replica) => cluster.unlinkedOf(replica));
   await watch(cluster, config.monitorListen, {
@@ -21,7 +21,7 @@ export async function watchCluster(cluster: Cluster, config: Config): Promise<vo
   });
 }
 
-export async function watchNode(node: Node, config: NodeConfig): Promise<void> {
+export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<void> {
   const extras = extrasOf(node, config.directory);
   const certificateEnd = () => certificateEndOf(config.tls?.cert);
   const news = newsOf(node, config, certificateEnd);
@@ -52,10 +52,10 @@ export async function watchNode(node: Node, config: NodeConfig): Promise<void> {
 }
 
 /** The node answers others that watch, also where it has no monitor of its own. */
-function newsOf(node: Node, { directory }: NodeConfig, certificateEnd: () => number | null): MemberNews {
+function newsOf(node: Node, { directory }: NodeConfig, certificateEnd: () => number | null): PeerStatusExchange {
   const self = node.place;
   const hostOf = (member: number): string => node.entries.find(({ place }) => place === member)?.host ?? '';
-  const news = new MemberNews({
+  const news = new PeerStatusExchange({
     members: MEMBERS_MAX,
     self,
     status: () => node.status(),

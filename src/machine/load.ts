@@ -5,10 +5,10 @@
 import { resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import {
+  BUILTIN_MACHINES,
   KV_MACHINES,
   type MachineModule,
   type MachineOptions,
-  READY_MADE_MACHINES,
   type StateMachine,
 } from '../api/state-machine.ts';
 import { SynodError } from '../base/errors.ts';
@@ -45,8 +45,8 @@ export async function loadMachine(name: string): Promise<MachineFactory> {
 export async function loadHostedMachine(name: string): Promise<MachineFactory> {
   const create = await loadMachine(name);
   if (KV_MACHINES.includes(name)) return create;
-  const { besideKv } = (await import(moduleUrl('src/machine/kv/sidecar').href)) as Beside;
-  return besideKv(create);
+  const { withKvSidecar } = (await import(moduleUrl('src/machine/kv/sidecar').href)) as Beside;
+  return withKvSidecar(create);
 }
 
 /** What `defineMachine` was given, where the module's default export is a machine that it made. */
@@ -56,7 +56,7 @@ export async function definitionOf(name: string): Promise<unknown> {
 
 /** Loaded like the ready-made machines, which groups do not know. */
 interface Beside {
-  besideKv(create: MachineFactory): MachineFactory;
+  withKvSidecar(create: MachineFactory): MachineFactory;
 }
 
 async function importModule(name: string): Promise<LoadedModule> {
@@ -80,7 +80,7 @@ function openLibrary(name: string, { openNative }: MachineOptions): StateMachine
 }
 
 function urlOf(name: string): string {
-  if (Object.hasOwn(READY_MADE_MACHINES, name)) return moduleUrl(READY_MADE_MACHINES[name]).href;
+  if (Object.hasOwn(BUILTIN_MACHINES, name)) return moduleUrl(BUILTIN_MACHINES[name]).href;
   return SCHEME.test(name) ? name : pathToFileURL(name).href;
 }
 

@@ -24,9 +24,9 @@ import {
   PREPARE_ATTEMPT,
   PROMISE,
   PROMISE_ATTEMPT,
-  PROMISE_DOUBT,
   PROMISE_PAYLOAD,
   PROMISE_TRUNCATION,
+  PROMISE_UNVERIFIED,
   PROMISE_VOTE,
   PROMISE_VOTE_ATTEMPT,
   PROMISE_VOTE_BALLOT,
@@ -98,7 +98,7 @@ export class Acceptor {
     words[at + M_COMMIT] = state.commitWatermark;
     words[at + PROMISE_VOTES] = reported;
     words[at + PROMISE_TRUNCATION] = state.truncationPoint;
-    words[at + PROMISE_DOUBT] = state.isInDoubt ? DOUBT : 0;
+    words[at + PROMISE_UNVERIFIED] = state.isUnverified ? DOUBT : 0;
     words[at + PROMISE_PAYLOAD] = state.payload;
     if (CONTRACTS) ensures(state.promisedBallot === message[M_BALLOT], 'A6: the ballot is promised');
     return true;

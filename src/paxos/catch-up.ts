@@ -11,7 +11,7 @@
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
 import type { Ballot, MemberIndex, Sequence, Slot, Tick } from '../base/types.ts';
-import { FETCH_SLOTS_MAX, FetchPace, STUCK_TICKS } from './fetch-window.ts';
+import { FETCH_SLOTS_MAX, FetchWindow, STUCK_TICKS } from './fetch-window.ts';
 import {
   bytesOfValue,
   FETCH,
@@ -49,7 +49,7 @@ export class CatchUp {
   /** A slot, and when it was asked for first: its value tells how long the way is at most; -1: none. */
   #timedSlot: Slot = -1;
   #timedTick: Tick = 0;
-  readonly #pace = new FetchPace();
+  readonly #pace = new FetchWindow();
 
   constructor(state: ReplicaState) {
     this.#state = state;

@@ -10,8 +10,8 @@
 import { assert, CONTRACTS, ensures } from '../base/assert.ts';
 import type { Prng } from '../base/prng.ts';
 import type { Ballot, MemberIndex, Slot, Tick } from '../base/types.ts';
-import type { LeaderContact } from './leader-heartbeat.ts';
-import type { LeasePromise } from './lease-grant.ts';
+import type { LeaderHeartbeat } from './leader-heartbeat.ts';
+import type { LeaseGrant } from './lease-grant.ts';
 import {
   M_BALLOT,
   M_COMMIT,
@@ -35,8 +35,8 @@ const PATIENCE_MAX = 4;
 export class Election {
   readonly #state: ReplicaState;
   readonly #proposer: Proposer;
-  readonly #contact: LeaderContact;
-  readonly #lease: LeasePromise;
+  readonly #contact: LeaderHeartbeat;
+  readonly #lease: LeaseGrant;
   readonly #prng: Prng;
   #deadline: Tick = 0;
   #heardTick: Tick = -1;
@@ -54,7 +54,7 @@ export class Election {
   /** A campaign is due when the lease that was granted is over. */
   #isDue = false;
 
-  constructor(state: ReplicaState, proposer: Proposer, contact: LeaderContact, lease: LeasePromise, prng: Prng) {
+  constructor(state: ReplicaState, proposer: Proposer, contact: LeaderHeartbeat, lease: LeaseGrant, prng: Prng) {
     this.#state = state;
     this.#proposer = proposer;
     this.#contact = contact;
@@ -148,8 +148,8 @@ export class Election {
 
   /** A standby asks too: it may have slept through its removal, and nobody else would tell it (M20). */
   get #mayAsk(): boolean {
-    const { hasState, configuration, border } = this.#state;
-    return hasState && configuration.isMember && border === 0;
+    const { hasState, configuration, nextEpochSlot } = this.#state;
+    return hasState && configuration.isMember && nextEpochSlot === 0;
   }
 
   /** Who has no state, no vote, or no open slot left in this epoch does not stand for leader. */
@@ -160,7 +160,7 @@ export class Election {
   #tickLeader(): void {
     const state = this.#state;
     this.#isAgain = false;
-    if (this.#contact.isPrompt) state.patience = 1;
+    if (this.#contact.isPrompt) state.timeoutFactor = 1;
     if (!this.#contact.hasQuorum()) {
       this.#proposer.stepDown();
       this.#heardTick = -1;
@@ -307,7 +307,7 @@ export class Election {
     if (this.#isDue || !state.mayLead) return;
     state.isAppointed = isAppointed;
     // The candidacy before this one led nowhere: its answers may have come when nobody waited for them any more.
-    if (this.#isAgain && state.patience < PATIENCE_MAX) state.patience *= 2;
+    if (this.#isAgain && state.timeoutFactor < PATIENCE_MAX) state.timeoutFactor *= 2;
     this.#isAgain = true;
     state.relay = -1;
     this.#queryTick = -1;

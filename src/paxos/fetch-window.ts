@@ -11,7 +11,7 @@
 
 import { assert } from '../base/assert.ts';
 import { PEER_RING_BYTES, VALUE_BYTES_MAX } from '../base/limits.ts';
-import { AnswerWait } from '../base/retry-timeout.ts';
+import { RetryTimeout } from '../base/retry-timeout.ts';
 
 /** Slots of one question: what a member serves at once. */
 export const FETCH_SLOTS_MAX = 16;
@@ -27,12 +27,12 @@ const WINDOW_BYTES = PEER_RING_BYTES / 2;
 /** The largest value of late counts for the next ones: it fades by a sixteenth per value. */
 const FADING = 1 / 16;
 
-export class FetchPace {
+export class FetchWindow {
   /** Slots that may be under way now. */
   #slots = FETCH_SLOTS_MAX;
   /** Up to it `#slots` grows with every slot that comes. */
   #steepBelow = Number.POSITIVE_INFINITY;
-  readonly #wait = new AnswerWait(STUCK_TICKS, PATIENCE_TICKS_MAX);
+  readonly #wait = new RetryTimeout(STUCK_TICKS, PATIENCE_TICKS_MAX);
   /** Ticks of the fastest answer of this catch-up: it did not wait behind others. */
   #wayTicks = 0;
   /** Bytes of a value, as to be expected. */

@@ -10,7 +10,7 @@ import { CONTRACTS, ensures, requires } from '../base/assert.ts';
 import type { Ballot, MemberIndex, Slot } from '../base/types.ts';
 import type { Acceptor } from './acceptor.ts';
 import type { Learner } from './learner.ts';
-import type { LeasePromise } from './lease-grant.ts';
+import type { LeaseGrant } from './lease-grant.ts';
 import {
   HEARTBEAT,
   HEARTBEAT_LEASE_MS,
@@ -25,24 +25,24 @@ import {
   REJECT,
   REJECT_PROMISED,
   REPLY_BURDENED,
-  REPLY_RESTS,
+  REPLY_QUIESCED,
   REPLY_STAMP,
 } from './message.ts';
-import type { Rest } from './quiescence.ts';
+import type { Quiescence } from './quiescence.ts';
 import type { ReplicaState } from './replica-state.ts';
 
 export interface FollowerRoles {
   learner: Learner;
-  leasePromise: LeasePromise;
-  rest: Rest;
+  leasePromise: LeaseGrant;
+  rest: Quiescence;
 }
 
-export class FollowerContact {
+export class FollowerHeartbeat {
   readonly #state: ReplicaState;
   readonly #acceptor: Acceptor;
   readonly #learner: Learner;
-  readonly #lease: LeasePromise;
-  readonly #rest: Rest;
+  readonly #lease: LeaseGrant;
+  readonly #rest: Quiescence;
 
   constructor(state: ReplicaState, acceptor: Acceptor, { learner, leasePromise, rest }: FollowerRoles) {
     this.#state = state;
@@ -75,7 +75,7 @@ export class FollowerContact {
     const isBurdened = state.isBurdened || !state.mayLead || !state.hasState;
     const rests = this.#rest.onHeartbeat(message);
     words[at + HEARTBEAT_REPLY_FLAGS] =
-      REPLY_STAMP * stamp + (isBurdened ? REPLY_BURDENED : 0) + (rests ? REPLY_RESTS : 0);
+      REPLY_STAMP * stamp + (isBurdened ? REPLY_BURDENED : 0) + (rests ? REPLY_QUIESCED : 0);
     words[at + HEARTBEAT_REPLY_PAYLOAD] = state.payload;
     words[at + M_COMMIT] = state.commitWatermark;
     if (CONTRACTS) ensures(stamp === 0 || !state.hasVotedForStop, 'H3: the new members owe this lease nothing');

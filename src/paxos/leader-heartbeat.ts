@@ -12,9 +12,9 @@ import type { Lease } from './lease.ts';
 import {
   HEARTBEAT,
   HEARTBEAT_LEASE_MS,
+  HEARTBEAT_QUIESCE,
   HEARTBEAT_REPLY_FLAGS,
   HEARTBEAT_REPLY_PAYLOAD,
-  HEARTBEAT_REST,
   HEARTBEAT_ROUND,
   M_BALLOT,
   M_COMMIT,
@@ -29,7 +29,7 @@ import type { ReplicaState } from './replica-state.ts';
 /** Reads have no end in this epoch. A small number: Infinity would make a heap number of each round that is confirmed. */
 const NO_END = -1;
 
-export class LeaderContact {
+export class LeaderHeartbeat {
   readonly #state: ReplicaState;
   readonly lease: Lease;
   /** Serial of the last round begun; grows over all leaderships. */
@@ -87,7 +87,7 @@ export class LeaderContact {
       words[at + M_COMMIT] = state.commitWatermark;
       words[at + HEARTBEAT_ROUND] = this.roundSerial;
       words[at + HEARTBEAT_LEASE_MS] = this.lease.askedMs;
-      words[at + HEARTBEAT_REST] = state.restRound > 0 ? 1 : 0;
+      words[at + HEARTBEAT_QUIESCE] = state.restRound > 0 ? 1 : 0;
     }
     this.#confirm(this.roundSerial);
     return this.roundSerial;
@@ -203,7 +203,7 @@ export class LeaderContact {
   /** True while enough members answered within an election timeout (I18). */
   hasQuorum(): boolean {
     const state = this.#state;
-    const oldest = state.tick - state.timing.electionTimeoutTicks * state.patience;
+    const oldest = state.tick - state.timing.electionTimeoutTicks * state.timeoutFactor;
     let members = state.selfBit;
     for (let m = 0; m < state.configuration.nodeIds.length; m++) {
       if (this.#lastReplyTick[m] >= oldest) members |= 1 << m;

@@ -55,8 +55,8 @@ export class Learner {
     const before = state.commitWatermark;
     let slot = before;
     const stop = state.window.nextSlot;
-    while (state.border === 0 && slot < stop && this.isLearned(slot)) {
-      if (isStopSign(state.window.valueLength[state.window.index(slot)])) state.border = slot + 1;
+    while (state.nextEpochSlot === 0 && slot < stop && this.isLearned(slot)) {
+      if (isStopSign(state.window.valueLength[state.window.index(slot)])) state.nextEpochSlot = slot + 1;
       slot += 1;
     }
     if (slot === before) return;
@@ -64,7 +64,8 @@ export class Learner {
     const at = state.outbox.begin(COMMIT, 0, 0);
     state.outbox.words[at + M_COMMIT] = slot;
     if (CONTRACTS) ensures(state.commitWatermark > before, 'L2: the watermark moved up');
-    if (CONTRACTS) ensures(state.border === 0 || slot === state.border, 'L7: an epoch ends behind its stop-sign');
+    if (CONTRACTS)
+      ensures(state.nextEpochSlot === 0 || slot === state.nextEpochSlot, 'L7: an epoch ends behind its stop-sign');
   }
 
   /**

@@ -20,7 +20,7 @@ const ROUNDING_MS = 1;
 /** A candidate waits a little longer than its own promise, so that those who heard the last heartbeat after it are free too. */
 const CANDIDATE_MARGIN = 1 / 16;
 
-export class LeasePromise {
+export class LeaseGrant {
   readonly #state: ReplicaState;
   readonly #terms: LeaseTerms;
   /** How much longer than a lease its promise lasts. */

@@ -37,7 +37,7 @@ export const PREPARE = 1;
 export const PREPARE_RELEASED = M_AUX;
 export const PREPARE_ATTEMPT = M_AUX2;
 /** DOUBT: the candidate knows what that means in a PROMISE. */
-export const PREPARE_DOUBT = M_VALUE_LENGTH;
+export const PREPARE_UNVERIFIED = M_VALUE_LENGTH;
 export const DOUBT = 1;
 
 /** Part of phase 1b, one for each vote at or above the asked slot. SLOT and VALUE_*: what was voted for. */
@@ -56,7 +56,7 @@ export const PROMISE_VOTES = M_AUX;
 /** The acceptor's truncation point (S6). */
 export const PROMISE_TRUNCATION = M_AUX2;
 /** DOUBT where the acceptor may have forgotten votes. */
-export const PROMISE_DOUBT = M_VALUE_LENGTH;
+export const PROMISE_UNVERIFIED = M_VALUE_LENGTH;
 
 /** What the application attached to the votes of this member (`ReplicaState.payload`). */
 export const PROMISE_PAYLOAD = M_VALUE_CRC;
@@ -79,7 +79,7 @@ export const HEARTBEAT_ROUND = M_AUX;
 /** Length of the lease asked for; 0 = none (S21). */
 export const HEARTBEAT_LEASE_MS = M_AUX2;
 /** 1 where the leader wants the group to rest (`rest.ts`). */
-export const HEARTBEAT_REST = M_VALUE_LENGTH;
+export const HEARTBEAT_QUIESCE = M_VALUE_LENGTH;
 /** The driver adds how far the sender has applied, and the digest of its replies there; so it does to HEARTBEAT_REPLY. */
 export const HEARTBEAT_APPLIED = M_SLOT;
 export const HEARTBEAT_DIGEST = M_VALUE_CRC;
@@ -91,7 +91,7 @@ export const HEARTBEAT_REPLY_PAYLOAD = M_VALUE_LENGTH;
 /** Two bits, and above them the sender's clock in whole milliseconds + 1 where it grants the lease. */
 export const HEARTBEAT_REPLY_FLAGS = M_AUX2;
 /** The sender rests, as it was asked to. */
-export const REPLY_RESTS = 1;
+export const REPLY_QUIESCED = 1;
 /** The log of the sender is full or slow, or its application wants others to lead. */
 export const REPLY_BURDENED = 2;
 /** Factor of the clock in HEARTBEAT_REPLY_FLAGS. */

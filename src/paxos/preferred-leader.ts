@@ -13,7 +13,7 @@
 import type { Prng } from '../base/prng.ts';
 import type { MemberIndex, Tick } from '../base/types.ts';
 import type { CatchUp } from './catch-up.ts';
-import type { LeaderContact } from './leader-heartbeat.ts';
+import type { LeaderHeartbeat } from './leader-heartbeat.ts';
 import type { ReplicaState } from './replica-state.ts';
 
 const PATIENCE_TIMEOUTS = 25;
@@ -24,9 +24,9 @@ const IDLE_FACTOR_MAX = 8;
 /** How many times longer than at first it waits at most. */
 const PATIENCE_MOST = 32;
 
-export class LeaderPlace {
+export class PreferredLeader {
   readonly #state: ReplicaState;
-  readonly #contact: LeaderContact;
+  readonly #contact: LeaderHeartbeat;
   readonly #catchUp: CatchUp;
   /** Drawn, so that the groups of a member that comes back do not return all at once. */
   readonly #patience: number;
@@ -38,7 +38,7 @@ export class LeaderPlace {
   /** Leadership that this is about. */
   #serial = -1;
 
-  constructor(state: ReplicaState, contact: LeaderContact, catchUp: CatchUp, prng: Prng) {
+  constructor(state: ReplicaState, contact: LeaderHeartbeat, catchUp: CatchUp, prng: Prng) {
     this.#state = state;
     this.#contact = contact;
     this.#catchUp = catchUp;

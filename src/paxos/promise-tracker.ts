@@ -10,7 +10,7 @@ import { BALLOT_CHOSEN } from './ballot.ts';
 import { M_FROM, M_SLOT, M_VALUE_CRC, M_VALUE_LENGTH, PROMISE_VOTE_ATTEMPT, PROMISE_VOTE_BALLOT } from './message.ts';
 import type { ReplicaState } from './replica-state.ts';
 
-export class PromiseLedger {
+export class PromiseTracker {
   readonly #state: ReplicaState;
   /** Attempt that each member answered last, and votes counted of that answer. */
   readonly #attempts = new Float64Array(MEMBERS_MAX);

@@ -27,18 +27,18 @@ import {
   M_VALUE_LENGTH,
   PREPARE,
   PREPARE_ATTEMPT,
-  PREPARE_DOUBT,
   PREPARE_RELEASED,
+  PREPARE_UNVERIFIED,
   PROMISE_ATTEMPT,
-  PROMISE_DOUBT,
   PROMISE_PAYLOAD,
   PROMISE_TRUNCATION,
+  PROMISE_UNVERIFIED,
   PROMISE_VOTES,
   REJECT_PROMISED,
   STOP_SIGN,
 } from './message.ts';
 import { ROLE, ROLE_NOW, ROLE_SERIAL, VALUE_NOOP, VALUE_RECORDED, VALUE_STAGED } from './outbox.ts';
-import { PromiseLedger } from './promise-tracker.ts';
+import { PromiseTracker } from './promise-tracker.ts';
 import { CANDIDATE, FOLLOWER, LEADER, type ReplicaState } from './replica-state.ts';
 import { PROPOSAL_AWAITED, PROPOSAL_CHOSEN, PROPOSAL_NONE, PROPOSAL_OPEN } from './slot-window.ts';
 
@@ -64,13 +64,13 @@ export class Proposer {
   #prepareTick = 0;
   /** When this candidacy or leadership began, or a value came that it waited for. */
   #movedTick = 0;
-  readonly #ledger: PromiseLedger;
+  readonly #ledger: PromiseTracker;
 
   constructor(state: ReplicaState, acceptor: Acceptor, learner: Learner) {
     this.#state = state;
     this.#acceptor = acceptor;
     this.#learner = learner;
-    this.#ledger = new PromiseLedger(state);
+    this.#ledger = new PromiseTracker(state);
   }
 
   /** True when new values may be proposed: phase 1 is done, all it demands is proposed, and neither a stop-sign nor a last value. */
@@ -141,7 +141,7 @@ export class Proposer {
     );
     this.promisedMembers |= 1 << from;
     state.payloads[from] = message[PROMISE_PAYLOAD];
-    if (message[PROMISE_DOUBT] === DOUBT) this.#doubtfulMembers |= 1 << from;
+    if (message[PROMISE_UNVERIFIED] === DOUBT) this.#doubtfulMembers |= 1 << from;
     this.#maybeLead();
     return -1;
   }
@@ -334,7 +334,7 @@ export class Proposer {
       if (state.promiseSequence > state.persistedSequence) return;
       this.#ledger.reportOwn();
       this.promisedMembers |= state.selfBit;
-      if (state.isInDoubt) this.#doubtfulMembers |= state.selfBit;
+      if (state.isUnverified) this.#doubtfulMembers |= state.selfBit;
       this.#maybeLead();
     }
     if (state.role !== LEADER) return;
@@ -387,11 +387,11 @@ export class Proposer {
    * ensures P16: so many slots at most are sent again at once, and only to members whose vote is not counted
    */
   onTick(): void {
-    const { tick, timing, role, patience } = this.#state;
-    const isLate = tick - this.#movedTick > timing.electionTimeoutTicks * patience;
+    const { tick, timing, role, timeoutFactor } = this.#state;
+    const isLate = tick - this.#movedTick > timing.electionTimeoutTicks * timeoutFactor;
     if (role === LEADER) sendAgain(this.#state, this.ballot);
     if (isLate && (role === CANDIDATE || this.awaitedValues > 0)) this.stepDown();
-    else if (role === CANDIDATE && tick - this.#prepareTick >= timing.retryTicks * patience) this.#sendPrepare();
+    else if (role === CANDIDATE && tick - this.#prepareTick >= timing.retryTicks * timeoutFactor) this.#sendPrepare();
   }
 
   #setRole(role: number): void {
@@ -416,7 +416,7 @@ export function sendPrepare(state: ReplicaState, ballot: Ballot, attempt: number
   words[at + M_COMMIT] = state.commitWatermark;
   words[at + PREPARE_RELEASED] = state.releasedBallot;
   words[at + PREPARE_ATTEMPT] = attempt;
-  words[at + PREPARE_DOUBT] = DOUBT;
+  words[at + PREPARE_UNVERIFIED] = DOUBT;
 }
 
 /** Asks everybody else who reported the value. */

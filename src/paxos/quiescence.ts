@@ -1,8 +1,8 @@
 /**
- * Groups that nobody uses rest: their time passes REST_FACTOR times slower, at all members alike. So heartbeats, time-outs and retries keep their proportions and
+ * Groups that nobody uses rest: their time passes QUIESCE_FACTOR times slower, at all members alike. So heartbeats, time-outs and retries keep their proportions and
  * cost next to nothing. Whatever comes in, but for the heartbeats of the rest itself, ends it at once.
  *
- *   leader     nothing for `restTicks` ─▶ HEARTBEAT "rest" ───────────────▶ all who live say that they rest ─▶ rests too
+ *   leader     nothing for `quiesceTicks` ─▶ HEARTBEAT "rest" ───────────────▶ all who live say that they rest ─▶ rests too
  *   follower                              has all that is chosen, waits for nothing ─▶ says that it rests
  *
  * An election is no use of the group: who is elected and finds nothing to do rests at once, so thousands of groups that begin cost little.
@@ -16,44 +16,44 @@ import type { MemberIndex, Tick } from '../base/types.ts';
 import type { CatchUp } from './catch-up.ts';
 import {
   HEARTBEAT,
+  HEARTBEAT_QUIESCE,
   HEARTBEAT_REPLY,
   HEARTBEAT_REPLY_FLAGS,
-  HEARTBEAT_REST,
   HEARTBEAT_ROUND,
   M_COMMIT,
   M_FROM,
   PREPARE,
   PROMISE,
   PROMISE_VOTE,
-  REPLY_RESTS,
+  REPLY_QUIESCED,
   STATUS_QUERY,
   STATUS_REPLY,
   TRANSFER,
 } from './message.ts';
-import type { LeaderPlace } from './preferred-leader.ts';
+import type { PreferredLeader } from './preferred-leader.ts';
 import type { ReadIndex } from './read-index.ts';
 import { LEADER, type ReplicaState } from './replica-state.ts';
 
-export interface RestRoles {
+export interface QuiescenceRoles {
   catchUp: CatchUp;
-  place: LeaderPlace;
+  place: PreferredLeader;
   reads: ReadIndex;
 }
 
-export class Rest {
+export class Quiescence {
   readonly #state: ReplicaState;
-  readonly #roles: RestRoles;
+  readonly #roles: QuiescenceRoles;
   /** Something came in then, or was wanted here. */
   #stirredTick: Tick;
   /** Members that said that they rest, a bit each. */
   #resting = 0;
   /** Told when a rest ends: the driver's host looked at this group rarely. */
-  onStirred: () => void = () => {};
+  onUnquiesced: () => void = () => {};
 
-  constructor(state: ReplicaState, roles: RestRoles) {
+  constructor(state: ReplicaState, roles: QuiescenceRoles) {
     this.#state = state;
     this.#roles = roles;
-    this.#stirredTick = state.tick - state.timing.restTicks;
+    this.#stirredTick = state.tick - state.timing.quiesceTicks;
   }
 
   /** A message of this kind came. */
@@ -71,12 +71,12 @@ export class Rest {
         this.wake();
         break;
       default:
-        this.stir();
+        this.recordActivity();
     }
   }
 
   /** Something is to be done. */
-  stir(): void {
+  recordActivity(): void {
     this.wake();
     this.#stirredTick = this.#state.tick;
   }
@@ -88,11 +88,11 @@ export class Rest {
    */
   wake(): void {
     const state = this.#state;
-    if (state.isResting) this.onStirred();
+    if (state.isQuiesced) this.onUnquiesced();
     this.#resting = 0;
-    state.isResting = false;
+    state.isQuiesced = false;
     state.restRound = 0;
-    if (CONTRACTS) ensures(!state.isResting && state.restRound === 0, 'Z1: whatever comes in ends the rest');
+    if (CONTRACTS) ensures(!state.isQuiesced && state.restRound === 0, 'Z1: whatever comes in ends the rest');
   }
 
   /** Once per tick, before the others: a leader finds out whether there is nothing to do. `nextRound`: serial of the next heartbeat. */
@@ -103,15 +103,15 @@ export class Rest {
       if (state.restRound > 0) this.wake();
     } else if (state.restRound === 0) {
       state.restRound = nextRound;
-      state.isResting = state.configuration.peers === 0;
+      state.isQuiesced = state.configuration.peers === 0;
     }
   }
 
   /** Nothing is open, nothing is awaited, and nothing has come for a while. */
   get #isIdle(): boolean {
-    const { tick, timing, window, commitWatermark, border, isInDoubt, isRejoining } = this.#state;
-    if (timing.restTicks === 0 || tick - this.#stirredTick < timing.restTicks) return false;
-    const isSettled = window.nextSlot === commitWatermark && border === 0 && !isInDoubt && !isRejoining;
+    const { tick, timing, window, commitWatermark, nextEpochSlot, isUnverified, isRejoining } = this.#state;
+    if (timing.quiesceTicks === 0 || tick - this.#stirredTick < timing.quiesceTicks) return false;
+    const isSettled = window.nextSlot === commitWatermark && nextEpochSlot === 0 && !isUnverified && !isRejoining;
     return isSettled && this.#state.hasState && this.#state.persistedSequence === this.#state.lastSequence;
   }
 
@@ -123,12 +123,12 @@ export class Rest {
   onHeartbeat(message: Float64Array): boolean {
     const state = this.#state;
     assert(state.role !== LEADER, 'a leader hears no other');
-    const isAsked = message[HEARTBEAT_REST] === 1;
-    state.isResting =
+    const isAsked = message[HEARTBEAT_QUIESCE] === 1;
+    state.isQuiesced =
       isAsked && message[M_COMMIT] === state.commitWatermark && this.#isIdle && !this.#roles.reads.isAsking;
     if (CONTRACTS)
-      ensures(!state.isResting || (isAsked && state.commitWatermark === message[M_COMMIT]), 'Z2: nothing is missing');
-    return state.isResting;
+      ensures(!state.isQuiesced || (isAsked && state.commitWatermark === message[M_COMMIT]), 'Z2: nothing is missing');
+    return state.isQuiesced;
   }
 
   /**
@@ -142,10 +142,10 @@ export class Rest {
     if (CONTRACTS) requires(state.role === LEADER, 'Z3: only a leader asks others to rest');
     const from = message[M_FROM] as MemberIndex;
     const isMeant = state.restRound > 0 && message[HEARTBEAT_ROUND] >= state.restRound;
-    const rests = isMeant && (message[HEARTBEAT_REPLY_FLAGS] & REPLY_RESTS) !== 0;
+    const rests = isMeant && (message[HEARTBEAT_REPLY_FLAGS] & REPLY_QUIESCED) !== 0;
     this.#resting = rests ? this.#resting | (1 << from) : this.#resting & ~(1 << from);
-    state.isResting = isMeant && this.#areAllResting();
-    if (CONTRACTS) ensures(!state.isResting || rests || this.#resting !== 0, 'Z4: nobody rests alone');
+    state.isQuiesced = isMeant && this.#areAllResting();
+    if (CONTRACTS) ensures(!state.isQuiesced || rests || this.#resting !== 0, 'Z4: nobody rests alone');
   }
 
   #areAllResting(): boolean {

@@ -13,9 +13,9 @@ import type { MemberIndex, Sequence, Slot, Tick } from '../base/types.ts';
 import type { CatchUp } from './catch-up.ts';
 import type { Configuration } from './configuration.ts';
 import type { Election } from './election.ts';
-import type { LeaderContact } from './leader-heartbeat.ts';
+import type { LeaderHeartbeat } from './leader-heartbeat.ts';
 import type { Learner } from './learner.ts';
-import type { LeasePromise } from './lease-grant.ts';
+import type { LeaseGrant } from './lease-grant.ts';
 import {
   ACCEPT,
   FETCH,
@@ -34,7 +34,7 @@ import {
 } from './message.ts';
 import { PERSIST_EPOCH } from './outbox.ts';
 import type { Proposer } from './proposer.ts';
-import type { Rest } from './quiescence.ts';
+import type { Quiescence } from './quiescence.ts';
 import type { ReadIndex } from './read-index.ts';
 import type { Rejoin } from './rejoin.ts';
 import { LEADER, type ReplicaState } from './replica-state.ts';
@@ -44,15 +44,15 @@ const EVERYBODY = 2 ** MEMBERS_MAX - 1;
 
 export interface EpochRoles {
   proposer: Proposer;
-  contact: LeaderContact;
+  contact: LeaderHeartbeat;
   election: Election;
-  leasePromise: LeasePromise;
+  leasePromise: LeaseGrant;
   learner: Learner;
   rejoin: Rejoin;
-  replica: { readonly catchUp: CatchUp; readonly reads: ReadIndex; readonly rest: Rest };
+  replica: { readonly catchUp: CatchUp; readonly reads: ReadIndex; readonly rest: Quiescence };
 }
 
-export class EpochChange {
+export class Reconfiguration {
   readonly #state: ReplicaState;
   readonly #roles: EpochRoles;
   /** Border that this leadership has told the others. */
@@ -72,7 +72,7 @@ export class EpochChange {
   proposeStop(bytes: number, crc: number): Slot {
     const { contact, proposer, replica } = this.#roles;
     assert(this.#state.outbox.count === 0, 'the outbox was drained');
-    replica.rest.stir();
+    replica.rest.recordActivity();
     contact.endReads();
     const slot = proposer.proposeStop(bytes, crc);
     if (CONTRACTS) ensures(!contact.lease.holds(), 'M11: no read is answered by a lease any more');
@@ -91,9 +91,9 @@ export class EpochChange {
 
   /** A step is over: a leader that finds itself at the border says so at once, because no later proposal would (M21). */
   afterStep(): void {
-    const { role, border } = this.#state;
-    if (border === 0 || border === this.#toldBorder) return;
-    this.#toldBorder = border;
+    const { role, nextEpochSlot } = this.#state;
+    if (nextEpochSlot === 0 || nextEpochSlot === this.#toldBorder) return;
+    this.#toldBorder = nextEpochSlot;
     if (role === LEADER) this.#roles.election.heartbeat();
     else this.#roles.proposer.stepDown();
   }
@@ -108,9 +108,9 @@ export class EpochChange {
    * ensures  M17: the promise stays
    */
   enter(next: Configuration): Sequence {
-    const { border, commitWatermark, configuration, outbox } = this.#state;
+    const { nextEpochSlot, commitWatermark, configuration, outbox } = this.#state;
     assert(outbox.count === 0, 'the outbox was drained');
-    if (CONTRACTS) requires(border !== 0 && border === commitWatermark, 'M4: the epoch is not over here');
+    if (CONTRACTS) requires(nextEpochSlot !== 0 && nextEpochSlot === commitWatermark, 'M4: the epoch is not over here');
     if (CONTRACTS) requires(next.epoch === configuration.epoch + 1, 'M4: epochs follow one another');
     return this.#begin(next);
   }
@@ -128,7 +128,7 @@ export class EpochChange {
   /** Whoever led, or the next voter behind it, campaigns at once: nobody waits for a time-out. */
   #begin(next: Configuration): Sequence {
     const state = this.#state;
-    const { promisedBallot, commitWatermark: border, leaderHint } = state;
+    const { promisedBallot, commitWatermark: nextEpochSlot, leaderHint } = state;
     this.#roles.proposer.stepDown();
     state.beginEpoch(next);
     this.#roles.leasePromise.release();
@@ -139,11 +139,11 @@ export class EpochChange {
     const at = state.outbox.begin(PERSIST_EPOCH, 0, 0);
     const words = state.outbox.words;
     words[at + M_BALLOT] = promisedBallot;
-    words[at + M_SLOT] = border;
-    words[at + M_COMMIT] = border;
+    words[at + M_SLOT] = nextEpochSlot;
+    words[at + M_COMMIT] = nextEpochSlot;
     words[at + M_SEQUENCE] = state.nextSequence();
     state.promiseSequence = state.lastSequence;
-    if (CONTRACTS) ensures(state.window.nextSlot === border, 'M5: the window is empty');
+    if (CONTRACTS) ensures(state.window.nextSlot === nextEpochSlot, 'M5: the window is empty');
     if (CONTRACTS) ensures(state.role !== LEADER, 'M7: no leadership goes on over the border');
     if (CONTRACTS) ensures(state.promiseSequence === state.lastSequence, 'M14: the mark comes first');
     if (CONTRACTS) ensures(state.promisedBallot === promisedBallot, 'M17: ballots go on growing');
@@ -163,8 +163,8 @@ export class EpochChange {
   /** Whoever left asks how far the next epoch is, until it may go (M10). It asks whoever can be reached: the members that it knows may have left too. */
   onTick(): void {
     const state = this.#state;
-    const { configuration, tick, timing, border } = state;
-    if (configuration.isMember || border !== 0 || (configuration.isKnown && this.isFounded)) return;
+    const { configuration, tick, timing, nextEpochSlot } = state;
+    if (configuration.isMember || nextEpochSlot !== 0 || (configuration.isKnown && this.isFounded)) return;
     if (tick - this.#askTick < (configuration.isKnown ? timing.retryTicks : timing.electionTimeoutTicks)) return;
     this.#askTick = tick;
     const at = state.send(STATUS_QUERY, EVERYBODY & ~state.selfBit, 0);
@@ -194,7 +194,7 @@ export class EpochChange {
       return false;
     }
     // Above the next slot the border may lie, behind which a slot of this epoch says nothing.
-    if (kind === LEARNED) return state.border === 0 && message[M_SLOT] === state.commitWatermark;
+    if (kind === LEARNED) return state.nextEpochSlot === 0 && message[M_SLOT] === state.commitWatermark;
     if (!isQuestion && kind !== ACCEPT && kind !== STATUS_REPLY) return false;
     this.#roles.replica.catchUp.note(from, message[M_COMMIT]);
     // What was learned in an earlier life counts, and no leader of this epoch is left to say so.

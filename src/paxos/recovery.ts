@@ -24,8 +24,9 @@ export function recoverCommit(state: ReplicaState, commit: Slot, truncationPoint
   const last = commit - 1;
   const isOver = last >= truncationPoint && window.contains(last) && isStopSign(window.valueLength[window.index(last)]);
   window.advance(commit);
-  if (isOver) state.border = commit;
-  if (CONTRACTS) ensures(state.border === 0 || state.border === commit, 'W4: nothing is learned behind a stop-sign');
+  if (isOver) state.nextEpochSlot = commit;
+  if (CONTRACTS)
+    ensures(state.nextEpochSlot === 0 || state.nextEpochSlot === commit, 'W4: nothing is learned behind a stop-sign');
 }
 
 /**
@@ -81,7 +82,7 @@ export function recoverMark(state: ReplicaState, ballot: Ballot, truncationPoint
  *
  * ensures W2: no vote is left, and nothing is recorded that was not learned (I21)
  */
-export function recoverForgotten(state: ReplicaState): void {
+export function recoverLostState(state: ReplicaState): void {
   const window = state.window;
   for (let slot = window.base; slot < window.nextSlot; slot++) {
     const i = window.index(slot);
@@ -96,10 +97,10 @@ export function recoverForgotten(state: ReplicaState): void {
  * The directory may be an old copy: what was recovered is true, but may not be all. A log that says itself that it forgot is believed. `isRefuted`: others
  * know that something is missing, so this member takes part in no election by all (I24); its votes stay, since they are true.
  */
-export function recoverDoubt(state: ReplicaState, isRefuted = false): void {
+export function recoverUnverified(state: ReplicaState, isRefuted = false): void {
   if (state.isRejoining) return;
   state.isRejoining = true;
-  state.isInDoubt = !isRefuted;
+  state.isUnverified = !isRefuted;
 }
 
 /**

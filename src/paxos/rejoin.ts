@@ -24,7 +24,7 @@ import {
   M_BALLOT,
   M_COMMIT,
   M_FROM,
-  PREPARE_DOUBT,
+  PREPARE_UNVERIFIED,
   STATUS_QUERY,
   STATUS_QUERY_ELECTS,
   STATUS_QUERY_NONCE,
@@ -55,7 +55,7 @@ export class Rejoin {
   /** A new epoch begins here: this replica may have voted in it before the loss, so the members of this epoch are asked (M16). */
   beginEpoch(): void {
     this.#answeredMembers = 0;
-    if (this.#state.isInDoubt) this.#state.isRejoining = true;
+    if (this.#state.isUnverified) this.#state.isRejoining = true;
   }
 
   /** Candidates are voters and promise first: no standby knows more. */
@@ -78,35 +78,35 @@ export class Rejoin {
   /** Is the reply one to a question of this way back? Elections ask as well. */
   isAnswer(message: Float64Array): boolean {
     const state = this.#state;
-    return state.isRejoining || (state.isInDoubt && message[STATUS_REPLY_NONCE] !== 0);
+    return state.isRejoining || (state.isUnverified && message[STATUS_REPLY_NONCE] !== 0);
   }
 
   /** A leader from before the way back: it is asked for a fresh ballot, not refused. */
   ignores(ballot: Ballot): boolean {
-    return this.#state.isInDoubt && ballot <= this.#floor;
+    return this.#state.isUnverified && ballot <= this.#floor;
   }
 
   /** A candidate is not answered by who forgot; nor by who is in doubt where it would take a doubtful promise for a sound one. */
   isSilent(prepare: Float64Array): boolean {
     const state = this.#state;
-    return state.isRejoining || (state.isInDoubt && prepare[PREPARE_DOUBT] !== DOUBT);
+    return state.isRejoining || (state.isUnverified && prepare[PREPARE_UNVERIFIED] !== DOUBT);
   }
 
   /** True where a STATUS_QUERY is answered. Who is in doubt tells its promise: others on their way back need it, and may be up for the first time. */
   isToTell(question: Float64Array): boolean {
-    const { isInDoubt, isRejoining } = this.#state;
+    const { isUnverified, isRejoining } = this.#state;
     const isNew = (this.#answeredMembers & (1 << (question[M_FROM] as MemberIndex))) === 0;
-    if (isInDoubt && isNew) this.#askTick = -1;
-    return isInDoubt || !isRejoining;
+    if (isUnverified && isNew) this.#askTick = -1;
+    return isUnverified || !isRejoining;
   }
 
   /** Asks until the way back is done. `recoveryEnd`: what this replica's own leadership found, -1 where it does not lead. */
   onTick(recoveryEnd: Slot): void {
     const state = this.#state;
-    if ((!state.isRejoining && !state.isInDoubt) || !state.configuration.isMember) return;
-    if (recoveryEnd >= 0 && state.commitWatermark >= recoveryEnd) state.isInDoubt = false;
+    if ((!state.isRejoining && !state.isUnverified) || !state.configuration.isMember) return;
+    if (recoveryEnd >= 0 && state.commitWatermark >= recoveryEnd) state.isUnverified = false;
     if (this.#asked === 0) {
-      assert(!state.isRejoining || state.isInDoubt, 'a member alone has nobody to ask');
+      assert(!state.isRejoining || state.isUnverified, 'a member alone has nobody to ask');
       this.#speak();
       return;
     }
@@ -129,7 +129,7 @@ export class Rejoin {
    */
   onStatusReply(message: Float64Array): void {
     const state = this.#state;
-    if (CONTRACTS) requires(state.isRejoining || state.isInDoubt, 'J1: nothing was forgotten');
+    if (CONTRACTS) requires(state.isRejoining || state.isUnverified, 'J1: nothing was forgotten');
     if (message[STATUS_REPLY_NONCE] !== this.#nonce) return;
     const from = message[M_FROM] as MemberIndex;
     const ballot = message[M_BALLOT] as Ballot;
@@ -139,7 +139,7 @@ export class Rejoin {
     if (!hadFloor || !isLeader || ballot <= this.#floor || ballot < state.promisedBallot) return;
     if (state.isRejoining && ballot === state.promisedBallot) return;
     if (state.commitWatermark < (message[STATUS_REPLY_END] as Slot)) return;
-    state.isInDoubt = false;
+    state.isUnverified = false;
     if (!state.isRejoining) return;
     this.#speak();
     this.#acceptor.promise(ballot);
@@ -152,7 +152,7 @@ export class Rejoin {
     if (ballot > this.#floor) this.#floor = ballot;
     if (!this.#hasFloor) return;
     this.#askTick = -1;
-    if (state.isInDoubt) this.#speak();
+    if (state.isUnverified) this.#speak();
   }
 
   /**
@@ -170,7 +170,8 @@ export class Rejoin {
     state.lastAttempt = this.#nonce;
     state.outbox.words[state.outbox.begin(ROLE, 0, 0) + ROLE_NOW] = FOLLOWER;
     const isAbove = this.#floor === 0 || state.promisedBallot > this.#floor;
-    if (state.isInDoubt && !isAbove) this.#acceptor.promise((this.#floor + 1) as Ballot);
-    if (CONTRACTS) ensures(!state.isInDoubt || this.#floor === 0 || state.promisedBallot > this.#floor, 'J4: above it');
+    if (state.isUnverified && !isAbove) this.#acceptor.promise((this.#floor + 1) as Ballot);
+    if (CONTRACTS)
+      ensures(!state.isUnverified || this.#floor === 0 || state.promisedBallot > this.#floor, 'J4: above it');
   }
 }

@@ -31,7 +31,7 @@ export interface Timing {
   retryTicks: number;
   windowSlotsMax: number;
   /** A group rests once nothing happened for so long; 0 = never. */
-  restTicks: number;
+  quiesceTicks: number;
 }
 
 export interface ReplicaOptions {
@@ -62,8 +62,8 @@ export class ReplicaState {
   tick: Tick = 0;
   /** Monotonic milliseconds as read last, for leases alone: ticks that a paused process missed are not made up for; driver. */
   readonly clock = new Float64Array(1);
-  /** The group is quiet: the driver's host lets ticks pass REST_FACTOR times slower; rest. */
-  isResting = false;
+  /** The group is quiet: the driver's host lets ticks pass QUIESCE_FACTOR times slower; rest. */
+  isQuiesced = false;
   /** Nothing was asked of this leader for a while; rest. */
   isIdle = false;
   /** First heartbeat of this leader that asks others to rest, 0 = none does; rest. */
@@ -75,7 +75,7 @@ export class ReplicaState {
   /** An operator asked for this leadership; election. */
   isAppointed = false;
   /** How many times longer than its timing says this replica waits for answers to its own candidacy and leadership; election. */
-  patience = 1;
+  timeoutFactor = 1;
   /** Member believed to lead, or -1; election. */
   leaderHint: MemberIndex = -1;
   /** Member that hears the leader while this one does not, or -1; election. */
@@ -96,7 +96,7 @@ export class ReplicaState {
    * The log is whole, but it may be an old copy, or empty where there was one before (I24): this member votes only above what the others promised, and
    * its PROMISE says so. Recovery sets it, rejoin clears it.
    */
-  isInDoubt = false;
+  isUnverified = false;
   /** No snapshot stands before the log: chosen values are missing here. It votes, and does not lead; recovery sets it. */
   lacksImage = false;
   /** This node was a member and is none any more: it serves what it has, and learns nothing further (M20); the driver sets it. */
@@ -129,7 +129,7 @@ export class ReplicaState {
   heardBallot: Ballot = 0;
   heardCommit: Slot = 0;
   /** First slot of the next epoch, once everything through the stop-sign of this one is learned (M4); 0 = it is not. Learner. */
-  border: Slot = 0;
+  nextEpochSlot: Slot = 0;
   /** Where the present epoch began, -1 for the first one: its leader fills that slot at once, so that those who left hear of it (M10). Epoch change. */
   firstSlot: Slot = -1;
   /** Slot of the stop-sign that this replica voted for last, -1 = none; acceptor. */
@@ -176,7 +176,7 @@ export class ReplicaState {
     this.window.clear();
     this.adopt(configuration);
     this.firstSlot = this.window.base;
-    this.border = 0;
+    this.nextEpochSlot = 0;
     this.stopSlot = -1;
     this.releasedBallot = 0;
     this.heardBallot = 0;

@@ -17,11 +17,11 @@ import { Acceptor } from './acceptor.ts';
 import { CatchUp } from './catch-up.ts';
 import type { Configuration } from './configuration.ts';
 import { Election } from './election.ts';
-import { FollowerContact } from './follower-heartbeat.ts';
-import { LeaderContact } from './leader-heartbeat.ts';
+import { FollowerHeartbeat } from './follower-heartbeat.ts';
+import { LeaderHeartbeat } from './leader-heartbeat.ts';
 import { Learner } from './learner.ts';
 import { Lease, NO_LEASE } from './lease.ts';
-import { LeasePromise } from './lease-grant.ts';
+import { LeaseGrant } from './lease-grant.ts';
 import {
   ACCEPT,
   ACCEPTED,
@@ -49,11 +49,11 @@ import {
   VOTE_VALUE,
 } from './message.ts';
 import { Outbox } from './outbox.ts';
-import { LeaderPlace } from './preferred-leader.ts';
+import { PreferredLeader } from './preferred-leader.ts';
 import { Proposer } from './proposer.ts';
-import { Rest } from './quiescence.ts';
+import { Quiescence } from './quiescence.ts';
 import { READ_BY_LEASE, ReadIndex } from './read-index.ts';
-import { EpochChange } from './reconfiguration.ts';
+import { Reconfiguration } from './reconfiguration.ts';
 import { Rejoin } from './rejoin.ts';
 import { FOLLOWER, LEADER, type ReplicaOptions, ReplicaState } from './replica-state.ts';
 
@@ -63,17 +63,17 @@ export class Replica {
   readonly #acceptor: Acceptor;
   readonly #learner: Learner;
   readonly #proposer: Proposer;
-  readonly #contact: LeaderContact;
-  readonly #followerContact: FollowerContact;
-  readonly leasePromise: LeasePromise;
+  readonly #contact: LeaderHeartbeat;
+  readonly #followerContact: FollowerHeartbeat;
+  readonly leasePromise: LeaseGrant;
   /** Read indexes asked of the leader, for members that do not lead. */
   readonly reads: ReadIndex;
   readonly #election: Election;
   readonly catchUp: CatchUp;
   readonly #rejoin: Rejoin;
-  readonly epochs: EpochChange;
-  readonly place: LeaderPlace;
-  readonly rest: Rest;
+  readonly epochs: Reconfiguration;
+  readonly place: PreferredLeader;
+  readonly rest: Quiescence;
   #serialSeen = 0;
 
   constructor(options: ReplicaOptions) {
@@ -84,18 +84,18 @@ export class Replica {
     this.#learner = new Learner(this.state);
     this.#proposer = new Proposer(this.state, this.#acceptor, this.#learner);
     this.state.preferred = options.preferred ?? -1;
-    this.leasePromise = new LeasePromise(this.state, terms);
-    this.#contact = new LeaderContact(this.state, new Lease(this.state, terms));
+    this.leasePromise = new LeaseGrant(this.state, terms);
+    this.#contact = new LeaderHeartbeat(this.state, new Lease(this.state, terms));
     this.#election = new Election(this.state, this.#proposer, this.#contact, this.leasePromise, prng);
     this.catchUp = new CatchUp(this.state);
     this.#rejoin = new Rejoin(this.state, this.#acceptor, prng.fork('rejoin'));
     this.reads = new ReadIndex(this.state, prng.fork('reads'));
-    this.place = new LeaderPlace(this.state, this.#contact, this.catchUp, prng.fork('place'));
-    this.rest = new Rest(this.state, { catchUp: this.catchUp, place: this.place, reads: this.reads });
+    this.place = new PreferredLeader(this.state, this.#contact, this.catchUp, prng.fork('place'));
+    this.rest = new Quiescence(this.state, { catchUp: this.catchUp, place: this.place, reads: this.reads });
     const roles = { replica: this, proposer: this.#proposer, contact: this.#contact, election: this.#election };
     const followers = { leasePromise: this.leasePromise, learner: this.#learner, rejoin: this.#rejoin };
-    this.#followerContact = new FollowerContact(this.state, this.#acceptor, { ...followers, rest: this.rest });
-    this.epochs = new EpochChange(this.state, { ...roles, ...followers });
+    this.#followerContact = new FollowerHeartbeat(this.state, this.#acceptor, { ...followers, rest: this.rest });
+    this.epochs = new Reconfiguration(this.state, { ...roles, ...followers });
   }
 
   get isLeader(): boolean {
@@ -312,13 +312,13 @@ export class Replica {
     if (home >= 0) this.#contact.transfer(this.#proposer.ballot, home, false);
     this.#afterStep();
     // Whoever follows and has something to say hears no leader.
-    if (this.state.isResting && !this.isLeader && this.outbox.count > 0) this.rest.wake();
+    if (this.state.isQuiesced && !this.isLeader && this.outbox.count > 0) this.rest.wake();
   }
 
   /** Proposes the staged value; returns its slot. Only while `canPropose`. */
   propose(length: number, crc: number): Slot {
     assert(this.outbox.count === 0, 'the outbox was drained');
-    this.rest.stir();
+    this.rest.recordActivity();
     return this.#proposer.propose(length, crc);
   }
 
@@ -358,7 +358,7 @@ export class Replica {
   /** Begins a round that confirms reads which arrived before this call; returns its serial (S20). Leader only. */
   beginReadRound(): number {
     assert(this.isLeader, 'only a leader confirms reads');
-    this.rest.stir();
+    this.rest.recordActivity();
     return this.#election.heartbeat();
   }
 
@@ -380,14 +380,14 @@ export class Replica {
 
   /** For reads that wait here; returns the serial of the question to the leader. */
   askReadIndex(mode: number): number {
-    this.rest.stir();
+    this.rest.recordActivity();
     return this.reads.ask(mode);
   }
 
   /** Hands leadership to a member that is caught up; it campaigns at once. No lease is left to this leadership (S21). */
   transfer(member: MemberIndex, isAppointed = false): void {
     assert(this.outbox.count === 0, 'the outbox was drained');
-    this.rest.stir();
+    this.rest.recordActivity();
     if (this.isLeader) this.#contact.transfer(this.#proposer.ballot, member, isAppointed);
     if (this.state.isLeaving) this.#election.promised();
   }

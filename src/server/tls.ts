@@ -3,9 +3,9 @@
  * anything of the node is made.
  */
 import type { NodeConfig } from '../config/index.ts';
-import { TlsMaterial } from '../transport/tls/certificates.ts';
+import { TlsCertificates } from '../transport/tls/certificates.ts';
 
-type Files = Parameters<typeof TlsMaterial.load>[0];
+type Files = Parameters<typeof TlsCertificates.load>[0];
 
 /** Undefined for a node without tls. */
 export function tlsFilesOf({ tls, cluster, id }: NodeConfig): Files | undefined {
@@ -15,7 +15,7 @@ export function tlsFilesOf({ tls, cluster, id }: NodeConfig): Files | undefined 
 }
 
 /** The node's certificates; undefined without tls. Rejects with ERR_SYNOD_TLS where they could not work. */
-export async function loadNodeTls(config: NodeConfig): Promise<TlsMaterial | undefined> {
+export async function loadNodeTls(config: NodeConfig): Promise<TlsCertificates | undefined> {
   const files = tlsFilesOf(config);
-  return files === undefined ? undefined : await TlsMaterial.load(files);
+  return files === undefined ? undefined : await TlsCertificates.load(files);
 }

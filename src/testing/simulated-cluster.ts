@@ -11,7 +11,7 @@ import { LaneClient } from '../engine/calls/lane-client.ts';
 import { Router } from '../engine/calls/router.ts';
 import { volatileDirectory } from '../engine/open-cluster.ts';
 import type { Topology } from '../engine/workers/topology.ts';
-import { Births, type ReplicaHomes } from '../engine/workers/worker-data.ts';
+import { type ReplicaDirectories, WorkerDataFactory } from '../engine/workers/worker-data.ts';
 import { makeReplyMemory } from '../machine/command-batch.ts';
 import type { MachineFactory } from '../machine/load.ts';
 import { makePortableBulk } from '../platform/memory/bulk-copy.ts';
@@ -19,15 +19,15 @@ import { AtomicsWaker, Doorbell } from '../platform/memory/doorbell.ts';
 import { createLane } from '../platform/memory/lane-writer.ts';
 import { LANE_WRITES, RING_DATA_BYTES, WORKER_DOORBELL_WORD } from '../platform/memory/layout.ts';
 import { createRing } from '../platform/memory/ring.ts';
-import { GroupBell } from '../platform/memory/wakeup-bitmap.ts';
+import { GroupDoorbell } from '../platform/memory/wakeup-bitmap.ts';
 import { GroupBuilder, type WorkerClock } from '../replica/worker/group-builder.ts';
-import type { GroupHost } from '../replica/worker/group-runner.ts';
+import type { GroupRunner } from '../replica/worker/group-runner.ts';
 import { openHostedLog } from '../replica/worker/open-wal.ts';
 import type { HostedLog, WorkerData } from '../replica/worker/protocol.ts';
-import type { ReplicaHost } from '../replica/worker/scheduler.ts';
+import type { GroupScheduler } from '../replica/worker/scheduler.ts';
 import { StartProgress } from '../replica/worker/status-reporter.ts';
 import { snapshotChecksum } from '../storage/snapshot/format.ts';
-import { MemoryTransport } from '../transport/ring-transport.ts';
+import { RingTransport } from '../transport/ring-transport.ts';
 import type { Failure } from './watched-machine.ts';
 
 /** Short waits make short worlds: a leader that vanished is replaced within ten ticks. */
@@ -39,7 +39,7 @@ const TURNS_MAX = 64;
 const LANE_ID = 1;
 
 /** Links as the workers of a process have them, whose frames may get lost. */
-class LossyTransport extends MemoryTransport {
+class LossyTransport extends RingTransport {
   readonly #loses: () => boolean;
 
   constructor({ peers }: WorkerData, loses = (): boolean => false) {
@@ -64,7 +64,7 @@ export interface SimulatedWorld {
 export class SimulatedMemory {
   readonly config: Config;
   readonly topology: Topology;
-  readonly births: Births;
+  readonly births: WorkerDataFactory;
   /** From each replica to the client. */
   readonly completions: readonly SharedArrayBuffer[];
   readonly replies = makeReplyMemory();
@@ -75,8 +75,11 @@ export class SimulatedMemory {
     this.config = validateOptions({ replicas, shards: 1, workers: 1, ...memory, ...TIMING });
     const hosted = Array.from({ length: replicas }, (_, member) => member);
     this.topology = { logs: 1, workers: 1, nodeIds: hosted.map((member) => member + 1), hosted };
-    const homes: ReplicaHomes = { ...volatileDirectory(), isForgotten: (replica) => this.#forgotten.has(replica) };
-    this.births = new Births(this.config, this.topology, homes);
+    const homes: ReplicaDirectories = {
+      ...volatileDirectory(),
+      isForgotten: (replica) => this.#forgotten.has(replica),
+    };
+    this.births = new WorkerDataFactory(this.config, this.topology, homes);
     this.completions = hosted.map(() => createRing(this.config.completionBytes));
   }
 
@@ -117,7 +120,7 @@ export class SimulatedCluster {
   readonly #router: Router;
   readonly #clock: WorkerClock = { ms: new Float64Array(1), read: () => {}, countsSuspend: true };
   /** Undefined while it is down. */
-  readonly #hosts: (ReplicaHost | undefined)[];
+  readonly #hosts: (GroupScheduler | undefined)[];
   /** Lives of each replica. */
   readonly #lives: number[];
   /** Of the one client. */
@@ -143,7 +146,7 @@ export class SimulatedCluster {
       slot: (replica: number) => ({
         isUp: this.isUp(replica),
         epoch: this.#lives[replica],
-        post: () => this.#hosts[replica]?.group(0)?.driver.replica.rest.stir(),
+        post: () => this.#hosts[replica]?.group(0)?.driver.replica.rest.recordActivity(),
       }),
     };
     this.#router = new Router({ status }, ends, topology);
@@ -151,7 +154,11 @@ export class SimulatedCluster {
       .flat()
       .map(
         ({ block }) =>
-          new GroupBell(new Int32Array(block), 0, new Doorbell(block, WORKER_DOORBELL_WORD, new AtomicsWaker(block))),
+          new GroupDoorbell(
+            new Int32Array(block),
+            0,
+            new Doorbell(block, WORKER_DOORBELL_WORD, new AtomicsWaker(block)),
+          ),
       );
     const lane = createLane(LANE_BYTES, LANE_WRITES, world.seed);
     this.lane = new LaneClient(LANE_ID, 0, lane, completions, doorbells, false, config.payloadBytesMax);
@@ -220,7 +227,7 @@ export class SimulatedCluster {
     this.#clock.ms[0] += this.#memory.config.tickMs;
     const hosts = this.#hosts.filter(
       (host, replica) => host !== undefined && !this.silent.has(replica),
-    ) as ReplicaHost[];
+    ) as GroupScheduler[];
     for (const host of hosts) host.tick();
     for (let turn = 0; turn < TURNS_MAX; turn++) {
       this.#router.check();
@@ -241,4 +248,4 @@ export class SimulatedCluster {
 const clear = (memory: SharedArrayBuffer): void => void new Uint8Array(memory).fill(0);
 /** What stands in a ring counts between its head and tail alone. */
 const empty = (ring: SharedArrayBuffer): void => void new Uint8Array(ring, 0, RING_DATA_BYTES).fill(0);
-const groupOf = (host: ReplicaHost): GroupHost => host.group(0) as GroupHost;
+const groupOf = (host: GroupScheduler): GroupRunner => host.group(0) as GroupRunner;

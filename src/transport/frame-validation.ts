@@ -23,7 +23,7 @@ import {
 const HIGH_WORD_END = 2 ** 21;
 
 /** True for a frame of `size` bytes that member `from` may send: its own, of a group below `groups`, every number below 2^53. */
-export function isSoundFrame(words: Int32Array, word: number, size: number, from: number, groups: number): boolean {
+export function isValidFrame(words: Int32Array, word: number, size: number, from: number, groups: number): boolean {
   assert(groups > 0 && groups <= GROUPS_MAX, 'a cluster has groups');
   if (size > FRAME_BYTES_MAX || !isFrame(words, word, size)) return false;
   const type = words[word + FRAME_TYPE_WORD];

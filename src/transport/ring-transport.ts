@@ -74,7 +74,7 @@ class LinkEnds {
   }
 }
 
-export class MemoryTransport implements Transport {
+export class RingTransport implements Transport {
   outBytes: Uint8Array = new Uint8Array(0);
   outWords: Int32Array = new Int32Array(0);
   private readonly links: LinkEnds[] = [];

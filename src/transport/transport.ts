@@ -32,9 +32,9 @@ export interface Transport {
 }
 
 /** Index of a lane, also on the wire. */
-export const LANE_BULK = 0;
-export const LANE_CONTROL = 1;
-export const LANES = 2;
+export const STREAM_BULK = 0;
+export const STREAM_CONTROL = 1;
+export const STREAMS = 2;
 
 /**
  * A link of this worker. Its rings end at the worker of another replica that hosts the same groups (replicas in one process), or at

@@ -8,7 +8,7 @@ import * as assert from 'uvu/assert';
 import { openDashboard } from '../../src/cli/demo/dashboard.ts';
 import { kv, openCluster } from '../../src/index.ts';
 import type { ClientTarget } from '../../src/server/http/context.ts';
-import { ClientEndpoint } from '../../src/server/http/server.ts';
+import { HttpServer } from '../../src/server/http/server.ts';
 import { monitorRoutes } from '../../src/server/monitor/routes.ts';
 import { EventStreams } from '../../src/server/monitor/sse.ts';
 import { SCENES, type Scene, watchScene } from '../support/monitor-scenes.ts';
@@ -43,7 +43,7 @@ async function serve(scene: Scene): Promise<{ url: string; close(): Promise<void
   const streams = new EventStreams(watchScene(scene, Date.now()));
   const routes = monitorRoutes(streams);
   const listen = { host: '127.0.0.1', port: 0 };
-  const endpoint = await ClientEndpoint.open({ target, listen, payloadBytesMax: 64, timeoutMs: 1000, routes });
+  const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 64, timeoutMs: 1000, routes });
   return {
     url: endpoint.url,
     async close() {

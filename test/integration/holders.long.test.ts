@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert';
 import { barrier, election, lock, queue } from '../../src/client/recipes/index.ts';
 import { recipeStore } from '../../src/client/recipes/namespace.ts';
 import { kv } from '../../src/index.ts';
-import { ClientEndpoint } from '../../src/server/http/server.ts';
+import { HttpServer } from '../../src/server/http/server.ts';
 import { openTestCluster } from '../../src/testing/index.ts';
 import { until } from '../support/until.ts';
 
@@ -18,7 +18,7 @@ const test = suite('integration: holders');
 async function play(fault: 'SIGKILL' | 'SIGSTOP'): Promise<void> {
   await using cluster = await openTestCluster({ timeoutMs: 60_000 });
   const listen = { host: '127.0.0.1', port: 0 };
-  const endpoint = await ClientEndpoint.open({
+  const endpoint = await HttpServer.open({
     target: cluster,
     listen,
     payloadBytesMax: 1 << 16,

@@ -8,7 +8,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv, openClient, text } from '../../src/client/index.ts';
-import { Roster } from '../../src/engine/membership/member-table.ts';
+import { MemberTable } from '../../src/engine/membership/member-table.ts';
 import { firstMembers, type MemberEntry, type MemberSet, nextMembers } from '../../src/paxos/member-set.ts';
 import { openNodeDirectory } from '../../src/storage/datadir/node-directory.ts';
 import { effort } from '../support/effort.ts';
@@ -168,7 +168,7 @@ more(
     for (const id of ids) {
       const identity = { cluster: 'synod', id, memberIds: ids, shards: 3, workers: 1, bootstrap: false };
       const directory = openNodeDirectory({ ...identity, directory: join(home, `${id}`), lostReplicas: 'refuse' });
-      directory.noteMembers(last, new Roster(first, id, id - 1, { logs: 1, workers: 1 }).besides(last));
+      directory.noteMembers(last, new MemberTable(first, id, id - 1, { logs: 1, workers: 1 }).besides(last));
       directory.release();
     }
     const again = ids.map((id) => start(id, ids));

@@ -1,7 +1,7 @@
 /** Durability `memory` goes on beyond its memory, and loses nothing that was acknowledged while the process lives (S4). */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { REST_TICKS, TICK_MS } from '../../src/base/limits.ts';
+import { QUIESCE_TICKS, TICK_MS } from '../../src/base/limits.ts';
 import { type Cluster, kv, openCluster } from '../../src/index.ts';
 import { until } from '../support/until.ts';
 
@@ -79,7 +79,7 @@ test('shards that rest do not hold the log of one that is busy', async () => {
     const keys = Array.from({ length: 4 }, (_, n) => `resting-${n}`);
     await Promise.all(keys.map((key) => cluster.propose(key, kv.put(key, key))));
     // Log time tells when they rest.
-    await cluster.propose('shard', kv.put('timer', '', 2 * REST_TICKS * TICK_MS));
+    await cluster.propose('shard', kv.put('timer', '', 2 * QUIESCE_TICKS * TICK_MS));
     await until(async () => kv.decodeReply(await cluster.read('shard', kv.get('timer'))).status !== 'ok');
     await put(cluster, 0, (5 * MEMORY_LOG_BYTES) / VALUE_BYTES);
     for (const key of keys)

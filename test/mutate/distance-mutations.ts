@@ -25,7 +25,7 @@ export const DISTANCE_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'paxos/proposer',
-    'timing.electionTimeoutTicks * patience;',
+    'timing.electionTimeoutTicks * timeoutFactor;',
     'timing.electionTimeoutTicks;',
     'a far leader gives up waiting for values',
     ['unit/paxos/proposer'],

@@ -4,7 +4,7 @@ import { type Mutation, m } from './mutation.ts';
 const CORE = ['unit/paxos/reconfiguration', 'property/core'];
 
 export const EPOCH_MUTATIONS: readonly Mutation[] = [
-  m('paxos/learner', 'state.border === 0 && ', '', 'epoch: learn what stands above a stop-sign (M1)', [
+  m('paxos/learner', 'state.nextEpochSlot === 0 && ', '', 'epoch: learn what stands above a stop-sign (M1)', [
     'unit/paxos/learner',
     ...CORE,
   ]),
@@ -96,7 +96,7 @@ export const EPOCH_MUTATIONS: readonly Mutation[] = [
     'epoch: a restart forgets in which epoch it voted (M14)',
     ['unit/paxos/recovery', 'property/core'],
   ),
-  m('paxos/recovery', 'state.border = commit;', '', 'epoch: a restart walks past a stop-sign (M4)', [
+  m('paxos/recovery', 'state.nextEpochSlot = commit;', '', 'epoch: a restart walks past a stop-sign (M4)', [
     'unit/paxos/recovery',
     'property/core',
   ]),

@@ -168,7 +168,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'paxos/learner',
-    'while (state.border === 0 && slot < stop && this.isLearned(slot))',
+    'while (state.nextEpochSlot === 0 && slot < stop && this.isLearned(slot))',
     'while (slot < stop && (this.isLearned(slot) || slot + 1 < state.heardCommit))',
     'commit over a gap',
     SIM,
@@ -342,14 +342,14 @@ export const MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'paxos/rejoin',
-    'return this.#state.isInDoubt && ballot <= this.#floor;',
+    'return this.#state.isUnverified && ballot <= this.#floor;',
     'return false;',
     'who is in doubt refuses the leader that it should follow',
     ['unit/paxos/rejoin'],
   ),
   m(
     'paxos/rejoin',
-    'if (state.isInDoubt && !isAbove)',
+    'if (state.isUnverified && !isAbove)',
     'if (false)',
     'who is in doubt promises a ballot in which it may have voted (I24)',
     ['unit/paxos/rejoin'],

@@ -95,7 +95,7 @@ export const TRANSPORT_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'transport/link/frame-router',
-    'if (now - target.fullSinceMs < (lane === LANE_CONTROL ? STALL_CONTROL_MS : STALL_BULK_MS))\n            return false;',
+    'if (now - target.fullSinceMs < (lane === STREAM_CONTROL ? STALL_CONTROL_MS : STALL_BULK_MS))\n            return false;',
     '',
     'a full ring drops at once',
     ['frame-router'],

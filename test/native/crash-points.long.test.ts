@@ -2,7 +2,7 @@
  * The power goes after every call of every device: whatever of the unflushed bytes and names reached the medium, recovery finds each
  * acknowledged submission, in order, nothing else, and no damage.
  *
- *   LogWriter ─▶ device ─▶ recording medium ─▶ trace ─▶ PowerCut: images at each event ─▶ recoverLog
+ *   WalWriter ─▶ device ─▶ recording medium ─▶ trace ─▶ PowerCut: images at each event ─▶ recoverWal
  *
  * The medium holds writes of submissions back and lets them go in any order, so that completed ones stand behind open ones.
  */
@@ -20,11 +20,11 @@ import { mediumFlushOf } from '../../src/platform/os.ts';
 import { ENTRY_HEADER_BYTES } from '../../src/storage/wal/format.ts';
 import { FsDevice } from '../../src/storage/wal/fs-device.ts';
 import { NativeDevice } from '../../src/storage/wal/native-device.ts';
-import { openLog } from '../../src/storage/wal/open.ts';
-import { recoverLog } from '../../src/storage/wal/recovery.ts';
+import { openWal } from '../../src/storage/wal/open.ts';
+import { recoverWal } from '../../src/storage/wal/recovery.ts';
 import { FileSegmentReader, type SegmentReader, segmentFileName } from '../../src/storage/wal/segment-reader.ts';
-import type { LogDevice } from '../../src/storage/wal/wal.ts';
-import type { LogWriter } from '../../src/storage/wal/writer.ts';
+import type { WalDevice } from '../../src/storage/wal/wal.ts';
+import type { WalWriter } from '../../src/storage/wal/writer.ts';
 import { appendVote, IDENTITY } from '../support/log-fixture.ts';
 import { type MediumEvent, PowerCut } from '../support/power-cut.ts';
 import { RecordingFs } from '../support/recording-fs.ts';
@@ -45,7 +45,7 @@ const WAITS_MAX = 60_000;
 
 /** A device over a medium that can be watched, and what a test needs to steer it. */
 interface Watched {
-  device: LogDevice;
+  device: WalDevice;
   /** Submissions that can be under way at a time. */
   inFlightMax: number;
   record(): void;
@@ -65,7 +65,7 @@ const nobodyStoresHere = new Int32Array(new SharedArrayBuffer(4));
 class CrashedLog {
   readonly directory: string;
   readonly watched: Watched;
-  readonly log: LogWriter;
+  readonly log: WalWriter;
   readonly #prng: Prng;
   #first = new Map<string, Uint8Array>();
   #slots = 0;
@@ -78,7 +78,7 @@ class CrashedLog {
     this.#prng = prng;
     this.watched = watch(this.directory, chunks);
     this.record();
-    const { log } = openLog({
+    const { log } = openWal({
       device: this.watched.device,
       reader: new FileSegmentReader(this.directory),
       chunks,
@@ -203,7 +203,7 @@ function verifyImage(
   checksum: Checksum,
 ): void {
   const slots: number[] = [];
-  const report = recoverLog(image, IDENTITY, checksum, (record, bytes, _words, offset) => {
+  const report = recoverWal(image, IDENTITY, checksum, (record, bytes, _words, offset) => {
     slots.push(record.slot);
     assert.is(bytes[offset + ENTRY_HEADER_BYTES], record.slot & 255, `the value of slot ${record.slot} after ${where}`);
   });

@@ -6,7 +6,7 @@ import { REASONS, type Reason } from '../../src/api/link-reasons.ts';
 import { crc32c } from '../../src/base/crc32c.ts';
 import { BURST_DATA, BURST_HEADER_BYTES, BURST_NOTE, BurstHeaders } from '../../src/transport/channel/burst.ts';
 import { decodeHello, encodeHello, HELLO_BYTES, type Hello, LEVEL } from '../../src/transport/connection/hello.ts';
-import { LANE_CONTROL } from '../../src/transport/transport.ts';
+import { STREAM_CONTROL } from '../../src/transport/transport.ts';
 import { FuzzTarget, fuzzFrames } from '../faults/fuzz/frame-fuzz.ts';
 
 const test = suite('property/frame-fuzz');
@@ -26,7 +26,7 @@ test('any body under a valid header and checksum delivers only what is sound', (
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 64, maxLength: 640 }), fc.boolean(), (bytes, isNote) => {
       const body = bytes.subarray(0, bytes.length - (bytes.length % 64));
-      const headers = new BurstHeaders(1, 17, LANE_CONTROL);
+      const headers = new BurstHeaders(1, 17, STREAM_CONTROL);
       headers.write(isNote ? BURST_NOTE : BURST_DATA, body.length, crc32c(body, 0, body.length, 0), 0);
       const target = new FuzzTarget();
       target.feed(Buffer.concat([headers.bytes.subarray(0, BURST_HEADER_BYTES), body]));

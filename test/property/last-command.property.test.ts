@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { GroupHost } from '../../src/replica/worker/group-runner.ts';
+import type { GroupRunner } from '../../src/replica/worker/group-runner.ts';
 import { effort } from '../support/effort.ts';
 import { InThreadCluster } from '../support/in-thread-cluster.ts';
 import { ListMachine, open, put } from '../support/list-lane.ts';
@@ -22,7 +22,10 @@ test('P21: it takes effect once, behind everything of its leadership', () => {
       const { state } = cluster.members[0].driver.replica;
       for (let i = 0; i < before; i++) put(lane, i);
       for (let turn = 0; turn < turns; turn++) cluster.turn();
-      (cluster.members[0].host.groups[0] as GroupHost).leaveWith(new Uint8Array(new Int32Array([LAST, 0]).buffer), to);
+      (cluster.members[0].host.groups[0] as GroupRunner).leaveWith(
+        new Uint8Array(new Int32Array([LAST, 0]).buffer),
+        to,
+      );
       for (let i = 0; i < after; i++) put(lane, before + i);
       cluster.settle();
       assert.ok(state.isLeaving);

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../src/base/prng.ts';
-import { LeaderContact } from '../../src/paxos/leader-heartbeat.ts';
+import { LeaderHeartbeat } from '../../src/paxos/leader-heartbeat.ts';
 import { Lease } from '../../src/paxos/lease.ts';
 import { HEARTBEAT_REPLY, READ_INDEX } from '../../src/paxos/message.ts';
 import { READ_BY_ROUND, ReadIndex } from '../../src/paxos/read-index.ts';
@@ -26,7 +26,7 @@ function make() {
   const state = makeState(0, MEMBERS);
   state.promisedBallot = BALLOT;
   state.role = LEADER;
-  const contact = new LeaderContact(state, new Lease(state, LEASE));
+  const contact = new LeaderHeartbeat(state, new Lease(state, LEASE));
   contact.reset();
   return { state, contact, reads: new ReadIndex(state, new Prng(1)) };
 }

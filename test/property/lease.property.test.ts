@@ -7,7 +7,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../src/base/prng.ts';
 import { Lease } from '../../src/paxos/lease.ts';
-import { LeasePromise } from '../../src/paxos/lease-grant.ts';
+import { LeaseGrant } from '../../src/paxos/lease-grant.ts';
 import { READ_INDEX, READ_INDEX_REPLY } from '../../src/paxos/message.ts';
 import { READ_BY_ROUND, ReadIndex } from '../../src/paxos/read-index.ts';
 import { LEADER, type LeaseTerms, type ReplicaState } from '../../src/paxos/replica-state.ts';
@@ -21,7 +21,7 @@ const TERMS: LeaseTerms = { leaseMs: 100, driftPpm: DRIFT * 1e6, countsSuspend: 
 class Member {
   readonly state: ReplicaState;
   readonly lease: Lease;
-  promise: LeasePromise;
+  promise: LeaseGrant;
   #clock: number;
   /** It has promised a later ballot: it grants nothing to this one any more. */
   isTaken = false;
@@ -30,7 +30,7 @@ class Member {
     this.state = makeState(index, members);
     this.state.promisedBallot = BALLOT;
     this.lease = new Lease(this.state, TERMS);
-    this.promise = new LeasePromise(this.state, TERMS);
+    this.promise = new LeaseGrant(this.state, TERMS);
     this.#clock = 1e6 * index;
     this.read();
   }
@@ -106,7 +106,7 @@ class Group {
   }
 
   #restart(member: Member): void {
-    member.promise = new LeasePromise(member.state, TERMS);
+    member.promise = new LeaseGrant(member.state, TERMS);
     member.read();
     member.promise.restart();
   }
@@ -159,7 +159,7 @@ test('G3: whoever restarts with the same terms waits out whatever it granted', (
         const member = new Member(1, 3);
         const stamp = member.promise.grant(0, BALLOT, ask);
         assert.is(stamp > 0, ask > 0 && ask <= TERMS.leaseMs, 'G3');
-        member.promise = new LeasePromise(member.state, TERMS);
+        member.promise = new LeaseGrant(member.state, TERMS);
         member.promise.restart();
         member.pass(ms, 1);
         member.read();

@@ -5,7 +5,7 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import type { LogWriter } from '../../src/storage/wal/writer.ts';
+import type { WalWriter } from '../../src/storage/wal/writer.ts';
 import { appendPromise, appendVote, type Fixture, type Kept, open, recover } from '../support/log-fixture.ts';
 import { TestMedium } from '../support/test-device.ts';
 
@@ -31,7 +31,7 @@ interface Model {
 class Real {
   fixture: Fixture = open(new TestMedium());
 
-  get log(): LogWriter {
+  get log(): WalWriter {
     return this.fixture.log;
   }
 }

@@ -14,7 +14,7 @@ import { createRing } from '../../src/platform/memory/ring.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import type { GroupDriver } from '../../src/replica/group/driver.ts';
-import { LaneTap } from '../../src/replica/requests/lane-server.ts';
+import { LaneServer } from '../../src/replica/requests/lane-server.ts';
 import { ReadQueue } from '../../src/replica/requests/read-queue.ts';
 import { BatchWriter } from '../support/batch-writer.ts';
 import { portableBulk } from '../support/in-thread-cluster.ts';
@@ -42,7 +42,7 @@ function filled(machine: StateMachine): Applier {
 function answersOf(applier: Applier, queries: readonly Uint8Array[], ringBytes: number): string[] {
   const [lane, ring] = [createLane(1 << 12, LANE_READS_STALE, 1), createRing(ringBytes)];
   const client = new LaneClient(1, 0, lane, [ring], [{ ring: () => {} }], true, QUERY_BYTES_MAX);
-  const tap = new LaneTap(1, lane, ring);
+  const tap = new LaneServer(1, lane, ring);
   const driver = { applier, appliedWatermark: 1, replica: { state: { hasState: true } } } as GroupDriver;
   const queue = new ReadQueue(tap, driver, portableBulk, QUERY_BYTES_MAX, { isFull: false });
   client.route(0, 1);

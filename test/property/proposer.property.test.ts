@@ -363,7 +363,7 @@ test('P18: who may have forgotten votes counts in phase 1 only where all members
     fc.property(members, fc.nat(2 ** MEMBERS - 1), (promising, doubtful) => {
       const state = makeState(0, MEMBERS);
       const proposer = new Proposer(state, new Acceptor(state), new Learner(state));
-      state.isInDoubt = (doubtful & 1) === 1;
+      state.isUnverified = (doubtful & 1) === 1;
       proposer.campaign();
       state.persistedSequence = state.lastSequence;
       proposer.onPersisted();

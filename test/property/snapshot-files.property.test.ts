@@ -11,7 +11,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../src/base/crc32c.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { FileSnapshots, type PublishTask } from '../../src/storage/snapshot/file-store.ts';
+import { FileSnapshotStore, type PublishTask } from '../../src/storage/snapshot/file-store.ts';
 import { readSnapshot, SnapshotEncoder } from '../../src/storage/snapshot/format.ts';
 import { SNAPSHOT_FAILED, SNAPSHOT_PUBLISHED, type SnapshotTarget } from '../../src/storage/snapshot/store.ts';
 import { publish } from '../../workers/snapshot-worker.ts';
@@ -36,7 +36,7 @@ class Disk {
   readonly #published = new Set<number>();
   readonly #directory: string;
   readonly #prng: Prng;
-  #medium: FileSnapshots;
+  #medium: FileSnapshotStore;
   #tasks: PublishTask[] = [];
   #growing: Growing[] = [];
   #asked: SnapshotTarget[] = [];
@@ -52,10 +52,10 @@ class Disk {
     this.#medium = this.#open();
   }
 
-  #open(): FileSnapshots {
+  #open(): FileSnapshotStore {
     const { clusterId, group } = NAME;
     const nextId = (): number => ++this.#ids;
-    return new FileSnapshots(this.#directory, clusterId, group, nextId, (task) => void this.#tasks.push(task));
+    return new FileSnapshotStore(this.#directory, clusterId, group, nextId, (task) => void this.#tasks.push(task));
   }
 
   run(): void {

@@ -10,7 +10,7 @@ import { FETCH_SLOTS_MAX } from '../../src/paxos/fetch-window.ts';
 import { SNAPSHOT_FETCH, SNAPSHOT_OFFER, SNAPSHOT_PART } from '../../src/paxos/message.ts';
 import { SnapshotReceiver } from '../../src/replica/snapshot/receiver.ts';
 import { SnapshotSender } from '../../src/replica/snapshot/sender.ts';
-import { SnapshotTurn } from '../../src/replica/snapshot/throttle.ts';
+import { SnapshotThrottle } from '../../src/replica/snapshot/throttle.ts';
 import { message } from '../support/core.ts';
 import { DriverKit, GROUP } from '../support/driver-kit.ts';
 import { portableBulk } from '../support/in-thread-cluster.ts';
@@ -46,7 +46,7 @@ class Transfer {
       medium: shelf,
       transport: this.source.transport,
       bulk: portableBulk,
-      turn: new SnapshotTurn(new Float64Array(1), 0),
+      turn: new SnapshotThrottle(new Float64Array(1), 0),
       partBytes: PART,
       onDamaged: () => assert.unreachable('the copy is sound'),
     });

@@ -9,7 +9,7 @@ import { Prng } from '../../src/base/prng.ts';
 import { makeBallot } from '../../src/paxos/ballot.ts';
 import { Configuration } from '../../src/paxos/configuration.ts';
 import { ACCEPT, HEARTBEAT, LEARNED, M_VALUE_CRC, STATUS_REPLY } from '../../src/paxos/message.ts';
-import { recoverDoubt, recoverForgotten } from '../../src/paxos/recovery.ts';
+import { recoverLostState, recoverUnverified } from '../../src/paxos/recovery.ts';
 import { Replica } from '../../src/paxos/replica.ts';
 import { command, followsModel } from '../support/commands.ts';
 import { drain, message, TIMING } from '../support/core.ts';
@@ -99,7 +99,7 @@ const learnNext = () =>
 
 function makeForgetful(): { model: WayBack; real: Replica } {
   const real = makeReplica();
-  recoverForgotten(real.state);
+  recoverLostState(real.state);
   real.tick();
   const nonce = drain(real.outbox).find(({ kind }) => kind === 'STATUS_QUERY')?.aux ?? -1;
   return { model: { nonce, told: new Map(), commit: 0, isDone: false }, real };
@@ -131,7 +131,7 @@ test('J4: who is in doubt votes only when all others told their promises, and on
   fc.assert(
     fc.property(rounds, fc.integer({ min: 0, max: 3 }), fc.integer({ min: 1, max: 8 }), (told, answers, round) => {
       const replica = makeReplica();
-      recoverDoubt(replica.state);
+      recoverUnverified(replica.state);
       replica.tick();
       const nonce = drain(replica.outbox).find(({ kind }) => kind === 'STATUS_QUERY')?.aux ?? -1;
       const ballots = told.map((one, n) => (one === 0 ? 0 : makeBallot(one, n + 2)));

@@ -13,7 +13,7 @@ const timing = {
   electionJitterTicks: 30,
   retryTicks: 10,
   windowSlotsMax: 32,
-  restTicks: 0,
+  quiesceTicks: 0,
 };
 const makeState = (): ReplicaState => new ReplicaState(new Configuration(1, [1, 2, 3], 0), timing, () => true);
 const write = (place: number, at: number, value = place): Parameters<History['add']>[0] => ({

@@ -7,7 +7,7 @@ import {
   ELECTION_JITTER_TICKS,
   ELECTION_TIMEOUT_TICKS,
   HEARTBEAT_TICKS,
-  REST_TICKS,
+  QUIESCE_TICKS,
   RETRY_TICKS,
   WINDOW_SLOTS_MAX,
 } from '../../src/base/limits.ts';
@@ -22,9 +22,14 @@ const SHORT: Timing = {
   electionJitterTicks: ELECTION_JITTER_TICKS,
   retryTicks: 10,
   windowSlotsMax: 32,
-  restTicks: 15,
+  quiesceTicks: 15,
 };
-const REAL: Timing = { ...SHORT, retryTicks: RETRY_TICKS, windowSlotsMax: WINDOW_SLOTS_MAX, restTicks: REST_TICKS };
+const REAL: Timing = {
+  ...SHORT,
+  retryTicks: RETRY_TICKS,
+  windowSlotsMax: WINDOW_SLOTS_MAX,
+  quiesceTicks: QUIESCE_TICKS,
+};
 
 const timingOf = ({ realTiming }: FaultMix): Timing => (realTiming === 0 ? SHORT : REAL);
 const TICK_MS = 10;

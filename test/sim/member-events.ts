@@ -3,9 +3,9 @@
 import type { GroupId, MemberIndex, Slot } from '../../src/base/types.ts';
 import type { MemberSet } from '../../src/paxos/member-set.ts';
 import type { GroupDriver } from '../../src/replica/group/driver.ts';
-import type { ForwardDesk } from '../../src/replica/requests/forwarding.ts';
-import type { GroupHost } from '../../src/replica/worker/group-runner.ts';
-import type { ReplicaHost } from '../../src/replica/worker/scheduler.ts';
+import type { Forwarding } from '../../src/replica/requests/forwarding.ts';
+import type { GroupRunner } from '../../src/replica/worker/group-runner.ts';
+import type { GroupScheduler } from '../../src/replica/worker/scheduler.ts';
 import type { RecoveredRecord } from '../../src/storage/wal/wal.ts';
 import type { MonotonyChecker } from './checkers.ts';
 import type { SimDevice } from './sim-disk.ts';
@@ -13,17 +13,17 @@ import type { SimMachine } from './sim-machine.ts';
 
 /** One group of a living member. */
 export interface LifeGroup {
-  host: GroupHost;
+  host: GroupRunner;
   driver: GroupDriver;
   machine: SimMachine;
   /** Undefined where all members live in one process. */
-  desk: ForwardDesk | undefined;
+  desk: Forwarding | undefined;
   monotony: MonotonyChecker;
 }
 
 export interface Life {
   device: SimDevice;
-  host: ReplicaHost;
+  host: GroupScheduler;
   groups: LifeGroup[];
   hasFailed: boolean;
 }

@@ -5,9 +5,9 @@ import { FORWARD_RUN_BYTES } from '../../src/base/limits.ts';
 import type { MemberIndex } from '../../src/base/types.ts';
 import { makePortableBulk } from '../../src/platform/memory/bulk-copy.ts';
 import type { GroupDriver } from '../../src/replica/group/driver.ts';
-import { ForwardDesk } from '../../src/replica/requests/forwarding.ts';
-import { LaneTap } from '../../src/replica/requests/lane-server.ts';
-import type { GroupHost } from '../../src/replica/worker/group-runner.ts';
+import { Forwarding } from '../../src/replica/requests/forwarding.ts';
+import { LaneServer } from '../../src/replica/requests/lane-server.ts';
+import type { GroupRunner } from '../../src/replica/worker/group-runner.ts';
 import type { Transport } from '../../src/transport/transport.ts';
 import type { SimClient } from './sim-client.ts';
 
@@ -15,28 +15,23 @@ import type { SimClient } from './sim-client.ts';
 const QUEUE_BYTES = 4 * FORWARD_RUN_BYTES;
 
 /** Connects the lanes of a client to a group of member `index`, unless the client lives elsewhere. */
-export function addLanes(host: GroupHost, index: MemberIndex, { home, lanes }: SimClient): void {
+export function addLanes(host: GroupRunner, index: MemberIndex, { home, lanes }: SimClient): void {
   if (home >= 0 && home !== index) return;
   for (const lane of lanes) {
     const ring = lane.rings[index] as SharedArrayBuffer;
-    host.addLane(new LaneTap(lane.laneId, lane.lane, ring, home >= 0));
+    host.addLane(new LaneServer(lane.laneId, lane.lane, ring, home >= 0));
   }
 }
 
 /** The client is gone. */
-export function removeLanes(host: GroupHost, { lanes }: SimClient): void {
+export function removeLanes(host: GroupRunner, { lanes }: SimClient): void {
   for (const { laneId } of lanes) host.removeLane(laneId);
 }
 
 /** What a member in its life `serial` does for the clients of its own process while another leads. */
-export function makeDesk(
-  driver: GroupDriver,
-  transport: Transport,
-  clockMs: Float64Array,
-  serial: number,
-): ForwardDesk {
+export function makeDesk(driver: GroupDriver, transport: Transport, clockMs: Float64Array, serial: number): Forwarding {
   const { configuration } = driver.replica.state;
-  return new ForwardDesk({
+  return new Forwarding({
     groupId: driver.groupId,
     self: configuration.self,
     epoch: configuration.epoch,

@@ -4,7 +4,7 @@
  */
 
 import type { MemberIndex } from '../../src/base/types.ts';
-import { Roster } from '../../src/engine/membership/member-table.ts';
+import { MemberTable } from '../../src/engine/membership/member-table.ts';
 import { Configuration } from '../../src/paxos/configuration.ts';
 import { firstMembers, type MemberSet } from '../../src/paxos/member-set.ts';
 
@@ -12,7 +12,7 @@ const HOSTING = { logs: 1, workers: 1 };
 
 export class Seat {
   readonly #id: number;
-  #roster: Roster;
+  #roster: MemberTable;
   /** Of the set that it goes by. */
   epoch = 1;
   /** With whom the node begins; undefined where it came later. */
@@ -23,7 +23,7 @@ export class Seat {
     const ids = Array.from({ length: founders }, (_, place) => place + 1);
     this.#founders = index < founders ? ids : undefined;
     const present = firstMembers(ids.map((id) => ({ id, host: '', port: 0 })));
-    this.#roster = new Roster(present, this.#id, index, HOSTING);
+    this.#roster = new MemberTable(present, this.#id, index, HOSTING);
   }
 
   /** Nodes by place, with those that left and were not followed by others. */
@@ -50,7 +50,7 @@ export class Seat {
   /** A node with an empty directory is told by the others who the members are. */
   join(set: MemberSet): void {
     if (set.epoch > 1) this.#founders = undefined;
-    this.#roster = new Roster(set, this.#id, this.place, HOSTING);
+    this.#roster = new MemberTable(set, this.#id, this.place, HOSTING);
     this.epoch = set.epoch;
   }
 

@@ -5,9 +5,9 @@ import type { Prng } from '../../src/base/prng.ts';
 import type { Slot } from '../../src/base/types.ts';
 import { makePortableBulk } from '../../src/platform/memory/bulk-copy.ts';
 import type { GroupDriver } from '../../src/replica/group/driver.ts';
-import { GroupSnapshots } from '../../src/replica/snapshot/manager.ts';
-import { SnapshotTurn } from '../../src/replica/snapshot/throttle.ts';
-import type { GroupHost } from '../../src/replica/worker/group-runner.ts';
+import { SnapshotManager } from '../../src/replica/snapshot/manager.ts';
+import { SnapshotThrottle } from '../../src/replica/snapshot/throttle.ts';
+import type { GroupRunner } from '../../src/replica/worker/group-runner.ts';
 import type { Transport } from '../../src/transport/transport.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import type { CrashPoints } from './fault-crash-points.ts';
@@ -25,7 +25,7 @@ const KEPT = [1, 2, 2, 3];
 const SEND_BYTES_PER_SECOND = [0, 1 << 20, 1 << 19];
 
 interface Group {
-  host: GroupHost;
+  host: GroupRunner;
   driver: GroupDriver;
 }
 
@@ -42,7 +42,7 @@ export class MemberSnapshots {
   readonly #sendBytesPerSecond: number;
   readonly #partBytes: number;
   readonly #now: () => number;
-  #turn: SnapshotTurn | undefined;
+  #turn: SnapshotThrottle | undefined;
   #rottenGroup = 0;
   #rottenWatermark: Slot = -1;
   /** Snapshots of peers installed in this life. */
@@ -68,7 +68,7 @@ export class MemberSnapshots {
     life: number,
     faults: FaultMix,
     clockMs: Float64Array,
-  ): GroupSnapshots {
+  ): SnapshotManager {
     const group = driver.groupId;
     const shelf = this.shelves[group] as SnapshotShelf;
     const prng = this.#prng.fork(`${group} ${life}`);
@@ -83,8 +83,8 @@ export class MemberSnapshots {
       now: this.#now,
     });
     this.#media[group] = medium;
-    this.#turn = group === 0 ? new SnapshotTurn(clockMs, this.#sendBytesPerSecond, this.#partBytes) : this.#turn;
-    const snapshots = new GroupSnapshots({
+    this.#turn = group === 0 ? new SnapshotThrottle(clockMs, this.#sendBytesPerSecond, this.#partBytes) : this.#turn;
+    const snapshots = new SnapshotManager({
       driver,
       medium,
       clusterId: 1,
@@ -94,7 +94,7 @@ export class MemberSnapshots {
       everyBytes: this.#everyBytes,
       everyMs: this.#everyMs,
       kept: this.#kept,
-      turn: this.#turn as SnapshotTurn,
+      turn: this.#turn as SnapshotThrottle,
       partBytes: this.#partBytes,
       prng: prng.fork('schedule'),
       warn: () => {},

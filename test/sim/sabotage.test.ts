@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { Election } from '../../src/paxos/election.ts';
 import { Replica } from '../../src/paxos/replica.ts';
 import { FRESH, SessionTable } from '../../src/replica/apply/session-table.ts';
-import { PersistLedger } from '../../src/replica/group/persist-tracker.ts';
+import { PersistTracker } from '../../src/replica/group/persist-tracker.ts';
 import { effort } from '../support/effort.ts';
 import { withMistake } from '../support/mistake.ts';
 import { type FaultMix, MODERATE_FAULTS, NO_FAULTS } from './faults.ts';
@@ -64,10 +64,10 @@ more('linearizability: a leader that confirms its own reads', () => {
 
 test('durability: a ledger that takes what was appended for durable', () => {
   withMistake(
-    PersistLedger.prototype,
+    PersistTracker.prototype,
     'advance',
     {
-      value: function (this: PersistLedger, position: number): boolean {
+      value: function (this: PersistTracker, position: number): boolean {
         return lie.call(this, Math.max(position, Number.MAX_SAFE_INTEGER));
       },
     },
@@ -78,7 +78,7 @@ test('durability: a ledger that takes what was appended for durable', () => {
       ),
   );
 });
-const lie = PersistLedger.prototype.advance;
+const lie = PersistTracker.prototype.advance;
 
 more('persistence: a medium that loses its last write with the power, and had called it durable', () => {
   const { write } = SimDisk.prototype;

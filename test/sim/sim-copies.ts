@@ -24,7 +24,7 @@ export function copyOf(disk: SimDisk, shelves: readonly SnapshotShelf[]): DiskCo
 
 /** It may have forgotten votes, and others still make up for that. */
 export function isOnWayBack({ replica: { state } }: GroupDriver): boolean {
-  return state.isRejoining || state.isInDoubt;
+  return state.isRejoining || state.isUnverified;
 }
 
 export class Copies {

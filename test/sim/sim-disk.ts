@@ -8,7 +8,7 @@ import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, SUBMISSIONS_IN_FLIGHT_MAX } from '.
 import type { Prng } from '../../src/base/prng.ts';
 import type { LogPosition } from '../../src/base/types.ts';
 import { type SegmentReader, segmentFileName } from '../../src/storage/wal/segment-reader.ts';
-import type { LogDevice } from '../../src/storage/wal/wal.ts';
+import type { WalDevice } from '../../src/storage/wal/wal.ts';
 import type { FaultCounts } from './fault-counts.ts';
 import type { CrashPoints } from './fault-crash-points.ts';
 import { DiskDamage } from './fault-damage.ts';
@@ -148,7 +148,7 @@ function keep(source: Uint8Array, offset: number, size: number): Uint8Array {
   return kept;
 }
 
-export class SimDevice implements LogDevice {
+export class SimDevice implements WalDevice {
   readonly name = 'sim';
   readonly durable = true;
   readonly #disk: SimDisk;

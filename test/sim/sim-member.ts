@@ -9,19 +9,19 @@ import { LOG_BLOCK_BYTES } from '../../src/base/limits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { GroupId, MemberIndex } from '../../src/base/types.ts';
 import { makeReplyMemory } from '../../src/machine/command-batch.ts';
-import { recoverDoubt } from '../../src/paxos/recovery.ts';
+import { recoverUnverified } from '../../src/paxos/recovery.ts';
 import { LEADER } from '../../src/paxos/replica-state.ts';
 import { makePortableBulk } from '../../src/platform/memory/bulk-copy.ts';
 import { Applier } from '../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import { GroupDriver } from '../../src/replica/group/driver.ts';
 import type { GroupObserver } from '../../src/replica/group/ports.ts';
-import { MemberChange } from '../../src/replica/group/reconfiguration.ts';
+import { ReconfigurationRequest } from '../../src/replica/group/reconfiguration.ts';
 import { recoverLoss, recoverRecord } from '../../src/replica/group/recovery.ts';
-import { GroupHost } from '../../src/replica/worker/group-runner.ts';
-import { LogFailure, ReplicaHost } from '../../src/replica/worker/scheduler.ts';
-import { openLog } from '../../src/storage/wal/open.ts';
-import type { LogWriter } from '../../src/storage/wal/writer.ts';
+import { GroupRunner } from '../../src/replica/worker/group-runner.ts';
+import { GroupScheduler, LogFailure } from '../../src/replica/worker/scheduler.ts';
+import { openWal } from '../../src/storage/wal/open.ts';
+import type { WalWriter } from '../../src/storage/wal/writer.ts';
 import { MonotonyChecker } from './checkers.ts';
 import { visitRecords } from './durable-records.ts';
 import type { FaultCounts } from './fault-counts.ts';
@@ -157,7 +157,7 @@ export class SimMember {
     const groups = this.#leadershipSerials.map((_, group) => this.#makeGroup(group));
     this.disk.damage.isMisdirecting = false;
     this.#events.onStart(this.index);
-    const { log } = openLog({
+    const { log } = openWal({
       device,
       reader: new SimSegmentReader(this.disk),
       chunks: this.#chunks,
@@ -175,9 +175,10 @@ export class SimMember {
       aheadOffset: LOG_BLOCK_BYTES,
     });
     this.isWiped = false;
-    if (this.#doubt) for (const { driver } of groups) recoverDoubt(driver.replica.state, this.#doubt === 'refuted');
+    if (this.#doubt)
+      for (const { driver } of groups) recoverUnverified(driver.replica.state, this.#doubt === 'refuted');
     const living = groups.map((made) => this.#makeHost(made, log, clients));
-    const host = new ReplicaHost(
+    const host = new GroupScheduler(
       log,
       this.#transport,
       living.map((group) => group.host),
@@ -208,14 +209,14 @@ export class SimMember {
     return { machine, sessions, driver: this.#makeDriver(group, machine, sessions) };
   }
 
-  #makeHost({ driver, machine, sessions }: MadeGroup, log: LogWriter, clients: readonly SimClient[]): LifeGroup {
+  #makeHost({ driver, machine, sessions }: MadeGroup, log: WalWriter, clients: readonly SimClient[]): LifeGroup {
     driver.attachLog(log);
     driver.finishRecovery(this.#leadershipSerials[driver.groupId]);
     const snapshots = this.snapshots.begin(driver, this.#transport, this.lives, this.#faults(), this.clock.ms);
     const desk = clients.some(({ home }) => home >= 0)
       ? makeDesk(driver, this.#transport, this.clock.ms, this.lives)
       : undefined;
-    const host = new GroupHost({
+    const host = new GroupRunner({
       driver,
       desk,
       sessions,
@@ -226,7 +227,7 @@ export class SimMember {
       payloadBytesMax: LARGE_BYTES,
       clockMs: this.clock.ms,
       snapshots,
-      change: new MemberChange(driver, this.#transport),
+      change: new ReconfigurationRequest(driver, this.#transport),
     });
     for (const client of clients) if (client.group === driver.groupId) addLanes(host, this.index, client);
     return { host, driver, machine, desk, monotony: new MonotonyChecker() };
@@ -387,7 +388,7 @@ export class SimMember {
     this.clock.debt += this.clock.rate;
     const { device, host } = this.life as Life;
     while (this.life !== undefined && this.clock.takeTick()) {
-      this.#counts.rest += host.groups.filter(({ driver }) => driver.replica.state.isResting).length;
+      this.#counts.rest += host.groups.filter(({ driver }) => driver.replica.state.isQuiesced).length;
       this.#idleTicks = device.isIdle && host.log.submissions === this.#submissions ? this.#idleTicks + 1 : 0;
       this.#submissions = host.log.submissions;
       this.#live(() => {

@@ -12,7 +12,7 @@ import {
   SNAPSHOT_PUBLISHED,
   SNAPSHOT_PUBLISHING,
   SNAPSHOT_WRITING,
-  type SnapshotMedium,
+  type SnapshotStore,
   type SnapshotTarget,
 } from '../../src/storage/snapshot/store.ts';
 import type { FaultCounts } from './fault-counts.ts';
@@ -45,7 +45,7 @@ export interface SimSnapshotsOptions {
 }
 
 /** One life of a group over its shelf. */
-export class SimSnapshots implements SnapshotMedium {
+export class SimSnapshots implements SnapshotStore {
   readonly #options: SimSnapshotsOptions;
   /** Taken off the shelf, and not durably so: a crash may bring them back. */
   readonly #unsynced = new Map<Slot, Uint8Array>();

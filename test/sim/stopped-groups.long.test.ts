@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { StoppedGroups } from '../../src/replica/worker/stopped-groups.ts';
-import { LogWriter } from '../../src/storage/wal/writer.ts';
+import { WalWriter } from '../../src/storage/wal/writer.ts';
 import { NO_FAULTS } from './faults.ts';
 import { Simulator } from './simulator.ts';
 
@@ -14,7 +14,7 @@ const run = (seed: number) =>
 const test = suite('sim: groups that stand still');
 
 test('S14: the log of the others is given back, and the mended group finds everything', () => {
-  const { retire } = LogWriter.prototype;
+  const { retire } = WalWriter.prototype;
   const { add } = StoppedGroups.prototype;
   let hasStopped = false;
   let retired = 0;
@@ -22,7 +22,7 @@ test('S14: the log of the others is given back, and the mended group finds every
     hasStopped ||= isWhole;
     add.call(this, driver, isWhole);
   };
-  LogWriter.prototype.retire = function (position) {
+  WalWriter.prototype.retire = function (position) {
     const count = retire.call(this, position);
     if (hasStopped) retired += count;
     return count;
@@ -35,7 +35,7 @@ test('S14: the log of the others is given back, and the mended group finds every
       assert.ok(hasStopped && retired > 5, `seed ${seed}: ${retired} segments went after a group had stopped`);
     }
   } finally {
-    LogWriter.prototype.retire = retire;
+    WalWriter.prototype.retire = retire;
     StoppedGroups.prototype.add = add;
   }
 });

@@ -11,7 +11,7 @@ export const TIMING: Timing = {
   electionJitterTicks: 30,
   retryTicks: 10,
   windowSlotsMax: 64,
-  restTicks: 0,
+  quiesceTicks: 0,
 };
 
 /** Leases of 100 ms on clocks that run true to 1 %. */

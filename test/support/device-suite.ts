@@ -20,7 +20,7 @@ import {
 import { alignedMemory } from '../../src/platform/memory/aligned-memory.ts';
 import { WORKER_WORDS } from '../../src/platform/memory/layout.ts';
 import { segmentFileName } from '../../src/storage/wal/segment-reader.ts';
-import type { LogDevice } from '../../src/storage/wal/wal.ts';
+import type { WalDevice } from '../../src/storage/wal/wal.ts';
 
 const CHUNKS = 2;
 const HEADER_BYTE = 0xee;
@@ -41,7 +41,7 @@ export interface DeviceMedium {
   block: SharedArrayBuffer;
 }
 
-export type MakeDevice = (medium: DeviceMedium) => LogDevice;
+export type MakeDevice = (medium: DeviceMedium) => WalDevice;
 
 const byteOf = (segment: number, n: number): number => (n + 16 * segment) & 0xff;
 
@@ -49,7 +49,7 @@ export class DeviceBench implements DeviceMedium {
   readonly directory: string;
   readonly chunks = Array.from({ length: CHUNKS }, () => alignedMemory(LOG_SEGMENT_BYTES));
   readonly block = new SharedArrayBuffer(WORKER_WORDS * 4);
-  device: LogDevice;
+  device: WalDevice;
   readonly #make: MakeDevice;
   readonly #nobodyStoresHere = new Int32Array(new SharedArrayBuffer(4));
 

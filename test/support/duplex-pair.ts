@@ -3,7 +3,7 @@
  * socket, nobody is called back from within a write.
  */
 import { Duplex } from 'node:stream';
-import type { Line } from '../../src/transport/connection/peer-socket.ts';
+import type { PeerSocket } from '../../src/transport/connection/peer-socket.ts';
 
 export class PairEnd extends Duplex {
   other: PairEnd | undefined = undefined;
@@ -60,6 +60,6 @@ export function duplexPair(): [PairEnd, PairEnd] {
   return [left, right];
 }
 
-export function lineOver(stream: Duplex, isNode: (nodeId: number) => boolean = () => true): Line {
+export function lineOver(stream: Duplex, isNode: (nodeId: number) => boolean = () => true): PeerSocket {
   return { stream, kind: 'tcp', address: 'test', isNode };
 }

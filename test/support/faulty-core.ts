@@ -17,7 +17,7 @@ import { Quorums } from '../../src/paxos/quorum.ts';
 import {
   recoverCommit,
   recoverEpoch,
-  recoverForgotten,
+  recoverLostState,
   recoverPromise,
   recoverSequence,
   recoverValue,
@@ -34,7 +34,7 @@ const TIMING: Timing = {
   electionJitterTicks: 6,
   retryTicks: 3,
   windowSlotsMax: 8,
-  restTicks: 6,
+  quiesceTicks: 6,
 };
 const NETWORK_MESSAGES_MAX = 300;
 const VALUE_LENGTH = 8;
@@ -224,7 +224,7 @@ export class FaultyCore {
   /** The member enters the next epoch where it has learned everything through the stop-sign. */
   enter(index: number): void {
     const { replica, values } = this.#member(index);
-    const { border, configuration } = replica.state;
+    const { nextEpochSlot: border, configuration } = replica.state;
     if (border === 0) return;
     const voters = this.#voters.get(values.get(border - 1) as number) as number;
     const next = this.#configuration(configuration.epoch + 1, configuration.self, voters);
@@ -296,7 +296,7 @@ export class FaultyCore {
   #recover({ replica, values }: Member, record: Float64Array): void {
     const { state } = replica;
     if (record[O.A_OP] === FORGOTTEN) {
-      recoverForgotten(state);
+      recoverLostState(state);
       return;
     }
     const [ballot, sequence] = [record[M.M_BALLOT], record[M.M_SEQUENCE]];

@@ -8,7 +8,7 @@ import { crc32c } from '../../src/base/crc32c.ts';
 import { LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
 import { Configuration } from '../../src/paxos/configuration.ts';
-import { type Bulk, equalBytes } from '../../src/platform/memory/bulk-copy.ts';
+import { type BulkCopy, equalBytes } from '../../src/platform/memory/bulk-copy.ts';
 import { AtomicsWaker } from '../../src/platform/memory/doorbell.ts';
 import { createLane, LaneWriter } from '../../src/platform/memory/lane-writer.ts';
 import { LANE_READS, LANE_WRITES, WORKER_WORDS } from '../../src/platform/memory/layout.ts';
@@ -18,15 +18,15 @@ import { Applier } from '../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../src/replica/apply/session-table.ts';
 import { GroupDriver } from '../../src/replica/group/driver.ts';
 import type { GroupObserver } from '../../src/replica/group/ports.ts';
-import { MemberChange } from '../../src/replica/group/reconfiguration.ts';
-import { ForwardDesk } from '../../src/replica/requests/forwarding.ts';
-import { LaneTap } from '../../src/replica/requests/lane-server.ts';
-import { GroupHost } from '../../src/replica/worker/group-runner.ts';
-import { ReplicaHost } from '../../src/replica/worker/scheduler.ts';
-import { VolatileChunks } from '../../src/storage/wal/memory-chunks.ts';
-import { VolatileLog } from '../../src/storage/wal/memory-wal.ts';
-import type { Log, LogDevice } from '../../src/storage/wal/wal.ts';
-import { MemoryTransport } from '../../src/transport/ring-transport.ts';
+import { ReconfigurationRequest } from '../../src/replica/group/reconfiguration.ts';
+import { Forwarding } from '../../src/replica/requests/forwarding.ts';
+import { LaneServer } from '../../src/replica/requests/lane-server.ts';
+import { GroupRunner } from '../../src/replica/worker/group-runner.ts';
+import { GroupScheduler } from '../../src/replica/worker/scheduler.ts';
+import { MemoryChunks } from '../../src/storage/wal/memory-chunks.ts';
+import { MemoryWal } from '../../src/storage/wal/memory-wal.ts';
+import type { Wal, WalDevice } from '../../src/storage/wal/wal.ts';
+import { RingTransport } from '../../src/transport/ring-transport.ts';
 
 /** Routes of lanes name a node's worker by this. */
 export const NODE_SERIAL = 1;
@@ -37,10 +37,10 @@ export const TIMING = {
   electionJitterTicks: 30,
   retryTicks: 10,
   windowSlotsMax: 64,
-  restTicks: 100,
+  quiesceTicks: 100,
 };
 
-export const portableBulk: Bulk = {
+export const portableBulk: BulkCopy = {
   isNative: false,
   copy(source, from, target, to, size) {
     target.set(source.subarray(from, from + size), to);
@@ -49,7 +49,7 @@ export const portableBulk: Bulk = {
   equal: equalBytes,
 };
 
-const volatileDevice: LogDevice = {
+const volatileDevice: WalDevice = {
   name: 'memory',
   durable: false,
   submit: () => true,
@@ -62,13 +62,13 @@ const volatileDevice: LogDevice = {
   close: () => {},
 };
 
-function makeVolatileLog(_member: number): Log {
+function makeVolatileLog(_member: number): Wal {
   const chunks = Array.from({ length: 8 }, () => new SharedArrayBuffer(LOG_SEGMENT_BYTES));
-  return new VolatileLog(volatileDevice, new VolatileChunks(chunks, makeVolatileControl(chunks.length)));
+  return new MemoryWal(volatileDevice, new MemoryChunks(chunks, makeVolatileControl(chunks.length)));
 }
 
 export interface Member {
-  host: ReplicaHost;
+  host: GroupScheduler;
   driver: GroupDriver;
   sessions: SessionTable;
   machine: StateMachine;
@@ -84,10 +84,10 @@ export class InThreadCluster {
   readonly #count: number;
 
   readonly #asNodes: boolean;
-  readonly #makeLog: (member: number) => Log;
+  readonly #makeLog: (member: number) => Wal;
   readonly #founders: number;
 
-  /** `asNodes`: every member is a node of its own, whose clients' lanes stay with it (ForwardDesk). The first `founders` are members at the start. */
+  /** `asNodes`: every member is a node of its own, whose clients' lanes stay with it (Forwarding). The first `founders` are members at the start. */
   constructor(
     count: number,
     makeMachine: () => StateMachine,
@@ -126,7 +126,7 @@ export class InThreadCluster {
         peerBlock: this.#blocks[p] as SharedArrayBuffer,
       });
     }
-    const transport = new MemoryTransport(links, (block) => new AtomicsWaker(block));
+    const transport = new RingTransport(links, (block) => new AtomicsWaker(block));
     const log = this.#makeLog(m);
     const sessions = new SessionTable();
     const member = { machine, sessions, role: 1, errors: [] as unknown[] } as unknown as Member;
@@ -154,7 +154,7 @@ export class InThreadCluster {
     });
     driver.attachLog(log);
     driver.finishRecovery(0);
-    const group = new GroupHost({
+    const group = new GroupRunner({
       driver,
       sessions,
       log,
@@ -164,15 +164,15 @@ export class InThreadCluster {
       payloadBytesMax: 1 << 16,
       clockMs: this.clockMs,
       desk: this.#asNodes ? this.#makeDesk(m, driver, transport) : undefined,
-      change: new MemberChange(driver, transport),
+      change: new ReconfigurationRequest(driver, transport),
     });
     member.driver = driver;
-    member.host = new ReplicaHost(log, transport, [group], (_group, error) => member.errors.push(error));
+    member.host = new GroupScheduler(log, transport, [group], (_group, error) => member.errors.push(error));
     return member;
   }
 
-  #makeDesk(m: number, driver: GroupDriver, transport: MemoryTransport): ForwardDesk {
-    return new ForwardDesk({
+  #makeDesk(m: number, driver: GroupDriver, transport: RingTransport): Forwarding {
+    return new Forwarding({
       groupId: 0,
       self: m,
       epoch: 1,
@@ -189,7 +189,7 @@ export class InThreadCluster {
   laneAt(m: number, nonce = 7): TestLane {
     const lane = createLane(1 << 16, LANE_WRITES, nonce);
     const ring = createRing(1 << 16);
-    (this.members[m] as Member).host.groups[0]?.addLane(new LaneTap(nonce, lane, ring, true));
+    (this.members[m] as Member).host.groups[0]?.addLane(new LaneServer(nonce, lane, ring, true));
     const writer = new LaneWriter(lane);
     writer.route(m, NODE_SERIAL);
     return { writer, rings: [new RingConsumer(ring)] };
@@ -228,7 +228,7 @@ export class InThreadCluster {
     const lane = createLane(1 << 16, kind === 'writes' ? LANE_WRITES : LANE_READS, nonce);
     const rings = this.members.map((member) => {
       const ring = createRing(1 << 16);
-      member.host.groups[0]?.addLane(new LaneTap(nonce, lane, ring));
+      member.host.groups[0]?.addLane(new LaneServer(nonce, lane, ring));
       return new RingConsumer(ring);
     });
     return { writer: new LaneWriter(lane), rings };

@@ -121,7 +121,10 @@ function checkNumbers(state: ReplicaState): void {
   ensures(state.commitWatermark <= window.nextSlot, 'I13: the next slot lies at or above the watermark');
   ensures(window.nextSlot <= window.end, 'I16: open slots lie in the window');
   ensures(2 * timing.windowSlotsMax <= ACCEPTOR_WINDOW_SLOTS, 'I16: a window holds two leader windows');
-  ensures(state.border === 0 || state.border === state.commitWatermark, 'I25: nothing is learned behind a stop-sign');
+  ensures(
+    state.nextEpochSlot === 0 || state.nextEpochSlot === state.commitWatermark,
+    'I25: nothing is learned behind a stop-sign',
+  );
   ensures(!state.isRejoining || state.role === FOLLOWER, 'I21: who forgot neither campaigns nor leads');
   if (state.role === FOLLOWER) return;
   ensures(
@@ -190,7 +193,7 @@ function checkSend(state: ReplicaState, at: number): void {
   }
   if (kind === ACCEPTED) checkAccepted(state, at);
   const isVote = kind === PROMISE || kind === ACCEPTED || kind === HEARTBEAT_REPLY;
-  const isVoice = isVote || (kind === STATUS_REPLY && !state.isInDoubt);
+  const isVoice = isVote || (kind === STATUS_REPLY && !state.isUnverified);
   ensures(!isVoice || !state.isRejoining, 'I21: who forgot has no voice');
   if (kind === LEARNED)
     ensures((words[at + M_SLOT] as Slot) < state.commitWatermark, 'I14: only chosen slots are served');

@@ -9,14 +9,14 @@ import { SynodError } from '../../src/base/errors.ts';
 import type { ByteHost } from '../../src/client/store/kv-calls.ts';
 import { CounterMachine } from '../../src/machine/counter.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
-import { BesideKv } from '../../src/machine/kv/sidecar.ts';
+import { KvSidecar } from '../../src/machine/kv/sidecar.ts';
 import { MachineCalls } from './machine-calls.ts';
 
 const START = performance.now();
 
 export class KvCluster {
   readonly routing: Routing;
-  readonly machines: (KvMachine | BesideKv)[];
+  readonly machines: (KvMachine | KvSidecar)[];
   readonly #calls: MachineCalls[];
   #aheadMs = 0;
   commands = 0;
@@ -26,7 +26,7 @@ export class KvCluster {
   /** `isKvBeside`: beside a counter. */
   constructor(shards = 1, byTag = true, isKvBeside = false) {
     this.routing = { shards, byTag, isKvBeside };
-    const make = () => (isKvBeside ? new BesideKv(new CounterMachine()) : new KvMachine());
+    const make = () => (isKvBeside ? new KvSidecar(new CounterMachine()) : new KvMachine());
     this.machines = Array.from({ length: shards }, make);
     this.#calls = this.machines.map((machine) => new MachineCalls(machine));
   }

@@ -15,11 +15,11 @@ import {
 import { ENTRY_HEADER_BYTES, KIND_PROMISE, KIND_VOTE } from '../../src/storage/wal/format.ts';
 import type { LogIdentity } from '../../src/storage/wal/headers.ts';
 import { kindHasValue } from '../../src/storage/wal/headers.ts';
-import { openLog } from '../../src/storage/wal/open.ts';
-import { type RecoveryReport, recoverLog } from '../../src/storage/wal/recovery.ts';
+import { openWal } from '../../src/storage/wal/open.ts';
+import { type RecoveryReport, recoverWal } from '../../src/storage/wal/recovery.ts';
 import type { RecordVisitor } from '../../src/storage/wal/segment-scan.ts';
-import { HEADER_FIELDS, HEADER_GROUP, type Log, type RecoveredRecord } from '../../src/storage/wal/wal.ts';
-import type { LogWriter } from '../../src/storage/wal/writer.ts';
+import { HEADER_FIELDS, HEADER_GROUP, type RecoveredRecord, type Wal } from '../../src/storage/wal/wal.ts';
+import type { WalWriter } from '../../src/storage/wal/writer.ts';
 import { TestDevice, type TestMedium } from './test-device.ts';
 
 export const IDENTITY: LogIdentity = { clusterId: 2 ** 50 + 7, nodeId: 3, logNumber: 1 };
@@ -31,7 +31,7 @@ export interface Kept extends RecoveredRecord {
 export interface Fixture {
   medium: TestMedium;
   device: TestDevice;
-  log: LogWriter;
+  log: WalWriter;
   report: RecoveryReport;
   records: Kept[];
   /** Records shown before each loss that recovery told of. */
@@ -60,7 +60,7 @@ export function open(medium: TestMedium, mayRejoin = false, isForgotten = false)
   const records: Kept[] = [];
   const losses: number[] = [];
   const visitor = keeper(records);
-  const { log, recovery } = openLog({
+  const { log, recovery } = openWal({
     device,
     reader: medium,
     chunks: sharedChunks,
@@ -77,13 +77,13 @@ export function open(medium: TestMedium, mayRejoin = false, isForgotten = false)
 /** Recovery alone: nothing is opened. */
 export function recover(medium: TestMedium): { report: RecoveryReport; records: Kept[] } {
   const records: Kept[] = [];
-  return { report: recoverLog(medium, IDENTITY, softwareChecksum, keeper(records)), records };
+  return { report: recoverWal(medium, IDENTITY, softwareChecksum, keeper(records)), records };
 }
 
 const header = new Float64Array(HEADER_FIELDS);
 
 /** Appends a vote for `value` at `slot`; returns its position, or -1 while the tail is full. */
-export function appendVote(log: Log, slot: number, value: string | Uint8Array): number {
+export function appendVote(log: Wal, slot: number, value: string | Uint8Array): number {
   const bytes = typeof value === 'string' ? Buffer.from(value, 'latin1') : value;
   const at = log.stage(bytes.length);
   if (at < 0) return -1;
@@ -95,7 +95,7 @@ export function appendVote(log: Log, slot: number, value: string | Uint8Array): 
 }
 
 /** Appends a record without value. */
-export function appendPromise(log: Log, slot: number): number {
+export function appendPromise(log: Wal, slot: number): number {
   fill(KIND_PROMISE, slot);
   header[M_VALUE_LENGTH] = 0;
   header[M_VALUE_CRC] = 0;

@@ -6,7 +6,7 @@ import {
   SNAPSHOT_PUBLISHED,
   SNAPSHOT_PUBLISHING,
   SNAPSHOT_WRITING,
-  type SnapshotMedium,
+  type SnapshotStore,
   type SnapshotTarget,
 } from '../../src/storage/snapshot/store.ts';
 
@@ -41,7 +41,7 @@ export class MemoryTarget implements SnapshotTarget {
   }
 }
 
-export class MemorySnapshots implements SnapshotMedium {
+export class MemorySnapshots implements SnapshotStore {
   readonly shelf = new Map<Slot, Uint8Array>();
   readonly targets: MemoryTarget[] = [];
   isFull = false;

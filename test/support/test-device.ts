@@ -1,14 +1,14 @@
 /**
  * A log device in memory that fails on command, and the medium under it, which outlives it.
  *
- *   LogWriter ──submit──▶ TestDevice: in flight ──complete, tear──▶ TestMedium ──▶ recovery (SegmentReader)
+ *   WalWriter ──submit──▶ TestDevice: in flight ──complete, tear──▶ TestMedium ──▶ recovery (SegmentReader)
  *
  * A submission's bytes are copied at submit, so that a writer which changes them later is caught (`hasChanged`).
  */
 import { SynodError } from '../../src/base/errors.ts';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, SUBMISSIONS_IN_FLIGHT_MAX } from '../../src/base/limits.ts';
 import type { SegmentReader } from '../../src/storage/wal/segment-reader.ts';
-import type { LogDevice } from '../../src/storage/wal/wal.ts';
+import type { WalDevice } from '../../src/storage/wal/wal.ts';
 
 /** Segments by base; each grows as far as it was written. */
 export class TestMedium implements SegmentReader {
@@ -108,7 +108,7 @@ export interface InFlight {
   isComplete: boolean;
 }
 
-export class TestDevice implements LogDevice {
+export class TestDevice implements WalDevice {
   readonly name = 'sim';
   readonly durable = true;
   readonly medium: TestMedium;

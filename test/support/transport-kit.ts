@@ -1,6 +1,6 @@
 /**
  * Nodes for tests of the transport, without engine: real rings and real sockets. The group workers' end is the production
- * MemoryTransport, driven by the test; the transport worker runs on the test's own event loop.
+ * RingTransport, driven by the test; the transport worker runs on the test's own event loop.
  */
 import { MessageChannel } from 'node:worker_threads';
 import type { LinkSnapshot } from '../../src/api/status.ts';
@@ -22,7 +22,7 @@ import type {
   TransportWorker,
 } from '../../src/transport/link/worker-protocol.ts';
 import { createLinkStatus, readLinkStatus, STRANGERS_LINE } from '../../src/transport/link-status.ts';
-import { MemoryTransport } from '../../src/transport/ring-transport.ts';
+import { RingTransport } from '../../src/transport/ring-transport.ts';
 import type { TlsFiles } from '../../src/transport/tls/checks.ts';
 import { type BuiltTransport, buildTransport } from '../../src/transport/worker/build.ts';
 
@@ -50,7 +50,7 @@ export class TestNode {
   readonly data: TransportData;
   readonly messages: TransportMessage[] = [];
   /** Per group worker. */
-  readonly ends: MemoryTransport[];
+  readonly ends: RingTransport[];
   readonly arrivals: Arrival[] = [];
   port = 0;
   #built: BuiltTransport | undefined = undefined;
@@ -60,7 +60,7 @@ export class TestNode {
     this.data = makeTransportData(options);
     this.ends = this.data.workers.map(
       (worker) =>
-        new MemoryTransport(
+        new RingTransport(
           worker.links.map((link) => ({
             ...link,
             peerBlock: this.data.block,
@@ -108,7 +108,7 @@ export class TestNode {
   /** Sends a frame from the worker that hosts the group; false when it was not taken. */
   send(to: number, group: number, mark: number, size = FRAME_HEADER_BYTES): boolean {
     const worker = this.data.workers.findIndex(({ groups }) => groups.includes(group));
-    const end = this.ends[worker] as MemoryTransport;
+    const end = this.ends[worker] as RingTransport;
     const bulk = size > FRAME_HEADER_BYTES;
     const offset = end.claim(to, size, bulk);
     if (offset < 0) return false;

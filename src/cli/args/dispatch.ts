@@ -2,7 +2,7 @@
  * From words to a command. A command is a function in a file of its own, loaded when it is asked for; a group (`config check`) is
  * a table again.
  */
-import { nearest } from '../../base/suggest.ts';
+import { suggestName } from '../../base/suggest.ts';
 import { EXIT_OK, EXIT_USAGE } from './exit-codes.ts';
 import { FlagError } from './flags.ts';
 
@@ -38,7 +38,7 @@ export function commandsHelp(path: string, table: CommandTable): string {
 
 function unknownCommand(table: CommandTable, name: string): FlagError {
   const names = Object.keys(table);
-  const near = nearest(name, names);
+  const near = suggestName(name, names);
   const hint = near === undefined ? `allowed are ${names.join(', ')}` : `did you mean ${near}?`;
   return new FlagError(name.slice(0, 100), `unknown command; ${hint}`);
 }

@@ -3,7 +3,7 @@
  * wrong is told as flag, value and allowed range; the caller ends with exit code 2.
  */
 import { parseArgs } from 'node:util';
-import { nearest } from '../../base/suggest.ts';
+import { suggestName } from '../../base/suggest.ts';
 
 export type FlagValue = string | number | boolean;
 
@@ -96,7 +96,7 @@ function unexpected(word: string, table: readonly FlagSetting[], wordNames: read
 }
 
 function unknownFlag(flag: string, table: readonly FlagSetting[]): FlagError {
-  const near = nearest(
+  const near = suggestName(
     flag,
     table.map(({ name }) => `--${kebabCase(name)}`),
   );

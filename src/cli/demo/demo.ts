@@ -16,7 +16,7 @@ import {
   type SpaceDemand,
 } from '../load/free-space.ts';
 import type { LoadClient } from '../load/load-client.ts';
-import { DemoDirectory, DirectoryError } from '../load/scratch-directory.ts';
+import { DirectoryError, ScratchDirectory } from '../load/scratch-directory.ts';
 import { DemoCluster, makeClients } from './cluster.ts';
 import type { LoadFigures } from './dashboard.ts';
 import { DemoLoad, type Kill } from './load.ts';
@@ -46,7 +46,7 @@ export async function runDemo(args: readonly string[]): Promise<number> {
   try {
     const demand = demandOf(options);
     const commandsMax = await checkSpace(options, demand);
-    const directory = await DemoDirectory.prepare(options.directory);
+    const directory = await ScratchDirectory.prepare(options.directory);
     return await new DemoRun(options, directory, commandsMax).run();
   } catch (error) {
     if (!(error instanceof DirectoryError)) throw error;
@@ -77,7 +77,7 @@ type Conditions = Pick<DemoResult, 'device' | 'durable' | 'native' | 'workers' |
 /** One run: what is open, and what was measured so far. */
 class DemoRun {
   readonly #options: DemoOptions;
-  readonly #directory: DemoDirectory;
+  readonly #directory: ScratchDirectory;
   readonly #commandsMax: number;
   readonly #latency = new Histogram();
   /** Of the current second, for the live line. */
@@ -100,7 +100,7 @@ class DemoRun {
   readonly #figures: Omit<LoadFigures, 'inFlight'> = { p50: null, p99: null, lost: 0 };
   #audit: NodeJS.Timeout | undefined;
 
-  constructor(options: DemoOptions, directory: DemoDirectory, commandsMax: number) {
+  constructor(options: DemoOptions, directory: ScratchDirectory, commandsMax: number) {
     this.#options = options;
     this.#directory = directory;
     this.#commandsMax = commandsMax;

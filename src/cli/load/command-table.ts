@@ -36,7 +36,7 @@ export interface PromiseCommands {
   queries: Uint8Array[];
 }
 
-export class CommandTable implements LoadMix {
+export class EncodedCommands implements LoadMix {
   readonly payloadBytes: number;
   /** Nobody compares what replicas applied with what was sent. */
   readonly digest = 0;
@@ -81,12 +81,12 @@ export class CommandTable implements LoadMix {
     payloadBytes: number,
     seed: number,
     shardOf: (key: string) => number,
-  ): CommandTable[] {
-    return makeKeyTables(keys, shards, shardOf).map((table) => new CommandTable(table, payloadBytes, seed));
+  ): EncodedCommands[] {
+    return makeKeyTables(keys, shards, shardOf).map((table) => new EncodedCommands(table, payloadBytes, seed));
   }
 
-  static ofOneShard(keys: number, payloadBytes: number, seed: number): CommandTable {
-    return CommandTable.perShard(keys, 1, payloadBytes, seed, () => 0)[0];
+  static ofOneShard(keys: number, payloadBytes: number, seed: number): EncodedCommands {
+    return EncodedCommands.perShard(keys, 1, payloadBytes, seed, () => 0)[0];
   }
 
   encode(_bytes: Uint8Array, words: Int32Array, offset: number): void {
@@ -119,7 +119,7 @@ export class CommandTable implements LoadMix {
   }
 
   /** Puts and increments of these tables, shard after shard in turn, for callers that pass bytes. */
-  static toPromiseCommands(tables: readonly CommandTable[]): PromiseCommands {
+  static toPromiseCommands(tables: readonly EncodedCommands[]): PromiseCommands {
     const result: PromiseCommands = { keys: [], commands: [], queries: [] };
     const decoder = new TextDecoder();
     // reason: made once, before the run

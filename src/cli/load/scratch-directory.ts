@@ -15,7 +15,7 @@ const MARK = 'demo.json';
 /** The folder cannot be used. */
 export class DirectoryError extends Error {}
 
-export class DemoDirectory {
+export class ScratchDirectory {
   /** The cluster's directory. */
   readonly path: string;
   /** The demo's own folder, removed at the end; undefined when the user named one. */
@@ -27,8 +27,8 @@ export class DemoDirectory {
   }
 
   /** Removes a leftover of an earlier demo. Throws DirectoryError for a folder that is someone else's, or where none can be made. */
-  static async prepare(named: string | undefined, parent = process.cwd()): Promise<DemoDirectory> {
-    if (named !== undefined) return new DemoDirectory(named, undefined);
+  static async prepare(named: string | undefined, parent = process.cwd()): Promise<ScratchDirectory> {
+    if (named !== undefined) return new ScratchDirectory(named, undefined);
     const own = join(parent, DEMO_DIRECTORY);
     if (existsSync(own)) await removeLeftover(own);
     try {
@@ -38,7 +38,7 @@ export class DemoDirectory {
       const { code } = error as NodeJS.ErrnoException;
       throw new DirectoryError(`${own} cannot be made (${code}): choose another place with --directory`);
     }
-    return new DemoDirectory(join(own, 'cluster'), own);
+    return new ScratchDirectory(join(own, 'cluster'), own);
   }
 
   get isKept(): boolean {

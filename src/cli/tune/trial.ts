@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { groupOfKey } from '../../api/routing.ts';
 import { Histogram } from '../../base/histogram.ts';
 import { type Cluster, type ClusterOptions, openCluster } from '../../index.ts';
-import { CommandTable } from '../load/command-table.ts';
+import { EncodedCommands } from '../load/command-table.ts';
 import { awaitAnswers, drive, makeClients, refusedBy } from '../load/drive.ts';
 import type { Tuning } from './search.ts';
 
@@ -44,7 +44,7 @@ export async function runTrial(
   measureState = false,
 ): Promise<Measured> {
   const { replicas, payload, keys, inFlight, durability } = load;
-  const tables = CommandTable.perShard(keys, shards, payload, 1, (key) => groupOfKey(key, shards));
+  const tables = EncodedCommands.perShard(keys, shards, payload, 1, (key) => groupOfKey(key, shards));
   const place = durability === 'memory' ? {} : { directory };
   const cluster = await openCluster({ ...place, ...tuning, shards, replicas, durability, laneBytes: LANE_BYTES });
   try {

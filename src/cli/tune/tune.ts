@@ -15,7 +15,7 @@ import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/cli
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
 import { FlagError, type FlagSetting, integerIn, numberIn, oddIn, oneOf, parseCall } from '../args/flags.ts';
 import { bytesNeeded, freeDiskBytes, missingSpace } from '../load/free-space.ts';
-import { DemoDirectory } from '../load/scratch-directory.ts';
+import { ScratchDirectory } from '../load/scratch-directory.ts';
 import { withProgress } from '../output/progress.ts';
 import { type Choice, type Found, search, type Tuning } from './search.ts';
 import { type Size, sizeOf } from './sizing.ts';
@@ -79,7 +79,7 @@ export async function runTune(args: readonly string[]): Promise<number> {
   // Commands are copied by words.
   const load = { ...asked, payload: Math.ceil(asked.payload / 8) * 8, keys: Math.min(asked.keys, KEYS_TRIED_MAX) };
   await checkSpace(load, asked.seconds);
-  const directory = await DemoDirectory.prepare(undefined);
+  const directory = await ScratchDirectory.prepare(undefined);
   const say = (text: string): void => {
     if (!asked.json) console.log(text);
   };

@@ -18,7 +18,7 @@ import type { Store } from '../store/types.ts';
 import { type ClientTls, HttpClient } from './http-client.ts';
 import { type ClientSession, openClientSession } from './kv-session.ts';
 import { type MachineSession, openMachineSession, type Post } from './machine-session.ts';
-import { ShardNews } from './watch-poller.ts';
+import { WatchPoller } from './watch-poller.ts';
 
 export interface ClientOptions {
   /** Endpoints of some or all nodes; several may stand in one string, with commas. */
@@ -54,7 +54,7 @@ export class Client implements ByteHost, AsyncDisposable {
   #commands = 0;
   #routing: Promise<Routing> | undefined;
   #isClosed = false;
-  readonly #news = new ShardNews(async (after, signal) => {
+  readonly #news = new WatchPoller(async (after, signal) => {
     const answer = await this.#anywhere(NEWS_MS).get(`/news?after=${after}&timeout=${NEWS_MS}`, signal);
     return JSON.parse(new TextDecoder().decode(answer)) as Record<string, number>;
   });

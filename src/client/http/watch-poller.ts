@@ -19,7 +19,7 @@ interface Waiting {
 /** Between two questions where the answer is an error. */
 const RETRY_MS = 100;
 
-export class ShardNews {
+export class WatchPoller {
   readonly #ask: AskNews;
   /** The newest revision heard of each shard. */
   readonly #heard = new Map<number, number>();

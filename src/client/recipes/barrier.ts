@@ -4,7 +4,7 @@ import { checkNames, HOLD } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
 import type { HoldOptions } from '../store/types.ts';
 import { aborted, recipeStore, ttlOf } from './namespace.ts';
-import { stand } from './wait-queue.ts';
+import { putHeldKey } from './wait-queue.ts';
 
 /** That it is open is known so long to those who come late. */
 const OPEN_MS = 86_400_000;
@@ -23,7 +23,12 @@ export async function barrier(
   const { store } = line;
   const ttlMs = ttlOf(options);
   while (!signal?.aborted) {
-    await using party = await stand(line, name, { key: `party/${crypto.randomUUID()}`, value: '' }, { ttlMs, signal });
+    await using party = await putHeldKey(
+      line,
+      name,
+      { key: `party/${crypto.randomUUID()}`, value: '' },
+      { ttlMs, signal },
+    );
     const isOver = AbortSignal.any([party.signal, ...(signal === undefined ? [] : [signal])]);
     const present = new Set<string>();
     for await (const change of store.watch('', { initial: true, signal: isOver })) {

@@ -4,7 +4,7 @@ import { checkNames, HOLD } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
 import type { HoldOptions, Lock } from '../store/types.ts';
 import { type RecipeStore, recipeStore } from './namespace.ts';
-import { enter, type Place } from './wait-queue.ts';
+import { enter, type QueueTicket } from './wait-queue.ts';
 
 export interface Election {
   /** Waits until this process leads; `value` tells the others where it is to be found. */
@@ -23,7 +23,7 @@ const SIGNAL = { signal: true } as const;
 
 export function election(host: Host, name: string, options: Partial<HoldOptions> = {}): Election {
   checkNames(options, HOLD);
-  const line = recipeStore<Place>(host, 'election', name);
+  const line = recipeStore<QueueTicket>(host, 'election', name);
   return {
     async campaign(value = '', waiting = {}) {
       checkNames(waiting, SIGNAL);
@@ -49,7 +49,7 @@ function firstOf(leaders: Iterable<Leader>): Leader | undefined {
 }
 
 async function* leaders(
-  line: RecipeStore<Place>,
+  line: RecipeStore<QueueTicket>,
   { signal }: { signal?: AbortSignal },
 ): AsyncGenerator<Leader | undefined> {
   const all = new Map<string, Leader>();

@@ -2,8 +2,8 @@
  * The workers of a queue in one process. Each looks for the first job that nobody has and that is not for later, takes it by one command, and holds it
  * while it works; where there is none it waits until something changes in the queue.
  */
-import { patiently } from '../store/change-feed.ts';
-import { Hold } from '../store/keep-alive.ts';
+import { withRetries } from '../store/change-feed.ts';
+import { KeepAlive } from '../store/keep-alive.ts';
 import type { Entry, HoldOptions } from '../store/types.ts';
 import { type RecipeStore, ttlOf } from './namespace.ts';
 
@@ -33,7 +33,7 @@ interface Waiting {
 interface Held {
   place: string;
   job: Omit<TakenJob<unknown>, 'value'>;
-  hold: Hold;
+  hold: KeepAlive;
 }
 
 interface Taken<Job> extends Held {
@@ -117,7 +117,7 @@ export class QueueWorkers<Job> {
   /** Goes on where nobody answers for a while: what was taken by a command whose answer was lost comes again when its time is over. */
   async #takePatiently(signal: AbortSignal): Promise<Taken<Job> | undefined> {
     try {
-      return await patiently(
+      return await withRetries(
         () => this.#take(),
         () => signal.aborted,
       );
@@ -171,7 +171,7 @@ export class QueueWorkers<Job> {
     if (!answer.ok) return undefined;
     const token = answer.revision;
     const key = { route: this.#limits.name, key: handle.keys.encode(`taken/${place}`), revision: token };
-    const hold = new Hold(calls, `${this.#limits.name}/${id}`, key, this.#ttlMs, since);
+    const hold = new KeepAlive(calls, `${this.#limits.name}/${id}`, key, this.#ttlMs, since);
     const read = (answer.results[0] as Entry<() => Job>).value;
     const job = { id, attempt, token, signal: hold.signal };
     if (attempt > this.#limits.attemptsMax) await this.#again({ place, hold, job }, VANISHED);

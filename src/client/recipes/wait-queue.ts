@@ -7,11 +7,11 @@
 
 import { json } from '../../api/codecs.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
-import { Hold } from '../store/keep-alive.ts';
+import { KeepAlive } from '../store/keep-alive.ts';
 import type { HoldOptions, Store } from '../store/types.ts';
 import { aborted, type RecipeStore, ttlOf } from './namespace.ts';
 
-export interface Place {
+export interface QueueTicket {
   mode: 'exclusive' | 'shared';
   /** What the others are told. */
   value?: string;
@@ -24,16 +24,16 @@ export interface LineOptions extends Partial<HoldOptions> {
 
 /** Resolves with what is held then; undefined where it is not available. */
 export async function enter(
-  line: RecipeStore<Place>,
+  line: RecipeStore<QueueTicket>,
   name: string,
-  place: Place,
+  place: QueueTicket,
   options: LineOptions,
-): Promise<Hold | undefined> {
+): Promise<KeepAlive | undefined> {
   const { signal, ifAvailable = false } = options;
   const ttlMs = ttlOf(options);
   for (;;) {
     if (signal?.aborted) throw aborted(signal);
-    const hold = await stand(line, name, { key: crypto.randomUUID(), value: place }, { ttlMs, signal });
+    const hold = await putHeldKey(line, name, { key: crypto.randomUUID(), value: place }, { ttlMs, signal });
     try {
       if (await comesUp(line.store, hold, place, ifAvailable, signal)) return hold;
     } catch (error) {
@@ -48,18 +48,18 @@ export async function enter(
 }
 
 /** Puts a key that is there for as long as this process holds it. */
-export async function stand(
+export async function putHeldKey(
   { calls, handle }: Pick<RecipeStore<unknown>, 'calls' | 'handle'>,
   name: string,
   place: { key: string; value: unknown },
   { ttlMs, signal }: { ttlMs: number; signal: AbortSignal | undefined },
-): Promise<Hold> {
+): Promise<KeepAlive> {
   const key = handle.keys.encode(place.key);
   const since = performance.now();
   try {
     const operations = [item.put(key, json.encode(place.value), ttlMs)];
     const { revision } = await calls.atomic(name, { operations }, signal === undefined ? undefined : { signal });
-    return new Hold(calls, name, { route: name, key, revision }, ttlMs, since);
+    return new KeepAlive(calls, name, { route: name, key, revision }, ttlMs, since);
   } catch (error) {
     // It may stand there all the same: then nobody waits for it longer than this takes, or than its time.
     calls.atomic(name, { operations: [item.delete(key)] }).catch(() => {});
@@ -69,9 +69,9 @@ export async function stand(
 
 /** False where it is not available, or its place was lost. */
 async function comesUp(
-  line: Store<{ [key: string]: Place }>,
-  hold: Hold,
-  { mode }: Place,
+  line: Store<{ [key: string]: QueueTicket }>,
+  hold: KeepAlive,
+  { mode }: QueueTicket,
   ifAvailable: boolean,
   signal: AbortSignal | undefined,
 ): Promise<boolean> {

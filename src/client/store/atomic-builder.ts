@@ -19,7 +19,7 @@ interface Operation {
 
 const decoder = new TextDecoder();
 
-export class AtomicChain {
+export class AtomicBuilder {
   readonly #store: StoreContext;
   readonly #checks: Operation[] = [];
   readonly #operations: Operation[] = [];
@@ -67,8 +67,8 @@ export class AtomicChain {
     return this;
   }
 
-  else(branch: (operations: AtomicChain) => unknown): this {
-    const other = new AtomicChain(this.#store);
+  else(branch: (operations: AtomicBuilder) => unknown): this {
+    const other = new AtomicBuilder(this.#store);
     branch(other);
     this.#others = other.#operations;
     return this;

@@ -10,7 +10,7 @@ import { KV_NOT_FOUND, KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { type ByteHost, KvCalls } from './kv-calls.ts';
 
 /** Behind this revision, without the first `skip` changes of the next one. */
-export interface Place {
+export interface FeedCursor {
   after: number;
   skip: number;
 }
@@ -31,17 +31,17 @@ export interface Listener {
 }
 
 /** What several ask together. Ten thousand that listen cost a call each, without a promise of their own. */
-export class Question {
+export class ChangePoll {
   readonly answer: Promise<HistoryAnswer>;
   readonly #listeners = new Set<Listener>();
-  readonly #forget: (question: Question) => void;
+  readonly #forget: (question: ChangePoll) => void;
   /** Aborted once nobody listens. */
   readonly #end = new AbortController();
 
   constructor(
     first: Listener,
-    ask: (question: Question) => Promise<HistoryAnswer>,
-    forget: (question: Question) => void,
+    ask: (question: ChangePoll) => Promise<HistoryAnswer>,
+    forget: (question: ChangePoll) => void,
   ) {
     this.#forget = forget;
     this.#listeners.add(first);
@@ -77,18 +77,18 @@ export class Question {
   }
 }
 
-export class Feeds {
-  static readonly #all = new WeakMap<ByteHost, Feeds>();
+export class ChangeFeeds {
+  static readonly #all = new WeakMap<ByteHost, ChangeFeeds>();
   readonly #calls: KvCalls;
-  readonly #questions = new Map<string, Question>();
+  readonly #questions = new Map<string, ChangePoll>();
 
   private constructor(host: ByteHost) {
     this.#calls = KvCalls.of(host);
   }
 
-  static of(host: ByteHost): Feeds {
-    const feeds = Feeds.#all.get(host) ?? new Feeds(host);
-    Feeds.#all.set(host, feeds);
+  static of(host: ByteHost): ChangeFeeds {
+    const feeds = ChangeFeeds.#all.get(host) ?? new ChangeFeeds(host);
+    ChangeFeeds.#all.set(host, feeds);
     return feeds;
   }
 
@@ -96,46 +96,46 @@ export class Feeds {
    * Answered when there are changes, when history there is gone, or when the shard has moved on without any change behind the place. Whoever listens no
    * longer leaves; nobody is asked for nobody.
    */
-  next(route: string, place: Place, listener: Listener): Question {
+  next(route: string, place: FeedCursor, listener: Listener): ChangePoll {
     const name = `${route}\0${place.after}\0${place.skip}`;
     return this.#join(name, listener, (question) => this.#ask(route, place, question));
   }
 
   /** Answered with where the shard stands now, which all that begin in the same moment ask together. */
-  now(route: string, listener: Listener): Question {
+  now(route: string, listener: Listener): ChangePoll {
     return this.#join(route, listener, async (question) => {
       await undefined;
       // Who comes later may have written meanwhile.
       this.#forget(route, question);
-      return patiently(
+      return withRetries(
         () => this.#calls.history(route, LATER_THAN_ALL, 0),
         () => question.isOver,
       );
     });
   }
 
-  #join(name: string, listener: Listener, ask: (question: Question) => Promise<HistoryAnswer>): Question {
+  #join(name: string, listener: Listener, ask: (question: ChangePoll) => Promise<HistoryAnswer>): ChangePoll {
     const asked = this.#questions.get(name);
     if (asked !== undefined) {
       asked.join(listener);
       return asked;
     }
-    const question = new Question(listener, ask, (own) => this.#forget(name, own));
+    const question = new ChangePoll(listener, ask, (own) => this.#forget(name, own));
     this.#questions.set(name, question);
     return question;
   }
 
-  #forget(name: string, question: Question): void {
+  #forget(name: string, question: ChangePoll): void {
     if (this.#questions.get(name) === question) this.#questions.delete(name);
   }
 
-  async #ask(route: string, { after, skip }: Place, question: Question): Promise<HistoryAnswer> {
+  async #ask(route: string, { after, skip }: FeedCursor, question: ChangePoll): Promise<HistoryAnswer> {
     const isOver = (): boolean => question.isOver;
     const { host } = this.#calls;
     for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
       // What one replica has applied is chosen; one that is behind has nothing new, and is asked again.
       const options = { consistency: 'stale', timeout: QUESTION_MS } as const;
-      const answer = await patiently(() => this.#calls.history(route, after, skip, options), isOver);
+      const answer = await withRetries(() => this.#calls.history(route, after, skip, options), isOver);
       if (answer.status !== KV_OK || answer.changes.length > 0 || answer.revision > after) return answer;
       if (answer.revision < after && (await this.#isAhead(route, after, isOver)))
         return { ...answer, status: KV_NOT_FOUND };
@@ -147,13 +147,13 @@ export class Feeds {
 
   /** The place is none of this shard: it was saved in another cluster, or in one that was not kept. */
   async #isAhead(route: string, after: number, isOver: () => boolean): Promise<boolean> {
-    const { revision } = await patiently(() => this.#calls.history(route, LATER_THAN_ALL, 0), isOver);
+    const { revision } = await withRetries(() => this.#calls.history(route, LATER_THAN_ALL, 0), isOver);
     return revision < after;
   }
 }
 
 /** Asks again where no replica answers for a while, until nobody wants to know. */
-export async function patiently<Answer>(ask: () => Promise<Answer>, isOver: () => boolean): Promise<Answer> {
+export async function withRetries<Answer>(ask: () => Promise<Answer>, isOver: () => boolean): Promise<Answer> {
   for (;;) {
     try {
       return await ask();
@@ -172,14 +172,14 @@ function isPassing(error: unknown): boolean {
 export const BEGIN = 'begin';
 
 /** The place of a watch in all its shards as a short text, to be saved and gone on from: `0:120.0,1:33.2`. */
-export function writeCursor(places: ReadonlyMap<number, Place>): string {
+export function writeCursor(places: ReadonlyMap<number, FeedCursor>): string {
   return [...places].map(([shard, { after, skip }]) => `${shard}:${after}.${skip}`).join(',');
 }
 
 /** Places of these shards; undefined where the cursor says to begin. Throws for what is no cursor of them. */
-export function readCursor(cursor: string, shards: readonly number[]): Map<number, Place> | undefined {
+export function readCursor(cursor: string, shards: readonly number[]): Map<number, FeedCursor> | undefined {
   if (cursor === BEGIN) return undefined;
-  const places = new Map<number, Place>();
+  const places = new Map<number, FeedCursor>();
   for (const part of cursor.split(',')) {
     const numbers = /^(\d{1,4}):(\d{1,16})\.(\d{1,9})$/.exec(part)?.slice(1).map(Number);
     if (numbers === undefined) break;

@@ -35,7 +35,7 @@ const SHARE_SURE = 0.9;
 
 const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1');
 
-export class Hold implements Lease, Lock {
+export class KeepAlive implements Lease, Lock {
   readonly name: string;
   readonly ttlMs: number;
   readonly #calls: KvCalls;

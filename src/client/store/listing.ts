@@ -151,7 +151,7 @@ class Merged {
   }
 }
 
-export class Listed implements AsyncIterable<KeyedEntry<AnyKey, unknown>> {
+export class MergedListing implements AsyncIterable<KeyedEntry<AnyKey, unknown>> {
   readonly #store: StoreContext;
   readonly #keys: Keys<AnyKey>;
   readonly #options: ListOptions<AnyKey>;

@@ -5,7 +5,7 @@ import type { ProposeOptions } from '../../api/options.ts';
 import { type Routing, shardOf, tagOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { type Item, item } from '../../machine/kv/protocol/encode.ts';
-import { type HeldKey, Hold, lost } from './keep-alive.ts';
+import { type HeldKey, KeepAlive, lost } from './keep-alive.ts';
 import type { AnyKey, Keyspace } from './keyspace.ts';
 import type { NamedOptions } from './kv-calls.ts';
 import type { Expected, GuardOptions, Lease, Named, PutOptions } from './types.ts';
@@ -43,8 +43,8 @@ export function checkOf({ keys, codecOf }: Coding, key: AnyKey, expected: Expect
 }
 
 /** The lease as it keeps its keys. Throws ERR_SYNOD_LOST for one that has run out or was given back. */
-function holdOf(lease: Lease): Hold {
-  if (!(lease instanceof Hold)) throw new SynodError('ERR_SYNOD_CONFIG', 'A lease is what `store.lease(…)` gave.');
+function holdOf(lease: Lease): KeepAlive {
+  if (!(lease instanceof KeepAlive)) throw new SynodError('ERR_SYNOD_CONFIG', 'A lease is what `store.lease(…)` gave.');
   if (lease.isOver) throw lost(lease.name, 'the lease has run out, or was given back');
   return lease;
 }
@@ -58,13 +58,13 @@ export function putOf(coding: Coding, key: AnyKey, value: unknown, options: PutO
 
 /** The key that was put with a lease is renewed with it from now on. Of a lease that was lost meanwhile it vanishes, and the write is done all the same. */
 export function attach(lease: Lease | undefined, key: HeldKey): void {
-  if (lease instanceof Hold) lease.add(key);
+  if (lease instanceof KeepAlive) lease.add(key);
 }
 
 /** The lock that a write is given: the check that it is held, and the shard in which it can be looked at. */
 export function guardOf({ held }: GuardOptions): { check: Item; route: string; name: string } | undefined {
   if (held === undefined) return undefined;
-  if (!(held instanceof Hold)) throw new SynodError('ERR_SYNOD_CONFIG', '`held` is what `lock(…)` gave.');
+  if (!(held instanceof KeepAlive)) throw new SynodError('ERR_SYNOD_CONFIG', '`held` is what `lock(…)` gave.');
   if (held.signal.aborted) throw held.signal.reason;
   const { key, revision, route } = held.heldKey;
   return { check: item.revision(key, revision), route, name: held.name };

@@ -17,13 +17,13 @@ import {
   KV_REPLY_REVISION_BYTE,
   kv,
 } from '../../machine/kv/protocol/single-key.ts';
-import { AtomicChain } from './atomic-builder.ts';
+import { AtomicBuilder } from './atomic-builder.ts';
 import { CALL, checkNames, DELETE, GUARD, HOLD, LIST, NAMED_WRITE, PUT, WATCH, WRITE } from './check-options.ts';
 import type { StoreContext } from './context.ts';
-import { Hold, lost } from './keep-alive.ts';
+import { KeepAlive, lost } from './keep-alive.ts';
 import { type AnyKey, checkKeys, type Keyspace, recipeKeys } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
-import { clearKeys, countKeys, Listed } from './listing.ts';
+import { clearKeys, countKeys, MergedListing } from './listing.ts';
 import {
   attach,
   calling,
@@ -37,7 +37,7 @@ import {
   unnamed,
   wholeMs,
 } from './operations.ts';
-import { attempts, type Buffered, runTransaction } from './transaction.ts';
+import { attempts, type BufferedTransaction, runTransaction } from './transaction.ts';
 import type {
   Entry,
   Expected,
@@ -179,12 +179,12 @@ export class StoreHandle implements StoreContext {
     throw new Error('attempts end with an error');
   }
 
-  list(keys: Keys<AnyKey>, options: ListOptions<AnyKey> = {}): Listed {
+  list(keys: Keys<AnyKey>, options: ListOptions<AnyKey> = {}): MergedListing {
     checkKeys(keys);
     checkNames(options, LIST);
     const { limit = 0 } = options;
     if (!(limit >= 0)) throw new SynodError('ERR_SYNOD_CONFIG', `limit is a number of entries, not ${limit}.`);
-    return new Listed(this, keys, options);
+    return new MergedListing(this, keys, options);
   }
 
   async count(keys: Keys<AnyKey>, options?: ReadOptions): Promise<number> {
@@ -205,11 +205,14 @@ export class StoreHandle implements StoreContext {
     return new Watcher(this, keys, options);
   }
 
-  atomic(): AtomicChain {
-    return new AtomicChain(this);
+  atomic(): AtomicBuilder {
+    return new AtomicBuilder(this);
   }
 
-  transaction<Result>(work: (tx: Buffered) => Promise<Result> | Result, options?: GuardOptions): Promise<Result> {
+  transaction<Result>(
+    work: (tx: BufferedTransaction) => Promise<Result> | Result,
+    options?: GuardOptions,
+  ): Promise<Result> {
     checkNames(unnamed(options), GUARD);
     return runTransaction(this, work, options);
   }
@@ -223,7 +226,7 @@ export class StoreHandle implements StoreContext {
     const since = performance.now();
     const operations = [item.put(key, new Uint8Array(), ttlMs)];
     const { revision } = await this.calls.atomic(name, { operations }, signal === undefined ? undefined : { signal });
-    return new Hold(this.calls, name, { route: name, key, revision }, ttlMs, since);
+    return new KeepAlive(this.calls, name, { route: name, key, revision }, ttlMs, since);
   }
 
   shardOf(key: AnyKey): number {

@@ -24,7 +24,7 @@ interface Write {
 
 const nameOf = (key: AnyKey): string => (typeof key === 'string' ? key : Buffer.from(key).toString('latin1'));
 
-export class Buffered {
+export class BufferedTransaction {
   readonly #store: StoreContext;
   readonly #options: GuardOptions | undefined;
   readonly #reads = new Map<string, { key: AnyKey; entry: Promise<Entry<unknown> | undefined> }>();
@@ -87,11 +87,11 @@ export class Buffered {
 
 export async function runTransaction<Result>(
   store: StoreContext,
-  work: (tx: Buffered) => Promise<Result> | Result,
+  work: (tx: BufferedTransaction) => Promise<Result> | Result,
   options?: GuardOptions,
 ): Promise<Result> {
   for await (const _attempt of attempts(options)) {
-    const tx = new Buffered(store, options);
+    const tx = new BufferedTransaction(store, options);
     const result = await work(tx);
     if (await tx.commit()) return result;
   }

@@ -15,12 +15,12 @@ import { CHANGE_EXPIRY, CHANGE_PUT } from '../../machine/kv/protocol/layout.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import {
   BEGIN,
-  Feeds,
+  ChangeFeeds,
+  type ChangePoll,
+  type FeedCursor,
   type Listener,
-  type Place,
-  patiently,
-  type Question,
   readCursor,
+  withRetries,
   writeCursor,
 } from './change-feed.ts';
 import type { StoreContext } from './context.ts';
@@ -44,16 +44,16 @@ interface Listed {
 class Shard implements Listener {
   readonly number: number;
   readonly route: string;
-  readonly #feeds: Feeds;
+  readonly #feeds: ChangeFeeds;
   readonly #onPage: (shard: Shard) => void;
-  #question: Question | undefined;
-  place: Place = { after: 0, skip: 0 };
+  #question: ChangePoll | undefined;
+  place: FeedCursor = { after: 0, skip: 0 };
   listed: Listed[] = [];
   page: HistoryAnswer | undefined;
   /** Why there is no page. */
   error: unknown;
 
-  constructor(number: number, route: string, feeds: Feeds, onPage: (shard: Shard) => void) {
+  constructor(number: number, route: string, feeds: ChangeFeeds, onPage: (shard: Shard) => void) {
     this.number = number;
     this.route = route;
     this.#feeds = feeds;
@@ -95,7 +95,7 @@ export class Watcher implements Watch<Event> {
   readonly #start: Promise<Shard[]>;
   #shards: Shard[] = [];
   /** Questions where the shards stand now, of a watch that begins there. */
-  #joins: Question[] = [];
+  #joins: ChangePoll[] = [];
   readonly #joining: Listener = {};
   /** Everything has to be listed first. */
   #begins = false;
@@ -137,7 +137,7 @@ export class Watcher implements Watch<Event> {
   async #place(): Promise<Shard[]> {
     const routing = await this.#store.calls.host.routing;
     const routes = await routesOf(this.#store, this.#keys);
-    const feeds = Feeds.of(this.#store.calls.host);
+    const feeds = ChangeFeeds.of(this.#store.calls.host);
     const shards = routes.map((route) => new Shard(shardOf(route, routing), route, feeds, this.#hear));
     const { from, initial = false } = this.#options;
     // As a database says it that has no cursor yet.
@@ -160,7 +160,7 @@ export class Watcher implements Watch<Event> {
   }
 
   async #joinNow(shards: readonly Shard[]): Promise<void> {
-    const feeds = Feeds.of(this.#store.calls.host);
+    const feeds = ChangeFeeds.of(this.#store.calls.host);
     this.#joins = shards.map(({ route }) => feeds.now(route, this.#joining));
     if (this.#isOver) this.#leaveAll();
     const answers = await Promise.all(this.#joins.map(({ answer }) => answer));
@@ -329,7 +329,7 @@ export class Watcher implements Watch<Event> {
   async *#listRange(shard: Shard, { from, to }: KeyRange): AsyncGenerator<Event> {
     for (let next: Uint8Array | undefined = from; next !== undefined && !this.#isOver; ) {
       const range: KeyRange = { from: next, to };
-      const page: RangeAnswer = await patiently(
+      const page: RangeAnswer = await withRetries(
         () => this.#store.calls.range(shard.route, range),
         () => this.#isOver,
       );
@@ -363,7 +363,7 @@ export class Watcher implements Watch<Event> {
 }
 
 /** The place behind a change: without those of its own revision that were given. */
-function behind({ after, skip }: Place, { revision }: HistoryChange): Place {
+function behind({ after, skip }: FeedCursor, { revision }: HistoryChange): FeedCursor {
   return revision === after + 1 ? { after, skip: skip + 1 } : { after: revision - 1, skip: 1 };
 }
 

@@ -11,11 +11,15 @@ import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { mintId } from '../../storage/datadir/files.ts';
-import { noteAct, type StoppedHome, takeStoppedHome } from '../../storage/datadir/offline-directory.ts';
-import { rebornId } from '../../storage/datadir/restored-directory.ts';
+import {
+  appendAuditLine,
+  lockOfflineDirectory,
+  type OfflineDirectory,
+} from '../../storage/datadir/offline-directory.ts';
+import { restoredClusterId } from '../../storage/datadir/restored-directory.ts';
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
-import { NewHome, rebornImage, takeBackMove } from './new-directory.ts';
-import { type ShardReach, StoppedMember } from './offline-replica.ts';
+import { NewDirectory, rebornImage, takeBackMove } from './new-directory.ts';
+import { OfflineReplica, type ShardReach } from './offline-replica.ts';
 import type { BackupProgress } from './take.ts';
 
 const ANSWER_MS = 700;
@@ -47,10 +51,10 @@ export interface Recovery {
 /** Rejects with ERR_SYNOD_DIRECTORY_MISMATCH, ERR_SYNOD_DIRECTORY_LOCKED, ERR_SYNOD_CONFIG or ERR_SYNOD_QUORUM; then nothing was changed. */
 export async function forceNewCluster(path: string, options: RecoverOptions = {}): Promise<Recovery> {
   takeBackMove(path);
-  const home = takeStoppedHome(path);
+  const home = lockOfflineDirectory(path);
   try {
     await refuseQuorum(home, options.addresses ?? home.addresses);
-    const member = await StoppedMember.open(home, options.machine);
+    const member = await OfflineReplica.open(home, options.machine);
     const { directory, nodeId: node, voterIds: members, workedMs } = home;
     const { machine, damages } = member;
     const recovery = { directory, node, members, machine, workedMs, shards: member.reach(), damages };
@@ -62,12 +66,12 @@ export async function forceNewCluster(path: string, options: RecoverOptions = {}
 }
 
 async function begin(
-  member: StoppedMember,
+  member: OfflineReplica,
   { directory, node, members, machine, shards }: Recovery,
   { onProgress }: RecoverOptions,
 ): Promise<void> {
-  const clusterId = rebornId(mintId());
-  const home = new NewHome(directory, clusterId, snapshotChecksum(loadNative('auto').binding), true);
+  const clusterId = restoredClusterId(mintId());
+  const home = new NewDirectory(directory, clusterId, snapshotChecksum(loadNative('auto').binding), true);
   const leastRevision = Date.now() * US_PER_MS;
   try {
     for (const { shard, held } of shards) {
@@ -94,11 +98,11 @@ async function begin(
   }
   const slots = shards.map(({ shard, chosen, held }) => `${shard}:${chosen}..${held}`).join(' ');
   const text = `a new cluster ${clusterId} from node ${node} of ${members.join(', ')} (cluster ${member.home.clusterId}); slots ${slots}`;
-  noteAct(directory, 'recovered', text);
+  appendAuditLine(directory, 'recovered', text);
 }
 
 /** A majority that lives, this node counted, loses nothing: it only has to be started. */
-async function refuseQuorum(home: StoppedHome, addresses: Readonly<Record<string, string>>): Promise<void> {
+async function refuseQuorum(home: OfflineDirectory, addresses: Readonly<Record<string, string>>): Promise<void> {
   const { nodeId, voterIds } = home;
   const others = voterIds.filter((id) => id !== nodeId);
   const unknown = others.filter((id) => addresses[id] === undefined);

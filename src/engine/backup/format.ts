@@ -8,7 +8,7 @@
  * Every line begins on a new one, so that the last is found from the end; that belongs to the line.
  */
 
-import { READY_MADE_MACHINES } from '../../api/state-machine.ts';
+import { BUILTIN_MACHINES } from '../../api/state-machine.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
@@ -48,7 +48,7 @@ export interface BackupEnd {
 
 /** `machine`: as options name it. */
 export function machineInHead(machine: string): string {
-  return Object.hasOwn(READY_MADE_MACHINES, machine) ? machine : '';
+  return Object.hasOwn(BUILTIN_MACHINES, machine) ? machine : '';
 }
 
 export function lineOf(content: BackupHead | BackupPart | BackupEnd): Uint8Array {

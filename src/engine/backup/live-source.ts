@@ -9,7 +9,7 @@ import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
 import { SNAPSHOT_FAILURES } from '../../platform/memory/layout.ts';
 import type { StatusReader } from '../../platform/memory/status-block.ts';
-import type { ImageShelf, OpenImage } from '../../storage/snapshot/reader.ts';
+import type { OpenImage, SnapshotReader } from '../../storage/snapshot/reader.ts';
 import { machineInHead } from './format.ts';
 import type { BackupSource } from './take.ts';
 
@@ -23,7 +23,7 @@ export interface LiveBackupPort {
   /** The routing at startup. A node may still be negotiating whether hash tags apply. */
   initialRouting: Routing;
   routing: Routing | Promise<Routing>;
-  images(replica: number, shard: GroupId): ImageShelf;
+  images(replica: number, shard: GroupId): SnapshotReader;
   /** The status of each replica of the shard in this process. */
   statusesOf(shard: GroupId): StatusReader[];
   failureOf(shard: GroupId): SynodError | undefined;

@@ -20,10 +20,10 @@ import { join, resolve } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, Slot } from '../../base/types.ts';
-import { raiseRevisions } from '../../machine/kv/bump-revisions.ts';
+import { bumpRevisions } from '../../machine/kv/bump-revisions.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
 import { mismatch, prepareDirectory, syncDirectory, unwritable, writeWhole } from '../../storage/datadir/files.ts';
-import { isRestored, type RestoredHome, writeRestored } from '../../storage/datadir/restored-directory.ts';
+import { isRestored, type RestoredDirectory, writeRestored } from '../../storage/datadir/restored-directory.ts';
 import { snapshotFileName } from '../../storage/snapshot/file-store.ts';
 import type { Crc } from '../../storage/snapshot/format.ts';
 import { encodeImage } from './format.ts';
@@ -37,7 +37,7 @@ const IDENTITY = 'node.json';
 /** They are of this directory, whatever cluster it belongs to. */
 const KEPT = /^(lock|.*\.log$|replaced-)/;
 
-export class NewHome {
+export class NewDirectory {
   readonly directory: string;
   readonly #stage: string;
   readonly #wasThere: boolean;
@@ -80,7 +80,7 @@ export class NewHome {
   }
 
   /** From now on it is a directory that a node or a cluster can start with. */
-  finish(home: RestoredHome): void {
+  finish(home: RestoredDirectory): void {
     syncDirectory(this.#stage);
     if (this.#replaces) moveAside(this.directory);
     renameSync(this.#stage, join(this.directory, SNAPSHOTS));
@@ -146,7 +146,7 @@ export function* rebornImage(
   const none = new Float64Array(IMAGE_HEADER);
   none[0] = serial;
   yield new Uint8Array(none.buffer);
-  yield* raiseRevisions(machine, { [Symbol.iterator]: () => chunks }, leastRevision);
+  yield* bumpRevisions(machine, { [Symbol.iterator]: () => chunks }, leastRevision);
 }
 
 function nextOf(chunks: Iterator<Uint8Array>): Uint8Array {

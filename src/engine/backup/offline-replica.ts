@@ -22,10 +22,10 @@ import { Applier } from '../../replica/apply/applier.ts';
 import { SessionTable } from '../../replica/apply/session-table.ts';
 import { recoverLoss, recoverRecord } from '../../replica/group/recovery.ts';
 import { SlotIndex } from '../../replica/group/slot-index.ts';
-import type { StoppedHome } from '../../storage/datadir/offline-directory.ts';
+import type { OfflineDirectory } from '../../storage/datadir/offline-directory.ts';
 import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../storage/snapshot/file-store.ts';
 import { type Crc, readSnapshot, snapshotChecksum } from '../../storage/snapshot/format.ts';
-import { damageText, recoverLog } from '../../storage/wal/recovery.ts';
+import { damageText, recoverWal } from '../../storage/wal/recovery.ts';
 import { FileSegmentReader } from '../../storage/wal/segment-reader.ts';
 import { machineInHead } from './format.ts';
 import { ValueReader } from './value-reader.ts';
@@ -37,7 +37,7 @@ const STILL = {
   electionJitterTicks: 1,
   retryTicks: 1,
   windowSlotsMax: 1,
-  restTicks: 0,
+  quiesceTicks: 0,
 };
 /** Slots applied in one step. */
 const SLOTS_PER_STEP = 256;
@@ -61,8 +61,8 @@ export interface ShardReach {
   missing: number;
 }
 
-export class StoppedMember {
-  readonly home: StoppedHome;
+export class OfflineReplica {
+  readonly home: OfflineDirectory;
   /** As the head of a backup names it. */
   readonly machine: string;
   /** Logs that are damaged, in the words of an operator: what stood behind that is gone. */
@@ -74,7 +74,7 @@ export class StoppedMember {
   readonly #values: ValueReader;
   readonly #memory = makeReplyMemory();
 
-  private constructor(home: StoppedHome, machine: string, createMachine: MachineFactory) {
+  private constructor(home: OfflineDirectory, machine: string, createMachine: MachineFactory) {
     this.home = home;
     this.machine = machineInHead(machine);
     this.#createMachine = createMachine;
@@ -85,8 +85,8 @@ export class StoppedMember {
   }
 
   /** Reads its logs. `machine`: the state machine that it ran, instead of what the directory says. */
-  static async open(home: StoppedHome, machine = home.machine): Promise<StoppedMember> {
-    if (machine !== undefined) return new StoppedMember(home, machine, await loadHostedMachine(machine));
+  static async open(home: OfflineDirectory, machine = home.machine): Promise<OfflineReplica> {
+    if (machine !== undefined) return new OfflineReplica(home, machine, await loadHostedMachine(machine));
     const { directory } = home;
     throw new SynodError(
       'ERR_SYNOD_CONFIG',
@@ -107,7 +107,7 @@ export class StoppedMember {
       this.#shards[group] = records;
       here.push(records);
     }
-    const { damage } = recoverLog(
+    const { damage } = recoverWal(
       log,
       { clusterId, nodeId, logNumber },
       this.#checksum(),

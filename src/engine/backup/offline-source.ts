@@ -5,11 +5,11 @@
  */
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
-import { takeStoppedHome } from '../../storage/datadir/offline-directory.ts';
+import { lockOfflineDirectory } from '../../storage/datadir/offline-directory.ts';
 import { type Crc, snapshotBytes, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import type { OpenImage } from '../../storage/snapshot/reader.ts';
 import { encodeImage } from './format.ts';
-import { StoppedMember } from './offline-replica.ts';
+import { OfflineReplica } from './offline-replica.ts';
 import { type BackupProgress, type BackupSource, takeBackup } from './take.ts';
 
 export interface StoppedBackupOptions {
@@ -22,9 +22,9 @@ export interface StoppedBackupOptions {
 
 /** Throws ERR_SYNOD_DIRECTORY_MISMATCH, ERR_SYNOD_DIRECTORY_LOCKED, ERR_SYNOD_CONFIG, ERR_SYNOD_LOG_DAMAGED. */
 export async function* backupStopped(path: string, options: StoppedBackupOptions = {}): AsyncGenerator<Uint8Array> {
-  const home = takeStoppedHome(path);
+  const home = lockOfflineDirectory(path);
   try {
-    const member = await StoppedMember.open(home, options.machine);
+    const member = await OfflineReplica.open(home, options.machine);
     const [damage] = member.damages;
     if (damage !== undefined)
       throw new SynodError('ERR_SYNOD_LOG_DAMAGED', `${damage}. Use the directory of another node.`);
@@ -34,7 +34,7 @@ export async function* backupStopped(path: string, options: StoppedBackupOptions
   }
 }
 
-function stoppedSource(member: StoppedMember, until: ReadonlyMap<number, Slot>): BackupSource {
+function stoppedSource(member: OfflineReplica, until: ReadonlyMap<number, Slot>): BackupSource {
   const { machine, home } = member;
   const { clusterId, shards, routesByTag } = home;
   const reach = member.reach();
@@ -57,7 +57,7 @@ function stoppedSource(member: StoppedMember, until: ReadonlyMap<number, Slot>):
 }
 
 /** A stream says beforehand how long it is: so the machine is asked for its image twice. */
-function imageOf(member: StoppedMember, group: number, watermark: Slot, crc: Crc): OpenImage {
+function imageOf(member: OfflineReplica, group: number, watermark: Slot, crc: Crc): OpenImage {
   const steps = member.replay(group, watermark);
   let step = steps.next();
   while (step.done !== true) step = steps.next();

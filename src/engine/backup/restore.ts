@@ -6,10 +6,10 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
-import { rebornId } from '../../storage/datadir/restored-directory.ts';
+import { restoredClusterId } from '../../storage/datadir/restored-directory.ts';
 import { type Crc, readSnapshot, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import type { BackupPart } from './format.ts';
-import { NewHome, rebornImage } from './new-directory.ts';
+import { NewDirectory, rebornImage } from './new-directory.ts';
 import { BackupReader } from './reader.ts';
 import type { BackupProgress } from './take.ts';
 
@@ -46,9 +46,9 @@ export async function restore(file: string, directory: string, options: RestoreO
 
 async function restoreAll(reader: BackupReader, directory: string, { onProgress }: RestoreOptions): Promise<Restored> {
   const { id, clusterId: from, shards, routesByTag, madeAt, machine } = reader.head;
-  const clusterId = rebornId(id);
+  const clusterId = restoredClusterId(id);
   const crc = snapshotChecksum(loadNative('auto').binding);
-  const home = new NewHome(directory, clusterId, crc);
+  const home = new NewDirectory(directory, clusterId, crc);
   // No revision comes twice, though the same backup be restored again: none is given out faster than one in a microsecond for long.
   const leastRevision = Date.now() * US_PER_MS;
   try {

@@ -16,7 +16,7 @@ interface Ending {
   deadline: number;
 }
 
-export class LaneEndings {
+export class ClosingLanes {
   readonly #remove: (lane: LaneClient) => void;
   #endings: Ending[] = [];
 

@@ -8,7 +8,7 @@ import type { Sleeper } from '../../platform/memory/doorbell.ts';
 /** Longest sleep while somebody waits: routes and deadlines are looked at so often at least. */
 const SLEEP_MS = 20;
 
-export class Pump {
+export class CompletionLoop {
   readonly #sleeper: Sleeper;
   readonly #turn: () => number;
   readonly #isAwaited: () => boolean;

@@ -15,20 +15,20 @@ import type { Store } from '../../client/store/types.ts';
 import type { EngineConfig } from '../../config/types.ts';
 import { AtomicsWaker, type Doorbell, Sleeper } from '../../platform/memory/doorbell.ts';
 import { LANE_READS_STALE, LANE_WRITES } from '../../platform/memory/layout.ts';
-import { GroupBell } from '../../platform/memory/wakeup-bitmap.ts';
+import { GroupDoorbell } from '../../platform/memory/wakeup-bitmap.ts';
 import { mintId } from '../../storage/datadir/files.ts';
 import { type Topology, workerOfGroup } from '../workers/topology.ts';
-import { Pump } from './completion-loop.ts';
+import { CompletionLoop } from './completion-loop.ts';
 import { closed, publishedBefore, unknown } from './errors.ts';
 import { Lane, type LaneHost } from './lane.ts';
 import type { LaneClient } from './lane-client.ts';
-import { LaneBook } from './lane-registry.ts';
+import { LaneRegistry } from './lane-registry.ts';
 import { publishLifecycle } from './lifecycle-events.ts';
 import { Proposals } from './proposals.ts';
 import { Router } from './router.ts';
 import { parseToken, Session, type SessionHost, sessionToken } from './session.ts';
-import { CallMeter } from './tracing.ts';
-import { laneKindOf, patienceOf } from './validate.ts';
+import { CallTracer } from './tracing.ts';
+import { laneKindOf, resolveTimeout } from './validate.ts';
 
 /** What is still to be told to the log at close is told so long at most: the rest expires. */
 const ENDING_MS = 500;
@@ -48,7 +48,7 @@ export interface HandleParts {
 }
 
 /** A worker as a handle sees it. */
-export interface WorkerSight {
+export interface WorkerView {
   readonly isUp: boolean;
   readonly epoch: number;
   readonly doorbell: Doorbell;
@@ -60,8 +60,8 @@ export interface WorkerSight {
 export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvents> implements LaneHost, SessionHost {
   protected readonly topology: Topology;
   protected readonly router: Router;
-  protected readonly lanes: LaneBook;
-  protected readonly pump: Pump;
+  protected readonly lanes: LaneRegistry;
+  protected readonly pump: CompletionLoop;
   readonly #config: EngineConfig;
   readonly #routing: Routing;
   /** By kind of lane, then by group. */
@@ -69,7 +69,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   readonly #active = new Set<Proposals>();
   /** Those of them that are in use: a handle may have sessions with thousands of shards. */
   readonly #polled = new Set<Proposals>();
-  readonly #calls: CallMeter;
+  readonly #calls: CallTracer;
   #closing: Promise<void> | undefined;
 
   constructor({ config, topology, routing, status, news, clientDoorbell, laneCounts }: HandleParts) {
@@ -77,7 +77,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     this.#config = config;
     this.topology = topology;
     this.#routing = routing;
-    this.#calls = new CallMeter(routing.isKvBeside);
+    this.#calls = new CallTracer(routing.isKvBeside);
     this.router = new Router(
       { status, clientDoorbell: news },
       {
@@ -88,28 +88,28 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
       },
       topology,
     );
-    this.lanes = new LaneBook(
+    this.lanes = new LaneRegistry(
       config,
       this.router,
       {
         bellsOf: (group) =>
           this.topology.hosted.map((_, replica) => {
             const { words, doorbell } = this.slot(replica, group);
-            return new GroupBell(words, group, doorbell);
+            return new GroupDoorbell(words, group, doorbell);
           }),
         announce: (lane, isKept) => this.announceLane(lane, isKept),
         withdraw: (laneId, group) => this.withdrawLane(laneId, group),
       },
       laneCounts,
     );
-    this.pump = new Pump(
+    this.pump = new CompletionLoop(
       new Sleeper(clientDoorbell, 0, new AtomicsWaker(clientDoorbell)),
       () => this.#turn(),
       () => this.#putAsideIdle(),
     );
   }
 
-  protected abstract slot(replica: number, group: GroupId): WorkerSight;
+  protected abstract slot(replica: number, group: GroupId): WorkerView;
 
   /** Tells the workers of a new lane; `isKept`: its session outlives this handle. */
   protected abstract announceLane(lane: LaneClient, isKept: boolean): void;
@@ -163,7 +163,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   /** A session to the shard of `key` that outlives this process; with a `token`, the one that it names goes on. */
   async session({ key = SESSION_KEY, token, timeout }: SessionOptions = {}): Promise<Session> {
     if (this.#closing !== undefined) throw closed();
-    const patienceMs = patienceOf(timeout ?? this.#config.timeoutMs);
+    const patienceMs = resolveTimeout(timeout ?? this.#config.timeoutMs);
     const isNew = token === undefined;
     const place = isNew ? { shard: this.shardOf(key), nonce: mintId() } : parseToken(token, this.#config.shards);
     const lane = this.lanes.makeKept(place.shard, place.nonce, isNew ? place.nonce : mintId());

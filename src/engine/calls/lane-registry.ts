@@ -13,7 +13,7 @@ import { LANE_WRITES } from '../../platform/memory/layout.ts';
 import { createRing } from '../../platform/memory/ring.ts';
 import type { LaneData } from '../../replica/worker/protocol.ts';
 import { mintId } from '../../storage/datadir/files.ts';
-import { LaneEndings } from './closing-lanes.ts';
+import { ClosingLanes } from './closing-lanes.ts';
 import { type Bell, LaneClient } from './lane-client.ts';
 import type { Router } from './router.ts';
 
@@ -29,7 +29,7 @@ export interface LaneWorkers {
 /** Lanes of all threads of the process by group, behind the id given last. */
 const countOf = (group: GroupId): number => 1 + group;
 
-export class LaneBook {
+export class LaneRegistry {
   /** Shared with the books of other threads. */
   readonly counts: SharedArrayBuffer;
   readonly #countWords: Int32Array;
@@ -39,7 +39,7 @@ export class LaneBook {
   readonly #lanes = new Map<number, LaneClient>();
   /** Lanes of sessions that outlive this handle. */
   readonly #kept = new Set<LaneClient>();
-  readonly #endings = new LaneEndings((lane) => this.remove(lane));
+  readonly #endings = new ClosingLanes((lane) => this.remove(lane));
   /** Per group the highest watermark that this handle was answered at. */
   readonly #seen: Float64Array<ArrayBuffer>[] = [];
 

@@ -5,7 +5,7 @@ import { SynodError } from '../../base/errors.ts';
 import { REPLY_SESSIONS_FULL } from '../../platform/memory/layout.ts';
 import { sessionsFull } from './errors.ts';
 import type { LaneClient, OnCompleted } from './lane-client.ts';
-import { refusedOption } from './validate.ts';
+import { invalidOption } from './validate.ts';
 
 export interface LaneHost {
   nextWake(): Promise<void>;
@@ -59,7 +59,7 @@ export class Lane {
    * precede one publish. Throws where waiting would not help: too large a payload, and a shard or session that ended once `poll` has delivered everything.
    */
   claim(bytes: number): number {
-    if (bytes >>> 0 !== bytes) throw refusedOption('bytes', bytes, 'a whole number of bytes');
+    if (bytes >>> 0 !== bytes) throw invalidOption('bytes', bytes, 'a whole number of bytes');
     const offset = this.#client.claim(bytes);
     if (offset < 0 && (this.#isClosed || !this.#client.hasReply())) this.#checkAlive();
     return offset;

@@ -9,7 +9,7 @@ import { assert } from '../../base/assert.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { SESSION_INFLIGHT_MAX } from '../../base/limits.ts';
 
-export interface Settler {
+export interface PendingCall {
   resolve(reply: Uint8Array): void;
   reject(error: SynodError): void;
   /** On the clock of `performance`. */
@@ -31,13 +31,13 @@ const GATE_CALLS_MAX = 64;
 /** Of a call that asks for no deadline of its own, until its command is sent. */
 const FROM_SENDING = Number.MAX_VALUE;
 
-export class Settlers {
+export class PendingCalls {
   readonly #gates = new Array<Gate | undefined>(SESSION_INFLIGHT_MAX).fill(undefined);
   /** Of a call among those of its gate. */
   readonly #places = new Uint8Array(SESSION_INFLIGHT_MAX);
   readonly #deadlines = new Float64Array(SESSION_INFLIGHT_MAX).fill(Number.POSITIVE_INFINITY);
   /** Calls without a gate, by index. */
-  readonly #others = new Map<number, Settler>();
+  readonly #others = new Map<number, PendingCall>();
   /** Takes calls that will be sent with those at it. */
   #gate: Gate | undefined;
   /** Answers of open gates that nobody has taken yet. */
@@ -66,7 +66,7 @@ export class Settlers {
     return gate.promise.then(this.#take);
   }
 
-  add(number: number, settler: Settler): void {
+  add(number: number, settler: PendingCall): void {
     const index = number & MASK;
     this.#others.set(index, settler);
     this.#deadlines[index] = settler.deadline;
@@ -102,7 +102,7 @@ export class Settlers {
   }
 
   /** A call that is to be sent once more, or refused: whoever waits for it, apart from its number. */
-  remove(number: number): Settler {
+  remove(number: number): PendingCall {
     const index = number & MASK;
     const gate = this.#gates[index];
     const deadline = this.#deadlines[index];

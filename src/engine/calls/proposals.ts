@@ -11,10 +11,10 @@ import { SynodError } from '../../base/errors.ts';
 import { REPLY_OK, REPLY_SESSIONS_FULL } from '../../platform/memory/layout.ts';
 import { expired, replyError, sessionsFull } from './errors.ts';
 import type { LaneClient } from './lane-client.ts';
-import { type Settler, Settlers } from './pending-calls.ts';
-import { refusalOfBytes, refusalOfOptions } from './validate.ts';
+import { type PendingCall, PendingCalls } from './pending-calls.ts';
+import { validateCallOptions, validatePayload } from './validate.ts';
 
-interface Waiting extends Settler {
+interface Waiting extends PendingCall {
   bytes: Uint8Array;
 }
 
@@ -38,7 +38,7 @@ export class Proposals {
   /** Nobody needs to poll until `onUse` tells of the next call. */
   isIdle = false;
   onUse: () => void = ignore;
-  readonly #settlers = new Settlers();
+  readonly #settlers = new PendingCalls();
   #waiting: Waiting[] = [];
   #waitingHead = 0;
   #nextDeadline = Number.POSITIVE_INFINITY;
@@ -109,7 +109,7 @@ export class Proposals {
 
   /** A promise, or undefined when there is no room now. */
   tryPropose(bytes: Uint8Array): Promise<Uint8Array> | undefined {
-    const refusal = this.#failure ?? refusalOfBytes(bytes, this.lane.payloadBytesMax);
+    const refusal = this.#failure ?? validatePayload(bytes, this.lane.payloadBytesMax);
     if (refusal !== undefined) return Promise.reject(refusal);
     if (this.#waitingHead < this.#waiting.length) return undefined;
     this.#use();
@@ -128,7 +128,7 @@ export class Proposals {
   }
 
   #proposeSlowly(bytes: Uint8Array, options: ProposeOptions): Promise<Uint8Array> {
-    const refusal = this.#failure ?? refusalOfBytes(bytes, this.lane.payloadBytesMax) ?? refusalOfOptions(options);
+    const refusal = this.#failure ?? validatePayload(bytes, this.lane.payloadBytesMax) ?? validateCallOptions(options);
     if (refusal !== undefined) return Promise.reject(refusal);
     const signal = options.signal ?? undefined;
     if (signal?.aborted === true) return Promise.reject(aborted());

@@ -48,7 +48,7 @@ interface GroupView {
   /** Bit mask of replicas whose error was reported. */
   stopped: number;
   /** A replica here has hardly any memory left for the state. */
-  isCrowded: boolean;
+  isStateFull: boolean;
   /** Set once too few replicas go on. */
   failure: SynodError | undefined;
   /** The replica here is no member any more, and never will be. */
@@ -95,7 +95,7 @@ export class Router {
       server: -1,
       serial: 0,
       stopped: 0,
-      isCrowded: false,
+      isStateFull: false,
       failure: undefined,
       isRemoved: false,
     }));
@@ -155,7 +155,7 @@ export class Router {
 
   /** Why the group takes no command that may add to its state: any replica here that has no memory left would stop at it. */
   growthRefusalOf(group: GroupId, command?: Uint8Array): SynodError | undefined {
-    if (!this.#groups[group].isCrowded || (command !== undefined && !mayGrow(command))) return undefined;
+    if (!this.#groups[group].isStateFull || (command !== undefined && !mayGrow(command))) return undefined;
     return new SynodError(
       'ERR_SYNOD_STATE_FULL',
       `Shard ${group} has used up nearly all memory that a kv machine can have (8 GiB): delete keys, then restart the replicas one after the other, which gives the room back. Nothing was done.`,
@@ -183,7 +183,7 @@ export class Router {
     for (let group = from; group < end; group++) {
       const view = this.#groups[group];
       this.#checkErrors(group, view);
-      view.isCrowded = isAnyCrowded(view.statuses);
+      view.isStateFull = isAnyStateFull(view.statuses);
       changed += this.#isWhole ? this.#followLeader(group, view) : this.#stayHere(group, view);
     }
     return changed;
@@ -285,8 +285,8 @@ export class Router {
   }
 }
 
-function isAnyCrowded(statuses: readonly StatusReader[]): boolean {
-  for (let replica = 0; replica < statuses.length; replica++) if (statuses[replica].isCrowded) return true;
+function isAnyStateFull(statuses: readonly StatusReader[]): boolean {
+  for (let replica = 0; replica < statuses.length; replica++) if (statuses[replica].isStateFull) return true;
   return false;
 }
 

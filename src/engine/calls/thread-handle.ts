@@ -17,20 +17,20 @@ import {
   WORKER_READY_WORD,
 } from '../../platform/memory/layout.ts';
 import { closed } from './errors.ts';
-import { Handle, type WorkerSight } from './handle.ts';
+import { Handle, type WorkerView } from './handle.ts';
 import type { LaneClient } from './lane-client.ts';
-import type { FromThread, ThreadBirth, ToThread } from './thread-ports.ts';
+import type { FromThread, ThreadInit, ToThread } from './thread-ports.ts';
 import { type Opened, typedHandle } from './typed-handle.ts';
-import { refusedOption } from './validate.ts';
+import { invalidOption } from './validate.ts';
 
 export class ThreadHandle extends Handle {
   readonly machine: string;
   readonly #port: MessagePort;
   readonly #mayUpgrade: boolean;
   readonly #doorbell: SharedArrayBuffer;
-  readonly #workers: readonly WorkerSight[];
+  readonly #workers: readonly WorkerView[];
 
-  constructor(port: MessagePort, birth: ThreadBirth) {
+  constructor(port: MessagePort, birth: ThreadInit) {
     const clientDoorbell = new SharedArrayBuffer(4 * DOORBELL_WORDS);
     super({ ...birth, config: { ...birth.config, logger: undefined }, clientDoorbell });
     this.machine = birth.config.machine;
@@ -56,8 +56,8 @@ export class ThreadHandle extends Handle {
     return new SynodError('ERR_SYNOD_UPGRADING', text);
   }
 
-  protected override slot(replica: number, group: GroupId): WorkerSight {
-    return this.#workers[replica * this.topology.workers + this.workerOf(group)] as WorkerSight;
+  protected override slot(replica: number, group: GroupId): WorkerView {
+    return this.#workers[replica * this.topology.workers + this.workerOf(group)] as WorkerView;
   }
 
   protected override announceLane(lane: LaneClient, isKept: boolean): void {
@@ -81,7 +81,7 @@ export class ThreadHandle extends Handle {
 }
 
 /** What its block says of a worker. */
-function seeWorker(block: SharedArrayBuffer, waker: AtomicsWaker | NativeWaker): WorkerSight {
+function seeWorker(block: SharedArrayBuffer, waker: AtomicsWaker | NativeWaker): WorkerView {
   const words = new Int32Array(block);
   return {
     words,
@@ -102,8 +102,8 @@ const used = new WeakSet<MessagePort>();
  * Close it when you are done, because it keeps the thread alive. The engine closes it too.
  */
 export async function openPort<M = unknown>(port: MessagePort): Promise<Opened<ThreadHandle, M>> {
-  if (!(port instanceof MessagePort)) throw refusedOption('port', port, 'what `port()` of a cluster or node gave');
-  if (used.has(port)) throw refusedOption('port', port, 'a port without a handle: ask for one for each');
+  if (!(port instanceof MessagePort)) throw invalidOption('port', port, 'what `port()` of a cluster or node gave');
+  if (used.has(port)) throw invalidOption('port', port, 'a port without a handle: ask for one for each');
   used.add(port);
   const handle = await new Promise<ThreadHandle>((resolve, reject) => {
     port.once('close', () => reject(closed()));

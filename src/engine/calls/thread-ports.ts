@@ -2,7 +2,7 @@
  * The application's other threads as the one with the engine sees them: each has a port, opens and closes lanes through it, and needs this thread for
  * nothing else. A thread that ends without a word leaves its lanes here: they are taken from the workers, and their sessions end.
  *
- *   port() ─▶ ThreadBirth ─▶ openPort ─▶ lanes, announced here ─▶ … ─▶ close ─▶ the port closes
+ *   port() ─▶ ThreadInit ─▶ openPort ─▶ lanes, announced here ─▶ … ─▶ close ─▶ the port closes
  */
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
@@ -14,7 +14,7 @@ import type { LaneData } from '../../replica/worker/protocol.ts';
 import type { HandleParts } from './handle.ts';
 
 /** What a thread gets first. */
-export interface ThreadBirth extends Omit<HandleParts, 'config' | 'clientDoorbell' | 'laneCounts'> {
+export interface ThreadInit extends Omit<HandleParts, 'config' | 'clientDoorbell' | 'laneCounts'> {
   config: Omit<EngineConfig, 'logger'>;
   laneCounts: SharedArrayBuffer;
   /** Worker blocks, by replica and worker. */
@@ -24,7 +24,7 @@ export interface ThreadBirth extends Omit<HandleParts, 'config' | 'clientDoorbel
 }
 
 export type ToThread =
-  | ({ kind: 'birth' } & ThreadBirth)
+  | ({ kind: 'birth' } & ThreadInit)
   | { kind: 'restart'; replica: number; worker: number }
   | { kind: 'close' };
 
@@ -43,7 +43,7 @@ type ThreadLanes = Map<number, { lanes: readonly LaneData[]; isKept: boolean }>;
 
 const LOOK_MS = 5;
 
-export class ThreadDesk {
+export class ThreadPorts {
   readonly #host: ThreadHost;
   readonly #threads = new Map<MessagePort, ThreadLanes>();
   #isClosing = false;
@@ -53,7 +53,7 @@ export class ThreadDesk {
   }
 
   /** The other end of a new port; `birth` may have to wait until the shards of keys are known. */
-  open(birth: Promise<ThreadBirth>): MessagePort {
+  open(birth: Promise<ThreadInit>): MessagePort {
     const { port1, port2 } = new MessageChannel();
     const lanes: ThreadLanes = new Map();
     this.#threads.set(port1, lanes);

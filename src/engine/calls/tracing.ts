@@ -2,7 +2,7 @@
  * What calls tell about themselves: traces for whoever subscribes to `node:diagnostics_channel`, and latencies for the monitor. A call that
  * nobody traces costs a look at a flag and a counter; one in a few is timed, and always one at a time.
  *
- *   propose, read ─▶ CallMeter ─▶ synod:propose, synod:read (start, end, asyncStart, asyncEnd, error)
+ *   propose, read ─▶ CallTracer ─▶ synod:propose, synod:read (start, end, asyncStart, asyncEnd, error)
  *                            └──▶ histogram ─▶ monitor
  *
  * What a trace needs lives as long as the call, so tracing thousands in flight keeps the garbage collector busy.
@@ -38,7 +38,7 @@ const TRACES_PER_SECOND = 10_000;
 const TRACES_KEPT = TRACES_PER_SECOND;
 const REFILL_MS = 10;
 
-export class CallMeter {
+export class CallTracer {
   readonly #latency = new Histogram();
   readonly #isKvBeside: boolean;
   #calls = 0;

@@ -9,7 +9,7 @@ import { LANE_READS, LANE_READS_LEASE, LANE_READS_SESSION, LANE_READS_STALE } fr
 import { tooLarge } from './errors.ts';
 
 /** Why these bytes are no command or query of at most `bytesMax`, or undefined. */
-export function refusalOfBytes(bytes: unknown, bytesMax: number): SynodError | undefined {
+export function validatePayload(bytes: unknown, bytesMax: number): SynodError | undefined {
   if (!types.isUint8Array(bytes)) return refused(`A command or query is a Uint8Array, not ${shown(bytes)}.`);
   if (bytes.length > bytesMax) return tooLarge(bytes.length, bytesMax);
   if (bytes.length === 0 && isTransferred(bytes))
@@ -19,20 +19,20 @@ export function refusalOfBytes(bytes: unknown, bytesMax: number): SynodError | u
 
 /** Throws where a command that is not proposed by a lane is none; nothing given is none to refuse. */
 export function checkBytes(bytes: Uint8Array | undefined, { payloadBytesMax }: { payloadBytesMax: number }): void {
-  const refusal = bytes === undefined ? undefined : refusalOfBytes(bytes, payloadBytesMax);
+  const refusal = bytes === undefined ? undefined : validatePayload(bytes, payloadBytesMax);
   if (refusal !== undefined) throw refusal;
 }
 
 /** Why these options cannot be kept, or undefined. Nothing given and null are the same. */
-export function refusalOfOptions(options: ProposeOptions | null): SynodError | undefined {
-  if (typeof options !== 'object') return refusedOption('options', options, 'an object, as { timeout: 5000 }');
+export function validateCallOptions(options: ProposeOptions | null): SynodError | undefined {
+  if (typeof options !== 'object') return invalidOption('options', options, 'an object, as { timeout: 5000 }');
   const { timeout, signal } = options ?? {};
   if (!isTime(timeout ?? 0)) return refusedTimeout(timeout);
-  return isSignal(signal) ? undefined : refusedOption('signal', signal, 'an AbortSignal');
+  return isSignal(signal) ? undefined : invalidOption('signal', signal, 'an AbortSignal');
 }
 
 /** A timeout in which 0 means none. Throws ERR_SYNOD_CONFIG for what is no time. */
-export function patienceOf(timeout: number): number {
+export function resolveTimeout(timeout: number): number {
   if (!isTime(timeout)) throw refusedTimeout(timeout);
   return timeout === 0 ? Number.POSITIVE_INFINITY : timeout;
 }
@@ -42,11 +42,11 @@ function isTime(timeout: unknown): boolean {
 }
 
 function refusedTimeout(timeout: unknown): SynodError {
-  return refusedOption('timeout', timeout, 'a number of milliseconds');
+  return invalidOption('timeout', timeout, 'a number of milliseconds');
 }
 
 /** An option of a call that has a value which it cannot have. */
-export function refusedOption(name: string, value: unknown, allowed: string): SynodError {
+export function invalidOption(name: string, value: unknown, allowed: string): SynodError {
   return refused(`${name}: ${shown(value)} is not allowed; allowed is ${allowed}`);
 }
 
@@ -84,5 +84,5 @@ export function laneKindOf(consistency: string | undefined): number {
   if (consistency === undefined) return LANE_READS;
   const kind = KINDS.get(consistency);
   if (kind !== undefined) return kind;
-  throw refusedOption('consistency', consistency, [...KINDS.keys()].join(', '));
+  throw invalidOption('consistency', consistency, [...KINDS.keys()].join(', '));
 }

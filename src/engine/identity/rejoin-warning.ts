@@ -18,7 +18,7 @@ export interface Noticed {
 type Doubtful = Pick<OpenedNodeDirectory, 'isInDoubt' | 'isRefuted' | 'doubt'>;
 
 /** While the node runs; returns what ends it. `path`: the directory; undefined where the logs are in memory. */
-export function noticeDoubt(
+export function warnWhileRejoining(
   node: Noticed,
   directory: Doubtful,
   path: string | undefined,

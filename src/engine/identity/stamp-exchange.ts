@@ -6,12 +6,12 @@
  *   'wentBack' ─▶ directory: a start above what was told, without votes ─▶ every group worker begins anew ─▶ 'stamps': links may come again
  *   'link' ─────▶ absentees ─▶ 'stamps': who is given up is refused      'givenUp' ─▶ this directory opens no more
  */
-import { Absentees, givenUpText } from '../../storage/datadir/excluded-members.ts';
+import { ExcludedMembers, givenUpText } from '../../storage/datadir/excluded-members.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import type { OwnStamps, TransportControl, TransportMessage } from '../../transport/link/worker-protocol.ts';
 import type { WorkerMemory } from '../workers/shared-memory.ts';
-import { type Noticed, noticeDoubt } from './rejoin-warning.ts';
-import { StampKeeper } from './stamp-renewal.ts';
+import { type Noticed, warnWhileRejoining } from './rejoin-warning.ts';
+import { StampRenewal } from './stamp-renewal.ts';
 
 type Told<Kind> = Extract<TransportMessage, { kind: Kind }>;
 
@@ -22,13 +22,13 @@ export interface StampedNode extends Noticed {
   beginAnew(): Promise<void>;
 }
 
-export class NodeStamps {
+export class StampExchange {
   readonly #nodeIds: readonly number[];
   readonly #directory: OpenedNodeDirectory;
   readonly #node: StampedNode;
-  readonly #keeper: StampKeeper;
+  readonly #keeper: StampRenewal;
   readonly #endNotice: () => void;
-  readonly #absentees: Absentees | undefined;
+  readonly #absentees: ExcludedMembers | undefined;
   #isShutOut = false;
 
   /** `nodeIds`: by place; `workers`: while they write, the stamp is renewed. */
@@ -42,9 +42,9 @@ export class NodeStamps {
     this.#directory = directory;
     this.#node = node;
     const { home, incarnation } = directory;
-    this.#absentees = home === undefined ? undefined : new Absentees(home, incarnation);
-    this.#endNotice = noticeDoubt(node, directory, home);
-    this.#keeper = new StampKeeper({
+    this.#absentees = home === undefined ? undefined : new ExcludedMembers(home, incarnation);
+    this.#endNotice = warnWhileRejoining(node, directory, home);
+    this.#keeper = new StampRenewal({
       workers,
       renew: async (worked) => {
         if (await directory.renew(worked)) this.tell();
@@ -109,7 +109,7 @@ export class NodeStamps {
   async onWentBack({ memberIndex, told, isSure }: Told<'wentBack'>): Promise<void> {
     const id = this.#nodeIds[memberIndex] ?? 0;
     try {
-      this.#directory.refute(told, id, isSure);
+      this.#directory.markRolledBack(told, id, isSure);
     } catch (error) {
       this.#node.warn(
         `${this.#directory.doubt}; that cannot be noted, so this node stays apart until it is started again: ${String(error)}`,

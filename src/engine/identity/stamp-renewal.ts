@@ -1,5 +1,5 @@
 /** Renews the stamps of the members here while their logs grow, so that an older state of a disk can be told from the newest one. */
-import { STAMP_MS } from '../../base/limits.ts';
+import { STAMP_RENEWAL_MS } from '../../base/limits.ts';
 import { durableWordOf } from '../../platform/memory/layout.ts';
 import type { WorkerMemory } from '../workers/shared-memory.ts';
 
@@ -10,14 +10,14 @@ export interface StampKeeperPorts {
   warn(text: string): void;
 }
 
-export class StampKeeper {
+export class StampRenewal {
   readonly #ports: StampKeeperPorts;
   readonly #timer: NodeJS.Timeout;
   #written: number;
   #renewal: Promise<void> = Promise.resolve();
   #isWarned = false;
 
-  constructor(ports: StampKeeperPorts, everyMs = STAMP_MS) {
+  constructor(ports: StampKeeperPorts, everyMs = STAMP_RENEWAL_MS) {
     this.#ports = ports;
     this.#written = this.#submissions();
     this.#timer = setInterval(() => this.#renew(), everyMs);

@@ -12,14 +12,14 @@ import { checkMembers, type Member } from '../../config/index.ts';
 import { evenWarning, type MemberEntry, type MemberSet, type WantedMember } from '../../paxos/member-set.ts';
 import type { ControlMessage, WorkerMessage } from '../../replica/worker/protocol.ts';
 import type { JoinedCluster, OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
-import type { makeAsk, NoAnswer, NodeAnswer } from '../../transport/connection/probe.ts';
+import type { makeAsk, NoAnswer, ProbeResult } from '../../transport/connection/probe.ts';
 import type { TransportControl } from '../../transport/link/worker-protocol.ts';
-import { patienceOf, refusedOption } from '../calls/validate.ts';
+import { invalidOption, resolveTimeout } from '../calls/validate.ts';
 import type { SharedMemory } from '../workers/shared-memory.ts';
-import type { Accord } from './feature-negotiation.ts';
-import type { Roster } from './member-table.ts';
+import type { FeatureNegotiation } from './feature-negotiation.ts';
+import type { MemberTable } from './member-table.ts';
 import { ChangeProgress, type Told } from './progress.ts';
-import { Membership } from './tracker.ts';
+import { MembershipTracker } from './tracker.ts';
 
 /** A node that is there answers a question within this. */
 const ANSWER_MS = 800;
@@ -59,8 +59,8 @@ export interface NodeMembersParts {
   timeoutMs: number;
   directory: OpenedNodeDirectory;
   present: MemberSet;
-  roster: Roster;
-  accord: Pick<Accord, 'follow' | 'before'>;
+  roster: MemberTable;
+  accord: Pick<FeatureNegotiation, 'follow' | 'before'>;
   memory: Pick<SharedMemory, 'linkTo'>;
   workers: number;
   ask: ReturnType<typeof makeAsk>;
@@ -90,10 +90,10 @@ export function aboutCluster(
   } satisfies AboutCluster);
 }
 
-export class NodeMembers {
+export class MembershipChanges {
   readonly #parts: NodeMembersParts;
   readonly #host: MembersHost;
-  readonly #membership: Membership;
+  readonly #membership: MembershipTracker;
   readonly #progress: ChangeProgress;
   #isReleased = false;
 
@@ -105,7 +105,7 @@ export class NodeMembers {
       host.warn(
         `node ${id} was removed from the cluster: unless it is asked for what it has, close it and delete its directory`,
       );
-    this.#membership = new Membership({
+    this.#membership = new MembershipTracker({
       present,
       shards,
       want: (groupId, set, isAsking) => host.post(groupId, { kind: 'change', groupId, set, isAsking }),
@@ -168,10 +168,10 @@ export class NodeMembers {
     const list: readonly unknown[] = Array.isArray(members) ? members : [];
     const wanted = checkMembers(Array.isArray(members) ? list.map(withoutStatus) : members);
     if (!Array.isArray(named) || !named.every(Number.isSafeInteger))
-      throw refusedOption('standbys', String(named), 'a list of ids');
+      throw invalidOption('standbys', String(named), 'a list of ids');
     const standbys = [...named, ...list.filter(isStandby).map(({ id }) => id)];
-    const patienceMs = patienceOf(timeout ?? this.#parts.timeoutMs);
-    if (patienceMs < 0) throw refusedOption('timeout', timeout, 'a number of milliseconds from 0 on');
+    const patienceMs = resolveTimeout(timeout ?? this.#parts.timeoutMs);
+    if (patienceMs < 0) throw invalidOption('timeout', timeout, 'a number of milliseconds from 0 on');
     const stranger = standbys.find((id) => wanted.every((member) => member.id !== id));
     if (stranger !== undefined)
       throw impossible(`Node ${stranger} is to be a standby, and no member: name it among them.`);
@@ -226,7 +226,7 @@ export class NodeMembers {
   }
 
   /** A new node that was just taken in does not answer for a moment. */
-  #ask(target: Parameters<NodeMembersParts['ask']>[0]): Promise<NodeAnswer> {
+  #ask(target: Parameters<NodeMembersParts['ask']>[0]): Promise<ProbeResult> {
     const { ask } = this.#parts;
     return ask(target, ANSWER_MS).catch(async (error: NoAnswer) => {
       if (error.reason === 'slow') throw error;

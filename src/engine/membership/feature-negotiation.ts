@@ -12,7 +12,7 @@ import { type Routing, shardOf, tagOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { isUpgrade } from '../../machine/kv/protocol/encode.ts';
 import type { KeyRule } from '../../transport/connection/hello.ts';
-import { patienceOf } from '../calls/validate.ts';
+import { resolveTimeout } from '../calls/validate.ts';
 
 /** Of the first version that knows the upgrade of the kv machine (LEVEL of transport/connection/hello). */
 const UPGRADE_LEVEL = 1;
@@ -24,7 +24,7 @@ export interface AgreedKeys {
   decideRouting(byTag: boolean): void;
 }
 
-export class Accord {
+export class FeatureNegotiation {
   readonly #directory: AgreedKeys;
   /** By id, without this node. */
   #others: readonly number[];
@@ -99,7 +99,7 @@ export class Accord {
 
   /** Resolves once the shard of a key is known; rejects when the call's time is over, or it is aborted. */
   async decided({ timeout, signal }: ProposeOptions, timeoutMs: number): Promise<void> {
-    const patienceMs = patienceOf(timeout ?? timeoutMs);
+    const patienceMs = resolveTimeout(timeout ?? timeoutMs);
     const late = new AbortController();
     const timer = Number.isFinite(patienceMs) ? setTimeout(() => late.abort(), patienceMs) : undefined;
     const end = AbortSignal.any(signal == null ? [late.signal] : [late.signal, signal]);

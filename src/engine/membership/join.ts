@@ -14,8 +14,8 @@ import { firstMembers, type MemberEntry, type MemberSet } from '../../paxos/memb
 import { readJson } from '../../storage/datadir/files.ts';
 import type { JoinedCluster } from '../../storage/datadir/node-metadata.ts';
 import { MEMBERS_TO_REJOIN, type NodeFile, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
-import { answerQuestions, makeAsk } from '../../transport/connection/probe.ts';
-import type { TlsMaterial } from '../../transport/tls/certificates.ts';
+import { makeAsk, serveProbes } from '../../transport/connection/probe.ts';
+import type { TlsCertificates } from '../../transport/tls/certificates.ts';
 import type { AboutCluster } from './changes.ts';
 
 const ANSWER_MS = 1000;
@@ -28,9 +28,9 @@ const NOBODY = { clusterId: 0, incarnation: 0 };
 type Open = (joined: JoinedCluster | undefined) => OpenedNodeDirectory;
 
 /** The node's directory, once its place is known. Rejects with ERR_SYNOD_UNREACHABLE where no member answers in time, and with ERR_SYNOD_MEMBERS where the id was used before. */
-export async function takePlace(
+export async function joinCluster(
   config: NodeConfig,
-  material: TlsMaterial | undefined,
+  material: TlsCertificates | undefined,
   open: Open,
 ): Promise<OpenedNodeDirectory> {
   const path = join(config.directory ?? '', 'node.json');
@@ -51,7 +51,7 @@ export async function takePlace(
 /** What a node without a directory must know to belong to a cluster whose id does not follow from the settings. */
 async function findCluster(
   config: NodeConfig,
-  material: TlsMaterial | undefined,
+  material: TlsCertificates | undefined,
 ): Promise<(AboutCluster & JoinedCluster) | undefined> {
   if (config.join) return await findNewHome(config, material);
   if (config.bootstrap || config.lostReplicas === 'refuse') return undefined;
@@ -72,7 +72,7 @@ async function findCluster(
 /** What members say that the settings name and the directory does not know; undefined where there are none, or the members are those that it knows. */
 async function findNews(
   config: NodeConfig,
-  material: TlsMaterial | undefined,
+  material: TlsCertificates | undefined,
   { clusterId, incarnation, memberIds, members: known }: NodeFile,
 ): Promise<(AboutCluster & JoinedCluster) | undefined> {
   const ids = known === undefined ? memberIds : [...known.members.map(({ id }) => id), ...known.removed];
@@ -88,7 +88,7 @@ function formerOf({ members, memberIds, addresses = {} }: NodeFile, { members: p
   return (members ?? firstMembers(founders)).members.filter(({ place }) => present.every((one) => one.place !== place));
 }
 
-async function findNewHome(config: NodeConfig, material: TlsMaterial | undefined): Promise<AboutCluster> {
+async function findNewHome(config: NodeConfig, material: TlsCertificates | undefined): Promise<AboutCluster> {
   const deadline = performance.now() + config.startTimeoutMs;
   while (performance.now() < deadline) {
     const [about] = await askMembers(config, material, NOBODY);
@@ -104,13 +104,13 @@ async function findNewHome(config: NodeConfig, material: TlsMaterial | undefined
 
 async function waitForPlace(
   config: NodeConfig,
-  material: TlsMaterial | undefined,
+  material: TlsCertificates | undefined,
   directory: OpenedNodeDirectory,
 ): Promise<void> {
   const { id, shards, insecure, listen, members, logger } = config;
   const { clusterId, incarnation, boots } = directory;
   const self = { clusterId, nodeId: id, incarnation, bootCounter: boots, shards };
-  const waiting = await answerQuestions(material, insecure, self, listen);
+  const waiting = await serveProbes(material, insecure, self, listen);
   const own = members.find((member) => member.id === id);
   logger?.info({}, `waits to be taken in: synod member add ${own === undefined ? id : formatMember(own)}`);
   try {
@@ -148,7 +148,7 @@ function usedBefore(id: number): SynodError {
 /** What the members say that answer; who knows the newest members comes first. */
 async function askMembers(
   { id, shards, members, insecure }: NodeConfig,
-  material: TlsMaterial | undefined,
+  material: TlsCertificates | undefined,
   self: { clusterId: number; incarnation: number },
 ): Promise<AboutCluster[]> {
   const ask = makeAsk(material, insecure, { ...self, nodeId: id, bootCounter: 0, shards });

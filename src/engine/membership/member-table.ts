@@ -8,7 +8,7 @@ import type { Address } from '../../config/index.ts';
 import type { MemberEntry, MemberSet } from '../../paxos/member-set.ts';
 import type { Hosting, Topology } from '../workers/topology.ts';
 
-export class Roster {
+export class MemberTable {
   readonly topology: Topology;
   readonly #nodeIds: number[] = [];
   readonly #voters: MemberIndex[] = [];

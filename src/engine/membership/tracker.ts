@@ -38,7 +38,7 @@ interface Request {
   reject(error: SynodError): void;
 }
 
-export class Membership {
+export class MembershipTracker {
   readonly #ports: MembershipPorts;
   readonly #epochs: number[];
   readonly #founded: boolean[];

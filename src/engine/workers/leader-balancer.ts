@@ -2,7 +2,7 @@
  * Who should lead the shards that have a replica here, and whether that replica may.
  *
  *   at each birth of a worker, and once a second   canLead(shard, node), members that vote ─ changed ─▶ worker
- *   every ten seconds                              commands of each shard since then ─▶ evenOut ─▶ a hand-over at most
+ *   every ten seconds                              commands of each shard since then ─▶ planTransfer ─▶ a hand-over at most
  */
 
 import { assert } from '../../base/assert.ts';
@@ -28,7 +28,7 @@ export interface LeadingPorts {
   warn(text: string): void;
 }
 
-export class Leading {
+export class LeaderBalancer {
   /** What the application attaches to all votes. */
   payload = 0;
   readonly #config: Pick<CommonConfig, 'shards' | 'canLead'>;
@@ -137,7 +137,7 @@ export class Leading {
     }
     if (!isKnown) return;
     for (const [replica, self] of hosted.entries()) {
-      const found = evenOut(self, voters, leaders, rates);
+      const found = planTransfer(self, voters, leaders, rates);
       if (found === undefined) continue;
       const { shard, member: memberIndex } = found;
       this.#ports?.post(replica, shard, { kind: 'transfer', groupId: shard, memberIndex, isOffer: true });
@@ -151,18 +151,18 @@ const BUSY = 1000;
 /** The busiest of both members must have so much less to do afterwards: figures that move about move no leader. */
 const GAIN = 0.8;
 
-export interface HandOver {
+export interface PlannedTransfer {
   shard: GroupId;
   member: MemberIndex;
 }
 
 /** What `self` should hand to whom; undefined where nothing helps enough. `leaders` and `rates` (commands per second) by shard. */
-export function evenOut(
+export function planTransfer(
   self: MemberIndex,
   voters: readonly MemberIndex[],
   leaders: readonly MemberIndex[],
   rates: readonly number[],
-): HandOver | undefined {
+): PlannedTransfer | undefined {
   assert(leaders.length === rates.length, 'each shard has a rate');
   const loads = new Map(voters.map((member) => [member, 0]));
   for (const [shard, member] of leaders.entries()) loads.set(member, (loads.get(member) ?? 0) + rates[shard]);
@@ -174,7 +174,7 @@ export function evenOut(
   );
   const least = loads.get(member) as number;
   let best = own * GAIN;
-  let found: HandOver | undefined;
+  let found: PlannedTransfer | undefined;
   for (const [shard, leader] of leaders.entries()) {
     if (leader !== self || rates[shard] < BUSY) continue;
     const after = Math.max(own - rates[shard], least + rates[shard]);

@@ -5,7 +5,7 @@
 import { SynodError } from '../../base/errors.ts';
 import { createLinkStatus, isLinkUp, setLinkUp } from '../../transport/link-status.ts';
 
-export class InnerLinks {
+export class LocalLinks {
   readonly #blocks: readonly SharedArrayBuffer[];
   readonly #members: readonly number[];
 

@@ -25,7 +25,7 @@ import { type ImageMemory, makeImageMemory, makeVolatileControl } from '../../pl
 import type { TransportLink } from '../../transport/link/worker-protocol.ts';
 import { createLinkStatus } from '../../transport/link-status.ts';
 import type { PeerLinkData } from '../../transport/transport.ts';
-import { InnerLinks } from './local-links.ts';
+import { LocalLinks } from './local-links.ts';
 import { groupsOfLog, logsOfWorker, type Topology } from './topology.ts';
 
 export interface WorkerMemory {
@@ -54,7 +54,7 @@ export class SharedMemory {
   readonly transportBlock = new SharedArrayBuffer(WORKER_WORDS * 4);
   readonly linkStatus = createLinkStatus();
   /** Links between the replicas here: up, unless a drill cuts one. */
-  readonly innerLinks: InnerLinks;
+  readonly innerLinks: LocalLinks;
   /** [replica][worker index]. */
   readonly workers: readonly WorkerMemory[][];
   /** [replica][group]. */
@@ -65,7 +65,7 @@ export class SharedMemory {
 
   constructor(config: CommonConfig, topology: Topology) {
     this.#topology = topology;
-    this.innerLinks = new InnerLinks(topology.hosted);
+    this.innerLinks = new LocalLinks(topology.hosted);
     this.workers = topology.hosted.map(() => makeWorkers(config, topology));
     this.status = topology.hosted.map(() => Array.from({ length: config.shards }, () => createStatusBlock()));
   }

@@ -110,7 +110,7 @@ export interface TransportHostOptions
 }
 
 /** The node's transport worker. While none runs all links are down, which group workers see in the link status block. */
-export class TransportHost {
+export class TransportSupervisor {
   readonly #task: SupervisedTask<TransportData, TransportMessage>;
   /** Where the node listens, or did last. */
   address: { host: string; port: number } | undefined;

@@ -3,13 +3,13 @@ import type { CommonConfig } from '../../config/index.ts';
 
 import type { HostedLog, LaneData, WorkerData } from '../../replica/worker/protocol.ts';
 import type { TransportWorker } from '../../transport/link/worker-protocol.ts';
-import { Leading } from './leader-balancer.ts';
+import { LeaderBalancer } from './leader-balancer.ts';
 import { type LogMemory, SharedMemory, type WorkerMemory } from './shared-memory.ts';
 import type { Supervisor } from './supervisor.ts';
 import { groupsOfLog, isWhole, type Topology, workerOfGroup } from './topology.ts';
 
 /** Where the replicas of this process live; the paths are empty where logs are volatile. */
-export interface ReplicaHomes {
+export interface ReplicaDirectories {
   clusterId: number;
   /** The part of a key within `{…}` decides on its shard; false for directories that were made before that. */
   routesByTag: boolean;
@@ -33,19 +33,19 @@ export interface ReplicaHomes {
 /** The lanes that are open now. */
 type LanesOf = (replica: number, group: number) => LaneData[];
 
-export class Births {
+export class WorkerDataFactory {
   readonly config: CommonConfig;
   readonly topology: Topology;
-  readonly homes: ReplicaHomes;
+  readonly homes: ReplicaDirectories;
   readonly memory: SharedMemory;
-  readonly leading: Leading;
+  readonly leading: LeaderBalancer;
 
-  constructor(config: CommonConfig, topology: Topology, homes: ReplicaHomes) {
+  constructor(config: CommonConfig, topology: Topology, homes: ReplicaDirectories) {
     this.config = config;
     this.topology = topology;
     this.homes = homes;
     this.memory = new SharedMemory(config, topology);
-    this.leading = new Leading(config, topology, this.memory.status);
+    this.leading = new LeaderBalancer(config, topology, this.memory.status);
   }
 
   of(replica: number, worker: number, lanesOf: LanesOf): Omit<WorkerData, 'ownerEpoch' | 'control'> {

@@ -8,7 +8,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { CLASS_MIN, CLASSES, classWords, FINE_CLASSES } from './block.ts';
-import { FrozenWords } from './copy-on-write.ts';
+import { CopyOnWriteView } from './copy-on-write.ts';
 
 /** 2 MiB: the block of a largest key and value. */
 export const ARENA_PAGE_BITS = 19;
@@ -26,7 +26,7 @@ export class KvArena {
   /** First free block of each size; word 1 of a free block names the next. */
   readonly #free = new Int32Array(FINE_CLASSES);
   /** The view that is being read. */
-  #frozen: FrozenWords | undefined;
+  #frozen: CopyOnWriteView | undefined;
 
   /** Which part of the memory that there can be is used, 0 to 1. Released blocks count: their sizes may not be those that are wanted. */
   get share(): number {
@@ -96,8 +96,8 @@ export class KvArena {
   }
 
   /** A view of all words as of now; it replaces an earlier one. */
-  freeze(unit: Int32Array): FrozenWords {
-    this.#frozen = new FrozenWords(this.pages.slice(), ARENA_PAGE_BITS, this.end, unit);
+  freeze(unit: Int32Array): CopyOnWriteView {
+    this.#frozen = new CopyOnWriteView(this.pages.slice(), ARENA_PAGE_BITS, this.end, unit);
     return this.#frozen;
   }
 

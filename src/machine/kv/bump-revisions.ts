@@ -25,7 +25,7 @@ const HISTORY_BYTES = 6;
  * `chunks` as `snapshot()` of the machine `machine` gave them, one at a time; each is valid until the next is asked for. The new revision is `least` at
  * least: with one that rises, a backup that is restored twice gives out no token twice either.
  */
-export function* raiseRevisions(machine: string, chunks: Iterable<Uint8Array>, least = 0): Generator<Uint8Array> {
+export function* bumpRevisions(machine: string, chunks: Iterable<Uint8Array>, least = 0): Generator<Uint8Array> {
   const image = chunks[Symbol.iterator]();
   const next = (): Uint8Array | undefined => {
     const { value, done } = image.next();

@@ -23,7 +23,7 @@ const SLAB_BITS = 12;
 const SLAB_LINES = 1 << SLAB_BITS;
 const NONE = -1;
 
-export class FrozenWords {
+export class CopyOnWriteView {
   readonly #pages: readonly Int32Array[];
   readonly #pageBits: number;
   readonly #end: number;

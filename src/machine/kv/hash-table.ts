@@ -28,9 +28,9 @@ import {
   SIZES_WORD,
   VALUE_LENGTH_WORD,
 } from './block.ts';
-import { FrozenWords, UNIT_WORDS } from './copy-on-write.ts';
-import { KvOrder } from './ordered-index.ts';
-import { SoughtKey } from './search-key.ts';
+import { CopyOnWriteView, UNIT_WORDS } from './copy-on-write.ts';
+import { OrderedIndex } from './ordered-index.ts';
+import { SearchKey } from './search-key.ts';
 
 const TABLE_MIN = 1 << 12;
 /** Bits of an address in the table when it is looked at as one page. */
@@ -40,7 +40,7 @@ const LINE_WORDS = 16;
 const FREE = 0;
 const REMOVED = -1;
 
-export class KvStore {
+export class KvHashTable {
   #table: Int32Array = new Int32Array(2 * TABLE_MIN);
   #mask = TABLE_MIN - 1;
   #used = 0;
@@ -48,11 +48,11 @@ export class KvStore {
   readonly #pages = this.#arena.pages;
   readonly #touched = new Int32Array(PREFETCH_COMMANDS_MAX);
   /** The view of the table that is being read. */
-  #frozen: FrozenWords | undefined;
-  readonly #sought = new SoughtKey(this.#pages);
+  #frozen: CopyOnWriteView | undefined;
+  readonly #sought = new SearchKey(this.#pages);
   /** All blocks by key, and those that expire by expiry and key. */
-  readonly keys = new KvOrder();
-  readonly expiries = new KvOrder();
+  readonly keys = new OrderedIndex();
+  readonly expiries = new OrderedIndex();
   /** Hears of each block before it changes or goes. */
   watcher: BlockWatcher | undefined;
   /** Sizes between the powers of two are used: images of version 2 cannot hold them. */
@@ -308,7 +308,7 @@ export class KvStore {
   freeze(): KvView {
     const unit = new Int32Array(UNIT_WORDS); // reason: snapshots are not on the hot path
     const arena = this.#arena.freeze(unit);
-    const table = new FrozenWords([this.#table], TABLE_PAGE_BITS, this.#table.length, unit);
+    const table = new CopyOnWriteView([this.#table], TABLE_PAGE_BITS, this.#table.length, unit);
     this.#frozen = table;
     const header = Int32Array.of(this.#mask, this.#used, this.#arena.end, this.count);
     return { header, free: this.#arena.freeBlocks(), table, arena, unit }; // reason: as above
@@ -375,7 +375,7 @@ export interface BlockWatcher {
 export interface KvView {
   readonly header: Int32Array;
   readonly free: Int32Array;
-  readonly table: FrozenWords;
-  readonly arena: FrozenWords;
+  readonly table: CopyOnWriteView;
+  readonly arena: CopyOnWriteView;
   readonly unit: Int32Array;
 }

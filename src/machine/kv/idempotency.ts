@@ -14,7 +14,7 @@ const KEY_BYTES = ONCE_KEY.length + ONCE_ID_BYTES;
 /** Of a reply that is too long to keep: status and revision. */
 const HEAD_BYTES = 16;
 
-export class KvOnce {
+export class IdempotencyTable {
   readonly #records: KvRecords;
   /** Of the last command: the prefix and its id. */
   readonly #key: Int32Array;

@@ -8,7 +8,7 @@
 import { fromWords, highWord } from '../../base/bits.ts';
 import { ARENA_PAGE_MASK } from './arena.ts';
 import { BLOCK_HEADER_WORDS, blockWords, compareKeys, lastWord } from './block.ts';
-import { type BlockWatcher, KvStore } from './hash-table.ts';
+import { type BlockWatcher, KvHashTable } from './hash-table.ts';
 import { KvHistory } from './history.ts';
 import { IMAGE_CHUNK_BYTES, IMAGE_HEAD_BYTES, IMAGE_RECORD_BYTES, IMAGE_VERSION } from './protocol/layout.ts';
 import type { KvRecords } from './records.ts';
@@ -18,8 +18,8 @@ const HEAD_WORDS = IMAGE_HEAD_BYTES / 4;
 const RECORD_WORDS = IMAGE_RECORD_BYTES / 4;
 
 export class KvImage implements BlockWatcher {
-  readonly #store: KvStore;
-  readonly #aside = new KvStore();
+  readonly #store: KvHashTable;
+  readonly #aside = new KvHashTable();
   /** Keys with a later one have changed since. */
   readonly #revision: number;
   readonly #head: Int32Array;
@@ -135,7 +135,7 @@ export class KvImage implements BlockWatcher {
     return this.#aside.find(this.#store.page(block), key, length, this.#hashIn(this.#store, block)) !== 0;
   }
 
-  #hashIn(store: KvStore, block: number): number {
+  #hashIn(store: KvHashTable, block: number): number {
     return store.hash(store.page(block), (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS, store.keyLength(block));
   }
 
@@ -147,14 +147,14 @@ export class KvImage implements BlockWatcher {
   }
 
   /** Writes a key, which is then the last one that was read. */
-  #pass(store: KvStore, block: number, chunk: Chunk): void {
+  #pass(store: KvHashTable, block: number, chunk: Chunk): void {
     this.#lastLength = store.keyLength(block);
     this.#last = keyIn(store, block);
     chunk.add(store, block);
   }
 }
 
-function keyIn(store: KvStore, block: number): Int32Array {
+function keyIn(store: KvHashTable, block: number): Int32Array {
   const key = (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
   return store.page(block).slice(key, key + ((store.keyLength(block) + 3) >> 2));
 }
@@ -164,7 +164,7 @@ class Chunk {
   words = new Int32Array(2 * CHUNK_WORDS);
   size = 0;
 
-  add(store: KvStore, block: number): void {
+  add(store: KvHashTable, block: number): void {
     const keyLength = store.keyLength(block);
     const length = store.valueLength(block);
     const count = ((keyLength + 3) >> 2) + ((length + 3) >> 2);
@@ -200,7 +200,7 @@ export function* loadImage(records: KvRecords, head: Int32Array, next: () => Int
 }
 
 /** Returns how many there were. */
-function loadKeys(store: KvStore, words: Int32Array): number {
+function loadKeys(store: KvHashTable, words: Int32Array): number {
   let count = 0;
   for (let at = 0; at < words.length; count++) {
     const [keyLength, length] = [words[at], words[at + 1]];

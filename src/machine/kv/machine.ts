@@ -10,8 +10,8 @@ import { fromWords, highWord } from '../../base/bits.ts';
 import { KEY_BYTES_MAX, PREFETCH_COMMANDS_MAX } from '../../base/limits.ts';
 import { CLASSES } from './block.ts';
 import { UNIT_WORDS } from './copy-on-write.ts';
-import type { KvStore, KvView } from './hash-table.ts';
-import { KvOnce } from './idempotency.ts';
+import type { KvHashTable, KvView } from './hash-table.ts';
+import { IdempotencyTable } from './idempotency.ts';
 import { KvImage, loadImage } from './image.ts';
 import {
   CHANGE_DELETE,
@@ -44,7 +44,7 @@ import {
 } from './protocol/single-key.ts';
 import { KvRange } from './range.ts';
 import { KvRecords } from './records.ts';
-import { KvAtomic } from './transaction.ts';
+import { KvTransaction } from './transaction.ts';
 
 const NUMBER_BYTES = 8;
 
@@ -52,9 +52,9 @@ export class KvMachine implements StateMachine {
   readonly contract = 2;
   #records = new KvRecords();
   #store = this.#records.store;
-  #atomic = new KvAtomic(this.#records);
+  #atomic = new KvTransaction(this.#records);
   #range = new KvRange(this.#records);
-  #once = new KvOnce(this.#records);
+  #once = new IdempotencyTable(this.#records);
   #image: KvImage | undefined;
   #op = 0;
   #keyLength = 0;
@@ -316,9 +316,9 @@ export class KvMachine implements StateMachine {
     const head = takeWords(image);
     this.#records = new KvRecords();
     this.#store = this.#records.store;
-    this.#atomic = new KvAtomic(this.#records);
+    this.#atomic = new KvTransaction(this.#records);
     this.#range = new KvRange(this.#records);
-    this.#once = new KvOnce(this.#records);
+    this.#once = new IdempotencyTable(this.#records);
     this.#image = undefined;
     if (head[0] === IMAGE_VERSION) {
       yield* loadImage(this.#records, head.slice(), () => takeWords(image));
@@ -358,7 +358,7 @@ function imageHead(view: KvView, revision: number): Int32Array {
   return head;
 }
 
-function* readView(store: KvStore, view: KvView, head: Int32Array): Generator<Uint8Array> {
+function* readView(store: KvHashTable, view: KvView, head: Int32Array): Generator<Uint8Array> {
   const bytes = new Uint8Array(view.unit.buffer);
   try {
     yield new Uint8Array(head.buffer);

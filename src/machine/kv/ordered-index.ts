@@ -19,7 +19,7 @@ export interface Sought {
   compare(block: number): number;
 }
 
-export class KvOrder {
+export class OrderedIndex {
   #leaves: Int32Array[] = [new Int32Array(LEAF_BLOCKS)];
   #sizes: number[] = [0];
   #leaf = 0;

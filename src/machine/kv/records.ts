@@ -7,12 +7,12 @@
 import { highWord } from '../../base/bits.ts';
 import { ARENA_PAGE_MASK } from './arena.ts';
 import { BLOCK_HEADER_WORDS } from './block.ts';
-import { KvStore } from './hash-table.ts';
+import { KvHashTable } from './hash-table.ts';
 import { KvHistory } from './history.ts';
 import { CHANGE_EXPIRY, CHANGE_PUT, EXPIRIES_MAX } from './protocol/layout.ts';
 
 export class KvRecords {
-  readonly store = new KvStore();
+  readonly store = new KvHashTable();
   /** Last revision given out. */
   readonly revision = new Float64Array(1);
   /** Since the upgrade. */

@@ -9,7 +9,7 @@ import { ARENA_PAGE_BITS, ARENA_PAGE_MASK } from './arena.ts';
 import { BLOCK_HEADER_WORDS, compareKeys, expiryWord, KEY_MASK, KEY_SHIFT, SIZES_WORD } from './block.ts';
 import type { Sought } from './ordered-index.ts';
 
-export class SoughtKey implements Sought {
+export class SearchKey implements Sought {
   readonly #pages: readonly Int32Array[];
   #words: Int32Array = new Int32Array(0);
   #at = 0;

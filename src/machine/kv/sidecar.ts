@@ -13,7 +13,7 @@ import { BESIDE_MARK_BYTES, besideMark } from './protocol/layout.ts';
 
 const MARK = new Int32Array(besideMark().buffer);
 
-export class BesideKv implements StateMachine {
+export class KvSidecar implements StateMachine {
   readonly own: StateMachine;
   readonly mark = new Uint8Array(MARK.buffer);
   #kv: KvMachine | undefined;
@@ -170,6 +170,6 @@ function* withFirst(first: IteratorResult<Uint8Array, unknown>, rest: Iterator<U
 }
 
 /** What a module makes, with a kv machine beside it. */
-export function besideKv(createMachine: (options: MachineOptions) => StateMachine) {
-  return (options: MachineOptions): StateMachine => new BesideKv(createMachine(options));
+export function withKvSidecar(createMachine: (options: MachineOptions) => StateMachine) {
+  return (options: MachineOptions): StateMachine => new KvSidecar(createMachine(options));
 }

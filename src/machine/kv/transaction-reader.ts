@@ -22,7 +22,7 @@ import {
 /** A time to live beyond it is longer than anybody waits, and its sum with log time would lose digits. */
 const TTL_MAX = 2 ** 52;
 
-export class KvItems {
+export class TransactionReader {
   words: Int32Array = new Int32Array(0);
   checks = 0;
   /** Operations of the first branch, and of the other one. */

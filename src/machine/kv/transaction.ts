@@ -34,13 +34,13 @@ import {
   KV_REPLY_BYTES,
 } from './protocol/single-key.ts';
 import type { KvRecords } from './records.ts';
-import { KvItems } from './transaction-reader.ts';
+import { TransactionReader } from './transaction-reader.ts';
 
 const US_PER_MS = 1000;
 
-export class KvAtomic {
+export class KvTransaction {
   readonly #records: KvRecords;
-  readonly #items = new KvItems();
+  readonly #items = new TransactionReader();
   readonly #decimal = new Int32Array(DECIMAL_WORDS);
   #reply: Reply | undefined;
   #logTimeMs = 0;

@@ -7,7 +7,7 @@
  * @hot
  */
 import { assert } from '../../base/assert.ts';
-import { type Bulk, equalBytes } from '../memory/bulk-copy.ts';
+import { type BulkCopy, equalBytes } from '../memory/bulk-copy.ts';
 import type { Waker } from '../memory/doorbell.ts';
 import type { NativeBinding } from './binding.ts';
 
@@ -49,7 +49,7 @@ interface Attached {
   readonly words: Int32Array;
 }
 
-class NativeBulk implements Bulk {
+class NativeBulk implements BulkCopy {
   readonly isNative = true;
   readonly #binding: NativeBinding;
   /** Ids are not given back: group workers never get to clean-ups, and a buffer with a clean-up outlives the frequent, small collections. */
@@ -129,6 +129,6 @@ function copyWords(source: Int32Array, from: number, target: Int32Array, to: num
   for (let word = 0; word < count; word++) target[to + word] = source[from + word];
 }
 
-export function makeNativeBulk(binding: NativeBinding): Bulk {
+export function makeNativeBulk(binding: NativeBinding): BulkCopy {
   return new NativeBulk(binding);
 }

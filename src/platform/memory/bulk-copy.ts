@@ -4,7 +4,7 @@
  * @hot
  */
 
-export interface Bulk {
+export interface BulkCopy {
   readonly isNative: boolean;
   copy(source: Uint8Array, sourceOffset: number, target: Uint8Array, targetOffset: number, size: number): void;
   /** CRC32C (Castagnoli) of a range, as a signed word. */
@@ -29,7 +29,7 @@ export function equalBytes(
 export type RangeChecksum = (bytes: Uint8Array, offset: number, size: number, seed: number) => number;
 
 /** Without the addon: a view per copy (about 100 bytes of garbage), checksums by table. Used where no compiler was at hand. */
-export function makePortableBulk(crc32c: RangeChecksum): Bulk {
+export function makePortableBulk(crc32c: RangeChecksum): BulkCopy {
   return {
     isNative: false,
     copy(source, sourceOffset, target, targetOffset, size) {

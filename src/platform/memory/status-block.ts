@@ -119,8 +119,8 @@ export class StatusWriter {
 
   /** The machine has hardly any memory left. */
   /** Returns true where that is new. */
-  setCrowded(isCrowded: boolean): boolean {
-    const word = isCrowded ? 1 : 0;
+  setStateFull(isStateFull: boolean): boolean {
+    const word = isStateFull ? 1 : 0;
     return Atomics.exchange(this.words, STATUS_CROWDED_WORD, word) !== word;
   }
 
@@ -183,7 +183,7 @@ export class StatusReader {
     return Atomics.load(this.words, STATUS_ROLE_WORD);
   }
 
-  get isCrowded(): boolean {
+  get isStateFull(): boolean {
     return Atomics.load(this.words, STATUS_CROWDED_WORD) === 1;
   }
 

@@ -18,7 +18,7 @@ import { WORKER_QUIET_WORD, WORKER_STIRS_WORD } from './layout.ts';
 const WORDS = GROUPS_MAX / 32;
 
 /** Rings a worker for one of its groups. */
-export class GroupBell {
+export class GroupDoorbell {
   readonly #words: Int32Array;
   readonly #word: number;
   readonly #bit: number;
@@ -43,7 +43,7 @@ export class GroupBell {
 }
 
 /** The worker's side, one for each of its logs. */
-export class QuietGroups {
+export class WakeupBitmap {
   readonly #words: Int32Array;
   /** Those of this log. */
   readonly #own = new Int32Array(WORDS);

@@ -48,9 +48,9 @@ import {
   TYPE_PADDING,
   TYPE_RESUME_SESSION,
 } from '../../platform/memory/layout.ts';
-import { DigestBook } from './digest-history.ts';
+import { DigestHistory } from './digest-history.ts';
 import { chainParts, stepsOf } from './image-chain.ts';
-import { NativeRuns } from './native-batch.ts';
+import { NativeBatch } from './native-batch.ts';
 import { encodeMessage } from './query-error.ts';
 import { FRESH, type SessionTable } from './session-table.ts';
 
@@ -72,12 +72,12 @@ export class Applier {
   readonly #queryReply: Reply;
   readonly #batch = new GatheredCommands();
   /** Where the machine is in native code. */
-  readonly #runs: NativeRuns | undefined;
+  readonly #runs: NativeBatch | undefined;
   readonly #number = new Float64Array(1);
   readonly #memory: ReplyMemory;
   readonly #logTime = new Float64Array(1);
   readonly #payloads = new Int32Array(PREFETCH_COMMANDS_MAX);
-  readonly #digests = new DigestBook();
+  readonly #digests = new DigestHistory();
   /** Order-sensitive digest of all replies so far. */
   digest = 0;
   /** Commands applied since start. */
@@ -95,7 +95,7 @@ export class Applier {
     this.#reply = emptyReply(memory.reply);
     this.#query = emptyCommand();
     this.#queryReply = emptyReply(memory.answer);
-    this.#runs = NativeRuns.of(machine, sessions);
+    this.#runs = NativeBatch.of(machine, sessions);
   }
 
   get logTimeMs(): number {

@@ -9,7 +9,7 @@ import type { Slot } from '../../base/types.ts';
 const WATERMARKS_FIRST = 16;
 const WATERMARKS_MAX = 4096;
 
-export class DigestBook {
+export class DigestHistory {
   /** A ring; its index 0 was first that of the watermark `#first`. */
   #digests = new Int32Array(WATERMARKS_FIRST);
   /** Watermarks were noted without a gap from the first one to below the end. Nothing was applied at 0, whose digest is 0. */

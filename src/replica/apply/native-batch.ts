@@ -27,7 +27,7 @@ export interface Around {
   readonly mark: Uint8Array;
 }
 
-export class NativeRuns {
+export class NativeBatch {
   readonly #machine: NativeMachine;
   readonly #mark: Uint8Array;
   readonly #sessions: SessionTable;
@@ -37,10 +37,10 @@ export class NativeRuns {
   commands = 0;
 
   /** Undefined where no machine is in native code. */
-  static of(machine: StateMachine & Partial<Around>, sessions: SessionTable): NativeRuns | undefined {
-    if (machine instanceof NativeMachine) return new NativeRuns(machine, sessions);
+  static of(machine: StateMachine & Partial<Around>, sessions: SessionTable): NativeBatch | undefined {
+    if (machine instanceof NativeMachine) return new NativeBatch(machine, sessions);
     if (!(machine.own instanceof NativeMachine)) return undefined;
-    return new NativeRuns(machine.own, sessions, machine.mark);
+    return new NativeBatch(machine.own, sessions, machine.mark);
   }
 
   constructor(machine: NativeMachine, sessions: SessionTable, mark: Uint8Array = NO_MARK) {

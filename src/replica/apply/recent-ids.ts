@@ -6,7 +6,7 @@
 
 const NOTHING = new Int32Array(0);
 
-export class RecentNames {
+export class RecentIds {
   readonly #capacity: number;
   /** Low and high word of each name; two zeros are no name. */
   #words = NOTHING;

@@ -11,7 +11,7 @@ import { assert, CONTRACTS, ensures, requires } from '../../base/assert.ts';
 import { doubled } from '../../base/bits.ts';
 import { SESSION_EXPIRY_MS, SESSIONS_MAX } from '../../base/limits.ts';
 import { SESSION_INDEX_BITS } from '../../platform/memory/layout.ts';
-import { RecentNames } from './recent-ids.ts';
+import { RecentIds } from './recent-ids.ts';
 import { ReplyStore } from './reply-store.ts';
 
 const INDEX_MASK = (1 << SESSION_INDEX_BITS) - 1;
@@ -59,9 +59,9 @@ export class SessionTable {
   #refusedLow = 0;
   #refusedHigh = 0;
   /** What this replica saw lately, no part of the table's state: nonces of refused openings, ids and attempts that named no session. */
-  readonly #refused = new RecentNames(REFUSED_KEPT);
-  readonly #unknown = new RecentNames(UNKNOWN_KEPT);
-  readonly #vain = new RecentNames(UNKNOWN_KEPT);
+  readonly #refused = new RecentIds(REFUSED_KEPT);
+  readonly #unknown = new RecentIds(UNKNOWN_KEPT);
+  readonly #vain = new RecentIds(UNKNOWN_KEPT);
   #serial = 0;
   /** Indices in use are below it. */
   #end = 0;

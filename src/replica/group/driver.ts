@@ -47,7 +47,7 @@ import {
 import { recoverCommit } from '../../paxos/recovery.ts';
 import { Replica } from '../../paxos/replica.ts';
 import type { ReplicaOptions } from '../../paxos/replica-state.ts';
-import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import {
   ENTRY_HEADER_BYTES,
   ENTRY_VALUE_LENGTH_WORD,
@@ -56,14 +56,14 @@ import {
   KIND_VOTE,
   KIND_VOTE_AGAIN,
 } from '../../storage/wal/format.ts';
-import { HEADER_FIELDS, HEADER_GROUP, type Log } from '../../storage/wal/wal.ts';
+import { HEADER_FIELDS, HEADER_GROUP, type Wal } from '../../storage/wal/wal.ts';
 import { decodeFrame, FRAME_HEADER_BYTES } from '../../transport/frame.ts';
 import type { Transport } from '../../transport/transport.ts';
 import type { Applier } from '../apply/applier.ts';
-import { EpochBorder, markKind } from './epoch-transition.ts';
+import { EpochTransition, markKind } from './epoch-transition.ts';
 import { FrameSender } from './frame-sender.ts';
-import { HeldSends } from './pending-sends.ts';
-import { PersistLedger } from './persist-tracker.ts';
+import { PendingSends } from './pending-sends.ts';
+import { PersistTracker } from './persist-tracker.ts';
 import { type DriverClock, type GroupObserver, isTimed, type SideFrameHandler, STILL_CLOCK } from './ports.ts';
 import { SlotIndex } from './slot-index.ts';
 import { StagedValue } from './staged-value.ts';
@@ -74,7 +74,7 @@ const LEDGER_CAPACITY = 4 * OUTBOX_ACTIONS_MAX;
 export interface GroupDriverOptions extends Omit<ReplicaOptions, 'sameValue'> {
   groupId: GroupId;
   transport: Transport;
-  bulk: Bulk;
+  bulk: BulkCopy;
   applier: Applier;
   observer: GroupObserver;
   /** Stands still where nothing is said. */
@@ -85,14 +85,14 @@ export class GroupDriver {
   readonly groupId: GroupId;
   readonly replica: Replica;
   readonly applier: Applier;
-  readonly border: EpochBorder;
-  #log: Log = undefined as unknown as Log;
+  readonly border: EpochTransition;
+  #log: Wal = undefined as unknown as Wal;
   readonly #observer: GroupObserver;
   readonly #self: MemberIndex;
   readonly index = new SlotIndex();
-  readonly #held = new HeldSends(HELD_SENDS_MAX);
+  readonly #held = new PendingSends(HELD_SENDS_MAX);
   readonly #sender: FrameSender;
-  #ledger = new PersistLedger(LEDGER_CAPACITY, 0);
+  #ledger = new PersistTracker(LEDGER_CAPACITY, 0);
   readonly #inbound = new Float64Array(MESSAGE_FIELDS);
   readonly #header = new Float64Array(HEADER_FIELDS);
   readonly #staged: StagedValue;
@@ -110,7 +110,7 @@ export class GroupDriver {
     this.#staged = new StagedValue(options.bulk);
     this.#clock = options.clock ?? STILL_CLOCK;
     this.replica = new Replica({ ...options, sameValue: (slot) => this.#staged.equalsRecord(this.index.get(slot)) });
-    this.border = new EpochBorder(this, (set) => options.observer.onMembers?.(set));
+    this.border = new EpochTransition(this, (set) => options.observer.onMembers?.(set));
   }
 
   get appliedWatermark(): Slot {
@@ -118,7 +118,7 @@ export class GroupDriver {
   }
 
   /** The log that recovery opened; before it nothing is proposed, voted or applied. */
-  attachLog(log: Log): void {
+  attachLog(log: Wal): void {
     this.#log = log;
     this.#sender.attachLog(log);
     this.#staged.attachLog(log);
@@ -135,7 +135,7 @@ export class GroupDriver {
     const { state } = this.replica;
     state.persistedSequence = state.lastSequence;
     state.leadershipSerial = leadershipSerial;
-    this.#ledger = new PersistLedger(LEDGER_CAPACITY, state.lastSequence);
+    this.#ledger = new PersistTracker(LEDGER_CAPACITY, state.lastSequence);
     this.readClock();
     this.border.goOn(state.truncationPoint, undefined);
     this.replica.leasePromise.restart();
@@ -148,7 +148,7 @@ export class GroupDriver {
     decodeFrame(words, offset >> 2, this.#self, message);
     const kind = message[M_KIND];
     if ((kind >= SNAPSHOT_OFFER && kind < READ_INDEX) || kind === CHANGE) {
-      this.replica.rest.stir();
+      this.replica.rest.recordActivity();
       if (kind === FORWARD) this.onForward(message, bytes, offset + FRAME_HEADER_BYTES);
       else if (kind === CHANGE) this.onChange(message, bytes, offset + FRAME_HEADER_BYTES);
       else this.onSnapshotFrame(message, bytes, offset + FRAME_HEADER_BYTES);
@@ -158,7 +158,7 @@ export class GroupDriver {
       this.dropped += 1;
       return;
     }
-    if (isTimed(kind) || this.replica.state.isResting) this.readClock();
+    if (isTimed(kind) || this.replica.state.isQuiesced) this.readClock();
     if (this.replica.isLeader) this.#sender.hear(message, this.#observer);
     if (hasValue(kind) && !this.#staged.copyIn(bytes, offset + FRAME_HEADER_BYTES, message)) {
       this.dropped += 1;
@@ -340,7 +340,7 @@ export class GroupDriver {
     const outbox = this.replica.outbox;
     for (let index = 0; index < outbox.count; index++) this.#execute(outbox.words, outbox.at(index));
     outbox.clear();
-    if (this.replica.state.border === 0 || !this.canMark) return;
+    if (this.replica.state.nextEpochSlot === 0 || !this.canMark) return;
     this.border.enter();
     this.#held.clear();
     this.#drain();

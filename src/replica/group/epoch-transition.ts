@@ -14,7 +14,7 @@ import { bytesOfValue, isStopSign } from '../../paxos/message.ts';
 import { Quorums } from '../../paxos/quorum.ts';
 import type { Replica } from '../../paxos/replica.ts';
 import { ENTRY_HEADER_BYTES, ENTRY_VALUE_LENGTH_WORD, KIND_EPOCH_MARK, KIND_MARK } from '../../storage/wal/format.ts';
-import type { Log } from '../../storage/wal/wal.ts';
+import type { Wal } from '../../storage/wal/wal.ts';
 import type { SlotIndex } from './slot-index.ts';
 
 /** The members of the group driver that an epoch transition uses. */
@@ -41,10 +41,10 @@ export function markKind({ replica }: EpochDriver): number {
   return replica.state.configuration.epoch === 1 ? KIND_MARK : KIND_EPOCH_MARK;
 }
 
-export class EpochBorder {
+export class EpochTransition {
   readonly #driver: EpochDriver;
   readonly #onMembers: (set: MemberSet) => void;
-  #log: Log = undefined as unknown as Log;
+  #log: Wal = undefined as unknown as Wal;
   /** Undefined in the first epoch, whose members stand in no log. */
   members: MemberSet | undefined;
   /** Members in the epoch of the next slot that is applied: an image taken now names them (M13). */
@@ -57,18 +57,18 @@ export class EpochBorder {
     this.#onMembers = onMembers;
   }
 
-  attachLog(log: Log): void {
+  attachLog(log: Wal): void {
     this.#log = log;
   }
 
   /** Everything through a stop-sign is learned: the next epoch begins. Its mark waits in the outbox. */
   enter(): void {
     const { replica, index } = this.#driver;
-    const { border } = replica.state;
-    const set = this.#read(border - 1);
+    const { nextEpochSlot } = replica.state;
+    const set = this.#read(nextEpochSlot - 1);
     assert(set !== undefined, 'an epoch ends with a stop-sign');
     replica.epochs.enter(this.#configurationOf(set));
-    index.cut(border);
+    index.cut(nextEpochSlot);
     this.#adopt(set);
   }
 

@@ -24,36 +24,36 @@ import {
   M_VALUE_LENGTH,
   MESSAGE_FIELDS,
 } from '../../paxos/message.ts';
-import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { ENTRY_HEADER_BYTES, ENTRY_VALUE_CRC_WORD, ENTRY_VALUE_LENGTH_WORD } from '../../storage/wal/format.ts';
-import type { Log } from '../../storage/wal/wal.ts';
+import type { Wal } from '../../storage/wal/wal.ts';
 import { encodeFrame, FRAME_HEADER_BYTES } from '../../transport/frame.ts';
 import type { Transport } from '../../transport/transport.ts';
 import type { Applier } from '../apply/applier.ts';
 import type { GroupObserver } from './ports.ts';
-import { Thrift, type ThriftState } from './quorum-wakeup.ts';
+import { QuorumWakeup, type QuorumWakeupState } from './quorum-wakeup.ts';
 import type { SlotIndex } from './slot-index.ts';
 
 /** How far the group is applied, for the digests that heartbeats carry, and how far it is chosen. */
 export interface Applied {
   readonly appliedWatermark: Slot;
   readonly applier: Applier;
-  readonly replica: { readonly state: ThriftState };
+  readonly replica: { readonly state: QuorumWakeupState };
 }
 
 export class FrameSender {
   readonly #groupId: GroupId;
   readonly #transport: Transport;
-  readonly #bulk: Bulk;
+  readonly #bulk: BulkCopy;
   readonly #index: SlotIndex;
   readonly #applied: Applied;
   readonly #outbound = new Float64Array(MESSAGE_FIELDS);
-  readonly #thrift = new Thrift();
-  #log: Log = undefined as unknown as Log;
+  readonly #thrift = new QuorumWakeup();
+  #log: Wal = undefined as unknown as Wal;
   /** Frames that found no room in a peer ring. */
   unsent = 0;
 
-  constructor(groupId: GroupId, transport: Transport, bulk: Bulk, index: SlotIndex, applied: Applied) {
+  constructor(groupId: GroupId, transport: Transport, bulk: BulkCopy, index: SlotIndex, applied: Applied) {
     this.#groupId = groupId;
     this.#transport = transport;
     this.#bulk = bulk;
@@ -61,7 +61,7 @@ export class FrameSender {
     this.#applied = applied;
   }
 
-  attachLog(log: Log): void {
+  attachLog(log: Wal): void {
     this.#log = log;
   }
 

@@ -11,7 +11,7 @@ import type { FrameSender } from './frame-sender.ts';
 
 const CAPACITY_FIRST = 4;
 
-export class HeldSends {
+export class PendingSends {
   words: Float64Array;
   readonly #limit: number;
   /** Sends that the memory holds: it doubles up to the limit, because most groups never hold many. */

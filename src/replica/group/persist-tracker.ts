@@ -10,7 +10,7 @@ import type { LogPosition, Sequence } from '../../base/types.ts';
 
 const CAPACITY_FIRST = 8;
 
-export class PersistLedger {
+export class PersistTracker {
   readonly #limit: number;
   /** Doubles up to the limit, because most groups never have many records in flight. */
   #ends: Float64Array;

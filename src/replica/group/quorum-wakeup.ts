@@ -15,9 +15,9 @@ import type { ReplicaState } from '../../paxos/replica-state.ts';
 export const SPARED_SLOTS_MAX = 15;
 export const SPARED_BYTES_MAX = 2048;
 
-export type ThriftState = Pick<ReplicaState, 'tick' | 'commitWatermark' | 'configuration' | 'selfBit'>;
+export type QuorumWakeupState = Pick<ReplicaState, 'tick' | 'commitWatermark' | 'configuration' | 'selfBit'>;
 
-export class Thrift {
+export class QuorumWakeup {
   /** Members that answered for an open slot since the last ACCEPT, a bit each. */
   #needed = 0;
   /** When all were woken last, and the slots since. */
@@ -25,12 +25,12 @@ export class Thrift {
   #slots = 0;
 
   /** An ACCEPTED, before the core has it. */
-  hear(accepted: Float64Array, state: ThriftState): void {
+  hear(accepted: Float64Array, state: QuorumWakeupState): void {
     if (accepted[ACCEPTED_END] > state.commitWatermark) this.#needed |= 1 << accepted[M_FROM];
   }
 
   /** Members that this ACCEPT need not wake, a bit each. The others are a quorum. */
-  spare(accept: Float64Array, state: ThriftState): number {
+  spare(accept: Float64Array, state: QuorumWakeupState): number {
     const { configuration, tick } = state;
     const needed = this.#needed;
     const isLone = accept[M_SLOT] === state.commitWatermark && bytesOfValue(accept[M_VALUE_LENGTH]) <= SPARED_BYTES_MAX;

@@ -8,7 +8,7 @@
  */
 
 import { crc32c } from '../../base/crc32c.ts';
-import { ACCEPTOR_WINDOW_SLOTS, REST_TICKS } from '../../base/limits.ts';
+import { ACCEPTOR_WINDOW_SLOTS, QUIESCE_TICKS } from '../../base/limits.ts';
 import type { Tick } from '../../base/types.ts';
 import { decodeMembers, encodeMembers, type MemberSet } from '../../paxos/member-set.ts';
 import { CHANGE, M_EPOCH, M_FROM, M_KIND, M_VALUE_CRC, M_VALUE_LENGTH, MESSAGE_FIELDS } from '../../paxos/message.ts';
@@ -18,11 +18,11 @@ import type { Transport } from '../../transport/transport.ts';
 import type { GroupDriver } from './driver.ts';
 
 /** A wish that is not repeated for so many ticks is over: before the group rests, whose time hardly passes. */
-const WISH_TICKS = REST_TICKS / 2;
+const REQUEST_TTL_TICKS = QUIESCE_TICKS / 2;
 /** Ticks between two questions to the leader. */
 const ASK_TICKS = 5;
 
-export class MemberChange {
+export class ReconfigurationRequest {
   readonly #driver: GroupDriver;
   readonly #transport: Transport;
   #wanted: MemberSet | undefined;
@@ -40,11 +40,11 @@ export class MemberChange {
 
   /** The present epoch shall end, and `set` be the next one. `isAsking`: a leader elsewhere is told of it. */
   want(set: MemberSet, isAsking: boolean): void {
-    this.#driver.replica.rest.stir();
+    this.#driver.replica.rest.recordActivity();
     this.#wanted = set;
     this.#value = encodeMembers(set);
     this.#isAsking = isAsking;
-    this.#untilTick = this.#driver.replica.state.tick + WISH_TICKS;
+    this.#untilTick = this.#driver.replica.state.tick + REQUEST_TTL_TICKS;
   }
 
   get isWaiting(): boolean {

@@ -29,7 +29,7 @@ import {
   KIND_VOTE,
 } from '../../storage/wal/format.ts';
 import { readPair } from '../../storage/wal/headers.ts';
-import { HEADER_FIELDS, HEADER_GROUP, type Log } from '../../storage/wal/wal.ts';
+import { HEADER_FIELDS, HEADER_GROUP, type Wal } from '../../storage/wal/wal.ts';
 import type { GroupDriver } from './driver.ts';
 import { markKind } from './epoch-transition.ts';
 
@@ -43,12 +43,14 @@ const NO_ROOM = -1;
 /** True between two steps of the core of a group that has all that it needs: what it knows is what its records say. */
 export function isMovable({ replica }: GroupDriver): boolean {
   const { state, outbox } = replica;
-  return outbox.count === 0 && !state.isRejoining && state.hasState && state.border === 0 && state.promisedBallot > 0;
+  return (
+    outbox.count === 0 && !state.isRejoining && state.hasState && state.nextEpochSlot === 0 && state.promisedBallot > 0
+  );
 }
 
-export class RecordMover {
+export class RecordRewriter {
   readonly #driver: GroupDriver;
-  readonly #log: Log;
+  readonly #log: Wal;
   readonly #header = new Float64Array(HEADER_FIELDS);
   #isMarked = false;
   #next: Slot = 0;
@@ -57,7 +59,7 @@ export class RecordMover {
   /** Bytes written so far. */
   bytes = 0;
 
-  constructor(driver: GroupDriver, log: Log) {
+  constructor(driver: GroupDriver, log: Wal) {
     this.#driver = driver;
     this.#log = log;
     this.#stop = driver.replica.state.window.nextSlot;

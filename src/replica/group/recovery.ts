@@ -8,7 +8,7 @@ import { isStopSign } from '../../paxos/message.ts';
 import {
   recoverCommit,
   recoverEpoch,
-  recoverForgotten,
+  recoverLostState,
   recoverMark,
   recoverPromise,
   recoverSequence,
@@ -77,7 +77,7 @@ function beginEpoch(driver: Recovering, { epoch, commitWatermark, ballot, sequen
 
 /** Durable records are missing from here on: the group rejoins unless a promise stands behind this. */
 export function recoverLoss(driver: Recovering): void {
-  recoverForgotten(driver.replica.state);
+  recoverLostState(driver.replica.state);
 }
 
 function recoverSlot(driver: Recovering, record: RecoveredRecord): void {

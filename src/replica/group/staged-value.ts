@@ -6,22 +6,22 @@
 import { assert } from '../../base/assert.ts';
 import type { LogPosition } from '../../base/types.ts';
 import { bytesOfValue, M_VALUE_CRC, M_VALUE_LENGTH } from '../../paxos/message.ts';
-import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { ENTRY_HEADER_BYTES, ENTRY_VALUE_LENGTH_WORD } from '../../storage/wal/format.ts';
-import type { Log } from '../../storage/wal/wal.ts';
+import type { Wal } from '../../storage/wal/wal.ts';
 
 export class StagedValue {
-  readonly #bulk: Bulk;
-  #log: Log = undefined as unknown as Log;
+  readonly #bulk: BulkCopy;
+  #log: Wal = undefined as unknown as Wal;
   /** Byte offset in the log's staged chunk, -1 when nothing is staged. */
   #offset = -1;
   #length = 0;
 
-  constructor(bulk: Bulk) {
+  constructor(bulk: BulkCopy) {
     this.#bulk = bulk;
   }
 
-  attachLog(log: Log): void {
+  attachLog(log: Wal): void {
     this.#log = log;
   }
 

@@ -9,7 +9,7 @@
 import { assert } from '../../base/assert.ts';
 import { align, highWord } from '../../base/bits.ts';
 import { VALUE_BYTES_MAX } from '../../base/limits.ts';
-import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import {
   BATCH_HEADER_BYTES,
   BATCH_LOG_TIME_WORD,
@@ -27,7 +27,7 @@ import {
   TYPE_OPEN_SESSION,
   TYPE_PADDING,
 } from '../../platform/memory/layout.ts';
-import type { Log } from '../../storage/wal/wal.ts';
+import type { Wal } from '../../storage/wal/wal.ts';
 
 /** Source and destination of a copy agree modulo this. */
 const COPY_CONGRUENCE = 64;
@@ -48,8 +48,8 @@ export interface RunSource {
 }
 
 export class BatchBuilder {
-  readonly #log: Log;
-  readonly #bulk: Bulk;
+  readonly #log: Wal;
+  readonly #bulk: BulkCopy;
   readonly #bytesTarget: number;
   /** Byte offset of the built value in the log's staged chunk. */
   offset = 0;
@@ -58,7 +58,7 @@ export class BatchBuilder {
   #capacity = 0;
   #length = 0;
 
-  constructor(log: Log, bulk: Bulk, bytesTarget: number) {
+  constructor(log: Wal, bulk: BulkCopy, bytesTarget: number) {
     this.#log = log;
     this.#bulk = bulk;
     this.#bytesTarget = bytesTarget;

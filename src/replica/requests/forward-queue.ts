@@ -12,7 +12,7 @@
 import { assert } from '../../base/assert.ts';
 import { align } from '../../base/bits.ts';
 import { FORWARD_QUEUE_BYTES, FORWARD_QUEUE_BYTES_MIN, FORWARD_RUN_BYTES_MAX } from '../../base/limits.ts';
-import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import {
   COMMAND_HEADER_BYTES,
   RECORD_ALIGNMENT,
@@ -33,7 +33,7 @@ const OPEN_BYTES = COMMAND_HEADER_BYTES + 8;
 /** One that resumes it: an attempt besides. */
 const RESUME_BYTES = OPEN_BYTES + 8;
 
-export class ForwardedRuns implements RunSource {
+export class ForwardQueue implements RunSource {
   bytes: Uint8Array = NOTHING;
   runOffset = 0;
   runSize = 0;
@@ -41,10 +41,10 @@ export class ForwardedRuns implements RunSource {
   /** What waits lies between them. */
   #head = 0;
   #tail = 0;
-  readonly #bulk: Bulk;
+  readonly #bulk: BulkCopy;
   readonly #queueBytes: number;
 
-  constructor(bulk: Bulk, queueBytes = FORWARD_QUEUE_BYTES) {
+  constructor(bulk: BulkCopy, queueBytes = FORWARD_QUEUE_BYTES) {
     this.#bulk = bulk;
     this.#queueBytes = queueBytes;
   }

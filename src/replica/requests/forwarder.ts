@@ -2,7 +2,7 @@
  * The half of a node that follows: passes the commands of its own clients on to the leader of their group. The replies come from the
  * local replica, when it applies the slot that the leader put them in; exactly once by session and number, however often they are sent.
  *
- *   lane ─▶ run of records ─▶ FORWARD ─▶ leader's queue ─▶ batch ─▶ chosen ─▶ applied here ─▶ LaneTap completes
+ *   lane ─▶ run of records ─▶ FORWARD ─▶ leader's queue ─▶ batch ─▶ chosen ─▶ applied here ─▶ LaneServer completes
  *
  * What was sent and is not applied in time, or went to a leader that is none any more, is sent again from the oldest on. How long that is depends on
  * the way: a command needs four times the distance between the two, and is measured where its lane was idle before.
@@ -16,7 +16,7 @@ import {
   FORWARD_WINDOW_BYTES,
   LANES_PER_GROUP_MAX,
 } from '../../base/limits.ts';
-import { AnswerWait } from '../../base/retry-timeout.ts';
+import { RetryTimeout } from '../../base/retry-timeout.ts';
 import type { Epoch, GroupId, MemberIndex } from '../../base/types.ts';
 import {
   FORWARD,
@@ -28,17 +28,17 @@ import {
   M_VALUE_LENGTH,
   MESSAGE_FIELDS,
 } from '../../paxos/message.ts';
-import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { encodeFrame, FRAME_HEADER_BYTES } from '../../transport/frame.ts';
 import type { Transport } from '../../transport/transport.ts';
-import type { LaneTap } from './lane-server.ts';
+import type { LaneServer } from './lane-server.ts';
 
 export interface ForwarderOptions {
   groupId: GroupId;
   self: MemberIndex;
   epoch: Epoch;
   transport: Transport;
-  bulk: Bulk;
+  bulk: BulkCopy;
   /** Monotonic milliseconds, written by the agent once per cycle. */
   clockMs: Float64Array;
 }
@@ -46,7 +46,7 @@ export interface ForwarderOptions {
 export class Forwarder {
   readonly #groupId: GroupId;
   readonly #transport: Transport;
-  readonly #bulk: Bulk;
+  readonly #bulk: BulkCopy;
   readonly #clockMs: Float64Array;
   readonly #message = new Float64Array(MESSAGE_FIELDS);
   /** Per lane of the group, in the order of `taps`: lowest number not completed when it was looked at last, and when that moved. */
@@ -54,7 +54,7 @@ export class Forwarder {
   readonly #movedMs = new Float64Array(LANES_PER_GROUP_MAX);
   /** When a lane that was idle sent something; -1 once that is completed. */
   readonly #firstMs = new Float64Array(LANES_PER_GROUP_MAX).fill(-1);
-  readonly #wait = new AnswerWait(FORWARD_RETRY_MS, FORWARD_RETRY_MS_MAX);
+  readonly #wait = new RetryTimeout(FORWARD_RETRY_MS, FORWARD_RETRY_MS_MAX);
   /** Frames sent, and times that a lane was sent again. */
   sent = 0;
   rewinds = 0;
@@ -70,16 +70,16 @@ export class Forwarder {
   }
 
   /** Somebody else leads, or this replica does: what is under way may be lost. */
-  rewind(taps: readonly LaneTap[]): void {
+  rewind(taps: readonly LaneServer[]): void {
     this.#wait.begin();
-    for (let i = 0; i < taps.length; i++) this.#rewindLane(taps[i] as LaneTap, i);
+    for (let i = 0; i < taps.length; i++) this.#rewindLane(taps[i] as LaneServer, i);
   }
 
   /** Sends what waits in the active lanes to `leader`, as far as there is room; returns frames sent. */
-  forward(taps: readonly LaneTap[], leader: MemberIndex): number {
+  forward(taps: readonly LaneServer[], leader: MemberIndex): number {
     let sent = 0;
     for (let i = 0; i < taps.length; i++) {
-      const tap = taps[i] as LaneTap;
+      const tap = taps[i] as LaneServer;
       if (!tap.isActive) continue;
       this.#watch(tap, i);
       while (tap.reader.outstanding < FORWARD_WINDOW_BYTES && this.#sendRun(tap, leader)) sent += 1;
@@ -89,7 +89,7 @@ export class Forwarder {
   }
 
   /** A lane whose oldest command was not completed for long is sent again. */
-  #watch(tap: LaneTap, i: number): void {
+  #watch(tap: LaneServer, i: number): void {
     const now = this.#clockMs[0];
     const isIdle = tap.reader.outstanding === 0;
     if (isIdle || this.#next[i] !== tap.nextNumber) {
@@ -103,7 +103,7 @@ export class Forwarder {
     }
   }
 
-  #rewindLane(tap: LaneTap, i: number): void {
+  #rewindLane(tap: LaneServer, i: number): void {
     this.#movedMs[i] = this.#clockMs[0];
     if (tap.reader.outstanding === 0) return;
     tap.reader.rewind();
@@ -127,7 +127,7 @@ export class Forwarder {
     return true;
   }
 
-  #sendRun(tap: LaneTap, leader: MemberIndex): boolean {
+  #sendRun(tap: LaneServer, leader: MemberIndex): boolean {
     const { reader } = tap;
     const transport = this.#transport;
     if (!reader.take(FORWARD_RUN_BYTES)) return false;

@@ -10,9 +10,9 @@
 import type { MemberIndex, Slot } from '../../base/types.ts';
 import { FORWARD_PASSED, M_FROM, M_VALUE_CRC, M_VALUE_LENGTH } from '../../paxos/message.ts';
 import type { GroupDriver } from '../group/driver.ts';
-import { ForwardedRuns } from './forward-queue.ts';
+import { ForwardQueue } from './forward-queue.ts';
 import { Forwarder, type ForwarderOptions } from './forwarder.ts';
-import type { LaneTap } from './lane-server.ts';
+import type { LaneServer } from './lane-server.ts';
 
 /** Indices into `#served`. */
 const BALLOT = 0;
@@ -27,14 +27,14 @@ export interface ForwardDeskOptions extends ForwarderOptions {
   queueBytes?: number;
 }
 
-export class ForwardDesk {
+export class Forwarding {
   readonly serial: number;
   readonly forwarder: Forwarder;
   /** Forwarded runs by member. */
-  readonly sources: ForwardedRuns[];
+  readonly sources: ForwardQueue[];
   /** Hears of those of a member that came later. */
-  onSource: (runs: ForwardedRuns) => void = () => {};
-  readonly #makeRuns: () => ForwardedRuns;
+  onSource: (runs: ForwardQueue) => void = () => {};
+  readonly #makeRuns: () => ForwardQueue;
   /** Runs that this replica could not take: it does not lead, its queue is full, or they were damaged. */
   refused = 0;
   readonly #driver: GroupDriver;
@@ -49,7 +49,7 @@ export class ForwardDesk {
     this.serial = options.serial;
     this.#driver = options.driver;
     this.forwarder = new Forwarder(options);
-    this.#makeRuns = () => new ForwardedRuns(options.bulk, options.queueBytes);
+    this.#makeRuns = () => new ForwardQueue(options.bulk, options.queueBytes);
     this.sources = Array.from({ length: options.memberCount }, this.#makeRuns);
     options.driver.onForward = (message, bytes, offset) => this.#onForward(message, bytes, offset);
   }
@@ -62,13 +62,13 @@ export class ForwardDesk {
     else if (!this.#passOn(message, bytes, offset)) this.refused += 1;
   }
 
-  #runsOf(member: MemberIndex): ForwardedRuns {
+  #runsOf(member: MemberIndex): ForwardQueue {
     while (this.sources.length <= member) {
       const runs = this.#makeRuns();
       this.sources.push(runs);
       this.onSource(runs);
     }
-    return this.sources[member] as ForwardedRuns;
+    return this.sources[member] as ForwardQueue;
   }
 
   /** The sender does not hear the leader that this replica follows. What was passed on before is not again: it might go round for ever. */
@@ -80,12 +80,12 @@ export class ForwardDesk {
   }
 
   /** Once per turn, before anything is proposed or forwarded: whoever leads now gets again what may have been lost. */
-  attend(taps: readonly LaneTap[]): void {
+  attend(taps: readonly LaneServer[]): void {
     const { state, isLeader } = this.#driver.replica;
     const leader = isLeader ? -1 : state.wayToLeader;
     if (isLeader === this.#wasLeader && leader === this.#leader && state.promisedBallot === this.#served[BALLOT])
       return;
-    if (isLeader) for (let i = 0; i < this.sources.length; i++) (this.sources[i] as ForwardedRuns).clear();
+    if (isLeader) for (let i = 0; i < this.sources.length; i++) (this.sources[i] as ForwardQueue).clear();
     this.#wasLeader = isLeader;
     this.#leader = leader;
     this.#served[BALLOT] = state.promisedBallot;
@@ -93,7 +93,7 @@ export class ForwardDesk {
   }
 
   /** A follower's turn; returns frames sent. */
-  follow(taps: readonly LaneTap[]): number {
+  follow(taps: readonly LaneServer[]): number {
     if (this.#leader < 0) return 0;
     return this.forwarder.forward(taps, this.#leader);
   }

@@ -36,14 +36,14 @@ import {
 import { RingProducer } from '../../platform/memory/ring.ts';
 import type { ReplyKeeper, ReplyStore } from '../apply/reply-store.ts';
 import type { SessionTable } from '../apply/session-table.ts';
-import { HeldReplies } from './reply-overflow.ts';
+import { ReplyOverflow } from './reply-overflow.ts';
 
 /** Reply bytes copied into one run at most, and at most a quarter of the ring: runs stay small against it. */
 const RUN_BYTES_MAX = 1 << 16;
 /** What the answer to an opening says: id, 0, last number applied. */
 const OPENED_BYTES = 16;
 
-export class LaneTap implements ReplyKeeper {
+export class LaneServer implements ReplyKeeper {
   readonly laneId: number;
   readonly reader: LaneReader;
   readonly completions: RingProducer;
@@ -55,7 +55,7 @@ export class LaneTap implements ReplyKeeper {
   /** Applied watermark of the runs written now. */
   readonly #applied = new Float64Array(1);
   readonly #canRewind: boolean;
-  readonly #held = new HeldReplies();
+  readonly #held = new ReplyOverflow();
   #markedChange = -1;
   #isAnnounced = false;
   #hasEnded = false;

@@ -15,7 +15,7 @@ import { align, fromWords, highWord } from '../../base/bits.ts';
 import { REPLY_BYTES_MAX } from '../../base/limits.ts';
 import type { Slot } from '../../base/types.ts';
 import { READ_BY_LEASE, READ_BY_ROUND } from '../../paxos/read-index.ts';
-import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import {
   COMMAND_HEADER_BYTES,
   COMMAND_NUMBER_HIGH_MASK,
@@ -45,9 +45,9 @@ import {
   TYPE_PADDING,
   TYPE_REPLIES,
 } from '../../platform/memory/layout.ts';
-import type { Log } from '../../storage/wal/wal.ts';
+import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupDriver } from '../group/driver.ts';
-import type { LaneTap } from './lane-server.ts';
+import type { LaneServer } from './lane-server.ts';
 
 /** Bytes of queries that share one round at most. */
 const BATCH_BYTES = 1 << 16;
@@ -67,10 +67,10 @@ const FOR_NOTHING = 3;
 const FOR_LEASE = 4;
 
 export class ReadQueue {
-  readonly tap: LaneTap;
+  readonly tap: LaneServer;
   readonly #driver: GroupDriver;
-  readonly #bulk: Bulk;
-  readonly #log: Pick<Log, 'isFull'>;
+  readonly #bulk: BulkCopy;
+  readonly #log: Pick<Wal, 'isFull'>;
   readonly #kind: number;
   /** How a member that follows asks for the index. */
   readonly #mode: number;
@@ -92,7 +92,7 @@ export class ReadQueue {
   /** Batches whose lease had run out when it was looked at after the queries. */
   leasesLost = 0;
 
-  constructor(tap: LaneTap, driver: GroupDriver, bulk: Bulk, queryBytesMax: number, log: Pick<Log, 'isFull'>) {
+  constructor(tap: LaneServer, driver: GroupDriver, bulk: BulkCopy, queryBytesMax: number, log: Pick<Wal, 'isFull'>) {
     assert(tap.isReads, 'a read queue serves a lane of reads');
     const capacity = align(queryBytesMax + COMMAND_HEADER_BYTES, RECORD_ALIGNMENT) + BATCH_BYTES;
     this.tap = tap;

@@ -26,7 +26,7 @@ function rest(run: HeldRun, number: number): HeldRun {
   return { first: number, count: run.first + run.count - number, words: run.words.subarray(word) };
 }
 
-export class HeldReplies {
+export class ReplyOverflow {
   #runs: HeldRun[] = [];
   #bytes = 0;
 

@@ -20,7 +20,7 @@ import {
   SNAPSHOT_FETCH_OFFSET,
   SNAPSHOT_OFFER,
 } from '../../paxos/message.ts';
-import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import {
   SNAPSHOT_AT_MS,
   SNAPSHOT_BYTES,
@@ -35,14 +35,14 @@ import {
   SNAPSHOT_WATERMARK,
 } from '../../platform/memory/layout.ts';
 import type { Crc } from '../../storage/snapshot/format.ts';
-import type { SnapshotMedium } from '../../storage/snapshot/store.ts';
+import type { SnapshotStore } from '../../storage/snapshot/store.ts';
 import type { Transport } from '../../transport/transport.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import { SnapshotReceiver } from './receiver.ts';
 import { SnapshotSchedule } from './schedule.ts';
 import { FETCH_FROM, SnapshotSender } from './sender.ts';
-import type { SnapshotTurn } from './throttle.ts';
-import { isDamage, restoreSnapshot, SnapshotTaker } from './writer.ts';
+import type { SnapshotThrottle } from './throttle.ts';
+import { isDamage, restoreSnapshot, SnapshotWriter } from './writer.ts';
 
 /** Ticks between questions of a replica that has no image. */
 const SEEK_TICKS = 10;
@@ -54,13 +54,13 @@ const HELD_SNAPSHOTS = 2;
 
 export interface GroupSnapshotsOptions {
   driver: GroupDriver;
-  medium: SnapshotMedium;
+  medium: SnapshotStore;
   /** Told how publishing ended. */
   settle?(id: number, failure: string): void;
   clusterId: number;
   crc: Crc;
   transport: Transport;
-  bulk: Bulk;
+  bulk: BulkCopy;
   /** Log bytes and milliseconds after which a new one is due; both 0 = only when asked. */
   everyBytes: number;
   /** Says instead of `everyBytes` how much log, where that changes. */
@@ -75,7 +75,7 @@ export interface GroupSnapshotsOptions {
   /** Published ones kept. */
   kept: number;
   /** Shared by the groups of a worker. */
-  turn: SnapshotTurn;
+  turn: SnapshotThrottle;
   /** Of a transfer, at most; SNAPSHOT_BLOCK_BYTES where absent. */
   partBytes?: number | undefined;
   prng: Prng;
@@ -84,9 +84,9 @@ export interface GroupSnapshotsOptions {
   onFailure(reason: string): void;
 }
 
-export class GroupSnapshots {
+export class SnapshotManager {
   readonly driver: GroupDriver;
-  readonly taker: SnapshotTaker;
+  readonly taker: SnapshotWriter;
   readonly receiver: SnapshotReceiver;
   readonly sender: SnapshotSender;
   /** What the status tells; indices SNAPSHOT_* of platform/memory/layout. */
@@ -115,7 +115,7 @@ export class GroupSnapshots {
       self: driver.replica.state.configuration.self,
       prng,
     });
-    this.taker = new SnapshotTaker(driver, medium, clusterId, crc, options.kept);
+    this.taker = new SnapshotWriter(driver, medium, clusterId, crc, options.kept);
     const onDamaged = (): void => {
       this.taker.withdraw();
       this.ask();
@@ -277,7 +277,7 @@ export class GroupSnapshots {
     const bound = Math.max(HELD_INTERVALS * interval, HELD_SNAPSHOTS * snapshotBytes, LOG_SEGMENT_BYTES);
     const isHeld = position - this.#heldFrom < Math.min(bound, heldBytesMax) && position - first < crowdedBytes;
     // At rest hardly a tick passes, so what a member lacked long ago would pass for news. A leader rests only while nobody lags.
-    const lacked = replica.state.isResting
+    const lacked = replica.state.isQuiesced
       ? replica.commitWatermark
       : replica.catchUp.neededBy(ALIVE_TIMEOUTS * timing.electionTimeoutTicks);
     const needed = Math.min(lacked, this.sender.servedFrom);

@@ -11,7 +11,7 @@
  */
 
 import { CONTRACTS, ensures } from '../../base/assert.ts';
-import { AnswerWait } from '../../base/retry-timeout.ts';
+import { RetryTimeout } from '../../base/retry-timeout.ts';
 import type { MemberIndex, Slot, Tick } from '../../base/types.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
 import {
@@ -27,7 +27,7 @@ import type { Crc } from '../../storage/snapshot/format.ts';
 import {
   SNAPSHOT_FAILED,
   SNAPSHOT_PUBLISHED,
-  type SnapshotMedium,
+  type SnapshotStore,
   type SnapshotTarget,
 } from '../../storage/snapshot/store.ts';
 import type { GroupDriver } from '../group/driver.ts';
@@ -69,7 +69,7 @@ interface Restoring {
 
 export interface SnapshotReceiverOptions {
   driver: GroupDriver;
-  medium: SnapshotMedium;
+  medium: SnapshotStore;
   clusterId: number;
   crc: Crc;
   ask: Ask;
@@ -83,7 +83,7 @@ export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   #receiving: Receiving | undefined;
   #restoring: Restoring | undefined;
-  readonly #wait = new AnswerWait(RETRY_TICKS_MIN, RETRY_TICKS_MAX);
+  readonly #wait = new RetryTimeout(RETRY_TICKS_MIN, RETRY_TICKS_MAX);
   /** The last one that could not be published: its sender is asked to look at its own copy. */
   #doubted: Slot = -1;
   installed = 0;

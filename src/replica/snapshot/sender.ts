@@ -9,7 +9,7 @@
 import { assert } from '../../base/assert.ts';
 import { MEMBERS_MAX, SNAPSHOT_BLOCK_BYTES, VALUE_BYTES_MAX } from '../../base/limits.ts';
 import type { MemberIndex, Slot, Tick } from '../../base/types.ts';
-import { FetchPace } from '../../paxos/fetch-window.ts';
+import { FetchWindow } from '../../paxos/fetch-window.ts';
 import {
   M_BALLOT,
   M_COMMIT,
@@ -28,18 +28,18 @@ import {
   SNAPSHOT_PART,
   SNAPSHOT_PART_TOTAL,
 } from '../../paxos/message.ts';
-import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import {
   type OpenSnapshot,
   SNAPSHOT_FAILED,
   SNAPSHOT_PUBLISHED,
   SNAPSHOT_PUBLISHING,
-  type SnapshotMedium,
+  type SnapshotStore,
 } from '../../storage/snapshot/store.ts';
 import { encodeFrame, FRAME_HEADER_BYTES } from '../../transport/frame.ts';
 import type { Transport } from '../../transport/transport.ts';
 import type { GroupDriver } from '../group/driver.ts';
-import type { SnapshotTurn } from './throttle.ts';
+import type { SnapshotThrottle } from './throttle.ts';
 
 /** Parts after which a receiver says how far it is. */
 export const SNAPSHOT_REPORT_PARTS = 4;
@@ -56,7 +56,7 @@ const IDLE_TICKS = 500;
 
 interface Serving {
   readonly watermark: Slot;
-  readonly pace: FetchPace;
+  readonly pace: FetchWindow;
   next: number;
   /** Bytes below it are there, and below it may be sent. */
   arrived: number;
@@ -73,10 +73,10 @@ interface Opened {
 
 export interface SnapshotSenderOptions {
   driver: GroupDriver;
-  medium: SnapshotMedium;
+  medium: SnapshotStore;
   transport: Transport;
-  bulk: Bulk;
-  turn: SnapshotTurn;
+  bulk: BulkCopy;
+  turn: SnapshotThrottle;
   /** Bytes of a part at most; SNAPSHOT_BLOCK_BYTES where absent. */
   partBytes?: number | undefined;
   /** A snapshot was found damaged and set aside: another is needed. */
@@ -147,7 +147,7 @@ export class SnapshotSender {
   }
 
   #begin(watermark: Slot, offset: number): Serving {
-    const pace = new FetchPace();
+    const pace = new FetchWindow();
     pace.measure(this.#part.length);
     return { watermark, pace, next: offset, arrived: offset, credit: 0, timedOffset: offset, timedTick: this.#tick };
   }

@@ -27,7 +27,7 @@ export interface SharedTurn {
   worker: number;
 }
 
-export class SnapshotTurn {
+export class SnapshotThrottle {
   #holder: GroupId = NOBODY;
   readonly #clockMs: Float64Array;
   /** Bytes per millisecond; 0 = as many as there is room for. */

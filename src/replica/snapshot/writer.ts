@@ -10,7 +10,7 @@ import { type Crc, readSnapshot, readSnapshotMembers, SnapshotEncoder } from '..
 import {
   SNAPSHOT_FAILED,
   SNAPSHOT_PUBLISHED,
-  type SnapshotMedium,
+  type SnapshotStore,
   type SnapshotTarget,
 } from '../../storage/snapshot/store.ts';
 import type { GroupDriver } from '../group/driver.ts';
@@ -32,9 +32,9 @@ interface Taking {
   from: number;
 }
 
-export class SnapshotTaker {
+export class SnapshotWriter {
   readonly #driver: GroupDriver;
-  readonly #medium: SnapshotMedium;
+  readonly #medium: SnapshotStore;
   readonly #clusterId: number;
   readonly #crc: Crc;
   readonly #snapshotsKept: number;
@@ -50,7 +50,7 @@ export class SnapshotTaker {
   /** Slots below are in all snapshots kept: the log may give them up. */
   releasable: Slot = 0;
 
-  constructor(driver: GroupDriver, medium: SnapshotMedium, clusterId: number, crc: Crc, snapshotsKept: number) {
+  constructor(driver: GroupDriver, medium: SnapshotStore, clusterId: number, crc: Crc, snapshotsKept: number) {
     assert(snapshotsKept >= 1, 'at least one snapshot is kept');
     this.#driver = driver;
     this.#medium = medium;
@@ -209,7 +209,7 @@ export function isDamage(error: unknown): error is NodeJS.ErrnoException {
 }
 
 /** Who the members are behind a published snapshot; undefined in the first epoch. A damaged header throws: it names no members either. */
-export function membersBehind(medium: SnapshotMedium, watermark: Slot): MemberSet | undefined {
+export function membersBehind(medium: SnapshotStore, watermark: Slot): MemberSet | undefined {
   const source = medium.open(watermark);
   try {
     return readSnapshotMembers(source);
@@ -223,7 +223,7 @@ export function membersBehind(medium: SnapshotMedium, watermark: Slot): MemberSe
  * published: nothing but another restore makes a state out of what is there then. `onBytes` hears of each chunk, and `onMembers` who the members are behind it.
  */
 export function* restoreSnapshot(
-  medium: SnapshotMedium,
+  medium: SnapshotStore,
   clusterId: number,
   watermark: Slot,
   driver: GroupDriver,

@@ -1,5 +1,5 @@
 /**
- * Which groups of a log its worker looks at in every turn. The others rest (`paxos/quiescence.ts`): they cost a look in REST_FACTOR ticks each, or more rarely where
+ * Which groups of a log its worker looks at in every turn. The others rest (`paxos/quiescence.ts`): they cost a look in QUIESCE_FACTOR ticks each, or more rarely where
  * there are hundreds of shards. While others fill the log, a sweep finds those whose old records keep it from being given back.
  *
  *   attended ── quiet at a tick ──▶ resting
@@ -12,12 +12,12 @@
  * @hot
  */
 import { assert } from '../../base/assert.ts';
-import { AWAKE_AT_START, REST_FACTOR } from '../../base/limits.ts';
+import { AWAKE_AT_START, QUIESCE_FACTOR } from '../../base/limits.ts';
 import type { GroupId } from '../../base/types.ts';
 import type { Replica } from '../../paxos/replica.ts';
-import type { QuietGroups } from '../../platform/memory/wakeup-bitmap.ts';
-import type { Log } from '../../storage/wal/wal.ts';
-import type { GroupHost } from './group-runner.ts';
+import type { WakeupBitmap } from '../../platform/memory/wakeup-bitmap.ts';
+import type { Wal } from '../../storage/wal/wal.ts';
+import type { GroupRunner } from './group-runner.ts';
 
 /** Ticks of groups at rest come so many at a time: their heartbeats travel together, and wake threads once. */
 const TOGETHER = 100;
@@ -29,18 +29,18 @@ const SWEPT_PER_TICK = 128;
 /** Groups at rest that stand in line for their snapshots: each makes every turn longer. */
 const SWEPT_BUSY_MAX = 32;
 
-export class Attention {
+export class ActiveGroups {
   /** In no order. */
-  readonly attended: GroupHost[] = [];
-  readonly #groups: readonly GroupHost[];
+  readonly attended: GroupRunner[] = [];
+  readonly #groups: readonly GroupRunner[];
   /** By id: true for those that are attended. */
   readonly #isAttended: boolean[] = [];
   /** By id: true where nothing came since the last tick. The status is written after each, and of attended groups alone. */
   readonly #isKnown: boolean[] = [];
-  readonly #byId: (GroupHost | undefined)[] = [];
+  readonly #byId: (GroupRunner | undefined)[] = [];
   /** Where clients say which lane they use; without it a group with lanes is always attended. */
-  readonly #quiet: QuietGroups | undefined;
-  readonly #onStirred = (id: GroupId): void => this.attend(this.#byId[id] as GroupHost);
+  readonly #quiet: WakeupBitmap | undefined;
+  readonly #onStirred = (id: GroupId): void => this.activate(this.#byId[id] as GroupRunner);
   /** Every group at rest has a tick in one of so many phases, at all members alike. */
   readonly phases: number;
   #phase = 0;
@@ -52,17 +52,17 @@ export class Attention {
   readonly #sweptAt = new Float64Array(1);
 
   /** `shards`: of the cluster. */
-  constructor(groups: readonly GroupHost[], quiet?: QuietGroups, shards = 0) {
+  constructor(groups: readonly GroupRunner[], quiet?: WakeupBitmap, shards = 0) {
     this.#groups = groups;
     this.#quiet = quiet;
-    this.phases = Math.max((REST_FACTOR * TOGETHER) / TOGETHER_TICKS, shards);
+    this.phases = Math.max((QUIESCE_FACTOR * TOGETHER) / TOGETHER_TICKS, shards);
     for (let i = 0; i < groups.length; i++) {
-      const group = groups[i] as GroupHost;
+      const group = groups[i] as GroupRunner;
       this.#byId[group.groupId] = group;
       this.#isAttended[group.groupId] = true;
       this.attended.push(group);
-      group.driver.replica.rest.onStirred = () => this.attend(group);
-      if (i >= AWAKE_AT_START) group.driver.replica.state.isResting = true;
+      group.driver.replica.rest.onUnquiesced = () => this.activate(group);
+      if (i >= AWAKE_AT_START) group.driver.replica.state.isQuiesced = true;
     }
   }
 
@@ -75,14 +75,14 @@ export class Attention {
   wake(): void {
     const groups = this.#groups;
     for (let n = 0; this.#woken < groups.length && (n === 0 || this.attended.length < AWAKE_AT_START); n++) {
-      const { replica } = (groups[this.#woken] as GroupHost).driver;
+      const { replica } = (groups[this.#woken] as GroupRunner).driver;
       if (isLost(replica)) replica.rest.wake();
       this.#woken += 1;
     }
   }
 
   /** Once per tick: groups are attended whose snapshot is due. Their own next tick may be minutes away, and the log would be full by then. */
-  sweep(log: Pick<Log, 'appendedPosition' | 'firstPosition' | 'isFull'>): void {
+  sweep(log: Pick<Wal, 'appendedPosition' | 'firstPosition' | 'isFull'>): void {
     if (this.#unswept === 0 && (log.isFull || log.appendedPosition - this.#sweptAt[0] >= SWEEP_BYTES)) {
       this.#sweptAt[0] = log.appendedPosition;
       this.#unswept = this.#groups.length;
@@ -92,7 +92,7 @@ export class Attention {
       this.#unswept -= 1;
       const group = this.#groups[this.#unswept];
       if (!group.snapshots?.isInTheWay(log.appendedPosition, log.firstPosition)) continue;
-      this.attend(group);
+      this.activate(group);
       room -= 1;
     }
   }
@@ -101,13 +101,13 @@ export class Attention {
     let count = 0;
     for (let i = 0; i < this.attended.length; i++) {
       const { driver, snapshots } = this.attended[i];
-      if (driver.replica.state.isResting && snapshots?.isBusy) count += 1;
+      if (driver.replica.state.isQuiesced && snapshots?.isBusy) count += 1;
     }
     return count;
   }
 
   /** The group has something to do, or may have. `isKnown`: what its status tells is still so. */
-  attend(group: GroupHost, isKnown = false): void {
+  activate(group: GroupRunner, isKnown = false): void {
     if (!isKnown) this.#isKnown[group.groupId] = false;
     if (this.#isAttended[group.groupId] === true || !group.isRunning) return;
     this.#isAttended[group.groupId] = true;
@@ -135,7 +135,7 @@ export class Attention {
   /** Once per tick: who is quiet is left alone. */
   release(): void {
     for (let i = this.attended.length - 1; i >= 0; i--) {
-      const group = this.attended[i] as GroupHost;
+      const group = this.attended[i] as GroupRunner;
       if (group.isRunning && !group.isQuiet(this.#quiet !== undefined)) {
         // Somebody wants something, and nobody leads.
         if (isLost(group.driver.replica)) group.driver.replica.rest.wake();
@@ -146,12 +146,12 @@ export class Attention {
         this.#isKnown[group.groupId] = true;
         continue;
       }
-      this.attended[i] = this.attended[this.attended.length - 1] as GroupHost;
+      this.attended[i] = this.attended[this.attended.length - 1] as GroupRunner;
       this.attended.pop();
       this.#isAttended[group.groupId] = false;
       this.#quiet?.add(group.groupId);
       // A client may have written just before the bit was set.
-      if (group.isRunning && !group.isQuiet(true)) this.attend(group);
+      if (group.isRunning && !group.isQuiet(true)) this.activate(group);
     }
     assert(this.attended.length <= this.#groups.length, 'a group is attended once');
   }
@@ -159,5 +159,5 @@ export class Attention {
 
 /** True for a member that rests, and knows of no leader. */
 function isLost({ state, isLeader }: Replica): boolean {
-  return state.isResting && !isLeader && state.leaderHint < 0;
+  return state.isQuiesced && !isLeader && state.leaderHint < 0;
 }

@@ -11,21 +11,21 @@ import { SpinningWaker } from '../../platform/addon/spinning-waker.ts';
 import { makePortableBulk } from '../../platform/memory/bulk-copy.ts';
 import { AtomicsWaker, Doorbell, Sleeper, type Waker } from '../../platform/memory/doorbell.ts';
 import { CLIENT_NEWS_WORD, logEndIndexOf, WORKER_DOORBELL_WORD } from '../../platform/memory/layout.ts';
-import { type LockName, LockPulse } from '../../storage/datadir/lock-heartbeat.ts';
+import { LockHeartbeat, type LockOwner } from '../../storage/datadir/lock-heartbeat.ts';
 import { snapshotChecksum } from '../../storage/snapshot/format.ts';
-import { MemoryTransport } from '../../transport/ring-transport.ts';
+import { RingTransport } from '../../transport/ring-transport.ts';
 import type { PeerLinkData, WakeKind } from '../../transport/transport.ts';
 import { type AgentPorts, CLOCK_INDEX } from './event-loop.ts';
 import { GroupBuilder, type Post, type WorkerClock } from './group-builder.ts';
-import type { GroupHost } from './group-runner.ts';
-import { WorkerHost } from './multi-wal-scheduler.ts';
+import type { GroupRunner } from './group-runner.ts';
+import { MultiWalScheduler } from './multi-wal-scheduler.ts';
 import { openHostedLog, readyMessage } from './open-wal.ts';
 import type { WorkerData, WorkerMessage } from './protocol.ts';
-import type { DutyHost } from './scheduler.ts';
+import type { Scheduler } from './scheduler.ts';
 import { StartProgress } from './status-reporter.ts';
 
 export interface BuiltWorker {
-  host: DutyHost;
+  host: Scheduler;
   /** As WorkerData says. */
   forwards: boolean;
   ports: Omit<AgentPorts, 'onControl'>;
@@ -46,7 +46,7 @@ export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): v
   const { spinUs = 0 } = data.tuning;
   const ownWaker =
     binding === undefined || spinUs === 0 ? wakerOf(data.block) : new SpinningWaker(binding, data.block, spinUs);
-  const transport = new MemoryTransport(data.peers, wakerOf);
+  const transport = new RingTransport(data.peers, wakerOf);
   const clientDoorbell = new Doorbell(data.clientDoorbell, 0, new AtomicsWaker(data.clientDoorbell));
   const ringClient = (): void => void clientDoorbell.ring();
   const clientWords = new Int32Array(data.clientDoorbell);
@@ -71,9 +71,9 @@ export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): v
   });
   const logs = data.logs.map((hosted, index) => openHostedLog(data, hosted, index, binding, builder, transport, post));
   const hosts = logs.map(({ host }) => host);
-  const doubt = new DoubtWatch(() => post({ kind: 'sure' }));
+  const doubt = new VerificationMonitor(() => post({ kind: 'sure' }));
   const [only] = hosts;
-  const host: DutyHost = hosts.length === 1 && only !== undefined ? only : new WorkerHost(transport, hosts);
+  const host: Scheduler = hosts.length === 1 && only !== undefined ? only : new MultiWalScheduler(transport, hosts);
   return {
     host,
     forwards: data.forwards,
@@ -119,9 +119,9 @@ function makeClock(binding: NativeBinding | undefined, block: SharedArrayBuffer)
 }
 
 /** Each turn begins with the clock, before anything is written or answered: by then nobody else may have taken the directory. */
-function guarded(clock: WorkerClock, lock: LockName | undefined): () => void {
+function guarded(clock: WorkerClock, lock: LockOwner | undefined): () => void {
   if (lock === undefined) return clock.read;
-  const pulse = new LockPulse(lock);
+  const pulse = new LockHeartbeat(lock);
   return () => {
     clock.read();
     pulse.check(clock.ms[0]);
@@ -131,14 +131,14 @@ function guarded(clock: WorkerClock, lock: LockName | undefined): () => void {
 /** What it looks at of each log of the worker. */
 export interface WatchedLog {
   readonly log: { readonly appendedPosition: number; readonly durablePosition: number };
-  readonly groups: readonly Pick<GroupHost, 'driver'>[];
+  readonly groups: readonly Pick<GroupRunner, 'driver'>[];
 }
 
 /**
  * Tells once when no group of a worker is in doubt any more (I24). Told too early, a crash would leave a member that passes for sound and lacks the promise
  * that made it so: everything written until then must be durable first.
  */
-export class DoubtWatch {
+export class VerificationMonitor {
   readonly #tell: () => void;
   #isTold = false;
   /** Per log, where it must be durable; empty as long as there is doubt. */
@@ -161,7 +161,7 @@ export class DoubtWatch {
   }
 }
 
-function isOnWayBack({ driver }: Pick<GroupHost, 'driver'>): boolean {
-  const { isInDoubt, isRejoining } = driver.replica.state;
-  return isInDoubt || isRejoining;
+function isOnWayBack({ driver }: Pick<GroupRunner, 'driver'>): boolean {
+  const { isUnverified, isRejoining } = driver.replica.state;
+  return isUnverified || isRejoining;
 }

@@ -7,9 +7,9 @@ import { REPLY_QUERY_FAILED } from '../../platform/memory/layout.ts';
 import type { BuiltWorker } from './build.ts';
 import { makeTap } from './group-builder.ts';
 import type { ControlMessage, WorkerMessage } from './protocol.ts';
-import { DeviatingReplies } from './scheduler.ts';
+import { DivergenceError } from './scheduler.ts';
 
-export class ControlDesk {
+export class ControlHandler {
   readonly #worker: BuiltWorker;
   readonly #meter: AllocationMeter;
   readonly #post: (message: WorkerMessage) => void;
@@ -51,7 +51,7 @@ export class ControlDesk {
         for (const { driver } of host.groups) driver.replica.state.payload = message.payload;
         break;
       case 'stir':
-        host.group(message.groupId)?.driver.replica.rest.stir();
+        host.group(message.groupId)?.driver.replica.rest.recordActivity();
         break;
       case 'leading':
         this.#place(message);
@@ -103,13 +103,13 @@ export class ControlDesk {
     if (replica === undefined) return;
     replica.state.preferred = preferredMember;
     replica.state.mayLead = mayLead;
-    replica.rest.stir();
+    replica.rest.recordActivity();
   }
 
   #stop(groupId: number, slot: number): void {
     const host = this.#worker.host;
     const group = host.group(groupId);
-    if (group !== undefined) host.stop(group, new DeviatingReplies(slot));
+    if (group !== undefined) host.stop(group, new DivergenceError(slot));
   }
 
   /** Whoever measures reads the status too, which would be up to a tick older. */

@@ -16,7 +16,7 @@ import {
   WORKER_CONTROL_WORD,
   WORKER_STOP_WORD,
 } from '../../platform/memory/layout.ts';
-import type { DutyHost } from './scheduler.ts';
+import type { Scheduler } from './scheduler.ts';
 
 /** What the thread gives its agent: leaves that the simulator does not have. */
 export interface AgentPorts {
@@ -39,14 +39,14 @@ export interface AgentPorts {
 /** Ticks made up for after a stall at most: a thread that was stopped must not campaign on the strength of its own pause. */
 const TICKS_PER_TURN = 2;
 
-export class GroupAgent {
-  readonly #host: DutyHost;
+export class WorkerLoop {
+  readonly #host: Scheduler;
   readonly #ports: AgentPorts;
   readonly #words: Int32Array;
   #control: number;
   readonly #nextTickMs = new Float64Array(1);
 
-  constructor(host: DutyHost, ports: AgentPorts) {
+  constructor(host: Scheduler, ports: AgentPorts) {
     this.#host = host;
     this.#ports = ports;
     this.#words = new Int32Array(ports.block);

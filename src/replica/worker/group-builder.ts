@@ -5,7 +5,7 @@
 
 import { join } from 'node:path';
 import type { StateMachine } from '../../api/state-machine.ts';
-import { LOG_SEGMENT_BYTES, MEMORY_PERCENT_MAX, REST_TICKS, RETRY_TICKS } from '../../base/limits.ts';
+import { LOG_SEGMENT_BYTES, MEMORY_PERCENT_MAX, QUIESCE_TICKS, RETRY_TICKS } from '../../base/limits.ts';
 import { Prng } from '../../base/prng.ts';
 import type { GroupId } from '../../base/types.ts';
 import { makeReplyMemory, type ReplyMemory } from '../../machine/command-batch.ts';
@@ -13,7 +13,7 @@ import type { MachineFactory } from '../../machine/load.ts';
 import { nativeOpener } from '../../machine/native-machine.ts';
 import { Configuration } from '../../paxos/configuration.ts';
 import type { MachineBinding } from '../../platform/addon/binding.ts';
-import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { AtomicsWaker, Doorbell } from '../../platform/memory/doorbell.ts';
 import {
   GROUP_ERROR_INVARIANT,
@@ -27,24 +27,24 @@ import {
 } from '../../platform/memory/layout.ts';
 import { StageTimes } from '../../platform/memory/stage-times.ts';
 import { StatusReader, StatusWriter } from '../../platform/memory/status-block.ts';
-import { FileSnapshots } from '../../storage/snapshot/file-store.ts';
+import { FileSnapshotStore } from '../../storage/snapshot/file-store.ts';
 import type { Crc } from '../../storage/snapshot/format.ts';
-import { SharedImages, volatileInterval } from '../../storage/snapshot/memory-store.ts';
-import type { Log } from '../../storage/wal/wal.ts';
+import { MemorySnapshotStore, volatileInterval } from '../../storage/snapshot/memory-store.ts';
+import type { Wal } from '../../storage/wal/wal.ts';
 import type { Transport } from '../../transport/transport.ts';
 import { Applier, MachineFailure } from '../apply/applier.ts';
 import { SessionTable } from '../apply/session-table.ts';
 import { GroupDriver } from '../group/driver.ts';
 import type { DriverClock } from '../group/ports.ts';
-import { MemberChange } from '../group/reconfiguration.ts';
-import { ForwardDesk } from '../requests/forwarding.ts';
-import { LaneTap } from '../requests/lane-server.ts';
-import { GroupSnapshots, type GroupSnapshotsOptions } from '../snapshot/manager.ts';
-import { SnapshotTurn } from '../snapshot/throttle.ts';
-import { GroupHost } from './group-runner.ts';
+import { ReconfigurationRequest } from '../group/reconfiguration.ts';
+import { Forwarding } from '../requests/forwarding.ts';
+import { LaneServer } from '../requests/lane-server.ts';
+import { type GroupSnapshotsOptions, SnapshotManager } from '../snapshot/manager.ts';
+import { SnapshotThrottle } from '../snapshot/throttle.ts';
+import { GroupRunner } from './group-runner.ts';
 import type { GroupData, HostedLog, LaneData, LogData, WorkerData, WorkerMessage } from './protocol.ts';
-import { DeviatingReplies, LogFailure, type ReplicaHost } from './scheduler.ts';
-import { StageWatch } from './stage-timer.ts';
+import { DivergenceError, type GroupScheduler, LogFailure } from './scheduler.ts';
+import { StageTimer } from './stage-timer.ts';
 import { LogReporter, type StartProgress, StatusObserver } from './status-reporter.ts';
 export interface WorkerClock extends DriverClock {
   /** False for a clock that stands still with the machine: no lease may rest on it (S21). */
@@ -70,8 +70,8 @@ function firstConfiguration({ memberNodeIds, memberIndex, logs }: WorkerData): C
 export type Post = (message: WorkerMessage) => void;
 
 /** The worker's end of a lane. */
-export function makeTap({ laneId, lane, completions, doorbell }: LaneData, forwards: boolean): LaneTap {
-  const tap = new LaneTap(laneId, lane, completions, forwards);
+export function makeTap({ laneId, lane, completions, doorbell }: LaneData, forwards: boolean): LaneServer {
+  const tap = new LaneServer(laneId, lane, completions, forwards);
   if (doorbell !== undefined) tap.doorbell = new Doorbell(doorbell, 0, new AtomicsWaker(doorbell));
   return tap;
 }
@@ -79,7 +79,7 @@ export function makeTap({ laneId, lane, completions, doorbell }: LaneData, forwa
 export interface GroupBuilderOptions {
   data: WorkerData;
   transport: Transport;
-  bulk: Bulk;
+  bulk: BulkCopy;
   clock: WorkerClock;
   createMachine: MachineFactory;
   /** Wakes the application's thread: a status block says something new. */
@@ -98,7 +98,7 @@ export interface GroupBuilderOptions {
 export class GroupBuilder {
   readonly #data: WorkerData;
   readonly #transport: Transport;
-  readonly #bulk: Bulk;
+  readonly #bulk: BulkCopy;
   readonly #clock: WorkerClock;
   readonly #createMachine: MachineFactory;
   readonly #tellClient: () => void;
@@ -106,10 +106,10 @@ export class GroupBuilder {
   readonly progress: StartProgress;
   readonly #replyMemory: ReplyMemory;
   #sibling: GroupDriver | undefined;
-  readonly #turn: SnapshotTurn;
+  readonly #turn: SnapshotThrottle;
   readonly #checksum: Crc;
   readonly #addon: MachineBinding | undefined;
-  readonly #stages: StageWatch | undefined;
+  readonly #stages: StageTimer | undefined;
   #publishIds = 0;
   readonly #status = new Map<GroupId, StatusWriter>();
   readonly #sessions = new Map<GroupId, SessionTable>();
@@ -121,8 +121,8 @@ export class GroupBuilder {
     const { data, clock } = options;
     this.#data = data;
     this.#clock = clock;
-    this.#stages = data.tuning.timeStages === false ? undefined : new StageWatch(clock, new StageTimes(data.block));
-    this.#turn = new SnapshotTurn(clock.ms, data.snapshots.sendBytesPerSecond, undefined, data.snapshots.turn);
+    this.#stages = data.tuning.timeStages === false ? undefined : new StageTimer(clock, new StageTimes(data.block));
+    this.#turn = new SnapshotThrottle(clock.ms, data.snapshots.sendBytesPerSecond, undefined, data.snapshots.turn);
     this.#checksum = options.checksum;
     this.#addon = options.addon;
     this.#replyMemory = options.replyMemory ?? makeReplyMemory();
@@ -154,7 +154,7 @@ export class GroupBuilder {
         electionJitterTicks,
         retryTicks: RETRY_TICKS,
         windowSlotsMax,
-        restTicks: REST_TICKS,
+        quiesceTicks: QUIESCE_TICKS,
       },
       lease: { leaseMs, driftPpm, countsSuspend: this.#clock.countsSuspend },
       clock: this.#clock,
@@ -173,7 +173,7 @@ export class GroupBuilder {
   }
 
   /** Recovery is over: leaderships won by an earlier life of this worker are never taken for new ones. */
-  makeHost(group: GroupData, driver: GroupDriver, log: Log, logData: LogData): GroupHost {
+  makeHost(group: GroupData, driver: GroupDriver, log: Wal, logData: LogData): GroupRunner {
     const { tuning } = this.#data;
     this.progress.goOn();
     const serial = new StatusReader(group.status).leadership;
@@ -184,7 +184,7 @@ export class GroupBuilder {
     driver.finishRecovery(serial);
     const snapshots = this.#makeSnapshots(group, driver, logData);
     snapshots?.start();
-    const host = new GroupHost({
+    const host = new GroupRunner({
       driver,
       sessions: this.#sessions.get(group.groupId) as SessionTable,
       log,
@@ -196,15 +196,15 @@ export class GroupBuilder {
       snapshots,
       stages: this.#stages,
       desk: this.#data.forwards ? this.#makeDesk(driver) : undefined,
-      change: this.#data.forwards ? new MemberChange(driver, this.#transport) : undefined,
+      change: this.#data.forwards ? new ReconfigurationRequest(driver, this.#transport) : undefined,
     });
     for (const lane of group.lanes) host.addLane(makeTap(lane, this.#data.forwards));
     return host;
   }
 
-  #makeDesk(driver: GroupDriver): ForwardDesk {
+  #makeDesk(driver: GroupDriver): Forwarding {
     const { memberIndex, memberCount, ownerEpoch } = this.#data;
-    return new ForwardDesk({
+    return new Forwarding({
       groupId: driver.groupId,
       self: memberIndex,
       epoch: driver.replica.state.configuration.epoch,
@@ -218,14 +218,14 @@ export class GroupBuilder {
   }
 
   /** In the log's memory where it is volatile, as files otherwise; none where there is no place for either. */
-  #makeSnapshots(group: GroupData, driver: GroupDriver, log: LogData): GroupSnapshots | undefined {
+  #makeSnapshots(group: GroupData, driver: GroupDriver, log: LogData): SnapshotManager | undefined {
     const { snapshots } = this.#data;
     const { groupId } = group;
     const memory = log.images?.get(groupId);
     if (memory !== undefined) {
       const logBytes = log.chunks.length * LOG_SEGMENT_BYTES;
       return this.#snapshotsOn(driver, log.clusterId, {
-        medium: new SharedImages(memory, log.clusterId, groupId, this.#checksum),
+        medium: new MemorySnapshotStore(memory, log.clusterId, groupId, this.#checksum),
         interval: () => volatileInterval(snapshots.everyBytes, logBytes, driver.replica.state.snapshotBytes),
         heldBytesMax: logBytes / 4,
         crowdedBytes: logBytes - LOG_SEGMENT_BYTES / 4,
@@ -238,18 +238,20 @@ export class GroupBuilder {
     return this.#snapshotsOn(driver, log.clusterId, { medium, settle, kept: snapshots.kept });
   }
 
-  #fileSnapshots(directory: string, clusterId: number, groupId: GroupId): FileSnapshots {
+  #fileSnapshots(directory: string, clusterId: number, groupId: GroupId): FileSnapshotStore {
     const nextId = (): number => {
       this.#publishIds += 1;
       return this.#data.ownerEpoch * PUBLISH_IDS_PER_LIFE + this.#publishIds;
     };
-    return new FileSnapshots(directory, clusterId, groupId, nextId, (task) => this.#post({ kind: 'publish', task }));
+    return new FileSnapshotStore(directory, clusterId, groupId, nextId, (task) =>
+      this.#post({ kind: 'publish', task }),
+    );
   }
 
-  #snapshotsOn(driver: GroupDriver, clusterId: number, where: SnapshotPlace): GroupSnapshots {
+  #snapshotsOn(driver: GroupDriver, clusterId: number, where: SnapshotPlace): SnapshotManager {
     const { snapshots, memberIndex, ownerEpoch } = this.#data;
     const { groupId } = driver;
-    return new GroupSnapshots({
+    return new SnapshotManager({
       driver,
       clusterId,
       crc: this.#checksum,
@@ -275,18 +277,18 @@ export class GroupBuilder {
       this.#data.memberIndex,
       this.#tellClient,
       (member, slot) => {
-        if (member === this.#data.memberIndex) throw new DeviatingReplies(slot);
+        if (member === this.#data.memberIndex) throw new DivergenceError(slot);
         this.#post({ kind: 'deviates', groupId, memberIndex: member, slot });
       },
     );
   }
 
-  stopped(group: GroupHost, error: unknown): void {
+  stopped(group: GroupRunner, error: unknown): void {
     const status = this.#status.get(group.groupId) as StatusWriter;
     const slot = group.stoppedAt;
     if (error instanceof MachineFailure) status.setError(GROUP_ERROR_MACHINE, slot, -1);
     else if (error instanceof LogFailure) status.setError(GROUP_ERROR_LOG, slot, -1);
-    else if (error instanceof DeviatingReplies) {
+    else if (error instanceof DivergenceError) {
       status.setError(GROUP_ERROR_NONDETERMINISTIC, error.slot, this.#data.memberIndex);
     } else status.setError(GROUP_ERROR_INVARIANT, slot, -1);
     const message = error instanceof Error ? `${error.message} ${String(error.cause ?? '')}` : String(error);
@@ -305,23 +307,23 @@ export class GroupBuilder {
   }
 
   /** For the status blocks, once per tick. */
-  report(hosts: readonly ReplicaHost[]): void {
-    for (let i = 0; i < hosts.length; i++) this.#reportLog(hosts[i] as ReplicaHost);
+  report(hosts: readonly GroupScheduler[]): void {
+    for (let i = 0; i < hosts.length; i++) this.#reportLog(hosts[i] as GroupScheduler);
   }
 
   /** Log and snapshots, and the leader that a follower hears without a change of its own role. */
-  #reportLog({ log, groups, attended }: ReplicaHost): void {
+  #reportLog({ log, groups, attended }: GroupScheduler): void {
     // Where nothing happens the figures are those of before; the log's are read in the status of its first group.
-    const first = this.#status.get((groups[0] as GroupHost).groupId) as StatusWriter;
+    const first = this.#status.get((groups[0] as GroupRunner).groupId) as StatusWriter;
     first.setLog(log.submissions, log.appendedPosition);
     first.setLogKept(log.appendedPosition - log.firstPosition);
-    for (let i = 0; i < attended.length; i++) this.#reportGroup(attended[i] as GroupHost);
+    for (let i = 0; i < attended.length; i++) this.#reportGroup(attended[i] as GroupRunner);
   }
 
-  #reportGroup({ groupId, driver, snapshots, isRunning }: GroupHost): void {
+  #reportGroup({ groupId, driver, snapshots, isRunning }: GroupRunner): void {
     const status = this.#status.get(groupId) as StatusWriter;
     if (snapshots !== undefined) status.setSnapshots(snapshots.figures);
-    if (status.setCrowded(isCrowded(this.#machines.get(groupId) as StateMachine))) this.#tellClient();
+    if (status.setStateFull(isStateFull(this.#machines.get(groupId) as StateMachine))) this.#tellClient();
     const { leaderHint } = driver.replica.state;
     if (status.leaderHint !== leaderHint) {
       status.setLeaderHint(leaderHint);
@@ -348,7 +350,7 @@ export class GroupBuilder {
 }
 
 /** Machines of the first release may have a method of this name that means something else. */
-function isCrowded(machine: StateMachine): boolean {
+function isStateFull(machine: StateMachine): boolean {
   return (
     machine.contract === 2 && machine.memoryShare !== undefined && 100 * machine.memoryShare() > MEMORY_PERCENT_MAX
   );

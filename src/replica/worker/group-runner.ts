@@ -8,19 +8,19 @@
  */
 import { assert, CONTRACTS, ensures } from '../../base/assert.ts';
 import type { GroupId, MemberIndex, Slot } from '../../base/types.ts';
-import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { countShared } from '../../platform/memory/gc-pressure.ts';
 import { BATCH_HEADER_BYTES } from '../../platform/memory/layout.ts';
-import type { Log } from '../../storage/wal/wal.ts';
+import type { Wal } from '../../storage/wal/wal.ts';
 import type { SessionTable } from '../apply/session-table.ts';
 import type { GroupDriver } from '../group/driver.ts';
-import type { MemberChange } from '../group/reconfiguration.ts';
+import type { ReconfigurationRequest } from '../group/reconfiguration.ts';
 import { BatchBuilder, type RunSource } from '../requests/batch-builder.ts';
-import type { ForwardDesk } from '../requests/forwarding.ts';
-import type { LaneTap } from '../requests/lane-server.ts';
+import type { Forwarding } from '../requests/forwarding.ts';
+import type { LaneServer } from '../requests/lane-server.ts';
 import { ReadQueue } from '../requests/read-queue.ts';
-import type { GroupSnapshots } from '../snapshot/manager.ts';
-import type { StageWatch } from './stage-timer.ts';
+import type { SnapshotManager } from '../snapshot/manager.ts';
+import type { StageTimer } from './stage-timer.ts';
 
 /** Slots proposed and applied per duty cycle at most: no source starves the others. */
 const PROPOSALS_PER_CYCLE = 4;
@@ -32,8 +32,8 @@ const TELLING_PAUSE_MS = 1000;
 export interface GroupHostOptions {
   driver: GroupDriver;
   sessions: SessionTable;
-  log: Log;
-  bulk: Bulk;
+  log: Wal;
+  bulk: BulkCopy;
   /** Index by which the routes of lanes name this replica. */
   self: MemberIndex;
   batchBytesTarget: number;
@@ -41,13 +41,13 @@ export interface GroupHostOptions {
   /** Monotonic milliseconds, written by the agent once per cycle. */
   clockMs: Float64Array;
   /** Undefined where the log is volatile. */
-  snapshots?: GroupSnapshots | undefined;
+  snapshots?: SnapshotManager | undefined;
   /** One node of several: the lanes of this process stay here, whoever leads. */
-  desk?: ForwardDesk | undefined;
+  desk?: Forwarding | undefined;
   /** Of the worker. */
-  stages?: StageWatch | undefined;
+  stages?: StageTimer | undefined;
   /** Undefined where the members are fixed. */
-  change?: MemberChange | undefined;
+  change?: ReconfigurationRequest | undefined;
 }
 
 /** What a leader does before it hands over to `member`, or where that is -1 to whoever has everything first. */
@@ -59,28 +59,28 @@ interface Farewell {
   serial: number;
 }
 
-export class GroupHost {
+export class GroupRunner {
   readonly groupId: GroupId;
   readonly driver: GroupDriver;
   /** False once the group stopped on this replica: it takes no part any more. */
   isRunning = true;
   /** Commands completed since the host last looked: the client's doorbell is due. */
   completed = 0;
-  readonly snapshots: GroupSnapshots | undefined;
-  readonly change: MemberChange | undefined;
-  readonly #log: Log;
+  readonly snapshots: SnapshotManager | undefined;
+  readonly change: ReconfigurationRequest | undefined;
+  readonly #log: Wal;
   readonly #sessions: SessionTable;
   readonly #batch: BatchBuilder;
-  readonly #bulk: Bulk;
+  readonly #bulk: BulkCopy;
   readonly #self: MemberIndex;
   readonly #batchBytes: number;
   readonly #payloadBytesMax: number;
   readonly #clockMs: Float64Array;
-  readonly #taps: LaneTap[] = [];
-  readonly #desk: ForwardDesk | undefined;
-  readonly #stages: StageWatch | undefined;
+  readonly #taps: LaneServer[] = [];
+  readonly #desk: Forwarding | undefined;
+  readonly #stages: StageTimer | undefined;
   readonly #sources: RunSource[] = [];
-  readonly #writers: LaneTap[] = [];
+  readonly #writers: LaneServer[] = [];
   readonly #reads: ReadQueue[] = [];
   /** Log time of the next batch, log time when the leadership began, clock at that moment (S19). */
   readonly #logTime = new Float64Array(3);
@@ -114,8 +114,8 @@ export class GroupHost {
     this.#desk.onSource = (runs) => void this.#sources.push(runs);
   }
 
-  addLane(tap: LaneTap): void {
-    this.driver.replica.rest.stir();
+  addLane(tap: LaneServer): void {
+    this.driver.replica.rest.recordActivity();
     this.#taps.push(tap);
     if (tap.isReads) this.#reads.push(new ReadQueue(tap, this.driver, this.#bulk, this.#payloadBytesMax, this.#log));
     else {
@@ -128,12 +128,12 @@ export class GroupHost {
     const at = this.#taps.findIndex((tap) => tap.laneId === laneId);
     if (at < 0) return;
     const [tap] = this.#taps.splice(at, 1);
-    (tap as LaneTap).leave(this.#sessions);
-    countShared((tap as LaneTap).reader.bytes.length + (tap as LaneTap).completions.bytes.length);
-    const writer = this.#writers.indexOf(tap as LaneTap);
+    (tap as LaneServer).leave(this.#sessions);
+    countShared((tap as LaneServer).reader.bytes.length + (tap as LaneServer).completions.bytes.length);
+    const writer = this.#writers.indexOf(tap as LaneServer);
     if (writer >= 0) {
       this.#writers.splice(writer, 1);
-      this.#sources.splice(this.#sources.indexOf((tap as LaneTap).reader), 1);
+      this.#sources.splice(this.#sources.indexOf((tap as LaneServer).reader), 1);
     }
     const reads = this.#reads.findIndex((queue) => queue.tap === tap);
     if (reads >= 0) this.#reads.splice(reads, 1);
@@ -142,12 +142,12 @@ export class GroupHost {
   /** Nothing is to be done here before a frame, a lane or an order comes. `hearsLanes`: who writes into a lane says so. */
   isQuiet(hearsLanes: boolean): boolean {
     const { driver, change, snapshots } = this;
-    const { isResting, persistedSequence, lastSequence, commitWatermark } = driver.replica.state;
-    if (!isResting || persistedSequence !== lastSequence || driver.appliedWatermark !== commitWatermark) return false;
+    const { isQuiesced, persistedSequence, lastSequence, commitWatermark } = driver.replica.state;
+    if (!isQuiesced || persistedSequence !== lastSequence || driver.appliedWatermark !== commitWatermark) return false;
     if (driver.replica.isLeader && driver.applier.dueMs !== Number.POSITIVE_INFINITY) return false;
     if (change?.isWaiting === true || snapshots?.isBusy === true) return false;
     for (let i = 0; i < this.#taps.length; i++)
-      if (!hearsLanes || (this.#taps[i] as LaneTap).isBusy(this.#sessions)) return false;
+      if (!hearsLanes || (this.#taps[i] as LaneServer).isBusy(this.#sessions)) return false;
     for (let i = 0; i < this.#reads.length; i++) if ((this.#reads[i] as ReadQueue).isBusy) return false;
     return this.completed === 0;
   }
@@ -165,7 +165,7 @@ export class GroupHost {
   execute(): number {
     if (!this.isRunning) return 0;
     const driver = this.driver;
-    for (let i = 0; i < this.#writers.length; i++) (this.#writers[i] as LaneTap).attend(this.#sessions);
+    for (let i = 0; i < this.#writers.length; i++) (this.#writers[i] as LaneServer).attend(this.#sessions);
     let work = driver.applyChosen(APPLIES_PER_CYCLE);
     this.#stages?.look(driver, false);
     if (driver.replica.isLeader || this.#desk !== undefined) {
@@ -199,7 +199,7 @@ export class GroupHost {
   leaveWith(command: Uint8Array, member: MemberIndex): void {
     const { isLeader, state, rest } = this.driver.replica;
     if (!isLeader || state.isLeaving) return;
-    rest.stir();
+    rest.recordActivity();
     this.#farewell = { member, command, serial: state.leadershipSerial };
   }
 
@@ -210,7 +210,7 @@ export class GroupHost {
   leave(): void {
     const { isLeader, place, state, rest } = this.driver.replica;
     if (!isLeader || place.successor < 0) return;
-    rest.stir();
+    rest.recordActivity();
     state.lastLeadership = state.leadershipSerial;
     this.#farewell = { member: -1, command: undefined, serial: state.leadershipSerial };
     this.#toldCommit = -1;
@@ -281,16 +281,16 @@ export class GroupHost {
     return this.#payloadBytesMax <= this.#batchBytes || driver.canPropose(this.#batch.next(this.#sources));
   }
 
-  #follow(desk: ForwardDesk): number {
+  #follow(desk: Forwarding): number {
     this.#followRoutes();
     const sent = desk.follow(this.#writers);
-    if (sent > 0) this.driver.replica.rest.stir();
+    if (sent > 0) this.driver.replica.rest.recordActivity();
     return sent;
   }
 
   #followRoutes(): void {
     const serial = this.#desk?.serial ?? this.driver.replica.state.leadershipSerial;
-    for (let i = 0; i < this.#taps.length; i++) (this.#taps[i] as LaneTap).refresh(this.#self, serial);
+    for (let i = 0; i < this.#taps.length; i++) (this.#taps[i] as LaneServer).refresh(this.#self, serial);
   }
 
   /** Log time goes on from the last applied batch by this leader's own monotonic clock. */
@@ -321,7 +321,7 @@ export class GroupHost {
     if (!state.hasState || (isLeader && applied < recoveryEnd)) return 0;
     let completed = 0;
     for (let i = 0; i < this.#taps.length; i++) {
-      const tap = this.#taps[i] as LaneTap;
+      const tap = this.#taps[i] as LaneServer;
       if (tap.isActive) completed += this.#answered(tap, tap.complete(this.#sessions, isLeader, applied));
     }
     return completed;
@@ -337,7 +337,7 @@ export class GroupHost {
   }
 
   /** The engine's own thread is rung once per turn, for all groups; others at once. */
-  #answered(tap: LaneTap, count: number): number {
+  #answered(tap: LaneServer, count: number): number {
     if (tap.doorbell === undefined) this.completed += count;
     else if (count > 0) tap.doorbell.ring();
     return count;

@@ -2,7 +2,7 @@
  * What one worker does in one turn when it hosts several logs: frames are taken once and go to the log of their group; everything else
  * each log does for itself (replica-host).
  *
- *   links ─▶ frame ─▶ group ─▶ its log's ReplicaHost          turn: begin all │ frames │ finish all
+ *   links ─▶ frame ─▶ group ─▶ its log's GroupScheduler          turn: begin all │ frames │ finish all
  *
  * @hot
  */
@@ -10,19 +10,19 @@ import { assert } from '../../base/assert.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
 import { FRAME_GROUP_WORD, isFrame } from '../../transport/frame.ts';
 import type { FrameHandler, Transport } from '../../transport/transport.ts';
-import type { GroupHost } from './group-runner.ts';
-import { type DutyHost, framesPerTurn, type ReplicaHost } from './scheduler.ts';
+import type { GroupRunner } from './group-runner.ts';
+import { framesPerTurn, type GroupScheduler, type Scheduler } from './scheduler.ts';
 
-export class WorkerHost implements DutyHost {
-  readonly groups: readonly GroupHost[];
+export class MultiWalScheduler implements Scheduler {
+  readonly groups: readonly GroupRunner[];
   readonly #transport: Transport;
-  readonly #hosts: readonly ReplicaHost[];
-  readonly #hostOf: (ReplicaHost | undefined)[] = [];
+  readonly #hosts: readonly GroupScheduler[];
+  readonly #hostOf: (GroupScheduler | undefined)[] = [];
   readonly #onFrame: FrameHandler;
   /** Frames that named no group of this worker or were malformed. */
   refused = 0;
 
-  constructor(transport: Transport, hosts: readonly ReplicaHost[]) {
+  constructor(transport: Transport, hosts: readonly GroupScheduler[]) {
     assert(hosts.length > 0, 'a worker hosts a log at least');
     this.#transport = transport;
     this.#hosts = hosts;
@@ -31,7 +31,7 @@ export class WorkerHost implements DutyHost {
     this.#onFrame = (words, bytes, offset, size) => this.#dispatch(words, bytes, offset, size);
   }
 
-  group(id: GroupId): GroupHost | undefined {
+  group(id: GroupId): GroupRunner | undefined {
     return this.#hostOf[id]?.group(id);
   }
 
@@ -41,35 +41,35 @@ export class WorkerHost implements DutyHost {
 
   takeCompleted(): number {
     let completed = 0;
-    for (let i = 0; i < this.#hosts.length; i++) completed += (this.#hosts[i] as ReplicaHost).takeCompleted();
+    for (let i = 0; i < this.#hosts.length; i++) completed += (this.#hosts[i] as GroupScheduler).takeCompleted();
     return completed;
   }
 
   doWork(): number {
     let awake = 0;
     for (let i = 0; i < this.#hosts.length; i++) {
-      const host = this.#hosts[i] as ReplicaHost;
+      const host = this.#hosts[i] as GroupScheduler;
       host.beginTurn();
       awake += host.attended.length;
     }
     let work = this.#transport.poll(this.#onFrame, framesPerTurn(awake));
-    for (let i = 0; i < this.#hosts.length; i++) work += (this.#hosts[i] as ReplicaHost).finishTurn();
+    for (let i = 0; i < this.#hosts.length; i++) work += (this.#hosts[i] as GroupScheduler).finishTurn();
     return work;
   }
 
   tick(): void {
-    for (let i = 0; i < this.#hosts.length; i++) (this.#hosts[i] as ReplicaHost).tick();
+    for (let i = 0; i < this.#hosts.length; i++) (this.#hosts[i] as GroupScheduler).tick();
   }
 
   paused(): void {
-    for (let i = 0; i < this.#hosts.length; i++) (this.#hosts[i] as ReplicaHost).paused();
+    for (let i = 0; i < this.#hosts.length; i++) (this.#hosts[i] as GroupScheduler).paused();
   }
 
   suspect(member: MemberIndex): void {
-    for (let i = 0; i < this.#hosts.length; i++) (this.#hosts[i] as ReplicaHost).suspect(member);
+    for (let i = 0; i < this.#hosts.length; i++) (this.#hosts[i] as GroupScheduler).suspect(member);
   }
 
-  stop(group: GroupHost, error: unknown): void {
+  stop(group: GroupRunner, error: unknown): void {
     const host = this.#hostOf[group.groupId];
     assert(host !== undefined, 'the group is one of this worker');
     host.stop(group, error);

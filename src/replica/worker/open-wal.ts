@@ -1,37 +1,37 @@
 /**
  * Opens one of a worker's logs and recovers it into the drivers of its groups.
  *
- *   device ─▶ drivers ─▶ recovery ─▶ groups ─▶ ReplicaHost
+ *   device ─▶ drivers ─▶ recovery ─▶ groups ─▶ GroupScheduler
  */
 
 import type { Checksum } from '../../base/crc32c.ts';
 import { NativeChecksum, softwareChecksum } from '../../base/crc32c.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId } from '../../base/types.ts';
-import { recoverDoubt } from '../../paxos/recovery.ts';
+import { recoverUnverified } from '../../paxos/recovery.ts';
 import type { NativeBinding } from '../../platform/addon/binding.ts';
-import { QuietGroups } from '../../platform/memory/wakeup-bitmap.ts';
+import { WakeupBitmap } from '../../platform/memory/wakeup-bitmap.ts';
 import { KIND_FLOOR } from '../../storage/wal/format.ts';
-import { VolatileChunks } from '../../storage/wal/memory-chunks.ts';
-import { recoverVolatileLog, VolatileLog } from '../../storage/wal/memory-wal.ts';
-import { openLog } from '../../storage/wal/open.ts';
+import { MemoryChunks } from '../../storage/wal/memory-chunks.ts';
+import { MemoryWal, recoverVolatileLog } from '../../storage/wal/memory-wal.ts';
+import { openWal } from '../../storage/wal/open.ts';
 import { type OpenedDevice, openDevice } from '../../storage/wal/open-device.ts';
 import type { LogDamage } from '../../storage/wal/recovery.ts';
 import { damageText } from '../../storage/wal/recovery.ts';
 import { FileSegmentReader } from '../../storage/wal/segment-reader.ts';
-import type { Log, LogDevice, RecoveredRecord } from '../../storage/wal/wal.ts';
+import type { RecoveredRecord, Wal, WalDevice } from '../../storage/wal/wal.ts';
 import type { Transport } from '../../transport/transport.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import { recoverLoss, recoverRecord } from '../group/recovery.ts';
 import type { GroupBuilder } from './group-builder.ts';
 import type { HostedLog, WorkerData, WorkerMessage } from './protocol.ts';
-import { ReplicaHost } from './scheduler.ts';
+import { GroupScheduler } from './scheduler.ts';
 
 /** A leader must be elected without the member that forgot. */
 const REJOIN_MEMBERS_MIN = 3;
 
 export interface OpenedLog {
-  host: ReplicaHost;
+  host: GroupScheduler;
   opened: OpenedDevice;
   log: WorkerLog;
   /** It ends before the place that was noted when its directory was closed: its files alone were put back. */
@@ -59,7 +59,7 @@ export function openHostedLog(
   const log = recover(data, hosted, opened, binding, builder, drivers);
   const { isInDoubt, isRefuted = false, end = 0 } = hosted.log;
   const isShort = log.endPosition < end;
-  if (isInDoubt || isShort) for (const { replica } of drivers.values()) recoverDoubt(replica.state, isRefuted);
+  if (isInDoubt || isShort) for (const { replica } of drivers.values()) recoverUnverified(replica.state, isRefuted);
   if (log.damage !== undefined) {
     const message = `${damageText(log.damage)}. Replica ${data.memberIndex} keeps what lies before it, votes no more, and gets the rest from the others.`;
     post({ kind: 'warning', message });
@@ -68,13 +68,13 @@ export function openHostedLog(
     builder.makeHost(group, drivers.get(group.groupId) as GroupDriver, log.log, hosted.log),
   );
   const reporter = builder.makeLogReporter(hosted);
-  const host = new ReplicaHost(
+  const host = new GroupScheduler(
     log.log,
     transport,
     groups,
     (group, error) => builder.stopped(group, error),
     reporter,
-    new QuietGroups(data.block),
+    new WakeupBitmap(data.block),
     data.shards,
   );
   return { host, opened, log, isShort, close: () => opened.device.close() };
@@ -137,7 +137,7 @@ export function readyMessage(logs: readonly OpenedLog[], native: boolean): Worke
 }
 
 export interface WorkerLogOptions {
-  device: LogDevice;
+  device: WalDevice;
   directory: string;
   chunks: readonly SharedArrayBuffer[];
   volatileControl: SharedArrayBuffer;
@@ -154,7 +154,7 @@ export interface WorkerLogOptions {
 }
 
 export interface WorkerLog {
-  log: Log;
+  log: Wal;
   recoveredRecords: number;
   recoveredBytes: number;
   /** Everything that passed recovery lies before it. */
@@ -192,11 +192,11 @@ function openVolatile(
   visitor: (record: RecoveredRecord) => void,
   listener: LogListener,
 ): WorkerLog {
-  const chunks = new VolatileChunks(options.chunks, options.volatileControl);
+  const chunks = new MemoryChunks(options.chunks, options.volatileControl);
   if (options.isForgotten && chunks.first === 0) listener.onForgotten();
   const { records, bytes } = recoverVolatileLog(chunks, visitor);
   for (const chunk of chunks.bytes) options.checksum.attach(chunk);
-  const log = new VolatileLog(options.device, chunks);
+  const log = new MemoryWal(options.device, chunks);
   return {
     log,
     recoveredRecords: records,
@@ -211,7 +211,7 @@ function openDurable(
   visitor: (record: RecoveredRecord) => void,
   listener: LogListener,
 ): WorkerLog {
-  const { log, recovery } = openLog({
+  const { log, recovery } = openWal({
     device: options.device,
     reader: new FileSegmentReader(options.directory),
     chunks: options.chunks,

@@ -6,7 +6,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { MemberSet } from '../../paxos/member-set.ts';
 import type { ImageMemory } from '../../platform/memory/volatile-memory.ts';
-import type { LockName } from '../../storage/datadir/lock-heartbeat.ts';
+import type { LockOwner } from '../../storage/datadir/lock-heartbeat.ts';
 import type { PublishTask } from '../../storage/snapshot/file-store.ts';
 import type { PeerLinkData } from '../../transport/transport.ts';
 import type { SharedTurn } from '../snapshot/throttle.ts';
@@ -107,7 +107,7 @@ export interface WorkerData {
   native: 'auto' | 'required' | 'off';
   tuning: Tuning;
   /** Of the directory, where another process could take it over; looked at while the worker writes. */
-  lock?: LockName | undefined;
+  lock?: LockOwner | undefined;
 }
 
 /** Settings that a worker obeys; defaults in config.ts. */

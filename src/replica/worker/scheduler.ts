@@ -10,16 +10,16 @@
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
-import type { QuietGroups } from '../../platform/memory/wakeup-bitmap.ts';
+import type { WakeupBitmap } from '../../platform/memory/wakeup-bitmap.ts';
 import { isTransient, startsAnew } from '../../storage/wal/device-errors.ts';
-import { type Log, reserveBytesFor } from '../../storage/wal/wal.ts';
+import { reserveBytesFor, type Wal } from '../../storage/wal/wal.ts';
 import { FRAME_GROUP_WORD, isFrame } from '../../transport/frame.ts';
 import type { FrameHandler, Transport } from '../../transport/transport.ts';
 import { MachineFailure } from '../apply/applier.ts';
-import { Attention } from './active-groups.ts';
-import type { GroupHost } from './group-runner.ts';
-import { type LogObserver, LogWatch } from './wal-health.ts';
-import { LogTruncator } from './wal-truncator.ts';
+import { ActiveGroups } from './active-groups.ts';
+import type { GroupRunner } from './group-runner.ts';
+import { type LogObserver, WalHealthMonitor } from './wal-health.ts';
+import { WalTruncator } from './wal-truncator.ts';
 
 /** Frames taken from one link per turn at most, where few groups are awake. */
 const FRAMES_PER_CYCLE = 64;
@@ -35,28 +35,28 @@ export function framesPerTurn(awake: number): number {
 }
 
 /** A group that has stopped does no work in any of them. */
-type Step = (group: GroupHost) => number;
+type Step = (group: GroupRunner) => number;
 
-function order(group: GroupHost): number {
+function order(group: GroupRunner): number {
   return group.order();
 }
 
-function execute(group: GroupHost): number {
+function execute(group: GroupRunner): number {
   return group.execute();
 }
 
-function countDurable(group: GroupHost): number {
+function countDurable(group: GroupRunner): number {
   return group.isRunning ? group.driver.onDurable() + 1 : 0;
 }
 
 /** Told when a group stops with an error; the production form writes the status block and reports to the coordinator. */
-export type GroupStopped = (group: GroupHost, error: unknown) => void;
+export type GroupStopped = (group: GroupRunner, error: unknown) => void;
 
 /** What a thread and its control desk do with the groups of one log, or of several. */
-export interface DutyHost {
-  readonly groups: readonly GroupHost[];
+export interface Scheduler {
+  readonly groups: readonly GroupRunner[];
   /** For who has something for it: it is attended from now on. */
-  group(id: GroupId): GroupHost | undefined;
+  group(id: GroupId): GroupRunner | undefined;
   /** Commands completed since this was asked last. */
   takeCompleted(): number;
   /** All groups rest. */
@@ -66,21 +66,21 @@ export interface DutyHost {
   /** The thread stood still for long. */
   paused(): void;
   suspect(member: MemberIndex): void;
-  stop(group: GroupHost, error: unknown): void;
+  stop(group: GroupRunner, error: unknown): void;
 }
 
-export class ReplicaHost implements DutyHost {
-  readonly log: Log;
-  readonly groups: readonly GroupHost[];
+export class GroupScheduler implements Scheduler {
+  readonly log: Wal;
+  readonly groups: readonly GroupRunner[];
   readonly #transport: Transport;
-  readonly #byId: (GroupHost | undefined)[] = [];
+  readonly #byId: (GroupRunner | undefined)[] = [];
   readonly #onStopped: GroupStopped;
   readonly #onFrame: FrameHandler;
   /** Frames that named no group of this worker or were malformed. */
   refused = 0;
-  readonly #truncator: LogTruncator;
-  readonly #watch: LogWatch;
-  readonly #attention: Attention;
+  readonly #truncator: WalTruncator;
+  readonly #watch: WalHealthMonitor;
+  readonly #attention: ActiveGroups;
   #logFailed = false;
   /** Where the log stood at the last tick. */
   readonly #tickPosition = new Float64Array(1);
@@ -88,38 +88,38 @@ export class ReplicaHost implements DutyHost {
   readonly #turnPosition = new Float64Array(1);
 
   constructor(
-    log: Log,
+    log: Wal,
     transport: Transport,
-    groups: readonly GroupHost[],
+    groups: readonly GroupRunner[],
     onStopped: GroupStopped,
     logObserver: LogObserver = NOBODY,
-    quiet?: QuietGroups,
+    quiet?: WakeupBitmap,
     shards?: number,
   ) {
-    this.#attention = new Attention(groups, quiet, shards);
-    this.#watch = new LogWatch(log, groups, logObserver, this.#attention.attended);
+    this.#attention = new ActiveGroups(groups, quiet, shards);
+    this.#watch = new WalHealthMonitor(log, groups, logObserver, this.#attention.attended);
     this.log = log;
     log.reserveBytes = reserveBytesFor(groups.length);
     this.#transport = transport;
     this.groups = groups;
-    this.#truncator = new LogTruncator(
+    this.#truncator = new WalTruncator(
       log,
       groups.map(({ driver }) => driver),
       (id) => void this.group(id),
     );
     this.#onStopped = onStopped;
-    for (let i = 0; i < groups.length; i++) this.#byId[(groups[i] as GroupHost).groupId] = groups[i];
+    for (let i = 0; i < groups.length; i++) this.#byId[(groups[i] as GroupRunner).groupId] = groups[i];
     this.#onFrame = (words, bytes, offset, size) => this.onFrame(words, bytes, offset, size);
   }
 
-  group(id: GroupId): GroupHost | undefined {
+  group(id: GroupId): GroupRunner | undefined {
     const group = this.#byId[id];
-    if (group !== undefined) this.#attention.attend(group);
+    if (group !== undefined) this.#attention.activate(group);
     return group;
   }
 
   /** Those that have something to do. */
-  get attended(): readonly GroupHost[] {
+  get attended(): readonly GroupRunner[] {
     return this.#attention.attended;
   }
 
@@ -131,7 +131,7 @@ export class ReplicaHost implements DutyHost {
     const groups = this.attended;
     let completed = 0;
     for (let i = 0; i < groups.length; i++) {
-      const group = groups[i] as GroupHost;
+      const group = groups[i] as GroupRunner;
       completed += group.completed;
       group.completed = 0;
     }
@@ -190,8 +190,8 @@ export class ReplicaHost implements DutyHost {
     this.#attention.sweep(this.log);
     const { attended } = this;
     for (let i = 0; i < attended.length; i++) {
-      const group = attended[i] as GroupHost;
-      if (!group.driver.replica.state.isResting) this.#tickGroup(group);
+      const group = attended[i] as GroupRunner;
+      if (!group.driver.replica.state.isQuiesced) this.#tickGroup(group);
     }
     for (let left = this.#attention.countPhases(); left > 0; left--) this.#tickResting(this.#attention.nextPhase());
     this.#attention.release();
@@ -199,9 +199,9 @@ export class ReplicaHost implements DutyHost {
 
   #tickResting(phase: number): void {
     for (let i = phase; i < this.groups.length; i += this.#attention.phases) {
-      const group = this.groups[i] as GroupHost;
-      if (!group.driver.replica.state.isResting) continue;
-      this.#attention.attend(group, true);
+      const group = this.groups[i] as GroupRunner;
+      if (!group.driver.replica.state.isQuiesced) continue;
+      this.#attention.activate(group, true);
       this.#tickGroup(group);
     }
   }
@@ -217,7 +217,7 @@ export class ReplicaHost implements DutyHost {
     this.#watch.paused();
   }
 
-  #tickGroup(group: GroupHost): void {
+  #tickGroup(group: GroupRunner): void {
     if (!group.isRunning) return;
     try {
       group.driver.onTick();
@@ -227,16 +227,16 @@ export class ReplicaHost implements DutyHost {
   }
 
   suspect(member: MemberIndex): void {
-    for (let i = 0; i < this.groups.length; i++) (this.groups[i] as GroupHost).driver.replica.suspect(member);
+    for (let i = 0; i < this.groups.length; i++) (this.groups[i] as GroupRunner).driver.replica.suspect(member);
     this.#attention.wakeAnew();
   }
 
   /** Ends the group's part on this replica; what it acknowledged is safe on the others and in the log. */
-  stop(group: GroupHost, error: unknown): void {
+  stop(group: GroupRunner, error: unknown): void {
     if (!group.isRunning) return;
     group.isRunning = false;
     group.snapshots?.stop();
-    this.#truncator.stop(group.driver, error instanceof MachineFailure || error instanceof DeviatingReplies);
+    this.#truncator.stop(group.driver, error instanceof MachineFailure || error instanceof DivergenceError);
     this.#onStopped(group, error);
   }
 
@@ -244,11 +244,11 @@ export class ReplicaHost implements DutyHost {
   #eachGroup(step: Step): number {
     const { attended } = this;
     let work = 0;
-    for (let i = 0; i < attended.length; i++) work += this.#guarded(step, attended[i] as GroupHost);
+    for (let i = 0; i < attended.length; i++) work += this.#guarded(step, attended[i] as GroupRunner);
     return work;
   }
 
-  #guarded(step: Step, group: GroupHost): number {
+  #guarded(step: Step, group: GroupRunner): number {
     try {
       return step(group);
     } catch (error) {
@@ -269,7 +269,7 @@ export class ReplicaHost implements DutyHost {
       return;
     }
     if (!group.isRunning) return;
-    this.#attention.attend(group);
+    this.#attention.activate(group);
     try {
       group.driver.onFrame(words, bytes, offset);
     } catch (error) {
@@ -287,7 +287,7 @@ export class ReplicaHost implements DutyHost {
     this.#logFailed = true;
     this.#watch.fail();
     this.#transport.flush();
-    for (let i = 0; i < this.groups.length; i++) this.stop(this.groups[i] as GroupHost, new LogFailure(errno));
+    for (let i = 0; i < this.groups.length; i++) this.stop(this.groups[i] as GroupRunner, new LogFailure(errno));
     if (startsAnew(this.log.device.name)) throw isTransient(errno) ? diskFull() : logFailed(errno);
   }
 }
@@ -316,7 +316,7 @@ export class LogFailure extends Error {
 }
 
 /** This replica's replies differ from those of most others at or below `slot`: its group stops here. */
-export class DeviatingReplies extends Error {
+export class DivergenceError extends Error {
   readonly slot: number;
 
   constructor(slot: number) {

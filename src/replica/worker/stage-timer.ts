@@ -37,7 +37,7 @@ export interface Stamped {
   readonly reader: { askStamp(): void; takeStamp(): number };
 }
 
-export class StageWatch {
+export class StageTimer {
   readonly #clock: DriverClock;
   readonly #times: StageTimes;
   #followed: GroupDriver | undefined;

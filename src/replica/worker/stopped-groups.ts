@@ -10,9 +10,9 @@
 
 import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
-import type { Log } from '../../storage/wal/wal.ts';
+import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupDriver } from '../group/driver.ts';
-import { isMovable, RecordMover } from '../group/record-rewriter.ts';
+import { isMovable, RecordRewriter } from '../group/record-rewriter.ts';
 
 const NONE = -1;
 
@@ -23,14 +23,14 @@ export function isUndecided(driver: GroupDriver): boolean {
 }
 
 export class StoppedGroups {
-  readonly #log: Log;
+  readonly #log: Wal;
   readonly #stopped: GroupDriver[] = [];
   /** What a group needs is not known, or cannot be read: nothing goes any more. */
   #isHeld = false;
   /** All that stopped groups need stands at or behind it; NONE: anywhere. */
   #keptFrom: LogPosition = NONE;
   /** Those at work, one after the other; none while nothing is moved. */
-  #movers: readonly RecordMover[] = [];
+  #movers: readonly RecordRewriter[] = [];
   #moved = 0;
   /** Bytes that the last moving took. */
   #bytes = 0;
@@ -38,7 +38,7 @@ export class StoppedGroups {
   #begin: LogPosition = 0;
   #end: LogPosition = NONE;
 
-  constructor(log: Log) {
+  constructor(log: Wal) {
     this.#log = log;
   }
 
@@ -72,7 +72,7 @@ export class StoppedGroups {
     // All that stopped or none: `keptFrom` is one for all of them.
     if (moved.length > 0 || oldest - this.keptFrom >= least) moved.push(...this.#stopped);
     if (moved.length === 0) return;
-    this.#movers = moved.map((driver) => new RecordMover(driver, this.#log));
+    this.#movers = moved.map((driver) => new RecordRewriter(driver, this.#log));
     this.#moved = 0;
     this.#begin = this.#log.appendedPosition;
     this.#end = NONE;

@@ -16,8 +16,8 @@ import { assert } from '../../base/assert.ts';
 import { HEARTBEAT_TICKS, SLOW_LOG_PAUSE_TICKS, SLOW_LOG_TICKS } from '../../base/limits.ts';
 import type { MemberIndex } from '../../base/types.ts';
 import { LOG_FAILED, LOG_FULL, LOG_SLOW, LOG_SOUND } from '../../platform/memory/layout.ts';
-import type { Log } from '../../storage/wal/wal.ts';
-import type { GroupHost } from './group-runner.ts';
+import type { Wal } from '../../storage/wal/wal.ts';
+import type { GroupRunner } from './group-runner.ts';
 
 /** Told when the state changes, and of every finished sample. */
 export interface LogObserver {
@@ -33,19 +33,19 @@ const HAND_OVER_TICKS = 4 * HEARTBEAT_TICKS;
 const PAUSES = 3;
 
 /** Asks the fittest member of every group that is led here to campaign; `isUrgent`: of those that nobody uses too. */
-export function handOver(groups: readonly GroupHost[], isUrgent: boolean): void {
+export function handOver(groups: readonly GroupRunner[], isUrgent: boolean): void {
   for (const group of groups) {
     const { replica } = group.driver;
-    if (!group.isRunning || !replica.isLeader || (replica.state.isResting && !isUrgent)) continue;
+    if (!group.isRunning || !replica.isLeader || (replica.state.isQuiesced && !isUrgent)) continue;
     const successor: MemberIndex = replica.place.successor;
     assert(successor !== replica.state.configuration.self, 'a leader hands over to another');
     if (successor >= 0) group.driver.transfer(successor);
   }
 }
 
-export class LogWatch {
-  readonly #log: Log;
-  readonly #groups: readonly GroupHost[];
+export class WalHealthMonitor {
+  readonly #log: Wal;
+  readonly #groups: readonly GroupRunner[];
   readonly #observer: LogObserver;
   #state = LOG_SOUND;
   #tick = 0;
@@ -53,9 +53,9 @@ export class LogWatch {
   #sampleTick = -1;
   /** Position that ends the sample, then per group of `#sampled` the first slot that was not proposed yet. */
   readonly #sample: Float64Array;
-  readonly #attended: readonly GroupHost[];
+  readonly #attended: readonly GroupRunner[];
   /** The first `#sampledCount` of them were attended when the sample began. */
-  readonly #sampled: GroupHost[];
+  readonly #sampled: GroupRunner[];
   #sampledCount = 0;
   /** A log that was slow counts as slow until then. */
   #slowUntil = -1;
@@ -68,7 +68,7 @@ export class LogWatch {
   #handOverTick = 0;
 
   /** `attended`: the groups that have something to do; the list changes. */
-  constructor(log: Log, groups: readonly GroupHost[], observer: LogObserver, attended = groups) {
+  constructor(log: Wal, groups: readonly GroupRunner[], observer: LogObserver, attended = groups) {
     assert(groups.length > 0, 'a log serves groups');
     this.#log = log;
     this.#groups = groups;

@@ -8,15 +8,15 @@
 
 import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { GroupId, LogPosition, Sequence, Slot } from '../../base/types.ts';
-import type { Log } from '../../storage/wal/wal.ts';
+import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import { isUndecided, StoppedGroups } from './stopped-groups.ts';
 
 /** A plan looks at every group, so the next one waits a tick for so many of them. */
 const GROUPS_PER_TICK = 256;
 
-export class LogTruncator {
-  readonly #log: Log;
+export class WalTruncator {
+  readonly #log: Wal;
   /** Of the groups that run. */
   #drivers: readonly GroupDriver[];
   readonly #stopped: StoppedGroups;
@@ -33,7 +33,7 @@ export class LogTruncator {
   /** Segments given back since start. */
   retired = 0;
 
-  constructor(log: Log, drivers: readonly GroupDriver[], attend: (group: GroupId) => void) {
+  constructor(log: Wal, drivers: readonly GroupDriver[], attend: (group: GroupId) => void) {
     this.#log = log;
     this.#drivers = drivers;
     this.#stopped = new StoppedGroups(log);

@@ -10,12 +10,12 @@ import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { type AccessEntry, ROLES, type Role } from '../../config/index.ts';
 import { dnsNamesOf, nodeName } from '../../transport/tls/identity.ts';
-import { Refusal } from './rejections.ts';
+import { AccessDenied } from './rejections.ts';
 
 /** What a path takes; 'anybody' needs no proof. */
-export type Needed = Role | 'anybody';
+export type RequiredRole = Role | 'anybody';
 
-export class Access {
+export class Authorizer {
   readonly #cluster: string;
   readonly #tokens: ReadonlyMap<string, AccessEntry>;
   readonly #certificates: ReadonlyMap<string, AccessEntry>;
@@ -32,11 +32,11 @@ export class Access {
   }
 
   /** Throws a Refusal unless whoever sent the request may do what needs this role. */
-  admit(request: IncomingMessage, needed: Needed): void {
+  admit(request: IncomingMessage, needed: RequiredRole): void {
     if (needed === 'anybody') return;
     const { name, role } = this.#senderOf(request);
     if (ROLES.indexOf(role) >= ROLES.indexOf(needed)) return;
-    throw new Refusal(403, 'role', `${name} has the role ${role}, and this takes ${needed}`);
+    throw new AccessDenied(403, 'role', `${name} has the role ${role}, and this takes ${needed}`);
   }
 
   #senderOf({ headers, socket }: IncomingMessage): Pick<AccessEntry, 'name' | 'role'> {
@@ -45,7 +45,7 @@ export class Access {
       const token = /^Bearer +(\S+) *$/i.exec(authorization)?.[1];
       const entry = token === undefined ? undefined : this.#tokens.get(digestOf(token));
       if (entry !== undefined) return entry;
-      throw new Refusal(401, 'token', 'the token is not one of those that are known here');
+      throw new AccessDenied(401, 'token', 'the token is not one of those that are known here');
     }
     const names = this.#names.get(socket) ?? namesOf(socket);
     this.#names.set(socket, names);
@@ -54,8 +54,8 @@ export class Access {
     const node = names.find((name) => this.#isNode(name));
     // Whoever has the key of a node can do more than any client.
     if (node !== undefined) return { name: node, role: 'operate' };
-    if (names.length > 0) throw new Refusal(401, 'certificate', `nobody here is known as ${names.join(', ')}`);
-    throw new Refusal(401, 'nobody', 'give a token, or a certificate');
+    if (names.length > 0) throw new AccessDenied(401, 'certificate', `nobody here is known as ${names.join(', ')}`);
+    throw new AccessDenied(401, 'nobody', 'give a token, or a certificate');
   }
 
   #isNode(name: string): boolean {

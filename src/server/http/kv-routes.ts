@@ -13,7 +13,7 @@ import { bytes } from '../../api/codecs.ts';
 import type { ReadOptions } from '../../api/options.ts';
 import type { Routing } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
-import { Feeds } from '../../client/store/change-feed.ts';
+import { ChangeFeeds } from '../../client/store/change-feed.ts';
 import { type ByteHost, keysOfShards } from '../../client/store/kv-calls.ts';
 import { kv } from '../../client/store/open.ts';
 import { TTL_MS_MAX } from '../../client/store/operations.ts';
@@ -118,7 +118,7 @@ export async function tellNews(exchange: HttpExchange, { target, timeoutMs }: Ro
     .split(',')
     .map((place) => placeIn(place, keys.length));
   const timeout = exchange.timeout(timeoutMs);
-  const feeds = Feeds.of(target);
+  const feeds = ChangeFeeds.of(target);
   const listener = {};
   const questions = places.map(([shard, after]) => {
     const question = feeds.next(keys[shard] as string, { after, skip: 0 }, listener);

@@ -6,9 +6,9 @@ import { isLoopback, type NodeConfig, readAccessFile } from '../../config/index.
 import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
 import { versionOf } from '../../transport/tls/certificates.ts';
 import { loadNodeTls } from '../tls.ts';
-import { Access } from './auth.ts';
+import { Authorizer } from './auth.ts';
 import type { ClientTarget } from './context.ts';
-import { ClientEndpoint } from './server.ts';
+import { HttpServer } from './server.ts';
 
 const FILES_CHECK_MS = 2000;
 
@@ -35,7 +35,7 @@ export async function openNodeEndpoint(
   const keyOfCommand = config.machine === 'kv' ? keyOfKvCommand : undefined;
   const file = client.access === undefined ? undefined : await AccessFile.read(client.access, config.cluster);
   const options = { target, listen, payloadBytesMax, timeoutMs, insecure, tls, keyOfCommand, warn };
-  const endpoint = await ClientEndpoint.open({ ...options, access: file?.access });
+  const endpoint = await HttpServer.open({ ...options, access: file?.access });
   const reload = async (): Promise<void> => {
     await material?.reload();
     if (material !== undefined) endpoint.renewTls(material.options);
@@ -66,12 +66,12 @@ export async function openNodeEndpoint(
 
 /** The file of `client.access`, and what it said when it was last good. */
 class AccessFile {
-  access: Access;
+  access: Authorizer;
   readonly #path: string;
   readonly #cluster: string;
   #version: string;
 
-  private constructor(path: string, cluster: string, version: string, access: Access) {
+  private constructor(path: string, cluster: string, version: string, access: Authorizer) {
     this.#path = path;
     this.#cluster = cluster;
     this.#version = version;
@@ -80,7 +80,7 @@ class AccessFile {
 
   static async read(path: string, cluster: string): Promise<AccessFile> {
     const version = await versionOf(path);
-    return new AccessFile(path, cluster, version, new Access(await readAccessFile(path), cluster));
+    return new AccessFile(path, cluster, version, new Authorizer(await readAccessFile(path), cluster));
   }
 
   /** True where it says something new. A file that is not good is told once, and not tried again before it changes. */
@@ -88,7 +88,7 @@ class AccessFile {
     const version = await versionOf(this.#path);
     if (version === this.#version) return false;
     this.#version = version;
-    this.access = new Access(await readAccessFile(this.#path), this.#cluster);
+    this.access = new Authorizer(await readAccessFile(this.#path), this.#cluster);
     return true;
   }
 }

@@ -1,5 +1,5 @@
 /** Who was refused at the client endpoint: every case is counted by its reason, and told in words unless the same was told moments ago. */
-import { Recent } from '../../base/log-throttle.ts';
+import { LogThrottle } from '../../base/log-throttle.ts';
 import type { Sample } from '../metrics/prometheus.ts';
 import { HttpError } from './exchange.ts';
 
@@ -9,7 +9,7 @@ import { HttpError } from './exchange.ts';
  */
 export type RefusalReason = 'nobody' | 'token' | 'certificate' | 'role' | 'host' | 'handshake';
 
-export class Refusal extends HttpError {
+export class AccessDenied extends HttpError {
   override readonly code = 'ERR_SYNOD_ACCESS';
   readonly reason: RefusalReason;
 
@@ -19,10 +19,10 @@ export class Refusal extends HttpError {
   }
 }
 
-export class Refusals {
+export class AccessRejections {
   readonly #warn: (text: string) => void;
   readonly #counts = new Map<RefusalReason, number>();
-  readonly #recent = new Recent(() => performance.now());
+  readonly #recent = new LogThrottle(() => performance.now());
 
   constructor(warn: (text: string) => void) {
     this.#warn = warn;
@@ -31,7 +31,7 @@ export class Refusals {
   /** `what`: method and path of the request, without keys and other words of the client's. */
   add(reason: RefusalReason, address: string | undefined, what: string, why: string): void {
     this.#counts.set(reason, (this.#counts.get(reason) ?? 0) + 1);
-    if (this.#recent.isNews(`${reason} ${address} ${what}`))
+    if (this.#recent.shouldLog(`${reason} ${address} ${what}`))
       this.#warn(`client endpoint: ${what} of ${address ?? 'somebody who left'} was refused: ${why}`);
   }
 

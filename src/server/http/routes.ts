@@ -21,7 +21,7 @@ import type { ReadOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
-import type { Needed } from './auth.ts';
+import type { RequiredRole } from './auth.ts';
 import type { RouteContext, TargetStatus } from './context.ts';
 import { HttpError, type HttpExchange } from './exchange.ts';
 import { KV_PATH, knownRouting, serveKey, tellNews, watchKeys } from './kv-routes.ts';
@@ -36,7 +36,7 @@ export interface RouteEntry {
   method: 'GET' | 'POST';
   run: Route;
   /** Who may ask, where `client.access` tells clients apart; operators alone where nothing is said. */
-  role?: Needed;
+  role?: RequiredRole;
 }
 
 const BINARY = 'application/octet-stream';
@@ -72,7 +72,7 @@ export const ROUTES: Routes = new Map([
 ]);
 
 /** The route of a request, and the role that it needs. Throws HttpError. */
-export function routeOf(exchange: HttpExchange, routes: Routes = ROUTES): { run: Route; role: Needed } {
+export function routeOf(exchange: HttpExchange, routes: Routes = ROUTES): { run: Route; role: RequiredRole } {
   if (routes === ROUTES && exchange.path.startsWith(KV_PATH)) {
     const isRead = ['GET', 'HEAD'].includes(exchange.request.method ?? '');
     return { run: serveKey, role: isRead ? 'read' : 'write' };

@@ -12,11 +12,11 @@ import type { SecureContextOptions } from 'node:tls';
 import { SynodError } from '../../base/errors.ts';
 import { type Address, formatAddress, isLoopback } from '../../config/index.ts';
 import { renderMetrics, type Sample } from '../metrics/prometheus.ts';
-import type { Access } from './auth.ts';
+import type { Authorizer } from './auth.ts';
 import type { ClientTarget, RouteContext } from './context.ts';
 import { HttpError, HttpExchange } from './exchange.ts';
 import { KV_PATH } from './kv-routes.ts';
-import { Refusal, Refusals } from './rejections.ts';
+import { AccessDenied, AccessRejections } from './rejections.ts';
 import { ROUTES, type Routes, routeOf } from './routes.ts';
 import { HttpSessions } from './sessions.ts';
 
@@ -30,7 +30,7 @@ export interface ClientEndpointOptions {
   tls?: SecureContextOptions | undefined;
   insecure?: boolean | undefined;
   /** Who may do what; who gets in may do everything where nothing is said. */
-  access?: Access | undefined;
+  access?: Authorizer | undefined;
   /** Gets a line for whoever is refused. */
   warn?: (text: string) => void;
   keyOfCommand?: RouteContext['keyOfCommand'];
@@ -63,22 +63,22 @@ const SERVER_OPTIONS = {
   connectionsCheckingInterval: CHECK_MS,
 } as const;
 
-export class ClientEndpoint {
+export class HttpServer {
   readonly #server: Server | TlsServer;
   readonly #options: ClientEndpointOptions;
   readonly #context: RouteContext;
   readonly #routes: Routes;
   /** By `path status`; paths are those of the table, so there are few. */
   readonly #requests = new Map<string, number>();
-  readonly #refusals: Refusals;
+  readonly #refusals: AccessRejections;
   /** The last answer on each connection. */
   readonly #answers = new WeakMap<Duplex, ServerResponse>();
-  #access: Access | undefined;
+  #access: Authorizer | undefined;
   #refusedConnections = 0;
   #malformed = 0;
 
   /** Rejects with ERR_SYNOD_CONFIG where it may not or cannot listen. */
-  static async open(options: ClientEndpointOptions): Promise<ClientEndpoint> {
+  static async open(options: ClientEndpointOptions): Promise<HttpServer> {
     const { listen, tls, insecure, setting = 'client.listen' } = options;
     if (tls === undefined && insecure !== true && !isLoopback(listen.host)) {
       throw new SynodError(
@@ -86,7 +86,7 @@ export class ClientEndpoint {
         `${setting}: ${formatAddress(listen)} is reached from other machines: give tls, or client.insecure to let anybody in.`,
       );
     }
-    const endpoint = new ClientEndpoint(options);
+    const endpoint = new HttpServer(options);
     await endpoint.#listen();
     return endpoint;
   }
@@ -94,7 +94,7 @@ export class ClientEndpoint {
   private constructor(options: ClientEndpointOptions) {
     this.#options = options;
     this.#routes = options.routes ?? ROUTES;
-    this.#refusals = new Refusals(options.warn ?? (() => {}));
+    this.#refusals = new AccessRejections(options.warn ?? (() => {}));
     this.#access = options.access;
     // Who has a token needs no certificate; who shows one that the authority did not sign is nobody.
     this.#server = makeServer(options.tls, options.access === undefined);
@@ -141,7 +141,7 @@ export class ClientEndpoint {
   }
 
   /** Requests are judged by this from now on. */
-  renewAccess(access: Access): void {
+  renewAccess(access: Authorizer): void {
     this.#access = access;
   }
 
@@ -197,7 +197,7 @@ export class ClientEndpoint {
       this.#access?.admit(request, role);
       await run(exchange, this.#context);
     } catch (error) {
-      if (error instanceof Refusal)
+      if (error instanceof AccessDenied)
         this.#refusals.add(error.reason, request.socket.remoteAddress, `${request.method} ${path}`, error.message);
       exchange.fail(error);
     }
@@ -216,7 +216,7 @@ export class ClientEndpoint {
       .toLowerCase()
       .replace(/:\d*$/, '')
       .replace(/^\[(.*)\]$/, '$1');
-    if (!isLoopback(host)) throw new Refusal(403, 'host', 'this endpoint answers to loopback names only');
+    if (!isLoopback(host)) throw new AccessDenied(403, 'host', 'this endpoint answers to loopback names only');
   }
 
   #count(key: string): void {

@@ -26,7 +26,7 @@ export interface SessionState {
 }
 
 /** What this node has of one session. It does one thing at a time. */
-interface Seat {
+interface CachedSession {
   isBusy: boolean;
   session?: SessionHandle | undefined;
   last?: { number: number; digest: string; reply: Promise<Uint8Array> };
@@ -49,7 +49,7 @@ export class HttpSessions {
   readonly #open: OpenSession;
   readonly #limits: typeof LIMITS;
   /** By token, the one used last at the end. */
-  readonly #seats = new Map<string | symbol, Seat>();
+  readonly #seats = new Map<string | symbol, CachedSession>();
   /** When each was opened. */
   readonly #unclosed = new Map<string | symbol, number>();
   #isClosed = false;
@@ -121,7 +121,7 @@ export class HttpSessions {
     return reply;
   }
 
-  async #send(token: string, seat: Seat, request: NumberedCommand, timeout: number): Promise<Uint8Array> {
+  async #send(token: string, seat: CachedSession, request: NumberedCommand, timeout: number): Promise<Uint8Array> {
     const { number, command, checkShard } = request;
     const isNext = seat.session?.lastNumber === number - 1;
     const session = isNext ? (seat.session as SessionHandle) : await this.#attach(seat, { token, timeout: RESUME_MS });
@@ -135,7 +135,7 @@ export class HttpSessions {
   }
 
   /** Frees the seat afterwards. After a failure nothing is known of the session: the next request asks the log. */
-  async #work<Result>(token: string, seat: Seat, attempt: () => Promise<Result>): Promise<Result> {
+  async #work<Result>(token: string, seat: CachedSession, attempt: () => Promise<Result>): Promise<Result> {
     for (let tries = 1; ; tries++) {
       try {
         const result = await attempt();
@@ -154,7 +154,7 @@ export class HttpSessions {
     }
   }
 
-  async #attach(seat: Seat, options: SessionOptions): Promise<SessionHandle> {
+  async #attach(seat: CachedSession, options: SessionOptions): Promise<SessionHandle> {
     letGo(seat);
     seat.session = await this.#open(options);
     if (this.#isClosed) seat.session.detach();
@@ -162,7 +162,7 @@ export class HttpSessions {
   }
 
   /** The seat of a session, busy from now on; the one that was idle for longest makes room. */
-  #take(name: string | symbol): Seat {
+  #take(name: string | symbol): CachedSession {
     const seat = this.#seats.get(name) ?? { isBusy: false };
     if (seat.isBusy) throw new SynodError('ERR_SYNOD_FULL', 'The session has another request under way: try again.');
     this.#seats.delete(name);
@@ -187,7 +187,7 @@ export class HttpSessions {
   }
 }
 
-function letGo(seat: Seat): void {
+function letGo(seat: CachedSession): void {
   seat.session?.detach();
   seat.session = undefined;
 }

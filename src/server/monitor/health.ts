@@ -4,7 +4,7 @@
  */
 import type { LogState, MemberOverview, Problem, Verdict } from './overview.ts';
 
-export interface Judged {
+export interface HealthInput {
   kind: 'node' | 'replica';
   nodes: readonly MemberOverview[];
   /** Shards without a leader, of how many. */
@@ -16,7 +16,7 @@ export interface Judged {
   at: number;
 }
 
-export function judge(cluster: Judged): Verdict {
+export function assessHealth(cluster: HealthInput): Verdict {
   const { nodes, kind, leaderless, shards, at } = cluster;
   const voting = nodes.filter(isVoting).length;
   const needed = Math.floor(nodes.length / 2) + 1;
@@ -82,7 +82,7 @@ function isVoting({ state, log, votes }: MemberOverview): boolean {
   return state === 'up' && votes && log !== 'full' && log !== 'failed';
 }
 
-function withoutQuorum({ kind }: Judged, missing: number): string {
+function withoutQuorum({ kind }: HealthInput, missing: number): string {
   const more = missing === 1 ? `One more ${kind}` : `${missing} more ${kind}s`;
   return `Writes wait, stale reads go on, nothing acknowledged is lost. ${more} and it serves again.`;
 }

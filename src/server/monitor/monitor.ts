@@ -6,7 +6,7 @@
  * It has no timer of its own: whoever owns it calls `look`.
  */
 import { changesBetween } from './events.ts';
-import { judge } from './health.ts';
+import { assessHealth } from './health.ts';
 import type { HappenedEvent, MemberOverview, Overview, PastOverview } from './overview.ts';
 
 /** What is to be seen at one moment. Counters grow; the monitor makes rates of them. */
@@ -99,7 +99,7 @@ export class Monitor {
     this.#hadLeaders ||= leaderless === 0;
     this.#startedAt ??= at;
     const isStarting = !this.#hadLeaders && at - this.#startedAt < START_MS_MAX;
-    const verdict = judge({ kind, nodes, leaderless, shards: leaders.length, isStarting, at });
+    const verdict = assessHealth({ kind, nodes, leaderless, shards: leaders.length, isStarting, at });
     const isSame = before?.overview.title === verdict.title;
     return {
       ...verdict,
@@ -155,7 +155,7 @@ function countOf(text: string, letter: string): number {
 }
 
 /** A monitor as a handle knows it; it ends with the handle. */
-export interface MonitorPart {
+export interface MonitorHandle {
   readonly url: string;
   /** The last look. */
   readonly overview: Overview | undefined;

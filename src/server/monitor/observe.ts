@@ -47,7 +47,7 @@ export function observeCluster(
 }
 
 /** What a node told of itself: its row, and ids of the nodes that it has no link to. */
-export interface Told {
+export interface PeerStatus {
   member: Partial<Member>;
   unlinked: readonly number[];
 }
@@ -59,7 +59,7 @@ export interface Told {
 export function observeNode(
   status: NodeStatus,
   ids: readonly number[],
-  told: readonly (Told | undefined)[],
+  told: readonly (PeerStatus | undefined)[],
   own: Partial<Member>,
   extras: Extras,
   isSeen: (id: number) => boolean = () => false,

@@ -7,7 +7,7 @@
  * JSON, because it is little and seldom. What comes from another node is taken field by field: an older or newer one may say less or more.
  */
 import type { NodeStatus } from '../../api/status.ts';
-import { describeMember, type Member, type Told, unlinkedIds } from './observe.ts';
+import { describeMember, type Member, type PeerStatus, unlinkedIds } from './observe.ts';
 import type { LogState, MemberState } from './overview.ts';
 
 /** Who was not heard for so long has told nothing. */
@@ -41,13 +41,13 @@ export interface MemberNewsPorts {
   now(): number;
 }
 
-interface Heard extends Told {
+interface Heard extends PeerStatus {
   atMs: number;
   /** How far it is before this node. */
   ahead: number;
 }
 
-export class MemberNews {
+export class PeerStatusExchange {
   readonly #ports: MemberNewsPorts;
   readonly #heard: (Heard | undefined)[] = [];
   #asked: Slots = { chosen: 0, applied: 0 };

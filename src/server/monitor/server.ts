@@ -7,7 +7,7 @@
 import { statfs } from 'node:fs/promises';
 import type { Address } from '../../config/index.ts';
 import type { ClientTarget } from '../http/context.ts';
-import { ClientEndpoint } from '../http/server.ts';
+import { HttpServer } from '../http/server.ts';
 import { nameOf, renderMetrics, type Sample } from '../metrics/prometheus.ts';
 import { Monitor, type MonitorSource } from './monitor.ts';
 import type { Level, Order, Overview } from './overview.ts';
@@ -35,7 +35,7 @@ export class MonitorServer {
   /** Also when it is closed: others may still ask. */
   readonly url: string;
   readonly #streams: EventStreams;
-  readonly #endpoint: ClientEndpoint;
+  readonly #endpoint: HttpServer;
   readonly #timer: NodeJS.Timeout;
   #hurried: NodeJS.Timeout | undefined;
 
@@ -47,14 +47,14 @@ export class MonitorServer {
     const judged = (): string =>
       monitor.overview === undefined ? '' : renderMetrics(overviewSamples(monitor.overview));
     const options = { target, listen, routes, setting: 'monitorListen', ...limits };
-    const endpoint: ClientEndpoint = await ClientEndpoint.open({
+    const endpoint: HttpServer = await HttpServer.open({
       ...options,
       ownMetrics: () => (ownMetrics?.() ?? endpoint.metrics()) + judged(),
     });
     return new MonitorServer(monitor, streams, endpoint);
   }
 
-  private constructor(monitor: Monitor, streams: EventStreams, endpoint: ClientEndpoint) {
+  private constructor(monitor: Monitor, streams: EventStreams, endpoint: HttpServer) {
     this.monitor = monitor;
     this.url = endpoint.url;
     this.#streams = streams;

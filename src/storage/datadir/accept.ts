@@ -1,11 +1,11 @@
 /** Takes a directory as it is: its member votes again without learning from the others what it may lack (T16). */
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { Absentees } from './excluded-members.ts';
+import { ExcludedMembers } from './excluded-members.ts';
 import { mismatch, readJson } from './files.ts';
 import { lockDirectory } from './lock.ts';
 import type { NodeFile } from './node-metadata.ts';
-import { noteAct } from './offline-directory.ts';
+import { appendAuditLine } from './offline-directory.ts';
 import { checkArrived } from './restored-directory.ts';
 import { acceptStamp, hasStamp } from './stamp-file.ts';
 
@@ -31,7 +31,7 @@ export function acceptDirectory(path: string): Accepted[] {
     checkArrived(directory);
     return homes.map((home) => {
       const accepted = { home, ...acceptStamp(home, (hasForgotten) => awaitPeers(home, hasForgotten)) };
-      if (accepted.wasInDoubt) noteAct(home, 'accepted', 'accepted');
+      if (accepted.wasInDoubt) appendAuditLine(home, 'accepted', 'accepted');
       return accepted;
     });
   } finally {
@@ -44,7 +44,7 @@ function awaitPeers(home: string, hasForgotten: boolean): void {
   const path = join(home, 'node.json');
   if (!existsSync(path)) return;
   const node = readJson<NodeFile>(path);
-  new Absentees(home, node.incarnation).awaitPeers(node, hasForgotten);
+  new ExcludedMembers(home, node.incarnation).awaitPeers(node, hasForgotten);
 }
 
 function homesIn(directory: string): string[] {

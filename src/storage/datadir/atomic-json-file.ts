@@ -10,7 +10,7 @@ import { writeDurably } from './files.ts';
 /** Gets the descriptor of the new file. */
 type ContentOf<T> = (file: number) => T;
 
-export class OwnFile<T extends object> {
+export class AtomicJsonFile<T extends object> {
   readonly #path: string;
   #writes = 0;
 

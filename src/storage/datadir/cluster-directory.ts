@@ -22,9 +22,9 @@ import {
   writeDurably,
 } from './files.ts';
 import { lockDirectory } from './lock.ts';
-import type { LockName } from './lock-heartbeat.ts';
+import type { LockOwner } from './lock-heartbeat.ts';
 import { forgetRestored, readRestored, shareState } from './restored-directory.ts';
-import { MemberStamp, type Origin, timeOf } from './stamp-file.ts';
+import { type Origin, StampStore, timeOf } from './stamp-file.ts';
 
 const FORMAT = 1;
 /** A leader must be elected without the replica that forgot. */
@@ -86,7 +86,7 @@ export interface OpenedDirectory {
   /** All logs are open: this start counts, and what was forgotten is written where it must be. `short`: replicas with a log that ends too early. */
   settle(short?: readonly number[]): void;
   /** Whoever writes to the directory looks at it again; undefined where nobody can take it over. */
-  lock: LockName | undefined;
+  lock: LockOwner | undefined;
   /** `ends`: by replica and log, where it ended in order. */
   release(ends?: readonly (readonly number[])[]): void;
 }
@@ -105,7 +105,7 @@ export function openDirectory(asked: StoredConfig): OpenedDirectory {
       boot(config.directory, cluster, replica, boots, losses.get(replica) === 'lost'),
     );
     const stamps = identities.map(
-      (_, replica) => new MemberStamp(homeOf(config.directory, replica), boots, originOf(cluster, losses.get(replica))),
+      (_, replica) => new StampStore(homeOf(config.directory, replica), boots, originOf(cluster, losses.get(replica))),
     );
     const warnings = copyWarnings(stamps);
     return {
@@ -150,7 +150,7 @@ function originOf(cluster: ClusterFile, loss: Loss | undefined): Origin {
 }
 
 /** Replicas that are copies come back by themselves; what the user should know is what may be gone. */
-function copyWarnings(stamps: readonly MemberStamp[]): string[] {
+function copyWarnings(stamps: readonly StampStore[]): string[] {
   const copies = stamps.flatMap(({ copy }, replica) => (copy === undefined ? [] : [{ replica, copy }]));
   if (copies.length < stamps.length) {
     return copies.map(

@@ -6,14 +6,14 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { GivenUp } from '../../base/generation-stamp.ts';
+import type { ExcludedMember } from '../../base/generation-stamp.ts';
 import { mismatch, readJson, writeDurably } from './files.ts';
 import { type NodeFile, voterIdsOf } from './node-metadata.ts';
 
 const ABSENT = 'absent.json';
 const GIVEN_UP = 'given-up.json';
 
-interface Absentee extends GivenUp {
+interface Absentee extends ExcludedMember {
   id: number;
   isVoter: boolean;
 }
@@ -27,7 +27,7 @@ interface AbsentFile {
   givenUp: Absentee[];
 }
 
-export class Absentees {
+export class ExcludedMembers {
   readonly #home: string;
   #file: AbsentFile;
 
@@ -36,7 +36,7 @@ export class Absentees {
     this.#file = readOwn<AbsentFile>(home, ABSENT, incarnation) ?? { incarnation, needed: 0, awaited: [], givenUp: [] };
   }
 
-  get givenUp(): readonly GivenUp[] {
+  get givenUp(): readonly ExcludedMember[] {
     return this.#file.givenUp;
   }
 

@@ -2,38 +2,38 @@
  * The pulse of a lock file: its holder changes the file's time again and again, and makes sure that the name in it is still its own. So a newcomer in
  * another container or on another machine sees that the holder lives, and a holder that was suspended sees that somebody took over.
  *
- *   holder    every PULSE_MS, from each thread that writes to the directory: read the name ─▶ new time
+ *   holder    every LOCK_HEARTBEAT_MS, from each thread that writes to the directory: read the name ─▶ new time
  *   newcomer  watches for WATCH_MS: the time moves, or the name changes ─▶ held
  *
- * A thread looks before it works, so what it writes and sends lies at most one turn and PULSE_MS behind a look that was good.
+ * A thread looks before it works, so what it writes and sends lies at most one turn and LOCK_HEARTBEAT_MS behind a look that was good.
  */
 import { closeSync, fstatSync, openSync, readFileSync, utimesSync } from 'node:fs';
 import { SynodError } from '../../base/errors.ts';
 import { pause } from '../../platform/os.ts';
 
-export const PULSE_MS = 500;
+export const LOCK_HEARTBEAT_MS = 500;
 /** Several beats: a busy holder may be late. */
 const WATCH_MS = 2500;
 const LOOK_MS = 100;
 const GONE = 'gone';
 
 /** What a holder writes into its lock, and where. */
-export interface LockName {
+export interface LockOwner {
   path: string;
   content: string;
 }
 
-export class LockPulse {
-  readonly #name: LockName;
+export class LockHeartbeat {
+  readonly #name: LockOwner;
   #shownMs = Number.NEGATIVE_INFINITY;
 
-  constructor(name: LockName) {
+  constructor(name: LockOwner) {
     this.#name = name;
   }
 
   /** Called in every turn of a thread that writes to the directory. Throws ERR_SYNOD_DIRECTORY_LOCKED when another has taken it. */
   check(nowMs: number): void {
-    if (nowMs - this.#shownMs < PULSE_MS) return;
+    if (nowMs - this.#shownMs < LOCK_HEARTBEAT_MS) return;
     if (!this.show()) {
       throw new SynodError(
         'ERR_SYNOD_DIRECTORY_LOCKED',
@@ -59,7 +59,7 @@ export class LockPulse {
 }
 
 /** Watches a lock whose holder cannot be asked for. Holds the thread up for `watchMs` when nobody lives. */
-export function hasPulse(path: string, watchMs = WATCH_MS): boolean {
+export function hasHeartbeat(path: string, watchMs = WATCH_MS): boolean {
   const before = stateOf(path);
   for (let waited = 0; waited < watchMs; waited += LOOK_MS) {
     pause(LOOK_MS);

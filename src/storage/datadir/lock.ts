@@ -20,7 +20,7 @@ import {
 import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
 import { HOLD_FLAGS, statField } from '../../platform/os.ts';
-import { hasPulse, type LockName, LockPulse, PULSE_MS } from './lock-heartbeat.ts';
+import { hasHeartbeat, LOCK_HEARTBEAT_MS, LockHeartbeat, type LockOwner } from './lock-heartbeat.ts';
 
 const LOCK_ATTEMPTS = 3;
 /** This boot of the machine, and the namespace of process ids: elsewhere the same pid and start time are somebody else. */
@@ -30,7 +30,7 @@ const NO_LINKS = new Set(['EPERM', 'EOPNOTSUPP', 'ENOTSUP', 'ENOSYS', 'EINVAL', 
 
 export interface HeldDirectory {
   /** What whoever writes to the directory looks at again. Undefined where the system holds it, and nobody can take it over. */
-  name: LockName | undefined;
+  name: LockOwner | undefined;
   /** False once it was released, or another process took it over. */
   isOurs(): boolean;
   release(): void;
@@ -57,10 +57,10 @@ export function lockDirectory(directory: string, watchMs?: number, holdFlags = H
   throw new SynodError('ERR_SYNOD_DIRECTORY_LOCKED', `${directory} was taken by another process just now.`);
 }
 
-function held(name: LockName): HeldDirectory {
-  const pulse = new LockPulse(name);
+function held(name: LockOwner): HeldDirectory {
+  const pulse = new LockHeartbeat(name);
   // Workers show it as well; this one covers the start, when they read their logs.
-  const timer = setInterval(() => pulse.show(), PULSE_MS);
+  const timer = setInterval(() => pulse.show(), LOCK_HEARTBEAT_MS);
   timer.unref();
   let isReleased = false;
   const isOurs = (): boolean => !isReleased && readIfThere(name.path) === name.content;
@@ -138,7 +138,7 @@ function removeStale(directory: string, path: string, stale: string, watchMs?: n
   const [pid, started, ...surroundings] = content.split(' ');
   const isOurs = surroundings.join(' ') === SURROUNDINGS.join(' ');
   if (isOurs && isAlive(Number(pid), started)) throw heldBy(directory, `process ${pid}`);
-  if (!isOurs && hasPulse(path, watchMs))
+  if (!isOurs && hasHeartbeat(path, watchMs))
     throw heldBy(directory, `process ${pid || 'unknown'} of another container or another machine`);
   try {
     renameSync(path, stale);

@@ -27,8 +27,8 @@ import {
   keyRuleOf,
   MEMBERS_TO_REJOIN,
   type NodeFile,
-  NodeHome,
   type NodeIdentity,
+  NodeMetadata,
   type OpenedNodeDirectory,
   type SeenPeer,
   SNAPSHOTS,
@@ -85,7 +85,7 @@ export function openNodeDirectory(asked: NodeIdentity): OpenedNodeDirectory {
     // A first start that broke off before its stamp was written is one still.
     const isKnown = former !== undefined && (former.isSettled || hasStamp(identity.directory));
     const origin = isKnown ? 'known' : stored.isReplacement || stored.isJoined === true ? 'new' : 'empty';
-    const home = new NodeHome(identity, path, file, held, origin);
+    const home = new NodeMetadata(identity, path, file, held, origin);
     forgetRestored(identity.directory, file.nodeId === Math.min(...file.memberIds));
     return home;
   } catch (error) {
@@ -119,7 +119,7 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
     },
     isRefuted: false,
     doubt: isInDoubt ? FIRST_START : '',
-    trust: () => {
+    markVerified: () => {
       isInDoubt = false;
     },
     get routesByTag() {
@@ -148,7 +148,7 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
     notePeer: (nodeId, seen) => void peers.set(nodeId, seen),
     hearBeat: () => {},
     renew: async () => false,
-    refute: () => {},
+    markRolledBack: () => {},
     endOf: () => 0,
     settle: () => {},
     lock: undefined,

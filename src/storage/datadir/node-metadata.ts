@@ -5,13 +5,13 @@
  *   a peer knows better of this node ─▶ refute: a start above what it was told, without votes
  */
 import { join } from 'node:path';
-import type { Stamp } from '../../base/generation-stamp.ts';
+import type { GenerationStamp } from '../../base/generation-stamp.ts';
 import type { MemberEntry, MemberSet } from '../../paxos/member-set.ts';
-import { OwnFile } from './atomic-json-file.ts';
+import { AtomicJsonFile } from './atomic-json-file.ts';
 import { forgetReplica, movedCluster } from './convert-replica.ts';
 import type { HeldDirectory } from './lock.ts';
-import type { LockName } from './lock-heartbeat.ts';
-import { MemberStamp, type Origin, timeOf } from './stamp-file.ts';
+import type { LockOwner } from './lock-heartbeat.ts';
+import { type Origin, StampStore, timeOf } from './stamp-file.ts';
 
 /** Of a node whose cluster has changed its members: versions that know nothing of that refuse it. */
 export const FORMAT_CHANGED = 2;
@@ -71,7 +71,7 @@ export interface OpenedNodeDirectory {
   /** Starts of this directory, this one included; durable. Goes up when the disk turns out to have gone back. */
   readonly boots: number;
   /** Its stamps, the present one last: what others are shown, and what it must know when they tell it. */
-  readonly starts: readonly Stamp[];
+  readonly starts: readonly GenerationStamp[];
   /** Came in the place of a directory that was lost: a later incarnation is one to believe. */
   isReplacement: boolean;
   isForgotten: boolean;
@@ -82,7 +82,7 @@ export interface OpenedNodeDirectory {
   /** Why, for the user; '' where there is no doubt. */
   readonly doubt: string;
   /** Every group holds what the others know. */
-  trust(): void;
+  markVerified(): void;
   /** Undefined until the members have agreed. */
   readonly routesByTag: boolean | undefined;
   /** What other members are told of that. */
@@ -113,27 +113,27 @@ export interface OpenedNodeDirectory {
   /** Writes what is due, behind: a new beat where the node `worked`, and what peers showed. True: there is a new beat, and it is durable. */
   renew(worked: boolean): Promise<boolean>;
   /** `by` saw a stamp of this node that it does not know: begins a start above it, without votes. */
-  refute(told: Stamp, by: number, isSure: boolean): void;
+  markRolledBack(told: GenerationStamp, by: number, isSure: boolean): void;
   /** Where a log must end at least (T18); 0 = not known. */
   endOf(log: number): number;
   /** All logs are open: what was forgotten is written where it must be. `short`: not empty where one of them ends before its noted end (T18). */
   settle(short?: readonly number[]): void;
   /** Whoever writes to the directory looks at it again; undefined where nobody can take it over. */
-  lock: LockName | undefined;
+  lock: LockOwner | undefined;
   /** `ends`: where the logs end, after an orderly close. */
   release(ends?: readonly number[]): void;
 }
 
 export const UNSEEN: SeenPeer = { incarnation: 0, boots: 0 };
 
-export class NodeHome implements OpenedNodeDirectory {
+export class NodeMetadata implements OpenedNodeDirectory {
   readonly snapshotDirectory: string;
   readonly home: string;
   readonly #cluster: string;
   readonly #file: NodeFile;
   readonly #held: HeldDirectory;
-  readonly #store: OwnFile<NodeFile>;
-  readonly #stamp: MemberStamp;
+  readonly #store: AtomicJsonFile<NodeFile>;
+  readonly #stamp: StampStore;
   #doubt: string;
   #isReleased = false;
   /** Peers showed something that is not written yet. */
@@ -152,9 +152,9 @@ export class NodeHome implements OpenedNodeDirectory {
     this.#file = file;
     this.#held = held;
     this.snapshotDirectory = join(directory, SNAPSHOTS);
-    this.#store = new OwnFile<NodeFile>(path);
+    this.#store = new AtomicJsonFile<NodeFile>(path);
     this.#store.write(file);
-    this.#stamp = new MemberStamp(directory, file.boots, origin);
+    this.#stamp = new StampStore(directory, file.boots, origin);
     this.#doubt = doubtOf(this.#stamp, file.nodeId);
     forgetReplica(directory);
   }
@@ -175,7 +175,7 @@ export class NodeHome implements OpenedNodeDirectory {
     return this.#file.boots;
   }
 
-  get starts(): readonly Stamp[] {
+  get starts(): readonly GenerationStamp[] {
     return this.#stamp.starts;
   }
 
@@ -245,11 +245,11 @@ export class NodeHome implements OpenedNodeDirectory {
     this.#write();
   }
 
-  get lock(): LockName | undefined {
+  get lock(): LockOwner | undefined {
     return this.#held.name;
   }
 
-  trust(): void {
+  markVerified(): void {
     if (this.#held.isOurs()) this.#stamp.settle();
   }
 
@@ -295,7 +295,7 @@ export class NodeHome implements OpenedNodeDirectory {
     }
   }
 
-  refute(told: Stamp, by: number, isSure: boolean): void {
+  markRolledBack(told: GenerationStamp, by: number, isSure: boolean): void {
     const { nodeId } = this.#file;
     this.#doubt = `the disk of node ${nodeId} went back to ${timeOf({ madeMs: this.#stamp.lastMs })}, node ${by} knows later answers of it`;
     if (!this.#held.isOurs()) return;
@@ -344,7 +344,7 @@ export function keyRuleOf(cluster: string, routesByTag: boolean | null | undefin
   return routesByTag === true && movedCluster(cluster) === undefined ? 'tag' : 'plain';
 }
 
-function doubtOf({ copy, isInDoubt, isRefuted }: MemberStamp, nodeId: number): string {
+function doubtOf({ copy, isInDoubt, isRefuted }: StampStore, nodeId: number): string {
   if (copy !== undefined) return `the directory of node ${nodeId} is a copy of ${timeOf(copy)}`;
   if (isRefuted) return `the disk of node ${nodeId} had gone back, and others knew later answers of it`;
   return isInDoubt ? FIRST_START : '';

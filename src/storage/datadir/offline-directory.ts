@@ -9,7 +9,7 @@ import { type NodeFile, voterIdsOf } from './node-metadata.ts';
 import { isRestored } from './restored-directory.ts';
 import { lastWritten } from './stamp-file.ts';
 
-export interface StoppedHome extends Pick<NodeFile, 'clusterId' | 'nodeId' | 'memberIds' | 'shards' | 'logs'> {
+export interface OfflineDirectory extends Pick<NodeFile, 'clusterId' | 'nodeId' | 'memberIds' | 'shards' | 'logs'> {
   directory: string;
   routesByTag: boolean;
   /** The state machine that it ran last; undefined where an earlier version did not note it. */
@@ -24,7 +24,7 @@ export interface StoppedHome extends Pick<NodeFile, 'clusterId' | 'nodeId' | 'me
 }
 
 /** Throws ERR_SYNOD_DIRECTORY_MISMATCH where it is no node's, ERR_SYNOD_DIRECTORY_LOCKED where it runs. */
-export function takeStoppedHome(path: string): StoppedHome {
+export function lockOfflineDirectory(path: string): OfflineDirectory {
   const directory = resolve(path);
   const file = join(directory, 'node.json');
   if (!existsSync(file)) {
@@ -62,6 +62,6 @@ function whatElse(directory: string): string {
 }
 
 /** A line for whoever asks later what was done to a directory by hand. */
-export function noteAct(directory: string, name: string, text: string): void {
+export function appendAuditLine(directory: string, name: string, text: string): void {
   appendFileSync(join(directory, `${name}.log`), `${new Date().toISOString()} ${text}\n`);
 }

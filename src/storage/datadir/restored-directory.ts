@@ -18,7 +18,7 @@ const ORIGIN = 'origin.json';
 const SNAPSHOTS = 'snapshots';
 const FORMAT = 1;
 
-export interface RestoredHome {
+export interface RestoredDirectory {
   clusterId: number;
   shards: number;
   routesByTag: boolean;
@@ -27,12 +27,12 @@ export interface RestoredHome {
 }
 
 /** Id of the cluster that begins with a backup: the same wherever that is restored, and none that a name gives. */
-export function rebornId(backup: number): number {
+export function restoredClusterId(backup: number): number {
   const digest = createHash('sha256').update(`synod backup ${backup}`).digest();
   return Number(digest.readBigUInt64LE() >> 11n) || 1;
 }
 
-export function writeRestored(directory: string, home: RestoredHome): void {
+export function writeRestored(directory: string, home: RestoredDirectory): void {
   writeDurably(directory, join(directory, FILE), { format: FORMAT, ...home });
 }
 
@@ -41,10 +41,10 @@ export function isRestored(directory: string): boolean {
 }
 
 /** Undefined where the directory is none, or has started already. Throws ERR_SYNOD_DIRECTORY_MISMATCH for another number of shards. */
-export function readRestored(directory: string, shards: number): RestoredHome | undefined {
+export function readRestored(directory: string, shards: number): RestoredDirectory | undefined {
   if (!isRestored(directory)) return undefined;
   const path = join(directory, FILE);
-  const home = readJson<RestoredHome & { format: number }>(path);
+  const home = readJson<RestoredDirectory & { format: number }>(path);
   if (home.format !== FORMAT)
     throw mismatch(`${path} has format ${home.format}, this version reads ${FORMAT}: use the version that made it.`);
   if (home.shards === shards) return home;

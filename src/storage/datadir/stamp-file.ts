@@ -4,15 +4,15 @@
  *
  *   start ─▶ is the file the one that it names? ─ no ─▶ in doubt, until every group holds what the others know
  *         └▶ a new stamp: start, random mark ─▶ beside, flushed, renamed: a new file again
- *   work ──▶ a new beat every STAMP_MS: durable here before anybody sees it
+ *   work ──▶ a new beat every STAMP_RENEWAL_MS: durable here before anybody sees it
  *
  * Doubt is written together with the new stamp: who starts twice is still in doubt (T7).
  */
 import { randomInt } from 'node:crypto';
 import { existsSync, fstatSync, statfsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Stamp } from '../../base/generation-stamp.ts';
-import { OwnFile } from './atomic-json-file.ts';
+import type { GenerationStamp } from '../../base/generation-stamp.ts';
+import { AtomicJsonFile } from './atomic-json-file.ts';
 import { readJson, writeDurably } from './files.ts';
 
 const STAMP = 'stamp.json';
@@ -45,9 +45,9 @@ interface StampFile {
 /** What the directory was before this start. */
 export type Origin = 'known' | 'new' | 'empty';
 
-export class MemberStamp {
+export class StampStore {
   readonly #home: string;
-  readonly #store: OwnFile<StampFile>;
+  readonly #store: AtomicJsonFile<StampFile>;
   #file: StampFile;
   /** Undefined where the directory is no copy. */
   readonly copy: { madeMs: number; isWhole: boolean } | undefined;
@@ -60,7 +60,7 @@ export class MemberStamp {
    */
   constructor(home: string, start: number, origin: Origin) {
     this.#home = home;
-    this.#store = new OwnFile(join(home, STAMP));
+    this.#store = new AtomicJsonFile(join(home, STAMP));
     const before = readStamp(home);
     const isCopy = before !== undefined && (before.start > start || !isItself(home, before.file));
     this.copy = isCopy ? { madeMs: before.writtenMs, isWhole: before.isClosed } : undefined;
@@ -79,11 +79,11 @@ export class MemberStamp {
   }
 
   /** All that is remembered, oldest first; the last one is the present one. */
-  get starts(): readonly Stamp[] {
+  get starts(): readonly GenerationStamp[] {
     return this.#file.starts.map(([start, mark, beat = 0]) => ({ start, mark, beat }));
   }
 
-  get stamp(): Stamp {
+  get stamp(): GenerationStamp {
     return this.starts[this.#file.starts.length - 1];
   }
 
@@ -117,7 +117,7 @@ export class MemberStamp {
   }
 
   /** From here on it knows the stamp that it was `told`, and begins start `start`, above it. */
-  learn(told: Stamp, start: number): void {
+  learn(told: GenerationStamp, start: number): void {
     this.#change(newStart(start, [...this.#file.starts, [told.start, told.mark, told.beat]]));
   }
 

@@ -27,7 +27,7 @@ import {
   SNAPSHOT_PUBLISHED,
   SNAPSHOT_PUBLISHING,
   SNAPSHOT_WRITING,
-  type SnapshotMedium,
+  type SnapshotStore,
   type SnapshotTarget,
 } from './store.ts';
 
@@ -100,7 +100,7 @@ function readAll(file: number, path: string, offset: number, target: Uint8Array,
 type Part = Pick<PublishTask, 'step' | 'file' | 'from' | 'end' | 'isUrgent' | 'watermark'>;
 type Ask = (part: Part, settled: (failure: string) => void) => void;
 
-export class FileSnapshots implements SnapshotMedium {
+export class FileSnapshotStore implements SnapshotStore {
   readonly #directory: string;
   readonly #clusterId: number;
   readonly #group: GroupId;

@@ -16,7 +16,7 @@ import {
   SNAPSHOT_FAILED,
   SNAPSHOT_PUBLISHED,
   SNAPSHOT_WRITING,
-  type SnapshotMedium,
+  type SnapshotStore,
   type SnapshotTarget,
 } from './store.ts';
 
@@ -42,7 +42,7 @@ interface Place {
   users: number;
 }
 
-export class SharedImages implements SnapshotMedium {
+export class MemorySnapshotStore implements SnapshotStore {
   readonly #control: Float64Array;
   readonly #places: readonly Place[];
   readonly #clusterId: number;

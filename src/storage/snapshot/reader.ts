@@ -8,7 +8,7 @@ import type { GroupId, Slot } from '../../base/types.ts';
 import type { ImageMemory } from '../../platform/memory/volatile-memory.ts';
 import { listSnapshots, snapshotFileName } from './file-store.ts';
 import { type Crc, SnapshotVerifier } from './format.ts';
-import { SharedImages } from './memory-store.ts';
+import { MemorySnapshotStore } from './memory-store.ts';
 
 /** Handed on at once. */
 const PART_BYTES = 1 << 20;
@@ -21,13 +21,13 @@ export interface OpenImage {
   close(): Promise<void>;
 }
 
-export interface ImageShelf {
+export interface SnapshotReader {
   /** The newest one, where its slot is at least `from`; undefined while there is none. */
   open(from: Slot): Promise<OpenImage | undefined>;
 }
 
 /** Published snapshots are never changed; one that is removed is read to its end. */
-export function fileShelf(directory: string): ImageShelf {
+export function fileSnapshotReader(directory: string): SnapshotReader {
   return {
     async open(from) {
       const slot = listSnapshots(directory).at(-1) ?? 0;
@@ -55,10 +55,10 @@ function gone(error: unknown): undefined {
 }
 
 /** The worker may give up a place while it is read here: so an image is copied, and counts where its checksums hold. */
-export function memoryShelf(memory: ImageMemory, clusterId: number, group: GroupId, crc: Crc): ImageShelf {
+export function memorySnapshotReader(memory: ImageMemory, clusterId: number, group: GroupId, crc: Crc): SnapshotReader {
   return {
     async open(from) {
-      const images = new SharedImages(memory, clusterId, group, crc);
+      const images = new MemorySnapshotStore(memory, clusterId, group, crc);
       const slot = images.list().at(-1) ?? 0;
       if (slot === 0 || slot < from) return undefined;
       const copy = await copyImage(images, { clusterId, group, watermark: slot }, crc).catch(() => undefined);
@@ -72,7 +72,7 @@ export function memoryShelf(memory: ImageMemory, clusterId: number, group: Group
 }
 
 async function copyImage(
-  images: SharedImages,
+  images: MemorySnapshotStore,
   name: { clusterId: number; group: GroupId; watermark: Slot },
   crc: Crc,
 ): Promise<Uint8Array> {

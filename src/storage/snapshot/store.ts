@@ -33,7 +33,7 @@ export interface OpenSnapshot extends SnapshotSource {
   close(): void;
 }
 
-export interface SnapshotMedium {
+export interface SnapshotStore {
   /** Watermarks of the published snapshots, ascending; what was left half-made is gone. */
   list(): Slot[];
   open(watermark: Slot): OpenSnapshot;

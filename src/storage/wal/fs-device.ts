@@ -11,9 +11,9 @@ import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
 import { MEDIUM_FLUSH, type MediumFlush } from '../../platform/os.ts';
 import { deviceError, errnoOf, isTransient } from './device-errors.ts';
-import { type FileCalls, SegmentSpares, syncDirectory } from './segment-pool.ts';
+import { type FileCalls, SegmentPool, syncDirectory } from './segment-pool.ts';
 import { segmentFileName } from './segment-reader.ts';
-import type { LogDevice } from './wal.ts';
+import type { WalDevice } from './wal.ts';
 
 const { constants } = nodeFs;
 const { EIO } = osConstants.errno;
@@ -23,14 +23,14 @@ const OPEN_FILES_MAX = 8;
 /** Made full of zeros under this name: a segment is never seen half made. */
 const FILL_NAME = 'fill.tmp';
 
-export class FsDevice implements LogDevice {
+export class FsDevice implements WalDevice {
   readonly name = 'fs';
   readonly durable: boolean;
   readonly #directory: string;
   readonly #chunks: readonly Uint8Array[];
   readonly #fs: FileCalls;
   readonly #flush: MediumFlush;
-  readonly #spares: SegmentSpares;
+  readonly #spares: SegmentPool;
   /** Descriptors by segment base, the one used longest ago first. */
   readonly #files = new Map<LogPosition, number>();
   #count = 0;
@@ -49,7 +49,7 @@ export class FsDevice implements LogDevice {
     this.durable = durable;
     this.#fs = fs;
     this.#flush = flush;
-    this.#spares = new SegmentSpares(directory, fs);
+    this.#spares = new SegmentPool(directory, fs);
   }
 
   submit(chunkIndex: number, offset: number, size: number, segment: number, _alone: boolean): boolean {

@@ -1,7 +1,7 @@
 /**
  * What stands in a log, told without opening it: segments, records, torn tail, watermarks per group, damage. Reads only.
  *
- *   directory ──findLogs──▶ log directories ──inspectLog──▶ recoverLog over the segments as they are ──▶ LogInspection
+ *   directory ──findLogs──▶ log directories ──inspectLog──▶ recoverWal over the segments as they are ──▶ LogInspection
  */
 
 import { readdirSync } from 'node:fs';
@@ -16,7 +16,7 @@ import { bytesOfValue } from '../../paxos/message.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { KIND_EPOCH_MARK, KIND_LEARNED, KIND_MARK, KIND_PROMISE, KIND_VOTE, KIND_VOTE_AGAIN } from './format.ts';
 import type { LogIdentity } from './headers.ts';
-import { type LogDamage, recoverLog } from './recovery.ts';
+import { type LogDamage, recoverWal } from './recovery.ts';
 import { FileSegmentReader, type SegmentReader } from './segment-reader.ts';
 import { SegmentScan } from './segment-scan.ts';
 import type { RecoveredRecord } from './wal.ts';
@@ -115,7 +115,7 @@ export function inspectLog(directory: string, onRecord: (record: DumpedRecord) =
   const owner = segments.findLast(({ identity }) => identity !== undefined)?.identity;
   const groups = new GroupLedger();
   const kinds: Record<string, number> = {};
-  const report = recoverLog(
+  const report = recoverWal(
     reader,
     owner ?? { clusterId: 0, nodeId: 0, logNumber: 0 },
     checksum,

@@ -16,7 +16,7 @@ const END = 0;
 /** Base of the oldest segment that is kept. */
 const FIRST = 1;
 
-export class VolatileChunks {
+export class MemoryChunks {
   readonly bytes: readonly Uint8Array[];
   readonly words: readonly Int32Array[];
   readonly #control: Float64Array;

@@ -23,9 +23,9 @@ import type { LogPosition } from '../../base/types.ts';
 import { bytesOfValue, M_KIND, M_VALUE_LENGTH } from '../../paxos/message.ts';
 import { ENTRY_ALIGNMENT, ENTRY_HEADER_BYTES, ENTRY_SIZE_WORD } from './format.ts';
 import { emptyRecord, isRecordHeaderValid, kindHasValue, readRecordHeader, writeRecordHeader } from './headers.ts';
-import type { VolatileChunks } from './memory-chunks.ts';
+import type { MemoryChunks } from './memory-chunks.ts';
 import type { RecordVisitor } from './segment-scan.ts';
-import type { Log, LogDevice } from './wal.ts';
+import type { Wal, WalDevice } from './wal.ts';
 
 const INCARNATION = 1;
 const NONE = -1;
@@ -37,10 +37,10 @@ const DURABLE = 1;
 const APPENDED = 2;
 const NUMBERS = 3;
 
-export class VolatileLog implements Log {
-  readonly device: LogDevice;
+export class MemoryWal implements Wal {
+  readonly device: WalDevice;
   reserveBytes = ENTRY_RESERVE_BYTES;
-  readonly #chunks: VolatileChunks;
+  readonly #chunks: MemoryChunks;
   readonly #numbers = new Float64Array(NUMBERS);
   #chunk = 0;
   #offset = LOG_BLOCK_BYTES;
@@ -54,7 +54,7 @@ export class VolatileLog implements Log {
   #readOffset = 0;
 
   /** Goes on behind the last whole record, which `recoverVolatileLog` has read. */
-  constructor(device: LogDevice, chunks: VolatileChunks) {
+  constructor(device: WalDevice, chunks: MemoryChunks) {
     assert(!device.durable, 'a volatile log stands on no medium');
     this.device = device;
     this.#chunks = chunks;
@@ -215,7 +215,7 @@ export interface VolatileRecovery {
 }
 
 /** Shows the records that a predecessor left in the chunks; memory that does not match its checksums is refused. */
-export function recoverVolatileLog(chunks: VolatileChunks, visitor: RecordVisitor): VolatileRecovery {
+export function recoverVolatileLog(chunks: MemoryChunks, visitor: RecordVisitor): VolatileRecovery {
   const { end, first } = chunks;
   const record = emptyRecord();
   let records = 0;

@@ -10,7 +10,7 @@ import type { LogPosition } from '../../base/types.ts';
 import type { NativeBinding } from '../../platform/addon/binding.ts';
 import { durableWordOf, logErrorWordOf, WORKER_DOORBELL_WORD } from '../../platform/memory/layout.ts';
 import { deviceError } from './device-errors.ts';
-import type { LogDevice } from './wal.ts';
+import type { WalDevice } from './wal.ts';
 
 const REFUSED = -constants.errno.EINVAL;
 const AGAIN = -constants.errno.EAGAIN;
@@ -19,7 +19,7 @@ const LINE_BYTES = 64;
 
 export type NativeMode = 'dax' | 'direct' | 'buffered';
 
-export class NativeDevice implements LogDevice {
+export class NativeDevice implements WalDevice {
   readonly name: NativeMode;
   readonly durable: boolean;
   readonly unitBytes: number;

@@ -9,7 +9,7 @@ import { linuxPart, type NativeBinding, type PathProbe } from '../../platform/ad
 import { MEDIUM_FLUSH } from '../../platform/os.ts';
 import { FsDevice } from './fs-device.ts';
 import { NativeDevice, type NativeMode } from './native-device.ts';
-import type { LogDevice } from './wal.ts';
+import type { WalDevice } from './wal.ts';
 
 const TMPFS_MAGIC = 0x01021994;
 const RAMFS_MAGIC = 0x858458f6;
@@ -26,7 +26,7 @@ export interface DeviceOptions {
 }
 
 export interface OpenedDevice {
-  device: LogDevice;
+  device: WalDevice;
   /** True only where a completed submission survives a power cut. */
   durable: boolean;
   reason: string;
@@ -96,7 +96,7 @@ function isVolatile(directory: string): boolean {
 }
 
 /** The device of a volatile log: there is no medium, and it says so. The log itself keeps everything (storage/wal/memory-wal). */
-export class MemoryDevice implements LogDevice {
+export class MemoryDevice implements WalDevice {
   readonly name = 'memory';
   readonly durable = false;
   #count = 0;

@@ -1,22 +1,22 @@
 /**
  * Opens a durable log: recovers what stands on the medium, then begins a new incarnation in a segment of its own.
  *
- *   SegmentReader ──recoverLog──▶ visitor, report ──cut, incarnation + 1──▶ LogWriter.open (durable before any vote, S11)
+ *   SegmentReader ──recoverWal──▶ visitor, report ──cut, incarnation + 1──▶ WalWriter.open (durable before any vote, S11)
  */
 import { assert } from '../../base/assert.ts';
 import type { Checksum } from '../../base/crc32c.ts';
 import { SynodError } from '../../base/errors.ts';
 import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { LogIdentity } from './headers.ts';
-import { damageText, type LogDamage, type RecoveryReport, recoverLog, type ScanProgress } from './recovery.ts';
+import { damageText, type LogDamage, type RecoveryReport, recoverWal, type ScanProgress } from './recovery.ts';
 import type { SegmentReader } from './segment-reader.ts';
 import type { RecordVisitor } from './segment-scan.ts';
-import { EntryStore } from './tail-cache.ts';
-import type { LogDevice } from './wal.ts';
-import { LogWriter } from './writer.ts';
+import { TailCache } from './tail-cache.ts';
+import type { WalDevice } from './wal.ts';
+import { WalWriter } from './writer.ts';
 
 export interface OpenLogOptions {
-  device: LogDevice;
+  device: WalDevice;
   reader: SegmentReader;
   /** In-memory tail: LOG_SEGMENT_BYTES each, the memory that the device writes from. Before that, recovery reads into the first. */
   chunks: readonly SharedArrayBuffer[];
@@ -35,7 +35,7 @@ export interface OpenLogOptions {
 }
 
 export interface OpenedLog {
-  log: LogWriter;
+  log: WalWriter;
   recovery: RecoveryReport;
 }
 
@@ -43,16 +43,16 @@ export interface OpenedLog {
  * An empty medium is a first start. Damage is never cut silently: what lies before it is kept as knowledge, the next incarnation says that the
  * rest is forgotten, and the segments stay where they are. Throws ERR_SYNOD_LOG_DAMAGED where nobody else could give it back.
  */
-export function openLog(options: OpenLogOptions): OpenedLog {
+export function openWal(options: OpenLogOptions): OpenedLog {
   const { device, reader, chunks, checksum, identity, visitor, onForgotten } = options;
-  const recovery = recoverLog(reader, identity, checksum, visitor, onForgotten, options.onProgress, chunks[0]);
+  const recovery = recoverWal(reader, identity, checksum, visitor, onForgotten, options.onProgress, chunks[0]);
   const isForgotten = recovery.damage !== undefined || options.isForgotten === true;
   if (recovery.damage !== undefined && !options.mayRejoin) throw damageError(recovery.damage);
   if (isForgotten) onForgotten();
   assert(recovery.endPosition <= recovery.nextBase, 'a new incarnation begins behind the cut');
-  const store = new EntryStore(chunks);
+  const store = new TailCache(chunks);
   for (const bytes of store.bytes) checksum.attach(bytes);
-  const log = new LogWriter(device, store, checksum, {
+  const log = new WalWriter(device, store, checksum, {
     identity,
     incarnation: recovery.lastIncarnation + 1,
     generation: recovery.lastGeneration,

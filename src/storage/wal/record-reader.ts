@@ -2,7 +2,7 @@
  * Finds records by position: in the in-memory tail, in place, or read back from the device and verified.
  *
  *   locate(position) ──resident──▶ chunk of the entry-store
- *                    ──evicted───▶ LogDevice.read ──▶ scratch, both checksums verified
+ *                    ──evicted───▶ WalDevice.read ──▶ scratch, both checksums verified
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -14,8 +14,8 @@ import type { LogPosition } from '../../base/types.ts';
 import { alignedMemory } from '../../platform/memory/aligned-memory.ts';
 import { ENTRY_ALIGNMENT, ENTRY_HEADER_BYTES, ENTRY_SIZE_WORD, ENTRY_VALUE_CRC_WORD } from './format.ts';
 import { isRecordHeaderValid } from './headers.ts';
-import type { EntryStore } from './tail-cache.ts';
-import type { LogDevice } from './wal.ts';
+import type { TailCache } from './tail-cache.ts';
+import type { WalDevice } from './wal.ts';
 
 /** A largest record, wherever it starts in its first block. */
 const SCRATCH_BYTES = align(ENTRY_HEADER_BYTES + VALUE_BYTES_MAX, LOG_BLOCK_BYTES) + LOG_BLOCK_BYTES;
@@ -25,13 +25,13 @@ export class RecordReader {
   bytes: Uint8Array;
   words: Int32Array;
   offset = 0;
-  readonly #device: LogDevice;
-  readonly #store: EntryStore;
+  readonly #device: WalDevice;
+  readonly #store: TailCache;
   readonly #checksum: Checksum;
   readonly #scratchBytes: Uint8Array;
   readonly #scratchWords: Int32Array;
 
-  constructor(device: LogDevice, store: EntryStore, checksum: Checksum) {
+  constructor(device: WalDevice, store: TailCache, checksum: Checksum) {
     const memory = alignedMemory(SCRATCH_BYTES);
     this.#device = device;
     this.#store = store;

@@ -66,7 +66,7 @@ export type ScanProgress = (bytes: number, total: number) => void;
  * Shows every valid record to `visitor`, in order, and closes the reader; changes nothing on the medium. `onForgotten` is called where an
  * incarnation begins that had lost records before it. `lent`: LOG_SEGMENT_BYTES to read segments into.
  */
-export function recoverLog(
+export function recoverWal(
   reader: SegmentReader,
   identity: LogIdentity,
   checksum: Checksum,

@@ -13,7 +13,7 @@ import { SynodError } from '../../base/errors.ts';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, SPACE_RETRY_TICKS } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
 import { type LogIdentity, writeSegmentHeader } from './headers.ts';
-import type { LogDevice } from './wal.ts';
+import type { WalDevice } from './wal.ts';
 
 /** What the segments of an incarnation carry in their headers. */
 export interface Incarnation {
@@ -37,7 +37,7 @@ const NUMBERS = 3;
 const NONE = -1;
 
 export class SegmentOpener {
-  readonly #device: LogDevice;
+  readonly #device: WalDevice;
   readonly #incarnation: Incarnation;
   readonly #numbers = new Float64Array(NUMBERS);
   readonly #block: Uint8Array;
@@ -46,7 +46,7 @@ export class SegmentOpener {
   #isFull = false;
   #waitTicks = 0;
 
-  constructor(device: LogDevice, incarnation: Incarnation) {
+  constructor(device: WalDevice, incarnation: Incarnation) {
     this.#device = device;
     this.#incarnation = incarnation;
     this.#block = new Uint8Array(new SharedArrayBuffer(LOG_BLOCK_BYTES));

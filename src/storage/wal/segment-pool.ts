@@ -28,7 +28,7 @@ export type FileCalls = Pick<
 
 const NAME = /^spare-.*\.tmp$/;
 
-export class SegmentSpares {
+export class SegmentPool {
   readonly #directory: string;
   readonly #fs: FileCalls;
   readonly #paths: string[] = [];

@@ -12,7 +12,7 @@ import { assert } from '../../base/assert.ts';
 import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
 
-export class EntryStore {
+export class TailCache {
   readonly chunks: readonly SharedArrayBuffer[];
   readonly bytes: readonly Uint8Array[];
   readonly words: readonly Int32Array[];

@@ -1,7 +1,7 @@
 /**
  * The two ports of the log storey.
  *
- * `LogDevice` is the leaf under a log: it makes byte ranges of the in-memory tail durable. Native, `fs`, memory and
+ * `WalDevice` is the leaf under a log: it makes byte ranges of the in-memory tail durable. Native, `fs`, memory and
  * simulated devices implement it; a worker sees one implementation.
  *
  * `Log` (storage/wal/writer) is what a group-driver sees: stage a value, append a record, ask what is durable, read a record back.
@@ -13,7 +13,7 @@ import { M_FROM, M_SEQUENCE } from '../../paxos/message.ts';
 import { ENTRY_HEADER_BYTES } from './format.ts';
 
 /** Makes submissions durable, in order of acknowledgement. */
-export interface LogDevice {
+export interface WalDevice {
   /** 'direct' | 'buffered' | 'fs' | 'memory' | 'dax' | 'sim'. */
   readonly name: string;
   /** True only where a completed submission survives a power cut. */
@@ -51,8 +51,8 @@ export interface LogDevice {
 }
 
 /** What a group-driver needs of its worker's log. One log serves all groups of the worker. */
-export interface Log {
-  readonly device: LogDevice;
+export interface Wal {
+  readonly device: WalDevice;
   /** End of what was appended: later records stand at or behind it. */
   readonly appendedPosition: LogPosition;
   /** Submissions handed to the device since open. */

@@ -2,7 +2,7 @@
  * The log of one worker above a durable device: builds submissions in the in-memory tail, hands them to the device, and
  * knows which prefix is durable.
  *
- *   stage, append ──▶ open submission ──close──▶ submission-queue ──submit──▶ LogDevice
+ *   stage, append ──▶ open submission ──close──▶ submission-queue ──submit──▶ WalDevice
  *                     (entry-store chunk)                          ◀──poll── durable count
  *
  * A submission starts on a fresh block, is padded to what the device writes at once, and does not change once the device has it (S11). It is
@@ -39,8 +39,8 @@ import {
 import { RecordReader } from './record-reader.ts';
 import { type Incarnation, SegmentOpener } from './segment-opener.ts';
 import { SubmissionQueue } from './submission-queue.ts';
-import type { EntryStore } from './tail-cache.ts';
-import { HEADER_FIELDS, type Log, type LogDevice } from './wal.ts';
+import type { TailCache } from './tail-cache.ts';
+import { HEADER_FIELDS, type Wal, type WalDevice } from './wal.ts';
 
 export interface LogStart extends Incarnation {
   /** First byte of the segment in which this incarnation begins. */
@@ -71,12 +71,12 @@ const LAST_VALUES = 1.5;
 /** `#open` while no submission is open. */
 const NONE = -1;
 
-export class LogWriter implements Log {
-  readonly device: LogDevice;
+export class WalWriter implements Wal {
+  readonly device: WalDevice;
   readonly incarnation: number;
   reserveBytes = ENTRY_RESERVE_BYTES;
   readonly #checksum: Checksum;
-  readonly #store: EntryStore;
+  readonly #store: TailCache;
   readonly #numbers = new Float64Array(NUMBERS);
   readonly #queue = new SubmissionQueue();
   readonly #reader: RecordReader;
@@ -100,7 +100,7 @@ export class LogWriter implements Log {
   /** True while a record was appended that no floor record covers. */
   #owesFloor = false;
 
-  constructor(device: LogDevice, store: EntryStore, checksum: Checksum, start: LogStart) {
+  constructor(device: WalDevice, store: TailCache, checksum: Checksum, start: LogStart) {
     assert(start.incarnation > 0, 'log incarnations count from 1');
     assert(start.cut <= start.base, 'the cut lies before the first segment of the incarnation');
     this.device = device;

@@ -10,25 +10,25 @@ import type { Reason } from '../../api/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
 import { align } from '../../base/bits.ts';
 import { NOTE_BYTES_MAX } from '../../base/limits.ts';
-import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { countShared } from '../../platform/memory/gc-pressure.ts';
-import { BURST_HEADER_BYTES, BurstJudge, burstBytesMax } from './burst.ts';
+import { BURST_HEADER_BYTES, BurstValidator, burstBytesMax } from './burst.ts';
 
 export class BurstReader {
   /** Header of the burst at hand: meaningful while `isComplete`. */
-  readonly header: BurstJudge;
+  readonly header: BurstValidator;
   /** Its body, from 0. */
   readonly body: Uint8Array;
   readonly bodyWords: Int32Array;
   isComplete = false;
   /** Why nothing of this stream is believed any more. */
   violation: Reason | undefined = undefined;
-  readonly #bulk: Bulk;
+  readonly #bulk: BulkCopy;
   #headerFilled = 0;
   #bodyFilled = 0;
 
-  constructor(link: number, lane: number, bulk: Bulk) {
-    this.header = new BurstJudge(link, lane);
+  constructor(link: number, lane: number, bulk: BulkCopy) {
+    this.header = new BurstValidator(link, lane);
     const memory = new SharedArrayBuffer(align(Math.max(burstBytesMax(lane), NOTE_BYTES_MAX), 64));
     countShared(memory.byteLength);
     this.body = new Uint8Array(memory);

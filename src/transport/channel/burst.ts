@@ -24,7 +24,7 @@ import {
   NOTE_BYTES_MAX,
   WIRE_VERSION,
 } from '../../base/limits.ts';
-import { LANE_CONTROL } from '../transport.ts';
+import { STREAM_CONTROL } from '../transport.ts';
 
 export const BURST_HEADER_BYTES = 32;
 export const BURST_HEADER_WORDS = BURST_HEADER_BYTES / 4;
@@ -49,7 +49,7 @@ const CHECKED_BYTES = HEADER_CRC_WORD * 4;
 
 /** Body of a DATA burst at most, by lane. */
 export function burstBytesMax(lane: number): number {
-  return lane === LANE_CONTROL ? CONTROL_BURST_BYTES_MAX : BURST_BYTES_MAX;
+  return lane === STREAM_CONTROL ? CONTROL_BURST_BYTES_MAX : BURST_BYTES_MAX;
 }
 
 /** Writes headers into memory that stays while the system reads it; one per lane and direction. */
@@ -90,7 +90,7 @@ export class BurstHeaders {
 }
 
 /** Judges the headers of one lane and direction. The caller fills `bytes`, then asks. */
-export class BurstJudge {
+export class BurstValidator {
   readonly bytes: Uint8Array;
   private readonly words: Int32Array;
   private readonly link: number;
@@ -127,7 +127,7 @@ export class BurstJudge {
         return length >= FRAME_ALIGNMENT && length % FRAME_ALIGNMENT === 0 ? undefined : 'malformed';
       case BURST_NOTE:
         if (length > NOTE_BYTES_MAX) return 'tooLong';
-        return length > 0 && this.lane === LANE_CONTROL ? undefined : 'malformed';
+        return length > 0 && this.lane === STREAM_CONTROL ? undefined : 'malformed';
       case BURST_PING:
       case BURST_PONG:
       case BURST_GOODBYE:

@@ -20,7 +20,7 @@ import {
   MAILBOX_TAKE_BYTES,
 } from '../../base/limits.ts';
 import type { LinkBinding } from '../../platform/addon/binding.ts';
-import { LANE_CONTROL } from '../transport.ts';
+import { STREAM_CONTROL } from '../transport.ts';
 import { burstBytesMax } from './burst.ts';
 import type { Channel, ChannelEvents } from './channel.ts';
 
@@ -115,7 +115,7 @@ export class MailboxChannel implements Channel {
     this.#events = events;
     this.#now = now;
     this.#burstMax = burstBytesMax(lane);
-    const memory = new SharedArrayBuffer(lane === LANE_CONTROL ? CONTROL_MAILBOX_TAKE_BYTES : MAILBOX_TAKE_BYTES);
+    const memory = new SharedArrayBuffer(lane === STREAM_CONTROL ? CONTROL_MAILBOX_TAKE_BYTES : MAILBOX_TAKE_BYTES);
     this.#bytes = new Uint8Array(memory);
     this.#words = new Int32Array(memory);
     this.#takeId = binding.attach(this.#bytes);

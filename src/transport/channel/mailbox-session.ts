@@ -16,7 +16,7 @@ import type { Reason } from '../../api/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
 import { UPGRADE_MS_MAX, UPGRADE_RETRY_MS_MAX, UPGRADE_RETRY_MS_MIN } from '../../base/limits.ts';
 import { NATIVE_LINK_CLOSED, NATIVE_LINK_UP } from '../../platform/addon/binding.ts';
-import { LANE_BULK, LANE_CONTROL, LANES } from '../transport.ts';
+import { STREAM_BULK, STREAM_CONTROL, STREAMS } from '../transport.ts';
 import type { Channel, ChannelPair, UpgradeLink, UpgradeSession } from './channel.ts';
 import { MailboxChannel, type MailboxChannelOptions } from './mailbox-channel.ts';
 
@@ -98,7 +98,7 @@ export class MailboxSession implements UpgradeSession {
     this.#maybeAdopt(attempt);
     if (attempt.channels === undefined) return 0;
     let work = 0;
-    for (let lane = LANE_CONTROL; lane >= LANE_BULK && this.#attempt === attempt; lane--) {
+    for (let lane = STREAM_CONTROL; lane >= STREAM_BULK && this.#attempt === attempt; lane--) {
       work += (attempt.channels[lane] as MailboxChannel).poll();
     }
     // Before it was adopted, nobody else hears of a channel's end.
@@ -159,15 +159,16 @@ export class MailboxSession implements UpgradeSession {
 
   #isAcceptable(bytes: Uint8Array): boolean {
     const { offerBytes } = this.#mechanism;
-    if (!this.#mechanism.isReady() || bytes.length !== HEADER_BYTES + CONTEXT_BYTES + LANES * offerBytes) return false;
+    if (!this.#mechanism.isReady() || bytes.length !== HEADER_BYTES + CONTEXT_BYTES + STREAMS * offerBytes)
+      return false;
     return this.#mechanism.context().every((byte, index) => bytes[HEADER_BYTES + index] === byte);
   }
 
   #open(number: number, linkNumbers: readonly [number, number]): Attempt | undefined {
     const wake = (): void => this.#link.wake();
-    const bulk = this.#mechanism.open(LANE_BULK, wake);
+    const bulk = this.#mechanism.open(STREAM_BULK, wake);
     if (bulk < 0) return undefined;
-    const control = this.#mechanism.open(LANE_CONTROL, wake);
+    const control = this.#mechanism.open(STREAM_CONTROL, wake);
     if (control < 0) {
       this.#mechanism.abandon(bulk);
       return undefined;
@@ -229,7 +230,7 @@ export class MailboxSession implements UpgradeSession {
       channel.it = made;
       return made;
     };
-    attempt.channels = [make(LANE_BULK), make(LANE_CONTROL)];
+    attempt.channels = [make(STREAM_BULK), make(STREAM_CONTROL)];
   }
 
   #giveUp(reason: Reason, detail: string): void {

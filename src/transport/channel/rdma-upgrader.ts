@@ -14,7 +14,7 @@ import {
   type NativeBinding,
 } from '../../platform/addon/binding.ts';
 import { isLoopback } from '../connection/peer-socket.ts';
-import { LANE_CONTROL } from '../transport.ts';
+import { STREAM_CONTROL } from '../transport.ts';
 import type { ChannelUpgrader, UpgradeLink, UpgradeSession } from './channel.ts';
 import { RegionIds } from './mailbox-channel.ts';
 import { MailboxSession, type Mechanism } from './mailbox-session.ts';
@@ -112,7 +112,7 @@ export class RdmaUpgrader implements ChannelUpgrader {
       isReady: () => this.#isReady(binding),
       provider,
       open: (lane, onWake) => {
-        const capacity = lane === LANE_CONTROL ? CONTROL_MAILBOX_BYTES : MAILBOX_BYTES;
+        const capacity = lane === STREAM_CONTROL ? CONTROL_MAILBOX_BYTES : MAILBOX_BYTES;
         const link = binding.fabricLink(this.#domain, capacity, onWake);
         if (link > 0) this.#links.add(link);
         return link;

@@ -10,7 +10,7 @@ import { networkInterfaces } from 'node:os';
 import { CONTROL_MAILBOX_BYTES, MAILBOX_BYTES } from '../../base/limits.ts';
 import type { NativeBinding, SharedMailbox } from '../../platform/addon/binding.ts';
 import { isLoopback } from '../connection/peer-socket.ts';
-import { LANE_CONTROL } from '../transport.ts';
+import { STREAM_CONTROL } from '../transport.ts';
 import type { ChannelUpgrader, UpgradeLink, UpgradeSession } from './channel.ts';
 import { RegionIds } from './mailbox-channel.ts';
 import { MailboxSession, type Mechanism } from './mailbox-session.ts';
@@ -57,7 +57,7 @@ export class ShmUpgrader implements ChannelUpgrader {
       offerBytes: OFFER_BYTES,
       isReady: () => true,
       provider: () => '',
-      open: (lane) => binding.shmOpen(lane === LANE_CONTROL ? CONTROL_MAILBOX_BYTES : MAILBOX_BYTES, spinNs),
+      open: (lane) => binding.shmOpen(lane === STREAM_CONTROL ? CONTROL_MAILBOX_BYTES : MAILBOX_BYTES, spinNs),
       offerOf: (link) => encodeOffer(binding.shmDescribe(link) as SharedMailbox),
       meet: (link, offer, _isDialer, onWake) => {
         const { pid, fd, nonce, capacity } = decodeOffer(offer);

@@ -12,7 +12,7 @@ import type { Duplex } from 'node:stream';
 import { REASONS, type Reason, reasonOf } from '../../api/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
 import { NOTE_BYTES_MAX, SEND_BYTES_MAX } from '../../base/limits.ts';
-import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { describeError } from '../connection/peer-socket.ts';
 import {
   BURST_DATA,
@@ -46,7 +46,7 @@ export interface SocketChannelOptions {
   kind: 'tcp' | 'tls';
   linkNumber: number;
   lane: number;
-  bulk: Bulk;
+  bulk: BulkCopy;
   events: SocketEvents;
   /** Monotonic milliseconds. */
   now(): number;
@@ -59,7 +59,7 @@ export class SocketChannel implements Channel {
   isStalled = false;
   readonly #stream: Duplex;
   readonly #lane: number;
-  readonly #bulk: Bulk;
+  readonly #bulk: BulkCopy;
   readonly #events: SocketEvents;
   readonly #now: () => number;
   readonly #headers: BurstHeaders;

@@ -9,7 +9,7 @@ import type { Prng } from '../../base/prng.ts';
 /** A connection that stood for so long was sound. */
 const SOUND_MS = 5000;
 
-export class BackOff {
+export class Backoff {
   readonly #prng: Prng;
   #failures = 0;
   #upSinceMs = -1;

@@ -6,16 +6,16 @@
  */
 
 import type { Reason } from '../../api/link-reasons.ts';
-import { LANES } from '../transport.ts';
+import { STREAMS } from '../transport.ts';
 import type { Dial, Target } from './dialer.ts';
 import { Handshake, type HandshakeFailure, type HandshakePorts } from './handshake.ts';
-import type { Line } from './peer-socket.ts';
-import { LanePair } from './socket-pair.ts';
+import type { PeerSocket } from './peer-socket.ts';
+import { SocketPair } from './socket-pair.ts';
 
 export interface DialAttemptPorts extends Pick<HandshakePorts, 'self' | 'expect'> {
   dial: Dial;
   onHello: HandshakePorts['onDone'];
-  onConnected(lines: readonly [Line, Line], linkNumber: number): void;
+  onConnected(lines: readonly [PeerSocket, PeerSocket], linkNumber: number): void;
   /** `failure` is there where the handshake failed, not the network. */
   onFailed(reason: Reason, detail: string, failure: HandshakeFailure | undefined): void;
 }
@@ -24,7 +24,7 @@ export class DialAttempt {
   readonly linkNumber: number;
   readonly #ports: DialAttemptPorts;
   readonly #target: Target;
-  readonly #pair = new LanePair();
+  readonly #pair = new SocketPair();
   readonly #handshakes: Handshake[] = [];
   readonly #giveUps: (() => void)[] = [];
   #isOver = false;
@@ -33,7 +33,7 @@ export class DialAttempt {
     this.linkNumber = linkNumber;
     this.#ports = ports;
     this.#target = target;
-    for (let lane = 0; lane < LANES; lane++) {
+    for (let lane = 0; lane < STREAMS; lane++) {
       const giveUp = ports.dial(target, {
         onLine: (line) => this.#shakeHands(line, lane),
         onFailed: (reason, detail) => this.fail(reason, detail),
@@ -58,7 +58,7 @@ export class DialAttempt {
     this.#ports.onFailed(reason, detail, failure);
   }
 
-  #shakeHands(line: Line, lane: number): void {
+  #shakeHands(line: PeerSocket, lane: number): void {
     if (this.#isOver) {
       line.stream.destroy();
       return;

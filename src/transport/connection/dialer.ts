@@ -4,9 +4,9 @@
 import { connect as connectPlain, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import type { Reason } from '../../api/link-reasons.ts';
-import type { TlsMaterial } from '../tls/certificates.ts';
+import type { TlsCertificates } from '../tls/certificates.ts';
 import { namesNode, nodeName } from '../tls/identity.ts';
-import { describeError, isLoopback, type Line, reasonOfError } from './peer-socket.ts';
+import { describeError, isLoopback, type PeerSocket, reasonOfError } from './peer-socket.ts';
 
 export interface Target {
   nodeId: number;
@@ -28,7 +28,7 @@ export function turnElsewhere(member: Elsewhere): void {
 }
 
 export interface DialEvents {
-  onLine(line: Line): void;
+  onLine(line: PeerSocket): void;
   onFailed(reason: Reason, detail: string): void;
 }
 
@@ -36,7 +36,7 @@ export interface DialEvents {
 export type Dial = (target: Target, events: DialEvents) => () => void;
 
 /** `material` undefined: plain text, refused to other machines unless `isInsecure`. */
-export function makeDial(material: TlsMaterial | undefined, isInsecure: boolean): Dial {
+export function makeDial(material: TlsCertificates | undefined, isInsecure: boolean): Dial {
   return (target, events) => {
     const socket = material === undefined ? openPlain(target) : openTls(target, material);
     let isOver = false;
@@ -74,7 +74,7 @@ function openPlain({ host, port }: Target): Socket {
 }
 
 /** The certificate must name the node that was dialled: the handshake in TLS fails otherwise. */
-function openTls({ host, port, nodeId }: Target, material: TlsMaterial): TLSSocket {
+function openTls({ host, port, nodeId }: Target, material: TlsCertificates): TLSSocket {
   return connectTls({
     ...material.options,
     host,
@@ -96,7 +96,7 @@ class WrongNode extends Error {
 }
 
 /** A connected socket as a line; at the accepting end too. */
-export function lineOf(socket: Socket | TLSSocket, material: TlsMaterial | undefined, address: string): Line {
+export function lineOf(socket: Socket | TLSSocket, material: TlsCertificates | undefined, address: string): PeerSocket {
   return {
     stream: socket,
     kind: material === undefined ? 'tcp' : 'tls',

@@ -20,7 +20,7 @@ import {
   type Self,
   toldStamp,
 } from './hello.ts';
-import { describeError, type Line, reasonOfError } from './peer-socket.ts';
+import { describeError, type PeerSocket, reasonOfError } from './peer-socket.ts';
 
 /** What the first bytes must show before the rest is waited for. */
 const MAGIC_BYTES = 4;
@@ -39,7 +39,7 @@ export interface HandshakePorts {
   /** What is known of a member; undefined when no member has that id. */
   expect(nodeId: number): Expected | undefined;
   /** Agreed: `hello` is the peer's. The stream is paused, with no listener but one for errors. */
-  onDone(line: Line, hello: Hello): void;
+  onDone(line: PeerSocket, hello: Hello): void;
   /** The connection is gone. `nodeId` is who the peer claimed to be, 0 when it said nothing. */
   onFailed(failure: HandshakeFailure): void;
   /** What whoever only asks is told behind the hello: who the members are. */
@@ -49,7 +49,7 @@ export interface HandshakePorts {
 }
 
 export interface HandshakeFailure {
-  line: Line;
+  line: PeerSocket;
   reason: Reason;
   detail: string;
   nodeId: number;
@@ -60,7 +60,7 @@ export interface HandshakeFailure {
 }
 
 export class Handshake {
-  readonly line: Line;
+  readonly line: PeerSocket;
   readonly #ports: HandshakePorts;
   readonly #dialled: Dialled | undefined;
   readonly #bytes = new Uint8Array(HELLO_BYTES);
@@ -70,7 +70,7 @@ export class Handshake {
   #isOver = false;
 
   /** Starts at once; without `dialled` it is the acceptor's. */
-  constructor(line: Line, ports: HandshakePorts, dialled?: Dialled) {
+  constructor(line: PeerSocket, ports: HandshakePorts, dialled?: Dialled) {
     this.line = line;
     this.#ports = ports;
     this.#dialled = dialled;

@@ -24,9 +24,9 @@ import { REASONS, type Reason, reasonOf } from '../../api/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
 import { fromWords, highWord, lowWord } from '../../base/bits.ts';
 import { crc32c } from '../../base/crc32c.ts';
-import { type GivenUp, remembers, type Stamp } from '../../base/generation-stamp.ts';
+import { type ExcludedMember, type GenerationStamp, remembers } from '../../base/generation-stamp.ts';
 import { NODE_ID_MAX, WIRE_VERSION } from '../../base/limits.ts';
-import { LANES } from '../transport.ts';
+import { STREAMS } from '../transport.ts';
 
 export const HELLO_BYTES = 96;
 /** "SYNh" in memory order. */
@@ -71,12 +71,12 @@ export interface ShownStamp {
 
 /** This node, and the stamps that it remembers of itself. */
 export interface Self extends Identity {
-  starts?: readonly Stamp[];
-  givenUp?: readonly GivenUp[] | undefined;
+  starts?: readonly GenerationStamp[];
+  givenUp?: readonly ExcludedMember[] | undefined;
 }
 
 /** A stamp of the receiver that the sender saw, and of which directory. */
-export interface ToldStamp extends Stamp {
+export interface ToldStamp extends GenerationStamp {
   directory: number;
 }
 
@@ -111,7 +111,7 @@ export interface Hello extends Identity {
 }
 
 export function encodeHello(hello: Omit<Hello, 'wireVersion' | 'level'>): Uint8Array {
-  assert(hello.lane >= 0 && hello.lane < LANES, 'a lane has a number');
+  assert(hello.lane >= 0 && hello.lane < STREAMS, 'a lane has a number');
   assert(hello.step >= 1 && hello.step <= 3, 'a hello has three steps');
   const words = new Int32Array(HELLO_BYTES / 4);
   const bytes = new Uint8Array(words.buffer);
@@ -170,7 +170,7 @@ export function decodeHello(bytes: Uint8Array): Hello | Reason {
   const numbers = [5, 7, 9].every((high) => word(high) >>> 0 < 2 ** 21);
   const ids = [10, 11].every((id) => word(id) >= 0 && word(id) <= NODE_ID_MAX);
   const counts = [12, 14, 15, 16, 17, 18].every((count) => word(count) >= 0);
-  if (lane >= LANES || step < 1 || step > 3 || !numbers || !ids || !counts) return 'malformed';
+  if (lane >= STREAMS || step < 1 || step > 3 || !numbers || !ids || !counts) return 'malformed';
   return {
     wireVersion,
     step,

@@ -9,18 +9,18 @@ import { createServer as createTlsServer, type Server as TlsServer } from 'node:
 import type { Reason } from '../../api/link-reasons.ts';
 import { SynodError } from '../../base/errors.ts';
 import { HANDSHAKE_MS_MAX, PENDING_MAX, PENDING_PER_ADDRESS_MAX } from '../../base/limits.ts';
-import type { TlsMaterial } from '../tls/certificates.ts';
+import type { TlsCertificates } from '../tls/certificates.ts';
 import { lineOf } from './dialer.ts';
-import { describeError, isLoopback, type Line } from './peer-socket.ts';
+import { describeError, isLoopback, type PeerSocket } from './peer-socket.ts';
 
 export interface ListenerEvents {
   /** A connection, encrypted where it has to be; `release` once its handshake is over. */
-  onLine(line: Line, release: () => void): void;
+  onLine(line: PeerSocket, release: () => void): void;
   onRefused(reason: Reason, detail: string, address: string): void;
 }
 
 export class Listener {
-  readonly #material: TlsMaterial | undefined;
+  readonly #material: TlsCertificates | undefined;
   readonly #isInsecure: boolean;
   readonly #events: ListenerEvents;
   readonly #server: Server;
@@ -32,7 +32,7 @@ export class Listener {
   readonly #pending = new Map<string, number>();
   #pendingCount = 0;
 
-  constructor(material: TlsMaterial | undefined, isInsecure: boolean, events: ListenerEvents) {
+  constructor(material: TlsCertificates | undefined, isInsecure: boolean, events: ListenerEvents) {
     this.#material = material;
     this.#isInsecure = isInsecure;
     this.#events = events;
@@ -82,7 +82,7 @@ export class Listener {
   }
 
   /** Never listens itself: connections are counted before they cost a handshake. */
-  #makeTls(material: TlsMaterial): TlsServer {
+  #makeTls(material: TlsCertificates): TlsServer {
     const server = createTlsServer({
       ...material.options,
       requestCert: true,

@@ -4,7 +4,7 @@
 import type { Duplex } from 'node:stream';
 import type { Reason } from '../../api/link-reasons.ts';
 
-export interface Line {
+export interface PeerSocket {
   readonly stream: Duplex;
   readonly kind: 'tcp' | 'tls';
   /** Address of the other end; '' where there is none. */

@@ -6,7 +6,7 @@
 
 import { REASONS, type Reason } from '../../api/link-reasons.ts';
 import { HANDSHAKE_MS_MAX } from '../../base/limits.ts';
-import type { TlsMaterial } from '../tls/certificates.ts';
+import type { TlsCertificates } from '../tls/certificates.ts';
 import { type Dial, makeDial, type Target } from './dialer.ts';
 import { Handshake } from './handshake.ts';
 import { decodeHello, encodeHello, HELLO_BYTES, type Hello, type Identity } from './hello.ts';
@@ -14,7 +14,7 @@ import { Listener } from './listener.ts';
 
 const ANSWER_BYTES_MAX = 1 << 16;
 
-export interface NodeAnswer {
+export interface ProbeResult {
   hello: Hello;
   /** Empty where the node knows of no members. */
   about: string;
@@ -31,8 +31,8 @@ export class NoAnswer extends Error {
 }
 
 /** Answers such questions, and nothing else, until it is closed. Rejects with ERR_SYNOD_LISTEN. */
-export async function answerQuestions(
-  material: TlsMaterial | undefined,
+export async function serveProbes(
+  material: TlsCertificates | undefined,
   isInsecure: boolean,
   self: Identity,
   listen: { host: string; port: number },
@@ -51,16 +51,16 @@ export async function answerQuestions(
 
 /** How a node with these certificates asks others. */
 export function makeAsk(
-  material: TlsMaterial | undefined,
+  material: TlsCertificates | undefined,
   isInsecure: boolean,
   self: Identity,
-): (target: Target, withinMs?: number) => Promise<NodeAnswer> {
+): (target: Target, withinMs?: number) => Promise<ProbeResult> {
   const dial = makeDial(material, isInsecure);
-  return (target, withinMs = HANDSHAKE_MS_MAX) => askNode(dial, target, self, withinMs);
+  return (target, withinMs = HANDSHAKE_MS_MAX) => probeNode(dial, target, self, withinMs);
 }
 
 /** Rejects with NoAnswer. */
-export function askNode(dial: Dial, target: Target, self: Identity, withinMs: number): Promise<NodeAnswer> {
+export function probeNode(dial: Dial, target: Target, self: Identity, withinMs: number): Promise<ProbeResult> {
   return new Promise((resolve, reject) => {
     let end = (): void => {};
     const fail = (reason: Reason, detail: string): void => {

@@ -4,10 +4,10 @@
  */
 
 import { REASONS, type Reason } from '../../api/link-reasons.ts';
-import { Recent } from '../../base/log-throttle.ts';
+import { LogThrottle } from '../../base/log-throttle.ts';
 import type { LinkStatusWriter } from '../link-status.ts';
 
-export interface Refusal {
+export interface PeerRejection {
   /** -1 where nobody said to be a member. */
   memberIndex: number;
   /** It was the peer that refused. */
@@ -17,13 +17,13 @@ export interface Refusal {
   detail: string;
 }
 
-export type ReportRefusal = (refusal: Refusal, message: string) => void;
+export type ReportRefusal = (refusal: PeerRejection, message: string) => void;
 
-export class Refusals {
+export class PeerRejections {
   readonly #lineOf: (memberIndex: number) => LinkStatusWriter;
   readonly #nodeIdOf: (memberIndex: number) => number;
   readonly #report: ReportRefusal;
-  readonly #recent: Recent;
+  readonly #recent: LogThrottle;
 
   constructor(
     lineOf: (memberIndex: number) => LinkStatusWriter,
@@ -34,18 +34,18 @@ export class Refusals {
     this.#lineOf = lineOf;
     this.#nodeIdOf = nodeIdOf;
     this.#report = report;
-    this.#recent = new Recent(now);
+    this.#recent = new LogThrottle(now);
   }
 
-  add(refusal: Refusal): void {
+  add(refusal: PeerRejection): void {
     this.#lineOf(refusal.memberIndex).addRefusal(refusal.reason);
     const { memberIndex, isByPeer, reason, address } = refusal;
-    if (!this.#recent.isNews(`${memberIndex} ${isByPeer} ${reason} ${address}`)) return;
+    if (!this.#recent.shouldLog(`${memberIndex} ${isByPeer} ${reason} ${address}`)) return;
     this.#report(refusal, messageOf(refusal, this.#nodeIdOf(memberIndex)));
   }
 }
 
-function messageOf({ memberIndex, isByPeer, address, reason, detail }: Refusal, nodeId: number): string {
+function messageOf({ memberIndex, isByPeer, address, reason, detail }: PeerRejection, nodeId: number): string {
   const who = memberIndex < 0 ? 'A stranger' : `Node ${nodeId}`;
   const from = address === '' ? '' : ` at ${address}`;
   const { text } = REASONS[reason];

@@ -4,15 +4,20 @@
  *   line of lane 0, number N ─┐
  *   line of lane 1, number N ─┴▶ whole        a line of another number replaces both: its sender has started over
  */
-import type { Line } from './peer-socket.ts';
+import type { PeerSocket } from './peer-socket.ts';
 
-export class LanePair {
+export class SocketPair {
   #linkNumber = -1;
-  #lines: [Line | undefined, Line | undefined] = [undefined, undefined];
+  #lines: [PeerSocket | undefined, PeerSocket | undefined] = [undefined, undefined];
   #sinceMs = 0;
 
   /** Takes a line that finished its handshake; returns both once they are there, in order of their lanes. */
-  add(line: Line, lane: number, linkNumber: number, nowMs: number): readonly [Line, Line] | undefined {
+  add(
+    line: PeerSocket,
+    lane: number,
+    linkNumber: number,
+    nowMs: number,
+  ): readonly [PeerSocket, PeerSocket] | undefined {
     if (linkNumber !== this.#linkNumber || this.#lines[lane] !== undefined) this.drop();
     if (this.#lines[1 - lane] === undefined) this.#sinceMs = nowMs;
     this.#linkNumber = linkNumber;
@@ -37,7 +42,7 @@ export class LanePair {
     this.#linkNumber = -1;
   }
 
-  #tooLate(lines: readonly Line[]): undefined {
+  #tooLate(lines: readonly PeerSocket[]): undefined {
     for (const { stream } of lines) stream.destroy();
     return undefined;
   }

@@ -11,13 +11,13 @@
 import { assert } from '../../base/assert.ts';
 import { align } from '../../base/bits.ts';
 import { FRAME_ALIGNMENT, STALL_BULK_MS, STALL_CONTROL_MS } from '../../base/limits.ts';
-import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import type { Doorbell } from '../../platform/memory/doorbell.ts';
 import { TYPE_FRAME } from '../../platform/memory/layout.ts';
 import { RingProducer } from '../../platform/memory/ring.ts';
 import { FRAME_GROUP_WORD, FRAME_HEADER_BYTES, FRAME_TYPE_WORD } from '../frame.ts';
-import { isSoundFrame } from '../frame-validation.ts';
-import { LANE_CONTROL, LANES } from '../transport.ts';
+import { isValidFrame } from '../frame-validation.ts';
+import { STREAM_CONTROL, STREAMS } from '../transport.ts';
 
 /** One group worker as a target. */
 export interface RouterWorker {
@@ -32,7 +32,7 @@ export interface RouterPorts {
   peer: number;
   /** Groups of the cluster. */
   shards: number;
-  bulk: Bulk;
+  bulk: BulkCopy;
   now(): number;
   addIn(frames: number, bytes: number): void;
   addDropsIn(frames: number): void;
@@ -60,10 +60,10 @@ export class FrameRouter {
   constructor(workers: readonly RouterWorker[], ports: RouterPorts) {
     this.#ports = ports;
     this.#workerOf = new Int32Array(ports.shards).fill(-1);
-    for (let lane = 0; lane < LANES; lane++) {
+    for (let lane = 0; lane < STREAMS; lane++) {
       this.#targets.push(
         workers.map((worker) => ({
-          ring: new RingProducer(lane === LANE_CONTROL ? worker.inboundControl : worker.inboundBulk, FRAME_ALIGNMENT),
+          ring: new RingProducer(lane === STREAM_CONTROL ? worker.inboundControl : worker.inboundBulk, FRAME_ALIGNMENT),
           doorbell: worker.doorbell,
           fullSinceMs: -1,
           hasClaims: false,
@@ -87,7 +87,7 @@ export class FrameRouter {
     while (at < end && isSound) {
       const frameSize = words[at >> 2];
       // Compared before it is aligned: a size near 2^31 would wrap.
-      isSound = frameSize <= end - at && isSoundFrame(words, at >> 2, frameSize, this.#ports.peer, this.#ports.shards);
+      isSound = frameSize <= end - at && isValidFrame(words, at >> 2, frameSize, this.#ports.peer, this.#ports.shards);
       if (!isSound) break;
       const length = align(frameSize, FRAME_ALIGNMENT);
       isSound = length <= end - at;
@@ -135,7 +135,7 @@ export class FrameRouter {
   #giveUp(lane: number, target: Target): boolean {
     const now = this.#ports.now();
     if (target.fullSinceMs < 0) target.fullSinceMs = now;
-    if (now - target.fullSinceMs < (lane === LANE_CONTROL ? STALL_CONTROL_MS : STALL_BULK_MS)) return false;
+    if (now - target.fullSinceMs < (lane === STREAM_CONTROL ? STALL_CONTROL_MS : STALL_BULK_MS)) return false;
     this.#ports.addDropsIn(1);
     return true;
   }

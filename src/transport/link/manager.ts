@@ -12,16 +12,16 @@ import { REASONS, type Reason } from '../../api/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
 import { HANDSHAKE_MS_MAX, HOUSEKEEPING_MS_MAX, PING_MS, SILENT_MS_MAX } from '../../base/limits.ts';
 import { Prng } from '../../base/prng.ts';
-import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import type { ChannelUpgrader } from '../channel/channel.ts';
-import { BackOff } from '../connection/backoff.ts';
+import { Backoff } from '../connection/backoff.ts';
 import { DialAttempt } from '../connection/dial-attempt.ts';
 import { type Dial, type Elsewhere, turnElsewhere } from '../connection/dialer.ts';
 import { Handshake, type HandshakeFailure } from '../connection/handshake.ts';
 import { type Expected, type Hello, type KeyRule, noteHello, type Self, type ToldStamp } from '../connection/hello.ts';
-import type { Line } from '../connection/peer-socket.ts';
-import { Refusals } from '../connection/rejections.ts';
-import { LanePair } from '../connection/socket-pair.ts';
+import type { PeerSocket } from '../connection/peer-socket.ts';
+import { PeerRejections } from '../connection/rejections.ts';
+import { SocketPair } from '../connection/socket-pair.ts';
 import { LinkStatusWriter, STRANGERS_LINE } from '../link-status.ts';
 import { Admission } from './admission.ts';
 import { type LinkWorker, PeerLink } from './peer-link.ts';
@@ -40,7 +40,7 @@ export interface LinkManagerPorts {
   self: Self;
   peers: readonly PeerMember[];
   linkStatus: SharedArrayBuffer;
-  bulk: Bulk;
+  bulk: BulkCopy;
   dial: Dial;
   upgraders: readonly ChannelUpgrader[];
   seed: number;
@@ -58,9 +58,9 @@ interface Peer {
   member: PeerMember;
   link: PeerLink;
   status: LinkStatusWriter;
-  backOff: BackOff;
+  backOff: Backoff;
   /** Halves of a connection that the peer makes. */
-  accepting: LanePair;
+  accepting: SocketPair;
   attempt: { it: DialAttempt; startedMs: number } | undefined;
   pingMs: number;
 }
@@ -70,7 +70,7 @@ export class LinkManager {
   readonly #self: Self;
   readonly admission: Admission;
   readonly #peers: Peer[] = [];
-  readonly #refusals: Refusals;
+  readonly #refusals: PeerRejections;
   /** Handshakes of connections that others made. */
   readonly #handshakes = new Map<Handshake, { startedMs: number; release: () => void }>();
   readonly #prng: Prng;
@@ -91,7 +91,7 @@ export class LinkManager {
     this.#linkNumber = this.#prng.next32();
     for (const member of ports.peers) this.#peers.push(this.#makePeer(member));
     const strangers = new LinkStatusWriter(ports.linkStatus, STRANGERS_LINE);
-    this.#refusals = new Refusals(
+    this.#refusals = new PeerRejections(
       (memberIndex) => this.#peerOf(memberIndex)?.status ?? strangers,
       (memberIndex) => this.#peerOf(memberIndex)?.member.nodeId ?? 0,
       (refusal, message) => ports.reports.onRefusal(refusal, message),
@@ -150,7 +150,7 @@ export class LinkManager {
   }
 
   /** A connection that somebody made; `release` is called when its handshake is over. */
-  accept(line: Line, release: () => void): void {
+  accept(line: PeerSocket, release: () => void): void {
     if (this.#isClosed || this.admission.isHeld) {
       line.stream.destroy();
       release();
@@ -270,13 +270,13 @@ export class LinkManager {
       onDown: (reason, detail, isViolation, address) => this.#onDown(peer, reason, detail, isViolation, address),
       onBeat: (beat) => this.#onBeat(peer, beat),
     });
-    const backOff = new BackOff(this.#prng.fork(`peer ${member.nodeId}`));
+    const backOff = new Backoff(this.#prng.fork(`peer ${member.nodeId}`));
     const peer: Peer = {
       member: { ...member },
       link,
       status,
       backOff,
-      accepting: new LanePair(),
+      accepting: new SocketPair(),
       attempt: undefined,
       pingMs: 0,
     };
@@ -344,7 +344,7 @@ export class LinkManager {
     this.#refusals.add({ memberIndex, isByPeer: false, address: `${host}:${port}`, reason, detail });
   }
 
-  #onAccepted(line: Line, hello: Hello): void {
+  #onAccepted(line: PeerSocket, hello: Hello): void {
     const peer = this.#peers.find(({ member }) => member.nodeId === hello.nodeId);
     assert(peer !== undefined, 'a hello was judged before it was accepted');
     this.#onHello(peer, hello);

@@ -11,14 +11,14 @@
 import type { Reason } from '../../api/link-reasons.ts';
 import { assert } from '../../base/assert.ts';
 import { NOTE_BYTES_MAX } from '../../base/limits.ts';
-import type { Bulk } from '../../platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import type { Channel, ChannelEvents, ChannelPair, ChannelUpgrader, UpgradeSession } from '../channel/channel.ts';
 import { SocketChannel } from '../channel/socket-channel.ts';
-import type { Line } from '../connection/peer-socket.ts';
+import type { PeerSocket } from '../connection/peer-socket.ts';
 import type { LinkStatusWriter } from '../link-status.ts';
-import { LANE_BULK, LANE_CONTROL, LANES } from '../transport.ts';
+import { STREAM_BULK, STREAM_CONTROL, STREAMS } from '../transport.ts';
 import { FrameRouter, type RouterWorker, UNSOUND } from './frame-router.ts';
-import { LanePump } from './stream-sender.ts';
+import { StreamSender } from './stream-sender.ts';
 
 /** Opens notes for the coordinator; upgraders count from 0. A node that does not know it lets them pass. */
 const NEWS_CODE = 255;
@@ -35,7 +35,7 @@ export interface PeerLinkPorts {
   memberIndex: number;
   shards: number;
   workers: readonly LinkWorker[];
-  bulk: Bulk;
+  bulk: BulkCopy;
   status: LinkStatusWriter;
   upgraders: readonly ChannelUpgrader[];
   now(): number;
@@ -53,7 +53,7 @@ export interface PeerLinkPorts {
 
 /** Both lines of a connection, agreed upon by handshake. */
 export interface Established {
-  lines: readonly [bulk: Line, control: Line];
+  lines: readonly [bulk: PeerSocket, control: PeerSocket];
   linkNumber: number;
   isDialer: boolean;
 }
@@ -77,7 +77,7 @@ const BEAT_NOTE = 254;
 
 export class PeerLink {
   readonly #ports: PeerLinkPorts;
-  readonly #pumps: readonly [LanePump, LanePump];
+  readonly #pumps: readonly [StreamSender, StreamSender];
   readonly #router: FrameRouter;
   #connection: Connection | undefined = undefined;
   #fast: ChannelPair | undefined = undefined;
@@ -89,11 +89,11 @@ export class PeerLink {
     this.#ports = ports;
     const { workers, status } = ports;
     this.#pumps = [
-      new LanePump(
+      new StreamSender(
         workers.map((worker) => worker.outboundBulk),
         status,
       ),
-      new LanePump(
+      new StreamSender(
         workers.map((worker) => worker.outboundControl),
         status,
       ),
@@ -127,7 +127,7 @@ export class PeerLink {
     const [line] = lines;
     this.#discard();
     const connection: Connection = {
-      sockets: [this.#open(lines, LANE_BULK, linkNumber), this.#open(lines, LANE_CONTROL, linkNumber)],
+      sockets: [this.#open(lines, STREAM_BULK, linkNumber), this.#open(lines, STREAM_CONTROL, linkNumber)],
       linkNumber,
       isDialer,
       kind: line.kind,
@@ -143,7 +143,7 @@ export class PeerLink {
 
   /** Ends the connection, if one stands. */
   disconnect(reason: Reason, detail: string): void {
-    this.#connection?.sockets[LANE_CONTROL].close(reason, detail);
+    this.#connection?.sockets[STREAM_CONTROL].close(reason, detail);
   }
 
   /** Sends what waits; returns the work done. */
@@ -155,7 +155,7 @@ export class PeerLink {
     }
     let work = 0;
     for (const { session } of this.#upgrades) work += session.poll();
-    for (let lane = LANE_CONTROL; lane >= LANE_BULK && this.#connection === connection; lane--) {
+    for (let lane = STREAM_CONTROL; lane >= STREAM_BULK && this.#connection === connection; lane--) {
       work += this.#pump(lane).pump((this.#fast ?? connection.sockets)[lane] as Channel);
     }
     return work;
@@ -201,12 +201,12 @@ export class PeerLink {
     return this.#pumps.some((pump, lane) => pump.isDue(channels[lane] as Channel));
   }
 
-  #pump(lane: number): LanePump {
-    return this.#pumps[lane] as LanePump;
+  #pump(lane: number): StreamSender {
+    return this.#pumps[lane] as StreamSender;
   }
 
-  #open(lines: readonly Line[], lane: number, linkNumber: number): SocketChannel {
-    const line = lines[lane] as Line;
+  #open(lines: readonly PeerSocket[], lane: number, linkNumber: number): SocketChannel {
+    const line = lines[lane] as PeerSocket;
     const channel: { it: SocketChannel | undefined } = { it: undefined };
     const events = this.#eventsOf(lane, () => channel.it as SocketChannel);
     channel.it = new SocketChannel({
@@ -219,7 +219,7 @@ export class PeerLink {
       events: {
         ...events,
         onNote: (bytes) => this.#onNote(bytes),
-        onRoundTrip: (microseconds) => this.#ports.status.setRoundTrip(lane === LANE_CONTROL, microseconds),
+        onRoundTrip: (microseconds) => this.#ports.status.setRoundTrip(lane === STREAM_CONTROL, microseconds),
         onRoom: () => this.#ports.wake(),
         onClosed: (reason, detail) => this.#onSocketClosed(channel.it as SocketChannel, reason, detail),
       },
@@ -300,7 +300,7 @@ export class PeerLink {
     const note = new Uint8Array(bytes.length + 1);
     note[0] = kindCode;
     note.set(bytes, 1);
-    connection.sockets[LANE_CONTROL].sendNote(note);
+    connection.sockets[STREAM_CONTROL].sendNote(note);
   }
 
   /** Says that this node's stamp was renewed: only to a peer that has stamps itself. */
@@ -308,7 +308,7 @@ export class PeerLink {
     const note = new DataView(new ArrayBuffer(5));
     note.setUint8(0, BEAT_NOTE);
     note.setUint32(1, beat, true);
-    this.#connection?.sockets[LANE_CONTROL].sendNote(new Uint8Array(note.buffer));
+    this.#connection?.sockets[STREAM_CONTROL].sendNote(new Uint8Array(note.buffer));
   }
 
   #onNote(bytes: Uint8Array): void {
@@ -339,9 +339,9 @@ export class PeerLink {
 
   #adopt(connection: Connection, pair: ChannelPair): void {
     if (connection !== this.#connection) return;
-    assert(pair.length === LANES, 'an upgrade replaces both lanes');
+    assert(pair.length === STREAMS, 'an upgrade replaces both lanes');
     this.#fast = pair;
-    this.#ports.status.setKind(pair[LANE_BULK].kind, pair[LANE_BULK].provider);
+    this.#ports.status.setKind(pair[STREAM_BULK].kind, pair[STREAM_BULK].provider);
     this.#ports.wake();
   }
 

@@ -22,7 +22,7 @@ export interface PumpMeter {
   addOut(frames: number, bytes: number): void;
 }
 
-export class LanePump {
+export class StreamSender {
   readonly #rings: readonly RangeConsumer[];
   readonly #meter: PumpMeter;
   readonly #flights: Flight[] = [];

@@ -4,10 +4,10 @@
  */
 import type { MessagePort } from 'node:worker_threads';
 import type { Reason } from '../../api/link-reasons.ts';
-import type { GivenUp, Stamp } from '../../base/generation-stamp.ts';
+import type { ExcludedMember, GenerationStamp } from '../../base/generation-stamp.ts';
 import type { Elsewhere } from '../connection/dialer.ts';
 import type { KeyRule, ToldStamp } from '../connection/hello.ts';
-import type { Refusal } from '../connection/rejections.ts';
+import type { PeerRejection } from '../connection/rejections.ts';
 import type { TlsFiles } from '../tls/checks.ts';
 
 /** A member as its peers know it. */
@@ -45,11 +45,11 @@ export interface TransportWorker {
 /** What a node remembers of itself, durably. */
 export interface OwnStamps {
   /** Its starts, oldest first; the last one is the present one. */
-  starts: readonly Stamp[];
+  starts: readonly GenerationStamp[];
   /** False while it may have forgotten something. */
   isSure: boolean;
   /** The peers that it went on without. */
-  givenUp?: readonly GivenUp[];
+  givenUp?: readonly ExcludedMember[];
   /** A peer went on without this node: it links with nobody. */
   isShutOut?: boolean;
 }
@@ -133,14 +133,14 @@ export type TransportMessage =
    */
   | { kind: 'seen'; memberIndex: number; incarnation: number; bootCounter: number; mark: number; beat: number }
   /** A member saw a stamp of this node that it does not know: its disk went back. No link is established until it began anew. */
-  | { kind: 'wentBack'; memberIndex: number; told: Stamp; isSure: boolean }
+  | { kind: 'wentBack'; memberIndex: number; told: GenerationStamp; isSure: boolean }
   /** A member went on without this node's directory. All links are closed for good. */
   | { kind: 'givenUp'; memberIndex: number };
 
 /** What the links tell the rest of the transport worker, which passes it on. */
 export interface LinkReports {
   onLink(memberIndex: number, isUp: boolean, kind: 'tcp' | 'tls', reason: Reason | ''): void;
-  onRefusal(refusal: Refusal, message: string): void;
+  onRefusal(refusal: PeerRejection, message: string): void;
   /** With each hello: what decides on the shard of a key there, and what the member understands. */
   onTold(memberIndex: number, keys: KeyRule | undefined, level: number): void;
   /** What a member's coordinator says to this one. */

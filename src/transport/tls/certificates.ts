@@ -10,7 +10,7 @@ import { SynodError } from '../../base/errors.ts';
 import type { TlsFiles } from './checks.ts';
 import { checkForms, checkNode } from './checks.ts';
 
-export class TlsMaterial {
+export class TlsCertificates {
   readonly clusterName: string;
   readonly #files: TlsFiles;
   #options: SecureContextOptions = {};
@@ -22,8 +22,8 @@ export class TlsMaterial {
   }
 
   /** Rejects with ERR_SYNOD_TLS when a file cannot be read or the files do not fit together. */
-  static async load(files: TlsFiles): Promise<TlsMaterial> {
-    const material = new TlsMaterial(files);
+  static async load(files: TlsFiles): Promise<TlsCertificates> {
+    const material = new TlsCertificates(files);
     await material.reload();
     return material;
   }

@@ -29,8 +29,8 @@ import type {
   TransportMessage,
   TransportWorker,
 } from '../link/worker-protocol.ts';
-import { TlsMaterial } from '../tls/certificates.ts';
-import { TransportAgent } from './event-loop.ts';
+import { TlsCertificates } from '../tls/certificates.ts';
+import { TransportLoop } from './event-loop.ts';
 
 /** A thread that waits for shared memory looks first for so long, where cores are to spare. */
 const SPIN_NS = 5000;
@@ -39,7 +39,7 @@ const SPIN_CORES_MIN = 8;
 const TLS_CHECK_MS = 2000;
 
 export interface BuiltTransport {
-  agent: TransportAgent;
+  agent: TransportLoop;
   links: LinkManager;
   ready: TransportMessage;
   /** A member came, or what is told of them changed. */
@@ -63,10 +63,10 @@ export async function buildTransport(
   refusePlainText(data);
   const binding = loadNative(data.native).binding;
   onLoaded();
-  const material = data.tls === undefined ? undefined : await TlsMaterial.load(data.tls);
+  const material = data.tls === undefined ? undefined : await TlsCertificates.load(data.tls);
   const now = (): number => performance.now();
   // Nobody rings or wakes before `run`, which the agent's maker calls after this function.
-  const late: { agent: TransportAgent | undefined } = { agent: undefined };
+  const late: { agent: TransportLoop | undefined } = { agent: undefined };
   let { about = '' } = data;
   const links = new LinkManager({
     self: selfOf(data),
@@ -89,7 +89,7 @@ export async function buildTransport(
   });
   const bound = await listener.listen(data.listen.host, data.listen.port);
   const tls = new TlsWatch(material, listener, links, post);
-  const agent = new TransportAgent(links, {
+  const agent = new TransportLoop(links, {
     words: new Int32Array(data.block),
     sleeper: new Sleeper(data.block, WORKER_DOORBELL_WORD, new AtomicsWaker(data.block)),
     now,
@@ -217,14 +217,14 @@ function makeReports(post: Post): LinkReports {
 
 /** Notices changed certificate files. One reading at a time. */
 class TlsWatch {
-  readonly #material: TlsMaterial | undefined;
+  readonly #material: TlsCertificates | undefined;
   readonly #listener: Listener;
   readonly #links: LinkManager;
   readonly #post: Post;
   #checkedMs = 0;
   #isBusy = false;
 
-  constructor(material: TlsMaterial | undefined, listener: Listener, links: LinkManager, post: Post) {
+  constructor(material: TlsCertificates | undefined, listener: Listener, links: LinkManager, post: Post) {
     this.#material = material;
     this.#listener = listener;
     this.#links = links;
@@ -252,7 +252,7 @@ class TlsWatch {
     }
   }
 
-  async #checkFiles(material: TlsMaterial): Promise<void> {
+  async #checkFiles(material: TlsCertificates): Promise<void> {
     if (await material.hasChanged()) await this.reload();
   }
 }

@@ -34,7 +34,7 @@ export interface TransportAgentPorts {
   onHousekeeping(nowMs: number): void;
 }
 
-export class TransportAgent {
+export class TransportLoop {
   readonly #links: AgentLinks;
   readonly #ports: TransportAgentPorts;
   #isScheduled = false;

@@ -21,7 +21,7 @@ import { BurstReader } from '../../../src/transport/channel/burst-reader.ts';
 import { decodeHello, HELLO_BYTES } from '../../../src/transport/connection/hello.ts';
 import { decodeFrame, FRAME_GROUP_WORD, FRAME_HEADER_BYTES, isFrame } from '../../../src/transport/frame.ts';
 import { FrameRouter, UNSOUND } from '../../../src/transport/link/frame-router.ts';
-import { LANE_BULK, LANE_CONTROL } from '../../../src/transport/transport.ts';
+import { STREAM_BULK, STREAM_CONTROL } from '../../../src/transport/transport.ts';
 import { writeFrame } from '../../support/transport-kit.ts';
 
 export const FUZZ_PEER = 3;
@@ -48,19 +48,19 @@ export class FuzzTarget {
         {
           groups,
           doorbell: new Doorbell(block, 0, new AtomicsWaker(block)),
-          inboundBulk: this.#rings[LANE_BULK],
-          inboundControl: this.#rings[LANE_CONTROL],
+          inboundBulk: this.#rings[STREAM_BULK],
+          inboundControl: this.#rings[STREAM_CONTROL],
         },
       ],
       { peer: FUZZ_PEER, shards: FUZZ_GROUPS, bulk: BULK, now: () => 0, addIn: () => {}, addDropsIn: () => {} },
     );
     // One reader is made per connection; its memory is what a peer can make this node hold.
-    this.#reader = new BurstReader(LINK, LANE_CONTROL, BULK);
+    this.#reader = new BurstReader(LINK, STREAM_CONTROL, BULK);
   }
 
   /** A new connection on the control lane. */
   connect(): void {
-    this.#reader = new BurstReader(LINK, LANE_CONTROL, BULK);
+    this.#reader = new BurstReader(LINK, STREAM_CONTROL, BULK);
   }
 
   /** Feeds bytes; true while the connection is believed. */
@@ -84,7 +84,7 @@ export class FuzzTarget {
   #use({ header, body, bodyWords }: BurstReader): boolean {
     if (header.kind !== BURST_DATA) return true;
     for (let offset = 0; offset < header.length; ) {
-      const taken = this.#router.route(LANE_CONTROL, bodyWords, body, offset, header.length - offset);
+      const taken = this.#router.route(STREAM_CONTROL, bodyWords, body, offset, header.length - offset);
       if (taken === UNSOUND) return false;
       offset += taken;
       if (this.#drain() === 0 && taken === 0) throw new Error('a frame waits for a ring that is empty');
@@ -93,7 +93,7 @@ export class FuzzTarget {
   }
 
   #drain(): number {
-    return (this.#consumers[LANE_CONTROL] as RingConsumer).poll((words, _bytes, offset, size) => {
+    return (this.#consumers[STREAM_CONTROL] as RingConsumer).poll((words, _bytes, offset, size) => {
       this.delivered += 1;
       if (!isFrame(words, offset >> 2, size)) throw new Error('what was delivered is no frame');
       if (words[(offset >> 2) + FRAME_GROUP_WORD] >>> 0 >= FUZZ_GROUPS) throw new Error('a foreign group');
@@ -122,7 +122,7 @@ export class FuzzTarget {
 /** Makes streams of bursts with sound frames and spoils them, each in its own way; every choice comes from the seed. */
 export class FrameMutator {
   readonly #prng: Prng;
-  #headers = new BurstHeaders(2, LINK, LANE_CONTROL);
+  #headers = new BurstHeaders(2, LINK, STREAM_CONTROL);
 
   constructor(seed: number) {
     this.#prng = new Prng(seed);
@@ -130,7 +130,7 @@ export class FrameMutator {
 
   /** A new connection: its bursts count from 0. */
   connect(): void {
-    this.#headers = new BurstHeaders(2, LINK, LANE_CONTROL);
+    this.#headers = new BurstHeaders(2, LINK, STREAM_CONTROL);
   }
 
   /** One burst of `frames` frames. Most are spoiled, before the checksums are made or after. */

@@ -13,8 +13,8 @@ import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../../src/base/limits.ts'
 import type { Prng } from '../../../src/base/prng.ts';
 import { type OpenedDirectory, openDirectory } from '../../../src/storage/datadir/cluster-directory.ts';
 import { ENTRY_HEADER_BYTES, KIND_PROMISE, KIND_VOTE } from '../../../src/storage/wal/format.ts';
-import { openLog } from '../../../src/storage/wal/open.ts';
-import type { LogWriter } from '../../../src/storage/wal/writer.ts';
+import { openWal } from '../../../src/storage/wal/open.ts';
+import type { WalWriter } from '../../../src/storage/wal/writer.ts';
 import { TestDevice, TestMedium } from '../../support/test-device.ts';
 import { GroupModel, type Recovered } from './group-model.ts';
 
@@ -56,7 +56,7 @@ const CHUNKS = Array.from({ length: LOGS_MAX }, () =>
 interface RigLog {
   medium: TestMedium;
   device: TestDevice;
-  writer: LogWriter;
+  writer: WalWriter;
   groups: GroupModel[];
 }
 
@@ -217,7 +217,7 @@ export class DirectoryRig {
     const device = new TestDevice(medium, CHUNKS[log] as SharedArrayBuffer[]);
     const records: Recovered[] = [];
     const forgetful = new Set<number>();
-    const { log: writer, recovery } = openLog({
+    const { log: writer, recovery } = openWal({
       device,
       reader: medium,
       chunks: CHUNKS[log] as SharedArrayBuffer[],

@@ -15,7 +15,7 @@ import {
   M_VALUE_LENGTH,
 } from '../../../src/paxos/message.ts';
 import { KIND_MARK, KIND_PROMISE, KIND_VOTE } from '../../../src/storage/wal/format.ts';
-import { HEADER_FIELDS, HEADER_GROUP, type Log } from '../../../src/storage/wal/wal.ts';
+import { HEADER_FIELDS, HEADER_GROUP, type Wal } from '../../../src/storage/wal/wal.ts';
 
 export interface Recovered {
   kind: number;
@@ -74,7 +74,7 @@ export class GroupModel {
   }
 
   /** Votes for a new slot; for one voted before, in a higher ballot. */
-  vote(log: Log, value: string, again: boolean): void {
+  vote(log: Wal, value: string, again: boolean): void {
     if (this.isForgetful) return;
     const known = this.#answered.get(this.#nextSlot - 1);
     if (again && known !== undefined && known.ballot < this.#promised)
@@ -83,19 +83,19 @@ export class GroupModel {
   }
 
   /** Promises a higher ballot: to somebody else, or to itself. Of who forgot it is the promise that ends the way back. */
-  promise(log: Log, isOwn: boolean): void {
+  promise(log: Wal, isOwn: boolean): void {
     this.#promised += 1;
     if (this.isForgetful) this.#mayBeThrough = true;
     this.#append(log, KIND_PROMISE, 0, '', isOwn);
   }
 
   /** The hard state anew; what lies below its slots is in a snapshot (S14). */
-  mark(log: Log): void {
+  mark(log: Wal): void {
     this.#truncation = this.#nextSlot;
     this.#append(log, KIND_MARK, this.#truncation, '', false);
   }
 
-  #append(log: Log, kind: number, slot: number, value: string, isOwn: boolean): void {
+  #append(log: Wal, kind: number, slot: number, value: string, isOwn: boolean): void {
     const bytes = Buffer.from(value, 'latin1');
     const at = kind === KIND_VOTE ? log.stage(bytes.length) : 0;
     if (at < 0) return;

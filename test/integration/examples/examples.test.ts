@@ -6,7 +6,7 @@ import { type Cluster, json, kv } from 'synod';
 import { openTestCluster, type TimeMachine } from 'synod/testing';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { ClientEndpoint } from '../../../src/server/http/server.ts';
+import { HttpServer } from '../../../src/server/http/server.ts';
 import { codeOf } from '../../support/code-of.ts';
 import { effort } from '../../support/effort.ts';
 import { Manual } from './manual.ts';
@@ -104,7 +104,7 @@ test("a machine of one's own, its test, and its clients", async () => {
   await using bank = await openTestCluster({ machine });
   const target = (bank as unknown as { inBytes: Cluster }).inBytes;
   const listen = { host: '127.0.0.1', port: 0 };
-  const endpoint = await ClientEndpoint.open({ target, listen, payloadBytesMax: 1 << 16, timeoutMs: 60_000 });
+  const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 1 << 16, timeoutMs: 60_000 });
   try {
     for (const name of ['Without embedding', 'Exactly once over HTTP'])
       await manual.run(name, {}, { [NODES]: endpoint.url });

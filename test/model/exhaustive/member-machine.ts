@@ -54,22 +54,22 @@ const TIMING: Timing = {
   electionJitterTicks: 0,
   retryTicks: 1,
   windowSlotsMax: 2,
-  restTicks: 0,
+  quiesceTicks: 0,
 };
 const PROFILES_MAX = 2 ** 16;
 /** Longer than every wait but the election timeout. */
 const JUMP_TICKS = 6;
 /** Without jumps nothing asks what time it is, who is how far, who leads, or who follows. */
-const UNREAD_WITHOUT_TIME = ['CatchUp', 'LeaderContact', 'Election', 'Rejoin', 'leaderHint', 'sentTick'];
+const UNREAD_WITHOUT_TIME = ['CatchUp', 'LeaderHeartbeat', 'Election', 'Rejoin', 'leaderHint', 'sentTick'];
 /** What a follower's proposer remembers is begun anew by the next candidacy, but for the number of the last attempt. */
 const UNREAD_BY_FOLLOWER = [
   ...['ballot', 'promisedMembers', 'recoveryEnd', 'awaitedValues', '_ownVoteCursor', '_prepareTick', '_movedTick'],
-  ...['PromiseLedger', 'proposal', 'acceptedMembers', 'sentTick', 'reportedBallot', 'reportedLength', 'reportedCrc'],
+  ...['PromiseTracker', 'proposal', 'acceptedMembers', 'sentTick', 'reportedBallot', 'reportedLength', 'reportedCrc'],
   ...['reportedHolders', 'reportedMembers'],
 ];
 /** Read by the next candidacy only. */
 const UNREAD_WITHOUT_CAMPAIGN = ['seenBallot', '_attempt'];
-const UNREAD_BY_LEADER = ['PromiseLedger', 'promisedMembers', 'reportedMembers'];
+const UNREAD_BY_LEADER = ['PromiseTracker', 'promisedMembers', 'reportedMembers'];
 const steady = { range: (min: number) => min, fork: () => steady } as unknown as Prng;
 
 export interface Message {
@@ -249,7 +249,7 @@ export class MemberMachine {
   }
 
   #enter(draft: Draft): void {
-    draft.stop = lastValue(draft.records, this.#replica.state.border - 1);
+    draft.stop = lastValue(draft.records, this.#replica.state.nextEpochSlot - 1);
     this.#replica.epochs.enter(this.#configurationBehind(draft.stop));
   }
 
@@ -338,7 +338,7 @@ export class MemberMachine {
       const { state } = this.#replica;
       return {
         ...{ cells, records, durable, held, sent, campaigns, proposals, crashes, jumps, changes, stop },
-        border: state.border,
+        border: state.nextEpochSlot,
         isLeader: state.role === LEADER,
         canPropose: this.#replica.canPropose,
         nextSlot: state.window.nextSlot,

@@ -15,7 +15,7 @@ import type { ReplicaOptions } from '../../../src/paxos/replica-state.ts';
 const COMPILED = fileURLToPath(new URL('../../../src/', import.meta.url));
 const PRIVATE_NAME = /#(?=[A-Za-z])/g;
 /** Constant after construction, or (the outbox) empty between two calls. */
-const NO_STATE = new Set(['configuration', 'timing', 'sameValue', 'outbox', '_prng', 'onStirred']);
+const NO_STATE = new Set(['configuration', 'timing', 'sameValue', 'outbox', '_prng', 'onUnquiesced']);
 
 export type ReplicaClass = new (options: ReplicaOptions) => Replica;
 

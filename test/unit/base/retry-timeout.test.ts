@@ -1,12 +1,12 @@
 /** How long an answer is awaited. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { AnswerWait } from '../../../src/base/retry-timeout.ts';
+import { RetryTimeout } from '../../../src/base/retry-timeout.ts';
 
 const test = suite('base/retry-timeout');
 
 test('twice as long as the last answer took, within its bounds', () => {
-  const wait = new AnswerWait(5, 128);
+  const wait = new RetryTimeout(5, 128);
   assert.is(wait.time, 5);
   wait.answered(13);
   assert.equal([wait.time, wait.answerTime], [26, 13]);
@@ -17,7 +17,7 @@ test('twice as long as the last answer took, within its bounds', () => {
 });
 
 test('longer each time that none comes, until one does or something else is asked', () => {
-  const wait = new AnswerWait(5, 128);
+  const wait = new RetryTimeout(5, 128);
   wait.lost();
   wait.lost();
   assert.is(wait.time, 20);
@@ -30,8 +30,8 @@ test('longer each time that none comes, until one does or something else is aske
 });
 
 test('an answer does not come before its question', () => {
-  assert.throws(() => new AnswerWait(5, 128).answered(-1), /follows/);
-  assert.throws(() => new AnswerWait(9, 5), /two ends/);
+  assert.throws(() => new RetryTimeout(5, 128).answered(-1), /follows/);
+  assert.throws(() => new RetryTimeout(9, 5), /two ends/);
 });
 
 test.run();

@@ -6,7 +6,7 @@
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
 import { type ClusterOptions, validateOptions } from '../../../src/config/index.ts';
 import { Cluster } from '../../../src/engine/cluster.ts';
-import { InnerLinks } from '../../../src/engine/workers/local-links.ts';
+import { LocalLinks } from '../../../src/engine/workers/local-links.ts';
 import type { Supervisor, WorkerSlot } from '../../../src/engine/workers/supervisor.ts';
 import { AtomicsWaker, Doorbell } from '../../../src/platform/memory/doorbell.ts';
 import {
@@ -57,7 +57,7 @@ export class FakeCluster {
       config,
       topology: { logs: 1, workers: 1, nodeIds: [1, 2, 3], hosted: [0, 1, 2] },
       routing: { shards, byTag: true },
-      memory: { status, clientDoorbell, innerLinks: new InnerLinks([0, 1, 2]) },
+      memory: { status, clientDoorbell, innerLinks: new LocalLinks([0, 1, 2]) },
       clusterId: 7,
       leading: { payload: 0 },
       images: (replica, group) => ({ open: (from) => this.openImage(replica, group, from) }),

@@ -1,10 +1,10 @@
 /** A node's handle over a supervisor and a transport that only write down what they are told. */
 import { type NodeOptions, validateNodeOptions } from '../../../src/config/index.ts';
-import type { NodeMembers } from '../../../src/engine/membership/changes.ts';
-import { Accord } from '../../../src/engine/membership/feature-negotiation.ts';
+import type { MembershipChanges } from '../../../src/engine/membership/changes.ts';
+import { FeatureNegotiation } from '../../../src/engine/membership/feature-negotiation.ts';
 import { Node } from '../../../src/engine/node.ts';
 import { SharedMemory } from '../../../src/engine/workers/shared-memory.ts';
-import type { Supervisor, TransportHost, WorkerSlot } from '../../../src/engine/workers/supervisor.ts';
+import type { Supervisor, TransportSupervisor, WorkerSlot } from '../../../src/engine/workers/supervisor.ts';
 import type { Doorbell } from '../../../src/platform/memory/doorbell.ts';
 import { CLIENT_NEWS_WORD } from '../../../src/platform/memory/layout.ts';
 import { StageTimes } from '../../../src/platform/memory/stage-times.ts';
@@ -62,7 +62,7 @@ export class FakeNode {
       config,
       topology,
       routing: { shards: config.shards, byTag: false },
-      accord: new Accord({ shards: config.shards, byTag: false }, [10, 30], this.keys),
+      accord: new FeatureNegotiation({ shards: config.shards, byTag: false }, [10, 30], this.keys),
       memory: this.memory,
       clusterId: 7,
       leading: { payload: 0 },
@@ -97,16 +97,16 @@ export class FakeNode {
     } as unknown as Supervisor;
   }
 
-  #members(): NodeMembers {
+  #members(): MembershipChanges {
     const members = [10, 20, 30].map((id) => ({ id, host: '127.0.0.1', port: 7000 + id / 10, votes: true }));
-    return { epoch: 1, isChanging: false, members, removed: [], close() {} } as unknown as NodeMembers;
+    return { epoch: 1, isChanging: false, members, removed: [], close() {} } as unknown as MembershipChanges;
   }
 
-  #transport(): TransportHost {
+  #transport(): TransportSupervisor {
     return {
       address: { host: '127.0.0.1', port: 7002 },
       post: (message: TransportControl) => void this.transported.push(message),
       close: async () => void this.calls.push('close transport'),
-    } as unknown as TransportHost;
+    } as unknown as TransportSupervisor;
   }
 }

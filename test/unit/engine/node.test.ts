@@ -13,7 +13,7 @@ import {
   ROLE_REMOVED,
 } from '../../../src/platform/memory/layout.ts';
 import { SessionTable } from '../../../src/replica/apply/session-table.ts';
-import { LaneTap } from '../../../src/replica/requests/lane-server.ts';
+import { LaneServer } from '../../../src/replica/requests/lane-server.ts';
 import type { ControlMessage } from '../../../src/replica/worker/protocol.ts';
 import { LinkStatusWriter } from '../../../src/transport/link-status.ts';
 import { FakeNode } from './fake-node.ts';
@@ -255,7 +255,7 @@ test('S18: what was published when the log here failed may take effect elsewhere
     const failed = node.propose('k', Uint8Array.of(2, 0, 0, 0)).catch((error: SynodError) => error);
     const message = posted.find(({ kind }) => kind === 'lane') as Extract<ControlMessage, { kind: 'lane' }>;
     const { laneId, lane, completions } = message.lane;
-    const tap = new LaneTap(laneId, lane, completions, true);
+    const tap = new LaneServer(laneId, lane, completions, true);
     const words = new Int32Array(lane);
     const sessions = new SessionTable();
     while (!tap.refresh(0, 1)) await node.nextWake();

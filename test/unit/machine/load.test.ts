@@ -5,11 +5,11 @@ import { join, relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { READY_MADE_MACHINES } from '../../../src/api/state-machine.ts';
+import { BUILTIN_MACHINES } from '../../../src/api/state-machine.ts';
 import { SynodError } from '../../../src/base/errors.ts';
 import { KvMachine } from '../../../src/machine/kv/machine.ts';
 
-import { BesideKv } from '../../../src/machine/kv/sidecar.ts';
+import { KvSidecar } from '../../../src/machine/kv/sidecar.ts';
 import { definitionOf, loadHostedMachine, loadMachine } from '../../../src/machine/load.ts';
 
 const OPTIONS = { groupId: 3, replicaIndex: 1 };
@@ -44,7 +44,7 @@ async function refusal(name: string): Promise<SynodError> {
 }
 
 test('every ready-made machine loads by name and is whole', async () => {
-  for (const name of Object.keys(READY_MADE_MACHINES)) {
+  for (const name of Object.keys(BUILTIN_MACHINES)) {
     const machine = (await loadMachine(name))(OPTIONS);
     assert.type(machine.apply, 'function');
   }
@@ -72,8 +72,8 @@ test('a machine of defineMachine loads from the default export of its module, an
 
 test('a replica runs a kv machine beside any machine that takes no kv commands', async () => {
   const path = moduleOf('whole.mjs', WHOLE);
-  assert.instance((await loadHostedMachine(path))(OPTIONS), BesideKv);
-  assert.instance((await loadHostedMachine('counter'))(OPTIONS), BesideKv);
+  assert.instance((await loadHostedMachine(path))(OPTIONS), KvSidecar);
+  assert.instance((await loadHostedMachine('counter'))(OPTIONS), KvSidecar);
   assert.instance((await loadHostedMachine('kv'))(OPTIONS), KvMachine);
 });
 

@@ -4,10 +4,10 @@ import * as assert from 'uvu/assert';
 import { Prng } from '../../../src/base/prng.ts';
 import { Acceptor } from '../../../src/paxos/acceptor.ts';
 import { Election } from '../../../src/paxos/election.ts';
-import { LeaderContact } from '../../../src/paxos/leader-heartbeat.ts';
+import { LeaderHeartbeat } from '../../../src/paxos/leader-heartbeat.ts';
 import { Learner } from '../../../src/paxos/learner.ts';
 import { Lease } from '../../../src/paxos/lease.ts';
-import { LeasePromise } from '../../../src/paxos/lease-grant.ts';
+import { LeaseGrant } from '../../../src/paxos/lease-grant.ts';
 import { STATUS_QUERY, STATUS_REPLY, TRANSFER } from '../../../src/paxos/message.ts';
 import { Proposer } from '../../../src/paxos/proposer.ts';
 import { CANDIDATE, FOLLOWER, LEADER } from '../../../src/paxos/replica-state.ts';
@@ -18,8 +18,8 @@ function make(isPreferred = false) {
   if (isPreferred) state.preferred = 0;
   const acceptor = new Acceptor(state);
   const proposer = new Proposer(state, acceptor, new Learner(state));
-  const contact = new LeaderContact(state, new Lease(state, LEASE));
-  const promise = new LeasePromise(state, LEASE);
+  const contact = new LeaderHeartbeat(state, new Lease(state, LEASE));
+  const promise = new LeaseGrant(state, LEASE);
   const election = new Election(state, proposer, contact, promise, new Prng(1));
   /** Ticks until something is sent; returns the ticks it took. */
   const wait = (limit = 200): number => {
@@ -277,7 +277,7 @@ test('candidacies that lead nowhere are waited for longer each time, within boun
   const patience: number[] = [];
   for (let round = 0; round < 4; round++) {
     campaign(parts);
-    patience.push(parts.state.patience);
+    patience.push(parts.state.timeoutFactor);
   }
   assert.equal(patience, [1, 2, 4, 4]);
 });
@@ -290,15 +290,15 @@ test('a leader that is heard, and a round that is answered at once, end the wait
   proposer.stepDown();
   election.hear(2);
   campaign(parts);
-  assert.is(state.patience, 2, 'somebody led in between: no candidacy after another');
+  assert.is(state.timeoutFactor, 2, 'somebody led in between: no candidacy after another');
   state.role = LEADER;
   contact.reset();
   state.promisedBallot = proposer.ballot;
   election.onTick();
-  assert.is(state.patience, 2, 'nothing was answered yet');
+  assert.is(state.timeoutFactor, 2, 'nothing was answered yet');
   contact.onReply(1, contact.beginRound(proposer.ballot), false);
   election.onTick();
-  assert.is(state.patience, 1);
+  assert.is(state.timeoutFactor, 1);
 });
 
 test('a leadership that an operator asked for is known as such, until the next campaign', () => {

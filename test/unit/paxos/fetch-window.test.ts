@@ -2,12 +2,12 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { PEER_RING_BYTES } from '../../../src/base/limits.ts';
-import { FETCH_SLOTS_MAX, FETCH_SLOTS_PER_TICK, FetchPace, STUCK_TICKS } from '../../../src/paxos/fetch-window.ts';
+import { FETCH_SLOTS_MAX, FETCH_SLOTS_PER_TICK, FetchWindow, STUCK_TICKS } from '../../../src/paxos/fetch-window.ts';
 
 const test = suite('paxos/fetch-window');
 
 test('what is under way doubles with each round trip, up to a bound', () => {
-  const pace = new FetchPace();
+  const pace = new FetchWindow();
   assert.is(pace.window, FETCH_SLOTS_MAX);
   pace.progress(pace.window);
   assert.is(pace.window, 2 * FETCH_SLOTS_MAX);
@@ -19,7 +19,7 @@ test('what is under way doubles with each round trip, up to a bound', () => {
 });
 
 test('after a loss it begins anew, and grows slowly from half of what was too much', () => {
-  const pace = new FetchPace();
+  const pace = new FetchWindow();
   pace.answered(60);
   while (pace.window < 1024) pace.progress(pace.window);
   pace.lost();
@@ -30,7 +30,7 @@ test('after a loss it begins anew, and grows slowly from half of what was too mu
 });
 
 test('large values are asked for one by one, and no more of them than half a ring holds', () => {
-  const pace = new FetchPace();
+  const pace = new FetchWindow();
   for (let n = 0; n < 20; n++) pace.progress(pace.window);
   pace.measure(1 << 20);
   assert.is(pace.question, 1);
@@ -43,7 +43,7 @@ test('large values are asked for one by one, and no more of them than half a rin
 });
 
 test('a far member may have more under way', () => {
-  const pace = new FetchPace();
+  const pace = new FetchWindow();
   pace.measure(100_000);
   for (let n = 0; n < 20; n++) pace.progress(pace.window);
   const near = pace.window;
@@ -53,7 +53,7 @@ test('a far member may have more under way', () => {
 });
 
 test('an answer is awaited for twice the way there and back, and longer each time that none comes', () => {
-  const pace = new FetchPace();
+  const pace = new FetchWindow();
   assert.is(pace.patience, STUCK_TICKS);
   pace.lost();
   assert.is(pace.patience, 2 * STUCK_TICKS);

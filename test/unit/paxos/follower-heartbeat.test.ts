@@ -2,30 +2,30 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Acceptor } from '../../../src/paxos/acceptor.ts';
-import { FollowerContact } from '../../../src/paxos/follower-heartbeat.ts';
+import { FollowerHeartbeat } from '../../../src/paxos/follower-heartbeat.ts';
 import { Learner } from '../../../src/paxos/learner.ts';
-import { LeasePromise } from '../../../src/paxos/lease-grant.ts';
+import { LeaseGrant } from '../../../src/paxos/lease-grant.ts';
 import {
   ACCEPT,
   HEARTBEAT,
-  HEARTBEAT_REST,
+  HEARTBEAT_QUIESCE,
   M_AUX2,
   REPLY_BURDENED,
-  REPLY_RESTS,
+  REPLY_QUIESCED,
   REPLY_STAMP,
   STOP_SIGN,
 } from '../../../src/paxos/message.ts';
 import { ACTION_FIELDS } from '../../../src/paxos/outbox.ts';
-import type { Rest } from '../../../src/paxos/quiescence.ts';
+import type { Quiescence } from '../../../src/paxos/quiescence.ts';
 import { drain, LEASE, makeState, message } from '../../support/core.ts';
 
 function make() {
   const state = makeState();
-  const promise = new LeasePromise(state, LEASE);
-  const contact = new FollowerContact(state, new Acceptor(state), {
+  const promise = new LeaseGrant(state, LEASE);
+  const contact = new FollowerHeartbeat(state, new Acceptor(state), {
     learner: new Learner(state),
     leasePromise: promise,
-    rest: { onHeartbeat: (words: Float64Array) => words[HEARTBEAT_REST] === 1 } as unknown as Rest,
+    rest: { onHeartbeat: (words: Float64Array) => words[HEARTBEAT_QUIESCE] === 1 } as unknown as Quiescence,
   });
   return { state, promise, contact };
 }
@@ -76,7 +76,7 @@ test('it says that this member rests, and that the application wants others to l
   const { state, contact } = make();
   state.mayLead = false;
   contact.answer(message(HEARTBEAT, { from: 1, ballot: 8, aux: 7, length: 1 }));
-  assert.is(drain(state.outbox).at(-1)?.aux2, REPLY_BURDENED + REPLY_RESTS);
+  assert.is(drain(state.outbox).at(-1)?.aux2, REPLY_BURDENED + REPLY_QUIESCED);
 });
 
 test('H1: nothing but a heartbeat is answered like one', () => {

@@ -4,7 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { CatchUp } from '../../../src/paxos/catch-up.ts';
 import { Configuration } from '../../../src/paxos/configuration.ts';
-import { LeaderContact } from '../../../src/paxos/leader-heartbeat.ts';
+import { LeaderHeartbeat } from '../../../src/paxos/leader-heartbeat.ts';
 import { Lease } from '../../../src/paxos/lease.ts';
 import { HEARTBEAT_REPLY, M_AUX2, REPLY_BURDENED, REPLY_STAMP } from '../../../src/paxos/message.ts';
 import { Quorums } from '../../../src/paxos/quorum.ts';
@@ -15,7 +15,7 @@ function make(members = 3) {
   const state = makeState(0, members);
   state.promisedBallot = 5;
   state.role = LEADER;
-  const contact = new LeaderContact(state, new Lease(state, LEASE));
+  const contact = new LeaderHeartbeat(state, new Lease(state, LEASE));
   contact.reset();
   return { state, contact };
 }
@@ -168,7 +168,7 @@ test('a member that does not vote is no successor', () => {
   state.promisedBallot = 5;
   state.role = LEADER;
   state.configuration = new Configuration(1, [1, 2, 3], 0, new Quorums(3, undefined, undefined, 0b101));
-  const contact = new LeaderContact(state, new Lease(state, LEASE));
+  const contact = new LeaderHeartbeat(state, new Lease(state, LEASE));
   contact.reset();
   assert.is(contact.successor(new CatchUp(state)), 2);
 });

@@ -101,9 +101,9 @@ test('L7, M1, M4: the watermark stops behind the first stop-sign, and only when 
   const { state, learner } = make();
   learner.onLearned(learned(1, STOP_SIGN + 8));
   learner.onLearned(learned(2));
-  assert.equal([state.commitWatermark, state.border], [0, 0]);
+  assert.equal([state.commitWatermark, state.nextEpochSlot], [0, 0]);
   learner.onLearned(learned(0));
-  assert.equal([state.commitWatermark, state.border], [2, 2]);
+  assert.equal([state.commitWatermark, state.nextEpochSlot], [2, 2]);
   learner.maybeAdvance();
   assert.is(state.commitWatermark, 2);
 });

@@ -1,7 +1,7 @@
 /** The acceptor's end of a lease: whom it binds to whom, and for how long. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { LeasePromise } from '../../../src/paxos/lease-grant.ts';
+import { LeaseGrant } from '../../../src/paxos/lease-grant.ts';
 import { LEASE, makeState } from '../../support/core.ts';
 
 /** Lasts a little longer than this on the acceptor's clock: 100 ms, by 1.01 / 0.99, and the rounding. */
@@ -11,7 +11,7 @@ function make(members = 3, terms = LEASE) {
   const state = makeState(0, members);
   state.promisedBallot = 7;
   state.clock[0] = 1000;
-  const promise = new LeasePromise(state, terms);
+  const promise = new LeaseGrant(state, terms);
   const at = (ms: number): void => {
     state.clock[0] = ms;
   };

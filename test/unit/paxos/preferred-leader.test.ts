@@ -3,9 +3,9 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../../src/base/prng.ts';
 import { CatchUp } from '../../../src/paxos/catch-up.ts';
-import { LeaderContact } from '../../../src/paxos/leader-heartbeat.ts';
+import { LeaderHeartbeat } from '../../../src/paxos/leader-heartbeat.ts';
 import { Lease, NO_LEASE } from '../../../src/paxos/lease.ts';
-import { LeaderPlace } from '../../../src/paxos/preferred-leader.ts';
+import { PreferredLeader } from '../../../src/paxos/preferred-leader.ts';
 import { LEADER } from '../../../src/paxos/replica-state.ts';
 import { makeState, TIMING } from '../../support/core.ts';
 
@@ -17,10 +17,10 @@ function make(preferred = 2) {
   state.role = LEADER;
   state.preferred = preferred;
   state.leadershipSerial = 1;
-  const contact = new LeaderContact(state, new Lease(state, NO_LEASE));
+  const contact = new LeaderHeartbeat(state, new Lease(state, NO_LEASE));
   contact.reset();
   const catchUp = new CatchUp(state);
-  const place = new LeaderPlace(state, contact, catchUp, new Prng(3));
+  const place = new PreferredLeader(state, contact, catchUp, new Prng(3));
   /** Ticks until the leader hands over, while member 2 answers; -1 where it never does. */
   const wait = (isBurdened = false): number => {
     for (let ticks = 1; ticks <= 2 * LONGEST; ticks++) {

@@ -2,12 +2,12 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { PROMISE_VOTE } from '../../../src/paxos/message.ts';
-import { PromiseLedger } from '../../../src/paxos/promise-tracker.ts';
+import { PromiseTracker } from '../../../src/paxos/promise-tracker.ts';
 import { makeState, message } from '../../support/core.ts';
 
 function make() {
   const state = makeState();
-  const ledger = new PromiseLedger(state);
+  const ledger = new PromiseTracker(state);
   state.lastAttempt = 2;
   ledger.begin(1);
   const vote = (from: number, slot: number, aux: number, attempt: number): void =>

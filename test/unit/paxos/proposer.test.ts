@@ -161,7 +161,7 @@ test('a leader waits for values as patiently as it was elected, and as long as t
       drain(state.outbox);
     }
   };
-  state.patience = 2;
+  state.timeoutFactor = 2;
   pass(70);
   proposer.onVoteValue(message(VOTE_VALUE, { ballot: proposer.ballot, slot: 0, length: 8, crc: 8 }));
   drain(state.outbox);

@@ -1,8 +1,8 @@
 /** When a group rests, and what ends that. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { HEARTBEAT, HEARTBEAT_REPLY, REPLY_RESTS } from '../../../src/paxos/message.ts';
-import { Rest } from '../../../src/paxos/quiescence.ts';
+import { HEARTBEAT, HEARTBEAT_REPLY, REPLY_QUIESCED } from '../../../src/paxos/message.ts';
+import { Quiescence } from '../../../src/paxos/quiescence.ts';
 import { FOLLOWER, LEADER } from '../../../src/paxos/replica-state.ts';
 import { makeState, message, TIMING } from '../../support/core.ts';
 
@@ -10,7 +10,7 @@ const REST_TICKS = 100;
 
 /** Member 0 of three, after a time without anything to do. */
 function make(role = LEADER, members = 3) {
-  const state = makeState(0, members, undefined, { ...TIMING, restTicks: REST_TICKS });
+  const state = makeState(0, members, undefined, { ...TIMING, quiesceTicks: REST_TICKS });
   state.role = role;
   state.tick = REST_TICKS;
   const alive = new Set([1, 2]);
@@ -19,12 +19,12 @@ function make(role = LEADER, members = 3) {
     place: { isMoving: false },
     reads: { isAsking: false },
   };
-  const rest = new Rest(state, roles as unknown as ConstructorParameters<typeof Rest>[1]);
+  const rest = new Quiescence(state, roles as unknown as ConstructorParameters<typeof Quiescence>[1]);
   const told: string[] = [];
-  rest.onStirred = () => told.push('stirred');
-  const answer = (from: number, round = 7, rests = REPLY_RESTS): boolean => {
+  rest.onUnquiesced = () => told.push('stirred');
+  const answer = (from: number, round = 7, rests = REPLY_QUIESCED): boolean => {
     rest.onReply(message(HEARTBEAT_REPLY, { from, aux: round, aux2: rests }));
-    return state.isResting;
+    return state.isQuiesced;
   };
   return { state, rest, roles, alive, told, answer };
 }
@@ -61,7 +61,7 @@ test('a leader asks for nothing while something is open, awaited or about to mov
     ({ state }) => void (state.tick -= 1),
     ({ state }) => void state.nextSequence(),
     ({ state }) => state.window.occupy(state.commitWatermark),
-    ({ state }) => void (state.isInDoubt = true),
+    ({ state }) => void (state.isUnverified = true),
     ({ state }) => void (state.isRestoring = true),
     ({ roles }) => void (roles.place.isMoving = true),
   ];
@@ -77,7 +77,7 @@ test('Z2: a follower rests where it was asked to, lacks nothing and waits for no
   const { state, rest, roles } = make(FOLLOWER);
   const hear = (length: number, commit = 0): boolean => {
     const rests = rest.onHeartbeat(message(HEARTBEAT, { length, commit }));
-    assert.is(state.isResting, rests);
+    assert.is(state.isQuiesced, rests);
     return rests;
   };
   assert.ok(hear(1));
@@ -92,9 +92,9 @@ test('Z1: whatever comes in ends the rest, tells the host, and begins the time a
   rest.onTick(7);
   answer(1);
   answer(2);
-  rest.stir();
-  rest.stir();
-  assert.equal([state.isResting, state.restRound, told], [false, 0, ['stirred']]);
+  rest.recordActivity();
+  rest.recordActivity();
+  assert.equal([state.isQuiesced, state.restRound, told], [false, 0, ['stirred']]);
   state.tick += REST_TICKS - 1;
   rest.onTick(9);
   assert.is(state.restRound, 0);
@@ -106,7 +106,7 @@ test('Z1: whatever comes in ends the rest, tells the host, and begins the time a
 test('a member alone rests without asking anybody', () => {
   const { state, rest } = make(LEADER, 1);
   rest.onTick(1);
-  assert.ok(state.isResting);
+  assert.ok(state.isQuiesced);
 });
 
 test.run();

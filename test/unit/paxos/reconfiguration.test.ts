@@ -74,7 +74,7 @@ function arrive(replica = make()): Replica {
   step(replica, ACCEPT, { ballot: BALLOT, slot: 2, length: 8 });
   persist(replica);
   step(replica, HEARTBEAT, { ballot: BALLOT, commit: 2 });
-  assert.is(replica.state.border, 2);
+  assert.is(replica.state.nextEpochSlot, 2);
   return replica;
 }
 
@@ -111,7 +111,7 @@ test('M4, M5, M7, M14, M17: an epoch begins with nothing but its mark and the pr
   const sequence = replica.epochs.enter(NEXT);
   const [mark] = drain(replica.outbox);
   assert.equal([mark?.op, mark?.ballot, mark?.slot, mark?.sequence], ['PERSIST_EPOCH', BALLOT, 2, sequence]);
-  assert.equal([state.window.nextSlot, state.window.voteBallot[2], state.border], [2, 0, 0]);
+  assert.equal([state.window.nextSlot, state.window.voteBallot[2], state.nextEpochSlot], [2, 0, 0]);
   assert.equal([state.promisedBallot, state.configuration.epoch], [BALLOT, 2]);
   const answers = step(replica, PREPARE, { from: 2, ballot: makeBallot(4, 3), slot: 2, aux2: 1 }, 2);
   assert.ok(answers.filter(({ op }) => op === 'SEND').every((answer) => answer.sequence > sequence));
@@ -151,7 +151,7 @@ test('M19: who is behind takes chosen values of a later epoch one after the othe
   step(replica, LEARNED, { from: 1, slot: 1, length: 8, commit: 9 }, 3);
   assert.is(replica.state.window.nextSlot, 0, 'the border may lie below it');
   step(replica, LEARNED, { from: 1, slot: 0, length: STOP_SIGN + 8, commit: 9 }, 3);
-  assert.equal([replica.commitWatermark, replica.state.border], [1, 1]);
+  assert.equal([replica.commitWatermark, replica.state.nextEpochSlot], [1, 1]);
   step(replica, LEARNED, { from: 1, slot: 1, length: 8, commit: 9 }, 3);
   assert.is(replica.commitWatermark, 1);
 });

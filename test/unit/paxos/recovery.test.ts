@@ -7,7 +7,7 @@ import { STOP_SIGN } from '../../../src/paxos/message.ts';
 import {
   recoverCommit,
   recoverEpoch,
-  recoverForgotten,
+  recoverLostState,
   recoverMark,
   recoverPromise,
   recoverSequence,
@@ -53,7 +53,7 @@ test('the last record of a slot wins; a learned value is no vote', () => {
 
 test('a mark is hard state, not a promise made: who forgot stays so', () => {
   const state = makeState();
-  recoverForgotten(state);
+  recoverLostState(state);
   recoverMark(state, 7, 5, 1);
   assert.equal([state.promisedBallot, state.truncationPoint, state.lastSequence, state.isRejoining], [7, 5, 1, true]);
   recoverMark(state, 0, 3, 2);
@@ -64,7 +64,7 @@ test('W2: who forgot has no votes left, and keeps what it learned', () => {
   const state = makeState();
   recoverValue(state, 0, 7, 1, 8, 1);
   recoverValue(state, 1, 0, 2, 9, 2);
-  recoverForgotten(state);
+  recoverLostState(state);
   const { voteBallot, recorded, learned } = state.window;
   assert.equal([voteBallot[0], recorded[0], recorded[1], learned[1]], [0, 0, 1, 1]);
   assert.ok(state.isRejoining);
@@ -90,9 +90,9 @@ test('W4, M4: a watermark behind a stop-sign says that the epoch is over', () =>
   recoverValue(state, 0, 7, 1, 8, 1);
   recoverValue(state, 1, 7, 2, STOP_SIGN + 8, 2);
   recoverCommit(state, 1);
-  assert.is(state.border, 0);
+  assert.is(state.nextEpochSlot, 0);
   recoverCommit(state, 2);
-  assert.is(state.border, 2);
+  assert.is(state.nextEpochSlot, 2);
 });
 
 test('W4, S16: a void stop-sign below a snapshot ends no epoch', () => {
@@ -101,16 +101,16 @@ test('W4, S16: a void stop-sign below a snapshot ends no epoch', () => {
   recoverCommit(snapshot, 2, 2);
   recoverMark(marked, 7, 2, 3);
   recoverCommit(marked, 2);
-  assert.equal([snapshot.border, marked.border, marked.commitWatermark], [0, 0, 2]);
+  assert.equal([snapshot.nextEpochSlot, marked.nextEpochSlot, marked.commitWatermark], [0, 0, 2]);
 });
 
 test('W5, M5, M14, M16: behind the mark of an epoch no older vote counts; the promise does, and who forgot stays so', () => {
   const state = makeState();
   recoverValue(state, 0, 7, 1, STOP_SIGN + 8, 1);
   recoverValue(state, 1, 7, 2, 8, 2);
-  recoverForgotten(state);
+  recoverLostState(state);
   recoverEpoch(state, new Configuration(2, [1, 2, 3], 0), 1, 7, 3);
-  assert.equal([state.configuration.epoch, state.outbox.epoch, state.border], [2, 2, 0]);
+  assert.equal([state.configuration.epoch, state.outbox.epoch, state.nextEpochSlot], [2, 2, 0]);
   assert.equal([state.commitWatermark, state.window.nextSlot, state.window.voteBallot[1]], [1, 1, 0]);
   assert.equal([state.promisedBallot, state.promiseSequence, state.isRejoining], [7, 3, true]);
 });

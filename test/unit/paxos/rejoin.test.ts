@@ -19,7 +19,7 @@ import {
   STOP_SIGN,
   TRANSFER,
 } from '../../../src/paxos/message.ts';
-import { recoverDoubt, recoverForgotten, recoverPromise, recoverValue } from '../../../src/paxos/recovery.ts';
+import { recoverLostState, recoverPromise, recoverUnverified, recoverValue } from '../../../src/paxos/recovery.ts';
 import { Rejoin } from '../../../src/paxos/rejoin.ts';
 import { Replica } from '../../../src/paxos/replica.ts';
 import { CANDIDATE } from '../../../src/paxos/replica-state.ts';
@@ -36,7 +36,7 @@ function make(): Replica {
     preferred: 0,
     sameValue: () => true,
   });
-  recoverForgotten(replica.state);
+  recoverLostState(replica.state);
   return replica;
 }
 
@@ -116,7 +116,7 @@ test('J3: it ends above the floor only, with everything below the recovery end l
 test('J3: not at a ballot that was promised before the loss', () => {
   const replica = make();
   recoverPromise(replica.state, NEW, 1);
-  recoverForgotten(replica.state);
+  recoverLostState(replica.state);
   const { nonce } = ask(replica);
   replica.step(told(nonce, 1, OLD));
   replica.step(told(nonce, 2, OLD));
@@ -148,7 +148,7 @@ test('what was recovered before a loss is knowledge: votes are gone, learned val
   const { state } = make();
   recoverValue(state, 0, OLD, 1, 8, 1);
   recoverValue(state, 1, 0, 2, 9, 2);
-  recoverForgotten(state);
+  recoverLostState(state);
   assert.equal([state.window.recorded[0], state.window.voteBallot[0]], [0, 0]);
   assert.equal([state.window.recorded[1], state.window.learned[1]], [1, 1]);
   assert.ok(state.isRejoining);
@@ -160,7 +160,7 @@ test('what was recovered before a loss is knowledge: votes are gone, learned val
 function doubtful(floor = 0): { replica: Replica; nonce: number } {
   const replica = make();
   replica.state.isRejoining = false;
-  recoverDoubt(replica.state);
+  recoverUnverified(replica.state);
   const { nonce } = ask(replica);
   if (floor === 0) return { replica, nonce };
   for (const from of [1, 2]) replica.step(told(nonce, from, floor));
@@ -182,7 +182,7 @@ test('I24: who is in doubt tells its promise, and says nothing else before all o
   assert.ok(replica.state.isRejoining);
   replica.step(told(nonce, 2, 0));
   assert.not(replica.state.isRejoining);
-  assert.ok(replica.state.isInDoubt);
+  assert.ok(replica.state.isUnverified);
 });
 
 test('J4: from then on it takes part above all that it may have forgotten, and only there', () => {
@@ -205,13 +205,13 @@ test('I24: its promise says that it may lack votes, to candidates that know what
 test('J3: doubt ends under a leader above the floor, with everything below its recovery end learned', () => {
   const { replica, nonce } = doubtful(OLD);
   replica.step(told(nonce, 1, OLD, 1, 0));
-  assert.ok(replica.state.isInDoubt, 'a leader of before');
+  assert.ok(replica.state.isUnverified, 'a leader of before');
   replica.step(told(nonce, 1, NEW, 1, 1));
-  assert.ok(replica.state.isInDoubt, 'slot 0 is not learned');
+  assert.ok(replica.state.isUnverified, 'slot 0 is not learned');
   replica.step(message(LEARNED, { from: 1, slot: 0, length: 8, crc: 1 }));
   replica.outbox.clear();
   replica.step(told(nonce, 1, NEW, 1, 1));
-  assert.not(replica.state.isInDoubt);
+  assert.not(replica.state.isUnverified);
 });
 
 test('I24: who is in doubt under a leader asks as often as heartbeats come, because no member may be missing until it knows', () => {
@@ -226,19 +226,19 @@ test('I24: who is in doubt under a leader asks as often as heartbeats come, beca
   pauseOf();
   replica.step(message(HEARTBEAT, { ballot: NEW }));
   drain(replica.outbox);
-  assert.ok(replica.state.isInDoubt);
+  assert.ok(replica.state.isUnverified);
   pauseOf();
   assert.is(pauseOf(), TIMING.heartbeatTicks);
 });
 
 test('what was recovered from a copy is true: votes stay; a log that says that it forgot is believed', () => {
   const { state } = make();
-  recoverDoubt(state);
-  assert.not(state.isInDoubt);
+  recoverUnverified(state);
+  assert.not(state.isUnverified);
   state.isRejoining = false;
   recoverValue(state, 0, OLD, 1, 8, 1);
-  recoverDoubt(state);
-  assert.equal([state.window.voteBallot[0], state.isRejoining, state.isInDoubt], [OLD, true, true]);
+  recoverUnverified(state);
+  assert.equal([state.window.voteBallot[0], state.isRejoining, state.isUnverified], [OLD, true, true]);
 });
 
 test('a member alone has nobody to ask: its doubt ends when it leads', () => {
@@ -249,14 +249,14 @@ test('a member alone has nobody to ask: its doubt ends when it leads', () => {
     preferred: 0,
     sameValue: () => true,
   });
-  recoverDoubt(replica.state);
-  for (let n = 0; n < 3 * TIMING.electionTimeoutTicks && replica.state.isInDoubt; n++) {
+  recoverUnverified(replica.state);
+  for (let n = 0; n < 3 * TIMING.electionTimeoutTicks && replica.state.isUnverified; n++) {
     replica.tick();
     drain(replica.outbox);
     replica.persisted(replica.state.lastSequence);
     drain(replica.outbox);
   }
-  assert.ok(replica.isLeader && !replica.state.isInDoubt);
+  assert.ok(replica.isLeader && !replica.state.isUnverified);
 });
 
 test('I9: what an earlier life was promised elects nobody, though a copy of its disk comes to the same ballot', () => {

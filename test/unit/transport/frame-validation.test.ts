@@ -22,7 +22,7 @@ import {
   FRAME_TYPE_WORD,
   FRAME_VALUE_LENGTH_WORD,
 } from '../../../src/transport/frame.ts';
-import { isSoundFrame } from '../../../src/transport/frame-validation.ts';
+import { isValidFrame } from '../../../src/transport/frame-validation.ts';
 import { writeFrame } from '../../support/transport-kit.ts';
 
 const test = suite('transport/frame-validation');
@@ -34,7 +34,7 @@ function judge(change: (words: Int32Array) => void, size = 64): boolean {
   const words = new Int32Array(64);
   writeFrame(words, 0, FROM, 3, 5, size);
   change(words);
-  return isSoundFrame(words, 0, size, FROM, GROUPS);
+  return isValidFrame(words, 0, size, FROM, GROUPS);
 }
 
 test('frames with and without value are sound', () => {
@@ -76,9 +76,9 @@ test('a record of another type, a short and an oversized frame are none', () => 
   assert.not.ok(judge((words) => (words[FRAME_TYPE_WORD] = (TYPE_COMMAND << 24) | (HEARTBEAT << 8) | FROM)));
   const words = new Int32Array(32);
   writeFrame(words, 0, FROM, 0, 0, 64);
-  assert.not.ok(isSoundFrame(words, 0, 63, FROM, GROUPS));
-  assert.not.ok(isSoundFrame(words, 0, FRAME_BYTES_MAX + 1, FROM, GROUPS));
-  assert.not.ok(isSoundFrame(words, 0, -64, FROM, GROUPS));
+  assert.not.ok(isValidFrame(words, 0, 63, FROM, GROUPS));
+  assert.not.ok(isValidFrame(words, 0, FRAME_BYTES_MAX + 1, FROM, GROUPS));
+  assert.not.ok(isValidFrame(words, 0, -64, FROM, GROUPS));
 });
 
 test('ballots, slots and watermarks are numbers below 2^53', () => {

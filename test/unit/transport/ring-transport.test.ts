@@ -4,7 +4,7 @@ import { Sleeper, type Waker } from '../../../src/platform/memory/doorbell.ts';
 import { WORKER_DOORBELL_WORD, WORKER_WORDS } from '../../../src/platform/memory/layout.ts';
 import { createRing } from '../../../src/platform/memory/ring.ts';
 import { createLinkStatus, LinkStatusWriter } from '../../../src/transport/link-status.ts';
-import { type MemoryLink, MemoryTransport } from '../../../src/transport/ring-transport.ts';
+import { type MemoryLink, RingTransport } from '../../../src/transport/ring-transport.ts';
 
 const test = suite('transport/ring-transport');
 
@@ -23,7 +23,7 @@ interface Node {
   waker: CountingWaker;
   sleeper: Sleeper;
   links: MemoryLink[];
-  transport: MemoryTransport;
+  transport: RingTransport;
 }
 
 /** `count` members, all linked to each other. */
@@ -52,11 +52,11 @@ function makeNodes(count: number): Node[] {
     }
     const waker = wakers[own];
     const sleeper = new Sleeper(block, WORKER_DOORBELL_WORD, waker);
-    return { block, waker, sleeper, links, transport: new MemoryTransport(links, wakerOf) };
+    return { block, waker, sleeper, links, transport: new RingTransport(links, wakerOf) };
   });
 }
 
-function send(transport: MemoryTransport, member: number, mark: number, bulk: boolean, size = 64): boolean {
+function send(transport: RingTransport, member: number, mark: number, bulk: boolean, size = 64): boolean {
   const offset = transport.claim(member, size, bulk);
   if (offset < 0) return false;
   assert.is(offset % 64, 0);
@@ -66,7 +66,7 @@ function send(transport: MemoryTransport, member: number, mark: number, bulk: bo
   return true;
 }
 
-function receive(transport: MemoryTransport, limit = 100): number[] {
+function receive(transport: RingTransport, limit = 100): number[] {
   const marks: number[] = [];
   const count = transport.poll((words, bytes, offset, size) => {
     assert.is(words[offset >> 2], size);
@@ -181,14 +181,14 @@ test('a replacement worker goes on with the frames that were not handed over', (
   const [a, b] = makeNodes(2) as [Node, Node];
   for (let n = 1; n <= 3; n += 1) send(a.transport, 1, n, true);
   assert.equal(receive(b.transport, 1), [1]);
-  assert.equal(receive(new MemoryTransport(b.links, () => b.waker)), [2, 3]);
+  assert.equal(receive(new RingTransport(b.links, () => b.waker)), [2, 3]);
 });
 
 test('frames to a node whose link is down are refused and counted, and flow when it is up again', () => {
   const [a, b] = makeNodes(2) as [Node, Node];
   const linkStatus = createLinkStatus();
   const status = new LinkStatusWriter(linkStatus, 1);
-  const transport = new MemoryTransport([{ ...a.links[0], linkStatus }], () => a.waker);
+  const transport = new RingTransport([{ ...a.links[0], linkStatus }], () => a.waker);
   assert.not.ok(send(transport, 1, 1, true));
   assert.not.ok(transport.hasRoom(1, 64));
   assert.is(transport.droppedFrames(1), 1);
@@ -209,14 +209,14 @@ test('the kind of waker is chosen by who sits at the other end', () => {
     kinds.push(kind);
     return a.waker;
   };
-  new MemoryTransport([a.links[0]], note);
-  new MemoryTransport([{ ...a.links[0], wakeKind: 'eventLoop' }], note);
+  new RingTransport([a.links[0]], note);
+  new RingTransport([{ ...a.links[0], wakeKind: 'eventLoop' }], note);
   assert.equal(kinds, ['thread', 'eventLoop']);
 });
 
 test('two links to one member are refused', () => {
   const [a] = makeNodes(2) as [Node];
-  assert.throws(() => new MemoryTransport([...a.links, ...a.links], () => a.waker), /one link per member/);
+  assert.throws(() => new RingTransport([...a.links, ...a.links], () => a.waker), /one link per member/);
 });
 
 test('a frame that may wait is there at once, and wakes the transport worker but no replica', () => {
@@ -227,7 +227,7 @@ test('a frame that may wait is there at once, and wakes the transport worker but
     const [a, b] = makeNodes(2);
     const linkStatus = createLinkStatus();
     new LinkStatusWriter(linkStatus, 1).setUp('tcp', 7);
-    const transport = new MemoryTransport([{ ...a.links[0], wakeKind, linkStatus }], () => b.waker);
+    const transport = new RingTransport([{ ...a.links[0], wakeKind, linkStatus }], () => b.waker);
     b.sleeper.prepare();
     transport.claim(1, 64, true);
     transport.publish(true);

@@ -5,27 +5,27 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
-import { ClientEndpoint } from '../../../../src/server/http/server.ts';
+import { HttpServer } from '../../../../src/server/http/server.ts';
 import { backupOf, KvShard } from '../../../support/backup-kit.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
 import { unpackFixture } from '../../../support/stored-directory.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 
-const test = suite<{ root: string; target: FakeTarget; endpoint: ClientEndpoint }>('cli/commands/backup');
+const test = suite<{ root: string; target: FakeTarget; endpoint: HttpServer }>('cli/commands/backup');
 
 test.before.each(async (context) => {
   context.root = mkdtempSync(join(tmpdir(), 'synod-cli-backup-'));
   context.target = new FakeTarget();
   const listen = { host: '127.0.0.1', port: 0 };
   const { target } = context;
-  context.endpoint = await ClientEndpoint.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
+  context.endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
 });
 test.after.each(async ({ root, endpoint }) => {
   await endpoint.close();
   rmSync(root, { recursive: true });
 });
 
-const run = (endpoint: ClientEndpoint, directory: string, ...args: string[]): Promise<CliResult> =>
+const run = (endpoint: HttpServer, directory: string, ...args: string[]): Promise<CliResult> =>
   runCli(['backup', ...args, '--url', endpoint.url], { directory });
 
 test('a running node writes a file; what is cut short or refused leaves none', async ({ root, target, endpoint }) => {

@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { createMachine } from '../../../../src/machine/kv/machine.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
-import { ClientEndpoint } from '../../../../src/server/http/server.ts';
+import { HttpServer } from '../../../../src/server/http/server.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
@@ -11,10 +11,10 @@ import { FakeTarget } from '../../engine/fake-target.ts';
 const test = suite('cli/commands/kv');
 
 const target = new FakeTarget();
-let endpoint: ClientEndpoint;
+let endpoint: HttpServer;
 test.before(async () => {
   const listen = { host: '127.0.0.1', port: 0 };
-  endpoint = await ClientEndpoint.open({ target, listen, payloadBytesMax: 10_000, timeoutMs: 1000 });
+  endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 10_000, timeoutMs: 1000 });
 });
 test.before.each(() => {
   const machine = new MachineCalls(createMachine({ groupId: 0, replicaIndex: 0 }));

@@ -1,7 +1,7 @@
 /** Changes of members as an operator types them. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { ClientEndpoint } from '../../../../src/server/http/server.ts';
+import { HttpServer } from '../../../../src/server/http/server.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 
@@ -30,11 +30,11 @@ class Changing extends FakeTarget {
 }
 
 let target: Changing;
-let endpoint: ClientEndpoint;
+let endpoint: HttpServer;
 test.before.each(async () => {
   target = new Changing();
   const listen = { host: '127.0.0.1', port: 0 };
-  endpoint = await ClientEndpoint.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
+  endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
 });
 test.after.each(() => endpoint.close());
 

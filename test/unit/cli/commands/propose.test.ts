@@ -2,18 +2,18 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
-import { ClientEndpoint } from '../../../../src/server/http/server.ts';
+import { HttpServer } from '../../../../src/server/http/server.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 
 const test = suite('cli/commands/propose');
 
 let target: FakeTarget;
-let endpoint: ClientEndpoint;
+let endpoint: HttpServer;
 test.before.each(async () => {
   target = new FakeTarget();
   const listen = { host: '127.0.0.1', port: 0 };
-  endpoint = await ClientEndpoint.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
+  endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
 });
 test.after.each(() => endpoint.close());
 

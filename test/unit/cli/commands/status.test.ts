@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { TargetStatus } from '../../../../src/server/http/context.ts';
-import { ClientEndpoint } from '../../../../src/server/http/server.ts';
+import { HttpServer } from '../../../../src/server/http/server.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 
@@ -14,12 +14,12 @@ const READY = { id: 2, shards: [{ ...PART, leader: 1 }], workers: [], links: LIN
 const UNREADY = { id: 2, shards: [{ ...PART, leader: 0 }], workers: [], links: LINKS } as TargetStatus;
 
 let target: FakeTarget;
-let endpoint: ClientEndpoint;
+let endpoint: HttpServer;
 test.before.each(async () => {
   target = new FakeTarget();
   target.state = READY;
   const listen = { host: '127.0.0.1', port: 0 };
-  endpoint = await ClientEndpoint.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
+  endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
 });
 test.after.each(() => endpoint.close());
 

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { TargetStatus } from '../../../../src/server/http/context.ts';
-import { ClientEndpoint } from '../../../../src/server/http/server.ts';
+import { HttpServer } from '../../../../src/server/http/server.ts';
 import { runCli } from '../../../support/run-cli.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 
@@ -17,7 +17,7 @@ test('one screen begins with the verdict; JSON has all of it', async () => {
   ];
   target.state = { id: 2, shards: [part], workers: [], links } as TargetStatus;
   const listen = { host: '127.0.0.1', port: 0 };
-  const endpoint = await ClientEndpoint.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
+  const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
   try {
     const { code, stdout } = await runCli(['top', '--url', endpoint.url]);
     assert.is(code, 0);

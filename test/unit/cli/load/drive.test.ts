@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Histogram } from '../../../../src/base/histogram.ts';
-import { CommandTable } from '../../../../src/cli/load/command-table.ts';
+import { EncodedCommands } from '../../../../src/cli/load/command-table.ts';
 import {
   awaitAnswers,
   completedBy,
@@ -19,7 +19,7 @@ const test = suite('cli/load/drive');
 test('every client has its share in flight, and all of it comes back', async () => {
   const cluster = await openCluster({ durability: 'memory', shards: 2, replicas: 1, memoryLogBytes: 2 ** 25 });
   try {
-    const tables = CommandTable.perShard(1024, 2, 64, 1, (key) => cluster.shardOf(key));
+    const tables = EncodedCommands.perShard(1024, 2, 64, 1, (key) => cluster.shardOf(key));
     const latency = new Histogram();
     const clients = makeClients(cluster, tables, 64, latency);
     await awaitAnswers(clients);

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { DEMO_DIRECTORY, DemoDirectory } from '../../../../src/cli/load/scratch-directory.ts';
+import { DEMO_DIRECTORY, ScratchDirectory } from '../../../../src/cli/load/scratch-directory.ts';
 
 const test = suite<{ parent: string; own: string }>('demo directory');
 
@@ -16,7 +16,7 @@ test.after.each(({ parent }) => rmSync(parent, { recursive: true, force: true })
 
 async function refusal(parent: string): Promise<string> {
   try {
-    await DemoDirectory.prepare(undefined, parent);
+    await ScratchDirectory.prepare(undefined, parent);
   } catch (error) {
     return (error as Error).message;
   }
@@ -24,7 +24,7 @@ async function refusal(parent: string): Promise<string> {
 }
 
 test('the own folder is made, and removed at the end', async ({ parent, own }) => {
-  const directory = await DemoDirectory.prepare(undefined, parent);
+  const directory = await ScratchDirectory.prepare(undefined, parent);
   assert.ok(directory.path.startsWith(own));
   assert.ok(existsSync(own));
   assert.is(directory.isKept, false);
@@ -37,7 +37,7 @@ test('a leftover of an ended demo is removed at start', async ({ parent, own }) 
   mkdirSync(own);
   writeFileSync(join(own, 'demo.json'), JSON.stringify({ pid: ended }));
   writeFileSync(join(own, 'segment'), 'old');
-  await DemoDirectory.prepare(undefined, parent);
+  await ScratchDirectory.prepare(undefined, parent);
   assert.is(existsSync(join(own, 'segment')), false);
 });
 
@@ -61,7 +61,7 @@ test('where no folder can be made another place is advised', async ({ parent }) 
 });
 
 test('a folder that the user named is used as it is and stays', async ({ parent }) => {
-  const directory = await DemoDirectory.prepare(parent);
+  const directory = await ScratchDirectory.prepare(parent);
   assert.is(directory.path, parent);
   assert.is(directory.isKept, true);
   await directory.remove();

@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert';
 import { parse } from 'yaml';
 import { composeFile } from '../../../../src/cli/manifests/compose.ts';
 import { loadNodeConfig } from '../../../../src/config/index.ts';
-import { TlsMaterial } from '../../../../src/transport/tls/certificates.ts';
+import { TlsCertificates } from '../../../../src/transport/tls/certificates.ts';
 import { runCli } from '../../../support/run-cli.ts';
 
 const test = suite('cli/manifests/compose');
@@ -37,7 +37,14 @@ test('after the command in its head a node sees its three files and no other key
     const [ca, certificate, key] = ['CA', 'CERT', 'KEY'].map((name) =>
       environment[`SYNOD_TLS_${name}`].replace(target, mounted),
     );
-    const material = await TlsMaterial.load({ ca, certificate, key, revoked: '', clusterName: 'orders', nodeId: 2 });
+    const material = await TlsCertificates.load({
+      ca,
+      certificate,
+      key,
+      revoked: '',
+      clusterName: 'orders',
+      nodeId: 2,
+    });
     const before = material.options;
     assert.is((await runCli(words, { directory })).code, 0);
     await material.reload();

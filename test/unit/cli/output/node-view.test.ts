@@ -5,7 +5,7 @@ import type { NodeStatus } from '../../../../src/api/status.ts';
 import { monitorOf, sentenceOf, viewOf } from '../../../../src/cli/output/node-view.ts';
 import { HttpClient } from '../../../../src/client/http/http-client.ts';
 import type { TargetStatus } from '../../../../src/server/http/context.ts';
-import { ClientEndpoint } from '../../../../src/server/http/server.ts';
+import { HttpServer } from '../../../../src/server/http/server.ts';
 import { SCENES, watchScene } from '../../../support/monitor-scenes.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 
@@ -17,7 +17,7 @@ const STATUS = { id: 2, shards: [PART], workers: [], links: [{ node: 1, state: '
 async function asked(overview: object | undefined, ask: (client: HttpClient) => Promise<void>): Promise<void> {
   const target = Object.assign(new FakeTarget(), { overview, state: STATUS });
   const listen = { host: '127.0.0.1', port: 0 };
-  const endpoint = await ClientEndpoint.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
+  const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
   await ask(new HttpClient({ urls: [new URL(endpoint.url)], timeoutMs: 1000, tls: {} }));
   await endpoint.close(0);
 }

@@ -7,18 +7,18 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { HttpClient } from '../../../../src/client/http/http-client.ts';
-import { ClientEndpoint } from '../../../../src/server/http/server.ts';
+import { HttpServer } from '../../../../src/server/http/server.ts';
 import { TestCertificates } from '../../../support/certificates.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 
 const test = suite('client/http/http-client');
 
 let target: FakeTarget;
-let endpoint: ClientEndpoint;
+let endpoint: HttpServer;
 test.before.each(async () => {
   target = new FakeTarget();
   const listen = { host: '127.0.0.1', port: 0 };
-  endpoint = await ClientEndpoint.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
+  endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 100, timeoutMs: 1000 });
 });
 test.after.each(() => endpoint.close());
 

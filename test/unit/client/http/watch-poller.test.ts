@@ -1,7 +1,7 @@
 /** Who waits for a shard hears of it once, by one request for all; where nobody can be asked, after a moment. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { ShardNews } from '../../../../src/client/http/watch-poller.ts';
+import { WatchPoller } from '../../../../src/client/http/watch-poller.ts';
 import { until } from '../../../support/until.ts';
 
 interface Asked {
@@ -13,7 +13,7 @@ interface Asked {
 
 function listen() {
   const asked: Asked[] = [];
-  const news = new ShardNews(
+  const news = new WatchPoller(
     (after, signal) =>
       new Promise((answer, fail) => {
         asked.push({ after, signal, answer, fail });

@@ -3,12 +3,12 @@ import { getEventListeners } from 'node:events';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { recipeStore } from '../../../../src/client/recipes/namespace.ts';
-import { enter, type Place } from '../../../../src/client/recipes/wait-queue.ts';
+import { enter, type QueueTicket } from '../../../../src/client/recipes/wait-queue.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster, type KvProcess } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
 
-const line = (host: KvProcess) => recipeStore<Place>(host, 'lock', 'a');
+const line = (host: KvProcess) => recipeStore<QueueTicket>(host, 'lock', 'a');
 const come = (host: KvProcess, options = {}) => enter(line(host), 'a', { mode: 'exclusive' }, options);
 
 /** Resolves when so many stand in line. */

@@ -1,7 +1,7 @@
 /** The next changes of a shard, asked for once by all who stand at one place. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { BEGIN, Feeds, readCursor, writeCursor } from '../../../../src/client/store/change-feed.ts';
+import { BEGIN, ChangeFeeds, readCursor, writeCursor } from '../../../../src/client/store/change-feed.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
@@ -13,7 +13,7 @@ const test = suite('client/store/change-feed');
 test('many who wait at one place hear of a change by one answer', async () => {
   const cluster = new KvCluster();
   const host = cluster.process();
-  const feeds = Feeds.of(host);
+  const feeds = ChangeFeeds.of(host);
   const waiting = Array.from({ length: 1000 }, () => feeds.next('a', PLACE, {}));
   await kv(host).put('a', 'x');
   const answers = await Promise.all(waiting.map(({ answer }) => answer));
@@ -25,13 +25,13 @@ test('it goes on where nobody answered for a while, and ends when nobody listens
   const cluster = new KvCluster();
   const host = cluster.process();
   await kv(host).count('');
-  const one = Feeds.of(host).next('a', PLACE, {});
+  const one = ChangeFeeds.of(host).next('a', PLACE, {});
   host.isCut = true;
   await kv(cluster.process()).put('a', 'x');
   host.isCut = false;
   assert.is((await one.answer).revision, 1);
   const listener = {};
-  const question = Feeds.of(host).next('a', { after: 1, skip: 0 }, listener);
+  const question = ChangeFeeds.of(host).next('a', { after: 1, skip: 0 }, listener);
   let isOver = false;
   question.answer.catch(() => (isOver = true));
   question.leave(listener);
@@ -44,7 +44,7 @@ test('who comes as the last one leaves is answered', async () => {
     const cluster = new KvCluster();
     const host = cluster.process();
     await kv(host).count('');
-    const feeds = Feeds.of(host);
+    const feeds = ChangeFeeds.of(host);
     const read = host.read.bind(host);
     const second = new Promise<number>((resolve) => {
       host.read = async (...call) => {

@@ -2,7 +2,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { Hold } from '../../../../src/client/store/keep-alive.ts';
+import { KeepAlive } from '../../../../src/client/store/keep-alive.ts';
 import { KvCalls } from '../../../../src/client/store/kv-calls.ts';
 import { item } from '../../../../src/machine/kv/protocol/encode.ts';
 import { KvCluster, type KvProcess } from '../../../support/kv-cluster.ts';
@@ -11,11 +11,11 @@ import { bytes } from '../../../support/upgraded-kv.ts';
 
 const KEY = bytes('key');
 
-async function take(host: KvProcess, ttlMs: number): Promise<Hold> {
+async function take(host: KvProcess, ttlMs: number): Promise<KeepAlive> {
   const calls = KvCalls.of(host);
   const since = performance.now();
   const { revision } = await calls.atomic('a', { operations: [item.put(KEY, KEY, ttlMs)] });
-  return new Hold(calls, 'a', { route: 'a', key: KEY, revision }, ttlMs, since);
+  return new KeepAlive(calls, 'a', { route: 'a', key: KEY, revision }, ttlMs, since);
 }
 
 const isThere = async (cluster: KvCluster): Promise<boolean> => {

@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
-import { NewHome, rebornImage, takeBackMove } from '../../../../src/engine/backup/new-directory.ts';
+import { NewDirectory, rebornImage, takeBackMove } from '../../../../src/engine/backup/new-directory.ts';
 import { readRestored } from '../../../../src/storage/datadir/restored-directory.ts';
 import { CLUSTER, KvShard, SLOT, snapshotOf } from '../../../support/backup-kit.ts';
 
@@ -26,7 +26,7 @@ test.before.each((context) => {
 });
 test.after.each(({ root }) => rmSync(root, { recursive: true }));
 
-function fill(home: NewHome): KvShard {
+function fill(home: NewDirectory): KvShard {
   const shard = new KvShard({ a: '1' });
   for (const _step of home.add(0, SLOT, shard.chunks()));
   return shard;
@@ -34,13 +34,13 @@ function fill(home: NewHome): KvShard {
 
 test('it counts once it is finished, and an abandoned one leaves no trace', ({ root }) => {
   const directory = join(root, 'a', 'b');
-  const first = new NewHome(directory, CLUSTER, crc32c);
+  const first = new NewDirectory(directory, CLUSTER, crc32c);
   fill(first);
   assert.is(readRestored(directory, 1), undefined);
   first.abandon();
   assert.not(existsSync(directory));
   mkdirSync(join(directory, 'lost+found'), { recursive: true });
-  const second = new NewHome(directory, CLUSTER, crc32c);
+  const second = new NewDirectory(directory, CLUSTER, crc32c);
   const shard = fill(second);
   second.finish(HOME);
   assert.is(readRestored(directory, 1)?.clusterId, CLUSTER);
@@ -50,11 +50,11 @@ test('it counts once it is finished, and an abandoned one leaves no trace', ({ r
 
 test('a directory that holds anything is refused, unless it is to be replaced', ({ root }) => {
   writeFileSync(join(root, 'node.json'), '{}');
-  assert.throws(() => new NewHome(root, CLUSTER, crc32c), /holds node.json: .*Nothing was changed/);
+  assert.throws(() => new NewDirectory(root, CLUSTER, crc32c), /holds node.json: .*Nothing was changed/);
   writeFileSync(join(root, 'lock'), '');
-  assert.throws(() => new NewHome(root, CLUSTER, crc32c), /is in use/);
+  assert.throws(() => new NewDirectory(root, CLUSTER, crc32c), /is in use/);
   mkdirSync(join(root, 'snapshots/group-0'), { recursive: true });
-  const home = new NewHome(root, CLUSTER, crc32c, true);
+  const home = new NewDirectory(root, CLUSTER, crc32c, true);
   fill(home);
   home.finish(HOME);
   const aside = readdirSync(root).find((name) => name.startsWith('replaced-')) as string;
@@ -70,7 +70,7 @@ test('a move that was broken off is taken back, and one that went through is not
   takeBackMove(root);
   assert.equal(readdirSync(root).sort(), ['node.json', 'restore.tmp', 'stamp.json']);
   takeBackMove(root);
-  const home = new NewHome(root, CLUSTER, crc32c, true);
+  const home = new NewDirectory(root, CLUSTER, crc32c, true);
   fill(home);
   home.finish(HOME);
   takeBackMove(root);

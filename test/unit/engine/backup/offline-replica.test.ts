@@ -6,28 +6,28 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_BLOCK_BYTES } from '../../../../src/base/limits.ts';
 import type { Slot } from '../../../../src/base/types.ts';
-import { StoppedMember } from '../../../../src/engine/backup/offline-replica.ts';
+import { OfflineReplica } from '../../../../src/engine/backup/offline-replica.ts';
 import type { Applier } from '../../../../src/replica/apply/applier.ts';
-import { type StoppedHome, takeStoppedHome } from '../../../../src/storage/datadir/offline-directory.ts';
+import { lockOfflineDirectory, type OfflineDirectory } from '../../../../src/storage/datadir/offline-directory.ts';
 import { KvShard } from '../../../support/backup-kit.ts';
 import { unpackFixture } from '../../../support/stored-directory.ts';
 
 /** The fixture: a node alone with two shards and 40 keys. */
 const KEYS = 40;
 
-const test = suite<{ home: StoppedHome }>('engine/backup/offline-replica');
+const test = suite<{ home: OfflineDirectory }>('engine/backup/offline-replica');
 
 test.before.each((context) => {
   const directory = mkdtempSync(join(tmpdir(), 'synod-stopped-'));
   unpackFixture('node-4fc4c1e.br', directory);
-  context.home = takeStoppedHome(directory);
+  context.home = lockOfflineDirectory(directory);
 });
 test.after.each(({ home }) => {
   home.release();
   rmSync(home.directory, { recursive: true });
 });
 
-function replay(member: StoppedMember, shard: number, end: number): KvShard {
+function replay(member: OfflineReplica, shard: number, end: number): KvShard {
   const steps = member.replay(shard, end as Slot);
   let step = steps.next();
   while (step.done !== true) step = steps.next();
@@ -44,7 +44,7 @@ test('every key is there at the end, and fewer at each slot before', async ({ ho
     path,
     statSync(join(home.directory, path)).mtimeMs,
   ]);
-  const member = await StoppedMember.open(home, 'kv');
+  const member = await OfflineReplica.open(home, 'kv');
   const reach = member.reach();
   assert.equal(
     reach.map(({ shard, missing }) => [shard, missing]),
@@ -75,7 +75,7 @@ test('a damaged log says so, and what stands before the damage is still known', 
   const bytes = readFileSync(join(log, first));
   // The third block: a submission with others behind it.
   writeFileSync(join(log, first), bytes.fill(1, 3 * LOG_BLOCK_BYTES + 100, 3 * LOG_BLOCK_BYTES + 200));
-  const member = await StoppedMember.open(home, 'kv');
+  const member = await OfflineReplica.open(home, 'kv');
   assert.match(member.damages.join(), /is damaged at offset/);
 });
 

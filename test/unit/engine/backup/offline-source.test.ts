@@ -8,7 +8,7 @@ import { crc32c } from '../../../../src/base/crc32c.ts';
 import type { Slot } from '../../../../src/base/types.ts';
 import { backupStopped } from '../../../../src/engine/backup/offline-source.ts';
 import { BackupReader } from '../../../../src/engine/backup/reader.ts';
-import { takeStoppedHome } from '../../../../src/storage/datadir/offline-directory.ts';
+import { lockOfflineDirectory } from '../../../../src/storage/datadir/offline-directory.ts';
 import { readSnapshot } from '../../../../src/storage/snapshot/format.ts';
 import { collect, KvShard } from '../../../support/backup-kit.ts';
 import { codeOf } from '../../../support/error-codes.ts';
@@ -43,7 +43,7 @@ test('without the name of its machine, while it runs, or behind its end there is
   assert.is(await codeOf(collect(backupStopped(directory))), 'ERR_SYNOD_CONFIG');
   const until = new Map([[0, (10 ** 9) as Slot]]);
   assert.is(await codeOf(collect(backupStopped(directory, { machine: 'kv', until }))), 'ERR_SYNOD_CONFIG');
-  const held = takeStoppedHome(directory);
+  const held = lockOfflineDirectory(directory);
   assert.is(await codeOf(collect(backupStopped(directory, { machine: 'kv' }))), 'ERR_SYNOD_DIRECTORY_LOCKED');
   held.release();
 });

@@ -1,7 +1,7 @@
 /** Lanes whose sessions are being ended. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { LaneEndings } from '../../../../src/engine/calls/closing-lanes.ts';
+import { ClosingLanes } from '../../../../src/engine/calls/closing-lanes.ts';
 import type { LaneClient } from '../../../../src/engine/calls/lane-client.ts';
 import { FakeGroup } from './fake-group.ts';
 
@@ -9,7 +9,7 @@ function make() {
   const group = new FakeGroup();
   group.elect(0);
   const removed: LaneClient[] = [];
-  const endings = new LaneEndings((lane) => removed.push(lane));
+  const endings = new ClosingLanes((lane) => removed.push(lane));
   const open = (kind: 'writes' | 'reads' = 'writes'): LaneClient => {
     const lane = group.lane(kind);
     lane.route(group.leader, group.serial);

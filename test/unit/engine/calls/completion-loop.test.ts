@@ -1,12 +1,12 @@
 /** The pump turns while there is work, sleeps while there is none, and always lets the event loop in. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { Pump } from '../../../../src/engine/calls/completion-loop.ts';
+import { CompletionLoop } from '../../../../src/engine/calls/completion-loop.ts';
 import { AtomicsWaker, Doorbell, Sleeper } from '../../../../src/platform/memory/doorbell.ts';
 import { DOORBELL_WORDS } from '../../../../src/platform/memory/layout.ts';
 
 interface Fixture {
-  pump: Pump;
+  pump: CompletionLoop;
   doorbell: Doorbell;
   /** Work that the coming turns will find. */
   work: number;
@@ -19,7 +19,7 @@ async function withPump(check: (fixture: Fixture) => Promise<void>): Promise<voi
   const block = new SharedArrayBuffer(DOORBELL_WORDS * 4);
   const waker = new AtomicsWaker(block);
   const fixture = { work: 0, turns: 0, doorbell: new Doorbell(block, 0, waker) } as Fixture;
-  fixture.pump = new Pump(new Sleeper(block, 0, waker), () => {
+  fixture.pump = new CompletionLoop(new Sleeper(block, 0, waker), () => {
     fixture.turns += 1;
     if (fixture.work === 0) return 0;
     fixture.work -= 1;

@@ -2,7 +2,7 @@
  * A group without threads, consensus and disk: what the workers of all its replicas do with lanes, on one thread. Batches of
  * the leader go into one list, every replica applies the list in order with the production applier and session table.
  *
- *   LaneClient ─ lane ─▶ LaneTap of the leader ─▶ values ─▶ Applier of every replica ─▶ LaneTap ─ completion ring ─▶ LaneClient
+ *   LaneClient ─ lane ─▶ LaneServer of the leader ─▶ values ─▶ Applier of every replica ─▶ LaneServer ─ completion ring ─▶ LaneClient
  */
 
 import type { Command, Reply, StateMachine } from '../../../../src/api/state-machine.ts';
@@ -28,7 +28,7 @@ import { createStatusBlock, StatusWriter } from '../../../../src/platform/memory
 import { Applier } from '../../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
 import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
-import { LaneTap } from '../../../../src/replica/requests/lane-server.ts';
+import { LaneServer } from '../../../../src/replica/requests/lane-server.ts';
 import { ReadQueue } from '../../../../src/replica/requests/read-queue.ts';
 
 const RUN_BYTES_MAX = 1 << 16;
@@ -61,7 +61,7 @@ class FakeReplica {
   readonly statusBlock = createStatusBlock();
   readonly status = new StatusWriter(this.statusBlock);
   readonly block = new SharedArrayBuffer(WORKER_WORDS * 4);
-  readonly taps: LaneTap[] = [];
+  readonly taps: LaneServer[] = [];
   readonly reads: ReadQueue[] = [];
   applied = 0;
 }
@@ -103,7 +103,7 @@ export class FakeGroup {
   /** A replica's end of a lane. */
   addTap(replica: number, laneId: number, lane: SharedArrayBuffer, completions: SharedArrayBuffer): void {
     const member = this.replicas[replica];
-    const tap = new LaneTap(laneId, lane, completions);
+    const tap = new LaneServer(laneId, lane, completions);
     member.taps.push(tap);
     if (tap.isReads)
       member.reads.push(new ReadQueue(tap, this.#driver(member), this.#bulk, PAYLOAD_BYTES_MAX, { isFull: false }));
@@ -145,7 +145,7 @@ export class FakeGroup {
     for (const queue of replica.reads) while (queue.work() > 0);
   }
 
-  #order(tap: LaneTap): void {
+  #order(tap: LaneServer): void {
     const { reader } = tap;
     while (reader.take(RUN_BYTES_MAX)) {
       const words = new Int32Array((BATCH_HEADER_BYTES + reader.runSize) / 4);

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { LANES_PER_GROUP_MAX } from '../../../../src/base/limits.ts';
 import { validateOptions } from '../../../../src/config/index.ts';
 import type { LaneClient } from '../../../../src/engine/calls/lane-client.ts';
-import { LaneBook, type LaneWorkers } from '../../../../src/engine/calls/lane-registry.ts';
+import { LaneRegistry, type LaneWorkers } from '../../../../src/engine/calls/lane-registry.ts';
 import type { Router } from '../../../../src/engine/calls/router.ts';
 import { LANE_READS, LANE_WRITES } from '../../../../src/platform/memory/layout.ts';
 import { hasCode } from '../../../support/device-suite.ts';
@@ -26,8 +26,8 @@ function make() {
     },
   };
   const config = { ...validateOptions({ durability: 'memory' }), laneBytes: 1 << 14, completionBytes: 1 << 14 };
-  const book = new LaneBook(config, router, workers);
-  return { told, book, other: () => new LaneBook(config, router, workers, book.counts) };
+  const book = new LaneRegistry(config, router, workers);
+  return { told, book, other: () => new LaneRegistry(config, router, workers, book.counts) };
 }
 
 const test = suite('lane-book');

@@ -116,7 +116,7 @@ test('where hardly any memory is left lanes and sessions take deletions alone, a
     await open(lane);
     const claim = (command: Uint8Array): void => lane.memory.set(command, lane.claim(command.length));
     const [put, gone] = [kv.put('a', 'b'), kv.delete('a')];
-    groups[0].replicas[1].status.setCrowded(true);
+    groups[0].replicas[1].status.setStateFull(true);
     await until(() => cluster.status().shards[0]?.refusal !== undefined);
     for (const command of [gone, put]) claim(command);
     assert.is(

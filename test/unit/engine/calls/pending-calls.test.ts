@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { SESSION_INFLIGHT_MAX } from '../../../../src/base/limits.ts';
-import { Settlers } from '../../../../src/engine/calls/pending-calls.ts';
+import { PendingCalls } from '../../../../src/engine/calls/pending-calls.ts';
 
 const late = (): SynodError => new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', 'late');
 const reply = (n: number): Uint8Array => Uint8Array.of(n);
@@ -12,7 +12,7 @@ const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve)
 type Outcomes = (number | string | undefined)[];
 
 /** What became of each call so far: its answer, or its code. */
-function join(settlers: Settlers, first: number, count: number, deadline = 1): Outcomes {
+function join(settlers: PendingCalls, first: number, count: number, deadline = 1): Outcomes {
   const seen: Outcomes = new Array(count).fill(undefined);
   for (let i = 0; i < count; i++)
     settlers.join(first + i).then(
@@ -30,7 +30,7 @@ function join(settlers: Settlers, first: number, count: number, deadline = 1): O
 const test = suite('settlers');
 
 test('plain calls get their own answers, also where they fill several gates and numbers wrap', async () => {
-  const settlers = new Settlers();
+  const settlers = new PendingCalls();
   const first = SESSION_INFLIGHT_MAX - 70;
   const seen = join(settlers, first, 150);
   const more = join(settlers, first + 150, 2);
@@ -43,7 +43,7 @@ test('plain calls get their own answers, also where they fill several gates and 
 });
 
 test('a call with functions of its own stands among plain ones', async () => {
-  const settlers = new Settlers();
+  const settlers = new PendingCalls();
   const told: unknown[] = [];
   const before = join(settlers, 1, 1);
   settlers.add(2, { resolve: ([byte]) => told.push(byte), reject: ({ code }) => told.push(code), deadline: 5 });
@@ -57,7 +57,7 @@ test('a call with functions of its own stands among plain ones', async () => {
 });
 
 test('who is taken from his number is answered apart from it, before others of his gate or after them', async () => {
-  const settlers = new Settlers();
+  const settlers = new PendingCalls();
   const seen = join(settlers, 1, 3);
   const last = settlers.remove(3);
   assert.is(last.deadline, 1);
@@ -73,7 +73,7 @@ test('who is taken from his number is answered apart from it, before others of h
 });
 
 test('a failure ends all calls, sent or not, and answers that follow are nobody’s', async () => {
-  const settlers = new Settlers();
+  const settlers = new PendingCalls();
   const seen = join(settlers, 1, 1);
   const unsent = settlers.join(2).catch(({ code }) => code);
   settlers.fail(late());

@@ -103,12 +103,12 @@ test('where a replica has hardly any memory left, commands that may add to the s
   const codes = (): unknown[] =>
     [kv.put('a', 'b'), kv.delete('a'), undefined].map((command) => watched.router.growthRefusalOf(0, command)?.code);
   watched.group.elect(0);
-  watched.status(2).setCrowded(true);
+  watched.status(2).setStateFull(true);
   watched.router.check();
   assert.equal(codes(), ['ERR_SYNOD_STATE_FULL', undefined, 'ERR_SYNOD_STATE_FULL']);
   assert.is(watched.router.refusalFor(0, LANE_WRITES, kv.put('a', 'b'))?.code, 'ERR_SYNOD_STATE_FULL');
   assert.is(watched.router.refusalFor(0, LANE_READS), undefined, 'reads go on');
-  watched.status(2).setCrowded(false);
+  watched.status(2).setStateFull(false);
   watched.router.check();
   assert.equal(codes(), [undefined, undefined, undefined]);
 });

@@ -2,19 +2,19 @@
 import { once } from 'node:events';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { type FromThread, type ThreadBirth, ThreadDesk } from '../../../../src/engine/calls/thread-ports.ts';
+import { type FromThread, type ThreadInit, ThreadPorts } from '../../../../src/engine/calls/thread-ports.ts';
 import { createLane } from '../../../../src/platform/memory/lane-writer.ts';
 import { LANE_READS, LANE_WRITES } from '../../../../src/platform/memory/layout.ts';
 import { until } from '../../../support/until.ts';
 
 function make() {
   const told: string[] = [];
-  const desk = new ThreadDesk({
+  const desk = new ThreadPorts({
     announce: ([lane]) => told.push(`lane ${lane?.laneId}`),
     withdraw: (laneId, group) => told.push(`without ${laneId} of ${group}`),
     endSession: (group, nonce) => told.push(`end ${nonce} of ${group}`),
   });
-  const open = () => desk.open(Promise.resolve({ mayUpgrade: true } as ThreadBirth));
+  const open = () => desk.open(Promise.resolve({ mayUpgrade: true } as ThreadInit));
   return { told, desk, open };
 }
 

@@ -1,7 +1,7 @@
 import { channel, tracingChannel } from 'node:diagnostics_channel';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { CallMeter, type CallTrace } from '../../../../src/engine/calls/tracing.ts';
+import { type CallTrace, CallTracer } from '../../../../src/engine/calls/tracing.ts';
 
 const REPLY = new Uint8Array(1);
 const calling = (shard: number, answer: () => Promise<Uint8Array> = () => Promise.resolve(REPLY)) => ({
@@ -23,7 +23,7 @@ test('a subscriber hears of each call without key or value, with its duration or
   const subscribers = { start: note('start'), end: note('end'), asyncEnd: note('asyncEnd'), error: note('error') };
   const traced = tracingChannel('synod:propose');
   traced.subscribe(subscribers as never);
-  const meter = new CallMeter();
+  const meter = new CallTracer();
   await meter.propose('propose', calling(3), REPLY);
   await meter
     .propose(
@@ -52,7 +52,7 @@ test('one subscriber to any of the five channels is enough', async () => {
   };
   const ends = channel('tracing:synod:read:asyncEnd');
   ends.subscribe(listener);
-  await new CallMeter().propose('read', calling(0), REPLY);
+  await new CallTracer().propose('read', calling(0), REPLY);
   ends.unsubscribe(listener);
   assert.is(count, 1);
 });
@@ -62,7 +62,7 @@ test('of too many calls a part is traced, and the traces say for how many they s
   const ends = channel('tracing:synod:read:end');
   const listener = (message: unknown): void => void traced.push(message as CallTrace);
   ends.subscribe(listener);
-  const meter = new CallMeter();
+  const meter = new CallTracer();
   const calls = 20_000;
   for (let call = 0; call < calls; call += 1) void meter.propose('read', calling(0), REPLY);
   const burst = traced.length;
@@ -80,7 +80,7 @@ test('of too many calls a part is traced, and the traces say for how many they s
 });
 
 test('a part of the calls is timed, and what was told begins anew', async () => {
-  const meter = new CallMeter();
+  const meter = new CallTracer();
   assert.equal(meter.latencies(), { p50: null, p99: null });
   await meter.propose('read', calling(0), REPLY);
   assert.is.not(meter.latencies().p50, null, 'a lone call is');

@@ -3,14 +3,19 @@ import { runInNewContext } from 'node:vm';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { ProposeOptions } from '../../../../src/api/options.ts';
-import { patienceOf, refusalOfBytes, refusalOfOptions, refusedOption } from '../../../../src/engine/calls/validate.ts';
+import {
+  invalidOption,
+  resolveTimeout,
+  validateCallOptions,
+  validatePayload,
+} from '../../../../src/engine/calls/validate.ts';
 import { codeThrown } from '../../../support/error-codes.ts';
 
 const test = suite('engine/calls/validate');
 
 test('bytes of another realm are bytes, and so are those of a Buffer', () => {
   for (const bytes of [runInNewContext('Uint8Array.of(1, 2)'), Buffer.of(1), new Uint8Array(0)])
-    assert.is(refusalOfBytes(bytes, 2), undefined);
+    assert.is(validatePayload(bytes, 2), undefined);
 });
 
 test('anything else is refused with what it was', () => {
@@ -18,25 +23,25 @@ test('anything else is refused with what it was', () => {
   structuredClone(gone, { transfer: [gone.buffer] });
   const lookalike = Object.create(Uint8Array.prototype) as Uint8Array;
   for (const bytes of [undefined, null, 'text', [1], new ArrayBuffer(4), new Uint16Array(2), 3n, lookalike, gone])
-    assert.is(refusalOfBytes(bytes, 8)?.code, 'ERR_SYNOD_CONFIG');
-  assert.match(refusalOfBytes('text', 8)!.message, /'text'/);
-  assert.match(refusalOfBytes(gone, 8)!.message, /transferred/);
-  assert.is(refusalOfBytes(new Uint8Array(9), 8)?.code, 'ERR_SYNOD_PAYLOAD_TOO_LARGE');
+    assert.is(validatePayload(bytes, 8)?.code, 'ERR_SYNOD_CONFIG');
+  assert.match(validatePayload('text', 8)!.message, /'text'/);
+  assert.match(validatePayload(gone, 8)!.message, /transferred/);
+  assert.is(validatePayload(new Uint8Array(9), 8)?.code, 'ERR_SYNOD_PAYLOAD_TOO_LARGE');
 });
 
 test('a timeout is a number, a signal can be listened to', () => {
   const { signal } = new AbortController();
   for (const options of [{}, null, { timeout: null, signal: null }, { timeout: 0, signal }, { timeout: -1 }])
-    assert.is(refusalOfOptions(options as ProposeOptions), undefined);
+    assert.is(validateCallOptions(options as ProposeOptions), undefined);
   for (const options of [5000, '5s', { timeout: '5s' }, { timeout: Number.NaN }, { timeout: 5n }, { signal: {} }])
-    assert.is(refusalOfOptions(options as ProposeOptions)?.code, 'ERR_SYNOD_CONFIG');
-  assert.match(refusalOfOptions({ timeout: '5s' as unknown as number })!.message, /timeout: '5s'.*milliseconds/);
+    assert.is(validateCallOptions(options as ProposeOptions)?.code, 'ERR_SYNOD_CONFIG');
+  assert.match(validateCallOptions({ timeout: '5s' as unknown as number })!.message, /timeout: '5s'.*milliseconds/);
 });
 
 test('a timeout of 0 is none', () => {
-  assert.equal([patienceOf(0), patienceOf(7)], [Number.POSITIVE_INFINITY, 7]);
+  assert.equal([resolveTimeout(0), resolveTimeout(7)], [Number.POSITIVE_INFINITY, 7]);
   assert.is(
-    codeThrown(() => patienceOf('7' as unknown as number)),
+    codeThrown(() => resolveTimeout('7' as unknown as number)),
     'ERR_SYNOD_CONFIG',
   );
 });
@@ -45,7 +50,7 @@ test('a refused option names itself, its value and what is allowed, whatever the
   const circular: unknown[] = [];
   circular.push(circular);
   for (const value of [circular, 3n, Symbol('s'), Object.create(null)])
-    assert.match(refusedOption('size', value, 'a number').message, /^size: .* is not allowed; allowed is a number$/);
+    assert.match(invalidOption('size', value, 'a number').message, /^size: .* is not allowed; allowed is a number$/);
 });
 
 test.run();

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { LinkStatus } from '../../../../src/api/status.ts';
-import { noticeDoubt } from '../../../../src/engine/identity/rejoin-warning.ts';
+import { warnWhileRejoining } from '../../../../src/engine/identity/rejoin-warning.ts';
 
 const test = suite('doubt-notice');
 
@@ -28,7 +28,7 @@ function notice(links: Link[], path?: string, isRefuted = false, isInDoubt = tru
       },
     };
     const doubt = 'the first start needs every member once';
-    const end = noticeDoubt(node, { isInDoubt, isRefuted, doubt }, path, 1);
+    const end = warnWhileRejoining(node, { isInDoubt, isRefuted, doubt }, path, 1);
   });
 }
 
@@ -63,7 +63,7 @@ test('while all members are up, shards are not looked at: there may be thousands
   let looks = 0;
   await new Promise<void>((resolve) => {
     const alive = setInterval(() => {}, 1000);
-    const end = noticeDoubt(
+    const end = warnWhileRejoining(
       {
         get links() {
           looks += 1;

@@ -1,7 +1,7 @@
 /** Stamps between a node's directory and its transport worker: durable first, then shown; kept first, then linked. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { NodeStamps } from '../../../../src/engine/identity/stamp-exchange.ts';
+import { StampExchange } from '../../../../src/engine/identity/stamp-exchange.ts';
 import type { OpenedNodeDirectory, SeenPeer } from '../../../../src/storage/datadir/node-metadata.ts';
 import type { TransportControl } from '../../../../src/transport/link/worker-protocol.ts';
 
@@ -27,7 +27,8 @@ function setUp(failure = '') {
       peer = seen;
     },
     hearBeat: (id: number, beat: number) => note(`beat ${id} ${beat}`),
-    refute: (_told: unknown, by: number, isSure: boolean) => note(`refuted by ${by}${isSure ? '' : ', in doubt'}`),
+    markRolledBack: (_told: unknown, by: number, isSure: boolean) =>
+      note(`refuted by ${by}${isSure ? '' : ', in doubt'}`),
   } as unknown as OpenedNodeDirectory;
   const node = {
     links: [],
@@ -37,7 +38,7 @@ function setUp(failure = '') {
       void calls.push(message.kind === 'stamps' ? `stamps${message.isAnew ? ' anew' : ''}` : message.kind),
     beginAnew: async () => void calls.push('begin anew'),
   };
-  const stamps = new NodeStamps([1, 2], directory, node, []);
+  const stamps = new StampExchange([1, 2], directory, node, []);
   return { stamps, calls };
 }
 

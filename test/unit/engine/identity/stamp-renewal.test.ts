@@ -1,7 +1,7 @@
 /** Stamps are renewed while something is written, and once more at the end. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { StampKeeper } from '../../../../src/engine/identity/stamp-renewal.ts';
+import { StampRenewal } from '../../../../src/engine/identity/stamp-renewal.ts';
 import { durableWordOf, workerWords } from '../../../../src/platform/memory/layout.ts';
 
 const test = suite('stamp-keeper');
@@ -15,7 +15,7 @@ function setUp(renew: (worked: boolean) => Promise<unknown>, everyMs?: number) {
     images: new Map(),
   }));
   const warnings: string[] = [];
-  const keeper = new StampKeeper({ workers: [{ block, logs }], renew, warn: (text) => warnings.push(text) }, everyMs);
+  const keeper = new StampRenewal({ workers: [{ block, logs }], renew, warn: (text) => warnings.push(text) }, everyMs);
   return { keeper, block, warnings };
 }
 

@@ -2,8 +2,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { MemberStatus } from '../../../../src/api/status.ts';
-import { NodeMembers, type NodeMembersParts } from '../../../../src/engine/membership/changes.ts';
-import { Roster } from '../../../../src/engine/membership/member-table.ts';
+import { MembershipChanges, type NodeMembersParts } from '../../../../src/engine/membership/changes.ts';
+import { MemberTable } from '../../../../src/engine/membership/member-table.ts';
 import { firstMembers, type MemberSet } from '../../../../src/paxos/member-set.ts';
 import type { ControlMessage } from '../../../../src/replica/worker/protocol.ts';
 import type { OpenedNodeDirectory } from '../../../../src/storage/datadir/node-metadata.ts';
@@ -30,11 +30,11 @@ function make(there: Record<number, { nodeId: number; clusterId: number; incarna
     noteMembers: ({ epoch }: MemberSet) => void noted.push(epoch),
   };
   const link = { memberIndex: 3 } as never;
-  const members = new NodeMembers(
+  const members = new MembershipChanges(
     {
       ...{ id: 1, shards: 1, timeoutMs: 60_000, present: FIRST, workers: 1 },
       directory: directory as unknown as OpenedNodeDirectory,
-      roster: new Roster(FIRST, 1, 0, { logs: 1, workers: 1 }),
+      roster: new MemberTable(FIRST, 1, 0, { logs: 1, workers: 1 }),
       accord: { follow: () => {}, before: () => old },
       memory: { linkTo: () => ({ peer: link, transport: link }) },
       ask: async ({ nodeId }) => {

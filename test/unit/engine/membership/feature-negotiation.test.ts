@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { shardOf } from '../../../../src/api/routing.ts';
-import { Accord, type AgreedKeys } from '../../../../src/engine/membership/feature-negotiation.ts';
+import { type AgreedKeys, FeatureNegotiation } from '../../../../src/engine/membership/feature-negotiation.ts';
 import { encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
 import { codeOf } from '../../../support/code-of.ts';
 
@@ -15,7 +15,7 @@ function meet(routesByTag: boolean | undefined, others = [1, 3]) {
       this.routesByTag = byTag;
     },
   };
-  return { directory, accord: new Accord(ROUTING, others, directory) };
+  return { directory, accord: new FeatureNegotiation(ROUTING, others, directory) };
 }
 
 const test = suite('engine/accord');

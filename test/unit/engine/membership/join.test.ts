@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { validateNodeOptions } from '../../../../src/config/index.ts';
-import { takePlace } from '../../../../src/engine/membership/join.ts';
+import { joinCluster } from '../../../../src/engine/membership/join.ts';
 import { firstMembers, type MemberEntry, type MemberSet } from '../../../../src/paxos/member-set.ts';
 import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
 import type { JoinedCluster, OpenedNodeDirectory } from '../../../../src/storage/datadir/node-metadata.ts';
@@ -32,7 +32,7 @@ test('who does not join, or has a place, opens at once', async () => {
       asked.push(joined);
       return directory as OpenedNodeDirectory;
     };
-    assert.is(await takePlace(config(false), undefined, open), directory);
+    assert.is(await joinCluster(config(false), undefined, open), directory);
   }
   assert.equal(asked, [undefined, undefined]);
 });
@@ -41,7 +41,7 @@ test('where no member answers a new node says whom it asked, and opens nothing',
   const open = (): never => {
     throw new Error('opened');
   };
-  assert.is(await codeOf(takePlace(config(true), undefined, open)), 'ERR_SYNOD_UNREACHABLE');
+  assert.is(await codeOf(joinCluster(config(true), undefined, open)), 'ERR_SYNOD_UNREACHABLE');
 });
 
 test('who slept while everybody that it knows was replaced hears of the others by its settings', async () => {
@@ -68,7 +68,7 @@ test('who slept while everybody that it knows was replaced hears of the others b
   });
   const { port } = await listener.listen('127.0.0.1', 0);
   const members = `3@127.0.0.1:1,4@127.0.0.1:${port}`;
-  const opened = await takePlace(validateNodeOptions({ id: 3, members, directory }), undefined, (joined) =>
+  const opened = await joinCluster(validateNodeOptions({ id: 3, members, directory }), undefined, (joined) =>
     openNodeDirectory({ ...identity, memberIds: [3, 4], joined, bootstrap: false, lostReplicas: 'refuse' }),
   );
   assert.equal(opened.members, set);

@@ -1,7 +1,7 @@
 /** The members of a node's cluster by place, over changes. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { Roster } from '../../../../src/engine/membership/member-table.ts';
+import { MemberTable } from '../../../../src/engine/membership/member-table.ts';
 import { firstMembers, type MemberSet, nextMembers, type WantedMember } from '../../../../src/paxos/member-set.ts';
 
 const HOSTING = { logs: 1, workers: 1 };
@@ -19,7 +19,7 @@ const next = (present: MemberSet, ...wanted: WantedMember[]): MemberSet =>
 const test = suite('engine/membership/member-table');
 
 test('who is new comes to a place, who left keeps its place until it is needed', () => {
-  const roster = new Roster(FIRST, 6, 1, HOSTING);
+  const roster = new MemberTable(FIRST, 6, 1, HOSTING);
   const { topology } = roster;
   assert.equal([topology.nodeIds, topology.hosted, topology.voters], [[5, 6, 7], [1], [0, 1, 2]]);
   const second = next(FIRST, member(5), member(6));
@@ -39,7 +39,7 @@ test('who is new comes to a place, who left keeps its place until it is needed',
 });
 
 test('who left is known after a start, as long as it may be needed', () => {
-  const roster = new Roster(FIRST, 6, 1, HOSTING);
+  const roster = new MemberTable(FIRST, 6, 1, HOSTING);
   const second = next(FIRST, member(6), member(9, false));
   const left = roster.besides(second);
   assert.equal(
@@ -49,12 +49,12 @@ test('who left is known after a start, as long as it may be needed', () => {
       [7, 2],
     ],
   );
-  const { topology } = new Roster(second, 6, 1, HOSTING, left);
+  const { topology } = new MemberTable(second, 6, 1, HOSTING, left);
   assert.equal([topology.nodeIds, topology.voters], [[5, 6, 7, 9], [1]]);
 });
 
 test('who is found elsewhere keeps its place', () => {
-  const roster = new Roster(FIRST, 6, 1, HOSTING);
+  const roster = new MemberTable(FIRST, 6, 1, HOSTING);
   const { come, moved } = roster.adopt(next(FIRST, member(5, true, 99), member(6), member(7)));
   assert.equal([come, moved.map(({ id, port }) => [id, port])], [[], [[5, 99]]]);
   assert.equal(
@@ -64,7 +64,7 @@ test('who is found elsewhere keeps its place', () => {
 });
 
 test('a node that was removed is still at its last place', () => {
-  const { topology } = new Roster(next(FIRST, member(5), member(7)), 6, 1, HOSTING);
+  const { topology } = new MemberTable(next(FIRST, member(5), member(7)), 6, 1, HOSTING);
   assert.equal([topology.nodeIds, topology.hosted, topology.voters], [[5, 6, 7], [1], [0, 2]]);
 });
 

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
-import { Membership } from '../../../../src/engine/membership/tracker.ts';
+import { MembershipTracker } from '../../../../src/engine/membership/tracker.ts';
 import { firstMembers, type MemberSet, type WantedMember } from '../../../../src/paxos/member-set.ts';
 import { codeOf } from '../../../support/code-of.ts';
 
@@ -13,7 +13,7 @@ const FIRST = firstMembers([member(1), member(2), member(3)]);
 function make(present = FIRST, shards = 2) {
   const wanted: { group: number; set: MemberSet; isAsking: boolean }[] = [];
   const adopted: number[] = [];
-  const membership = new Membership({
+  const membership = new MembershipTracker({
     present,
     shards,
     want: (group, set, isAsking) => void wanted.push({ group, set, isAsking }),

@@ -1,22 +1,22 @@
 /** Which hand-over evens out the load of the members that lead. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { evenOut } from '../../../../src/engine/workers/leader-balancer.ts';
+import { planTransfer } from '../../../../src/engine/workers/leader-balancer.ts';
 
 const test = suite('engine/leaders/even-out');
 
 test('the busiest member hands the shard that helps most to the one with least to do', () => {
   const leaders = [0, 0, 1, 2, 0];
   const rates = [9000, 4000, 3000, 1000, 500];
-  assert.equal(evenOut(0, [0, 1, 2], leaders, rates), { shard: 1, member: 2 });
-  assert.is(evenOut(1, [0, 1, 2], leaders, rates), undefined, 'others are left alone');
+  assert.equal(planTransfer(0, [0, 1, 2], leaders, rates), { shard: 1, member: 2 });
+  assert.is(planTransfer(1, [0, 1, 2], leaders, rates), undefined, 'others are left alone');
 });
 
 test('nothing moves where that helps little, where there is little to do, and where nobody else votes', () => {
-  assert.is(evenOut(0, [0, 1], [0, 1], [9000, 1000]), undefined, 'one hot shard is as hot elsewhere');
-  assert.is(evenOut(0, [0, 1], [0, 0, 1], [5000, 1000, 4500]), undefined);
-  assert.is(evenOut(0, [0, 1], [0, 0], [400, 300]), undefined);
-  assert.is(evenOut(0, [0], [0, 0], [9000, 9000]), undefined);
+  assert.is(planTransfer(0, [0, 1], [0, 1], [9000, 1000]), undefined, 'one hot shard is as hot elsewhere');
+  assert.is(planTransfer(0, [0, 1], [0, 0, 1], [5000, 1000, 4500]), undefined);
+  assert.is(planTransfer(0, [0, 1], [0, 0], [400, 300]), undefined);
+  assert.is(planTransfer(0, [0], [0, 0], [9000, 9000]), undefined);
 });
 
 test('it comes to an end: what one hand-over evened out the next leaves alone', () => {
@@ -24,7 +24,7 @@ test('it comes to an end: what one hand-over evened out the next leaves alone', 
   const rates = [5000, 4000, 3000, 2000, 1000, 1000];
   for (let round = 0; round < 10; round++) {
     for (const self of [0, 1, 2]) {
-      const found = evenOut(self, [0, 1, 2], leaders, rates);
+      const found = planTransfer(self, [0, 1, 2], leaders, rates);
       if (found !== undefined) leaders[found.shard] = found.member;
     }
   }

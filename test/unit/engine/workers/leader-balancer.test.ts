@@ -1,7 +1,7 @@
 /** What workers are told of who should lead, and when. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { Leading } from '../../../../src/engine/workers/leader-balancer.ts';
+import { LeaderBalancer } from '../../../../src/engine/workers/leader-balancer.ts';
 import { ROLE_LEADER } from '../../../../src/platform/memory/layout.ts';
 import { createStatusBlock, StatusWriter } from '../../../../src/platform/memory/status-block.ts';
 import type { ControlMessage } from '../../../../src/replica/worker/protocol.ts';
@@ -15,7 +15,7 @@ function make(canLead?: (shard: number, node: number) => boolean, preferredNodes
   const writers = blocks.map((block) => new StatusWriter(block));
   for (const writer of writers) writer.setRole(ROLE_LEADER);
   const topology = { logs: 1, workers: 1, nodeIds: [10, 20, 30], hosted: [1], voters, preferredNodes };
-  const leading = new Leading({ shards: SHARDS, canLead }, topology, [blocks]);
+  const leading = new LeaderBalancer({ shards: SHARDS, canLead }, topology, [blocks]);
   const posted: ControlMessage[] = [];
   const warnings: string[] = [];
   const births = blocks.map((_, shard) => leading.placeOf(0, shard));

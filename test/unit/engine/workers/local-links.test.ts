@@ -1,12 +1,12 @@
 /** A link between replicas of one process is up until a drill cuts it, and is cut for both. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { InnerLinks } from '../../../../src/engine/workers/local-links.ts';
+import { LocalLinks } from '../../../../src/engine/workers/local-links.ts';
 
 const test = suite('engine/workers/local-links');
 
 test('both ends lose a link, and have it again', () => {
-  const links = new InnerLinks([0, 1, 2]);
+  const links = new LocalLinks([0, 1, 2]);
   links.set(0, 2, false);
   assert.equal(
     [0, 1, 2].map((replica) => links.cutFrom(replica)),
@@ -17,7 +17,7 @@ test('both ends lose a link, and have it again', () => {
 });
 
 test('there is none to oneself, or to nobody', () => {
-  const links = new InnerLinks([0, 1, 2]);
+  const links = new LocalLinks([0, 1, 2]);
   for (const [one, other] of [
     [1, 1],
     [0, 3],

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import { TransportHost } from '../../../../src/engine/workers/supervisor.ts';
+import { TransportSupervisor } from '../../../../src/engine/workers/supervisor.ts';
 import { WORKER_WORDS } from '../../../../src/platform/memory/layout.ts';
 import type { TransportData, TransportMessage } from '../../../../src/transport/link/worker-protocol.ts';
 import { createLinkStatus, LinkStatusWriter, readLinkStatus } from '../../../../src/transport/link-status.ts';
@@ -20,7 +20,7 @@ function make(seed: number, startTimeoutMs = START_MS) {
     told.push(text);
     for (const { matches, resolve } of waiting) if (matches(text)) resolve();
   };
-  const host = new TransportHost({
+  const host = new TransportSupervisor({
     entry: new URL('./fake-transport.js', import.meta.url),
     block,
     linkStatus,

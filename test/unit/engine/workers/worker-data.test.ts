@@ -3,12 +3,12 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { validateOptions } from '../../../../src/config/index.ts';
 import type { Topology } from '../../../../src/engine/workers/topology.ts';
-import { Births } from '../../../../src/engine/workers/worker-data.ts';
+import { WorkerDataFactory } from '../../../../src/engine/workers/worker-data.ts';
 
 const test = suite('births');
 
-const make = (topology: Partial<Topology>): Births =>
-  new Births(
+const make = (topology: Partial<Topology>): WorkerDataFactory =>
+  new WorkerDataFactory(
     validateOptions({ directory: '/d', shards: 4, batchBytes: 5000, windowSlots: 7, tickMs: 3 }),
     { logs: 2, workers: 2, nodeIds: [10, 20, 30], hosted: [0, 1, 2], ...topology },
     {

@@ -4,13 +4,13 @@ import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
 import { CounterMachine } from '../../../../src/machine/counter.ts';
 import { AUDIT_HEADER_BYTES, AuditMachine } from '../../../../src/machine/kv/audit.ts';
-import { REVISIONS_LOST_MAX, raiseRevisions } from '../../../../src/machine/kv/bump-revisions.ts';
+import { bumpRevisions, REVISIONS_LOST_MAX } from '../../../../src/machine/kv/bump-revisions.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { readHistory } from '../../../../src/machine/kv/protocol/decode.ts';
 import { encodeHistory, encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
 import { besideMark } from '../../../../src/machine/kv/protocol/layout.ts';
 import { KV_NOT_FOUND, KV_OK, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
-import { BesideKv } from '../../../../src/machine/kv/sidecar.ts';
+import { KvSidecar } from '../../../../src/machine/kv/sidecar.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 
@@ -20,7 +20,7 @@ const imageOf = (machine: StateMachine): Uint8Array[] => Array.from(machine.snap
 const MACHINES: [name: string, make: () => StateMachine, before: Uint8Array, beforeQuery: Uint8Array][] = [
   ['kv', () => new KvMachine(), new Uint8Array(), new Uint8Array()],
   ['audit', () => new AuditMachine(), new Uint8Array(AUDIT_HEADER_BYTES), new Uint8Array()],
-  ['./own.js', () => new BesideKv(new CounterMachine()), besideMark(), besideMark()],
+  ['./own.js', () => new KvSidecar(new CounterMachine()), besideMark(), besideMark()],
 ];
 
 const test = suite('machine/kv/bump-revisions');
@@ -35,7 +35,7 @@ for (const [name, make, before, beforeQuery] of MACHINES) {
       if (isUpgraded) apply(calls, encodeUpgrade());
       for (let n = 0; n < 300; n++) apply(calls, kv.put(`key-${n}`, new Uint8Array(1000).fill(n)));
       const restored = make();
-      runSteps(restored.restore(Array.from(raiseRevisions(name, imageOf(old)), (chunk) => chunk.slice())));
+      runSteps(restored.restore(Array.from(bumpRevisions(name, imageOf(old)), (chunk) => chunk.slice())));
       const late = new MachineCalls(restored);
       assert.equal(query(late, kv.get('key-7')), query(calls, kv.get('key-7')));
       assert.is(kv.decodeReply(apply(late, kv.put('key-7', 'x'))).revision, REVISIONS_LOST_MAX + 301);
@@ -49,14 +49,14 @@ for (const [name, make, before, beforeQuery] of MACHINES) {
 
 test('a revision that is asked for is the least', () => {
   const restored = new KvMachine();
-  runSteps(restored.restore(raiseRevisions('kv', imageOf(new KvMachine()), 2 ** 50)));
+  runSteps(restored.restore(bumpRevisions('kv', imageOf(new KvMachine()), 2 ** 50)));
   assert.is(kv.decodeReply(new MachineCalls(restored).apply(kv.put('a', 'x'))).revision, 2 ** 50 + 1);
 });
 
 test('a machine without keys keeps its image', () => {
-  const machine = new BesideKv(new CounterMachine());
+  const machine = new KvSidecar(new CounterMachine());
   new MachineCalls(machine).apply(Uint8Array.of(7, 0, 0, 0, 0, 0, 0, 0));
-  assert.equal([...raiseRevisions('counter', imageOf(machine))], imageOf(machine));
+  assert.equal([...bumpRevisions('counter', imageOf(machine))], imageOf(machine));
 });
 
 test.run();

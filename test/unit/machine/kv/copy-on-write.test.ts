@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { FrozenWords, UNIT_WORDS } from '../../../../src/machine/kv/copy-on-write.ts';
+import { CopyOnWriteView, UNIT_WORDS } from '../../../../src/machine/kv/copy-on-write.ts';
 
 const PAGE_BITS = 17;
 const PAGE_WORDS = 1 << PAGE_BITS;
@@ -24,7 +24,7 @@ test('gives the words of its moment, whatever is changed between units', () => {
         const pages = filled(2);
         const unit = new Int32Array(UNIT_WORDS);
         const end = PAGE_WORDS + UNIT_WORDS + 48;
-        const view = new FrozenWords(pages, PAGE_BITS, end, unit);
+        const view = new CopyOnWriteView(pages, PAGE_BITS, end, unit);
         let at = 0;
         for (let round = 0; !view.isRead; round++) {
           for (const [from, count] of changes[round % 3] ?? []) {
@@ -48,7 +48,7 @@ test('gives the words of its moment, whatever is changed between units', () => {
 test('keeps each line once, none that was read, and none of a page that took the place of one', () => {
   const pages = filled(1);
   const page = pages[0] as Int32Array;
-  const view = new FrozenWords(pages, PAGE_BITS, PAGE_WORDS, new Int32Array(UNIT_WORDS));
+  const view = new CopyOnWriteView(pages, PAGE_BITS, PAGE_WORDS, new Int32Array(UNIT_WORDS));
   view.keep(page, UNIT_WORDS + 3, 1);
   view.keep(page, UNIT_WORDS, LINE_WORDS);
   assert.is(view.kept, 1);
@@ -69,7 +69,7 @@ test('keeps each line once, none that was read, and none of a page that took the
 test('what is kept takes the room of what was given back', () => {
   const pages = filled(1);
   const page = pages[0] as Int32Array;
-  const view = new FrozenWords(pages, PAGE_BITS, PAGE_WORDS, new Int32Array(UNIT_WORDS));
+  const view = new CopyOnWriteView(pages, PAGE_BITS, PAGE_WORDS, new Int32Array(UNIT_WORDS));
   view.keep(page, 0, UNIT_WORDS);
   const most = view.keptMost;
   view.read();

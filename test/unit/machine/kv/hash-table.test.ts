@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { UNIT_WORDS } from '../../../../src/machine/kv/copy-on-write.ts';
-import { KvStore, type KvView } from '../../../../src/machine/kv/hash-table.ts';
+import { KvHashTable, type KvView } from '../../../../src/machine/kv/hash-table.ts';
 
 const keyWords = (key: string): { words: Int32Array; length: number } => {
   const bytes = new TextEncoder().encode(key);
@@ -13,7 +13,7 @@ const keyWords = (key: string): { words: Int32Array; length: number } => {
 };
 
 /** Sets `key` to `count` words of `value`. */
-function put(store: KvStore, key: string, value: number, count: number, expiry: number): void {
+function put(store: KvHashTable, key: string, value: number, count: number, expiry: number): void {
   const { words, length } = keyWords(key);
   const hash = store.hash(words, 0, length);
   const found = store.find(words, 0, length, hash);
@@ -23,7 +23,7 @@ function put(store: KvStore, key: string, value: number, count: number, expiry: 
   block = store.setExpiry(block, hash, expiry);
 }
 
-function get(store: KvStore, key: string): { values: number[]; expiry: number; revision: number } | undefined {
+function get(store: KvHashTable, key: string): { values: number[]; expiry: number; revision: number } | undefined {
   const { words, length } = keyWords(key);
   const block = store.find(words, 0, length, store.hash(words, 0, length));
   if (block === 0) return undefined;
@@ -33,14 +33,14 @@ function get(store: KvStore, key: string): { values: number[]; expiry: number; r
 }
 
 /** Brings what a view tells to an empty store. */
-function load(store: KvStore, view: KvView): void {
+function load(store: KvHashTable, view: KvView): void {
   store.clear(view.header, view.free);
   for (let at = 0; !view.table.isRead; at += UNIT_WORDS) store.fillTable(at, view.unit.subarray(0, view.table.read()));
   for (let at = 0; !view.arena.isRead; at += UNIT_WORDS) store.fillArena(at, view.unit.subarray(0, view.arena.read()));
   for (let slot = 0; store.sort(slot, 1000); slot += 1000);
 }
 
-function remove(store: KvStore, key: string): void {
+function remove(store: KvHashTable, key: string): void {
   const { words, length } = keyWords(key);
   const hash = store.hash(words, 0, length);
   const block = store.find(words, 0, length, hash);
@@ -59,7 +59,7 @@ const test = suite('machine/kv/hash-table');
 test('behaves like a map under any sequence of changes', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
-      const store = new KvStore();
+      const store = new KvHashTable();
       const model = new Map<string, { values: number[]; expiry: number; revision: number }>();
       steps.forEach(({ key, count, expiry, isRemoval }, n) => {
         if (isRemoval) {
@@ -78,7 +78,7 @@ test('behaves like a map under any sequence of changes', () => {
 });
 
 test('grows over many keys and finds each of them', () => {
-  const store = new KvStore();
+  const store = new KvHashTable();
   for (let i = 0; i < 30_000; i++) put(store, `key-${i}`, i, 1 + (i % 20), 0);
   for (let i = 0; i < 30_000; i += 3) remove(store, `key-${i}`);
   for (let i = 0; i < 30_000; i++) {
@@ -89,7 +89,7 @@ test('grows over many keys and finds each of them', () => {
 });
 
 test('keys of one hash are told apart by length, words and last bytes', () => {
-  const store = new KvStore();
+  const store = new KvHashTable();
   const keys = ['abc\0', 'abc', 'a', 'b', 'ab', 'abcd', 'abce', 'abcda', 'abcdb', 'abcdabcd'].map(keyWords);
   const blocks = keys.map(({ words, length }) => store.insert(words, 0, length, 1, 4));
   keys.forEach(({ words, length }, i) => {
@@ -98,10 +98,10 @@ test('keys of one hash are told apart by length, words and last bytes', () => {
 });
 
 test('a loaded store uses the place of removed keys again', () => {
-  const store = new KvStore();
+  const store = new KvHashTable();
   for (let i = 0; i < 6000; i++) put(store, `key-${i}`, i, 4, 0);
   for (let i = 0; i < 6000; i++) remove(store, `key-${i}`);
-  const loaded = new KvStore();
+  const loaded = new KvHashTable();
   load(loaded, store.freeze());
   const [, , before] = loaded.freeze().header;
   for (let i = 0; i < 6000; i++) put(loaded, `other-${i}`, i, 4, 0);
@@ -109,10 +109,10 @@ test('a loaded store uses the place of removed keys again', () => {
 });
 
 test('a view is that of its moment while keys come, go, grow and the table doubles; what it keeps aside is given back', () => {
-  const store = new KvStore();
+  const store = new KvHashTable();
   for (let i = 0; i < 20_000; i++) put(store, `key-${i}`, i, 1 + (i % 20), i % 5);
   const view = store.freeze();
-  const loaded = new KvStore();
+  const loaded = new KvHashTable();
   store.thaw(store.freeze());
   const late = store.freeze();
   loaded.clear(late.header, late.free);
@@ -145,7 +145,7 @@ test('a view is that of its moment while keys come, go, grow and the table doubl
 });
 
 test('bytes behind a key in its last word do not count', () => {
-  const store = new KvStore();
+  const store = new KvHashTable();
   put(store, 'abcde', 1, 1, 0);
   const words = new Int32Array(new TextEncoder().encode('abcdeXYZ').buffer);
   assert.ok(store.find(words, 0, 5, store.hash(words, 0, 5)) > 0);

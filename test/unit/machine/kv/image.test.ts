@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
-import { KvOrder } from '../../../../src/machine/kv/ordered-index.ts';
+import { OrderedIndex } from '../../../../src/machine/kv/ordered-index.ts';
 import { item } from '../../../../src/machine/kv/protocol/encode.ts';
 import { IMAGE_CHUNK_BYTES } from '../../../../src/machine/kv/protocol/layout.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
@@ -70,15 +70,15 @@ test('keys that all changed are passed over once, not once per chunk', () => {
   const image = store.machine.snapshot()[Symbol.iterator]();
   image.next();
   write();
-  const { next } = KvOrder.prototype;
+  const { next } = OrderedIndex.prototype;
   let steps = 0;
-  KvOrder.prototype.next = function () {
+  OrderedIndex.prototype.next = function () {
     steps += 1;
     next.call(this);
   };
   let chunks = 0;
   while (image.next().done !== true) chunks += 1;
-  KvOrder.prototype.next = next;
+  OrderedIndex.prototype.next = next;
   assert.ok(chunks > 20);
   assert.ok(steps <= COUNT + chunks, `${steps} steps`);
 });

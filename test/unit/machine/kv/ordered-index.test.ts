@@ -2,21 +2,21 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { KvOrder, LEAF_BLOCKS } from '../../../../src/machine/kv/ordered-index.ts';
+import { LEAF_BLOCKS, OrderedIndex } from '../../../../src/machine/kv/ordered-index.ts';
 
 const sought = (wanted: number) => ({ compare: (block: number): number => wanted - block });
 
-function all(order: KvOrder): number[] {
+function all(order: OrderedIndex): number[] {
   const blocks: number[] = [];
   for (order.first(); order.block !== 0; order.next()) blocks.push(order.block);
   return blocks;
 }
 
-const add = (order: KvOrder, block: number): void => {
+const add = (order: OrderedIndex, block: number): void => {
   if (!order.seek(sought(block))) order.add(block);
 };
 
-const remove = (order: KvOrder, block: number): void => {
+const remove = (order: OrderedIndex, block: number): void => {
   if (order.seek(sought(block))) order.drop();
 };
 
@@ -26,7 +26,7 @@ test('keeps blocks in order under any sequence of changes', () => {
   const step = fc.record({ from: fc.integer({ min: 1, max: 3000 }), count: fc.nat(700), isRemoval: fc.boolean() });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
-      const order = new KvOrder();
+      const order = new OrderedIndex();
       const model = new Set<number>();
       for (const { from, count, isRemoval } of steps) {
         for (let i = 0; i < count; i++) {
@@ -47,7 +47,7 @@ test('keeps blocks in order under any sequence of changes', () => {
 });
 
 test('is walked backwards over the borders of its leaves', () => {
-  const order = new KvOrder();
+  const order = new OrderedIndex();
   for (let block = 1; block <= 3 * LEAF_BLOCKS; block++) add(order, block);
   order.last();
   for (let block = 3 * LEAF_BLOCKS; block > 0; block--) assert.is(order.previous(), block);
@@ -55,7 +55,7 @@ test('is walked backwards over the borders of its leaves', () => {
 });
 
 test('a block that moved keeps its place; one that was not found cannot be taken away', () => {
-  const order = new KvOrder();
+  const order = new OrderedIndex();
   for (const block of [10, 20, 30]) add(order, block);
   order.seek(sought(20));
   order.replace(21);

@@ -1,13 +1,13 @@
 /** Searching by key, and by expiry and key, in the store's orders. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { KvStore } from '../../../../src/machine/kv/hash-table.ts';
-import { SoughtKey } from '../../../../src/machine/kv/search-key.ts';
+import { KvHashTable } from '../../../../src/machine/kv/hash-table.ts';
+import { SearchKey } from '../../../../src/machine/kv/search-key.ts';
 
 const word = (text: string): Int32Array => new Int32Array(new TextEncoder().encode(text.padEnd(4, '\0')).buffer);
 
-function store(expiries: Record<string, number>): { store: KvStore; blocks: number[] } {
-  const made = new KvStore();
+function store(expiries: Record<string, number>): { store: KvHashTable; blocks: number[] } {
+  const made = new KvHashTable();
   const blocks = Object.entries(expiries).map(([key, expiry]) => {
     const hash = made.hash(word(key), 0, key.length);
     return made.setExpiry(made.insert(word(key), 0, key.length, hash, 4), hash, expiry);
@@ -19,7 +19,7 @@ const test = suite('machine/kv/search-key');
 
 test('a key is found by its bytes, whenever it expires', () => {
   const { store: made, blocks } = store({ b: 5, a: 9 });
-  const sought = new SoughtKey([made.page(blocks[0] as number)]);
+  const sought = new SearchKey([made.page(blocks[0] as number)]);
   assert.ok(sought.key(word('a'), 0, 1).compare(blocks[0] as number) < 0);
   assert.is(sought.key(word('b'), 0, 1).compare(blocks[0] as number), 0);
   assert.ok(sought.block(blocks[0] as number).compare(blocks[1] as number) > 0);

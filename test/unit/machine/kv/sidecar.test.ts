@@ -7,7 +7,7 @@ import { CounterMachine } from '../../../../src/machine/counter.ts';
 import { encodeAtomic, encodeUpgrade, item } from '../../../../src/machine/kv/protocol/encode.ts';
 import { besideMark } from '../../../../src/machine/kv/protocol/layout.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
-import { BesideKv } from '../../../../src/machine/kv/sidecar.ts';
+import { KvSidecar } from '../../../../src/machine/kv/sidecar.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 import { bytes } from '../../../support/upgraded-kv.ts';
@@ -19,19 +19,19 @@ const imageOf = (machine: StateMachine): Uint8Array[] => Array.from(machine.snap
 const test = suite('machine/kv/sidecar');
 
 test('without a command for it there is no kv machine: replies and images are those of the own one', () => {
-  const [machine, alone] = [new BesideKv(new CounterMachine()), new CounterMachine()];
+  const [machine, alone] = [new KvSidecar(new CounterMachine()), new CounterMachine()];
   const [calls, expected] = [new MachineCalls(machine), new MachineCalls(alone)];
   for (let i = 0; i < 3; i++) assert.equal(calls.apply(one), expected.apply(one));
   assert.is(kv.decodeReply(calls.query(marked(kv.get('a')))).status, 'notFound');
   assert.equal(imageOf(machine), imageOf(alone));
-  const restored = new BesideKv(new CounterMachine());
+  const restored = new KvSidecar(new CounterMachine());
   runSteps(restored.restore(imageOf(alone)));
   assert.equal(new MachineCalls(restored).query(one), calls.query(one));
   assert.is(machine.dueMs(), Number.POSITIVE_INFINITY);
 });
 
 test('both go on from one image, which is that of its moment', () => {
-  const machine = new BesideKv(new CounterMachine());
+  const machine = new KvSidecar(new CounterMachine());
   const calls = new MachineCalls(machine);
   calls.apply(one);
   calls.apply(marked(encodeUpgrade()));
@@ -42,7 +42,7 @@ test('both go on from one image, which is that of its moment', () => {
   calls.apply(marked(kv.put('a', 'late')));
   for (let next = image.next(); next.done !== true; next = image.next()) chunks.push(next.value.slice());
   assert.is(machine.snapshotBytesKept(), 0);
-  const restored = new BesideKv(new CounterMachine());
+  const restored = new KvSidecar(new CounterMachine());
   runSteps(restored.restore(chunks));
   const late = new MachineCalls(restored);
   assert.equal(late.query(one), calls.query(one));
@@ -57,12 +57,12 @@ test('a machine that hears of its commands hears of its own alone', () => {
   own.prefetch = (words, payloads, count) => {
     for (let i = 0; i < count; i++) heard.push(words[payloads[i] as number] as number);
   };
-  const machine = new BesideKv(own);
+  const machine = new KvSidecar(own);
   const words = new Int32Array(Uint8Array.of(...one, ...marked(one), ...one).buffer);
   machine.prefetch?.(words, Int32Array.of(0, 2, 8), 3);
   machine.prefetch?.(words, Int32Array.of(2), 1);
   assert.equal(heard, [1, 1]);
-  assert.is(new BesideKv(new CounterMachine()).prefetch, undefined);
+  assert.is(new KvSidecar(new CounterMachine()).prefetch, undefined);
 });
 
 test('methods of the first release that have a name of today are left to their machine', () => {
@@ -76,7 +76,7 @@ test('methods of the first release that have a name of today are left to their m
     { elapse: (_ms: number, _unit: string) => fail(), dueMs: () => 7 },
     { elapse: fail },
   ]) {
-    const machine = new BesideKv(own(methods));
+    const machine = new KvSidecar(own(methods));
     assert.is(machine.applyBatch, undefined);
     assert.is(machine.dueMs(), Number.POSITIVE_INFINITY);
     machine.elapse(50);
@@ -86,7 +86,7 @@ test('methods of the first release that have a name of today are left to their m
 test('a machine that hears of time does so, whether it says its contract or was written before that', () => {
   for (const contract of [2, undefined]) {
     const times: number[] = [];
-    const machine = new BesideKv(
+    const machine = new KvSidecar(
       Object.assign(new CounterMachine(), {
         contract,
         dueMs: () => 7,
@@ -101,21 +101,21 @@ test('a machine that hears of time does so, whether it says its contract or was 
 
 test('a machine that takes its commands at once still does, and answers alike where one of them is for the other machine', () => {
   const sizes: number[] = [];
-  const make = (): BesideKv => {
+  const make = (): KvSidecar => {
     const own: StateMachine = new CounterMachine();
     const applyBatch = own.applyBatch?.bind(own);
     own.applyBatch = (batch, replies) => {
       sizes.push(batch.count);
       applyBatch?.(batch, replies);
     };
-    return new BesideKv(own);
+    return new KvSidecar(own);
   };
   const payloads = [one, one, marked(kv.put('a', 'x')), one];
   const lengths = Int32Array.from(payloads, ({ length }) => length);
   const offsets = Int32Array.of(0, 8, 16, 48);
   const bytes = new Uint8Array(56);
   payloads.forEach((payload, i) => void bytes.set(payload, offsets[i]));
-  const run = (machine: BesideKv, count: number): number[] => {
+  const run = (machine: KvSidecar, count: number): number[] => {
     const replies = new ReplyRun();
     const numbers = Float64Array.of(1, 2, 3, 4);
     const common = {
@@ -133,10 +133,10 @@ test('a machine that takes its commands at once still does, and answers alike wh
   assert.equal(sizes, [2]);
   const machine = make();
   const replies = run(machine, 4);
-  const calls = new MachineCalls(new BesideKv(new CounterMachine()));
+  const calls = new MachineCalls(new KvSidecar(new CounterMachine()));
   const expected = payloads.map((payload) => [...calls.apply(payload)]);
   for (const reply of expected) assert.ok(replies.join().includes(reply.join()));
-  assert.is(new BesideKv({ apply() {}, query() {}, snapshot: () => [], restore() {} }).applyBatch, undefined);
+  assert.is(new KvSidecar({ apply() {}, query() {}, snapshot: () => [], restore() {} }).applyBatch, undefined);
 });
 
 test.run();

@@ -3,10 +3,10 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { encodeAtomic, item } from '../../../../src/machine/kv/protocol/encode.ts';
 import { CHECK_PRESENT, ITEM_CLEAR, ITEM_PUT } from '../../../../src/machine/kv/protocol/layout.ts';
-import { KvItems } from '../../../../src/machine/kv/transaction-reader.ts';
+import { TransactionReader } from '../../../../src/machine/kv/transaction-reader.ts';
 import { bytes } from '../../../support/upgraded-kv.ts';
 
-function open(payload: Uint8Array): { items: KvItems; isWhole: boolean } {
+function open(payload: Uint8Array): { items: TransactionReader; isWhole: boolean } {
   const words = new Int32Array(payload.slice().buffer.slice(0, payload.length & ~3));
   const command = {
     bytes: payload,
@@ -18,7 +18,7 @@ function open(payload: Uint8Array): { items: KvItems; isWhole: boolean } {
     logTimeMs: 0,
     slot: 0,
   };
-  const items = new KvItems();
+  const items = new TransactionReader();
   return { items, isWhole: items.open(command) };
 }
 

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { loadNative, type NativeBinding } from '../../../../src/platform/addon/binding.ts';
 import { makeNativeBulk, NativeWaker } from '../../../../src/platform/addon/memory.ts';
-import type { Bulk } from '../../../../src/platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../../../src/platform/memory/bulk-copy.ts';
 import { Doorbell, Sleeper } from '../../../../src/platform/memory/doorbell.ts';
 import { countShared } from '../../../../src/platform/memory/gc-pressure.ts';
 import { DOORBELL_ASLEEP, DOORBELL_AWAKE } from '../../../../src/platform/memory/layout.ts';
@@ -24,7 +24,7 @@ function noise(): Uint8Array {
   return bytes;
 }
 
-function copies(bulk: Bulk, source: Uint8Array, from: number, target: Uint8Array, to: number, size: number): void {
+function copies(bulk: BulkCopy, source: Uint8Array, from: number, target: Uint8Array, to: number, size: number): void {
   target.fill(FILL);
   bulk.copy(source, from, target, to, size);
   const expected = new Uint8Array(target.length).fill(FILL);
@@ -33,7 +33,7 @@ function copies(bulk: Bulk, source: Uint8Array, from: number, target: Uint8Array
 }
 
 function testCopies(binding: NativeBinding): void {
-  const test = suite<{ bulk: Bulk }>('platform/addon/memory copies');
+  const test = suite<{ bulk: BulkCopy }>('platform/addon/memory copies');
   test.before.each((context) => {
     context.bulk = makeNativeBulk(binding);
   });

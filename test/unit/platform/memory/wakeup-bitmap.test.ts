@@ -2,14 +2,14 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { WORKER_STIRS_WORD, WORKER_WORDS } from '../../../../src/platform/memory/layout.ts';
-import { GroupBell, QuietGroups } from '../../../../src/platform/memory/wakeup-bitmap.ts';
+import { GroupDoorbell, WakeupBitmap } from '../../../../src/platform/memory/wakeup-bitmap.ts';
 
 function make() {
   const block = new SharedArrayBuffer(WORKER_WORDS * 4);
   const words = new Int32Array(block);
   let rings = 0;
-  const bell = (group: number) => new GroupBell(words, group, { ring: () => ++rings > 0 });
-  const poll = (quiet: QuietGroups): number[] => {
+  const bell = (group: number) => new GroupDoorbell(words, group, { ring: () => ++rings > 0 });
+  const poll = (quiet: WakeupBitmap): number[] => {
     const stirred: number[] = [];
     quiet.poll((group) => {
       stirred.push(group);
@@ -24,7 +24,7 @@ const test = suite('platform/memory/wakeup-bitmap');
 
 test('a bell tells which groups are wanted again, each once, and always wakes the worker', () => {
   const { block, words, bell, poll, rings } = make();
-  const quiet = new QuietGroups(block);
+  const quiet = new WakeupBitmap(block);
   const groups = [0, 31, 32, 4095];
   for (const group of groups) quiet.add(group);
   assert.equal(poll(quiet), []);
@@ -36,7 +36,7 @@ test('a bell tells which groups are wanted again, each once, and always wakes th
 
 test('each log of a worker hears of its own groups', () => {
   const { block, bell, poll } = make();
-  const [one, other] = [new QuietGroups(block), new QuietGroups(block)];
+  const [one, other] = [new WakeupBitmap(block), new WakeupBitmap(block)];
   one.add(4);
   other.add(5);
   bell(5).ring();
@@ -45,7 +45,7 @@ test('each log of a worker hears of its own groups', () => {
 
 test('a group that is in use costs its clients nothing but a look', () => {
   const { block, words, bell } = make();
-  const quiet = new QuietGroups(block);
+  const quiet = new WakeupBitmap(block);
   quiet.add(3);
   quiet.delete(3);
   bell(3).ring();

@@ -1,13 +1,13 @@
 /** Digests are known for the last watermarks, and for no others. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { DigestBook } from '../../../../src/replica/apply/digest-history.ts';
+import { DigestHistory } from '../../../../src/replica/apply/digest-history.ts';
 
 const test = suite('replica/apply/digest-history');
 
 test('the last 4,096 digests are known, wherever the watermarks begin', () => {
   for (const first of [5, 2 ** 40 + 3]) {
-    const book = new DigestBook();
+    const book = new DigestHistory();
     for (let n = 0; n < 10_000; n++) {
       book.note(first + n, -n - 1);
       const oldest = Math.max(0, n - 4095);
@@ -19,7 +19,7 @@ test('the last 4,096 digests are known, wherever the watermarks begin', () => {
 });
 
 test('a cleared book knows only what is noted afterwards', () => {
-  const book = new DigestBook();
+  const book = new DigestHistory();
   book.note(1, 7);
   book.clear();
   book.note(2, 8);

@@ -5,7 +5,7 @@ import type { StateMachine } from '../../../../src/api/state-machine.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { besideMark } from '../../../../src/machine/kv/protocol/layout.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
-import { BesideKv } from '../../../../src/machine/kv/sidecar.ts';
+import { KvSidecar } from '../../../../src/machine/kv/sidecar.ts';
 import { nativeOpener } from '../../../../src/machine/native-machine.ts';
 import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { Applier, MachineFailure } from '../../../../src/replica/apply/applier.ts';
@@ -84,7 +84,7 @@ run(
           }
           return value;
         },
-        (machine) => new BesideKv(machine),
+        (machine) => new KvSidecar(machine),
       );
       assert.is(applied, 200);
     }
@@ -99,7 +99,7 @@ run('a command that has only a part of the mark is for the machine inside', () =
   ]);
   const applied = compare(
     (value, [id = 0]) => [...payloads, mark].reduce((all, payload, i) => all.command(id, i + 1, payload), value),
-    (machine) => new BesideKv(machine),
+    (machine) => new KvSidecar(machine),
   );
   assert.is(applied, payloads.length + 1);
 });

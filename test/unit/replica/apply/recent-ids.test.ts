@@ -1,12 +1,12 @@
 /** Names are remembered until newer ones take their places. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { RecentNames } from '../../../../src/replica/apply/recent-ids.ts';
+import { RecentIds } from '../../../../src/replica/apply/recent-ids.ts';
 
 const test = suite('replica/apply/recent-ids');
 
 test('the last names are known by both their words, until they are deleted', () => {
-  const names = new RecentNames(3);
+  const names = new RecentIds(3);
   const known = (): number[] => [1, 2, 3, 4].filter((low) => names.has(low, -low));
   assert.equal(known(), []);
   for (const low of [1, 2, 3, 4]) names.add(low, -low);

@@ -12,7 +12,7 @@ import {
   M_TO,
 } from '../../../../src/paxos/message.ts';
 import { ACTION_FIELDS } from '../../../../src/paxos/outbox.ts';
-import { HeldSends } from '../../../../src/replica/group/pending-sends.ts';
+import { PendingSends } from '../../../../src/replica/group/pending-sends.ts';
 
 function send(sequence: number, slot = 0, kind = ACCEPTED, to = 2, ballot = 7): Float64Array {
   const words = new Float64Array(ACTION_FIELDS);
@@ -28,7 +28,7 @@ function send(sequence: number, slot = 0, kind = ACCEPTED, to = 2, ballot = 7): 
 const test = suite('replica/group/pending-sends');
 
 test('a send is ready only once its sequence is durable, first in, first out', () => {
-  const held = new HeldSends(4);
+  const held = new PendingSends(4);
   held.push(send(5), 0);
   held.push(send(3), 0);
   assert.is(held.ready(4), -1, 'the first one blocks');
@@ -41,13 +41,13 @@ test('a send is ready only once its sequence is durable, first in, first out', (
 });
 
 test('a full queue drops the newest and counts it', () => {
-  const held = new HeldSends(2);
+  const held = new PendingSends(2);
   assert.equal([held.push(send(1), 0), held.push(send(2), 0), held.push(send(3), 0)], [true, true, false]);
   assert.is(held.dropped, 1);
 });
 
 test('goes round: many more sends than places', () => {
-  const held = new HeldSends(3);
+  const held = new PendingSends(3);
   for (let n = 1; n < 20; n++) {
     held.push(send(n), 0);
     assert.is(held.words[held.ready(n) + M_SEQUENCE], n);
@@ -57,7 +57,7 @@ test('goes round: many more sends than places', () => {
 
 test('grows up to its limit and keeps the order, also where it goes round', () => {
   for (let passed = 0; passed < 9; passed++) {
-    const held = new HeldSends(200);
+    const held = new PendingSends(200);
     for (let n = 0; n < passed; n++) {
       held.push(send(0), 0);
       held.pop();
@@ -73,7 +73,7 @@ test('grows up to its limit and keeps the order, also where it goes round', () =
 });
 
 test('only an ACCEPTED of the same ballot and member that begins where the range ends prolongs it', () => {
-  const held = new HeldSends(8);
+  const held = new PendingSends(8);
   held.push(send(1, 4), 0);
   const first = held.ready(1);
   const others = [

@@ -1,12 +1,12 @@
 /** Which persist sequences are durable. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { PersistLedger } from '../../../../src/replica/group/persist-tracker.ts';
+import { PersistTracker } from '../../../../src/replica/group/persist-tracker.ts';
 
 const test = suite('replica/group/persist-tracker');
 
 test('a sequence is durable when the log is durable behind its record, not before', () => {
-  const ledger = new PersistLedger(8, 10);
+  const ledger = new PersistTracker(8, 10);
   ledger.record(11, 100);
   ledger.record(12, 164);
   assert.not(ledger.advance(99));
@@ -18,7 +18,7 @@ test('a sequence is durable when the log is durable behind its record, not befor
 });
 
 test('sequences come one by one, and only as many as fit', () => {
-  const ledger = new PersistLedger(2, 0);
+  const ledger = new PersistTracker(2, 0);
   assert.throws(() => ledger.record(2, 64), /in order/);
   ledger.record(1, 64);
   ledger.record(2, 128);
@@ -29,7 +29,7 @@ test('sequences come one by one, and only as many as fit', () => {
 });
 
 test('grows up to its limit while records are in flight', () => {
-  const ledger = new PersistLedger(1024, 100);
+  const ledger = new PersistTracker(1024, 100);
   for (let q = 101; q <= 300; q++) ledger.record(q, 64 * q);
   ledger.advance(64 * 300);
   for (let q = 301; q <= 1324; q++) ledger.record(q, 64 * q);
@@ -41,7 +41,7 @@ test('grows up to its limit while records are in flight', () => {
 });
 
 test('positions beyond 2^32 keep their order', () => {
-  const ledger = new PersistLedger(4, 2 ** 33);
+  const ledger = new PersistTracker(4, 2 ** 33);
   ledger.record(2 ** 33 + 1, 2 ** 40);
   assert.not(ledger.advance(2 ** 40 - 1));
   assert.ok(ledger.advance(2 ** 40));

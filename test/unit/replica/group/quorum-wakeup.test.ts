@@ -4,7 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Configuration } from '../../../../src/paxos/configuration.ts';
 import { ACCEPT, ACCEPTED } from '../../../../src/paxos/message.ts';
-import { SPARED_BYTES_MAX, SPARED_SLOTS_MAX, Thrift } from '../../../../src/replica/group/quorum-wakeup.ts';
+import { QuorumWakeup, SPARED_BYTES_MAX, SPARED_SLOTS_MAX } from '../../../../src/replica/group/quorum-wakeup.ts';
 import { message } from '../../../support/core.ts';
 import { batchOf, DriverKit } from '../../../support/driver-kit.ts';
 
@@ -12,7 +12,7 @@ const test = suite('replica/group/quorum-wakeup');
 
 /** Member 0 leads, and has sent slot 0. */
 function leaderOf(nodeIds = [1, 2, 3]) {
-  const thrift = new Thrift();
+  const thrift = new QuorumWakeup();
   const state = { tick: 0, commitWatermark: 0, selfBit: 1, configuration: new Configuration(1, nodeIds, 0) };
   const send = (slot = state.commitWatermark, length = 100): number =>
     thrift.spare(message(ACCEPT, { slot, length }), state);

@@ -10,10 +10,10 @@ import {
   type WantedMember,
 } from '../../../../src/paxos/member-set.ts';
 import { Quorums } from '../../../../src/paxos/quorum.ts';
-import { recoverForgotten } from '../../../../src/paxos/recovery.ts';
+import { recoverLostState } from '../../../../src/paxos/recovery.ts';
 import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
-import { MemberChange } from '../../../../src/replica/group/reconfiguration.ts';
-import type { GroupHost } from '../../../../src/replica/worker/group-runner.ts';
+import { ReconfigurationRequest } from '../../../../src/replica/group/reconfiguration.ts';
+import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
 import type { Transport } from '../../../../src/transport/transport.ts';
 import { InThreadCluster } from '../../../support/in-thread-cluster.ts';
 import { ListMachine } from '../../../support/lane-kit.ts';
@@ -90,7 +90,7 @@ test('M23: a wish that nobody repeats is over before the group rests', () => {
   want(cluster, 0, joined, 3);
   const down = new Set([3]);
   cluster.ticks(100, down);
-  const [{ change }] = cluster.members[cluster.leader(down)].host.groups as [GroupHost];
+  const [{ change }] = cluster.members[cluster.leader(down)].host.groups as [GroupRunner];
   for (let i = 0; i < 10; i++) {
     change?.want(goOn(joined, 15) as MemberSet, false);
     cluster.ticks(151, down);
@@ -117,7 +117,7 @@ test('M18: who has forgotten its votes counts for no set: in a small one nobody 
   const follower = (leader + 1) % 3;
   const { state } = (cluster.members[follower] as (typeof cluster.members)[0]).driver.replica;
   // It learns on, and asks for its votes; the third member is away, so that nobody can give them back.
-  recoverForgotten(state);
+  recoverLostState(state);
   const pair = next(FIRST, leader + 1, follower + 1);
   const away = new Set([3 - leader - follower]);
   for (let left = 10; left > 0; left--) {
@@ -137,10 +137,10 @@ test('M18: other shards than the first wait for who comes as long as it lives, a
     state: { tick: 0, configuration, commitWatermark: 100_000 },
     catchUp: { commitOf: (place: number) => commits[place] },
     epochs: { isFit: (place: number) => !gone.has(place), isGone: (place: number) => gone.has(place) },
-    rest: { stir: () => undefined },
+    rest: { recordActivity: () => undefined },
   };
   const driver = { groupId: 5, replica, border: { propose: () => true } } as unknown as GroupDriver;
-  const change = new MemberChange(driver, {} as Transport);
+  const change = new ReconfigurationRequest(driver, {} as Transport);
   const members = FIRST.members.map((one) => (one.id === 3 ? { ...one, id: 4, place: 3 } : one));
   change.want({ epoch: 3, members, removed: [3] }, false);
   assert.is(change.work(), 0, 'node 3 is still needed');

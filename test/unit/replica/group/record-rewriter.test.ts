@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { makeBallot } from '../../../../src/paxos/ballot.ts';
 import * as M from '../../../../src/paxos/message.ts';
 import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
-import { isMovable, RecordMover } from '../../../../src/replica/group/record-rewriter.ts';
+import { isMovable, RecordRewriter } from '../../../../src/replica/group/record-rewriter.ts';
 import { recoverRecord } from '../../../../src/replica/group/recovery.ts';
 import { KIND_LEARNED, KIND_MARK, KIND_VOTE } from '../../../../src/storage/wal/format.ts';
 import { makeState } from '../../../support/core.ts';
@@ -60,8 +60,8 @@ function meaning(records: readonly Kept[]): unknown {
   return { promisedBallot, commitWatermark, lastSequence, slots };
 }
 
-function moveAll(kit: DriverKit): RecordMover {
-  const mover = new RecordMover(kit.driver, kit.fixture.log);
+function moveAll(kit: DriverKit): RecordRewriter {
+  const mover = new RecordRewriter(kit.driver, kit.fixture.log);
   for (let turns = 0; !mover.work(); turns++) assert.ok(turns < 10, 'it comes to an end');
   return mover;
 }
@@ -119,7 +119,7 @@ test('without room it waits, and goes on where it stood', () => {
   const { log } = kit.fixture;
   const before = meaning(recover(kit.fixture.medium).records);
   const begin = log.appendedPosition;
-  const mover = new RecordMover(kit.driver, log);
+  const mover = new RecordRewriter(kit.driver, log);
   const { stage } = log;
   let room = 0;
   log.stage = (bytes: number) => (room-- > 0 ? stage.call(log, bytes) : -1);

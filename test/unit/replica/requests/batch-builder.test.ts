@@ -4,7 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { align, fromWords } from '../../../../src/base/bits.ts';
 import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
-import type { Bulk } from '../../../../src/platform/memory/bulk-copy.ts';
+import type { BulkCopy } from '../../../../src/platform/memory/bulk-copy.ts';
 import { LaneReader } from '../../../../src/platform/memory/lane-reader.ts';
 import { createLane, LaneWriter } from '../../../../src/platform/memory/lane-writer.ts';
 import {
@@ -18,10 +18,10 @@ import {
 } from '../../../../src/platform/memory/layout.ts';
 import { makeVolatileControl } from '../../../../src/platform/memory/volatile-memory.ts';
 import { BatchBuilder } from '../../../../src/replica/requests/batch-builder.ts';
-import { VolatileChunks } from '../../../../src/storage/wal/memory-chunks.ts';
-import { VolatileLog } from '../../../../src/storage/wal/memory-wal.ts';
+import { MemoryChunks } from '../../../../src/storage/wal/memory-chunks.ts';
+import { MemoryWal } from '../../../../src/storage/wal/memory-wal.ts';
 import { MemoryDevice } from '../../../../src/storage/wal/open-device.ts';
-import type { Log } from '../../../../src/storage/wal/wal.ts';
+import type { Wal } from '../../../../src/storage/wal/wal.ts';
 import { portableBulk } from '../../../support/in-thread-cluster.ts';
 import { put } from '../../../support/lane-kit.ts';
 
@@ -42,9 +42,9 @@ function lane(nonce: number): Ends {
   return ends;
 }
 
-function volatileLog(): Log {
-  const chunks = new VolatileChunks([new SharedArrayBuffer(LOG_SEGMENT_BYTES)], makeVolatileControl(1));
-  return new VolatileLog(new MemoryDevice(), chunks);
+function volatileLog(): Wal {
+  const chunks = new MemoryChunks([new SharedArrayBuffer(LOG_SEGMENT_BYTES)], makeVolatileControl(1));
+  return new MemoryWal(new MemoryDevice(), chunks);
 }
 
 /** A log without room until `isFull` is taken back. */
@@ -63,7 +63,7 @@ class FullLog {
 }
 
 /** First words of the commands in the built value; every record must lie inside it. */
-function commands(log: Log, builder: BatchBuilder, length: number): number[] {
+function commands(log: Wal, builder: BatchBuilder, length: number): number[] {
   if (length === 0) return [];
   const words = log.stagedWords;
   const end = builder.offset + length;
@@ -80,7 +80,7 @@ function commands(log: Log, builder: BatchBuilder, length: number): number[] {
   return found;
 }
 
-function make(laneCount: number, bulk: Bulk = portableBulk) {
+function make(laneCount: number, bulk: BulkCopy = portableBulk) {
   const log = volatileLog();
   const lanes = Array.from({ length: laneCount }, (_, n) => lane(n + 1));
   const builder = new BatchBuilder(log, bulk, TARGET);
@@ -116,7 +116,7 @@ test('a batch without commands tells the time alone, and waits for room like any
   assert.is(length, BATCH_HEADER_BYTES);
   const time = (builder.offset >> 2) + BATCH_LOG_TIME_WORD;
   assert.is(fromWords(log.stagedWords[time], log.stagedWords[time + 1]), NOW[0]);
-  const full = new BatchBuilder(new FullLog() as unknown as Log, portableBulk, TARGET);
+  const full = new BatchBuilder(new FullLog() as unknown as Wal, portableBulk, TARGET);
   assert.is(full.buildEmpty(NOW), 0);
 });
 
@@ -129,7 +129,7 @@ test('runs of all lanes are in it, each in the order of its lane', () => {
 
 test('source and destination of every copy agree modulo 64', () => {
   const offsets: number[] = [];
-  const spy: Bulk = {
+  const spy: BulkCopy = {
     ...portableBulk,
     copy(source, from, target, to, size) {
       offsets.push((from - to) % 64);
@@ -191,17 +191,17 @@ test('a busy lane does not starve the next one', () => {
 test('while the tail of the log is full the commands stay in their lane', () => {
   const log = new FullLog();
   const { writer, reader } = lane(1);
-  const builder = new BatchBuilder(log as unknown as Log, portableBulk, TARGET);
+  const builder = new BatchBuilder(log as unknown as Wal, portableBulk, TARGET);
   put(writer, 7);
   assert.is(builder.build([reader], NOW), 0);
   log.isFull = false;
   const length = builder.build([reader], NOW);
-  assert.equal(commands(log as unknown as Log, builder, length), [7]);
+  assert.equal(commands(log as unknown as Wal, builder, length), [7]);
 });
 
 test('a copy during which the route went elsewhere is dropped', () => {
   let onCopy = (): void => {};
-  const rerouting: Bulk = {
+  const rerouting: BulkCopy = {
     ...portableBulk,
     copy(source, from, target, to, size) {
       portableBulk.copy(source, from, target, to, size);

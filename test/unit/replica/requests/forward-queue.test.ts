@@ -12,7 +12,7 @@ import {
   TYPE_PADDING,
   TYPE_QUERY,
 } from '../../../../src/platform/memory/layout.ts';
-import { ForwardedRuns } from '../../../../src/replica/requests/forward-queue.ts';
+import { ForwardQueue } from '../../../../src/replica/requests/forward-queue.ts';
 import { portableBulk } from '../../../support/in-thread-cluster.ts';
 
 interface Sent {
@@ -35,11 +35,11 @@ function run(sizes: readonly number[], type = TYPE_COMMAND): Sent {
   return { words, bytes: new Uint8Array(words.buffer), size: total };
 }
 
-const push = (runs: ForwardedRuns, { bytes, size }: Sent, crc = crc32c(bytes, 0, size, 0)): boolean =>
+const push = (runs: ForwardQueue, { bytes, size }: Sent, crc = crc32c(bytes, 0, size, 0)): boolean =>
   runs.push(bytes, 0, size, crc);
 
 /** Bytes of the next run, or undefined. */
-function next(runs: ForwardedRuns): Uint8Array | undefined {
+function next(runs: ForwardQueue): Uint8Array | undefined {
   if (!runs.take(1)) return undefined;
   const copy = runs.bytes.slice(runs.runOffset, runs.runOffset + runs.runSize);
   runs.confirm();
@@ -49,7 +49,7 @@ function next(runs: ForwardedRuns): Uint8Array | undefined {
 const test = suite('replica/requests/forward-queue');
 
 test('runs come out as they went in, in order', () => {
-  const runs = new ForwardedRuns(portableBulk);
+  const runs = new ForwardQueue(portableBulk);
   const first = run([24, 24]);
   const second = run([40]);
   assert.not(runs.take(1));
@@ -60,7 +60,7 @@ test('runs come out as they went in, in order', () => {
 });
 
 test('a run that no batch took yet is found again', () => {
-  const runs = new ForwardedRuns(portableBulk);
+  const runs = new ForwardQueue(portableBulk);
   push(runs, run([24]));
   push(runs, run([40]));
   assert.ok(runs.take(1) && runs.take(1));
@@ -68,7 +68,7 @@ test('a run that no batch took yet is found again', () => {
 });
 
 test('what is not what was sent is refused', () => {
-  const runs = new ForwardedRuns(portableBulk);
+  const runs = new ForwardQueue(portableBulk);
   const good = run([24]);
   assert.not(push(runs, good, 1));
   assert.is(next(runs), undefined);
@@ -76,7 +76,7 @@ test('what is not what was sent is refused', () => {
 });
 
 test('records that a log may not hold are refused, whatever their checksum says', () => {
-  const runs = new ForwardedRuns(portableBulk);
+  const runs = new ForwardQueue(portableBulk);
   const refused = [
     run([24], TYPE_QUERY),
     run([24], TYPE_PADDING),
@@ -92,7 +92,7 @@ test('records that a log may not hold are refused, whatever their checksum says'
 });
 
 test('a run is no longer than the largest command, and the queue is bounded', () => {
-  const runs = new ForwardedRuns(portableBulk);
+  const runs = new ForwardQueue(portableBulk);
   assert.not(push(runs, run([FORWARD_RUN_BYTES_MAX + 8])));
   const large = run([FORWARD_RUN_BYTES_MAX]);
   let taken = 0;
@@ -103,7 +103,7 @@ test('a run is no longer than the largest command, and the queue is bounded', ()
 });
 
 test('a queue has no more memory than twice what waited at once, and keeps all of it while it grows', () => {
-  const runs = new ForwardedRuns(portableBulk);
+  const runs = new ForwardQueue(portableBulk);
   const small = run([24, 40]);
   for (let n = 0; n < 10_000; n++) {
     assert.ok(push(runs, small));
@@ -123,7 +123,7 @@ test('a queue has no more memory than twice what waited at once, and keeps all o
 });
 
 test('a cleared queue is empty and goes on', () => {
-  const runs = new ForwardedRuns(portableBulk);
+  const runs = new ForwardQueue(portableBulk);
   runs.clear();
   push(runs, run([24]));
   push(runs, run([24]));

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { FORWARD_RETRY_MS_MAX, TICK_MS } from '../../../../src/base/limits.ts';
-import type { GroupHost } from '../../../../src/replica/worker/group-runner.ts';
+import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
 import { InThreadCluster } from '../../../support/in-thread-cluster.ts';
 import { ListMachine } from '../../../support/lane-kit.ts';
 import { NodeClient } from '../../../support/node-clients.ts';
@@ -99,7 +99,7 @@ test('a node whose client waits looks at the group, however many frames get lost
   const cluster = nodes();
   const client = opened(cluster, 1);
   const { host } = cluster.members[1];
-  const [group] = host.groups as [GroupHost];
+  const [group] = host.groups as [GroupRunner];
   const lost = cluster.members[0].driver.onForward;
   cluster.members[0].driver.onForward = () => {};
   host.takeCompleted();

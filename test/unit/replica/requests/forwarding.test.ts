@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { FORWARD_PASSED, M_FROM, MESSAGE_FIELDS } from '../../../../src/paxos/message.ts';
 import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
-import { ForwardDesk } from '../../../../src/replica/requests/forwarding.ts';
+import { Forwarding } from '../../../../src/replica/requests/forwarding.ts';
 import type { Transport } from '../../../../src/transport/transport.ts';
 import { portableBulk } from '../../../support/in-thread-cluster.ts';
 
@@ -11,7 +11,7 @@ function make() {
   const state = { leaderHint: -1, relay: -1, wayToLeader: -1, promisedBallot: 5, window: { nextSlot: 0 } };
   const replica = { isLeader: false, state, commitWatermark: 0 };
   const driver = { replica, onForward: () => {}, rounds: 0, beginReadRound: () => ++driver.rounds };
-  const desk = new ForwardDesk({
+  const desk = new Forwarding({
     groupId: 0,
     self: 0,
     epoch: 1,

@@ -21,7 +21,7 @@ import {
 } from '../../../../src/platform/memory/layout.ts';
 import { createRing, RingConsumer } from '../../../../src/platform/memory/ring.ts';
 import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
-import { LaneTap } from '../../../../src/replica/requests/lane-server.ts';
+import { LaneServer } from '../../../../src/replica/requests/lane-server.ts';
 import { put, takeCompletions } from '../../../support/lane-kit.ts';
 
 const SELF = 2;
@@ -32,7 +32,7 @@ const NOW = Float64Array.of(0);
 function make(ringBytes = 4096, firstNumber = 1, kind = LANE_WRITES, canRewind = false) {
   const lane = createLane(1 << 14, kind, NONCE);
   const ring = createRing(ringBytes);
-  const tap = new LaneTap(3, lane, ring, canRewind);
+  const tap = new LaneServer(3, lane, ring, canRewind);
   const writer = new LaneWriter(lane, firstNumber);
   const refresh = (): boolean => tap.refresh(SELF, SERIAL);
   return { lane, tap, writer, ring: new RingConsumer(ring), refresh };
@@ -253,7 +253,7 @@ test('a lane of reads has no replies of its own', () => {
 for (const isForwarded of [false, true])
   test(`the end of a session is not passed over with the commands before it, ${isForwarded ? 'forwarded' : 'led'}`, () => {
     const lane = createLane(1 << 14, LANE_WRITES, 77);
-    const tap = new LaneTap(3, lane, createRing(4096), isForwarded);
+    const tap = new LaneServer(3, lane, createRing(4096), isForwarded);
     const writer = new LaneWriter(lane, 1);
     const table = new SessionTable();
     const id = table.open(77, 0, 0);

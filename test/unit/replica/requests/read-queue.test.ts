@@ -20,7 +20,7 @@ import { createRing, RingConsumer } from '../../../../src/platform/memory/ring.t
 import { Applier } from '../../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
 import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
-import { LaneTap } from '../../../../src/replica/requests/lane-server.ts';
+import { LaneServer } from '../../../../src/replica/requests/lane-server.ts';
 import { ReadQueue } from '../../../../src/replica/requests/read-queue.ts';
 import { portableBulk } from '../../../support/in-thread-cluster.ts';
 import { ListMachine, put, takeCompletions } from '../../../support/lane-kit.ts';
@@ -75,7 +75,7 @@ class FakeDriver {
 function make(ringBytes = 1 << 14, laneBytes = 1 << 12, kind = LANE_READS) {
   const lane = createLane(laneBytes, kind, 1);
   const ring = createRing(ringBytes);
-  const tap = new LaneTap(1, lane, ring);
+  const tap = new LaneServer(1, lane, ring);
   const driver = new FakeDriver();
   const log = { isFull: false };
   const queue = new ReadQueue(tap, driver as unknown as GroupDriver, portableBulk, 1024, log);
@@ -387,7 +387,7 @@ test('queries over the end of the lane are answered too', () => {
 
 test('serves a lane of reads only', () => {
   const { driver } = make();
-  const writes = new LaneTap(1, createLane(1 << 12, LANE_WRITES, 1), createRing(1024));
+  const writes = new LaneServer(1, createLane(1 << 12, LANE_WRITES, 1), createRing(1024));
   const open = () => new ReadQueue(writes, driver as unknown as GroupDriver, portableBulk, 1024, { isFull: false });
   assert.throws(open, /lane of reads/);
 });

@@ -4,7 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { REPLY_HEADER_BYTES, REPLY_OK } from '../../../../src/platform/memory/layout.ts';
 import { ReplyStore } from '../../../../src/replica/apply/reply-store.ts';
-import { HeldReplies } from '../../../../src/replica/requests/reply-overflow.ts';
+import { ReplyOverflow } from '../../../../src/replica/requests/reply-overflow.ts';
 import { until } from '../../../support/until.ts';
 import { FakeGroup } from '../../engine/calls/fake-group.ts';
 import { FakeCluster } from '../../engine/fake-cluster.ts';
@@ -24,7 +24,7 @@ const test = suite('replica/requests/reply-overflow');
 
 test('runs are held in order until the client has them, and read from any number on', () => {
   const store = storeOf(3);
-  const held = new HeldReplies();
+  const held = new ReplyOverflow();
   assert.equal([held.end, held.from(1)], [0, undefined]);
   held.take(store, 3 * RUN_BYTES);
   held.take(store, 3 * RUN_BYTES);
@@ -57,7 +57,7 @@ test('a lane that is closed is held by nobody, though its session lives on', () 
 
 test('what is held is bounded, and room comes back', () => {
   const store = storeOf(0);
-  const held = new HeldReplies();
+  const held = new ReplyOverflow();
   const reply = new Int32Array(LENGTH / 4);
   store.keeper = { wantedNumber: 1, keep: () => held.take(store, 1) };
   for (let n = 0; n < 1500; n++) store.append(reply, LENGTH, REPLY_OK);

@@ -12,9 +12,9 @@ import {
   SNAPSHOT_WATERMARK,
 } from '../../../../src/platform/memory/layout.ts';
 import { recoverRecord } from '../../../../src/replica/group/recovery.ts';
-import { GroupSnapshots, type GroupSnapshotsOptions } from '../../../../src/replica/snapshot/manager.ts';
+import { type GroupSnapshotsOptions, SnapshotManager } from '../../../../src/replica/snapshot/manager.ts';
 import { FETCH_DOUBTED } from '../../../../src/replica/snapshot/sender.ts';
-import { SnapshotTurn } from '../../../../src/replica/snapshot/throttle.ts';
+import { SnapshotThrottle } from '../../../../src/replica/snapshot/throttle.ts';
 import { SNAPSHOT_FAILED } from '../../../../src/storage/snapshot/store.ts';
 import { BatchWriter } from '../../../support/batch-writer.ts';
 import { batchOf, DriverKit } from '../../../support/driver-kit.ts';
@@ -28,8 +28,8 @@ function make(kit: DriverKit, medium = new MemorySnapshots(), options: Partial<G
   const warnings: string[] = [];
   const reasons: string[] = [];
   const clockMs = new Float64Array(1);
-  const turn = new SnapshotTurn(clockMs, 0);
-  const snapshots = new GroupSnapshots({
+  const turn = new SnapshotThrottle(clockMs, 0);
+  const snapshots = new SnapshotManager({
     driver: kit.driver,
     medium,
     clusterId: 7,
@@ -236,7 +236,7 @@ test('one is due after so much time, where there is something new', () => {
 });
 
 test('while another group of the worker takes one, it waits for its turn', () => {
-  const turn = new SnapshotTurn(new Float64Array(1), 0);
+  const turn = new SnapshotThrottle(new Float64Array(1), 0);
   assert.ok(turn.take(99));
   const kit = new DriverKit(0, 1);
   kit.lead();
@@ -256,7 +256,7 @@ test('while another group of the worker takes one, it waits for its turn', () =>
 });
 
 test('a group that stops gives its turn back, and what it had begun, whatever its machine says to that', () => {
-  const turn = new SnapshotTurn(new Float64Array(1), 0);
+  const turn = new SnapshotThrottle(new Float64Array(1), 0);
   const kit = new DriverKit(0, 1);
   kit.lead();
   const { snapshots, medium } = make(kit, new MemorySnapshots(), { turn });
@@ -310,7 +310,7 @@ test('S16: the log is kept for a member that lags and is heard, not for a silent
   for (const [state, position, expected, options] of [
     [{}, 0, 1],
     [{ tick: 10_000 }, 0, 3],
-    [{ isResting: true }, 0, 3],
+    [{ isQuiesced: true }, 0, 3],
     [{}, 2 ** 25, 6],
     [{}, 100, 3, { crowdedBytes: 100 }],
   ] as const) {

@@ -5,7 +5,7 @@ import { SNAPSHOT_BLOCK_BYTES } from '../../../../src/base/limits.ts';
 import { FETCH_SLOTS_MAX } from '../../../../src/paxos/fetch-window.ts';
 import { SNAPSHOT_FETCH } from '../../../../src/paxos/message.ts';
 import { FETCH_DOUBTED, FETCH_FROM, FETCH_ON, SnapshotSender } from '../../../../src/replica/snapshot/sender.ts';
-import { SnapshotTurn } from '../../../../src/replica/snapshot/throttle.ts';
+import { SnapshotThrottle } from '../../../../src/replica/snapshot/throttle.ts';
 import { SNAPSHOT_FAILED, SNAPSHOT_PUBLISHED, SNAPSHOT_PUBLISHING } from '../../../../src/storage/snapshot/store.ts';
 import { message } from '../../../support/core.ts';
 import { DriverKit } from '../../../support/driver-kit.ts';
@@ -28,7 +28,7 @@ function make(bytesPerSecond = 0) {
     medium,
     transport: kit.transport,
     bulk: portableBulk,
-    turn: new SnapshotTurn(clockMs, bytesPerSecond),
+    turn: new SnapshotThrottle(clockMs, bytesPerSecond),
     onDamaged: () => void damaged.push(medium.list().length),
   });
   const fetch = (from: number, offset: number, wish = FETCH_FROM, slot = 5): void =>

@@ -2,12 +2,12 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SNAPSHOT_TURN_BYTES } from '../../../../src/platform/memory/layout.ts';
-import { SnapshotTurn } from '../../../../src/replica/snapshot/throttle.ts';
+import { SnapshotThrottle } from '../../../../src/replica/snapshot/throttle.ts';
 
 const test = suite('replica/snapshot/throttle');
 
 test('one group at a time; the holder may ask again, others cannot give its turn back', () => {
-  const turn = new SnapshotTurn(new Float64Array(1), 0);
+  const turn = new SnapshotThrottle(new Float64Array(1), 0);
   assert.ok(turn.take(3));
   assert.ok(turn.take(3));
   turn.release(4);
@@ -21,7 +21,7 @@ function workers(count: number) {
   const block = new SharedArrayBuffer(SNAPSHOT_TURN_BYTES);
   return Array.from({ length: count }, (_, worker) => {
     const clock = Float64Array.of(1);
-    const begin = () => new SnapshotTurn(clock, 0, undefined, { block, worker });
+    const begin = () => new SnapshotThrottle(clock, 0, undefined, { block, worker });
     return { clock, begin, turn: begin() };
   });
 }
@@ -70,7 +70,7 @@ test('a worker that ended does not keep the turn: it is given back by its succes
 
 test('what was not spent is saved, up to a bound', () => {
   const clock = new Float64Array(1);
-  const turn = new SnapshotTurn(clock, 1_000_000, 1000);
+  const turn = new SnapshotThrottle(clock, 1_000_000, 1000);
   assert.ok(turn.spend(100_000));
   assert.not(turn.spend(1));
   clock[0] = 50;
@@ -80,11 +80,11 @@ test('what was not spent is saved, up to a bound', () => {
   assert.ok(turn.spend(100_000));
   assert.not(turn.spend(1));
   assert.is(turn.nowMs, 1e6);
-  assert.ok(new SnapshotTurn(clock, 1, 1000).spend(1000), 'a part at least');
+  assert.ok(new SnapshotThrottle(clock, 1, 1000).spend(1000), 'a part at least');
 });
 
 test('without a rate everything may go', () => {
-  const turn = new SnapshotTurn(new Float64Array(1), 0);
+  const turn = new SnapshotThrottle(new Float64Array(1), 0);
   for (let i = 0; i < 9; i++) assert.ok(turn.spend(1 << 20));
 });
 

@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { firstMembers } from '../../../../src/paxos/member-set.ts';
-import { membersBehind, restoreSnapshot, SnapshotTaker } from '../../../../src/replica/snapshot/writer.ts';
+import { membersBehind, restoreSnapshot, SnapshotWriter } from '../../../../src/replica/snapshot/writer.ts';
 import { readSnapshot } from '../../../../src/storage/snapshot/format.ts';
 import { SNAPSHOT_FAILED } from '../../../../src/storage/snapshot/store.ts';
 import { batchOf, DriverKit, GROUP } from '../../../support/driver-kit.ts';
@@ -17,7 +17,7 @@ function make() {
   const kit = new DriverKit(0, 1);
   kit.lead();
   const medium = new MemorySnapshots();
-  const taker = new SnapshotTaker(kit.driver, medium, CLUSTER, crc32c, 2);
+  const taker = new SnapshotWriter(kit.driver, medium, CLUSTER, crc32c, 2);
   const apply = (count: number): void => {
     for (let i = 0; i < count; i++) kit.propose(batchOf(`value ${i}`));
     kit.flush();

@@ -1,11 +1,11 @@
 /** Groups that are quiet are left alone until something comes for them. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { AWAKE_AT_START, REST_FACTOR } from '../../../../src/base/limits.ts';
+import { AWAKE_AT_START, QUIESCE_FACTOR } from '../../../../src/base/limits.ts';
 import { WORKER_WORDS } from '../../../../src/platform/memory/layout.ts';
-import { GroupBell, QuietGroups } from '../../../../src/platform/memory/wakeup-bitmap.ts';
-import { Attention } from '../../../../src/replica/worker/active-groups.ts';
-import type { GroupHost } from '../../../../src/replica/worker/group-runner.ts';
+import { GroupDoorbell, WakeupBitmap } from '../../../../src/platform/memory/wakeup-bitmap.ts';
+import { ActiveGroups } from '../../../../src/replica/worker/active-groups.ts';
+import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
 
 function make() {
   const block = new SharedArrayBuffer(WORKER_WORDS * 4);
@@ -17,9 +17,11 @@ function make() {
     isQuiet(): boolean {
       return this.quiet.length > 1 ? (this.quiet.shift() as boolean) : this.quiet[0];
     },
-    driver: { replica: { rest: { onStirred: () => {} }, state: { isResting: false, leaderHint: 1 }, isLeader: false } },
+    driver: {
+      replica: { rest: { onUnquiesced: () => {} }, state: { isQuiesced: false, leaderHint: 1 }, isLeader: false },
+    },
   }));
-  const attention = new Attention(groups as unknown as GroupHost[], new QuietGroups(block));
+  const attention = new ActiveGroups(groups as unknown as GroupRunner[], new WakeupBitmap(block));
   /** A group is left alone at the tick after the one that told of it. */
   const release = (): void => {
     attention.release();
@@ -36,9 +38,9 @@ test('who is quiet is left alone until it is attended, stirs, or a client writes
   for (const group of groups) group.quiet = [true];
   release();
   assert.equal(attended(), []);
-  attention.attend(groups[0] as unknown as GroupHost);
-  groups[1]?.driver.replica.rest.onStirred();
-  new GroupBell(new Int32Array(block), 2, { ring: () => true }).ring();
+  attention.activate(groups[0] as unknown as GroupRunner);
+  groups[1]?.driver.replica.rest.onUnquiesced();
+  new GroupDoorbell(new Int32Array(block), 2, { ring: () => true }).ring();
   assert.equal(attended(), [0, 1]);
   attention.poll();
   assert.equal(attended(), [0, 1, 2]);
@@ -48,8 +50,8 @@ test('what came for a group that rests at once is in its status before it is lef
   const { groups, attention, attended, release } = make();
   for (const group of groups) group.quiet = [true];
   release();
-  attention.attend(groups[0] as unknown as GroupHost);
-  attention.attend(groups[1] as unknown as GroupHost, true);
+  attention.activate(groups[0] as unknown as GroupRunner);
+  attention.activate(groups[1] as unknown as GroupRunner, true);
   attention.release();
   assert.equal(attended(), [0], 'the other one only had its tick');
   attention.release();
@@ -67,23 +69,23 @@ test('a group that stopped is attended no more', () => {
   const { groups, attention, attended } = make();
   (groups[1] as (typeof groups)[0]).isRunning = false;
   attention.release();
-  attention.attend(groups[1] as unknown as GroupHost);
+  attention.activate(groups[1] as unknown as GroupRunner);
   assert.equal(attended(), [0, 2]);
 });
 
 test('groups begin at rest, and wake a few at a time; then those that have lost their leader', () => {
   const woken: number[] = [];
   const groups = Array.from({ length: 2 * AWAKE_AT_START }, (_, groupId) => {
-    const replica = { rest: { onStirred: () => {}, wake: () => {} }, state: { isResting: false, leaderHint: -1 } };
+    const replica = { rest: { onUnquiesced: () => {}, wake: () => {} }, state: { isQuiesced: false, leaderHint: -1 } };
     replica.rest.wake = () => {
       woken.push(groupId);
-      replica.state.isResting = false;
+      replica.state.isQuiesced = false;
       replica.state.leaderHint = 0;
-      replica.rest.onStirred();
+      replica.rest.onUnquiesced();
     };
-    return { groupId, isRunning: true, isQuiet: () => replica.state.isResting, driver: { replica } };
+    return { groupId, isRunning: true, isQuiet: () => replica.state.isQuiesced, driver: { replica } };
   });
-  const attention = new Attention(groups as unknown as GroupHost[]);
+  const attention = new ActiveGroups(groups as unknown as GroupRunner[]);
   const release = (): void => {
     attention.release();
     attention.release();
@@ -94,7 +96,7 @@ test('groups begin at rest, and wake a few at a time; then those that have lost 
   assert.equal(woken, [], 'those that are awake already count');
   for (const { driver } of groups.slice(0, AWAKE_AT_START)) {
     driver.replica.state.leaderHint = 0;
-    driver.replica.state.isResting = true;
+    driver.replica.state.isQuiesced = true;
   }
   release();
   attention.wake();
@@ -102,7 +104,7 @@ test('groups begin at rest, and wake a few at a time; then those that have lost 
     woken,
     Array.from({ length: AWAKE_AT_START }, (_, n) => AWAKE_AT_START + n),
   );
-  for (const { driver } of groups) driver.replica.state.isResting = true;
+  for (const { driver } of groups) driver.replica.state.isQuiesced = true;
   release();
   (groups[7] as (typeof groups)[0]).driver.replica.state.leaderHint = -1;
   attention.wake();
@@ -114,11 +116,11 @@ test('groups begin at rest, and wake a few at a time; then those that have lost 
 
 test('every group that rests has its turn once in REST_FACTOR ticks', () => {
   const { attention } = make();
-  const counts = Array.from({ length: REST_FACTOR }, () => attention.countPhases());
+  const counts = Array.from({ length: QUIESCE_FACTOR }, () => attention.countPhases());
   const due = counts.reduce((sum, count) => sum + count, 0);
   assert.is(due, attention.phases);
   assert.is(new Set(Array.from({ length: due }, () => attention.nextPhase())).size, due);
-  assert.ok(counts.filter((count) => count > 0).length <= REST_FACTOR / 100, 'many at a time');
+  assert.ok(counts.filter((count) => count > 0).length <= QUIESCE_FACTOR / 100, 'many at a time');
 });
 
 test('a group at rest whose records are in the way is attended when the log has grown, or is full', () => {

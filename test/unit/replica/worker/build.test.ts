@@ -2,7 +2,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { loadNative } from '../../../../src/platform/addon/binding.ts';
 import { REPLY_OK, ROLE_FOLLOWER } from '../../../../src/platform/memory/layout.ts';
-import { buildWorker, DoubtWatch, type WatchedLog } from '../../../../src/replica/worker/build.ts';
+import { buildWorker, VerificationMonitor, type WatchedLog } from '../../../../src/replica/worker/build.ts';
 import type { WorkerMessage } from '../../../../src/replica/worker/protocol.ts';
 import { birth, built, lead, settle } from '../../../support/built-worker.ts';
 import { hasCode } from '../../../support/device-suite.ts';
@@ -93,12 +93,12 @@ test('a machine that cannot be loaded fails the start with its reason', async ()
 
 test('told once: no group is in doubt, and everything written until then is durable', () => {
   let told = 0;
-  const watch = new DoubtWatch(() => {
+  const watch = new VerificationMonitor(() => {
     told += 1;
   });
   const states = [
-    { isInDoubt: true, isRejoining: true },
-    { isInDoubt: false, isRejoining: false },
+    { isUnverified: true, isRejoining: true },
+    { isUnverified: false, isRejoining: false },
   ];
   const log = { appendedPosition: 100, durablePosition: 50 };
   const groups = states.map((state) => ({ driver: { replica: { state } } }));
@@ -109,7 +109,7 @@ test('told once: no group is in doubt, and everything written until then is dura
   assert.is(look(), 0);
   (states[0] as { isRejoining: boolean }).isRejoining = false;
   assert.is(look(), 0, 'it votes, and is still in doubt');
-  (states[0] as { isInDoubt: boolean }).isInDoubt = false;
+  (states[0] as { isUnverified: boolean }).isUnverified = false;
   assert.is(look(), 0, 'not durable');
   log.appendedPosition = 200;
   log.durablePosition = 100;

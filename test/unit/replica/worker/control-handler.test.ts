@@ -8,11 +8,11 @@ import { LANE_WRITES, REPLY_OK, REPLY_QUERY_FAILED } from '../../../../src/platf
 import { createRing } from '../../../../src/platform/memory/ring.ts';
 import { Applier } from '../../../../src/replica/apply/applier.ts';
 import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
-import type { LaneTap } from '../../../../src/replica/requests/lane-server.ts';
+import type { LaneServer } from '../../../../src/replica/requests/lane-server.ts';
 import type { BuiltWorker } from '../../../../src/replica/worker/build.ts';
-import { ControlDesk } from '../../../../src/replica/worker/control-handler.ts';
+import { ControlHandler } from '../../../../src/replica/worker/control-handler.ts';
 import type { ControlMessage, WorkerMessage } from '../../../../src/replica/worker/protocol.ts';
-import { DeviatingReplies } from '../../../../src/replica/worker/scheduler.ts';
+import { DivergenceError } from '../../../../src/replica/worker/scheduler.ts';
 import { ListMachine } from '../../../support/lane-kit.ts';
 
 /** Answers a query with its bytes, twice. */
@@ -30,7 +30,7 @@ function make() {
   const calls: unknown[][] = [];
   const groups = [3, 8].map((groupId) => ({
     groupId,
-    addLane: (tap: LaneTap) => calls.push(['addLane', groupId, tap.laneId]),
+    addLane: (tap: LaneServer) => calls.push(['addLane', groupId, tap.laneId]),
     leave: () => calls.push(['leave', groupId]),
     leaveWith: (last: Uint8Array, member: number) => calls.push(['leaveWith', groupId, last.length, member]),
     removeLane: (laneId: number) => calls.push(['removeLane', groupId, laneId]),
@@ -39,7 +39,7 @@ function make() {
       replica: {
         isLeader: groupId === 8,
         place: { successor: 2, isFit: (member: number) => member === 1 },
-        rest: { stir: () => calls.push(['stir', groupId]) },
+        rest: { recordActivity: () => calls.push(['stir', groupId]) },
         state: { isBurdened: false, mayLead: true, preferred: 0, configuration: { self: 0 } },
       },
       appliedWatermark: 40 + groupId,
@@ -59,7 +59,7 @@ function make() {
   };
   const posted: WorkerMessage[] = [];
   const waiting: ControlMessage[] = [];
-  const desk = new ControlDesk(
+  const desk = new ControlHandler(
     { host, ports: { report: () => calls.push(['report']) } } as unknown as BuiltWorker,
     meter as unknown as AllocationMeter,
     (message) => posted.push(message),
@@ -155,8 +155,8 @@ test('a group whose replies deviate is stopped here, with the slot', () => {
   assert.is(calls.length, 1);
   const [name, groupId, error] = calls[0];
   assert.equal([name, groupId], ['stop', 8]);
-  assert.instance(error, DeviatingReplies);
-  assert.is((error as DeviatingReplies).slot, 123);
+  assert.instance(error, DivergenceError);
+  assert.is((error as DivergenceError).slot, 123);
 });
 
 test('allocation is measured over the commands of all groups', () => {

@@ -10,8 +10,8 @@ import {
   WORKER_STOP_WORD,
   WORKER_WORDS,
 } from '../../../../src/platform/memory/layout.ts';
-import { CLOCK_INDEX, GroupAgent } from '../../../../src/replica/worker/event-loop.ts';
-import type { ReplicaHost } from '../../../../src/replica/worker/scheduler.ts';
+import { CLOCK_INDEX, WorkerLoop } from '../../../../src/replica/worker/event-loop.ts';
+import type { GroupScheduler } from '../../../../src/replica/worker/scheduler.ts';
 
 const TICK_MS = 10;
 
@@ -57,7 +57,7 @@ function make() {
       world.onPark();
     },
   };
-  const agent = new GroupAgent(host as unknown as ReplicaHost, {
+  const agent = new WorkerLoop(host as unknown as GroupScheduler, {
     block,
     sleeper: sleeper as unknown as Sleeper,
     readClock: () => world.onClock(),

@@ -14,7 +14,7 @@ import { createRing, RingConsumer } from '../../../../src/platform/memory/ring.t
 import { MachineFailure } from '../../../../src/replica/apply/applier.ts';
 import { buildWorker } from '../../../../src/replica/worker/build.ts';
 import type { HostedLog } from '../../../../src/replica/worker/protocol.ts';
-import { DeviatingReplies, LogFailure } from '../../../../src/replica/worker/scheduler.ts';
+import { DivergenceError, LogFailure } from '../../../../src/replica/worker/scheduler.ts';
 import { birth, built, GROUP, lead, settle } from '../../../support/built-worker.ts';
 
 const test = suite('replica/worker/group-builder');
@@ -38,7 +38,7 @@ test('log figures are shown when it reports', async () => {
 const failures: [string, number, unknown][] = [
   ['a machine that threw', GROUP_ERROR_MACHINE, new MachineFailure(new Error('division by zero'))],
   ['a log that failed', GROUP_ERROR_LOG, new LogFailure(5)],
-  ['deviating replies', GROUP_ERROR_NONDETERMINISTIC, new DeviatingReplies(17)],
+  ['deviating replies', GROUP_ERROR_NONDETERMINISTIC, new DivergenceError(17)],
   ['anything else', GROUP_ERROR_INVARIANT, new Error('division by zero')],
 ];
 for (const [name, code, error] of failures) {

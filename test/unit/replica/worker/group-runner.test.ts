@@ -14,12 +14,12 @@ import {
 import { createRing, RingConsumer } from '../../../../src/platform/memory/ring.ts';
 import { SessionTable } from '../../../../src/replica/apply/session-table.ts';
 import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
-import { LaneTap } from '../../../../src/replica/requests/lane-server.ts';
-import { GroupHost } from '../../../../src/replica/worker/group-runner.ts';
+import { LaneServer } from '../../../../src/replica/requests/lane-server.ts';
+import { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
 import { InThreadCluster, portableBulk, type TestLane } from '../../../support/in-thread-cluster.ts';
 import { ListMachine, put, takeCompletions } from '../../../support/lane-kit.ts';
 
-const groupOf = (cluster: InThreadCluster, member: number): GroupHost => cluster.members[member].host.groups[0];
+const groupOf = (cluster: InThreadCluster, member: number): GroupRunner => cluster.members[member].host.groups[0];
 const machineOf = (cluster: InThreadCluster, member: number): ListMachine =>
   cluster.members[member].machine as ListMachine;
 
@@ -54,7 +54,7 @@ function attend(cluster: InThreadCluster): void {
   for (const { host } of cluster.members) for (const { groupId } of host.groups) host.group(groupId);
 }
 
-const turn = (group: GroupHost): number => group.order() + group.execute();
+const turn = (group: GroupRunner): number => group.order() + group.execute();
 
 const test = suite('replica/worker/group-runner');
 
@@ -107,7 +107,7 @@ test('so is a removed lane of reads', () => {
 test('a command larger than a batch waits for room for itself', () => {
   const cluster = led();
   const { driver, sessions, host } = cluster.members[0];
-  const group = new GroupHost({
+  const group = new GroupRunner({
     driver,
     sessions,
     log: host.log,
@@ -119,7 +119,7 @@ test('a command larger than a batch waits for room for itself', () => {
   });
   const lane = createLane(1 << 20, LANE_WRITES, 9);
   const writer = new LaneWriter(lane);
-  group.addLane(new LaneTap(9, lane, createRing(1 << 16)));
+  group.addLane(new LaneServer(9, lane, createRing(1 << 16)));
   writer.route(0, driver.replica.state.leadershipSerial);
   put(writer, 1, TYPE_COMMAND, 400_000);
   const { window } = driver.replica.state;
@@ -239,7 +239,7 @@ function recovering() {
       isLeader: true,
       state: { leadershipSerial: 3, hasState: true },
       recoveryEnd: 5,
-      rest: { stir: () => {} },
+      rest: { recordActivity: () => {} },
     },
     appliedWatermark: 4,
     applyChosen: () => 0,
@@ -247,7 +247,7 @@ function recovering() {
     canPropose: () => false,
   };
   const sessions = new SessionTable();
-  const host = new GroupHost({
+  const host = new GroupRunner({
     driver: driver as unknown as GroupDriver,
     sessions,
     log: undefined as never,
@@ -259,7 +259,7 @@ function recovering() {
   });
   const lane = createLane(1 << 12, LANE_WRITES, 1);
   const ring = createRing(1 << 12);
-  host.addLane(new LaneTap(1, lane, ring));
+  host.addLane(new LaneServer(1, lane, ring));
   const writer = new LaneWriter(lane);
   return { driver, sessions, host, writer, ring: new RingConsumer(ring) };
 }

@@ -2,10 +2,10 @@
 import { MessageChannel } from 'node:worker_threads';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { REST_TICKS } from '../../../../src/base/limits.ts';
+import { QUIESCE_TICKS } from '../../../../src/base/limits.ts';
 import { validateOptions } from '../../../../src/config/index.ts';
 import { volatileDirectory } from '../../../../src/engine/open-cluster.ts';
-import { Births } from '../../../../src/engine/workers/worker-data.ts';
+import { WorkerDataFactory } from '../../../../src/engine/workers/worker-data.ts';
 import { ROLE_LEADER } from '../../../../src/platform/memory/layout.ts';
 import { StatusReader } from '../../../../src/platform/memory/status-block.ts';
 import { buildWorker } from '../../../../src/replica/worker/build.ts';
@@ -22,7 +22,7 @@ test('each group elects a leader once, and then rests', async () => {
   const memory = { durability: 'memory', memoryLogBytes: 1 << 25, native: 'off' } as const;
   const config = validateOptions({ replicas: 3, shards: SHARDS, workers: 1, machine: 'counter', ...memory, ...TIMING });
   const topology = { logs: 1, workers: 1, nodeIds: MEMBERS.map((member) => member + 1), hosted: MEMBERS };
-  const births = new Births(config, topology, volatileDirectory());
+  const births = new WorkerDataFactory(config, topology, volatileDirectory());
   const { port1: control } = new MessageChannel();
   control.close();
   const workers = await Promise.all(
@@ -37,9 +37,9 @@ test('each group elects a leader once, and then rests', async () => {
     }
   };
   const replicas = births.memory.status.flat().map((block) => new StatusReader(block));
-  pass(REST_TICKS);
+  pass(QUIESCE_TICKS);
   assert.is(replicas.filter(({ role }) => role === ROLE_LEADER).length, SHARDS);
-  pass(REST_TICKS);
+  pass(QUIESCE_TICKS);
   assert.is(
     replicas.reduce((sum, { elections }) => sum + elections, 0),
     SHARDS,

@@ -2,18 +2,18 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HEARTBEAT, M_KIND, MESSAGE_FIELDS } from '../../../../src/paxos/message.ts';
-import type { GroupHost } from '../../../../src/replica/worker/group-runner.ts';
-import { WorkerHost } from '../../../../src/replica/worker/multi-wal-scheduler.ts';
-import type { ReplicaHost } from '../../../../src/replica/worker/scheduler.ts';
+import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
+import { MultiWalScheduler } from '../../../../src/replica/worker/multi-wal-scheduler.ts';
+import type { GroupScheduler } from '../../../../src/replica/worker/scheduler.ts';
 import { encodeFrame, FRAME_GROUP_WORD, FRAME_HEADER_BYTES } from '../../../../src/transport/frame.ts';
 import type { FrameHandler, Transport } from '../../../../src/transport/transport.ts';
 
 const test = suite('replica/worker/multi-wal-scheduler');
 
-const groupOf = (groupId: number): GroupHost => ({ groupId }) as GroupHost;
+const groupOf = (groupId: number): GroupRunner => ({ groupId }) as GroupRunner;
 
 /** A log's host that writes down what it is told. */
-function fakeLog(name: string, ids: number[], told: string[]): ReplicaHost {
+function fakeLog(name: string, ids: number[], told: string[]): GroupScheduler {
   const groups = ids.map(groupOf);
   return {
     groups,
@@ -23,10 +23,10 @@ function fakeLog(name: string, ids: number[], told: string[]): ReplicaHost {
     finishTurn: () => told.push(`finish ${name}`) && 1,
     tick: () => void told.push(`tick ${name}`),
     suspect: (member: number) => void told.push(`suspect ${name} ${member}`),
-    stop: ({ groupId }: GroupHost) => void told.push(`stop ${name} ${groupId}`),
+    stop: ({ groupId }: GroupRunner) => void told.push(`stop ${name} ${groupId}`),
     onFrame: (words: Int32Array, _bytes: Uint8Array, offset: number) =>
       void told.push(`frame ${name} ${words[(offset >> 2) + FRAME_GROUP_WORD]}`),
-  } as unknown as ReplicaHost;
+  } as unknown as GroupScheduler;
 }
 
 /** A transport that hands over these bytes at each poll. */
@@ -50,14 +50,14 @@ function frame(group: number): Uint8Array {
 test('frames are taken once, between the beginning and the end of every log', () => {
   const told: string[] = [];
   const logs = [fakeLog('a', [0, 2], told), fakeLog('b', [1, 3], told)];
-  const host = new WorkerHost(fakeTransport([frame(3), frame(0)]), logs);
+  const host = new MultiWalScheduler(fakeTransport([frame(3), frame(0)]), logs);
   assert.is(host.doWork(), 4);
   assert.equal(told, ['begin a', 'begin b', 'frame b 3', 'frame a 0', 'finish a', 'finish b']);
 });
 
 test('what names no group here, or is no frame, is refused and counted', () => {
   const told: string[] = [];
-  const host = new WorkerHost(fakeTransport([frame(7), new Uint8Array(8)]), [fakeLog('a', [0], told)]);
+  const host = new MultiWalScheduler(fakeTransport([frame(7), new Uint8Array(8)]), [fakeLog('a', [0], told)]);
   host.doWork();
   assert.equal(told, ['begin a', 'finish a']);
   assert.is(host.refused, 2);
@@ -65,10 +65,10 @@ test('what names no group here, or is no frame, is refused and counted', () => {
 
 test('ticks and suspicions go to every log, a stop to that of the group', () => {
   const told: string[] = [];
-  const host = new WorkerHost(fakeTransport([]), [fakeLog('a', [0], told), fakeLog('b', [1], told)]);
+  const host = new MultiWalScheduler(fakeTransport([]), [fakeLog('a', [0], told), fakeLog('b', [1], told)]);
   host.tick();
   host.suspect(2);
-  host.stop(host.group(1) as GroupHost, new Error('stopped'));
+  host.stop(host.group(1) as GroupRunner, new Error('stopped'));
   assert.equal(told, ['tick a', 'tick b', 'suspect a 2', 'suspect b 2', 'stop b 1']);
   assert.equal(
     host.groups.map(({ groupId }) => groupId),

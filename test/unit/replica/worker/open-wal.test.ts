@@ -14,14 +14,14 @@ import { createRing, RingConsumer } from '../../../../src/platform/memory/ring.t
 import { createStatusBlock, StatusReader } from '../../../../src/platform/memory/status-block.ts';
 import { makeVolatileControl } from '../../../../src/platform/memory/volatile-memory.ts';
 import { buildWorker } from '../../../../src/replica/worker/build.ts';
-import type { GroupHost } from '../../../../src/replica/worker/group-runner.ts';
-import { WorkerHost } from '../../../../src/replica/worker/multi-wal-scheduler.ts';
+import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
+import { MultiWalScheduler } from '../../../../src/replica/worker/multi-wal-scheduler.ts';
 import { openWorkerLog, type WorkerLog } from '../../../../src/replica/worker/open-wal.ts';
 import type { WorkerMessage } from '../../../../src/replica/worker/protocol.ts';
 import { LogFailure } from '../../../../src/replica/worker/scheduler.ts';
 import { FsDevice } from '../../../../src/storage/wal/fs-device.ts';
 import { MemoryDevice } from '../../../../src/storage/wal/open-device.ts';
-import type { LogDevice, RecoveredRecord } from '../../../../src/storage/wal/wal.ts';
+import type { RecoveredRecord, WalDevice } from '../../../../src/storage/wal/wal.ts';
 import { hasCode } from '../../../support/device-suite.ts';
 import { takeCompletions } from '../../../support/lane-kit.ts';
 import { appendPromise, appendVote } from '../../../support/log-fixture.ts';
@@ -67,7 +67,7 @@ test('each group leads and answers on its own log, and comes back from it', asyn
   const { data, groups } = birth();
   for (const life of [1, 2]) {
     const worker = await buildWorker({ ...data, ownerEpoch: life }, () => {});
-    assert.instance(worker.host, WorkerHost);
+    assert.instance(worker.host, MultiWalScheduler);
     const settle = (): void => {
       for (let turn = 0; turn < 1000 && worker.host.doWork() > 0; turn++);
     };
@@ -102,7 +102,7 @@ test('a log that fails takes its own groups along, and no others', async () => {
   const { data, groups } = birth();
   const posted: WorkerMessage[] = [];
   const worker = await buildWorker(data, (message) => posted.push(message));
-  worker.host.stop(worker.host.group(1) as GroupHost, new LogFailure(5));
+  worker.host.stop(worker.host.group(1) as GroupRunner, new LogFailure(5));
   assert.is(groups[1].status.error, GROUP_ERROR_LOG);
   assert.is(groups[0].status.error, 0);
   assert.is(worker.host.group(0)?.isRunning, true);
@@ -125,7 +125,7 @@ test.before.each((context) => {
 test.after.each(({ place }) => rmSync(place.directory, { recursive: true }));
 
 /** Opens the log as a worker does; every life of it has a device of its own. */
-function open(place: Place, device: LogDevice, groups = [GROUP], nodeId = 1) {
+function open(place: Place, device: WalDevice, groups = [GROUP], nodeId = 1) {
   const records: RecoveredRecord[] = [];
   const opened = openWorkerLog(
     {
@@ -152,7 +152,7 @@ function append({ log }: WorkerLog): void {
   log.poll();
 }
 
-const devices: Record<string, (place: Place) => LogDevice> = {
+const devices: Record<string, (place: Place) => WalDevice> = {
   memory: () => new MemoryDevice(),
   fs: ({ directory, chunks }) => new FsDevice(directory, chunks, true),
 };

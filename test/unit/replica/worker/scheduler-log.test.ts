@@ -10,7 +10,7 @@ import {
   SPACE_RETRY_TICKS,
 } from '../../../../src/base/limits.ts';
 import { TYPE_QUERY } from '../../../../src/platform/memory/layout.ts';
-import { openLog } from '../../../../src/storage/wal/open.ts';
+import { openWal } from '../../../../src/storage/wal/open.ts';
 import { InThreadCluster, type TestLane, TIMING } from '../../../support/in-thread-cluster.ts';
 import { completions, ListMachine, open, put } from '../../../support/list-lane.ts';
 import { TestDevice, TestMedium } from '../../../support/test-device.ts';
@@ -30,7 +30,7 @@ function make() {
     const device = new TestDevice(medium, CHUNKS[member]);
     device.isPrompt = true;
     devices.push(device);
-    const { log } = openLog({
+    const { log } = openWal({
       device,
       reader: medium,
       chunks: CHUNKS[member],

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { TYPE_QUERY } from '../../../../src/platform/memory/layout.ts';
-import type { GroupHost } from '../../../../src/replica/worker/group-runner.ts';
+import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
 import { InThreadCluster } from '../../../support/in-thread-cluster.ts';
 import { completions, ListMachine, open, put } from '../../../support/list-lane.ts';
 
@@ -73,7 +73,7 @@ test('a group that nobody uses rests: nothing is sent for it, and its next comma
   const cluster = new InThreadCluster(3, () => new ListMachine());
   cluster.ticks(20);
   const isAwake = ({ driver, host }: (typeof cluster.members)[0]): boolean =>
-    !driver.replica.state.isResting || host.attended.length > 0;
+    !driver.replica.state.isQuiesced || host.attended.length > 0;
   cluster.ticks(200);
   assert.not(cluster.members.some(isAwake));
   const round = cluster.members[0].driver.replica.confirmedRound;
@@ -98,7 +98,7 @@ test('P21: a leader that leaves adds a last command behind everything of its tim
   const lane = cluster.lane('writes');
   open(cluster, lane, 0);
   for (let i = 0; i < 50; i++) put(lane, i);
-  const [group] = cluster.members[0].host.groups as [GroupHost];
+  const [group] = cluster.members[0].host.groups as [GroupRunner];
   const { state } = cluster.members[0].driver.replica;
   const ballot = state.promisedBallot;
   group.leaveWith(new Uint8Array(new Int32Array([999, 0]).buffer), 2);
@@ -129,7 +129,7 @@ test('a leader that closes lets all of its time be chosen first, so that its suc
   open(cluster, lane, 0);
   for (let i = 0; i < 50; i++) put(lane, i);
   cluster.turn();
-  (cluster.members[0].host.groups[0] as GroupHost).leave();
+  (cluster.members[0].host.groups[0] as GroupRunner).leave();
   for (let i = 50; i < 60; i++) put(lane, i);
   cluster.settle();
   const leader = cluster.leader();
@@ -158,7 +158,7 @@ test('members that rest hear of a lost link, and elect another leader', () => {
 test('a group that stops tells its snapshots, whose turn others wait for', () => {
   const cluster = new InThreadCluster(1, () => new ListMachine());
   const { host } = cluster.members[0];
-  const [group] = host.groups as [GroupHost];
+  const [group] = host.groups as [GroupRunner];
   let stops = 0;
   Object.defineProperty(group, 'snapshots', { value: { work: () => 0, stop: () => ++stops } });
   host.stop(group, new Error('the machine threw'));

@@ -4,13 +4,13 @@ import * as assert from 'uvu/assert';
 import { WORKER_WORDS } from '../../../../src/platform/memory/layout.ts';
 import { processMs, StageTimes } from '../../../../src/platform/memory/stage-times.ts';
 import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
-import { StageWatch } from '../../../../src/replica/worker/stage-timer.ts';
+import { StageTimer } from '../../../../src/replica/worker/stage-timer.ts';
 
 /** A group that leads; its slot 6 was proposed with record 9. */
 function make() {
   const ms = Float64Array.of(1000);
   const times = new StageTimes(new SharedArrayBuffer(WORKER_WORDS * 4));
-  const watch = new StageWatch({ ms, read: () => {} }, times);
+  const watch = new StageTimer({ ms, read: () => {} }, times);
   const group = {
     durable: 8,
     appliedWatermark: 6,

@@ -3,9 +3,9 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HEARTBEAT_TICKS, SLOW_LOG_PAUSE_TICKS, SLOW_LOG_TICKS } from '../../../../src/base/limits.ts';
 import { LOG_FAILED, LOG_FULL, LOG_SLOW, LOG_SOUND } from '../../../../src/platform/memory/layout.ts';
-import type { GroupHost } from '../../../../src/replica/worker/group-runner.ts';
-import { LogWatch } from '../../../../src/replica/worker/wal-health.ts';
-import type { Log } from '../../../../src/storage/wal/wal.ts';
+import type { GroupRunner } from '../../../../src/replica/worker/group-runner.ts';
+import { WalHealthMonitor } from '../../../../src/replica/worker/wal-health.ts';
+import type { Wal } from '../../../../src/storage/wal/wal.ts';
 
 const test = suite('replica/worker/wal-health');
 
@@ -14,14 +14,14 @@ function make() {
   const device = { errno: 0, error: () => device.errno };
   const log = { device, isFull: false, appendedPosition: 100, durablePosition: 100 };
   const groups = [true, false].map((isLeader) => {
-    const state = { configuration: { self: 0 }, isBurdened: false, isResting: false, window: { nextSlot: 10 } };
+    const state = { configuration: { self: 0 }, isBurdened: false, isQuiesced: false, window: { nextSlot: 10 } };
     const replica = { isLeader, place: { successor: 2 }, commitWatermark: 10, state };
     const transfers: number[] = [];
     return { isRunning: true, transfers, driver: { replica, transfer: (to: number) => transfers.push(to) } };
   });
   const states: number[] = [];
   const flushes: number[] = [];
-  const watch = new LogWatch(log as unknown as Log, groups as unknown as GroupHost[], {
+  const watch = new WalHealthMonitor(log as unknown as Wal, groups as unknown as GroupRunner[], {
     onState: (state) => states.push(state),
     onFlush: (ticks) => flushes.push(ticks),
   });
@@ -71,14 +71,14 @@ test('a worker that stands still again and again hands over, whatever its log sa
 test('a group that rests is left where it is until it wakes, unless the log takes nothing', () => {
   const { log, led, watch, ticks } = make();
   const { state } = led.driver.replica;
-  state.isResting = true;
+  state.isQuiesced = true;
   for (let pause = 0; pause < 3; pause++) watch.paused();
   ticks(3 * SLOW_LOG_TICKS);
   assert.equal([led.transfers, state.isBurdened], [[], true]);
-  state.isResting = false;
+  state.isQuiesced = false;
   ticks(SLOW_LOG_TICKS);
   assert.equal(led.transfers, [2]);
-  state.isResting = true;
+  state.isQuiesced = true;
   log.isFull = true;
   ticks(SLOW_LOG_TICKS);
   assert.equal(led.transfers, [2, 2]);

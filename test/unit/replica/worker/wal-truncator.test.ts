@@ -3,8 +3,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
 import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
-import { LogTruncator } from '../../../../src/replica/worker/wal-truncator.ts';
-import type { Log } from '../../../../src/storage/wal/wal.ts';
+import { WalTruncator } from '../../../../src/replica/worker/wal-truncator.ts';
+import type { Wal } from '../../../../src/storage/wal/wal.ts';
 
 interface Group {
   replica: { state: { truncationPoint: number; isRejoining: boolean } };
@@ -46,7 +46,7 @@ function make(...groups: Group[]) {
     retire: (position: number) => retired.push(position),
   };
   const drivers = groups.map((one, groupId) => Object.assign(one, { groupId })) as unknown as GroupDriver[];
-  const truncator = new LogTruncator(log as unknown as Log, drivers, (id) => attended.push(id));
+  const truncator = new WalTruncator(log as unknown as Wal, drivers, (id) => attended.push(id));
   const work = (): number => truncator.work(drivers.map((driver) => ({ driver })));
   return { retired, attended, truncator, work };
 }

@@ -7,8 +7,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { signNode, validFor } from '../../../../src/cli/commands/cert-authority.ts';
 import type { AccessEntry } from '../../../../src/config/index.ts';
-import { Access, digestOf } from '../../../../src/server/http/auth.ts';
-import { ClientEndpoint } from '../../../../src/server/http/server.ts';
+import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
+import { HttpServer } from '../../../../src/server/http/server.ts';
 import { nodeName } from '../../../../src/transport/tls/identity.ts';
 import { TestCertificates } from '../../../support/certificates.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
@@ -23,15 +23,15 @@ const ENTRIES: AccessEntry[] = [
 ];
 const LISTEN = { host: '127.0.0.1', port: 0 };
 const LIMITS = { payloadBytesMax: 100, timeoutMs: 1000 };
-const access = new Access(ENTRIES, 'prod');
+const access = new Authorizer(ENTRIES, 'prod');
 
 let said: string[] = [];
 test.before.each(() => {
   said = [];
 });
 
-const open = (more: object = {}): Promise<ClientEndpoint> =>
-  ClientEndpoint.open({
+const open = (more: object = {}): Promise<HttpServer> =>
+  HttpServer.open({
     ...{ target: new FakeTarget(), listen: LISTEN, access, warn: (text) => said.push(text) },
     ...LIMITS,
     ...more,
@@ -67,7 +67,7 @@ test('each role may do what those before it may; probes need none', async () => 
     endpoint.metrics(),
     /^synod_endpoint_refusals_total\{reason="nobody"\} 4\n.*"token"\} 4\n.*"role"\} 3$/m,
   );
-  endpoint.renewAccess(new Access([], 'prod'));
+  endpoint.renewAccess(new Authorizer([], 'prod'));
   assert.equal(await statuses('o'), [200, 401, 401, 401, 401]);
   await endpoint.close(0);
 });

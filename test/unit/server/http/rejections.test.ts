@@ -1,13 +1,13 @@
 /** Every refusal counts; the log gets each kind once in a while. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { Refusals } from '../../../../src/server/http/rejections.ts';
+import { AccessRejections } from '../../../../src/server/http/rejections.ts';
 
 const test = suite('server/http/rejections');
 
 test('equal ones are counted, and told once', () => {
   const said: string[] = [];
-  const refusals = new Refusals((text) => said.push(text));
+  const refusals = new AccessRejections((text) => said.push(text));
   for (let time = 0; time < 3; time++) refusals.add('token', '10.0.0.5', 'POST /propose', 'unknown');
   refusals.add('role', undefined, 'POST /transfer', 'a lesser role');
   assert.equal(

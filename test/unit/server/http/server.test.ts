@@ -7,7 +7,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { keyOfKvCommand, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
-import { ClientEndpoint } from '../../../../src/server/http/server.ts';
+import { HttpServer } from '../../../../src/server/http/server.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 
 const test = suite('client-endpoint');
@@ -16,11 +16,11 @@ const BYTES_MAX = 1000;
 const CONNECTIONS_MAX = 256;
 const LOOPBACK = { host: '127.0.0.1', port: 0 };
 let target = new FakeTarget();
-let endpoint: ClientEndpoint;
+let endpoint: HttpServer;
 
 test.before.each(async () => {
   target = new FakeTarget();
-  endpoint = await ClientEndpoint.open({ target, listen: LOOPBACK, payloadBytesMax: BYTES_MAX, timeoutMs: 777 });
+  endpoint = await HttpServer.open({ target, listen: LOOPBACK, payloadBytesMax: BYTES_MAX, timeoutMs: 777 });
 });
 test.after.each(() => endpoint.close());
 
@@ -155,7 +155,7 @@ test('a long body without a length gets its answer while it is still sent', asyn
 test('a command for a key of another shard is refused, where the machine tells keys', async () => {
   await endpoint.close();
   const options = { target, listen: LOOPBACK, payloadBytesMax: BYTES_MAX, timeoutMs: 777 };
-  endpoint = await ClientEndpoint.open({ ...options, keyOfCommand: keyOfKvCommand });
+  endpoint = await HttpServer.open({ ...options, keyOfCommand: keyOfKvCommand });
   for (const path of ['/propose', '/read']) {
     const refused = await post(`${path}?key=k`, kv.get('other'));
     assert.is(refused.status, 400);
@@ -231,18 +231,18 @@ test('a request that has its answer gets no second one, whatever its rest is', a
 
 test('beyond loopback it wants tls or a loud word', async () => {
   const open = { target, listen: { host: '0.0.0.0', port: 0 }, payloadBytesMax: 1, timeoutMs: 1 };
-  await ClientEndpoint.open(open).then(
+  await HttpServer.open(open).then(
     () => assert.unreachable(),
     (error: SynodError) => {
       assert.is(error.code, 'ERR_SYNOD_CONFIG');
       assert.match(error.message, /^client.listen: 0.0.0.0:0 is reached from other machines/);
     },
   );
-  await (await ClientEndpoint.open({ ...open, insecure: true })).close();
+  await (await HttpServer.open({ ...open, insecure: true })).close();
 });
 
 test('an address in use is told', async () => {
-  await ClientEndpoint.open({ target, listen: endpoint.address, payloadBytesMax: 1, timeoutMs: 1 }).then(
+  await HttpServer.open({ target, listen: endpoint.address, payloadBytesMax: 1, timeoutMs: 1 }).then(
     () => assert.unreachable(),
     (error: Error) => assert.match(error.message, /cannot be taken \(EADDRINUSE\)/),
   );

@@ -3,8 +3,8 @@ import * as assert from 'uvu/assert';
 import { openCluster } from '../../../../src/index.ts';
 import { encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
 import { keyOfKvCommand, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
-import { Access, digestOf } from '../../../../src/server/http/auth.ts';
-import { ClientEndpoint } from '../../../../src/server/http/server.ts';
+import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
+import { HttpServer } from '../../../../src/server/http/server.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 
 function post(url: string, body: Uint8Array = new Uint8Array(0), role = 'write'): Promise<Response> {
@@ -16,12 +16,12 @@ const test = suite('server/http/session-routes');
 
 test('each answer has its status, and readers have no sessions', async () => {
   await using target = await openCluster({ durability: 'memory', replicas: 1, shards: 2 });
-  const access = new Access(
+  const access = new Authorizer(
     (['read', 'write'] as const).map((role) => ({ name: role, role, token: digestOf(role) })),
     '',
   );
   const listen = { host: '127.0.0.1', port: 0 };
-  const endpoint = await ClientEndpoint.open({
+  const endpoint = await HttpServer.open({
     target,
     listen,
     access,

@@ -1,6 +1,6 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { type Judged, judge } from '../../../../src/server/monitor/health.ts';
+import { assessHealth, type HealthInput } from '../../../../src/server/monitor/health.ts';
 import type { MemberOverview } from '../../../../src/server/monitor/overview.ts';
 
 const member = (id: number, changes: Partial<MemberOverview> = {}): MemberOverview => ({
@@ -24,7 +24,7 @@ const member = (id: number, changes: Partial<MemberOverview> = {}): MemberOvervi
   ...changes,
 });
 
-const cluster = (changes: Partial<Judged> = {}, ...nodes: Partial<MemberOverview>[]): Judged => ({
+const cluster = (changes: Partial<HealthInput> = {}, ...nodes: Partial<MemberOverview>[]): HealthInput => ({
   kind: 'node',
   nodes: [0, 1, 2].map((index) => member(index + 1, nodes[index])),
   leaderless: 0,
@@ -37,7 +37,7 @@ const cluster = (changes: Partial<Judged> = {}, ...nodes: Partial<MemberOverview
 const test = suite('server/monitor/health');
 
 test('a whole cluster serves, and says how many may fail', () => {
-  const verdict = judge(cluster());
+  const verdict = assessHealth(cluster());
   assert.equal([verdict.level, verdict.title, verdict.voting, verdict.needed], ['ok', 'Serving', 3, 2]);
   assert.match(verdict.text, /Any one node may fail/);
   assert.equal(verdict.problems, []);
@@ -46,13 +46,13 @@ test('a whole cluster serves, and says how many may fail', () => {
 test('one alone serves, and has no other that could fail', () => {
   const alone = { ...cluster(), nodes: [member(1)] };
   assert.equal(
-    [judge(alone).level, judge(alone).text],
+    [assessHealth(alone).level, assessHealth(alone).text],
     ['ok', 'Every shard has a leader, every node is up. It is the only node.'],
   );
 });
 
 test('a missing member is named, with what to do', () => {
-  const verdict = judge(cluster({}, {}, { state: 'down' }));
+  const verdict = assessHealth(cluster({}, {}, { state: 'down' }));
   assert.equal([verdict.level, verdict.title], ['warn', 'Serving without node 2']);
   assert.match(verdict.text, /No other node may fail now/);
   assert.is(verdict.problems[0]?.what, 'node 2 is down');
@@ -62,55 +62,55 @@ test('a missing member is named, with what to do', () => {
 test('without a majority it does not serve: down, full, failed or learning members do not count', () => {
   const losses: Partial<MemberOverview>[] = [{ state: 'down' }, { log: 'full' }, { log: 'failed' }, { votes: false }];
   for (const loss of losses) {
-    const verdict = judge(cluster({}, loss, { state: 'down' }));
+    const verdict = assessHealth(cluster({}, loss, { state: 'down' }));
     assert.equal([verdict.level, verdict.title, verdict.voting], ['bad', 'Not serving', 1], JSON.stringify(loss));
     assert.match(verdict.text, /One more node and it serves again/);
   }
 });
 
 test('shards without a leader are told: at the start, while some elect, and where none has one', () => {
-  assert.is(judge(cluster({ leaderless: 4, isStarting: true })).title, 'Starting');
-  assert.match(judge(cluster({ leaderless: 1 })).text, /1 of 4 shards choose a new leader/);
-  assert.is(judge(cluster({ leaderless: 4 })).level, 'bad');
+  assert.is(assessHealth(cluster({ leaderless: 4, isStarting: true })).title, 'Starting');
+  assert.match(assessHealth(cluster({ leaderless: 1 })).text, /1 of 4 shards choose a new leader/);
+  assert.is(assessHealth(cluster({ leaderless: 4 })).level, 'bad');
 });
 
 test('a sick disk and a learning member are told while all are up', () => {
-  assert.is(judge(cluster({}, {}, { log: 'slow' })).title, 'Serving, node 2 has a slow disk');
-  assert.is(judge(cluster({}, { votes: false })).title, 'Serving, node 1 learns');
+  assert.is(assessHealth(cluster({}, {}, { log: 'slow' })).title, 'Serving, node 2 has a slow disk');
+  assert.is(assessHealth(cluster({}, { votes: false })).title, 'Serving, node 1 learns');
 });
 
 test('of five with a missing link any one may fail, but not any two', () => {
   const nodes = [0, 1, 2, 3, 4].map((index) => member(index + 1, index === 0 ? { unlinked: [1] } : {}));
-  assert.match(judge({ ...cluster(), nodes }).text, /Any one node may fail\.$/);
+  assert.match(assessHealth({ ...cluster(), nodes }).text, /Any one node may fail\.$/);
   const whole = nodes.map((node) => ({ ...node, unlinked: [] }));
-  assert.match(judge({ ...cluster(), nodes: whole }).text, /Any 2 nodes may fail\.$/);
+  assert.match(assessHealth({ ...cluster(), nodes: whole }).text, /Any 2 nodes may fail\.$/);
 });
 
 test('two that are up and have no link are told once; one that is down has none anyway', () => {
-  const verdict = judge(cluster({}, { unlinked: [2] }, {}, { unlinked: [0] }));
+  const verdict = assessHealth(cluster({}, { unlinked: [2] }, {}, { unlinked: [0] }));
   assert.equal([verdict.level, verdict.title], ['warn', 'Serving, node 1 has no link to node 3']);
   assert.match(verdict.text, /Commands wait if node 2 fails\.$/);
   assert.equal(
     verdict.problems.map(({ what, command }) => [what, command]),
     [['node 1 has no link to node 3', 'nc -vz 10.0.0.3 7101']],
   );
-  const [only] = judge(cluster({}, { unlinked: [2] }, {}, { state: 'down' })).problems;
+  const [only] = assessHealth(cluster({}, { unlinked: [2] }, {}, { state: 'down' })).problems;
   assert.is(only?.what, 'node 3 is down');
 });
 
 test('a certificate that ends within a fortnight is told', () => {
   const day = 86_400_000;
-  const verdict = judge(cluster({}, { certificateEnd: 15 * day }, { certificateEnd: 6.5 * day }));
+  const verdict = assessHealth(cluster({}, { certificateEnd: 15 * day }, { certificateEnd: 6.5 * day }));
   assert.is(verdict.title, 'Serving, the certificate of node 2 ends in 6 days');
   assert.equal(
     verdict.problems.map(({ level }) => level),
     ['warn'],
   );
-  assert.is(judge(cluster({}, { certificateEnd: -day })).problems[0]?.level, 'bad');
+  assert.is(assessHealth(cluster({}, { certificateEnd: -day })).problems[0]?.level, 'bad');
 });
 
 test('problems come newest first', () => {
-  const { problems } = judge(cluster({}, { log: 'slow', since: 5 }, {}, { state: 'down', since: 9 }));
+  const { problems } = assessHealth(cluster({}, { log: 'slow', since: 5 }, {}, { state: 'down', since: 9 }));
   assert.equal(
     problems.map(({ what }) => what),
     ['node 3 is down', 'node 1: disk slow'],

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { NodeStatus } from '../../../../src/api/status.ts';
-import { MemberNews } from '../../../../src/server/monitor/peer-status.ts';
+import { PeerStatusExchange } from '../../../../src/server/monitor/peer-status.ts';
 
 const test = suite('server/monitor/peer-status');
 
@@ -25,9 +25,9 @@ function trio(applied: readonly number[]) {
   const down = [new Set<number>(), new Set<number>(), new Set<number>()];
   let sent = 0;
   const status = (self: number) => statusOf(self + 1, applied[self] ?? 0, [...(down[self] ?? [])]);
-  const nodes: MemberNews[] = [0, 1, 2].map(
+  const nodes: PeerStatusExchange[] = [0, 1, 2].map(
     (self) =>
-      new MemberNews({
+      new PeerStatusExchange({
         ...{
           members: 3,
           self,

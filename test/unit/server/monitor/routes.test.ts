@@ -1,7 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { ClientTarget } from '../../../../src/server/http/context.ts';
-import { ClientEndpoint } from '../../../../src/server/http/server.ts';
+import { HttpServer } from '../../../../src/server/http/server.ts';
 import type { Order } from '../../../../src/server/monitor/overview.ts';
 import { monitorRoutes, PAGE_PATHS, pageFile } from '../../../../src/server/monitor/routes.ts';
 import { EventStreams } from '../../../../src/server/monitor/sse.ts';
@@ -12,10 +12,10 @@ const listen = { host: '127.0.0.1', port: 0 };
 
 const test = suite('server/monitor/routes');
 
-async function serving(obey?: (order: Order) => void): Promise<{ endpoint: ClientEndpoint; streams: EventStreams }> {
+async function serving(obey?: (order: Order) => void): Promise<{ endpoint: HttpServer; streams: EventStreams }> {
   const streams = new EventStreams(watchScene(SCENES['healthy'] ?? {}, Date.now()));
   const routes = monitorRoutes(streams, obey);
-  const endpoint = await ClientEndpoint.open({ target, listen, payloadBytesMax: 64, timeoutMs: 1000, routes });
+  const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 64, timeoutMs: 1000, routes });
   return { endpoint, streams };
 }
 

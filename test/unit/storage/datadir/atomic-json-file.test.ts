@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { OwnFile } from '../../../../src/storage/datadir/atomic-json-file.ts';
+import { AtomicJsonFile } from '../../../../src/storage/datadir/atomic-json-file.ts';
 
 const test = suite('own-file');
 const ours = () => true;
@@ -23,7 +23,7 @@ const path = () => join(root, 'own.json');
 const read = () => JSON.parse(readFileSync(path(), 'utf8')).n;
 
 test('what is written behind is told once it stands there, and names its own file', async () => {
-  const file = new OwnFile<{ n: number }>(path());
+  const file = new AtomicJsonFile<{ n: number }>(path());
   file.write({ n: 1 });
   const named: number[] = [];
   assert.ok(
@@ -37,7 +37,7 @@ test('what is written behind is told once it stands there, and names its own fil
 });
 
 test('something newer, another owner, or a failure leaves the file as it is, and nothing beside it', async () => {
-  const file = new OwnFile<{ n: number }>(path());
+  const file = new AtomicJsonFile<{ n: number }>(path());
   const overtaken = file.writeBehind(() => ({ n: 1 }), ours, unexpected);
   file.write({ n: 2 });
   assert.not(await overtaken);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { firstMembers } from '../../../../src/paxos/member-set.ts';
-import { Absentees, checkNotGivenUp } from '../../../../src/storage/datadir/excluded-members.ts';
+import { checkNotGivenUp, ExcludedMembers } from '../../../../src/storage/datadir/excluded-members.ts';
 import type { NodeFile } from '../../../../src/storage/datadir/node-metadata.ts';
 
 const test = suite('absentees');
@@ -18,7 +18,7 @@ test.before.each(() => {
 test.after.each(() => rmSync(home, { recursive: true }));
 
 /** Every step reads the file anew, as after a restart. */
-const opened = (): Absentees => new Absentees(home, OWN);
+const opened = (): ExcludedMembers => new ExcludedMembers(home, OWN);
 const givenUp = (): number[] => opened().givenUp.map(({ incarnation }) => incarnation);
 
 /** Node 1 is accepted; the incarnation of each member is ten times its id. */
@@ -57,7 +57,7 @@ test('a second consent takes nobody back, and another directory at the path know
   opened().meet(2);
   accept([1, 2, 3]);
   assert.equal(givenUp(), [30]);
-  assert.equal(new Absentees(home, OWN + 1).givenUp, []);
+  assert.equal(new ExcludedMembers(home, OWN + 1).givenUp, []);
 });
 
 test('a directory that was given up opens no more; its successor does', () => {

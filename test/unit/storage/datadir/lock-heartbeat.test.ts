@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../../src/base/errors.ts';
-import { hasPulse, LockPulse, PULSE_MS } from '../../../../src/storage/datadir/lock-heartbeat.ts';
+import { hasHeartbeat, LOCK_HEARTBEAT_MS, LockHeartbeat } from '../../../../src/storage/datadir/lock-heartbeat.ts';
 
 const test = suite('lock-pulse');
 let root = '';
@@ -23,32 +23,32 @@ test.after.each(() => {
 });
 
 test('a turn shows the pulse when it is due, and costs nothing before', () => {
-  const pulse = new LockPulse({ path, content: 'me' });
+  const pulse = new LockHeartbeat({ path, content: 'me' });
   pulse.check(1000);
   assert.ok(statSync(path).mtimeMs > 1000);
   utimesSync(path, 1, 1);
-  pulse.check(1000 + PULSE_MS - 1);
+  pulse.check(1000 + LOCK_HEARTBEAT_MS - 1);
   assert.is(statSync(path).mtimeMs, 1000);
-  pulse.check(1000 + PULSE_MS);
+  pulse.check(1000 + LOCK_HEARTBEAT_MS);
   assert.ok(statSync(path).mtimeMs > 1000);
 });
 
 test('who was suspended while another took over stops before it writes anything', () => {
-  const pulse = new LockPulse({ path, content: 'me' });
+  const pulse = new LockHeartbeat({ path, content: 'me' });
   pulse.check(0);
   writeFileSync(path, 'another');
   assert.throws(
-    () => pulse.check(PULSE_MS),
+    () => pulse.check(LOCK_HEARTBEAT_MS),
     (error: SynodError) => error.code === 'ERR_SYNOD_DIRECTORY_LOCKED' && /took over/.test(error.message),
   );
   rmSync(path);
-  assert.throws(() => pulse.check(PULSE_MS), /took over/);
+  assert.throws(() => pulse.check(LOCK_HEARTBEAT_MS), /took over/);
 });
 
 test('a lock that stands still, or goes away, has no pulse', () => {
-  assert.not(hasPulse(path, 100));
+  assert.not(hasHeartbeat(path, 100));
   rmSync(path);
-  assert.not(hasPulse(path, 100));
+  assert.not(hasHeartbeat(path, 100));
 });
 
 test.run();

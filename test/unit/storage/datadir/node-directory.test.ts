@@ -284,7 +284,7 @@ test('who was suspended while another took over changes nothing there', () => {
   const before = stored();
   directory.notePeer(1, { incarnation: 7, boots: 3 });
   directory.settle();
-  directory.trust();
+  directory.markVerified();
   directory.release();
   assert.equal(stored(), before);
 });

@@ -29,7 +29,7 @@ test.before.each(() => {
   const directory = open(true);
   for (let log = 0; log < directory.logs; log++) writeFileSync(join(directory.logDirectory(log), '0.seg'), 'x');
   directory.settle();
-  directory.trust();
+  directory.markVerified();
   directory.release();
 });
 
@@ -64,15 +64,15 @@ test('a renewal that something newer overtakes changes nothing', async () => {
 test('a node that others know better begins a start above what it was told, and is refuted until it is trusted', () => {
   const directory = open();
   const told = { start: 9, mark: 123, beat: 4 };
-  directory.refute(told, 3, true);
+  directory.markRolledBack(told, 3, true);
   assert.equal([directory.boots, directory.isInDoubt, directory.isRefuted], [10, true, true]);
   assert.match(directory.doubt, /node 2 went back to 20.*, node 3 knows later answers/);
   directory.release();
   const again = open();
   assert.equal([again.boots, again.isRefuted, remembers(again.starts, told)], [11, true, true]);
-  again.trust();
+  again.markVerified();
   assert.equal([again.isInDoubt, again.isRefuted], [false, false]);
-  again.refute({ start: 20, mark: 1, beat: 0 }, 1, false);
+  again.markRolledBack({ start: 20, mark: 1, beat: 0 }, 1, false);
   assert.equal([again.isInDoubt, again.isRefuted], [true, false], 'who forgot something itself refutes nobody (T11)');
   again.release();
 });
@@ -87,7 +87,7 @@ test('logs that end before the place noted at the close make doubt, also after a
   directory.release();
   const again = open();
   assert.ok(again.isInDoubt);
-  again.trust();
+  again.markVerified();
   again.release();
   const sound = open();
   assert.is(sound.endOf(0), 0);

@@ -6,7 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openDirectory } from '../../../../src/storage/datadir/cluster-directory.ts';
 import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
-import { noteAct, takeStoppedHome } from '../../../../src/storage/datadir/offline-directory.ts';
+import { appendAuditLine, lockOfflineDirectory } from '../../../../src/storage/datadir/offline-directory.ts';
 import { writeRestored } from '../../../../src/storage/datadir/restored-directory.ts';
 
 const test = suite<{ root: string }>('storage/datadir/offline-directory');
@@ -21,25 +21,25 @@ test('what the last start said is known, and nobody else gets in meanwhile', ({ 
   const said = { machine: 'audit', addresses: { 1: 'a:1', 2: 'b:2' } };
   const open = () => openNodeDirectory({ ...identity, ...said, bootstrap: true, lostReplicas: 'refuse' });
   const running = open();
-  assert.throws(() => takeStoppedHome(root), /is held by/);
+  assert.throws(() => lockOfflineDirectory(root), /is held by/);
   running.release();
-  const home = takeStoppedHome(root);
+  const home = lockOfflineDirectory(root);
   assert.equal([home.nodeId, home.memberIds, home.shards, home.machine], [2, [1, 2], 3, 'audit']);
   assert.equal(home.addresses, said.addresses);
   assert.ok(home.workedMs > 0);
   assert.throws(open, /is held by/);
   home.release();
-  noteAct(root, 'done', 'this');
-  noteAct(root, 'done', 'that');
+  appendAuditLine(root, 'done', 'this');
+  appendAuditLine(root, 'done', 'that');
   assert.match(readFileSync(join(root, 'done.log'), 'utf8'), /^20\S+ this\n20\S+ that\n$/);
 });
 
 test('what is none is refused with what it is', ({ root }) => {
-  assert.throws(() => takeStoppedHome(root), /is no directory of a node/);
+  assert.throws(() => lockOfflineDirectory(root), /is no directory of a node/);
   writeRestored(root, { clusterId: 1, shards: 1, routesByTag: true, origin: {} });
-  assert.throws(() => takeStoppedHome(root), /has not started yet: start it/);
+  assert.throws(() => lockOfflineDirectory(root), /has not started yet: start it/);
   openDirectory({ directory: root, replicas: 1, shards: 1, workers: 1, lostReplicas: 'refuse' }).release();
-  assert.throws(() => takeStoppedHome(root), /holds all replicas of a cluster in one process/);
+  assert.throws(() => lockOfflineDirectory(root), /holds all replicas of a cluster in one process/);
 });
 
 test.run();

@@ -8,7 +8,7 @@ import { acceptDirectory } from '../../../../src/storage/datadir/accept.ts';
 import { openDirectory } from '../../../../src/storage/datadir/cluster-directory.ts';
 import { openNodeDirectory } from '../../../../src/storage/datadir/node-directory.ts';
 import type { NodeIdentity } from '../../../../src/storage/datadir/node-metadata.ts';
-import { readRestored, rebornId, writeRestored } from '../../../../src/storage/datadir/restored-directory.ts';
+import { readRestored, restoredClusterId, writeRestored } from '../../../../src/storage/datadir/restored-directory.ts';
 
 const test = suite<{ root: string }>('storage/datadir/restored-directory');
 const HOME = { clusterId: 99, shards: 2, routesByTag: true, origin: { backup: 1 } };
@@ -64,9 +64,9 @@ test('another number of shards is refused, with the right one; then nothing has 
 });
 
 test('the id of a restored cluster follows from the backup', () => {
-  assert.is(rebornId(5), rebornId(5));
-  assert.is.not(rebornId(5), rebornId(6));
-  assert.ok(Number.isSafeInteger(rebornId(5)) && rebornId(5) > 0);
+  assert.is(restoredClusterId(5), restoredClusterId(5));
+  assert.is.not(restoredClusterId(5), restoredClusterId(6));
+  assert.ok(Number.isSafeInteger(restoredClusterId(5)) && restoredClusterId(5) > 0);
 });
 
 test('a node is accepted only once it has the state of every shard: two without would serve an empty one', ({

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { acceptStamp, hasStamp, MemberStamp, timeOf } from '../../../../src/storage/datadir/stamp-file.ts';
+import { acceptStamp, hasStamp, StampStore, timeOf } from '../../../../src/storage/datadir/stamp-file.ts';
 
 const test = suite('stamp');
 let home = '';
@@ -27,56 +27,56 @@ function copyHome(): void {
 }
 
 test('starts, crashes and renames leave a directory sound; every start has a mark of its own', () => {
-  const first = new MemberStamp(home, 1, 'new');
+  const first = new StampStore(home, 1, 'new');
   renameSync(home, `${home}.copy`);
   renameSync(`${home}.copy`, home);
-  const second = new MemberStamp(home, 2, 'known');
+  const second = new StampStore(home, 2, 'known');
   assert.equal([first.isInDoubt, second.isInDoubt, second.copy], [false, false, undefined]);
   assert.is.not(first.stamp.mark, second.stamp.mark);
 });
 
 test('an empty directory is in doubt, one of an earlier version is believed once', () => {
-  assert.ok(new MemberStamp(home, 1, 'empty').isInDoubt);
+  assert.ok(new StampStore(home, 1, 'empty').isInDoubt);
   rmSync(join(home, 'stamp.json'));
-  assert.not(new MemberStamp(home, 7, 'known').isInDoubt);
+  assert.not(new StampStore(home, 7, 'known').isInDoubt);
 });
 
 if (isSteady) {
   test('a copy is in doubt, also when it starts twice, until it is trusted again', () => {
-    new MemberStamp(home, 1, 'new').close();
+    new StampStore(home, 1, 'new').close();
     copyHome();
-    const copy = new MemberStamp(home, 2, 'known');
+    const copy = new StampStore(home, 2, 'known');
     assert.equal([copy.isInDoubt, copy.copy?.isWhole], [true, true]);
     assert.match(timeOf(copy.copy as { madeMs: number }), /^20\d\d-\d\d-\d\d \d\d:\d\d$/);
-    const again = new MemberStamp(home, 3, 'known');
+    const again = new StampStore(home, 3, 'known');
     assert.equal([again.isInDoubt, again.copy], [true, undefined], 'T7');
     again.settle();
-    assert.not(new MemberStamp(home, 4, 'known').isInDoubt);
+    assert.not(new StampStore(home, 4, 'known').isInDoubt);
   });
 
   test('a copy that an operator accepts votes from its next start on', () => {
-    new MemberStamp(home, 1, 'new');
+    new StampStore(home, 1, 'new');
     assert.not(acceptStamp(home).wasInDoubt);
     copyHome();
     assert.ok(acceptStamp(home).wasInDoubt);
-    assert.not(new MemberStamp(home, 2, 'known').isInDoubt);
+    assert.not(new StampStore(home, 2, 'known').isInDoubt);
   });
 }
 
 test('a stamp that cannot be read makes doubt, and no work for an operator', () => {
-  new MemberStamp(home, 1, 'new');
+  new StampStore(home, 1, 'new');
   writeFileSync(join(home, 'stamp.json'), '{ half');
-  assert.ok(new MemberStamp(home, 2, 'known').isInDoubt);
+  assert.ok(new StampStore(home, 2, 'known').isInDoubt);
   assert.is(timeOf({ madeMs: 0 }), 'unknown age');
 });
 
 test('a stamp of a later start than the identity beside it: one of the two is a copy', () => {
-  new MemberStamp(home, 5, 'new');
-  assert.ok(new MemberStamp(home, 3, 'known').isInDoubt);
+  new StampStore(home, 5, 'new');
+  assert.ok(new StampStore(home, 3, 'known').isInDoubt);
 });
 
 test('the end of a process is written once', () => {
-  const stamp = new MemberStamp(home, 1, 'new');
+  const stamp = new StampStore(home, 1, 'new');
   stamp.close();
   const text = readFileSync(join(home, 'stamp.json'), 'utf8');
   stamp.close();
@@ -85,15 +85,15 @@ test('the end of a process is written once', () => {
 });
 
 test('a member that was refuted is a copy once it is accepted, and sound only the second time', () => {
-  new MemberStamp(home, 1, 'new').doubt(true);
+  new StampStore(home, 1, 'new').doubt(true);
   const proofs: boolean[] = [];
   const accept = () => acceptStamp(home, (hasForgotten) => proofs.push(hasForgotten));
   assert.ok(accept().needsAll);
-  const { isInDoubt, isRefuted } = new MemberStamp(home, 2, 'known');
+  const { isInDoubt, isRefuted } = new StampStore(home, 2, 'known');
   assert.equal([isInDoubt, isRefuted], [true, false]);
   assert.not(accept().needsAll);
   assert.equal(proofs, [true], 'the second consent gives members up, and knows that answers were forgotten');
-  assert.not(new MemberStamp(home, 3, 'known').isInDoubt);
+  assert.not(new StampStore(home, 3, 'known').isInDoubt);
 });
 
 test.run();

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
-import { FileSnapshots, type PublishTask } from '../../../../src/storage/snapshot/file-store.ts';
+import { FileSnapshotStore, type PublishTask } from '../../../../src/storage/snapshot/file-store.ts';
 import { readSnapshot, SnapshotEncoder } from '../../../../src/storage/snapshot/format.ts';
 import { SNAPSHOT_FAILED, SNAPSHOT_PUBLISHED, SNAPSHOT_PUBLISHING } from '../../../../src/storage/snapshot/store.ts';
 import { publish as publishTask } from '../../../../workers/snapshot-worker.ts';
@@ -27,15 +27,15 @@ test.after.each(() => {
 
 const publish = (task: PublishTask): void => publishTask({ ...task, native: 'off' });
 
-const open = (): FileSnapshots => {
+const open = (): FileSnapshotStore => {
   const nextId = (): number => {
     ids += 1;
     return ids;
   };
-  return new FileSnapshots(root, 7, 2, nextId, (task) => void tasks.push(task));
+  return new FileSnapshotStore(root, 7, 2, nextId, (task) => void tasks.push(task));
 };
 
-function write(medium: FileSnapshots, watermark: number, text: string) {
+function write(medium: FileSnapshotStore, watermark: number, text: string) {
   const target = medium.create(watermark);
   const name = { clusterId: 7, group: 2, watermark };
   const encoder = new SnapshotEncoder(name, crc32c, (block) => target.append(block));
@@ -45,7 +45,7 @@ function write(medium: FileSnapshots, watermark: number, text: string) {
   return target;
 }
 
-const textOf = (medium: FileSnapshots, watermark: number): string => {
+const textOf = (medium: FileSnapshotStore, watermark: number): string => {
   const source = medium.open(watermark);
   const [chunk] = readSnapshot(source, { clusterId: 7, group: 2, watermark }, crc32c);
   source.close();

@@ -6,7 +6,7 @@ import { crc32c } from '../../../../src/base/crc32c.ts';
 import { IMAGE_PLACES } from '../../../../src/base/limits.ts';
 import { makeImageMemory } from '../../../../src/platform/memory/volatile-memory.ts';
 import { readSnapshot, SnapshotEncoder } from '../../../../src/storage/snapshot/format.ts';
-import { SharedImages, volatileInterval } from '../../../../src/storage/snapshot/memory-store.ts';
+import { MemorySnapshotStore, volatileInterval } from '../../../../src/storage/snapshot/memory-store.ts';
 import {
   SNAPSHOT_FAILED,
   SNAPSHOT_PUBLISHED,
@@ -20,7 +20,7 @@ const MIB = 1 << 20;
 const nameOf = (watermark: number) => ({ clusterId: 7, group: 2, watermark });
 
 function write(
-  medium: SharedImages,
+  medium: MemorySnapshotStore,
   watermark: number,
   image: Uint8Array,
   append = (target: SnapshotTarget, block: Uint8Array): void => target.append(block),
@@ -32,7 +32,7 @@ function write(
   return target;
 }
 
-function read(medium: SharedImages, watermark: number): Uint8Array {
+function read(medium: MemorySnapshotStore, watermark: number): Uint8Array {
   const source = medium.open(watermark);
   const [chunk] = readSnapshot(source, nameOf(watermark), crc32c);
   source.close();
@@ -41,14 +41,14 @@ function read(medium: SharedImages, watermark: number): Uint8Array {
 
 test('an image counts once it is published, and a successor reads it', () => {
   const memory = makeImageMemory(1);
-  const medium = new SharedImages(memory, 7, 2, crc32c);
+  const medium = new MemorySnapshotStore(memory, 7, 2, crc32c);
   const image = new Uint8Array(5 * MIB).fill(9);
   const target = write(medium, 2 ** 33, image);
   assert.is(target.state(), SNAPSHOT_WRITING);
   assert.equal(medium.list(), []);
   target.publish();
   assert.is(target.state(), SNAPSHOT_PUBLISHED);
-  const successor = new SharedImages(structuredClone(memory), 7, 2, crc32c);
+  const successor = new MemorySnapshotStore(structuredClone(memory), 7, 2, crc32c);
   assert.equal(successor.list(), [2 ** 33]);
   assert.equal(read(successor, 2 ** 33), image);
   assert.ok(successor.publishedAt(2 ** 33) > 0);
@@ -58,12 +58,12 @@ test('an image counts once it is published, and a successor reads it', () => {
 test('what a former life left half-made is free again', () => {
   const memory = makeImageMemory(1);
   for (let life = 0; life < 2 * IMAGE_PLACES; life++)
-    write(new SharedImages(memory, 7, 2, crc32c), 5, Buffer.from('half'));
-  assert.equal(new SharedImages(memory, 7, 2, crc32c).list(), []);
+    write(new MemorySnapshotStore(memory, 7, 2, crc32c), 5, Buffer.from('half'));
+  assert.equal(new MemorySnapshotStore(memory, 7, 2, crc32c).list(), []);
 });
 
 test('damage on its way here is found before it is published', () => {
-  const medium = new SharedImages(makeImageMemory(1), 7, 2, crc32c);
+  const medium = new MemorySnapshotStore(makeImageMemory(1), 7, 2, crc32c);
   const target = write(medium, 5, new Uint8Array(MIB), (into, block) => {
     const copy = block.slice();
     if (into.size > MIB / 2) copy[40] = 1;
@@ -76,7 +76,7 @@ test('damage on its way here is found before it is published', () => {
 });
 
 test('whoever reads an image that is removed reads on, and its place is not written before', () => {
-  const medium = new SharedImages(makeImageMemory(1), 7, 2, crc32c);
+  const medium = new MemorySnapshotStore(makeImageMemory(1), 7, 2, crc32c);
   write(medium, 1, Buffer.from('first')).publish();
   const source = medium.open(1);
   medium.remove(1);
@@ -97,7 +97,7 @@ test('whoever reads an image that is removed reads on, and its place is not writ
 
 test('an image that grows beyond its addresses says so', () => {
   const places = Array.from({ length: IMAGE_PLACES }, () => new SharedArrayBuffer(0, { maxByteLength: MIB }));
-  const medium = new SharedImages({ ...makeImageMemory(1), places }, 7, 2, crc32c);
+  const medium = new MemorySnapshotStore({ ...makeImageMemory(1), places }, 7, 2, crc32c);
   assert.throws(() => write(medium, 1, new Uint8Array(2 * MIB)), /use more shards/);
 });
 

@@ -8,8 +8,8 @@ import { crc32c } from '../../../../src/base/crc32c.ts';
 import type { Slot } from '../../../../src/base/types.ts';
 import { makeImageMemory } from '../../../../src/platform/memory/volatile-memory.ts';
 import { snapshotFileName } from '../../../../src/storage/snapshot/file-store.ts';
-import { SharedImages } from '../../../../src/storage/snapshot/memory-store.ts';
-import { fileShelf, memoryShelf, type OpenImage } from '../../../../src/storage/snapshot/reader.ts';
+import { MemorySnapshotStore } from '../../../../src/storage/snapshot/memory-store.ts';
+import { fileSnapshotReader, memorySnapshotReader, type OpenImage } from '../../../../src/storage/snapshot/reader.ts';
 import { CLUSTER, collect, KvShard, snapshotOf } from '../../../support/backup-kit.ts';
 
 const test = suite<{ root: string }>('storage/snapshot/reader');
@@ -28,7 +28,7 @@ async function bytesOf(image: OpenImage | undefined): Promise<Uint8Array> {
 
 test('a file is given once it is new enough, and read to its end though it is removed', async ({ root }) => {
   const directory = join(root, 'group-0');
-  const shelf = fileShelf(directory);
+  const shelf = fileSnapshotReader(directory);
   assert.is(await shelf.open(at(1)), undefined, 'there is not even a directory');
   mkdirSync(directory);
   const content = Uint8Array.from({ length: (1 << 20) + 5 }, (_, i) => i % 251);
@@ -43,8 +43,8 @@ test('a file is given once it is new enough, and read to its end though it is re
 
 test('an image in shared memory is copied, and one whose place was given up meanwhile is none', async () => {
   const memory = makeImageMemory(1);
-  const images = new SharedImages(memory, CLUSTER, 0, crc32c);
-  const shelf = memoryShelf(memory, CLUSTER, 0, crc32c);
+  const images = new MemorySnapshotStore(memory, CLUSTER, 0, crc32c);
+  const shelf = memorySnapshotReader(memory, CLUSTER, 0, crc32c);
   assert.is(await shelf.open(at(1)), undefined);
   const bytes = snapshotOf(new KvShard({ a: '1' }), 0, at(9));
   const target = images.create(at(9));

@@ -4,7 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
 import { makeVolatileControl } from '../../../../src/platform/memory/volatile-memory.ts';
-import { VolatileChunks } from '../../../../src/storage/wal/memory-chunks.ts';
+import { MemoryChunks } from '../../../../src/storage/wal/memory-chunks.ts';
 
 const test = suite('storage/wal/memory-chunks');
 
@@ -12,7 +12,7 @@ const S = LOG_SEGMENT_BYTES;
 const MEMORY = Array.from({ length: 3 }, () => new SharedArrayBuffer(S));
 
 test('a chunk that was given back is the next one taken: the others stay untouched', () => {
-  const chunks = new VolatileChunks(MEMORY, makeVolatileControl(3));
+  const chunks = new MemoryChunks(MEMORY, makeVolatileControl(3));
   const taken = [chunks.chunkOf(0)];
   for (let segment = 1; segment < 9; segment++) {
     taken.push(chunks.enterNext());
@@ -26,14 +26,14 @@ test('a chunk that was given back is the next one taken: the others stay untouch
 
 test('a successor finds the segments where they were, and takes only what is free', () => {
   const control = makeVolatileControl(3);
-  const chunks = new VolatileChunks(MEMORY, control);
+  const chunks = new MemoryChunks(MEMORY, control);
   chunks.enterNext();
   chunks.enterNext();
   assert.not(chunks.hasFree);
   chunks.retireFirst();
   chunks.end = 2 * S + 64;
   const places = [chunks.chunkOf(S), chunks.chunkOf(2 * S)];
-  const next = new VolatileChunks(MEMORY, control);
+  const next = new MemoryChunks(MEMORY, control);
   assert.equal([next.first, next.last, next.end], [S, 2 * S, 2 * S + 64]);
   assert.equal([next.chunkOf(S), next.chunkOf(2 * S)], places);
   assert.not(places.includes(next.enterNext()));
@@ -42,18 +42,18 @@ test('a successor finds the segments where they were, and takes only what is fre
 
 test('a segment that was entered and held nothing yet is no loss', () => {
   const control = makeVolatileControl(2);
-  const chunks = new VolatileChunks(MEMORY.slice(0, 2), control);
+  const chunks = new MemoryChunks(MEMORY.slice(0, 2), control);
   chunks.end = S;
   chunks.enterNext();
-  const next = new VolatileChunks(MEMORY.slice(0, 2), control);
+  const next = new MemoryChunks(MEMORY.slice(0, 2), control);
   assert.is(next.last, 0);
   assert.ok(next.hasFree);
   assert.is(next.enterNext(), 1);
 });
 
 test('refuses chunks that hold no segment, and a control block without a place for each', () => {
-  assert.throws(() => new VolatileChunks([new SharedArrayBuffer(S - 1)], makeVolatileControl(1)), /one segment/);
-  assert.throws(() => new VolatileChunks(MEMORY, makeVolatileControl(2)), /a place for each/);
+  assert.throws(() => new MemoryChunks([new SharedArrayBuffer(S - 1)], makeVolatileControl(1)), /one segment/);
+  assert.throws(() => new MemoryChunks(MEMORY, makeVolatileControl(2)), /a place for each/);
 });
 
 test.run();

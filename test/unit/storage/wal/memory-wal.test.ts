@@ -9,14 +9,14 @@ import {
   VOLATILE_FULL_TICKS,
 } from '../../../../src/base/limits.ts';
 import { makeVolatileControl } from '../../../../src/platform/memory/volatile-memory.ts';
-import { VolatileChunks } from '../../../../src/storage/wal/memory-chunks.ts';
-import { recoverVolatileLog, VolatileLog } from '../../../../src/storage/wal/memory-wal.ts';
-import type { LogDevice } from '../../../../src/storage/wal/wal.ts';
+import { MemoryChunks } from '../../../../src/storage/wal/memory-chunks.ts';
+import { MemoryWal, recoverVolatileLog } from '../../../../src/storage/wal/memory-wal.ts';
+import type { WalDevice } from '../../../../src/storage/wal/wal.ts';
 import { appendPromise, appendVote } from '../../../support/log-fixture.ts';
 
 const test = suite('storage/wal/memory-wal');
 
-const device = { name: 'memory', durable: false } as LogDevice;
+const device = { name: 'memory', durable: false } as WalDevice;
 const LARGEST = new Uint8Array(VALUE_BYTES_MAX).fill(3);
 
 interface Memory {
@@ -32,14 +32,14 @@ function memory(count: number): Memory {
 }
 
 /** What a worker does at its start: read what the predecessor left, then go on. */
-function start({ chunks, control }: Memory): { log: VolatileLog; slots: number[]; lengths: number[] } {
+function start({ chunks, control }: Memory): { log: MemoryWal; slots: number[]; lengths: number[] } {
   const slots: number[] = [];
   const lengths: number[] = [];
-  recoverVolatileLog(new VolatileChunks(chunks, control), (record) => {
+  recoverVolatileLog(new MemoryChunks(chunks, control), (record) => {
     slots.push(record.slot);
     lengths.push(record.valueLength);
   });
-  return { log: new VolatileLog(device, new VolatileChunks(chunks, control)), slots, lengths };
+  return { log: new MemoryWal(device, new MemoryChunks(chunks, control)), slots, lengths };
 }
 
 test('an empty memory is a first start', () => {

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import { softwareChecksum } from '../../../../src/base/crc32c.ts';
 import { VALUE_BYTES_MAX } from '../../../../src/base/limits.ts';
 import { RecordReader } from '../../../../src/storage/wal/record-reader.ts';
-import { EntryStore } from '../../../../src/storage/wal/tail-cache.ts';
+import { TailCache } from '../../../../src/storage/wal/tail-cache.ts';
 import { appendDurably, appendPromise, appendVote, chunks, open } from '../../../support/log-fixture.ts';
 import { TestMedium } from '../../../support/test-device.ts';
 
@@ -20,7 +20,7 @@ test('records of every size and place are read back from the device', () => {
     placed.push({ position: appendPromise(log, 5), size: 0 });
   }
   appendDurably(fixture, 1, 'end');
-  const reader = new RecordReader(device, new EntryStore(chunks()), softwareChecksum);
+  const reader = new RecordReader(device, new TailCache(chunks()), softwareChecksum);
   for (const { position, size } of placed) {
     const before = device.reads;
     reader.locate(position);

@@ -4,8 +4,8 @@ import * as assert from 'uvu/assert';
 import { softwareChecksum } from '../../../../src/base/crc32c.ts';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, VALUE_BYTES_MAX } from '../../../../src/base/limits.ts';
 import { writeSubmissionHeader } from '../../../../src/storage/wal/headers.ts';
-import { EntryStore } from '../../../../src/storage/wal/tail-cache.ts';
-import { LogWriter } from '../../../../src/storage/wal/writer.ts';
+import { TailCache } from '../../../../src/storage/wal/tail-cache.ts';
+import { WalWriter } from '../../../../src/storage/wal/writer.ts';
 import {
   appendDurably,
   appendVote,
@@ -58,7 +58,7 @@ function logAt(base: number, incarnation: number, generation: number): Fixture {
     cut,
     isForgotten: false,
   };
-  const log = new LogWriter(device, new EntryStore(chunks()), softwareChecksum, start);
+  const log = new WalWriter(device, new TailCache(chunks()), softwareChecksum, start);
   log.open();
   return { medium, device, log, report: recover(new TestMedium()).report, records: [], losses: [] };
 }

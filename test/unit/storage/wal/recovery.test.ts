@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { softwareChecksum } from '../../../../src/base/crc32c.ts';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, VALUE_BYTES_MAX } from '../../../../src/base/limits.ts';
-import { damageText, recoverLog } from '../../../../src/storage/wal/recovery.ts';
+import { damageText, recoverWal } from '../../../../src/storage/wal/recovery.ts';
 import {
   appendDurably,
   appendVote,
@@ -204,7 +204,7 @@ test('how far recovery has come is told, of the whole log', () => {
   appendDurably(fixture, 0, 'x'.repeat(100_000));
   open(fixture.medium);
   const told: number[][] = [];
-  recoverLog(
+  recoverWal(
     fixture.medium,
     IDENTITY,
     softwareChecksum,

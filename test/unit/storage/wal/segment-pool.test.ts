@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_SEGMENT_BYTES, LOG_SPARE_SEGMENTS_MAX } from '../../../../src/base/limits.ts';
-import { type FileCalls, SegmentSpares, syncDirectory } from '../../../../src/storage/wal/segment-pool.ts';
+import { type FileCalls, SegmentPool, syncDirectory } from '../../../../src/storage/wal/segment-pool.ts';
 import { segmentFileName } from '../../../../src/storage/wal/segment-reader.ts';
 
 const test = suite<{ directory: string }>('storage/wal/segment-pool');
@@ -25,14 +25,14 @@ function make(directory: string, count: number): void {
 }
 
 test('there is none at first', ({ directory }) => {
-  assert.not(new SegmentSpares(directory, nodeFs).take(0));
+  assert.not(new SegmentPool(directory, nodeFs).take(0));
   assert.equal(readdirSync(directory), []);
 });
 
 test('a retired segment is taken under a new name', ({ directory }) => {
   make(directory, 1);
   const { ino } = statSync(pathOf(directory, 0));
-  const spares = new SegmentSpares(directory, nodeFs);
+  const spares = new SegmentPool(directory, nodeFs);
   spares.retire(0);
   assert.not(existsSync(pathOf(directory, 0)));
   assert.ok(spares.take(7 * LOG_SEGMENT_BYTES));
@@ -42,7 +42,7 @@ test('a retired segment is taken under a new name', ({ directory }) => {
 
 test('more than a few are removed', ({ directory }) => {
   make(directory, LOG_SPARE_SEGMENTS_MAX + 2);
-  const spares = new SegmentSpares(directory, nodeFs);
+  const spares = new SegmentPool(directory, nodeFs);
   for (let segment = 0; segment < LOG_SPARE_SEGMENTS_MAX + 2; segment++) spares.retire(segment * LOG_SEGMENT_BYTES);
   assert.is(readdirSync(directory).length, LOG_SPARE_SEGMENTS_MAX);
 });
@@ -57,7 +57,7 @@ test('a segment that cannot leave keeps the later ones, and leaves with the next
       nodeFs.renameSync(from, to);
     },
   };
-  const spares = new SegmentSpares(directory, fs);
+  const spares = new SegmentPool(directory, fs);
   spares.retire(0);
   spares.retire(LOG_SEGMENT_BYTES);
   assert.ok(existsSync(pathOf(directory, 1)), 'a gap would be damage');
@@ -74,16 +74,16 @@ test('a segment whose going is not durable is not written into', ({ directory })
       throw new Error('no');
     },
   };
-  const spares = new SegmentSpares(directory, fs);
+  const spares = new SegmentPool(directory, fs);
   spares.retire(0);
   assert.not(spares.take(LOG_SEGMENT_BYTES));
 });
 
 test('what an earlier opening left is used, unless it is not whole', ({ directory }) => {
   make(directory, 1);
-  new SegmentSpares(directory, nodeFs).retire(0);
+  new SegmentPool(directory, nodeFs).retire(0);
   writeFileSync(join(directory, 'spare-half.tmp'), 'x');
-  const spares = new SegmentSpares(directory, nodeFs);
+  const spares = new SegmentPool(directory, nodeFs);
   assert.not(existsSync(join(directory, 'spare-half.tmp')));
   assert.ok(spares.take(LOG_SEGMENT_BYTES));
   assert.not(spares.take(2 * LOG_SEGMENT_BYTES));

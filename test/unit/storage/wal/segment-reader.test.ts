@@ -6,7 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { softwareChecksum } from '../../../../src/base/crc32c.ts';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
-import { recoverLog } from '../../../../src/storage/wal/recovery.ts';
+import { recoverWal } from '../../../../src/storage/wal/recovery.ts';
 import { FileSegmentReader, segmentFileName } from '../../../../src/storage/wal/segment-reader.ts';
 import { appendDurably, IDENTITY, open } from '../../../support/log-fixture.ts';
 import { TestMedium } from '../../../support/test-device.ts';
@@ -59,7 +59,7 @@ test('recovers a log from files, in memory the same', ({ directory }) => {
   save(fixture.medium, directory);
   const seen: number[] = [];
   const reader = new FileSegmentReader(directory);
-  const report = recoverLog(reader, IDENTITY, softwareChecksum, (record) => seen.push(record.slot));
+  const report = recoverWal(reader, IDENTITY, softwareChecksum, (record) => seen.push(record.slot));
   assert.equal(seen, [...Array(50).keys()]);
   assert.is(report.endPosition, fixture.log.durablePosition);
   assert.is(report.segments, 1);
@@ -77,7 +77,7 @@ test('a file that was cut short below the floor is damage, named by its path', (
   save(fixture.medium, directory);
   const path = join(directory, segmentFileName(0));
   truncateSync(path, 3 * LOG_BLOCK_BYTES);
-  const report = recoverLog(new FileSegmentReader(directory), IDENTITY, softwareChecksum, () => {});
+  const report = recoverWal(new FileSegmentReader(directory), IDENTITY, softwareChecksum, () => {});
   assert.is(report.damage?.segment, path);
   assert.is(report.damage?.offset, 3 * LOG_BLOCK_BYTES);
 });
@@ -87,7 +87,7 @@ test('the directory of another cluster, node or log is refused, named by its pat
   appendDurably(fixture, 1, 'v');
   save(fixture.medium, directory);
   const recoverAs = (identity: typeof IDENTITY) =>
-    recoverLog(new FileSegmentReader(directory), identity, softwareChecksum, () => {});
+    recoverWal(new FileSegmentReader(directory), identity, softwareChecksum, () => {});
   const isMismatch = (error: { code: string; message: string }): boolean =>
     error.code === 'ERR_SYNOD_DIRECTORY_MISMATCH' && error.message.includes(directory);
   assert.throws(() => recoverAs({ ...IDENTITY, clusterId: 8 }), isMismatch);

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
-import { EntryStore } from '../../../../src/storage/wal/tail-cache.ts';
+import { TailCache } from '../../../../src/storage/wal/tail-cache.ts';
 import { chunks } from '../../../support/log-fixture.ts';
 
 const test = suite('storage/wal/tail-cache');
@@ -10,7 +10,7 @@ const test = suite('storage/wal/tail-cache');
 const S = LOG_SEGMENT_BYTES;
 
 test('segments take chunks in turn, also beyond 2^32', () => {
-  const store = new EntryStore(chunks());
+  const store = new TailCache(chunks());
   const first = 2 ** 40;
   for (let segment = 0; segment < 9; segment++) {
     const base = first + segment * S;
@@ -23,7 +23,7 @@ test('segments take chunks in turn, also beyond 2^32', () => {
 });
 
 test('a chunk is reused only when its last byte is durable', () => {
-  const store = new EntryStore(chunks());
+  const store = new TailCache(chunks());
   for (let segment = 0; segment < 4; segment++) {
     store.enter(segment * S, 0);
     store.extend(segment, 8192);
@@ -36,8 +36,8 @@ test('a chunk is reused only when its last byte is durable', () => {
 });
 
 test('refuses chunks that hold no segment, and a tail of one chunk', () => {
-  assert.throws(() => new EntryStore([new SharedArrayBuffer(S), new SharedArrayBuffer(S - 1)]), /one segment/);
-  assert.throws(() => new EntryStore(chunks().slice(0, 1)), /two chunks/);
+  assert.throws(() => new TailCache([new SharedArrayBuffer(S), new SharedArrayBuffer(S - 1)]), /one segment/);
+  assert.throws(() => new TailCache(chunks().slice(0, 1)), /two chunks/);
 });
 
 test.run();

@@ -3,19 +3,19 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { GROUPS_MAX, LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
 import { makeVolatileControl } from '../../../../src/platform/memory/volatile-memory.ts';
-import { VolatileChunks } from '../../../../src/storage/wal/memory-chunks.ts';
-import { VolatileLog } from '../../../../src/storage/wal/memory-wal.ts';
-import { type Log, type LogDevice, reserveBytesFor } from '../../../../src/storage/wal/wal.ts';
+import { MemoryChunks } from '../../../../src/storage/wal/memory-chunks.ts';
+import { MemoryWal } from '../../../../src/storage/wal/memory-wal.ts';
+import { reserveBytesFor, type Wal, type WalDevice } from '../../../../src/storage/wal/wal.ts';
 import { appendPromise, appendVote, open } from '../../../support/log-fixture.ts';
 import { TestMedium } from '../../../support/test-device.ts';
 
 const test = suite('storage/wal/wal');
 
-const LOGS: Record<string, () => Log> = {
+const LOGS: Record<string, () => Wal> = {
   durable: () => open(new TestMedium()).log,
   volatile: () => {
-    const chunks = new VolatileChunks([new SharedArrayBuffer(LOG_SEGMENT_BYTES)], makeVolatileControl(1));
-    return new VolatileLog({ name: 'memory', durable: false } as LogDevice, chunks);
+    const chunks = new MemoryChunks([new SharedArrayBuffer(LOG_SEGMENT_BYTES)], makeVolatileControl(1));
+    return new MemoryWal({ name: 'memory', durable: false } as WalDevice, chunks);
   },
 };
 

@@ -19,9 +19,9 @@ import {
   SUBMISSION_SIZE_WORD,
 } from '../../../../src/storage/wal/format.ts';
 import { readPair } from '../../../../src/storage/wal/headers.ts';
-import { EntryStore } from '../../../../src/storage/wal/tail-cache.ts';
+import { TailCache } from '../../../../src/storage/wal/tail-cache.ts';
 import { HEADER_FIELDS } from '../../../../src/storage/wal/wal.ts';
-import { LogWriter } from '../../../../src/storage/wal/writer.ts';
+import { WalWriter } from '../../../../src/storage/wal/writer.ts';
 import {
   appendDurably,
   appendPromise,
@@ -347,7 +347,7 @@ test('positions and serials beyond 2^32 are written, found and counted', () => {
     cut: base - 4096,
     isForgotten: false,
   };
-  const log = new LogWriter(device, new EntryStore(chunks()), softwareChecksum, start);
+  const log = new WalWriter(device, new TailCache(chunks()), softwareChecksum, start);
   log.open();
   const fixture = { medium, device, log, report: recover(medium).report, records: [], losses: [] };
   const position = appendDurably(fixture, 2 ** 40, 'far');

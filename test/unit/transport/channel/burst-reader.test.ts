@@ -5,14 +5,14 @@ import { crc32c } from '../../../../src/base/crc32c.ts';
 import { makePortableBulk } from '../../../../src/platform/memory/bulk-copy.ts';
 import { BURST_DATA, BURST_HEADER_BYTES, BURST_PING, BurstHeaders } from '../../../../src/transport/channel/burst.ts';
 import { BurstReader } from '../../../../src/transport/channel/burst-reader.ts';
-import { LANE_CONTROL } from '../../../../src/transport/transport.ts';
+import { STREAM_CONTROL } from '../../../../src/transport/transport.ts';
 
 const test = suite('transport/channel/burst-reader');
 const LINK = 5;
 
 /** Three bursts as one stream: data, ping, data. */
 function stream(): Uint8Array {
-  const headers = new BurstHeaders(8, LINK, LANE_CONTROL);
+  const headers = new BurstHeaders(8, LINK, STREAM_CONTROL);
   const part = (kind: number, body: Uint8Array): Uint8Array[] => {
     const at = headers.write(kind, body.length, crc32c(body, 0, body.length, 0), 0);
     return [headers.bytes.slice(at, at + BURST_HEADER_BYTES), body];
@@ -27,7 +27,7 @@ function stream(): Uint8Array {
 
 /** What a reader makes of the stream, given in chunks of `size`. */
 function read(bytes: Uint8Array, size: number) {
-  const reader = new BurstReader(LINK, LANE_CONTROL, makePortableBulk(crc32c));
+  const reader = new BurstReader(LINK, STREAM_CONTROL, makePortableBulk(crc32c));
   const found: string[] = [];
   for (let from = 0; from < bytes.length; from += size) {
     const chunk = bytes.subarray(from, from + size);
@@ -62,7 +62,7 @@ test('a stream that is no burst is told at its first header', () => {
 });
 
 test('a burst is used before the next is read', () => {
-  const reader = new BurstReader(LINK, LANE_CONTROL, makePortableBulk(crc32c));
+  const reader = new BurstReader(LINK, STREAM_CONTROL, makePortableBulk(crc32c));
   const bytes = stream();
   assert.throws(() => reader.next(), /whole burst/);
   const at = reader.take(bytes, 0);

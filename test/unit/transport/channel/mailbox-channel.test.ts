@@ -5,7 +5,7 @@ import * as assert from 'uvu/assert';
 import { CONTROL_BURST_BYTES_MAX, FABRIC_SILENT_MS_MAX } from '../../../../src/base/limits.ts';
 import type { Channel } from '../../../../src/transport/channel/channel.ts';
 import { type MailboxBinding, MailboxChannel, RegionIds } from '../../../../src/transport/channel/mailbox-channel.ts';
-import { LANE_CONTROL } from '../../../../src/transport/transport.ts';
+import { STREAM_CONTROL } from '../../../../src/transport/transport.ts';
 
 const { EBADMSG, ECONNRESET } = constants.errno;
 const HANDLE = 5;
@@ -80,7 +80,7 @@ class Bench {
       provider: 'tcp',
       link: HANDLE,
       linkNumber: 9,
-      lane: LANE_CONTROL,
+      lane: STREAM_CONTROL,
       regions: new RegionIds(this.link),
       now: () => this.now,
       events: {

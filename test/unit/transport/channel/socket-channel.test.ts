@@ -6,7 +6,7 @@ import { crc32c } from '../../../../src/base/crc32c.ts';
 import { SEND_BYTES_MAX } from '../../../../src/base/limits.ts';
 import { makePortableBulk } from '../../../../src/platform/memory/bulk-copy.ts';
 import { SocketChannel } from '../../../../src/transport/channel/socket-channel.ts';
-import { LANE_CONTROL } from '../../../../src/transport/transport.ts';
+import { STREAM_CONTROL } from '../../../../src/transport/transport.ts';
 import { duplexPair, type PairEnd } from '../../../support/duplex-pair.ts';
 import { until } from '../../../support/until.ts';
 
@@ -57,7 +57,7 @@ function open(stream: PairEnd, lane: number, linkNumber = 3): End {
   return end as End;
 }
 
-function pair(lane = LANE_CONTROL): [End, End] {
+function pair(lane = STREAM_CONTROL): [End, End] {
   const [left, right] = duplexPair();
   return [open(left, lane), open(right, lane)];
 }

@@ -3,23 +3,23 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { RECONNECT_MS_MAX, RECONNECT_MS_MIN } from '../../../../src/base/limits.ts';
 import { Prng } from '../../../../src/base/prng.ts';
-import { BackOff } from '../../../../src/transport/connection/backoff.ts';
+import { Backoff } from '../../../../src/transport/connection/backoff.ts';
 
 const test = suite('transport/connection/backoff');
 
 /** Milliseconds from a failure at `nowMs` until the next attempt is due. */
-function wait(backOff: BackOff, nowMs: number): number {
+function wait(backOff: Backoff, nowMs: number): number {
   let ms = 0;
   while (!backOff.isDue(nowMs + ms)) ms += 1;
   return ms;
 }
 
 test('the first attempt is due at once', () => {
-  assert.ok(new BackOff(new Prng(1)).isDue(0));
+  assert.ok(new Backoff(new Prng(1)).isDue(0));
 });
 
 test('waits grow and stay below their bound', () => {
-  const backOff = new BackOff(new Prng(1));
+  const backOff = new Backoff(new Prng(1));
   const waits: number[] = [];
   for (let now = 0, i = 0; i < 12; i++) {
     backOff.failed(now);
@@ -33,7 +33,7 @@ test('waits grow and stay below their bound', () => {
 });
 
 test('two nodes do not come back in lockstep', () => {
-  const [one, other] = [new BackOff(new Prng(1)), new BackOff(new Prng(2))];
+  const [one, other] = [new Backoff(new Prng(1)), new Backoff(new Prng(2))];
   for (let i = 0; i < 8; i++) {
     one.failed(0);
     other.failed(0);
@@ -42,7 +42,7 @@ test('two nodes do not come back in lockstep', () => {
 });
 
 test('after a connection that lasted the next attempt is due at once, after a short one it is not', () => {
-  const backOff = new BackOff(new Prng(1));
+  const backOff = new Backoff(new Prng(1));
   backOff.failed(0);
   backOff.connected(1000);
   backOff.failed(1100);
@@ -53,7 +53,7 @@ test('after a connection that lasted the next attempt is due at once, after a sh
 });
 
 test('a change of address ends the waiting', () => {
-  const backOff = new BackOff(new Prng(1));
+  const backOff = new Backoff(new Prng(1));
   for (let i = 0; i < 8; i++) backOff.failed(0);
   backOff.reset();
   assert.ok(backOff.isDue(1));

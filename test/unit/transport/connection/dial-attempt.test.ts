@@ -5,7 +5,7 @@ import { DialAttempt } from '../../../../src/transport/connection/dial-attempt.t
 import type { DialEvents } from '../../../../src/transport/connection/dialer.ts';
 import { Handshake } from '../../../../src/transport/connection/handshake.ts';
 import type { Identity } from '../../../../src/transport/connection/hello.ts';
-import type { Line } from '../../../../src/transport/connection/peer-socket.ts';
+import type { PeerSocket } from '../../../../src/transport/connection/peer-socket.ts';
 import { duplexPair, lineOver, type PairEnd } from '../../../support/duplex-pair.ts';
 import { until } from '../../../support/until.ts';
 
@@ -16,7 +16,7 @@ const expect = (nodeId: number) => ({ nodeId, incarnation: 1, bootCounter: 1 });
 function attempt() {
   const dials: DialEvents[] = [];
   const givenUp: boolean[] = [];
-  const result: { connected?: readonly [Line, Line]; failed?: string; failures: number } = { failures: 0 };
+  const result: { connected?: readonly [PeerSocket, PeerSocket]; failed?: string; failures: number } = { failures: 0 };
   const it = new DialAttempt({ nodeId: 2, host: 'there', port: 1 }, 7, {
     self: identity(1),
     expect,

@@ -3,7 +3,7 @@ import { type AddressInfo, createServer, type Server } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type DialEvents, makeDial } from '../../../../src/transport/connection/dialer.ts';
-import type { Line } from '../../../../src/transport/connection/peer-socket.ts';
+import type { PeerSocket } from '../../../../src/transport/connection/peer-socket.ts';
 
 const test = suite('transport/connection/dialer');
 let server: Server;
@@ -20,7 +20,9 @@ test.before(async () => {
 });
 test.after(() => void server.close());
 
-function outcome(dial: (events: DialEvents) => () => void): Promise<{ line?: Line; reason?: string; detail?: string }> {
+function outcome(
+  dial: (events: DialEvents) => () => void,
+): Promise<{ line?: PeerSocket; reason?: string; detail?: string }> {
   return new Promise((resolve) => {
     dial({ onLine: (line) => resolve({ line }), onFailed: (reason, detail) => resolve({ reason, detail }) });
   });

@@ -2,7 +2,7 @@
 import { createServer } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { answerQuestions, makeAsk, NoAnswer } from '../../../../src/transport/connection/probe.ts';
+import { makeAsk, NoAnswer, serveProbes } from '../../../../src/transport/connection/probe.ts';
 
 const SELF = { clusterId: 7, nodeId: 4, incarnation: 99, bootCounter: 1, shards: 2 };
 const ASKER = { clusterId: 0, nodeId: 1, incarnation: 5, bootCounter: 1, shards: 1 };
@@ -12,7 +12,7 @@ const ask = makeAsk(undefined, false, ASKER);
 const test = suite('transport/connection/probe');
 
 test('a node that waits says who it is, also to members of another cluster', async () => {
-  const waiting = await answerQuestions(undefined, false, SELF, HERE);
+  const waiting = await serveProbes(undefined, false, SELF, HERE);
   const { hello, about } = await ask({ nodeId: 4, host: HERE.host, port: waiting.port });
   waiting.close();
   assert.equal([hello.nodeId, hello.incarnation, hello.clusterId, hello.shards, about], [4, 99, 7, 2, '']);

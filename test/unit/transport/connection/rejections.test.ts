@@ -1,7 +1,7 @@
 /** Every refusal is counted; what was just said is not said again. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { type Refusal, Refusals } from '../../../../src/transport/connection/rejections.ts';
+import { type PeerRejection, PeerRejections } from '../../../../src/transport/connection/rejections.ts';
 import {
   createLinkStatus,
   LinkStatusWriter,
@@ -17,13 +17,13 @@ function make() {
   const messages: string[] = [];
   const member = new LinkStatusWriter(block, 1);
   const strangers = new LinkStatusWriter(block, STRANGERS_LINE);
-  const refusals = new Refusals(
+  const refusals = new PeerRejections(
     (index) => (index === 1 ? member : strangers),
     (index) => index + 6,
     (_refusal, message) => messages.push(message),
     () => clock.ms,
   );
-  const add = (change: Partial<Refusal> = {}): void =>
+  const add = (change: Partial<PeerRejection> = {}): void =>
     refusals.add({ memberIndex: -1, isByPeer: false, address: '10.0.0.9', reason: 'notSynod', detail: '', ...change });
   return { block, clock, messages, add };
 }

@@ -1,14 +1,14 @@
 /** Two lines of one link number make a connection; any other mixture does not. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { LanePair } from '../../../../src/transport/connection/socket-pair.ts';
+import { SocketPair } from '../../../../src/transport/connection/socket-pair.ts';
 import { duplexPair, lineOver } from '../../../support/duplex-pair.ts';
 
 const test = suite('transport/connection/socket-pair');
 const line = () => lineOver(duplexPair()[0]);
 
 test('both lanes of a link make it whole, in either order', () => {
-  const pair = new LanePair();
+  const pair = new SocketPair();
   const [bulk, control] = [line(), line()];
   assert.is(pair.add(control, 1, 7, 0), undefined);
   assert.equal(pair.add(bulk, 0, 7, 0), [bulk, control]);
@@ -16,7 +16,7 @@ test('both lanes of a link make it whole, in either order', () => {
 });
 
 test('a lane of a newer link replaces the half that waits', () => {
-  const pair = new LanePair();
+  const pair = new SocketPair();
   const old = line();
   pair.add(old, 0, 7, 0);
   const [bulk, control] = [line(), line()];
@@ -26,7 +26,7 @@ test('a lane of a newer link replaces the half that waits', () => {
 });
 
 test('the same lane twice starts over', () => {
-  const pair = new LanePair();
+  const pair = new SocketPair();
   const first = line();
   pair.add(first, 0, 7, 0);
   assert.is(pair.add(line(), 0, 7, 0), undefined);
@@ -34,7 +34,7 @@ test('the same lane twice starts over', () => {
 });
 
 test('a half whose other half does not come expires', () => {
-  const pair = new LanePair();
+  const pair = new SocketPair();
   const half = line();
   pair.add(half, 1, 7, 1000);
   assert.not.ok(pair.expire(1000));
@@ -44,7 +44,7 @@ test('a half whose other half does not come expires', () => {
 });
 
 test('a half that was closed meanwhile makes nothing whole', () => {
-  const pair = new LanePair();
+  const pair = new SocketPair();
   const half = line();
   pair.add(half, 0, 7, 0);
   half.stream.destroy();

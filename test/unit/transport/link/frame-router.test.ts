@@ -9,7 +9,7 @@ import { WORKER_DOORBELL_WORD, WORKER_WORDS } from '../../../../src/platform/mem
 import { createRing, RingConsumer } from '../../../../src/platform/memory/ring.ts';
 import { FRAME_VALUE_CRC_WORD } from '../../../../src/transport/frame.ts';
 import { FrameRouter, UNSOUND } from '../../../../src/transport/link/frame-router.ts';
-import { LANE_BULK, LANE_CONTROL } from '../../../../src/transport/transport.ts';
+import { STREAM_BULK, STREAM_CONTROL } from '../../../../src/transport/transport.ts';
 import { writeFrame } from '../../../support/transport-kit.ts';
 
 const test = suite('transport/link/frame-router');
@@ -88,76 +88,76 @@ test('each frame goes to the worker that hosts its group, values whole', () => {
     { group: 1, mark: 2, size: 200 },
     { group: 2, mark: 3, size: 65 },
   ];
-  assert.is(route(router, LANE_BULK, frames), 128 + 256 + 128);
-  assert.equal(take(0, LANE_BULK), [1, 3]);
-  assert.equal(take(1, LANE_BULK), [2]);
-  assert.equal(take(0, LANE_CONTROL), []);
+  assert.is(route(router, STREAM_BULK, frames), 128 + 256 + 128);
+  assert.equal(take(0, STREAM_BULK), [1, 3]);
+  assert.equal(take(1, STREAM_BULK), [2]);
+  assert.equal(take(0, STREAM_CONTROL), []);
   assert.equal(wakes, [1, 1], 'one bell per worker and burst');
   assert.equal(counts, { in: 3, drops: 0 });
 });
 
 test('a frame of a group that is not hosted here is dropped and counted', () => {
   const { router, counts } = make([[0]]);
-  assert.is(route(router, LANE_CONTROL, [{ group: 5, mark: 1 }]), 64);
+  assert.is(route(router, STREAM_CONTROL, [{ group: 5, mark: 1 }]), 64);
   assert.is(counts.drops, 1);
 });
 
 test('a frame of somebody else, or of no group at all, condemns the burst', () => {
   const { router, take } = make([[0]]);
   assert.is(
-    route(router, LANE_CONTROL, [
+    route(router, STREAM_CONTROL, [
       { group: 0, mark: 1 },
       { group: 0, mark: 2, from: 2 },
     ]),
     UNSOUND,
   );
-  assert.equal(take(0, LANE_CONTROL), [1]);
-  assert.is(route(router, LANE_CONTROL, [{ group: 8, mark: 1 }]), UNSOUND);
+  assert.equal(take(0, STREAM_CONTROL), [1]);
+  assert.is(route(router, STREAM_CONTROL, [{ group: 8, mark: 1 }]), UNSOUND);
 });
 
 test('a frame that reaches beyond its burst condemns it', () => {
   const { router } = make([[0]]);
   const { words, bytes, size } = burst([{ group: 0, mark: 1, size: 200 }]);
-  assert.is(router.route(LANE_BULK, words, bytes, 0, size - 64), UNSOUND);
+  assert.is(router.route(STREAM_BULK, words, bytes, 0, size - 64), UNSOUND);
   words[0] = 0x7fff_ffff;
-  assert.is(router.route(LANE_BULK, words, bytes, 0, size), UNSOUND);
+  assert.is(router.route(STREAM_BULK, words, bytes, 0, size), UNSOUND);
 });
 
 test('a full ring holds the rest of the burst back until its worker has taken some', () => {
   const { router, take, clock, counts } = make([[0]], 256);
   const frames = [1, 2, 3, 4, 5].map((mark) => ({ group: 0, mark }));
-  assert.is(route(router, LANE_BULK, frames), 256);
+  assert.is(route(router, STREAM_BULK, frames), 256);
   clock.ms += STALL_BULK_MS - 1;
-  assert.is(route(router, LANE_BULK, frames, 256), 0);
-  assert.equal(take(0, LANE_BULK), [1, 2, 3, 4]);
-  assert.is(route(router, LANE_BULK, frames, 256), 64);
-  assert.equal(take(0, LANE_BULK), [5]);
+  assert.is(route(router, STREAM_BULK, frames, 256), 0);
+  assert.equal(take(0, STREAM_BULK), [1, 2, 3, 4]);
+  assert.is(route(router, STREAM_BULK, frames, 256), 64);
+  assert.equal(take(0, STREAM_BULK), [5]);
   assert.is(counts.drops, 0);
 });
 
 test('a worker that takes nothing for too long loses its frames, and the others get theirs', () => {
   const { router, take, clock, counts } = make([[0], [1]], 256);
   const frames = [0, 0, 0, 0, 0, 1].map((group, index) => ({ group, mark: index }));
-  assert.is(route(router, LANE_BULK, frames), 256);
+  assert.is(route(router, STREAM_BULK, frames), 256);
   clock.ms += STALL_BULK_MS;
   // The ring was full when the fifth frame came first: its patience begins then.
-  assert.is(route(router, LANE_BULK, frames, 256), 128);
-  assert.equal(take(1, LANE_BULK), [5]);
+  assert.is(route(router, STREAM_BULK, frames, 256), 128);
+  assert.equal(take(1, STREAM_BULK), [5]);
   assert.is(counts.drops, 1);
-  assert.equal(take(0, LANE_BULK), [0, 1, 2, 3]);
-  assert.is(route(router, LANE_BULK, [{ group: 0, mark: 9 }]), 64);
-  assert.equal(take(0, LANE_BULK), [9], 'a worker that is back gets frames again');
+  assert.equal(take(0, STREAM_BULK), [0, 1, 2, 3]);
+  assert.is(route(router, STREAM_BULK, [{ group: 0, mark: 9 }]), 64);
+  assert.equal(take(0, STREAM_BULK), [9], 'a worker that is back gets frames again');
   const again = [1, 2, 3, 4, 5].map((mark) => ({ group: 0, mark }));
-  assert.is(route(router, LANE_BULK, again), 256, 'and patience anew');
+  assert.is(route(router, STREAM_BULK, again), 256, 'and patience anew');
   assert.is(counts.drops, 1);
 });
 
 test('control frames wait less than values', () => {
   const { router, clock, counts } = make([[0]], 256);
   const frames = [1, 2, 3, 4, 5].map((mark) => ({ group: 0, mark }));
-  assert.is(route(router, LANE_CONTROL, frames), 256);
+  assert.is(route(router, STREAM_CONTROL, frames), 256);
   clock.ms += STALL_CONTROL_MS;
-  assert.is(route(router, LANE_CONTROL, frames, 256), 64);
+  assert.is(route(router, STREAM_CONTROL, frames, 256), 64);
   assert.is(counts.drops, 1);
 });
 
@@ -165,16 +165,16 @@ test('one lane being full says nothing about the other', () => {
   const { router, take } = make([[0]], 256);
   route(
     router,
-    LANE_BULK,
+    STREAM_BULK,
     [1, 2, 3, 4, 5].map((mark) => ({ group: 0, mark })),
   );
-  assert.is(route(router, LANE_CONTROL, [{ group: 0, mark: 6 }]), 64);
-  assert.equal(take(0, LANE_CONTROL), [6]);
+  assert.is(route(router, STREAM_CONTROL, [{ group: 0, mark: 6 }]), 64);
+  assert.equal(take(0, STREAM_CONTROL), [6]);
 });
 
 test('a frame larger than half the ring is dropped, not waited for', () => {
   const { router, counts } = make([[0]], 256);
-  assert.is(route(router, LANE_BULK, [{ group: 0, mark: 1, size: 192 }]), 192);
+  assert.is(route(router, STREAM_BULK, [{ group: 0, mark: 1, size: 192 }]), 192);
   assert.is(counts.drops, 1);
 });
 

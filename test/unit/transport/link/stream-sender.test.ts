@@ -5,7 +5,7 @@ import { BURST_BYTES_TARGET } from '../../../../src/base/limits.ts';
 import { TYPE_FRAME } from '../../../../src/platform/memory/layout.ts';
 import { createRing, RingProducer } from '../../../../src/platform/memory/ring.ts';
 import type { Channel } from '../../../../src/transport/channel/channel.ts';
-import { LanePump } from '../../../../src/transport/link/stream-sender.ts';
+import { StreamSender } from '../../../../src/transport/link/stream-sender.ts';
 
 const test = suite('transport/link/stream-sender');
 
@@ -54,7 +54,7 @@ function make(workers = 2, ringBytes = 1 << 12) {
     producer.publish();
     return true;
   };
-  return { pump: new LanePump(rings, meter), put, meter, channel: new FakeChannel() };
+  return { pump: new StreamSender(rings, meter), put, meter, channel: new FakeChannel() };
 }
 
 test('what waits in a ring leaves as one burst', () => {

@@ -3,7 +3,7 @@ import { renameSync, writeFileSync } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
-import { TlsMaterial } from '../../../../src/transport/tls/certificates.ts';
+import { TlsCertificates } from '../../../../src/transport/tls/certificates.ts';
 import { TestCertificates } from '../../../support/certificates.ts';
 
 const test = suite('transport/tls/certificates');
@@ -24,26 +24,26 @@ async function failure(promise: Promise<unknown>): Promise<SynodError> {
 }
 
 test('nothing below TLS 1.3 is spoken', async () => {
-  const { options } = await TlsMaterial.load(await certificates.node(1));
+  const { options } = await TlsCertificates.load(await certificates.node(1));
   assert.is(options.minVersion, 'TLSv1.3');
   assert.ok(options.ca !== undefined && options.cert !== undefined && options.key !== undefined);
 });
 
 test('a missing file is named', async () => {
-  const error = await failure(TlsMaterial.load({ ...(await certificates.node(1)), key: '/nowhere/key.pem' }));
+  const error = await failure(TlsCertificates.load({ ...(await certificates.node(1)), key: '/nowhere/key.pem' }));
   assert.is(error.code, 'ERR_SYNOD_TLS');
   assert.match(error.message, /\/nowhere\/key\.pem cannot be read/);
 });
 
 test('a key of another certificate is refused', async () => {
   const [one, other] = [await certificates.node(1), await certificates.node(2)];
-  const error = await failure(TlsMaterial.load({ ...one, key: other.key }));
+  const error = await failure(TlsCertificates.load({ ...one, key: other.key }));
   assert.match(error.message, /do not make a usable whole/);
 });
 
 test('a replaced file is noticed, and unusable files leave what there was', async () => {
   const [files, other] = [await certificates.node(1), await certificates.node(1)];
-  const material = await TlsMaterial.load(files);
+  const material = await TlsCertificates.load(files);
   const before = material.options;
   assert.not.ok(await material.hasChanged());
   renameSync(other.certificate, files.certificate);
@@ -59,7 +59,7 @@ test('a replaced file is noticed, and unusable files leave what there was', asyn
 
 test('a file that vanishes is a change', async () => {
   const files = await certificates.node(1);
-  const material = await TlsMaterial.load(files);
+  const material = await TlsCertificates.load(files);
   renameSync(files.ca, `${files.ca}.away`);
   assert.ok(await material.hasChanged());
   writeFileSync(files.ca, certificates.authority.certificate);

@@ -8,7 +8,7 @@ import {
   WORKER_STOP_WORD,
   WORKER_WORDS,
 } from '../../../../src/platform/memory/layout.ts';
-import { TransportAgent } from '../../../../src/transport/worker/event-loop.ts';
+import { TransportLoop } from '../../../../src/transport/worker/event-loop.ts';
 import { until } from '../../../support/until.ts';
 
 const test = suite('transport/worker/event-loop');
@@ -48,7 +48,7 @@ function start() {
   const block = new SharedArrayBuffer(WORKER_WORDS * 4);
   const words = new Int32Array(block);
   const links = new FakeLinks();
-  const agent = new TransportAgent(links, {
+  const agent = new TransportLoop(links, {
     words,
     sleeper: new Sleeper(block, WORKER_DOORBELL_WORD, new AtomicsWaker(block)),
     now: () => performance.now(),
