@@ -1,5 +1,5 @@
 /**
- * `npm run kill9 -- [--kills N] [--seed N] [--durability auto|direct|buffered|fs] [--directory PATH]`: kills a cluster's process so many times
+ * `npm run verify -- kill9 [--kills N] [--seed N] [--durability auto|direct|buffered|fs] [--directory PATH]`: kills a cluster's process so many times
  * and says what was acknowledged. Exits 1 on a loss, a duplicate or a damaged log.
  */
 import { mkdtempSync, rmSync } from 'node:fs';

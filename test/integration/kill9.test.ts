@@ -1,4 +1,4 @@
-/** A few kills in every run; `npm run kill9` does hundreds. */
+/** A few kills in every run; `npm run verify -- kill9` does hundreds. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -22,7 +22,7 @@ test('kill -9 under load, again and again, loses nothing that was acknowledged a
       durability: 'auto',
       snapshotLogBytes: 1 << 25,
     });
-    assert.equal(report.violations, [], `npm run kill9 -- --kills ${KILLS} --seed ${seed}`);
+    assert.equal(report.violations, [], `npm run verify -- kill9 --kills ${KILLS} --seed ${seed}`);
     assert.is(report.kills, KILLS);
     assert.ok(report.acknowledged > 0, 'something was acknowledged');
   } finally {

@@ -1,5 +1,5 @@
 /**
- * `npm run upgrade -- --from PATH`: a rolling restart under load, from an earlier commit that was checked out and built in PATH. Exits 1 where something that
+ * `npm run verify -- upgrade --from PATH`: a rolling restart under load, from an earlier commit that was checked out and built in PATH. Exits 1 where something that
  * was acknowledged is missing.
  */
 import { mkdtempSync, rmSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * `npm run sim:endurance`: a simulated cluster at full load for a day (default 24 virtual hours), with
+ * `npm run verify -- endurance`: a simulated cluster at full load for a day (default 24 virtual hours), with
  * disk and memory sampled. Exits 1 where either grew, or members differ.
  */
 import { collectGarbage } from '../../src/platform/allocation-meter.ts';
@@ -23,7 +23,7 @@ const FLAGS = [
   JSON_FLAG,
 ];
 
-await runCommand('npm run sim:endurance --', FLAGS, (values) => {
+await runCommand('npm run verify -- endurance --', FLAGS, (values) => {
   const [seed, hours, samples] = [values['seed'], values['hours'], values['samples']].map(Number) as [
     number,
     number,

@@ -1,4 +1,4 @@
-/** A cluster that runs on and on takes up no more disk than before; what would grow is noticed. `npm run sim:endurance` runs a day. */
+/** A cluster that runs on and on takes up no more disk than before; what would grow is noticed. `npm run verify -- endurance` runs a day. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';

@@ -1,5 +1,5 @@
 /**
- * `npm run sim:swarm`: runs seeds in parallel processes and adds up what they did; `--help` names the flags. The first few seeds run once more to see
+ * `npm run verify -- swarm`: runs seeds in parallel processes and adds up what they did; `--help` names the flags. The first few seeds run once more to see
  * which lines of the core they execute. `--from commit` draws the seeds from the commit, so that a red run can be repeated.
  *
  * Exits 1 on a violation, on a run that chose nothing, or when a fault class that exists never struck.
@@ -55,7 +55,7 @@ const FLAGS: readonly FlagSetting[] = [
   JSON_FLAG,
 ];
 
-await runCommand('npm run sim:swarm --', FLAGS, async (values) => {
+await runCommand('npm run verify -- swarm --', FLAGS, async (values) => {
   const given = argumentsFrom(values);
   const { jobs } = given;
   const sum = new SwarmSum();

@@ -1,5 +1,5 @@
 /**
- * `npm run fuzz -- --frames 10000000 [--seed N]`: random and mutated frames against the decoder, bench-like. Ends with 1 at the first
+ * `npm run verify -- fuzz --frames 10000000 [--seed N]`: random and mutated frames against the decoder, bench-like. Ends with 1 at the first
  * failure, with the line that replays it.
  */
 import { parseArgs } from 'node:util';
@@ -28,7 +28,7 @@ function main(): void {
       totals.delivered += target.delivered;
       totals.bursts += target.bursts;
     } catch (error) {
-      console.error(error, `\nreplay: npm run fuzz -- --frames ${count} --seed ${seed}`);
+      console.error(error, `\nreplay: npm run verify -- fuzz --frames ${count} --seed ${seed}`);
       process.exitCode = 1;
       return;
     }

@@ -1,5 +1,5 @@
 /**
- * `npm run powercuts -- [--cuts N] [--seed N] [--json]`: so many power cuts of directories with several logs, and how often each rule
+ * `npm run verify -- powercuts [--cuts N] [--seed N] [--json]`: so many power cuts of directories with several logs, and how often each rule
  * mattered. Exits 1 on a violation or where a rule never did.
  */
 import { parseArgs } from 'node:util';
@@ -27,7 +27,7 @@ for (; cuts < cutsAsked && violation === ''; seed++) {
   rig.run(Math.min(CUTS_PER_SEED, cutsAsked - cuts));
   cuts += rig.cuts;
   if (rig.violation !== '')
-    violation = `seed ${seed}: ${rig.violation}; npm run powercuts -- --cuts ${rig.cuts} --seed ${seed}`;
+    violation = `seed ${seed}: ${rig.violation}; npm run verify -- powercuts --cuts ${rig.cuts} --seed ${seed}`;
 }
 const seconds = (performance.now() - started) / 1000;
 const unexercised = Object.entries(counts).filter(([, count]) => count === 0);

@@ -1,4 +1,4 @@
-/** A few hundred power cuts in every run, each rule exercised; `npm run powercuts` does ten thousand. */
+/** A few hundred power cuts in every run, each rule exercised; `npm run verify -- powercuts` does ten thousand. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../../src/base/prng.ts';
@@ -15,7 +15,7 @@ test('after any power cut everything that was answered for is known, nothing is 
   for (let seed = first; seed < first + SEEDS; seed++) {
     const rig = new DirectoryRig(new Prng(seed), counts);
     rig.run(CUTS);
-    assert.is(rig.violation, '', `npm run powercuts -- --cuts ${CUTS} --seed ${seed}`);
+    assert.is(rig.violation, '', `npm run verify -- powercuts --cuts ${CUTS} --seed ${seed}`);
     assert.is(rig.cuts, CUTS);
   }
   for (const [rule, count] of Object.entries(counts)) assert.ok(count > 0, `${rule} never mattered`);

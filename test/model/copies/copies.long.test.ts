@@ -1,6 +1,6 @@
 /**
  * The rules for directories that were copied, put back or lost, in small worlds: with all of them nothing acknowledged is lost, and without any one something
- * is. Bounded to what a test run can afford; `npm run copies` searches every world to its end.
+ * is. Bounded to what a test run can afford; `npm run verify -- copies` searches every world to its end.
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';

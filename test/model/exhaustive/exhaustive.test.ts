@@ -1,6 +1,6 @@
 /**
  * Every interleaving of small scopes over the real core, bounded to what a test run can afford: agreement, I10, I12 and all laws of
- * invariants.ts hold in each state. exhaustive.long.test and `npm run exhaustive` go further.
+ * invariants.ts hold in each state. exhaustive.long.test and `npm run verify -- exhaustive` go further.
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';

@@ -1,6 +1,6 @@
 /**
  * The rules for changing members, in small worlds: with all of them nothing goes wrong, and without any one something does. The largest
- * worlds are bounded; `npm run membership` searches them to their end too.
+ * worlds are bounded; `npm run verify -- membership` searches them to their end too.
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';

@@ -1,4 +1,4 @@
-/** The rules for changing members, as far as two seconds go. membership.long.test and `npm run membership` go further. */
+/** The rules for changing members, as far as two seconds go. membership.long.test and `npm run verify -- membership` go further. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HOMES, SCENES } from './rules.ts';

@@ -1,5 +1,5 @@
 /**
- * `npm run test:arm64`: the packed package in Node.js for arm64, under qemu's user emulation: with the prebuilt addon where `npm run binaries` made it,
+ * `npm run verify -- arm64`: the packed package in Node.js for arm64, under qemu's user emulation: with the prebuilt addon where `npm run binaries` made it,
  * and without. As root it installs the emulator where apt-get is; elsewhere it says that it was skipped.
  */
 import * as assert from 'node:assert/strict';

@@ -1,5 +1,5 @@
 /**
- * `npm run test:windows`: the packed package in Windows' Node.js, under Wine: a command survives a hard end of its process, and the demo verifies itself.
+ * `npm run verify -- windows`: the packed package in Windows' Node.js, under Wine: a command survives a hard end of its process, and the demo verifies itself.
  * As root it installs Wine where apt-get is; elsewhere it says that it was skipped. Wine shows neither the drive's cache nor Windows' coarse timers.
  */
 import * as assert from 'node:assert/strict';

@@ -1,0 +1,62 @@
+/** `npm run verify -- <name> [flags]`: runs one of the checks that take too long for `npm test`. */
+import { spawnSync } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+
+interface Check {
+  summary: string;
+  /** The program's path below `dist/test`, followed by its fixed arguments. */
+  command: readonly string[];
+  nodeFlags?: readonly string[];
+  /** Turns on the `requires` and `ensures` contracts. */
+  contracts?: boolean;
+}
+
+const SWARM = 'sim/swarm-main.js';
+
+const CHECKS: Readonly<Record<string, Check>> = {
+  swarm: { summary: 'simulates fresh seeds', command: [SWARM] },
+  members: { summary: 'simulates seeds with membership changes', command: [SWARM, '--changes', '--ticks', '1500'] },
+  'sim-ci': {
+    summary: 'simulates the 400 seeds derived from the current commit',
+    command: [SWARM, '--from', 'commit', '--seeds', '400', '--ticks', '6000'],
+  },
+  endurance: {
+    summary: 'runs one long simulation and watches its memory',
+    command: ['sim/endurance-main.js'],
+    nodeFlags: ['--single-threaded-gc'],
+  },
+  exhaustive: {
+    summary: 'explores small scopes of the real core',
+    command: ['model/exhaustive/main.js'],
+    contracts: true,
+  },
+  membership: { summary: 'explores the model of membership changes', command: ['model/membership/main.js'] },
+  copies: { summary: 'explores the model of copied directories', command: ['model/copies/main.js'] },
+  powercuts: { summary: 'cuts the power under several logs', command: ['faults/power-cuts/main.js'], contracts: true },
+  fuzz: { summary: 'feeds seeded random frames to the peer protocol', command: ['faults/fuzz/main.js'] },
+  kill9: { summary: 'kills a loaded process again and again', command: ['integration/kill9-main.js'] },
+  upgrade: {
+    summary: 'upgrades an earlier build node by node under load',
+    command: ['integration/rolling-upgrade-main.js'],
+  },
+  installed: { summary: 'installs the package as users do', command: ['platforms/installed/main.js'] },
+  windows: { summary: 'runs the package on Windows, under Wine', command: ['platforms/installed/windows.js'] },
+  arm64: { summary: 'runs the package on emulated arm64', command: ['platforms/installed/arm64.js'] },
+  guest: { summary: 'tests RDMA and persistent memory in an emulated machine', command: ['platforms/guest/main.js'] },
+};
+
+function main([name, ...flags]: readonly string[]): number {
+  if (name === undefined || !Object.hasOwn(CHECKS, name)) {
+    if (name !== undefined) console.error(`Unknown check '${name}'.`);
+    console.log('Usage: npm run verify -- <name> [flags]\n');
+    for (const [key, { summary }] of Object.entries(CHECKS)) console.log(`  ${key.padEnd(12)}${summary}`);
+    return name === undefined ? 0 : 2;
+  }
+  const { command, nodeFlags = [], contracts = false } = CHECKS[name];
+  const program = fileURLToPath(new URL(command[0], import.meta.url));
+  const env = contracts ? { ...process.env, SYNOD_CONTRACTS: '1' } : process.env;
+  const args = [...nodeFlags, program, ...command.slice(1), ...flags];
+  return spawnSync(process.execPath, args, { stdio: 'inherit', env }).status ?? 1;
+}
+
+process.exitCode = main(process.argv.slice(2));
