@@ -1,4 +1,4 @@
-/** The public API of synod; re-exports only. */
+/** The public API of Synod. This file only re-exports. */
 
 export { bytes, type Codec, json, type Schema, text } from './api/codecs.ts';
 export type { EngineEvents, WorkerAllocation } from './api/events.ts';

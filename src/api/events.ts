@@ -1,7 +1,7 @@
 /** The events that a cluster or a node emits. */
 import type { SynodError } from '../base/errors.ts';
 
-/** Bytes a worker allocated per command between start and stop. */
+/** The bytes that a worker allocated, and the commands that it applied, during a measurement. */
 export interface WorkerAllocation {
   replica: number;
   worker: number;
@@ -10,17 +10,17 @@ export interface WorkerAllocation {
 }
 
 export interface EngineEvents {
-  /** A shard has a (new) leader: index among the replicas, and id of its node. */
+  /** A shard has a new leader. `replica` is the leader's member index, and `node` is its node id. */
   leader: [{ shard: number; replica: number; node: number }];
-  /** A worker went down and is being restarted. */
+  /** A worker thread has failed and is being restarted. */
   down: [{ replica: number; worker: number; error: unknown }];
-  /** A worker is up again. */
+  /** A worker thread has been restarted. */
   restart: [{ replica: number; worker: number }];
-  /** A starting worker reads its log or snapshot: so many bytes of so many at most. */
+  /** A starting worker has read `bytes` of its log or snapshot, out of at most `total`. */
   progress: [{ replica: number; worker: number; what: 'log' | 'snapshot'; bytes: number; total: number }];
-  /** A replica's part of a shard stopped; the shard goes on while a quorum does. */
+  /** A shard has stopped on one replica. It stays available as long as a majority of its replicas runs. */
   stopped: [{ shard: number; replica: number; error: SynodError }];
-  /** A node's link to another came up or went down. */
+  /** The link to another node has come up or gone down. */
   link: [{ node: number; isUp: boolean; transport: string; reason: string }];
   warning: [string];
 }

@@ -1,37 +1,44 @@
-/**
- * The options of calls, and the consistency levels of reads.
- *
- *   linearizable   everything acknowledged to anybody before the call; one quorum round per batch of reads
- *   lease          the same while every clock keeps to `clockDriftPpm`; no round while the leader holds its lease
- *   session        at least what this handle wrote and saw
- *   stale          what is applied where it is asked
- */
+/** The options of calls, and the consistency levels of reads. */
 
+/**
+ * How current the result of a read must be.
+ *
+ * - `'linearizable'`: reflects every write acknowledged to any caller before the read. Each batch of reads costs one
+ *   round trip to a quorum.
+ * - `'lease'`: the same guarantee, provided that no clock drifts by more than `clockDriftPpm`. It needs no round trip
+ *   while the leader holds its lease.
+ * - `'session'`: reflects at least everything that this handle has written or read.
+ * - `'stale'`: reflects whatever the local replica has applied.
+ */
 export type Consistency = 'linearizable' | 'lease' | 'session' | 'stale';
 
-/** Options of the calls on a user's handle. */
+/** The options of a read. */
 export interface ReadOptions extends ProposeOptions {
-  /** What the answer must reflect; 'linearizable' where nothing is said. */
+  /** How current the result must be. The default is `'linearizable'`. */
   consistency?: Consistency;
 }
 
 export interface SessionOptions {
-  /** A key of the shard that a new session is for. */
+  /** Any key of the shard on which the new session is opened. */
   key?: string;
-  /** Of a session to go on with, from `session.token`. */
+  /** Resumes an earlier session. Pass its `session.token`. */
   token?: string;
-  /** Milliseconds until it must be open. */
+  /** The time limit for opening the session, in milliseconds. The default is the `timeoutMs` setting. */
   timeout?: number;
 }
 
 export interface LaneOptions {
-  /** A lane of such reads instead of one of commands. */
+  /** Opens a lane for reads of this consistency instead of a lane for commands. */
   reads?: Consistency;
 }
 
 export interface ProposeOptions {
-  /** Milliseconds after which to give up; see ERR_SYNOD_TIMEOUT and ERR_SYNOD_OUTCOME_UNKNOWN. */
+  /**
+   * The time limit in milliseconds. The default is the `timeoutMs` setting. When it passes, the call rejects with
+   * `ERR_SYNOD_TIMEOUT` if the command was not submitted yet, and otherwise with `ERR_SYNOD_OUTCOME_UNKNOWN`.
+   */
   timeout?: number;
+  /** Cancels the call: with `ERR_SYNOD_ABORTED` before it is submitted, else with `ERR_SYNOD_OUTCOME_UNKNOWN`. */
   signal?: AbortSignal;
 }
 

@@ -1,10 +1,11 @@
 /**
- * Assertions: always on. Contracts (requires / ensures): on in tests and in the simulator, off in production.
- * Messages are constant strings: an interpolated one costs 24 bytes of garbage per call even when it holds.
+ * Assertions are always on. Contracts (`requires` and `ensures`) are on in tests and in the simulator, and off in
+ * production. Messages must be constant strings, because an interpolated one allocates 24 bytes per call even if the
+ * condition holds.
  */
 import { SynodError } from './errors.ts';
 
-/** Set once at load by the environment variable SYNOD_CONTRACTS=1 (tests and simulator set it). */
+/** True if the environment variable SYNOD_CONTRACTS was 1 when this module loaded. Tests and the simulator set it. */
 export const CONTRACTS: boolean =
   (globalThis as { process?: { env: Record<string, string | undefined> } }).process?.env['SYNOD_CONTRACTS'] === '1';
 
@@ -13,12 +14,12 @@ export function assert(condition: boolean, message: string): asserts condition {
   if (!condition) fail(message);
 }
 
-/** A precondition, numbered to PROTOCOL.md. Callers write `if (CONTRACTS) requires(…)`, so that production pays nothing. */
+/** Checks a numbered precondition. Write `if (CONTRACTS) requires(…)`, so that production skips the check. */
 export function requires(condition: boolean, message: string): asserts condition {
   if (!condition) fail(message);
 }
 
-/** A postcondition, numbered to PROTOCOL.md. Callers write `if (CONTRACTS) ensures(…)`. */
+/** Checks a numbered postcondition. Write `if (CONTRACTS) ensures(…)`, so that production skips the check. */
 export function ensures(condition: boolean, message: string): asserts condition {
   if (!condition) fail(message);
 }

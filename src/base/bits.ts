@@ -1,5 +1,5 @@
 /**
- * Arithmetic on powers of two, wrapping positions and split 53-bit numbers.
+ * Integer helpers: powers of two, and 53-bit numbers that are stored as two 32-bit words.
  * @hot
  */
 import { assert } from './assert.ts';
@@ -10,22 +10,22 @@ export function isPowerOfTwo(value: number): boolean {
   return value > 0 && (value & (value - 1)) === 0;
 }
 
-/** Rounds up to a multiple of `alignment`, a power of two; for values below 2^31. */
+/** Rounds `value` up to a multiple of `alignment`. `alignment` must be a power of two and `value` below 2^31. */
 export function align(value: number, alignment: number): number {
   return (value + (alignment - 1)) & ~(alignment - 1);
 }
 
-/** Low 32 bits of a number below 2^53, as a signed word. */
+/** Returns the low 32 bits of a number below 2^53, as a signed integer. */
 export function lowWord(value: number): number {
   return value | 0;
 }
 
-/** High 21 bits of a number below 2^53. */
+/** Returns the high 21 bits of a number below 2^53. */
 export function highWord(value: number): number {
   return Math.floor(value / TWO_POW_32);
 }
 
-/** The number whose words are `low` (any sign) and `high`. */
+/** Joins the results of `lowWord` and `highWord` into one number. */
 export function fromWords(low: number, high: number): number {
   return high * TWO_POW_32 + (low >>> 0);
 }
@@ -40,14 +40,17 @@ export function assertPowerOfTwo(value: number): void {
   assert(isPowerOfTwo(value), 'capacity must be a power of two');
 }
 
-/** An array of twice the length that begins with the same numbers. */
+/** Returns a copy of the array with twice the length. The second half is zero. */
 export function doubled<Numbers extends Int32Array | Float64Array>(numbers: Numbers): Numbers {
   const longer = new (numbers.constructor as new (length: number) => Numbers)(2 * numbers.length);
   longer.set(numbers);
   return longer;
 }
 
-/** The little-endian word at any byte. A view would be slow: to ask a short array for its buffer makes V8 allocate one. */
+/**
+ * Reads a little-endian 32-bit integer at any offset. A DataView would be slower, because reading `.buffer` of a short
+ * array makes V8 allocate one.
+ */
 export function wordAt(bytes: Uint8Array, at: number): number {
   return bytes[at] | (bytes[at + 1] << 8) | (bytes[at + 2] << 16) | (bytes[at + 3] << 24);
 }

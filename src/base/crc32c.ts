@@ -1,23 +1,23 @@
 /**
- * CRC-32C (Castagnoli) of byte ranges: the checksum of log records, segments and frames.
+ * CRC-32C (Castagnoli), the checksum of log records, segments and frames.
  *
- * Values continue as in zlib: the checksum of a range, given as `seed` with the next range, yields the checksum of both;
- * the first seed is 0. Results are signed words. `Checksum` is what the log and the transports hold: `softwareChecksum`
- * works everywhere, `NativeChecksum` hands longer ranges of attached shared memory to the addon.
+ * Checksums chain as in zlib: pass the checksum of one range as the `seed` of the next to get the checksum of both. The
+ * first seed is 0, and results are signed 32-bit integers. `softwareChecksum` works everywhere. `NativeChecksum` passes
+ * long ranges of attached shared memory to the addon.
  * @hot
  */
 import { assert } from './assert.ts';
 
-/** Checksums byte ranges; the ranges of one object may lie in any memory. */
+/** Computes checksums of byte ranges. The ranges may be in any buffer, attached or not. */
 export interface Checksum {
   crc32c(bytes: Uint8Array, offset: number, length: number, seed: number): number;
-  /** Tells of shared memory that will often be checksummed: a view over the whole buffer. Idempotent. */
+  /** Registers a buffer that is checksummed often. `bytes` must cover the whole buffer. Idempotent. */
   attach(bytes: Uint8Array): void;
-  /** Lets go of attached memory. Idempotent. */
+  /** Unregisters a buffer. Idempotent. */
   detach(bytes: Uint8Array): void;
 }
 
-/** The addon's side: it sees shared memory by the id that `attach` gave. */
+/** The addon's functions. They identify a buffer by the id that `attach` returned. */
 export interface ChecksumBinding {
   attach(view: Uint8Array): number;
   detach(id: number): void;
@@ -27,15 +27,15 @@ export interface ChecksumBinding {
 /** Reflected Castagnoli polynomial. */
 const POLYNOMIAL = 0x82f63b78;
 const TABLE_ENTRIES = 256;
-/** Bytes per step: one table each. */
+/** The number of bytes processed per step (slicing-by-8). Each has its own table. */
 const SLICES = 8;
-/** Shorter ranges are checksummed here: the call into the addon costs more than it saves. */
+/** Shorter ranges are checksummed in JavaScript, because calling the addon would cost more than it saves. */
 const NATIVE_BYTES_MIN = 256;
 
-/** Shorter ranges are read by bytes. */
+/** Shorter ranges are read byte by byte. */
 const WORDS_BYTES_MIN = 32;
 
-/** TABLE[s * 256 + b]: the effect of byte b that stands s bytes before the end of a step. */
+/** TABLE[s * 256 + b] is the contribution of byte b when it is s bytes before the end of a step. */
 const TABLE = buildTable();
 
 assert(new Uint8Array(new Uint32Array([1]).buffer)[0] === 1, 'layouts are little-endian: this machine is not');
@@ -76,7 +76,7 @@ export function crc32c(bytes: Uint8Array, offset: number, length: number, seed: 
   return ~crc;
 }
 
-/** Checksum of `count` words from `index`: the same value as over their bytes, with fewer loads. */
+/** Returns the checksum of `count` words from `index`. It equals the checksum of their bytes, with fewer loads. */
 export function crc32cWords(words: Int32Array, index: number, count: number, seed: number): number {
   assert(index >= 0 && count >= 0 && index + count <= words.length, 'crc32c: the range must lie inside the words');
   const end = index + count;
@@ -110,11 +110,11 @@ export function crc32cPair(first: number, second: number, seed: number): number 
   );
 }
 
-/** The portable implementation: ranges of attached memory are read by words, at twice the speed. */
+/** The portable implementation. It reads attached buffers word by word, which is twice as fast. */
 export class SoftwareChecksum implements Checksum {
-  /** Weak: who forgets to detach leaks nothing. */
+  /** The map is weak, so a buffer that is never detached does not leak. */
   readonly #views = new WeakMap<ArrayBufferLike, Int32Array>();
-  /** The buffer asked for last: most calls are for one of very few buffers. */
+  /** Caches the last lookup, since most calls use one of very few buffers. */
   #lastBuffer: ArrayBufferLike | undefined;
   #lastWords: Int32Array | undefined;
 
@@ -156,7 +156,7 @@ export const softwareChecksum: Checksum = new SoftwareChecksum();
 export class NativeChecksum implements Checksum {
   readonly #binding: ChecksumBinding;
   readonly #ids = new Map<ArrayBufferLike, number>();
-  /** The buffer asked for last: most calls are for one of very few buffers. */
+  /** Caches the last lookup, since most calls use one of very few buffers. */
   #lastBuffer: ArrayBufferLike | undefined;
   #lastId = -1;
 

@@ -1,35 +1,33 @@
-/**
- * The errors a user meets. Each has a stable code, says whether trying again can help, and what to do.
- */
+/** The errors that users see. Each has a stable code and says whether a retry can succeed. */
 
 export const ERROR_CODES = {
-  /** The handle was closed; open it again. */
+  /** The handle has been closed. Open a new one. */
   ERR_SYNOD_CLOSED: { retryable: false },
-  /** An option has a wrong type or lies outside its range. */
+  /** An option has the wrong type or is out of range. */
   ERR_SYNOD_CONFIG: { retryable: false },
-  /** The client may not do that: its token or certificate is missing, unknown, or has a lesser role. */
+  /** The client's token or certificate is missing or unknown, or its role does not allow the call. */
   ERR_SYNOD_ACCESS: { retryable: false },
   /** A command or query is longer than `payloadBytesMax`. */
   ERR_SYNOD_PAYLOAD_TOO_LARGE: { retryable: false },
   /** The key is empty or longer than KEY_BYTES_MAX. */
   ERR_SYNOD_KEY: { retryable: false },
-  /** The ring is full: try again once completions were polled. */
+  /** The lane's request ring is full. Poll for completions, then retry. */
   ERR_SYNOD_FULL: { retryable: true },
-  /** Aborted before anything was published: it surely did not happen. */
+  /** The call was aborted before the command was submitted. The command was not applied. */
   ERR_SYNOD_ABORTED: { retryable: true },
-  /** Timed out before any replica took the command: it surely did not happen. */
+  /** The call timed out before any replica took the command. The command was not applied. */
   ERR_SYNOD_TIMEOUT: { retryable: true },
-  /** Published, then aborted, timed out or closed: it may or may not take effect. */
+  /** The call was aborted, timed out or closed after the command was submitted. The command may still be applied. */
   ERR_SYNOD_OUTCOME_UNKNOWN: { retryable: false },
-  /** Applied exactly once, but the reply is no longer remembered. */
+  /** The command was applied exactly once, but its reply is no longer stored. */
   ERR_SYNOD_REPLY_EVICTED: { retryable: false },
-  /** The session expired through the log: earlier outcomes are unknown, open a new one. */
+  /** The session has expired. The outcome of its unanswered commands is unknown. Open a new session. */
   ERR_SYNOD_SESSION_EXPIRED: { retryable: false },
-  /** No further session fits the session table. */
+  /** The shard's session table is full. */
   ERR_SYNOD_SESSIONS_FULL: { retryable: true },
-  /** The state machine threw; its group stopped on that replica. */
+  /** The state machine threw an exception, which stopped the shard on that replica. */
   ERR_SYNOD_MACHINE_FAILED: { retryable: false },
-  /** Replicas disagree on the replies of the same slots: the machine is not deterministic. */
+  /** Replicas gave different replies to the same commands, so the state machine is not deterministic. */
   ERR_SYNOD_NONDETERMINISTIC: { retryable: false },
   /** The machine module cannot be loaded or does not implement StateMachine. */
   ERR_SYNOD_MACHINE_MODULE: { retryable: false },
@@ -39,60 +37,60 @@ export const ERROR_CODES = {
   ERR_SYNOD_DIRECTORY_MISMATCH: { retryable: false },
   /** Another process holds the directory. */
   ERR_SYNOD_DIRECTORY_LOCKED: { retryable: true },
-  /** Not enough space on the device. */
+  /** The disk has too little free space. */
   ERR_SYNOD_DISK_FULL: { retryable: true },
-  /** The machine has no memory left for more state: nothing was done. */
+  /** The state machine has no memory left for more state. The command was not applied. */
   ERR_SYNOD_STATE_FULL: { retryable: false },
-  /** A write or flush failed; the log is latched closed until the replica is restarted. */
+  /** A write or fsync of the log failed. The log rejects all writes until the replica restarts. */
   ERR_SYNOD_LOG_FAILED: { retryable: true },
-  /** The log is damaged in the middle; it was not cut. */
+  /** The log is damaged before its end. It has been left unchanged. */
   ERR_SYNOD_LOG_DAMAGED: { retryable: false },
   ERR_SYNOD_SNAPSHOT_DAMAGED: { retryable: false },
-  /** The file is no backup, or is damaged or cut short. */
+  /** The file is not a backup, or it is damaged or truncated. */
   ERR_SYNOD_BACKUP: { retryable: false },
-  /** The asked-for log device does not work on this path or machine. */
+  /** The requested `durability` mode does not work on this path or machine. */
   ERR_SYNOD_DURABILITY: { retryable: false },
-  /** The group has no leader or no quorum in time. */
+  /** The shard found no leader or no quorum before the deadline. */
   ERR_SYNOD_NO_LEADER: { retryable: true },
-  /** The call needs all nodes at this version, and one is not or was not heard yet: nothing was done. */
+  /** The call needs every node to run this version, and one is older or has not connected yet. Nothing was done. */
   ERR_SYNOD_UPGRADING: { retryable: true },
-  /** A majority of the members lives: nothing has to be given up. */
+  /** A forced recovery was refused because a majority of the members is still running. */
   ERR_SYNOD_QUORUM: { retryable: false },
-  /** The address of `listen` is taken or does not exist. */
+  /** The `listen` address is in use or does not exist on this machine. */
   ERR_SYNOD_LISTEN: { retryable: true },
-  /** Certificates cannot be read or do not fit together. */
+  /** The certificates cannot be read or do not match each other. */
   ERR_SYNOD_TLS: { retryable: false },
   /** No node answers at the address. */
   ERR_SYNOD_UNREACHABLE: { retryable: true },
   /** A worker could not be started in time. */
   ERR_SYNOD_WORKER_START: { retryable: true },
-  /** Keys of one command lie in different shards: nothing was done. */
+  /** The keys of one command belong to different shards. Nothing was done. */
   ERR_SYNOD_CROSS_SHARD: { retryable: false },
-  /** A watch was to begin where history is no longer kept. */
+  /** A watch was asked to start at a revision that is no longer in the history. */
   ERR_SYNOD_REVISION_GONE: { retryable: false },
-  /** A lock, lease or leadership is not held any more. */
+  /** A lock, lease or leadership is no longer held. */
   ERR_SYNOD_LOST: { retryable: false },
-  /** A value is not what its codec takes, or no number where one is added to. */
+  /** The codec rejected a value, or `increment` found a value that is not a number. */
   ERR_SYNOD_VALUE: { retryable: false },
-  /** The members cannot be changed like this; nothing was changed. */
+  /** The requested membership change is invalid. Nothing was changed. */
   ERR_SYNOD_MEMBERS: { retryable: false },
-  /** Another change of members is under way, or not all shards have arrived yet. */
+  /** Another membership change is in progress, or some shards have not completed the last one. */
   ERR_SYNOD_MEMBERS_BUSY: { retryable: true },
-  /** An invariant does not hold; the group stopped rather than risk acknowledged state. */
+  /** An internal invariant was violated. The shard stopped in order to protect acknowledged state. */
   ERR_SYNOD_INVARIANT: { retryable: false },
 } as const;
 
 export type ErrorCode = keyof typeof ERROR_CODES;
 
-/** Every error this package throws or rejects with. */
+/** The class of every error that Synod throws or rejects with. Branch on `code`; the message may change. */
 export class SynodError extends Error {
-  /** Also one of another copy of this module: a program may have several. */
+  /** Also accepts errors from another copy of this module, because a program may load several copies. */
   static override [Symbol.hasInstance](value: unknown): value is SynodError {
     return value instanceof Error && value.name === 'SynodError' && 'retryable' in value;
   }
 
   readonly code: ErrorCode;
-  /** True where the same call may succeed later without any change by the caller. */
+  /** True if the same call may succeed later without any change by the caller. */
   readonly retryable: boolean;
 
   constructor(code: ErrorCode, message: string, options?: ErrorOptions) {
@@ -106,15 +104,15 @@ export class SynodError extends Error {
 type Globals = Pick<typeof globalThis, 'setTimeout' | 'clearTimeout'> & { TextEncoder?: unknown };
 
 /**
- * What to do where this is not the environment of Node.js; undefined where it is. Test runners that imitate a browser take away what threads and timers
- * need. This module is loaded first, so it says so before an error about something else comes.
+ * Returns an error message if the globals are not those of Node.js. Test runners that imitate a browser remove features
+ * that threads and timers need. This module is loaded first, so its message appears before a more confusing one.
  */
 export function environmentProblem(globals: Globals): string | undefined {
   const timer = globals.setTimeout(() => {}, 0);
   globals.clearTimeout(timer);
-  // A browser's timers are numbers.
+  // In a browser, setTimeout returns a number.
   if (globals.TextEncoder !== undefined && typeof timer === 'object') return undefined;
-  return "synod needs the environment of Node.js, and this one imitates a browser: set testEnvironment: 'node' (Jest) or environment: 'node' (Vitest).";
+  return "Synod needs a Node.js environment, but this one imitates a browser: set testEnvironment: 'node' (Jest) or environment: 'node' (Vitest).";
 }
 
 const problem = environmentProblem(globalThis);

@@ -1,10 +1,11 @@
 /**
- * A member's stamp: start, random mark of that start, and beat, which counts up while it works. Its peers keep the newest one that they saw. A member that
- * is told of a stamp of its own and does not know it has forgotten: its disk went back.
+ * Generation stamps detect a disk that was rolled back. A stamp holds the number of the member's start, a random nonce
+ * for that start (`mark`) and a counter that rises while the member runs (`beat`). Peers store the newest stamp that
+ * they have seen. If a peer reports a stamp that its owner does not know, the owner has lost state.
  */
 export interface GenerationStamp {
   start: number;
-  /** 0 = not known: the member was of the first release. */
+  /** The nonce, or 0 if the member ran the first release, which had none. */
   mark: number;
   beat: number;
 }
@@ -16,12 +17,15 @@ export interface ExcludedMember {
   hasForgotten: boolean;
 }
 
-/** Does a member know a stamp that others saw of it? `starts`: its own ones, oldest first, the present one last. What lies before them counts as known. */
+/**
+ * Returns true if a member's own history includes the stamp that a peer reports for it. `starts` lists the member's
+ * stamps, oldest first. Stamps older than that list count as known.
+ */
 export function remembers(starts: readonly GenerationStamp[], told: GenerationStamp): boolean {
   const oldest = starts[0];
   if (told.start === 0 || oldest === undefined) return true;
   const present = starts[starts.length - 1];
-  // Who showed it no mark may have shown it this very start.
+  // Without a nonce, only the start numbers can be compared.
   if (told.mark === 0) return told.start <= present.start;
   if (told.start < oldest.start) return true;
   return starts.some(({ start, mark, beat }) => start === told.start && mark === told.mark && beat >= told.beat);

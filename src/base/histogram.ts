@@ -1,8 +1,8 @@
 /**
- * Latency histogram over a typed array: one writer, readable by any thread while it grows.
+ * A latency histogram in a typed array. One thread writes it, and any thread may read it at the same time.
  *
- * A value's bucket is the exponent and the top five bits of the mantissa of its double: every power of two is cut into
- * 32 equal buckets, and a bucket answers with its middle, so the relative error is at most 1/64 (1.6 %).
+ * A value's bucket is given by the exponent and the top five mantissa bits of its double, so each power of two has 32
+ * equal buckets. A quantile is the midpoint of its bucket, with a relative error of at most 1/64 (1.6 %).
  *
  *   Float64 index   0       1     2     3 …
  *                   COUNT   SUM   MAX   bucket counts, from VALUE_MIN to VALUE_MAX
@@ -10,9 +10,9 @@
  */
 import { assert } from './assert.ts';
 
-/** Values below share the first bucket. */
+/** Smaller values are counted in the first bucket. */
 export const VALUE_MIN = 2 ** -5;
-/** Values from here on (over an hour in microseconds) share the last bucket, which answers with the maximum. */
+/** Values from this one up (over an hour, in microseconds) share the last bucket, whose quantile is the maximum. */
 export const VALUE_MAX = 2 ** 32;
 
 const MANTISSA_BITS = 5;
@@ -20,13 +20,12 @@ const COUNT = 0;
 const SUM = 1;
 const MAX = 2;
 const BUCKETS = 3;
-/** Shift of a double's high word that leaves exponent and MANTISSA_BITS. */
+/** Shifting a double's high word by this much leaves its exponent and MANTISSA_BITS of its mantissa. */
 const KEY_SHIFT = 20 - MANTISSA_BITS;
 const EXPONENT_BIAS = 1023;
 const KEY_MIN = (Math.log2(VALUE_MIN) + EXPONENT_BIAS) << MANTISSA_BITS;
 const BUCKET_COUNT = (Math.log2(VALUE_MAX / VALUE_MIN) << MANTISSA_BITS) + 1;
 
-/** Bytes of memory that one histogram takes. */
 export const HISTOGRAM_BYTES = (BUCKETS + BUCKET_COUNT) * 8;
 
 const scratch = new Float64Array(1);
@@ -35,7 +34,7 @@ const scratchWords = new Uint32Array(scratch.buffer);
 export class Histogram {
   readonly #words: Float64Array;
 
-  /** Continues what `memory` holds (zeros are an empty histogram). */
+  /** Uses the histogram that is already in `memory`. Zeroed memory is an empty histogram. */
   constructor(memory: ArrayBufferLike = new ArrayBuffer(HISTOGRAM_BYTES), byteOffset = 0) {
     this.#words = new Float64Array(memory, byteOffset, HISTOGRAM_BYTES / 8);
   }
@@ -44,12 +43,12 @@ export class Histogram {
     return this.#words[COUNT];
   }
 
-  /** Exact. */
+  /** The exact maximum. */
   get max(): number {
     return this.#words[MAX];
   }
 
-  /** Exact; 0 when empty. */
+  /** The exact mean, or 0 if the histogram is empty. */
   get mean(): number {
     return this.count === 0 ? 0 : this.#words[SUM] / this.count;
   }
@@ -64,7 +63,7 @@ export class Histogram {
     words[COUNT] = words[COUNT] + times;
   }
 
-  /** The value below or at which a share `q` of all values lies; 0 when empty. */
+  /** Returns the `q` quantile for `q` from 0 to 1, or 0 if the histogram is empty. */
   quantile(q: number): number {
     assert(q >= 0 && q <= 1, 'a quantile lies in [0, 1]');
     const words = this.#words;
@@ -102,7 +101,7 @@ function middleOf(bucket: number): number {
   return low * (1 + ((bucket % perOctave) + 0.5) / perOctave);
 }
 
-/** Of all commands that were timed. `within[i]` of them took at most `boundsMs[i]`. */
+/** A cumulative histogram of all timed commands: `within[i]` of them took at most `boundsMs[i]`. */
 export interface StageHistogram {
   boundsMs: number[];
   within: number[];

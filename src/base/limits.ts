@@ -1,56 +1,66 @@
 /**
- * Every bound in the system, the reason beside it, and the relations between them (asserted at load).
- * FORMAT limits are part of the media and wire formats: changing one needs a new format version. The rest is tuning.
+ * Every bound in the system, with its reason. The relations between bounds are asserted when the module loads. Limits
+ * marked FORMAT are part of the disk or wire formats, so changing one needs a new format version. The others are tuning
+ * values.
  */
 import { assert } from './assert.ts';
 import { isPowerOfTwo } from './bits.ts';
 
 // --- identity (FORMAT) ---
-/** Node ids take 20 bits of a ballot: wide enough never to reuse one (S25). */
+/** A node id takes 20 bits of a ballot, which is enough never to reuse an id (S25). */
 export const NODE_ID_BITS = 20;
 export const NODE_ID_MAX = 2 ** NODE_ID_BITS - 1;
-/** Rounds take the other 33 bits of a 53-bit number: 2^33 elections. */
+/** The round takes the other 33 bits of a 53-bit ballot, which allows 2^33 elections. */
 export const BALLOT_ROUND_MAX = 2 ** 33 - 1;
-/** Member sets are bit masks in a small integer. */
+/** Sets of members are bit masks that must fit a small integer. */
 export const MEMBERS_MAX = 15;
-/** Those that rest cost memory alone: some hundred kilobytes each. */
+/** A quiesced group costs only memory, a few hundred kilobytes. */
 export const GROUPS_MAX = 1 << 14;
 
-/** FORMAT: what the application attaches to a vote. */
+/** FORMAT: the largest number that the application can attach to a vote. */
 export const VOTE_PAYLOAD_MAX = 2 ** 30 - 1;
 
 // --- commands ---
-/** FORMAT: a command's payload; also what one slot must be able to hold. */
+/** FORMAT: the largest command payload. One slot must be able to hold it. */
 export const PAYLOAD_BYTES_MAX = 1 << 20;
 export const PAYLOAD_BYTES_DEFAULT = 1 << 16;
 export const KEY_BYTES_MAX = 1024;
 export const REPLY_BYTES_MAX = 1 << 20;
-/** FORMAT: a slot's value = one batch; room for one largest command and its headers. */
+/** FORMAT: the largest value of a slot. A value is one batch, and must fit the largest command with its headers. */
 export const VALUE_BYTES_MAX = PAYLOAD_BYTES_MAX + 4096;
-/** A batch closes at this size unless its only command is larger: beyond it, longer copies buy no throughput. */
+/** A batch is closed at this size, unless its only command is larger. Larger batches add no throughput. */
 export const BATCH_BYTES_TARGET = 1 << 17;
-/** Commands given to a state machine at once: what they touch should still be in the cache when they are applied. */
+/**
+ * The most commands passed to a state machine in one call. Data prefetched for them should still be in the CPU cache
+ * when they are applied.
+ */
 export const BATCH_COMMANDS_MAX = 64;
-/** Replies that a machine in native code gives in one call, bytes, and one batch more: they are remembered while they are in the cache. */
+/**
+ * A native machine returns about this many reply bytes per call (one batch may exceed it), so that the replies are
+ * stored while they are still in the CPU cache.
+ */
 export const RUN_REPLY_BYTES = 1 << 16;
-/** Commands announced to a state machine at once. */
+/** The most commands that a state machine is asked to prefetch in one call. */
 export const PREFETCH_COMMANDS_MAX = BATCH_COMMANDS_MAX;
 
 // --- Paxos ---
-/** Slots that a leader keeps in flight beyond its commit watermark (pipeline depth). */
+/** The pipeline depth: the most slots that a leader keeps in flight beyond its commit watermark. */
 export const WINDOW_SLOTS_MAX = 256;
-/** An acceptor's window: at least twice the leader's, so that a lagging watermark never drops a full leader window (S8). */
+/**
+ * An acceptor's window is at least twice the leader's, so that an acceptor whose watermark lags can still accept a full
+ * leader window (S8).
+ */
 export const ACCEPTOR_WINDOW_SLOTS = 1024;
-/** Outbox capacity in actions: one step answers at most one whole acceptor window, twice. */
+/** The outbox capacity in actions. One step emits at most two actions for each slot of an acceptor window. */
 export const OUTBOX_ACTIONS_MAX = 4096;
-/** Sends held back until their log sequence is durable, per group. */
+/** The most messages per group that wait for a log record to become durable before they are sent. */
 export const HELD_SENDS_MAX = 4096;
 
-// --- sessions (FORMAT: replicas must evict alike) ---
+// --- sessions (FORMAT: all replicas must evict the same entries) ---
 export const SESSIONS_MAX = 4096;
-/** Commands of one session in flight; replies of the last so many are remembered. */
+/** The most commands that one session has in flight. The replies to this many recent commands are stored. */
 export const SESSION_INFLIGHT_MAX = 16384;
-/** Remembered reply bytes per session; older replies give way, deterministically. */
+/** The most reply bytes stored per session. Older replies are evicted in a deterministic order. */
 export const SESSION_REPLY_BYTES_MAX = 1 << 22;
 /** A session unused for this much log time may be expired when the table is full. */
 export const SESSION_EXPIRY_MS = 3_600_000;
@@ -63,144 +73,185 @@ export const PEER_CONTROL_RING_BYTES = 1 << 18;
 export const LANES_PER_GROUP_MAX = 64;
 
 // --- forwarding between nodes ---
-/** A run of commands in one FORWARD frame ends at this size, unless its only command is larger. */
+/** A FORWARD frame is closed at this size, unless its only command is larger. */
 export const FORWARD_RUN_BYTES = 1 << 15;
-/** What a leader takes as one run: one largest command with its header. */
+/** The largest run that a leader accepts: the largest command with its header. */
 export const FORWARD_RUN_BYTES_MAX = PAYLOAD_BYTES_MAX + 64;
-/** Bytes of one lane that may be on their way to a leader: more would only wait there. */
+/** The most bytes of one lane that are in flight to a leader. Any more would only queue up there. */
 export const FORWARD_WINDOW_BYTES = 1 << 19;
-/** What a leader keeps of one member's forwarded commands until a batch takes them: several lanes' windows. */
+/** The most bytes that a leader queues for one member's forwarded commands. It covers the windows of several lanes. */
 export const FORWARD_QUEUE_BYTES = 1 << 22;
-/** Such a queue begins with so much, and doubles: a node may lead thousands of groups. */
+/** A forward queue starts at this size and doubles as needed, because a node may lead thousands of groups. */
 export const FORWARD_QUEUE_BYTES_MIN = 1 << 13;
-/** Forwarded commands that are not applied after this long are sent again: a lost frame, or a leader that was none. */
+/**
+ * Forwarded commands are sent again if they are not applied within this time. The frame may have been lost, or its
+ * receiver may not have been the leader.
+ */
 export const FORWARD_RETRY_MS = 400;
-/** So long at most, over whatever distance: a leader that is gone without a word is noticed before. */
+/** The upper bound of the retry time on slow links. A crashed leader is detected sooner than this. */
 export const FORWARD_RETRY_MS_MAX = 4000;
 // --- transport between nodes (FORMAT) ---
-/** Changes with the layout of hellos, bursts and frames; nodes of different versions do not talk. */
+/** The version of the layout of hellos, bursts and frames. Nodes with different wire versions do not connect. */
 export const WIRE_VERSION = 1;
-/** Peer rings and the bodies of bursts align frames so; = FRAME_HEADER_BYTES. */
+/** The alignment of frames in peer rings and in bursts. It equals FRAME_HEADER_BYTES. */
 export const FRAME_ALIGNMENT = 64;
-/** A frame with a largest value. */
+/** The size of a frame that carries the largest value. */
 export const FRAME_BYTES_MAX = FRAME_ALIGNMENT + VALUE_BYTES_MAX;
-/** Body of one burst at most: a largest frame, alone. Checked before anything is read or allocated. */
+/** The largest burst body is one largest frame. The length is checked before anything is read or allocated. */
 export const BURST_BYTES_MAX = FRAME_BYTES_MAX;
-/** Control frames carry no values: 1,024 of them. */
+/** Control frames carry no values, so this is room for 1,024 of them. */
 export const CONTROL_BURST_BYTES_MAX = 1 << 16;
-/** What upgraders of channels say to each other. */
+/** The largest message that two nodes exchange while they upgrade a link to shared memory or RDMA. */
 export const NOTE_BYTES_MAX = 4096;
 
 // --- transport between nodes ---
-/** A burst closes at this size: beyond it a larger one saves nothing, and it bounds what stands in front of a ping. */
+/** A burst is closed at this size. Larger bursts save nothing and would delay pings. */
 export const BURST_BYTES_TARGET = 1 << 18;
-/** Bytes of one lane handed to a socket and not yet taken by the system, at most; the rings are the queue behind it. */
+/**
+ * The most bytes of one stream that are written to a socket but not yet accepted by the OS. Further frames wait in the
+ * rings.
+ */
 export const SEND_BYTES_MAX = 1 << 20;
-/** From the first byte of a connection to the end of its hello, TLS included. */
+/** The time limit for a connection's handshake, from its first byte to the end of its hello, including TLS. */
 export const HANDSHAKE_MS_MAX = 5000;
-/** Connections without a finished handshake: two lanes of every member fit, from one address too (nodes of one host). */
+/**
+ * The most connections with an unfinished handshake. Both streams of every member fit, even if all nodes run on one
+ * host.
+ */
 export const PENDING_PER_ADDRESS_MAX = 32;
 export const PENDING_MAX = 256;
 /*
- * Mailboxes of links over shared memory or libfabric, bytes: three eighths hold the largest burst of the lane.
- * What such a link holds in memory that was copied out of the peer's reach: one burst at least.
+ * Mailbox sizes for links over shared memory or libfabric. The largest burst of a stream fits three eighths of its
+ * mailbox. The TAKE sizes are those of the private buffer into which received bursts are copied, where the peer cannot
+ * change them. That buffer holds at least one burst.
  */
 export const MAILBOX_BYTES = 1 << 22;
 export const CONTROL_MAILBOX_BYTES = 1 << 18;
 export const MAILBOX_TAKE_BYTES = 1 << 21;
 export const CONTROL_MAILBOX_TAKE_BYTES = 1 << 17;
-/** Bursts in flight on such a link at most. */
+/** The most bursts in flight on a mailbox link. */
 export const MAILBOX_BURSTS_MAX = 256;
-/** Nothing that was sent has arrived for so long, ms: some providers never say that a peer is gone. */
+/** A libfabric link fails if no send completes for this long. Some providers never report that a peer is gone. */
 export const FABRIC_SILENT_MS_MAX = 2000;
-/** Time for both ends of an upgrade to agree, and until it is tried again after a failure (doubled up to the second), ms. */
+/**
+ * The time limit for both ends to agree on a link upgrade. After a failure, the retry delay doubles from
+ * UPGRADE_RETRY_MS_MIN to UPGRADE_RETRY_MS_MAX.
+ */
 export const UPGRADE_MS_MAX = 5000;
 export const UPGRADE_RETRY_MS_MIN = 500;
 export const UPGRADE_RETRY_MS_MAX = 30_000;
 export const HOUSEKEEPING_MS = 50;
-/** The same while all links stand: nothing is due but pings. */
+/** The housekeeping interval while all links are up and only pings are due. */
 export const HOUSEKEEPING_MS_MAX = 500;
-/** A node that closes waits so long at most until others lead what it led; it asks them again after a fifth of that. */
+/**
+ * A closing node waits at most this long for others to take over its leaderships. It repeats the request after a fifth
+ * of that time.
+ */
 export const HAND_OVER_MS = 500;
-/** A connection on which nothing was heard for so long is half open: several pings were lost. */
+/** A connection that is silent for SILENT_MS_MAX has missed several pings and is treated as half open. */
 export const PING_MS = 500;
 export const SILENT_MS_MAX = 2000;
-/** Dialling again: at once after a sound life, then doubling, with jitter; each try costs a look-up and a refused packet. */
+/**
+ * After a healthy connection ends, it is redialed at once. Then the delay doubles, with jitter, because each attempt
+ * costs a DNS lookup and a rejected packet.
+ */
 export const RECONNECT_MS_MIN = 20;
 export const RECONNECT_MS_MAX = 750;
-/** Who starts waits so long for the answers of all members before it takes part: each that is up has dialled by then. */
+/**
+ * A starting node waits at most this long to hear from all members before it takes part. Every running member has
+ * dialed it by then.
+ */
 export const ASK_MS_MAX = 1000;
-/** While a member works, its stamp is renewed so often. */
+/** A running member renews its generation stamp at this interval. */
 export const STAMP_RENEWAL_MS = 10_000;
-/** A worker that takes nothing from its full ring for so long loses frames, so that the others of the connection get theirs. */
+/**
+ * If a worker takes nothing from its full ring for this long, frames for it are dropped, so that the other workers on
+ * the connection still receive theirs.
+ */
 export const STALL_BULK_MS = 200;
 export const STALL_CONTROL_MS = 20;
 
 // --- snapshots (FORMAT) ---
-/** A block of a snapshot with its header: unit of checking, writing and sending. */
+/** The size of a snapshot block with its header. Blocks are the unit of checksumming, writing and sending. */
 export const SNAPSHOT_BLOCK_BYTES = 1 << 16;
-/** Published snapshots kept per group: if the newest is damaged, the one before it still starts the group. */
+/** The number of snapshots kept per group. If the newest is damaged, the group can start from the previous one. */
 export const SNAPSHOTS_KEPT = 2;
-/** Log after which a worker's groups take one. */
+/** A worker's groups take a snapshot after this many bytes of log. */
 export const SNAPSHOT_LOG_BYTES_DEFAULT = 1 << 28;
 
-// --- snapshots of volatile logs, in memory ---
-/** Of one image; as long as one SharedArrayBuffer can be. */
+// --- in-memory snapshots, for durability 'memory' ---
+/** An in-memory snapshot must fit one SharedArrayBuffer. */
 export const IMAGE_BYTES_MAX = 2 ** 32;
-/** Of a group: one published, one that is written, one that is received. */
+/** A group has up to three in-memory snapshots: one published, one being written and one being received. */
 export const IMAGE_PLACES = 3;
-/** Addresses that the images of one replica may reserve in all: fifteen replicas of a process stay below the 2^47 that there are. */
+/**
+ * The address space that the snapshots of one replica may reserve. Fifteen replicas in one process then stay below the
+ * 2^47 bytes available.
+ */
 export const IMAGE_RESERVE_BYTES = 2 ** 42;
-/** Least log between two images: a small state costs little to copy, and the chunks that are written again stay few. */
+/**
+ * The least amount of log between two in-memory snapshots. A small state is cheap to copy, and a short log reuses few
+ * memory chunks.
+ */
 export const VOLATILE_INTERVAL_BYTES = 1 << 25;
 
 // --- log (FORMAT) ---
-/** Unit of a durable write: every submission starts on a fresh block (S11). */
+/** The unit of a durable write. Every submission starts on a new block (S11). */
 export const LOG_BLOCK_BYTES = 4096;
-/** One segment file and one chunk of the in-memory tail; records never cross it. */
+/** The size of a segment file and of a chunk of the in-memory tail. No record crosses a segment boundary. */
 export const LOG_SEGMENT_BYTES = 1 << 24;
-/** Chunks of the in-memory tail of a durable log. */
+/** The number of chunks in the in-memory tail of a durable log. */
 export const ENTRY_CHUNKS = 4;
-/** Bytes of one submission at most: larger ones are split, so that recovery knows how far a hole can reach. */
+/** The largest submission. Larger writes are split, so that recovery knows how far a torn write can reach. */
 export const SUBMISSION_BYTES_MAX = 1 << 22;
-/** Submissions in flight at most. */
 export const SUBMISSIONS_IN_FLIGHT_MAX = 16;
 /**
- * Retired segments that wait to be used again, per log: as many as one interval between snapshots retires (256 MiB of log and its jitter). What is given
- * back to the file system is filled with zeros anew, beside the log.
+ * The most retired segments that a log keeps for reuse. One snapshot interval (256 MiB of log plus jitter) retires
+ * about this many. A deleted segment would have to be allocated and zeroed again, which competes with log writes.
  */
 export const LOG_SPARE_SEGMENTS_MAX = 24;
-/** Bytes kept free at the end of the in-memory tail for promises and one window of header-only votes (S23). */
+/** The space kept free at the end of the in-memory tail for promises and one window of header-only votes (S23). */
 export const ENTRY_RESERVE_BYTES = 1 << 18;
 
 // --- time ---
-/** A leader's log that the others outrun for so long is slow: about one election timeout. */
+/** A leader's disk counts as slow if the followers stay ahead of it for this many ticks, about one election timeout. */
 export const SLOW_LOG_TICKS = 40;
-/** It counts as slow for so long afterwards: leadership does not come back between two slow flushes. */
+/** The disk keeps that status for this many ticks, so that leadership does not return between two slow fsyncs. */
 export const SLOW_LOG_PAUSE_TICKS = 1000;
-/** A volatile log without room is full after so many ticks: until then a snapshot that frees some may be under way. */
+/**
+ * An in-memory log reports that it is full only after this many ticks without space, because a snapshot in progress may
+ * free some.
+ */
 export const VOLATILE_FULL_TICKS = 100;
-/** Ticks after which a disk that was full is asked again. */
+/** A full disk is checked for free space again after this many ticks. */
 export const SPACE_RETRY_TICKS = 20;
 export const TICK_MS = 10;
 export const HEARTBEAT_TICKS = 5;
 export const ELECTION_TIMEOUT_TICKS = 40;
 export const ELECTION_JITTER_TICKS = 30;
-/** A clock that is not broken runs true to a thousandth; the operating system corrects one by half of that at most. */
+/** A working clock drifts by at most 0.1 %. The operating system slews a clock by at most half of that. */
 export const CLOCK_DRIFT_PPM = 1000;
-/** A group rests after so many ticks in which nothing was asked of it; */
+/** A group quiesces after this many ticks without requests. */
 export const QUIESCE_TICKS = 100;
-/** its time passes so many times slower then. */
+/** A quiesced group ticks this many times more slowly. */
 export const QUIESCE_FACTOR = 1000;
-/** Groups of a log that elect their leaders at the same time, where no more are in use: together they take a part of a tick. */
+/**
+ * At startup, at most this many unused groups of a log hold elections at once, so that they need only part of a tick.
+ */
 export const AWAKE_AT_START = 256;
 /** Unanswered ACCEPTs are sent again after this long. */
 export const RETRY_TICKS = 25;
-/** `terminate()` cannot interrupt a native park: a process that exits without closing waits so long for its threads. */
+/**
+ * The longest native sleep. `terminate()` cannot interrupt one, so a process that exits without closing waits this long
+ * for its threads.
+ */
 export const PARK_US_MAX = 100_000;
-/** A thread that has nothing to do looks around so often. */
+/** An idle thread wakes up at this interval. */
 export const IDLE_MS = 1000;
-/** A machine that uses more of its memory gets nothing more to keep. What is under way still fits: some replicas use more than others. */
+/**
+ * Above this share of its memory, a machine accepts no commands that add state. The rest is headroom for commands in
+ * flight, and for replicas that use more memory than others.
+ */
 export const MEMORY_PERCENT_MAX = 94;
 
 assert(ACCEPTOR_WINDOW_SLOTS >= 2 * WINDOW_SLOTS_MAX, 'acceptor window must hold two leader windows (S8)');

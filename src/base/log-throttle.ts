@@ -1,15 +1,15 @@
-/** Tells news from what was said moments ago: a flood of the same makes a counter run, not a log. */
+/** Suppresses repeated log messages, so that a flood of the same event does not flood the log. */
 
-/** The same is news again after so long. */
+/** A message is logged again after this long. */
 const QUIET_MS = 5000;
-/** So many are remembered; beyond it all others share one place. */
+/** At most this many distinct messages are tracked. All further messages share one entry. */
 const REMEMBERED_MAX = 256;
 
 export class LogThrottle {
   readonly #lastMs = new Map<string, number>();
   readonly #now: () => number;
 
-  /** `now`: monotonic milliseconds. */
+  /** `now` returns monotonic milliseconds. */
   constructor(now: () => number) {
     this.#now = now;
   }

@@ -1,6 +1,6 @@
 /**
- * Seeded random numbers, owned by whoever draws them: xoshiro128** (Blackman, Vigna). Nothing else in the engine is random,
- * so one seed repeats a whole run.
+ * A seeded random number generator, xoshiro128** by Blackman and Vigna. The consensus core and the simulator use no
+ * other randomness, so one seed reproduces a whole run.
  * @hot
  */
 import { assert } from './assert.ts';
@@ -9,7 +9,7 @@ import { fromWords, highWord, lowWord, TWO_POW_32 } from './bits.ts';
 const TWO_POW_53 = 2 ** 53;
 
 export class Prng {
-  /** What it was made from, an integer below 2^53: print it, and the run can be repeated. */
+  /** The integer below 2^53 that the generator was created with. Print it so that a run can be reproduced. */
   readonly seed: number;
   readonly #state = new Uint32Array(4);
 
@@ -21,7 +21,8 @@ export class Prng {
       hash = mix(hash, i);
       this.#state[i] = hash;
     }
-    // All zero would be the one fixed point, but after a zero comes mix(0, i), which is none.
+    // The state cannot be all zeros (the generator's fixed point), because a zero is followed by mix(0, i), which is
+    // not zero.
   }
 
   /** Uniform in [0, 2^32). */
@@ -35,7 +36,7 @@ export class Prng {
     return (high * TWO_POW_32 + (this.#step() >>> 0)) / TWO_POW_53;
   }
 
-  /** True with probability `p`; never for p <= 0, always for p >= 1. Draws one number whatever `p` is. */
+  /** Returns true with probability `p`. It always draws exactly one number, even if `p` is 0 or 1. */
   chance(p: number): boolean {
     return this.float() < p;
   }
@@ -54,8 +55,8 @@ export class Prng {
   }
 
   /**
-   * An independent generator that depends on this one's seed and the label alone, not on how many numbers were drawn here:
-   * a new draw in one part of a simulation leaves the others as they were.
+   * Returns an independent generator that depends only on this one's seed and on `label`. Adding a draw in one part of
+   * a simulation therefore leaves the other parts unchanged.
    */
   fork(label: string): Prng {
     let low = mix(lowWord(this.seed), 0x5eed);
@@ -83,7 +84,7 @@ export class Prng {
   }
 }
 
-/** Hashes a word into a hash (murmur3's block and final steps). */
+/** Mixes a word into a hash, using the block and finalization steps of MurmurHash3. */
 function mix(hash: number, word: number): number {
   let k = Math.imul(word, 0xcc9e2d51);
   k = Math.imul((k << 15) | (k >>> 17), 0x1b873593);

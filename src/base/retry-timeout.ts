@@ -1,6 +1,6 @@
 /**
- * How long an answer is awaited before the question is asked again: twice as long as the last one took, and twice that for each in a row that did
- * not come. So neither a long way nor a busy peer is taken for a loss, and a loss on a short way costs little.
+ * An adaptive retry timeout. It is twice the last response time, and doubles with each consecutive loss. A slow link or
+ * a busy peer is therefore not mistaken for a loss, while a loss on a fast link is detected quickly.
  * @hot
  */
 import { assert } from './assert.ts';
@@ -17,19 +17,19 @@ export class RetryTimeout {
     this.#timeMax = timeMax;
   }
 
-  /** What the last answer took; 0 before the first. */
+  /** The last response time, or 0 before the first response. */
   get answerTime(): number {
     return this.#answerTime;
   }
 
-  /** Time after which a question counts as lost, in the unit that its answers are measured in. */
+  /** The time after which a request counts as lost, in the unit that is passed to `answered`. */
   get time(): number {
     const twice = 2 * this.#answerTime < this.#timeMin ? this.#timeMin : 2 * this.#answerTime;
     const patient = twice * 2 ** this.#losses;
     return patient < this.#timeMax ? patient : this.#timeMax;
   }
 
-  /** An answer came so long after its question was asked first. */
+  /** Records a response that arrived `time` after its request was first sent. */
   answered(time: number): void {
     assert(time >= 0, 'an answer follows its question');
     this.#answerTime = time;
@@ -40,7 +40,7 @@ export class RetryTimeout {
     if (this.time < this.#timeMax) this.#losses += 1;
   }
 
-  /** Something else is asked for: what was lost before says nothing about it. */
+  /** Resets the backoff for a new request, to which earlier losses do not apply. */
   begin(): void {
     this.#losses = 0;
   }

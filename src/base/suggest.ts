@@ -1,12 +1,10 @@
-/**
- * What a misspelt name most likely means: for options, flags, variables and commands.
- */
+/** "Did you mean …?" suggestions for misspelled options, flags, environment variables and commands. */
 
 const NAME_LENGTH_MAX = 100;
-/** Letters that may be wrong in a name that is still recognized. */
+/** The largest edit distance at which a name is still suggested. */
 const MISSPELT_MAX = 3;
 
-/** The known name that a misspelt one most likely means. */
+/** Returns the entry of `names` that is closest to `name`, or undefined if none is close. */
 export function suggestName(name: string, names: readonly string[]): string | undefined {
   if (name.length > NAME_LENGTH_MAX) return undefined;
   const plain = (text: string): string => text.toLowerCase().replace(/[^a-z0-9]/g, '');
@@ -20,7 +18,7 @@ export function suggestName(name: string, names: readonly string[]): string | un
   return best;
 }
 
-/** Letters to insert, drop, change or swap. */
+/** Returns the edit distance: the number of letters to insert, delete, replace or swap. */
 function distanceOf(from: string, to: string): number {
   let before: number[] = [];
   let row = Array.from({ length: to.length + 1 }, (_, index) => index);

@@ -1,23 +1,23 @@
 /**
- * The numbers that travel through every storey, by their glossary names.
- * All are plain JavaScript numbers below 2^53: a bigint or an object per value would cost 40 to 88 bytes of garbage each.
+ * Names for the numbers that all layers share. Each is a plain JavaScript number below 2^53, because a bigint or an
+ * object would allocate 40 to 88 bytes per value.
  */
 
 /** A (round, node) pair, totally ordered, packed in one number by `paxos/ballot`. */
 export type Ballot = number;
-/** Position in a group's consensus log; the first slot is 0. */
+/** A position in a group's replicated log. The first slot is 0. */
 export type Slot = number;
-/** Unit of logical time; `TICK_MS` milliseconds in production, one simulator step in the simulator. */
+/** The unit of logical time: `tickMs` milliseconds in production, and one step in the simulator. */
 export type Tick = number;
-/** Serial number of a configuration, and only that. */
+/** The serial number of a group's membership configuration. */
 export type Epoch = number;
-/** One independent Paxos log; the user's options call their number `shards`. */
+/** The index of a Paxos group. Each shard is replicated by one group. */
 export type GroupId = number;
-/** Identity of a node, unique for ever in a cluster; 1 to NODE_ID_MAX. */
+/** A node's id, from 1 to NODE_ID_MAX. A cluster never reuses one. */
 export type NodeId = number;
-/** Place of a member in the configuration's member list, 0-based; a bit number in member sets. */
+/** A member's zero-based index in the configuration. It is also the member's bit in a member mask. */
 export type MemberIndex = number;
-/** Byte position in a replica's log; grows for ever, below 2^53. */
+/** A byte position in a write-ahead log. Positions only grow, and stay below 2^53. */
 export type LogPosition = number;
-/** Serial number of a persisted action of one group; the driver maps it to a log position. */
+/** The serial number of a record that a group persists. The driver maps it to a position in the write-ahead log. */
 export type Sequence = number;

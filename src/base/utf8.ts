@@ -1,11 +1,11 @@
-/** Texts as UTF-8. For a short one `TextEncoder` is slower than a loop, because it allocates outside the heap. */
+/** UTF-8 encoding. For short strings a loop is faster than `TextEncoder`, which allocates outside the V8 heap. */
 
-/** V8 keeps arrays of up to so many bytes on its heap. */
+/** V8 keeps typed arrays of up to this many bytes on its heap. */
 export const SHORT_LENGTH = 64;
 
 const encoder = new TextEncoder();
 
-/** True where each character is a byte, and a loop writes them faster than the encoder. */
+/** Returns true for an ASCII string that is short enough for a loop to encode it faster than `TextEncoder`. */
 export function isShortAscii(text: unknown): text is string {
   if (typeof text !== 'string' || text.length > SHORT_LENGTH) return false;
   for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) > 0x7f) return false;

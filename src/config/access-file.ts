@@ -1,6 +1,6 @@
 /**
- * The file of `client.access`: who may do what at the client endpoint. It holds digests of tokens and never a token, so it may lie beside the
- * other settings.
+ * Reads the `client.access` file, which assigns roles to clients. It holds token digests and never a token, so it can
+ * be stored with the other configuration.
  *
  *   billing: { role: write, token: 'sha256:6c2f…' }
  *   grafana: { role: read, certificate: grafana.example.org }
@@ -8,17 +8,17 @@
 import { SynodError } from '../base/errors.ts';
 import { readPlainFile } from './config-file.ts';
 
-/** Each may do what those before it may. */
+/** Each role includes the roles before it. */
 export const ROLES = ['read', 'write', 'operate'] as const;
 export type Role = (typeof ROLES)[number];
 
-/** Somebody who may do something. */
+/** A client and its role. A client is identified by either a token or a certificate. */
 export interface AccessEntry {
   name: string;
   role: Role;
-  /** Digest of the token that proves it, in hexadecimal. */
+  /** The SHA-256 digest of the client's token, in hexadecimal. */
   token?: string;
-  /** Or a DNS name in its certificate, in lower case. */
+  /** A DNS name in the client's certificate, in lower case. */
   certificate?: string;
 }
 
@@ -26,40 +26,42 @@ const FIELDS = ['role', 'token', 'certificate'];
 const DIGEST = /^sha256:([0-9a-f]{64})$/i;
 const DNS_NAME = /^[\w.*-]{1,253}$/;
 
-/** Throws ERR_SYNOD_CONFIG that names file and line. */
+/** Throws ERR_SYNOD_CONFIG with the file name and line number if the file is invalid. */
 export async function readAccessFile(path: string): Promise<readonly AccessEntry[]> {
   const { content, sourceOf } = await readPlainFile(path);
-  if (!isObject(content)) throw wrong(path, 'is no list of names, as billing: { role: read, token: … }');
+  if (!isObject(content))
+    throw wrong(path, 'expected a mapping from client names to roles, such as billing: { role: read, token: … }');
   const entries = Object.entries(content).map(([name, value]) =>
     readEntry(name, value, (problem, ...keys) => wrong(sourceOf([name, ...keys]), `${name}: ${problem}`)),
   );
-  const proofs = entries.map(({ token, certificate }) => token ?? certificate);
-  const twice = proofs.findIndex((proof, index) => proofs.indexOf(proof) !== index);
+  const proofs = new Set<string | undefined>();
+  const twice = entries.findIndex(({ token, certificate }) => proofs.size === proofs.add(token ?? certificate).size);
   if (twice >= 0) {
     const { name } = entries[twice] as AccessEntry;
-    throw wrong(sourceOf([name]), `${name}: somebody above has the same token or certificate`);
+    throw wrong(sourceOf([name]), `${name}: an earlier entry has the same token or certificate`);
   }
   return entries;
 }
 
-/** What is wrong is told without the value: a token may stand where its digest belongs. */
+/** Errors leave out the value, because a user may have pasted a token in place of its digest. */
 type Complain = (problem: string, ...keys: string[]) => SynodError;
 
 function readEntry(name: string, value: unknown, complain: Complain): AccessEntry {
   if (!isObject(value)) throw complain('give a role, and a token or a certificate');
   const unknown = Object.keys(value).find((field) => !FIELDS.includes(field));
   if (unknown !== undefined)
-    throw complain(`${unknown.slice(0, 40)} is unknown; known are ${FIELDS.join(', ')}`, unknown);
+    throw complain(`${unknown.slice(0, 40)} is unknown; the fields are ${FIELDS.join(', ')}`, unknown);
   const { role, token, certificate } = value;
-  if (!ROLES.includes(role as Role)) throw complain(`role is one of ${ROLES.join(', ')}`, 'role');
+  if (!ROLES.includes(role as Role)) throw complain(`role must be one of ${ROLES.join(', ')}`, 'role');
   if ((token === undefined) === (certificate === undefined)) throw complain('give either a token or a certificate');
   if (token === undefined) {
     if (typeof certificate !== 'string' || !DNS_NAME.test(certificate))
-      throw complain('certificate is a DNS name that stands in it', 'certificate');
+      throw complain("certificate must be a DNS name from the client's certificate", 'certificate');
     return { name, role: role as Role, certificate: certificate.toLowerCase() };
   }
   const digest = DIGEST.exec(String(token))?.[1];
-  if (digest === undefined) throw complain('token is the line that synod token prints, as sha256:…', 'token');
+  if (digest === undefined)
+    throw complain('token must be the digest that synod token prints, such as sha256:…', 'token');
   return { name, role: role as Role, token: digest.toLowerCase() };
 }
 

@@ -1,6 +1,4 @@
-/**
- * Addresses and members as they are written (`1@10.0.0.1:7101,2@node-b:7101,3@[::1]:7101`) and as the program uses them.
- */
+/** Parses and formats addresses and member lists such as `1@10.0.0.1:7101,2@node-b:7101,3@[::1]:7101`. */
 import { isIP } from 'node:net';
 import { SynodError } from '../base/errors.ts';
 import { MEMBERS_MAX, NODE_ID_MAX } from '../base/limits.ts';
@@ -11,7 +9,7 @@ export interface Address {
   readonly port: number;
 }
 
-/** One node of the cluster, and where the others reach it. */
+/** A node of the cluster, with the address at which the other nodes reach it. */
 export interface Member extends Address {
   readonly id: number;
 }
@@ -20,7 +18,7 @@ const PORT_MAX = 65_535;
 const HOST_BYTES_MAX = 253;
 const LOOPBACK = '127.0.0.1';
 
-/** `portMin` is 0 where the operating system may choose. */
+/** Pass 0 as `portMin` to allow port 0, for which the operating system picks a free port. */
 export function address(portMin: 0 | 1): Range {
   return {
     allowed: `host:port, [IPv6]:port, or a port of ${LOOPBACK}; ports ${portMin} to ${PORT_MAX}`,
@@ -37,23 +35,23 @@ export function members(): Range {
   };
 }
 
-/** Members as they are written. Throws ERR_SYNOD_CONFIG. */
+/** Parses a member list. Throws ERR_SYNOD_CONFIG if it is invalid. */
 export function checkMembers(value: unknown): readonly Member[] {
   const read = readMembers(value);
   if (read !== undefined) return read;
   throw new SynodError(
     'ERR_SYNOD_CONFIG',
-    `members: ${JSON.stringify(value)} is not allowed; allowed is ${members().allowed}`,
+    `members: ${JSON.stringify(value)} is invalid; expected ${members().allowed}`,
   );
 }
 
-/** True where only processes of this machine can reach the address. */
+/** Returns true if only processes on this machine can reach the host. */
 export function isLoopback(host: string): boolean {
   if (host === 'localhost' || host === '::1') return true;
   return isIP(host) === 4 && host.startsWith('127.');
 }
 
-/** True for an address that means all those of the machine that reads it. */
+/** Returns true for a wildcard address such as 0.0.0.0 or ::. */
 export function isUnspecified(host: string): boolean {
   if (isIP(host) !== 6) return /^0+(\.0+){0,3}$/.test(host);
   return ['[::]', '[::ffff:0:0]'].includes(new URL(`http://[${host.replace(/%.*$/, '')}]`).hostname);
@@ -100,7 +98,8 @@ function readMembers(value: unknown): readonly Member[] | undefined {
   const complete = read as Member[];
   const ids = new Set(complete.map(({ id }) => id));
   const addresses = new Set(complete.map(formatAddress));
-  // Members know each other by their places, so all nodes must count alike, whatever order their files have.
+  // Members refer to each other by index, so every node must use the same order, whatever its configuration lists
+  // first.
   complete.sort((a, b) => a.id - b.id);
   return ids.size === items.length && addresses.size === items.length ? Object.freeze(complete) : undefined;
 }
@@ -119,7 +118,7 @@ function makeMember(id: unknown, at: Address | undefined): Member | undefined {
   return isId && at !== undefined ? Object.freeze({ id: id as number, ...at }) : undefined;
 }
 
-/** An object whose own keys are exactly these. */
+/** Returns true for an object whose own keys are exactly `names`. */
 function hasOnly(value: unknown, names: readonly string[]): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return false;
   const keys = Object.keys(value);

@@ -1,13 +1,13 @@
 /**
- * Text of a file that people saved with whatever they had: UTF-8 and UTF-16, with or without a byte order mark. Other encodings
- * cannot be told from each other, so they are refused with the place where one shows.
+ * Decodes a text file in UTF-8 or UTF-16, with or without a byte order mark. Other encodings cannot be told apart, so
+ * they are rejected with the position of the first invalid byte.
  */
 
-/** Every ASCII character of UTF-16 has a byte 0 beside it. */
+/** UTF-16 without a byte order mark is recognized by a zero among this many leading bytes. */
 const LOOKED_AT = 4;
 const REPLACEMENT = '\ufffd';
 
-/** The text without its mark, or what is wrong with it. */
+/** Returns the text without its byte order mark, or a description of the encoding error. */
 export function decodeText(bytes: Uint8Array): { text: string } | { problem: string } {
   const encoding = encodingOf(bytes);
   try {
@@ -26,14 +26,14 @@ function encodingOf(bytes: Uint8Array): string {
   return zero % 2 === 1 ? 'utf-16le' : 'utf-16be';
 }
 
-/** Names the first byte that is no UTF-8, and its line. */
+/** Describes the first byte that is invalid in UTF-8, with its line number. */
 function foreignByte(bytes: Uint8Array): string {
   const text = Buffer.from(bytes).toString('utf8');
   let [at, offset] = [-1, 0];
   do {
     at = text.indexOf(REPLACEMENT, at + 1);
     offset = Buffer.byteLength(text.slice(0, at));
-    // The character itself may stand in a good file.
+    // Skip U+FFFD characters that the file really contains.
   } while (bytes[offset] === 0xef && bytes[offset + 1] === 0xbf && bytes[offset + 2] === 0xbd);
   const line = text.slice(0, at).split('\n').length;
   const byte = bytes[offset].toString(16);

@@ -1,4 +1,4 @@
-/** What the rest of the program sees of configuration; the pieces are in `config/`. */
+/** The part of `config` that other areas import. */
 export { type AccessEntry, ROLES, type Role, readAccessFile } from './access-file.ts';
 export { type Address, checkMembers, formatAddress, formatMember, isLoopback, type Member } from './addresses.ts';
 export { type ConfigSources, type LoadedConfig, loadConfig, loadNodeConfig } from './load.ts';

@@ -1,7 +1,7 @@
 /**
- * All sources together: options > flags > environment > file > default.
+ * Loads a configuration from all sources. The precedence is options, flags, environment, file, default.
  *
- *   loadNodeConfig({ options, flags, environment, file }) ─▶ NodeConfig, and where every value came from
+ *   loadNodeConfig({ options, flags, environment, file }) ─▶ NodeConfig, and the source of every value
  */
 import { layerOfFile } from './config-file.ts';
 import { fail, type Layer, layerOfObject, type Resolved, resolveSettings } from './resolve.ts';
@@ -12,7 +12,7 @@ import { CLUSTER_SETTINGS, clusterConfig, fillPerNode, NODE_SETTINGS, nodeConfig
 
 export interface ConfigSources<Options> {
   options?: Options | undefined;
-  /** Texts by the name of the setting. */
+  /** The unparsed values of command-line flags, keyed by setting name. */
   flags?: Readonly<Record<string, unknown>> | undefined;
   environment?: Environment | undefined;
   /** Path of a YAML or JSON file. */
@@ -35,7 +35,10 @@ export async function loadNodeConfig(sources: ConfigSources<NodeOptions>): Promi
   return { config: nodeConfig(resolved), resolved };
 }
 
-/** As `loadConfig` or `loadNodeConfig`, of what all nodes or programs share. Returns the names of what each still has to give. */
+/**
+ * Validates a configuration that several nodes or programs share. Returns the names of the settings that each must
+ * still supply.
+ */
 export async function checkShared(kind: 'cluster' | 'node', sources: ConfigSources<object>): Promise<string[]> {
   const settings = kind === 'node' ? NODE_SETTINGS : CLUSTER_SETTINGS;
   const resolved = resolveSettings(settings, await layersOf(settings, sources));
@@ -57,9 +60,9 @@ async function layersOf(settings: readonly Setting[], sources: ConfigSources<obj
   return [...layers, file];
 }
 
-/** What a file says holds at every start; a cluster is made once (S13). */
+/** Rejects `bootstrap` in a file. A file applies to every start, but a cluster is created only once (S13). */
 function refuseStandingBootstrap(file: Layer): void {
   const given = file.get('bootstrap');
   if (given?.value === true)
-    fail('bootstrap', given.source, true, 'the flag --bootstrap, at the one start that makes the cluster');
+    fail('bootstrap', given.source, true, 'false in a file; pass the flag --bootstrap at the first start only');
 }

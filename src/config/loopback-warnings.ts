@@ -1,6 +1,6 @@
 /**
- * A host name that means this machine alone on this machine: Debian gives a machine's own name the address 127.0.1.1, and a node
- * that listens there is reached by nobody else.
+ * Warnings about addresses that other nodes cannot reach. For example, Debian resolves a machine's own name to
+ * 127.0.1.1, so a node that listens on that name is unreachable from other machines.
  */
 import { lookup as lookupHost } from 'node:dns/promises';
 import { isIP } from 'node:net';
@@ -11,7 +11,7 @@ type Lookup = (host: string) => Promise<readonly { address: string }[]>;
 
 const lookupAll: Lookup = (host) => lookupHost(host, { all: true });
 
-/** What to tell whoever runs the node; undefined where the others can reach it, or nobody can say. */
+/** Returns a warning if the listen host resolves only to loopback although members run on other machines. */
 export async function hiddenWarning(
   { listen, members }: Pick<NodeConfig, 'listen' | 'members'>,
   lookup: Lookup = lookupAll,
@@ -26,14 +26,17 @@ export async function hiddenWarning(
   return `listen: ${host} is ${first.address} on this machine, where other machines cannot reach it: correct its line in the hosts file, or set listen to ${open}`;
 }
 
-/** Where the settings find a member that the cluster knows under another address; undefined where they agree. */
+/** Returns the member's address in the settings if it differs from the address that the cluster has stored. */
 export function elsewhereIn(settings: readonly Member[], { id, host, port }: Member): Address | undefined {
   const said = settings.find((member) => member.id === id);
   if (said === undefined || (said.host === host && said.port === port)) return undefined;
   return { host: said.host, port: said.port };
 }
 
-/** Once the members have changed the cluster keeps their addresses: what to do where the settings name others. */
+/**
+ * After a membership change the cluster stores the members' addresses. Returns a warning if the settings disagree with
+ * them.
+ */
 export function movedWarning(settings: readonly Member[], known: readonly Member[]): string | undefined {
   const moved = known.flatMap((member) => {
     const said = elsewhereIn(settings, member);
@@ -41,5 +44,5 @@ export function movedWarning(settings: readonly Member[], known: readonly Member
   });
   const [first] = moved;
   if (first === undefined) return undefined;
-  return `members: the cluster knows ${moved.map(({ id }) => id).join(', ')} at another address than the settings. Both are tried. Where the settings are right, tell the cluster: synod member add ${formatMember(first)}`;
+  return `members: the cluster knows ${moved.map(({ id }) => id).join(', ')} at another address than the settings. Both addresses are tried. If the settings are right, update the cluster with: synod member add ${formatMember(first)}`;
 }

@@ -1,6 +1,6 @@
 /**
- * One value per setting from several layers, the strongest first, and where each came from. Whatever is wrong is told with the
- * setting's name, its source, the value and what is allowed.
+ * Picks each setting's value from the layer with the highest precedence, and records its source. Errors name the
+ * setting, its source, the value and the allowed range.
  *
  *   options ─┐
  *   flags ───┤  Layer: dotted name → { value, source }     ┌ value, source
@@ -12,7 +12,7 @@ import { suggestName } from '../base/suggest.ts';
 import type { Setting } from './settings.ts';
 import { show } from './value-types.ts';
 
-/** What one source says of a setting. `source` is empty for options given in code. */
+/** A setting's value in one layer. `source` is empty for options given in code. */
 export interface Given {
   value: unknown;
   source: string;
@@ -20,13 +20,13 @@ export interface Given {
 
 export type Layer = ReadonlyMap<string, Given>;
 
-/** Values by dotted name; `source` is 'default' where nobody said anything. */
+/** The final values by dotted name. `source` is 'default' if no layer sets the value. */
 export type Resolved = Map<string, Given>;
 
 const DEFAULT = 'default';
 const DEPTH_MAX = 2;
 
-/** The strongest layer's value for each setting, normalized. Every layer is checked, also where a stronger one wins. */
+/** `layers` is ordered by falling precedence. Overridden values are validated too. */
 export function resolveSettings(settings: readonly Setting[], layers: readonly Layer[]): Resolved {
   const names = settings.map(({ name }) => name);
   const resolved: Resolved = new Map();
@@ -50,8 +50,8 @@ function readFrom({ name, allowed, read }: Setting, given: Given | undefined): G
 }
 
 /**
- * Nested options as a layer. Only own enumerable keys count, and only plain objects with the name of a group are entered, so that
- * neither a polluted prototype nor a hostile file can say anything.
+ * Flattens nested options into a layer. It reads only own enumerable keys and descends only into known groups, so that
+ * a polluted prototype or a malicious file cannot inject settings.
  */
 export function layerOfObject(
   settings: readonly Setting[],
@@ -86,14 +86,14 @@ function membersOf(settings: readonly Setting[], group: string): string {
 
 export function fail(name: string, source: string, value: unknown, allowed: string): never {
   const at = source === '' || source === DEFAULT ? '' : ` (${source})`;
-  const problem = value === undefined || value === null ? 'missing' : `${show(value)} is not allowed`;
-  throw new SynodError('ERR_SYNOD_CONFIG', `${name}${at}: ${problem}; allowed is ${allowed}`);
+  const problem = value === undefined || value === null ? 'missing' : `${show(value)} is invalid`;
+  throw new SynodError('ERR_SYNOD_CONFIG', `${name}${at}: ${problem}; expected ${allowed}`);
 }
 
 function failUnknown(name: string, source: string, names: readonly string[]): never {
   const at = source === '' ? '' : ` (${source})`;
   const near = suggestName(name, names);
-  const hint = near === undefined ? `known are ${names.join(', ')}` : `did you mean ${near}?`;
+  const hint = near === undefined ? `the options are ${names.join(', ')}` : `did you mean ${near}?`;
   throw new SynodError('ERR_SYNOD_CONFIG', `${shorten(name)}${at}: unknown option; ${hint}`);
 }
 

@@ -1,6 +1,6 @@
 /**
- * The one table of settings: name, default, range, meaning, and whom it concerns. Options, flags, environment, files, help and
- * README are all read from it.
+ * The table of all settings. Options, flags, environment variables, files, `--help` and the reference page derive from
+ * it.
  *
  *   name         tls.ca            windowSlots
  *   flag         --tls-ca          --window-slots
@@ -45,11 +45,11 @@ import {
   zeroOr,
 } from './value-types.ts';
 
-/** Whom a setting concerns. */
+/** Whether a setting applies to an in-process cluster, to a node, or to both. */
 export type Scope = 'cluster' | 'node' | 'both';
 
 export interface Setting extends Range {
-  /** With a dot where it lies in a group of its own. */
+  /** A dot separates a group from a setting in it, as in `tls.ca`. */
   name: string;
   scope: Scope;
   default: string | number | boolean | undefined;
@@ -57,7 +57,7 @@ export interface Setting extends Range {
 }
 
 const LANE_BYTES_MAX = 1 << 28;
-/** The gaps between the steps of a lone command are shorter. */
+/** This is longer than the gaps between the steps of a single command, so a worker stays awake for all of them. */
 const SPIN_US = 300;
 const SPIN_US_MAX = 5000;
 const BATCH_BYTES_MIN = 4096;
@@ -77,186 +77,241 @@ const SEED_MAX = 2 ** 32 - 1;
 const SNAPSHOT_INTERVAL_MS_DEFAULT = 3_600_000;
 const SNAPSHOTS_KEPT_MAX = 16;
 const SNAPSHOT_SEND_DEFAULT = 1 << 27;
-/** Slower, and the silence between parts would look like a loss. */
+/** At a lower rate, the receiver would mistake the pause between two parts for a loss. */
 const SNAPSHOT_SEND_MIN = 1 << 20;
 const MEMORY_LOG_BYTES_DEFAULT = 1 << 30;
 const MEMORY_LOG_BYTES_MAX = 2 ** 40;
-/** A largest reply must fit half a completion ring. */
+/** The largest reply must fit half of a completion ring. */
 const COMPLETION_BYTES_MIN = 4 * REPLY_BYTES_MAX;
 const PAYLOAD_BYTES_MIN = 64;
 
 export const SETTINGS: readonly Setting[] = [
-  // who and where
-  node('id', undefined, integer(1, NODE_ID_MAX), 'id of this node, one of the members'),
-  node('members', undefined, members(), 'all nodes, and where the others reach them'),
-  node('cluster', 'synod', text('a name'), 'name of the cluster: nodes and certificates of another are refused'),
-  node('listen', undefined, address(0), "where this node listens for the others; its own member's address when absent"),
-  both('directory', undefined, text('a path; not needed with durability memory'), 'where the logs are kept'),
-  node('bootstrap', false, yesOrNo(), 'true at the one start that makes a new cluster, at every member'),
+  // identity and location
+  node('id', undefined, integer(1, NODE_ID_MAX), "this node's id, which must be in members"),
+  node('members', undefined, members(), 'every node, with the address at which the others reach it'),
   node(
-    'join',
-    false,
-    yesOrNo(),
-    'true where a running cluster is to take this new node in: it waits until it is added',
+    'cluster',
+    'synod',
+    text('a name'),
+    'name of the cluster; nodes and certificates with another name are rejected',
   ),
-  // shape
-  cluster('replicas', 3, odd(1, MEMBERS_MAX), 'members of every group; a majority must live'),
-  both('shards', 4, integer(1, GROUPS_MAX), 'independent groups that the keys are spread over'),
+  node(
+    'listen',
+    undefined,
+    address(0),
+    "address to listen on for other nodes; defaults to this node's address in members",
+  ),
+  both(
+    'directory',
+    undefined,
+    text('a path; not needed with durability memory'),
+    'data directory for logs and snapshots',
+  ),
+  node('bootstrap', false, yesOrNo(), 'create a new cluster; set it on every member, for the first start only'),
+  node('join', false, yesOrNo(), 'wait until a running cluster adds this new node'),
+  // topology
+  cluster('replicas', 3, odd(1, MEMBERS_MAX), 'number of replicas of each shard; a majority must be running'),
+  both('shards', 4, integer(1, GROUPS_MAX), 'number of independent Paxos groups that the keys are spread over'),
   both(
     'workers',
     'auto',
     wordOr(['per-group', 'auto'], integer(1, WORKERS_MAX)),
-    'threads per replica; auto = 1 in a cluster, as many as cores (at most shards) in a node',
+    'worker threads per replica; auto is 1 in a cluster, and one per core (at most shards) in a node',
   ),
   both('machine', 'kv', textOrUrl("'kv', 'counter', 'audit', or the path or URL of a module"), 'the state machine'),
   both(
     'durability',
     'auto',
     oneOf('auto', 'dax', 'direct', 'buffered', 'fs', 'memory'),
-    'log device; auto probes the path',
+    'how the log is written; auto picks the fastest durable mode that works on the directory',
   ),
   // network
-  node('tls.ca', undefined, text('a path'), 'certificates (PEM) that sign the nodes'),
+  node('tls.ca', undefined, text('a path'), 'certificate authority (PEM) that signs the node certificates'),
   node('tls.cert', undefined, text('a path'), "this node's certificate (PEM)"),
-  node('tls.key', undefined, text('a path'), 'its private key (PEM)'),
-  node(
-    'tls.revoked',
-    undefined,
-    text('a path'),
-    'certificates that count no more: a revocation list (PEM) of the authority',
-  ),
+  node('tls.key', undefined, text('a path'), "this node's private key (PEM)"),
+  node('tls.revoked', undefined, text('a path'), "the authority's certificate revocation list (PEM)"),
   node(
     'insecure',
     false,
     yesOrNo(),
-    'plain text between nodes beyond loopback: anybody on the network can read and forge',
+    'allow unencrypted traffic between machines; anyone on the network can then read and forge it',
   ),
-  node('transport', 'auto', oneOf('auto', 'tcp', 'shm', 'rdma'), 'how bytes get to the other nodes'),
-  node('rdmaProvider', 'auto', oneOf('auto', 'verbs', 'efa', 'tcp', 'shm'), 'libfabric provider of transport rdma'),
-  node('client.listen', 'off', wordOr(['off'], address(0)), 'HTTP endpoint for the command line, probes and metrics'),
-  node('client.insecure', false, yesOrNo(), 'plain HTTP beyond loopback: anybody on the network can read and write'),
+  node('transport', 'auto', oneOf('auto', 'tcp', 'shm', 'rdma'), 'transport between nodes'),
+  node(
+    'rdmaProvider',
+    'auto',
+    oneOf('auto', 'verbs', 'efa', 'tcp', 'shm'),
+    'libfabric provider for the rdma transport',
+  ),
+  node(
+    'client.listen',
+    'off',
+    wordOr(['off'], address(0)),
+    'address of the HTTP endpoint for clients, the command line, probes and metrics',
+  ),
+  node(
+    'client.insecure',
+    false,
+    yesOrNo(),
+    'allow plain HTTP beyond loopback; anyone on the network can then read and write data',
+  ),
   node(
     'client.access',
     undefined,
     text('a path'),
-    'file that says who may do what at the client endpoint; who gets in may do everything when absent',
+    'file that assigns roles to clients; without it, every client that can connect has all roles',
   ),
   both(
     'monitorListen',
     'off',
     wordOr(['off'], address(0)),
-    'HTTP address of the dashboard, probes and metrics; whoever reaches it may look, and change nothing',
+    'address of the read-only, unauthenticated HTTP endpoint for the dashboard, probes and metrics',
   ),
   // sizes
-  both('payloadBytesMax', PAYLOAD_BYTES_DEFAULT, integer(PAYLOAD_BYTES_MIN, PAYLOAD_BYTES_MAX), 'longest command'),
-  both('laneBytes', REQUEST_RING_BYTES, powerOfTwo(RING_BYTES_MIN, LANE_BYTES_MAX), 'request ring of a lane'),
+  both(
+    'payloadBytesMax',
+    PAYLOAD_BYTES_DEFAULT,
+    integer(PAYLOAD_BYTES_MIN, PAYLOAD_BYTES_MAX),
+    'maximum size of a command or query',
+  ),
+  both('laneBytes', REQUEST_RING_BYTES, powerOfTwo(RING_BYTES_MIN, LANE_BYTES_MAX), "size of a lane's request ring"),
   both(
     'completionBytes',
     COMPLETION_BYTES_MIN,
     powerOfTwo(COMPLETION_BYTES_MIN, LANE_BYTES_MAX),
-    'its completion rings',
+    "size of each of a lane's completion rings",
   ),
-  both('batchBytes', BATCH_BYTES_TARGET, integer(BATCH_BYTES_MIN, BATCH_BYTES_MAX), 'a batch closes at this size'),
-  both('windowSlots', WINDOW_SLOTS_MAX, integer(1, WINDOW_SLOTS_MAX), 'batches of a group in flight'),
-  both('waitersMax', WAITERS_DEFAULT, integer(0, WAITERS_MAX), 'calls per group that wait for room'),
+  both(
+    'batchBytes',
+    BATCH_BYTES_TARGET,
+    integer(BATCH_BYTES_MIN, BATCH_BYTES_MAX),
+    'size at which a batch of commands is closed',
+  ),
+  both('windowSlots', WINDOW_SLOTS_MAX, integer(1, WINDOW_SLOTS_MAX), 'maximum number of batches in flight per shard'),
+  both(
+    'waitersMax',
+    WAITERS_DEFAULT,
+    integer(0, WAITERS_MAX),
+    'maximum number of calls per shard that are queued while the lane is full',
+  ),
   both(
     'memoryLogBytes',
     MEMORY_LOG_BYTES_DEFAULT,
     multiple(LOG_SEGMENT_BYTES, 2 * LOG_SEGMENT_BYTES, MEMORY_LOG_BYTES_MAX),
-    'volatile log of a worker, in all',
+    "maximum size of a worker's log with durability memory",
   ),
   both(
     'snapshotLogBytes',
     SNAPSHOT_LOG_BYTES_DEFAULT,
     integer(0, MEMORY_LOG_BYTES_MAX),
-    'log bytes of a worker after which its groups take a snapshot and older log is given back; 0 = never for that',
+    'log bytes per worker after which its shards take snapshots and the log is truncated; 0 turns this trigger off',
   ),
   both(
     'snapshotIntervalMs',
     SNAPSHOT_INTERVAL_MS_DEFAULT,
     integer(0, TIMEOUT_MS_MAX),
-    'time after which a group takes a snapshot of what is new; 0 = never for that',
+    'time after which a shard with new commands takes a snapshot; 0 turns this trigger off',
   ),
   both(
     'snapshotsKept',
     SNAPSHOTS_KEPT,
     integer(1, SNAPSHOTS_KEPT_MAX),
-    'snapshots kept per group, and the log behind the oldest; with 1 a replica that starts a slot behind waits for a whole image',
+    'snapshots kept per shard, with the log since the oldest; with 1, even a slightly lagging replica needs a whole snapshot',
   ),
   both(
     'snapshotSendBytesPerSecond',
     SNAPSHOT_SEND_DEFAULT,
     zeroOr(SNAPSHOT_SEND_MIN, MEMORY_LOG_BYTES_MAX),
-    'rate at which a worker sends snapshots to replicas that lag; 0 = as fast as they take them',
+    'rate limit per worker for sending snapshots to lagging replicas; 0 means no limit',
   ),
-  // time
-  both('tickMs', TICK_MS, integer(1, TICK_MS_MAX), 'length of a tick'),
+  // timing
+  both('tickMs', TICK_MS, integer(1, TICK_MS_MAX), 'length of a tick, the unit of the protocol timers'),
   both('heartbeatTicks', HEARTBEAT_TICKS, integer(1, TICKS_MAX), 'ticks between heartbeats'),
-  both('electionTimeoutTicks', ELECTION_TIMEOUT_TICKS, integer(4, TICKS_MAX), 'silence until an election'),
-  both('electionJitterTicks', ELECTION_JITTER_TICKS, integer(1, TICKS_MAX), 'random part added to it'),
+  both(
+    'electionTimeoutTicks',
+    ELECTION_TIMEOUT_TICKS,
+    integer(4, TICKS_MAX),
+    'ticks without a heartbeat before an election starts',
+  ),
+  both(
+    'electionJitterTicks',
+    ELECTION_JITTER_TICKS,
+    integer(1, TICKS_MAX),
+    'maximum random number of ticks added to the election timeout',
+  ),
   both(
     'leaseMs',
     'auto',
     wordOr(['auto'], integer(0, LEASE_MS_MAX)),
-    'how long a leader may answer lease reads without a round, the same at every node; auto = half the election timeout, 0 = never. Lower it only after every node was down for the old value',
+    'how long a leader may serve lease reads without contacting a quorum; must be equal on all nodes; auto is half the election timeout, and 0 turns leases off; lower it only after all nodes were down for the old value',
   ),
   both(
     'clockDriftPpm',
     CLOCK_DRIFT_PPM,
     integer(0, CLOCK_DRIFT_PPM_MAX),
-    'how far the rate of any clock may be from real time, in millionths: lease reads are right within it',
+    'maximum clock rate error, in parts per million, under which lease reads stay correct',
   ),
-  both('timeoutMs', TIMEOUT_MS_DEFAULT, integer(0, TIMEOUT_MS_MAX), 'default deadline of propose and read; 0 = none'),
-  both('startTimeoutMs', START_TIMEOUT_MS_DEFAULT, integer(100, TIMEOUT_MS_MAX), 'silence of a starting worker'),
+  both('timeoutMs', TIMEOUT_MS_DEFAULT, integer(0, TIMEOUT_MS_MAX), 'default time limit of a call; 0 means no limit'),
+  both(
+    'startTimeoutMs',
+    START_TIMEOUT_MS_DEFAULT,
+    integer(100, TIMEOUT_MS_MAX),
+    'how long a starting worker may go without reporting progress',
+  ),
   both(
     'closeTimeoutMs',
     CLOSE_TIMEOUT_MS_DEFAULT,
     integer(0, TIMEOUT_MS_MAX),
     'how long close waits for commands in flight',
   ),
-  // the rest
-  both('native', 'auto', oneOf('auto', 'required', 'off'), 'use of the native addon'),
+  // other
+  both('native', 'auto', oneOf('auto', 'required', 'off'), 'whether to use the native addon'),
   both(
     'compileEarly',
     false,
     yesOrNo(),
-    'V8 compiles functions after an eleventh of the usual time, in the whole process: the first thousand commands are faster; without effect from Node.js 22 on',
+    'make V8 optimize functions eleven times sooner in the whole process, which speeds up the first thousand commands; no effect from Node.js 22 on',
   ),
   both(
     'timeStages',
     true,
     yesOrNo(),
-    'leaders time the stages of up to 100 commands a second, for status, metrics and dashboard',
+    'measure the latency by stage of up to 100 commands per second, for status, metrics and the dashboard',
   ),
   both(
     'spinUs',
     SPIN_US,
     integer(0, SPIN_US_MAX),
-    'microseconds that a worker in use looks for more work before it sleeps, on Linux with the addon; 0 = it sleeps at once',
+    'microseconds that a busy worker polls for work before it sleeps (Linux with the addon); 0 turns polling off',
   ),
   both(
     'lostReplicas',
     'refuse',
     oneOf('refuse', 'rejoin'),
-    'a replica whose directory is missing or an old copy: refuse to start, or let it come back without votes',
+    "what to do if a replica's directory is missing or outdated: refuse to start, or rejoin and vote after catching up",
   ),
-  both('seed', undefined, integer(0, SEED_MAX), 'seed of everything random; drawn when absent'),
+  both('seed', undefined, integer(0, SEED_MAX), 'seed for all internal randomness; random by default'),
   both(
     'canLead',
     undefined,
     aFunction(),
-    'canLead(shard, node) says whether the node may lead the shard; asked once a second, all may when absent',
+    'canLead(shard, node) returns whether the node may lead the shard; called once per second; by default every node may',
   ),
   node(
     'preferredNodes',
     undefined,
     listOf(integer(1, NODE_ID_MAX)),
-    'ids of the nodes that should lead, the same at every node: the first leads shard 0, the next one shard 1, and so on in a circle; all members when absent',
+    'ids of the nodes that should lead, assigned to shards round-robin; must be equal on all nodes; defaults to all members',
   ),
-  both('logger', undefined, withMethods('debug', 'info', 'warn', 'error'), 'gets diagnostics; silent when absent'),
+  both(
+    'logger',
+    undefined,
+    withMethods('debug', 'info', 'warn', 'error'),
+    'receives log messages as (fields, message); nothing is logged by default',
+  ),
 ];
 
-/** The settings that concern a cluster in one process, or a node. */
+/** Returns the settings that apply to an in-process cluster, or to a node. */
 export function settingsOf(scope: 'cluster' | 'node'): readonly Setting[] {
   return SETTINGS.filter((setting) => setting.scope === 'both' || setting.scope === scope);
 }
@@ -283,7 +338,7 @@ function both(name: string, preset: Preset, range: Range, doc: string): Setting 
   return { name, scope: 'both', default: preset, doc, ...range };
 }
 
-/** One setting as the help of a command shows it. */
+/** Formats one setting for `--help`. */
 export function settingHelp({ name, default: preset, allowed, doc }: Setting): string {
   const range = preset === undefined ? allowed : `${allowed}; default ${preset}`;
   return `  ${flagOf(name)}  (${variableOf(name)})\n      ${doc}\n      ${range}`;

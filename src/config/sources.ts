@@ -1,6 +1,6 @@
 /**
- * What flags and environment say, as layers for `resolveSettings`. A text is turned into a value by its setting's range; an empty
- * variable says nothing.
+ * Converts flags and environment variables into layers for `resolveSettings`. Each setting's value type parses the
+ * text. An empty variable counts as unset.
  */
 import { SynodError } from '../base/errors.ts';
 import { suggestName } from '../base/suggest.ts';
@@ -8,21 +8,21 @@ import type { Given, Layer } from './resolve.ts';
 import { flagOf, SETTINGS, type Setting, variableOf } from './settings.ts';
 
 const PREFIX = 'SYNOD_';
-/** Variables that say something else. */
+/** Synod's own variables that are not settings. */
 const OTHER_VARIABLES = ['SYNOD_CONFIG', 'SYNOD_CONTRACTS', 'SYNOD_TOKEN', 'SYNOD_URL'];
 
 /**
- * Kubernetes tells every container of every service: of one that is named synod-tls, SYNOD_TLS_PORT=tcp://10.0.0.9:7101,
- * SYNOD_TLS_SERVICE_HOST and more.
+ * Kubernetes injects variables for every service into every container. A service named synod-tls yields
+ * SYNOD_TLS_PORT=tcp://10.0.0.9:7101, SYNOD_TLS_SERVICE_HOST and more. These must not count as misspelled settings.
  */
 const OF_SERVICES = /_SERVICE_(HOST|PORT(_\w+)?)$|_PORT_\d+_(TCP|UDP|SCTP)(_\w+)?$/;
 const SERVICE_ADDRESS = /^(tcp|udp|sctp):\/\//;
-/** A name this short is as close to many others: SYNOD_UID and SYNOD_IP are nobody's misspelt SYNOD_ID. */
+/** Shorter names are not suggested, because they resemble too many others. SYNOD_UID is not a misspelled SYNOD_ID. */
 const TELLING_LENGTH = 4;
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** `texts` by the name of the setting. */
+/** `texts` is keyed by setting name. */
 export function layerOfFlags(settings: readonly Setting[], texts: Readonly<Record<string, unknown>>): Layer {
   const layer = new Map<string, Given>();
   for (const { name, parse } of settings) {
@@ -32,7 +32,7 @@ export function layerOfFlags(settings: readonly Setting[], texts: Readonly<Recor
   return layer;
 }
 
-/** Throws ERR_SYNOD_CONFIG for a variable that is a misspelt one of ours; others with the prefix belong to somebody else. */
+/** Throws ERR_SYNOD_CONFIG if a variable looks like a misspelled setting. Other SYNOD_ variables are ignored. */
 export function layerOfEnvironment(settings: readonly Setting[], environment: Environment): Layer {
   const layer = new Map<string, Given>();
   for (const { name, parse } of settings) {

@@ -1,6 +1,4 @@
-/**
- * What the engine is told: complete, valid and frozen settings of a cluster in one process, and of one node.
- */
+/** The types of the validated, frozen configuration of an in-process cluster and of a node. */
 import type { Address, Member } from './addresses.ts';
 
 export type Durability = 'auto' | 'dax' | 'direct' | 'buffered' | 'fs' | 'memory';
@@ -8,7 +6,7 @@ export type NativeUse = 'auto' | 'required' | 'off';
 export type TransportChoice = 'auto' | 'tcp' | 'shm' | 'rdma';
 export type RdmaProvider = 'auto' | 'verbs' | 'efa' | 'tcp' | 'shm';
 
-/** The part of pino's interface that is used; silent when absent. */
+/** Receives log messages. The arguments are in pino's order: fields first, then the message. */
 export interface Logger {
   debug(fields: object, message: string): void;
   info(fields: object, message: string): void;
@@ -16,54 +14,118 @@ export interface Logger {
   error(fields: object, message: string): void;
 }
 
-/** Settings of clusters and nodes alike. */
+/** The settings that clusters and nodes share. See "Configuration" in the reference for their ranges. */
 export interface CommonConfig {
+  /** Data directory for logs and snapshots. */
   directory: string | undefined;
+  /**
+   * Number of independent Paxos groups that the keys are spread over. Default: 4, or the count stored in the
+   * directory.
+   */
   shards: number;
+  /**
+   * Worker threads per replica; auto is 1 in a cluster, and one per core (at most shards) in a node. Default:
+   * `'auto'`.
+   */
   workers: number | 'per-group';
+  /** The state machine: 'kv', 'counter', 'audit', or the path or URL of a module. Default: `'kv'`. */
   machine: string;
+  /** How the log is written; auto picks the fastest durable mode that works on the directory. Default: `'auto'`. */
   durability: Durability;
+  /** Maximum size of a command or query. Default: 64 KiB. */
   payloadBytesMax: number;
+  /** Size of a lane's request ring. Default: 1 MiB. */
   laneBytes: number;
+  /** Size of each of a lane's completion rings. Default: 4 MiB. */
   completionBytes: number;
+  /** Size at which a batch of commands is closed. Default: 128 KiB. */
   batchBytes: number;
+  /** Maximum number of batches in flight per shard. Default: 256. */
   windowSlots: number;
+  /** Length of a tick, the unit of the protocol timers. Default: 10. */
   tickMs: number;
+  /** Ticks between heartbeats. Default: 5. */
   heartbeatTicks: number;
+  /** Ticks without a heartbeat before an election starts. Default: 40. */
   electionTimeoutTicks: number;
+  /** Maximum random number of ticks added to the election timeout. Default: 30. */
   electionJitterTicks: number;
+  /**
+   * How long a leader may serve lease reads without contacting a quorum; must be equal on all nodes; auto is half the
+   * election timeout, and 0 turns leases off; lower it only after all nodes were down for the old value. Default:
+   * `'auto'`.
+   */
   leaseMs: number;
+  /** Maximum clock rate error, in parts per million, under which lease reads stay correct. Default: 1,000. */
   clockDriftPpm: number;
+  /** Maximum size of a worker's log with durability memory. Default: 1 GiB. */
   memoryLogBytes: number;
+  /**
+   * Log bytes per worker after which its shards take snapshots and the log is truncated; 0 turns this trigger off.
+   * Default: 256 MiB.
+   */
   snapshotLogBytes: number;
+  /** Time after which a shard with new commands takes a snapshot; 0 turns this trigger off. Default: one hour. */
   snapshotIntervalMs: number;
+  /**
+   * Snapshots kept per shard, with the log since the oldest; with 1, even a slightly lagging replica needs a whole
+   * snapshot. Default: 2.
+   */
   snapshotsKept: number;
+  /** Rate limit per worker for sending snapshots to lagging replicas; 0 means no limit. Default: 128 MiB. */
   snapshotSendBytesPerSecond: number;
+  /** Default time limit of a call; 0 means no limit. Default: 30,000. */
   timeoutMs: number;
+  /** Maximum number of calls per shard that are queued while the lane is full. Default: 1,000,000. */
   waitersMax: number;
+  /** How long a starting worker may go without reporting progress. Default: 60,000. */
   startTimeoutMs: number;
+  /** How long close waits for commands in flight. Default: 5,000. */
   closeTimeoutMs: number;
+  /** Whether to use the native addon. Default: `'auto'`. */
   native: NativeUse;
+  /**
+   * Make V8 optimize functions eleven times sooner in the whole process, which speeds up the first thousand commands;
+   * no effect from Node.js 22 on. Default: false.
+   */
   compileEarly: boolean;
-  /** Leaders time the stages of some commands. */
+  /**
+   * Measure the latency by stage of up to 100 commands per second, for status, metrics and the dashboard. Default:
+   * true.
+   */
   timeStages: boolean;
-  /** A worker in use looks for more work so long before it sleeps. */
+  /**
+   * Microseconds that a busy worker polls for work before it sleeps (Linux with the addon); 0 turns polling off.
+   * Default: 300.
+   */
   spinUs: number;
-  /** The monitor's address, or none. */
+  /**
+   * Address of the read-only, unauthenticated HTTP endpoint for the dashboard, probes and metrics. Default: `'off'`.
+   */
   monitorListen: Address | 'off';
+  /**
+   * What to do if a replica's directory is missing or outdated: refuse to start, or rejoin and vote after catching up.
+   * Default: `'refuse'`.
+   */
   lostReplicas: 'refuse' | 'rejoin';
+  /** Seed for all internal randomness; random by default. */
   seed: number;
-  /** False where node `node` of this process is not to lead a shard. */
+  /**
+   * canLead(shard, node) returns whether the node may lead the shard; called once per second; by default every node
+   * may.
+   */
   canLead: ((shard: number, node: number) => boolean) | undefined;
+  /** Receives log messages as (fields, message); nothing is logged by default. */
   logger: Logger | undefined;
 }
 
-/** All settings of a cluster in one process, present and valid. */
+/** The complete, validated settings of an in-process cluster. */
 export interface Config extends CommonConfig {
+  /** Number of replicas of each shard; a majority must be running. Default: 3. */
   replicas: number;
 }
 
-/** Paths of PEM files; read again when they change. */
+/** Paths of PEM files. The files are reloaded when they change. */
 export interface TlsFiles {
   ca: string;
   cert: string;
@@ -73,36 +135,36 @@ export interface TlsFiles {
 
 /** The node's HTTP endpoint for the command line, probes and metrics. */
 export interface ClientEndpointConfig {
-  /** Undefined = no endpoint. */
+  /** The address to listen on. If it is undefined, the node has no HTTP endpoint. */
   listen: Address | undefined;
-  /** Plain HTTP beyond loopback. */
+  /** Allows plain HTTP on addresses other than loopback. */
   insecure: boolean;
-  /** File that says who may do what; who gets in may do everything when undefined. */
+  /** The path of the file that assigns roles. Without it, every client that can connect has all roles. */
   access: string | undefined;
 }
 
-/** All settings of one node, present and valid. */
+/** The complete, validated settings of a node. */
 export interface NodeConfig extends CommonConfig {
   id: number;
   members: readonly Member[];
-  /** Nodes of another name are refused. */
+  /** The cluster's name. Nodes with another name are rejected. */
   cluster: string;
   listen: Address;
-  /** The one start that makes a new cluster (S13). */
+  /** Creates a new cluster. Set it on every member, for the first start only. */
   bootstrap: boolean;
-  /** A running cluster takes this node in. */
+  /** Makes this new node wait until a running cluster adds it. */
   join: boolean;
-  /** Ids of the nodes that should lead, by shard, in a circle. */
+  /** The ids of the nodes that should lead. Shards are assigned to them round-robin. */
   preferredNodes: readonly number[] | undefined;
   tls: Readonly<TlsFiles> | undefined;
-  /** Plain text beyond loopback. */
+  /** Allows unencrypted connections between nodes on addresses other than loopback. */
   insecure: boolean;
   client: Readonly<ClientEndpointConfig>;
   transport: TransportChoice;
   rdmaProvider: RdmaProvider;
 }
 
-/** Where an address is taken as people write it. */
+/** An address in any accepted form: `'host:port'`, a port number or `{ host, port }`. */
 type WrittenAddress = string | number | Address | undefined;
 type Given<T> = { [Name in keyof T]?: T[Name] | undefined };
 type WithMachineUrl<T> = Omit<T, 'machine' | 'workers' | 'leaseMs' | 'monitorListen'> & {
@@ -112,10 +174,10 @@ type WithMachineUrl<T> = Omit<T, 'machine' | 'workers' | 'leaseMs' | 'monitorLis
   workers: number | 'per-group' | 'auto';
 };
 
-/** What `openCluster` takes: any subset; `machine` may be a URL. */
+/** The options of `openCluster`. All are optional, and `machine` may be a URL. */
 export type ClusterOptions = Given<WithMachineUrl<Config>>;
 
-/** What `openNode` takes; addresses and members also as they are written. */
+/** The options of `openNode`. Addresses and members may be given as strings. */
 export type NodeOptions = Given<Omit<WithMachineUrl<NodeConfig>, 'members' | 'listen' | 'client' | 'tls'>> & {
   members?: string | readonly (string | Member)[] | undefined;
   listen?: WrittenAddress;

@@ -1,5 +1,5 @@
 /**
- * User options → complete, valid, deeply frozen settings; what concerns several of them is checked here.
+ * Turns the user's options into complete, frozen settings, and checks the constraints between settings.
  *
  *   openCluster(options) ─▶ validateOptions ─────▶ Config ─────┐
  *   openNode(options) ────▶ validateNodeOptions ─▶ NodeConfig ─┴▶ engine
@@ -13,19 +13,22 @@ import { fail, type Layer, layerOfObject, type Resolved, resolveSettings } from 
 import { type Setting, settingsOf } from './settings.ts';
 import type { ClusterOptions, Config, NodeConfig, NodeOptions, TlsFiles } from './types.ts';
 
-/** As in platform/memory/layout, which lies above this storey. */
+/** A copy of the constant in platform/memory/layout, which `config` may not import. */
 const COMMAND_HEADER_BYTES = 16;
 
 export const CLUSTER_SETTINGS = settingsOf('cluster');
 export const NODE_SETTINGS = settingsOf('node');
 const PLAIN_NODE_SETTINGS = NODE_SETTINGS.filter(({ name }) => !name.includes('.'));
 
-/** Checks the options of a cluster and fills in the defaults. Throws ERR_SYNOD_CONFIG with name, value and allowed range. */
+/**
+ * Validates a cluster's options and fills in defaults. Throws ERR_SYNOD_CONFIG with the name, the value and the allowed
+ * range.
+ */
 export function validateOptions(options: ClusterOptions = {}): Readonly<Config> {
   return clusterConfig(resolveSettings(CLUSTER_SETTINGS, [optionsLayer(CLUSTER_SETTINGS, options)]));
 }
 
-/** As `validateOptions`, for a node. */
+/** Like `validateOptions`, for a node. */
 export function validateNodeOptions(options: NodeOptions = {}): Readonly<NodeConfig> {
   return nodeConfig(resolveSettings(NODE_SETTINGS, [optionsLayer(NODE_SETTINGS, options)]));
 }
@@ -68,7 +71,7 @@ export function nodeConfig(resolved: Resolved): Readonly<NodeConfig> {
   return freeze(config);
 }
 
-/** The values of these settings under their names. */
+/** Returns the values of these settings, keyed by name. */
 function pick(resolved: Resolved, settings: readonly Setting[]): Record<string, unknown> {
   return Object.fromEntries(settings.map(({ name }) => [name, get(resolved, name)]));
 }
@@ -80,7 +83,7 @@ function takeStoredShards(resolved: Resolved): void {
   if (shards !== undefined) replace(resolved, 'shards', shards);
 }
 
-/** Values that follow from others or from the machine. */
+/** Fills in the values that depend on other settings or on the host. */
 function complete(resolved: Resolved, workers: number): void {
   if (get(resolved, 'workers') === 'auto') replace(resolved, 'workers', workers);
   if (get(resolved, 'leaseMs') === 'auto') replace(resolved, 'leaseMs', electionTimeoutMs(resolved) >> 1);
@@ -96,7 +99,7 @@ function electionTimeoutMs(resolved: Resolved): number {
 
 function checkRelations(resolved: Resolved): void {
   if (get(resolved, 'directory') === undefined && get(resolved, 'durability') !== 'memory') {
-    failAt(resolved, 'directory', "a path, or durability 'memory' for one that forgets everything at exit");
+    failAt(resolved, 'directory', "a path, or durability 'memory' to keep nothing on disk");
   }
   const heartbeatTicks = get<number>(resolved, 'heartbeatTicks');
   if (heartbeatTicks * 4 >= get<number>(resolved, 'electionTimeoutTicks')) {
@@ -109,7 +112,7 @@ function checkRelations(resolved: Resolved): void {
   }
 }
 
-/** A record, header included, is at most half its lane. */
+/** A record with its header may take at most half of its lane. */
 function laneBytesFor(payloadBytesMax: number): number {
   return 2 ** Math.ceil(Math.log2(2 * (payloadBytesMax + COMMAND_HEADER_BYTES)));
 }
@@ -128,7 +131,7 @@ function readTls(resolved: Resolved): TlsFiles | undefined {
   return revoked === undefined ? files : { ...files, revoked };
 }
 
-/** Nothing goes in plain text over a network unless somebody said so. */
+/** Rejects unencrypted traffic on addresses other than loopback, unless an `insecure` setting allows it. */
 function checkSecrecy(
   resolved: Resolved,
   members: readonly Member[],
@@ -136,17 +139,17 @@ function checkSecrecy(
   tls: TlsFiles | undefined,
 ): void {
   if (tls !== undefined) return;
-  const remedy = "tls.ca, tls.cert and tls.key ('synod cert' makes some for trials)";
+  const remedy = "tls.ca, tls.cert and tls.key ('synod cert' creates test certificates)";
   const open = members.find(({ host }) => !isLoopback(host));
   if (!get<boolean>(resolved, 'insecure')) {
-    const advice = `a loopback address without tls: set ${remedy}, or insecure: true to let anybody read and forge`;
+    const advice = `a loopback address, because TLS is off. Set ${remedy}, or set insecure: true to allow unencrypted traffic`;
     if (open !== undefined) fail('members', resolved.get('members')?.source ?? '', formatMember(open), advice);
     if (!isLoopback(listen.host)) fail('listen', resolved.get('listen')?.source ?? '', listen.host, advice);
   }
   const client = get<Address | 'off'>(resolved, 'client.listen');
   if (client === 'off' || isLoopback(client.host) || get<boolean>(resolved, 'client.insecure')) return;
   const source = resolved.get('client.listen')?.source ?? '';
-  const advice = `a loopback address without tls: set ${remedy}, or client.insecure: true to let anybody read and write`;
+  const advice = `a loopback address, because TLS is off. Set ${remedy}, or set client.insecure: true to allow unencrypted traffic`;
   fail('client.listen', source, client.host, advice);
 }
 
@@ -162,7 +165,7 @@ function failAt(resolved: Resolved, name: string, allowed: string): never {
   return fail(name, resolved.get(name)?.source ?? '', get(resolved, name), allowed);
 }
 
-/** The groups of settings too; members and addresses are frozen since they were read, and a logger stays its owner's. */
+/** Also freezes nested settings. Members and addresses are already frozen, and the user's logger must stay mutable. */
 function freeze<T extends Config | NodeConfig>(config: T): Readonly<T> {
   if ('tls' in config && config.tls !== undefined) Object.freeze(config.tls);
   if ('client' in config) Object.freeze(config.client);
@@ -170,17 +173,20 @@ function freeze<T extends Config | NodeConfig>(config: T): Readonly<T> {
   return Object.freeze(config);
 }
 
-/** Of a node, of a cluster in one process, and of a backup that was restored. */
+/** The metadata files of a node, of an in-process cluster and of a restored backup. */
 const IDENTITY_FILES = ['node.json', 'cluster.json', 'restored.json'];
 
-/** A directory keeps the number of shards that it was made with: who does not name one means that. Undefined where the directory does not say; who opens it looks at these files again, and says what is wrong with them. */
+/**
+ * Returns the shard count stored in a data directory, which is the default if `shards` is not set. Returns undefined if
+ * no metadata file is readable. Opening the directory reports any damage to these files.
+ */
 export function storedShards(directory: string): number | undefined {
   for (const name of IDENTITY_FILES) {
     try {
       const { shards } = JSON.parse(readFileSync(join(directory, name), 'utf8')) as { shards?: unknown };
       if (Number.isSafeInteger(shards)) return shards as number;
     } catch {
-      // reason: most directories have one of the files at most.
+      // reason: most directories have at most one of these files.
     }
   }
   return undefined;
@@ -189,8 +195,8 @@ export function storedShards(directory: string): number | undefined {
 const TLS_FILES = ['tls.ca', 'tls.cert', 'tls.key'];
 
 /**
- * One file serves all nodes, and leaves to each what only it can say. Stand-ins take the place of that, so that the rest of a file is judged alone.
- * Returns the names of these settings.
+ * Fills in placeholders for the settings that differ per node, so that a configuration file shared by all nodes can be
+ * validated on its own. Returns the names of the missing settings.
  */
 export function fillPerNode(resolved: Resolved): string[] {
   const missing: string[] = [];
@@ -209,7 +215,10 @@ export function fillPerNode(resolved: Resolved): string[] {
   return missing;
 }
 
-/** An address that means "all of this machine's" leads whoever dials it back to itself. The node `self` may use it for where it listens. */
+/**
+ * Rejects wildcard addresses such as 0.0.0.0 in `members`, because a node that dials one reaches itself. The node
+ * `self` may use one as its own listen address.
+ */
 export function refuseUnspecified(resolved: Resolved, members: readonly Member[], self: number | undefined): void {
   const member = members.length < 2 ? undefined : members.find(({ id, host }) => id !== self && isUnspecified(host));
   if (member === undefined) return;
@@ -218,6 +227,6 @@ export function refuseUnspecified(resolved: Resolved, members: readonly Member[]
     'members',
     source,
     `${member.id}@${member.host}`,
-    'an address where the others reach that node; for where a node listens there is the setting listen',
+    'an address at which other nodes can reach that node; use the listen setting for a wildcard address',
   );
 }

@@ -1,17 +1,17 @@
 /**
- * Kinds of values that a setting can have: what is allowed, in words; which values of code or a file are; and which texts of
- * the command line or the environment.
+ * The value types of settings. Each describes its allowed values, validates a value from code or a file, and parses the
+ * text of a flag or an environment variable.
  *
- *   value of code or file ──────────▶ read ─▶ normalized value, or undefined where it is not allowed
- *   text of a flag or a variable ─▶ parse ─┘
+ *   value from code or a file ──────▶ read ─▶ normalized value, or undefined if it is invalid
+ *   text of a flag or variable ─▶ parse ─┘
  */
 
 export interface Range {
-  /** The range in words. */
+  /** A description of the allowed values, for help and error messages. */
   allowed: string;
-  /** The value as the program uses it; undefined where it is not allowed. */
+  /** Returns the normalized value, or undefined if the value is invalid. */
   read(value: unknown): unknown;
-  /** What a text means, before `read` judges it; absent where no text can say it. */
+  /** Converts text to a value that `read` then validates. It is absent for settings that only code can give. */
   parse?: (text: string) => unknown;
   /** A flag without a value means true. */
   isSwitch?: boolean;
@@ -21,7 +21,7 @@ export function integer(min: number, max: number): Range {
   return numberLike(`a whole number, ${min} to ${max}`, (value) => isInteger(value, min, max));
 }
 
-/** 0 for none, or a whole number in a range. */
+/** Accepts 0 (which turns the feature off) or an integer in the range. */
 export function zeroOr(min: number, max: number): Range {
   const accepts = (value: number): boolean => value === 0 || isInteger(value, min, max);
   return numberLike(`0, or a whole number, ${min} to ${max}`, accepts);
@@ -42,10 +42,10 @@ export function multiple(unit: number, min: number, max: number): Range {
   return numberLike(`a multiple of ${unit}, ${min} to ${max}`, accepts);
 }
 
-/** One or several values, in a text with commas. */
+/** Accepts one value, an array, or a comma-separated string. */
 export function listOf(one: Range): Range {
   return {
-    allowed: `one or several of ${one.allowed}`,
+    allowed: `a list in which each item is ${one.allowed}`,
     read(value) {
       const items =
         typeof value === 'string' ? value.split(',').map((word) => one.parse?.(word.trim())) : [value].flat();
@@ -56,7 +56,7 @@ export function listOf(one: Range): Range {
   };
 }
 
-/** One of the words, or what `other` allows. */
+/** Accepts one of `words`, or anything that `other` accepts. */
 export function wordOr(words: readonly string[], other: Range): Range {
   const quoted = words.map((word) => `'${word}'`).join(', ');
   return {
@@ -68,7 +68,7 @@ export function wordOr(words: readonly string[], other: Range): Range {
 
 export function oneOf(...choices: string[]): Range {
   return {
-    allowed: choices.join(', '),
+    allowed: `one of ${choices.join(', ')}`,
     read: (value) => (choices.includes(value as string) ? value : undefined),
     parse: (text) => text,
   };
@@ -78,7 +78,7 @@ export function text(allowed: string): Range {
   return { allowed, read: (value) => (isText(value) ? value : undefined), parse: (words) => words };
 }
 
-/** As `text`; a URL is taken by its address. */
+/** Like `text`, but also accepts a URL object and converts it to its `href`. */
 export function textOrUrl(allowed: string): Range {
   const read = (value: unknown): unknown => (value instanceof URL ? value.href : isText(value) ? value : undefined);
   return { allowed, read, parse: (words) => words };
@@ -104,7 +104,7 @@ export function yesOrNo(): Range {
   };
 }
 
-/** An object with these methods; only code can give one. */
+/** Accepts an object that has these methods. Only code can supply one. */
 export function withMethods(...methods: string[]): Range {
   const has = (value: unknown, method: string): boolean =>
     typeof (value as Record<string, unknown>)[method] === 'function';
@@ -115,14 +115,18 @@ export function withMethods(...methods: string[]): Range {
   };
 }
 
-/** Only code can give one. */
+/** Accepts a function. Only code can supply one. */
 export function aFunction(): Range {
   return { allowed: 'a function', read: (value) => (typeof value === 'function' ? value : undefined) };
 }
 
-/** A value as an error message shows it: never long, and never its inside where that may be secret. */
+/**
+ * Formats a value for an error message. Long strings are cut, and the contents of objects are hidden because they may
+ * be secret.
+ */
 export function show(value: unknown): string {
   if (value === undefined) return 'nothing';
+  if (Array.isArray(value)) return `a list of ${value.length}`;
   if (typeof value === 'object' || typeof value === 'function') return Object.prototype.toString.call(value);
   if (typeof value !== 'string') return String(value);
   const short = value.length > SHOWN_MAX ? `${value.slice(0, SHOWN_MAX)}…` : value;
@@ -132,7 +136,9 @@ export function show(value: unknown): string {
 const SHOWN_MAX = 200;
 // biome-ignore lint/suspicious/noControlCharactersInRegex: reason: they are what is looked for.
 const CONTROLS = /[\x00-\x1f]/g;
-/** What "C:\temp" and "C:\new" say in a file, where a backslash begins an escape. */
+/**
+ * Names for the control characters that "C:\temp" and "C:\new" turn into when a file treats the backslash as an escape.
+ */
 const NAMED: Readonly<Record<string, string>> = { '\t': 'tab', '\n': 'line end', '\r': 'line end' };
 
 function numberLike(allowed: string, accepts: (value: number) => boolean): Range {

@@ -100,7 +100,7 @@ function help(name: 'check' | 'print', values: FlagValues): number {
   const lines = [
     `synod config ${name} [file] [--for node|cluster] [--json] [settings]`,
     '',
-    `${COMMANDS[name]?.summary}. The strongest says what holds: flags, then environment, then file, then default.`,
+    `${COMMANDS[name]?.summary}. Precedence, highest first: flags, environment, file, default.`,
     '',
     ...exampleLines([`synod config ${name} synod.yaml`, `synod config ${name} --for cluster --shards 8`]),
     '',

@@ -53,7 +53,7 @@ test('the package says so before anything else fails', () => {
   const program = `delete globalThis.TextEncoder; import('${INDEX}').catch((error) => console.log(error.message));`;
   assert.match(
     spawnSync(process.execPath, ['-e', program], { encoding: 'utf8' }).stdout,
-    /^synod needs the environment/,
+    /^Synod needs a Node.js environment/,
   );
 });
 

@@ -41,14 +41,14 @@ test('tokens by their digest, certificates by a name in them', async () => {
 
 test('what is wrong is told with its line', async () => {
   for (const [text, pattern] of [
-    ['- a', /^\/access.yaml: is no list of names/],
+    ['- a', /^\/access.yaml: expected a mapping/],
     ['a: write', /access.yaml:1: a: give a role/],
-    ['\na: { role: admin, certificate: b }', /access.yaml:2: a: role is one of read, write, operate$/],
+    ['\na: { role: admin, certificate: b }', /access.yaml:2: a: role must be one of read, write, operate$/],
     ['a: { role: read }', /either a token or a certificate/],
     [`a: { role: read, certificate: b, token: 'sha256:${DIGEST}' }`, /either a token or a certificate/],
-    ['a: { role: read, certificate: "b, c" }', /certificate is a DNS name/],
-    ['a: { role: read, tokens: b }', /tokens is unknown; known are role, token, certificate/],
-    ['a: { role: read, certificate: b }\nb: { role: read, certificate: B }', /access.yaml:2: b: somebody above/],
+    ['a: { role: read, certificate: "b, c" }', /certificate must be a DNS name/],
+    ['a: { role: read, tokens: b }', /tokens is unknown; the fields are role, token, certificate/],
+    ['a: { role: read, certificate: b }\nb: { role: read, certificate: B }', /access.yaml:2: b: an earlier entry/],
   ] as const)
     assert.match(await refusal(text), pattern);
 });

@@ -89,7 +89,7 @@ test('aliases are refused, so that no file of a few lines grows', async () => {
 });
 
 test('a list or a word is no configuration', async () => {
-  assert.match(await refusal('list.yaml', '- 1\n'), /^options \(list.yaml\): .* allowed is an object$/);
+  assert.match(await refusal('list.yaml', '- 1\n'), /^options \(list.yaml\): .* expected an object$/);
   assert.match(await refusal('word.yaml', 'word\n'), /^options \(word.yaml\)/);
 });
 

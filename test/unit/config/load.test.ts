@@ -41,10 +41,7 @@ test('what concerns several settings is told with the source of the one that is 
   await loadNodeConfig({ file }).then(
     () => assert.unreachable(),
     (error: Error) => {
-      assert.match(
-        error.message,
-        new RegExp(`^members \\(${file}:3\\): "1@10.0.0.1:7101" is not allowed; .*without tls`),
-      );
+      assert.match(error.message, new RegExp(`^members \\(${file}:3\\): "1@10.0.0.1:7101" is invalid; .*TLS is off`));
     },
   );
 });
@@ -55,7 +52,10 @@ test('a file cannot make a cluster at every start', async () => {
   await loadNodeConfig({ file }).then(
     () => assert.unreachable(),
     (error: Error) =>
-      assert.match(error.message, /^bootstrap \(.*:4\): true is not allowed; allowed is the flag --bootstrap/),
+      assert.match(
+        error.message,
+        /^bootstrap \(.*:4\): true is invalid; expected false in a file; pass the flag --bootstrap/,
+      ),
   );
   writeFileSync(file, `members: ${MEMBERS}\nid: 1\ndirectory: d\nbootstrap: false\n`);
   assert.is((await loadNodeConfig({ file, flags: { bootstrap: 'true' } })).config.bootstrap, true);

@@ -29,10 +29,7 @@ test('the first layer that says something wins, and its source is known', () => 
 
 test('a wrong value is told even where a stronger layer hides it', () => {
   const layers = [layer('flag', { shards: 8 }), layer('file', { shards: 0 })];
-  assert.throws(
-    () => resolveSettings(TABLE, layers),
-    /^shards \(file shards\): 0 is not allowed; allowed is a whole number/,
-  );
+  assert.throws(() => resolveSettings(TABLE, layers), /^shards \(file shards\): 0 is invalid; expected a whole number/);
 });
 
 test('an unknown name is told with its source and what it probably means', () => {
@@ -42,7 +39,7 @@ test('an unknown name is told with its source and what it probably means', () =>
   );
   assert.throws(
     () => resolveSettings(TABLE, [layer('', { colour: 8 })]),
-    /^colour: unknown option; known are shards, device, tls.ca$/,
+    /^colour: unknown option; the options are shards, device, tls.ca$/,
   );
   const long = resolveSettings.bind(undefined, TABLE, [layer('', { ['x'.repeat(9999)]: 1 })]);
   assert.throws(long, (error: Error) => error.message.length < 300);
@@ -66,7 +63,7 @@ test('groups of an object become dotted names', () => {
 
 test('a group that is no object is refused; an absent one says nothing', () => {
   for (const tls of ['x', null, [], 5]) {
-    assert.throws(() => layerOfObject(TABLE, { tls }, () => 'f:1'), /^tls \(f:1\): .*allowed is an object with ca$/);
+    assert.throws(() => layerOfObject(TABLE, { tls }, () => 'f:1'), /^tls \(f:1\): .*expected an object with ca$/);
   }
   assert.is(layerOfObject(TABLE, { tls: undefined }, () => '').size, 0);
   for (const options of [null, [], 'x']) assert.throws(() => layerOfObject(TABLE, options, () => ''), /^options: /);

@@ -88,19 +88,19 @@ test('a machine may be a URL', () => {
 });
 
 test('only a volatile cluster goes without a directory', () => {
-  assert.match(refusal({}), /^directory: missing; allowed is a path/);
+  assert.match(refusal({}), /^directory: missing; expected a path/);
   assert.is(validateOptions({ durability: 'memory' }).directory, undefined);
 });
 
 test('an unknown option is named; a misspelt case is corrected', () => {
   assert.match(refusal({ directory: '/d', shard: 4 }), /^shard: unknown option; did you mean shards\?$/);
-  assert.match(refusal({ directory: '/d', colour: 4 }), /^colour: unknown option; known are directory, replicas/);
+  assert.match(refusal({ directory: '/d', colour: 4 }), /^colour: unknown option; the options are directory, replicas/);
   assert.match(refusal({ directory: '/d', Shards: 4 }), /^Shards: unknown option; did you mean shards\?$/);
 });
 
 test('a bad value is told with path, value and range', () => {
   const cases: [object, RegExp][] = [
-    [{ replicas: 2 }, /^replicas: 2 is not allowed; allowed is an odd number, 1 to 15$/],
+    [{ replicas: 2 }, /^replicas: 2 is invalid; expected an odd number, 1 to 15$/],
     [{ replicas: 17 }, /^replicas: 17 .* an odd number, 1 to 15$/],
     [{ shards: 0 }, /^shards: 0 .* 1 to 16384$/],
     [{ shards: 1.5 }, /^shards: 1.5 /],
@@ -119,7 +119,7 @@ test('a bad value is told with path, value and range', () => {
     [{ directory: new Map() }, /^directory: \[object Map\] /],
   ];
   for (const [options, pattern] of cases) assert.match(refusal({ directory: '/d', ...options }), pattern);
-  assert.match(refusal(null), /^options: missing; allowed is an object$/);
+  assert.match(refusal(null), /^options: missing; expected an object$/);
 });
 
 test('heartbeats must come several times in an election timeout', () => {
@@ -190,14 +190,17 @@ test('the settings of a node are frozen to the last leaf', () => {
 });
 
 test('a node must be one of its members', () => {
-  assert.match(nodeRefusal({ id: 4 }), /^id: 4 is not allowed; allowed is the id of one of the members: 1, 2, 3$/);
+  assert.match(nodeRefusal({ id: 4 }), /^id: 4 is invalid; expected the id of one of the members: 1, 2, 3$/);
   assert.match(nodeRefusal({ id: undefined }), /^id: missing/);
-  assert.match(nodeRefusal({ members: undefined }), /^members: missing; allowed is every node/);
+  assert.match(nodeRefusal({ members: undefined }), /^members: missing; expected every node/);
 });
 
 test('plain text beyond loopback is refused unless told', () => {
   const members = '1@10.0.0.1:7101,2@10.0.0.2:7101,3@10.0.0.3:7101';
-  assert.match(nodeRefusal({ members }), /^members: "1@10.0.0.1:7101" .* loopback address without tls.*insecure: true/);
+  assert.match(
+    nodeRefusal({ members }),
+    /^members: "1@10.0.0.1:7101" .* loopback address, because TLS is off.*insecure: true/,
+  );
   assert.match(nodeRefusal({ listen: '0.0.0.0:7101' }), /^listen: "0.0.0.0" /);
   assert.is(validateNodeOptions({ ...NODE, members, insecure: true }).insecure, true);
   const tls = { ca: 'a', cert: 'b', key: 'c' };
@@ -214,10 +217,7 @@ test('the client endpoint beyond loopback needs tls or a loud word of its own', 
 
 test('tls comes as a whole', () => {
   assert.match(nodeRefusal({ tls: { ca: 'a' } }), /^tls.cert: missing.* ca, cert and key together$/);
-  assert.match(
-    nodeRefusal({ tls: 'on' }),
-    /^tls: "on" is not allowed; allowed is an object with ca, cert, key, revoked$/,
-  );
+  assert.match(nodeRefusal({ tls: 'on' }), /^tls: "on" is invalid; expected an object with ca, cert, key, revoked$/);
   assert.match(nodeRefusal({ tls: { crt: 'a' } }), /^tls.crt: unknown option; did you mean tls.cert\?$/);
 });
 
@@ -256,7 +256,7 @@ test('what each node has to give is named, and the rest is judged', () => {
   assert.equal(missing({ members: MEMBERS, tls: { ca: 'ca.pem' } }), ['id', 'directory', 'tls.cert', 'tls.key']);
   assert.equal(missing({ members: '1@127.0.0.1:7101', id: 1, durability: 'memory' }), []);
   assert.equal(missing({ shards: 8, id: 7 }), ['members', 'directory']);
-  assert.throws(() => missing({ members: MEMBERS }), /^members: .*without tls/);
+  assert.throws(() => missing({ members: MEMBERS }), /^members: .*TLS is off/);
   assert.equal(fillPerNode(resolved({}, CLUSTER_SETTINGS)), ['directory']);
 });
 
@@ -264,7 +264,10 @@ test('an address that means every machine leads the others back to themselves', 
   for (const host of ['0.0.0.0', '[::]', '[0:0::0]', '[::ffff:0.0.0.0]', '0']) {
     const members = `1@10.0.0.1:7101,2@${host}:7101`;
     const node = { members, directory: 'd', insecure: true };
-    assert.throws(() => nodeConfig(resolved({ ...node, id: 1 })), /^members: "2@.* where the others reach that node/);
+    assert.throws(
+      () => nodeConfig(resolved({ ...node, id: 1 })),
+      /^members: "2@.* at which other nodes can reach that node/,
+    );
     assert.is(nodeConfig(resolved({ ...node, id: 2 })).id, 2, 'where it listens is its own matter');
     assert.throws(() => missing({ members, insecure: true }), /where the others reach/);
   }

@@ -23,7 +23,7 @@ test('what is wrong is told before anything starts', async () => {
     [['--membres', '1@:1'], /^synod: --membres: unknown flag; did you mean --members\?$/m],
     [['--config', 'nowhere.yaml'], /ERR_SYNOD_CONFIG: nowhere.yaml: cannot be read \(ENOENT\)/],
     [['--id', '1'], /ERR_SYNOD_CONFIG: /],
-    [['--id', 'one', '--directory', 'd'], /id \(flag --id\): "one" is not allowed/],
+    [['--id', 'one', '--directory', 'd'], /id \(flag --id\): "one" is invalid/],
   ] as const) {
     const { code, stdout, stderr } = await runCli(['node', ...args]);
     assert.is(code, 2, stderr);

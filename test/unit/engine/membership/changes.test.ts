@@ -122,7 +122,7 @@ test('what cannot be is refused with what to do, before anybody is asked', async
   assert.match(await whyNot(members.change(`${present},4@:7004`)), /says that it is node 5/);
   assert.match(await whyNot(members.change(`${present},6@:7006`)), /belongs to another cluster/);
   assert.match(await whyNot(members.change(present, { standbys: [9] })), /Node 9 is to be a standby/);
-  assert.match(await whyNot(members.change('1@:7001,1@:7002')), /is not allowed/);
+  assert.match(await whyNot(members.change('1@:7001,1@:7002')), /is invalid/);
   assert.match(await whyNot(members.change('1@:7001', { epoch: 5 })), /changed meanwhile/);
   down.add(1);
   assert.match(await whyNot(members.change('2@:7002')), /Too few of the new voters .* 2/);
