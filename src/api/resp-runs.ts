@@ -1,0 +1,180 @@
+/**
+ * The protocol between `synod/client` and a node: four RESP extension commands, each answered by a RESP3 push that
+ * repeats the request's tag. Pushes arrive in any order, so a shard without a leader delays no other shard.
+ *
+ *   SYNOD.HELLO   tag                                   ─▶  hello   tag  NodeHello as JSON
+ *   SYNOD.RUN     tag shard mode timeoutMs records      ─▶  run     tag  one record per request record
+ *   SYNOD.WATCH   tag shard after                       ─▶  moved   tag  the shard's revision, in decimal
+ *   SYNOD.UNWATCH tag                                       (no answer)
+ *   any of them, if it fails as a whole                 ─▶  error   tag  WireError as JSON
+ *   unrequested, when the node shuts down               ─▶  closing 0    empty
+ *
+ *   push      >3 CRLF +kind CRLF :tag CRLF $length CRLF body CRLF
+ *   record    length as 32 bits, little-endian, then the bytes. In a reply, the top bit marks a WireError as JSON.
+ */
+import { ERROR_CODES, type ErrorCode, SynodError } from '../base/errors.ts';
+import type { Routing } from './routing.ts';
+
+/** The value of the `Upgrade` header with which a client opens `GET /routing`. */
+export const UPGRADE_PROTOCOL = 'synod-resp/1';
+
+/** A run holds commands, or queries of one consistency. The index is the `mode` argument of SYNOD.RUN. */
+export const RUN_MODES = ['write', 'linearizable', 'lease', 'session', 'stale'] as const;
+export type RunMode = (typeof RUN_MODES)[number];
+
+export const RUN_RECORDS_MAX = 256;
+export const RECORD_HEADER_BYTES = 4;
+export const RECORD_ERROR_BIT = 0x8000_0000;
+/** A request may exceed `payloadBytesMax` by this many bytes. */
+export const REQUEST_SLACK_BYTES = 1 << 20;
+/** A node stops reading from a connection that has this many unanswered records, or this many bytes in them. */
+export const PENDING_RECORDS_MAX = 16_384;
+export const PENDING_BYTES_MAX = 1 << 24;
+
+/** The answer to SYNOD.HELLO. It is cheap enough to serve as a ping; the shard figures may be 250 ms old. */
+export interface NodeHello {
+  protocol: 1;
+  /** The node's id; 0 for an in-process cluster. */
+  node: number;
+  /** Null while a new node has not met its peers. */
+  routing: Routing | null;
+  payloadBytesMax: number;
+  /** The deadline of runs that are sent with `timeoutMs` 0. */
+  timeoutMs: number;
+  /** The number of shards that this node leads. */
+  leads: number;
+  /** Shards that have no known leader or have stopped on this node. */
+  unavailable: number[];
+  /** Shards that serve reads here but reject writes because the disk is full. */
+  full: number[];
+}
+
+export interface WireError {
+  code: ErrorCode;
+  message: string;
+}
+
+const PUSH_KINDS = ['run', 'hello', 'moved', 'error', 'closing'] as const;
+export type PushKind = (typeof PUSH_KINDS)[number];
+
+/** No valid push is longer: a node replaces replies with errors before it holds this much for a connection. */
+const PUSH_BYTES_MAX = 1 << 27;
+const PUSH_HEAD_BYTES_MAX = 64;
+const PUSH_HEAD = /^>3\r\n\+([a-z]{1,12})\r\n:(\d{1,16})\r\n\$(\d{1,9})\r\n/;
+
+const bulk = (word: string | number): string => `$${`${word}`.length}\r\n${word}\r\n`;
+const request = (...words: (string | number)[]): string => `*${words.length}\r\n${words.map(bulk).join('')}`;
+
+export const encodeHello = (tag: number): string => request('SYNOD.HELLO', tag);
+export const encodeWatch = (tag: number, shard: number, after: number): string =>
+  request('SYNOD.WATCH', tag, shard, after);
+export const encodeUnwatch = (tag: number): string => request('SYNOD.UNWATCH', tag);
+
+/** Encodes SYNOD.RUN with 1 to RUN_RECORDS_MAX payloads. `timeoutMs` is a whole number; 0 means the node's default. */
+export function encodeRunRequest(
+  tag: number,
+  shard: number,
+  mode: RunMode,
+  timeoutMs: number,
+  payloads: readonly Uint8Array[],
+): Buffer {
+  let bytes = 0;
+  for (const payload of payloads) bytes += RECORD_HEADER_BYTES + payload.length;
+  const words = bulk(tag) + bulk(shard) + bulk(RUN_MODES.indexOf(mode)) + bulk(timeoutMs);
+  const head = `*6\r\n$9\r\nSYNOD.RUN\r\n${words}$${bytes}\r\n`;
+  const frame = Buffer.allocUnsafe(head.length + bytes + 2);
+  let at = frame.write(head, 'latin1');
+  for (const payload of payloads) {
+    frame.writeUInt32LE(payload.length, at);
+    frame.set(payload, at + RECORD_HEADER_BYTES);
+    at += RECORD_HEADER_BYTES + payload.length;
+  }
+  frame[at] = 13;
+  frame[at + 1] = 10;
+  return frame;
+}
+
+/** The part of a push before its body. The body is followed by CRLF. */
+export function pushHead(kind: PushKind, tag: number, bodyBytes: number): string {
+  return `>3\r\n+${kind}\r\n:${tag}\r\n$${bodyBytes}\r\n`;
+}
+
+/** Splits the bytes from a node into pushes. Time is linear in the input, however it is chunked. */
+export class PushReader {
+  readonly #onPush: (kind: PushKind, tag: number, body: Buffer) => void;
+  #chunks: Buffer[] = [];
+  #buffered = 0;
+  #needed = 0;
+
+  /** `body` is a view of the chunks that were passed to `read`. Pushes of unknown kinds are skipped. */
+  constructor(onPush: (kind: PushKind, tag: number, body: Buffer) => void) {
+    this.#onPush = onPush;
+  }
+
+  /** @throws {SynodError} `ERR_SYNOD_UNREACHABLE` if the bytes are not pushes. The connection is then unusable. */
+  read(chunk: Buffer): void {
+    this.#chunks.push(chunk);
+    this.#buffered += chunk.length;
+    if (this.#buffered < this.#needed) return;
+    const input = this.#chunks.length === 1 ? chunk : Buffer.concat(this.#chunks);
+    let at = 0;
+    this.#needed = 0;
+    while (at < input.length) {
+      const start = input.toString('latin1', at, at + PUSH_HEAD_BYTES_MAX);
+      const head = PUSH_HEAD.exec(start);
+      if (head === null && start[0] === '>' && start.length < PUSH_HEAD_BYTES_MAX) break;
+      if (head === null || Number(head[3]) > PUSH_BYTES_MAX) throw notAPush(start);
+      const from = at + head[0].length;
+      const end = from + Number(head[3]);
+      if (end + 2 > input.length) {
+        this.#needed = end + 2 - at;
+        break;
+      }
+      if (input[end] !== 13 || input[end + 1] !== 10) throw notAPush(start);
+      at = end + 2;
+      const kind = head[1] as PushKind;
+      if (PUSH_KINDS.includes(kind)) this.#onPush(kind, Number(head[2]), input.subarray(from, end));
+    }
+    this.#chunks = at === input.length ? [] : [input.subarray(at)];
+    this.#buffered = input.length - at;
+  }
+}
+
+/**
+ * Decodes the body of a `run` push: a reply or an error for each record of the request, in order. Replies are plain
+ * `Uint8Array` views of `body`.
+ *
+ * @throws {SynodError} `ERR_SYNOD_UNREACHABLE` if the body is malformed.
+ */
+export function readRunReplies(body: Buffer): (Uint8Array | SynodError)[] {
+  const replies: (Uint8Array | SynodError)[] = [];
+  const { buffer, byteOffset } = body;
+  for (let at = 0; at < body.length; ) {
+    const from = at + RECORD_HEADER_BYTES;
+    const header = from <= body.length ? body.readInt32LE(at) : 0;
+    const length = header & ~RECORD_ERROR_BIT;
+    at = from + length;
+    if (at > body.length) throw notAPush('a truncated run');
+    replies.push(header < 0 ? readError(body.subarray(from, at)) : new Uint8Array(buffer, byteOffset + from, length));
+  }
+  return replies;
+}
+
+/** Decodes a WireError. A code that this version does not know becomes `ERR_SYNOD_INVARIANT`. */
+export function readError(body: Buffer): SynodError {
+  let error: Partial<WireError> | null;
+  try {
+    error = JSON.parse(body.toString()) as Partial<WireError> | null;
+  } catch {
+    throw notAPush(body.toString('latin1', 0, PUSH_HEAD_BYTES_MAX));
+  }
+  const code = Object.hasOwn(ERROR_CODES, error?.code ?? '') ? (error?.code as ErrorCode) : 'ERR_SYNOD_INVARIANT';
+  return new SynodError(code, String(error?.message));
+}
+
+function notAPush(start: string): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_UNREACHABLE',
+    `The node sent ${JSON.stringify(start)}, which is not part of the ${UPGRADE_PROTOCOL} protocol.`,
+  );
+}
