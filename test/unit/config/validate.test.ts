@@ -269,7 +269,7 @@ test('an address that means every machine leads the others back to themselves', 
       /^members: "2@.* at which other nodes can reach that node/,
     );
     assert.is(nodeConfig(resolved({ ...node, id: 2 })).id, 2, 'where it listens is its own matter');
-    assert.throws(() => missing({ members, insecure: true }), /where the others reach/);
+    assert.throws(() => missing({ members, insecure: true }), /at which other nodes can reach/);
   }
   nodeConfig(resolved({ members: '1@0.0.0.0:7101', id: 1, directory: 'd', insecure: true }));
 });

@@ -98,7 +98,7 @@ test('the list of the status can be changed and given back: a standby stays one,
   );
   members.onGroup({ kind: 'members', groupId: 0, set: asked(posted), isFounded: true });
   await change;
-  assert.match(await whyNot(members.change([{ ...first, vote: false } as MemberStatus])), /is not allowed/);
+  assert.match(await whyNot(members.change([{ ...first, vote: false } as MemberStatus])), /is invalid/);
 });
 
 test('a time that is none, or standbys that are no list, change nothing', async () => {
