@@ -1,6 +1,6 @@
 /** Readers of what an upgraded kv machine answers (machine/kv/protocol/layout). Keys and values are copies. */
 import { fromWords } from '../../../base/bits.ts';
-import { ENTRY_HEADER_BYTES, ITEM_RESULT_BYTES, PAGE_HEADER_BYTES } from './layout.ts';
+import { CALENDAR_BASE, ENTRY_HEADER_BYTES, ITEM_RESULT_BYTES, LEASE_ID_MAX, PAGE_HEADER_BYTES } from './layout.ts';
 import { KV_CONFLICT, KV_OK, KV_REPLY_BYTES } from './single-key.ts';
 
 /** Of one operation: KV_OK, KV_NOT_FOUND, KV_CONFLICT or KV_NOT_A_NUMBER. */
@@ -223,3 +223,75 @@ export function readHistory(reply: Uint8Array): HistoryAnswer {
   }
   return { status, revision, hasMore, changes };
 }
+
+export interface FilteredChange extends HistoryChange {
+  /** The position among all changes of its revision, including those that were filtered out. */
+  index: number;
+  /** True if its revision has no later change. */
+  isLast: boolean;
+}
+
+export interface ChangesAnswer extends HistoryAnswer {
+  changes: FilteredChange[];
+  /** The arguments of the next query, if the status is KV_OK. */
+  next: { after: number; skip: number };
+}
+
+export function readChanges(reply: Uint8Array): ChangesAnswer {
+  const words = new Words(reply);
+  const status = words.word();
+  words.word();
+  const revision = words.number();
+  const hasMore = !words.isAtEnd && words.word() !== 0;
+  words.at = PAGE_HEADER_BYTES;
+  const changes: FilteredChange[] = [];
+  while (!words.isAtEnd) {
+    const [kind, length, own, place] = [words.word(), words.word(), words.number(), words.word()];
+    const [key, value] = [words.bytes(kind >>> 8), words.bytes(length)];
+    changes.push({ kind: kind & 0xff, revision: own, key, value, index: place >>> 1, isLast: (place & 1) !== 0 });
+  }
+  const last = hasMore ? changes.at(-1) : undefined;
+  const next =
+    last?.isLast === false
+      ? { after: last.revision - 1, skip: last.index + 1 }
+      : { after: last?.revision ?? revision, skip: 0 };
+  return { status, revision, hasMore, changes, next };
+}
+
+/** The version is 0 if the node does not know the query or the shard was never upgraded. */
+export function readInfo(reply: Uint8Array): { version: number; revision: number; logTimeMs: number } {
+  const words = new Words(reply);
+  if (words.word() !== KV_OK) return { version: 0, revision: 0, logTimeMs: 0 };
+  return { version: words.word(), revision: words.number(), logTimeMs: words.number() };
+}
+
+/** Reads a successful result of `first`, `last` or `claim`: KEY_LENGTH | key | value. */
+export function readEntry({ value, revision }: ItemResult): RangeEntry {
+  const words = new Words(value);
+  const key = words.bytes(words.word());
+  return { key, value: value.slice(words.at), revision };
+}
+
+export interface Inspection {
+  /** The stored expiry, for `item.expiryIs`. */
+  expiry: number;
+  /** -1 if the key does not expire. */
+  remainingMs: number;
+  length: number;
+  lease?: number;
+  /** Unix time in ms, if the key expires by the calendar. */
+  expiresAt?: number;
+}
+
+/** Reads a successful result of `inspect`. */
+export function readInspection({ value }: ItemResult): Inspection {
+  const words = new Words(value);
+  const found = { expiry: words.number(), remainingMs: words.number(), length: words.word() };
+  if (found.expiry >= 0) return found;
+  return found.expiry < -LEASE_ID_MAX
+    ? { ...found, expiresAt: found.expiry - CALENDAR_BASE }
+    : { ...found, lease: -found.expiry };
+}
+
+/** Reads a successful result of `splice`: the new length of the value. */
+export const readLength = ({ value }: ItemResult): number => new Words(value).word();

@@ -1,27 +1,54 @@
 /** Encoders of the commands and queries that an upgraded kv machine takes (machine/kv/protocol/layout); their answers are read in machine/kv/protocol/decode. */
+import { createHash } from 'node:crypto';
 import { highWord } from '../../../base/bits.ts';
 import {
   ATOMIC_HEADER_BYTES,
   BESIDE_MARK_BYTES,
+  CALENDAR_BASE,
+  CHECK_EMPTY,
   CHECK_EQUALS,
+  CHECK_EXPIRES_WITHIN,
+  CHECK_EXPIRY,
+  CHECK_NOT,
   CHECK_PRESENT,
   CHECK_REVISION,
+  CHECK_UNIFORM,
+  FINGERPRINT_BYTES,
+  IDEMPOTENT_HEADER_BYTES,
+  ITEM_ADD,
+  ITEM_APPEND,
+  ITEM_CLAIM,
   ITEM_CLEAR,
+  ITEM_CLOCK,
+  ITEM_COPY,
   ITEM_DELETE,
+  ITEM_FIRST,
   ITEM_GET,
+  ITEM_GUARD,
   ITEM_HEADER_BYTES,
   ITEM_INCREMENT,
+  ITEM_INSPECT,
+  ITEM_LAST,
+  ITEM_MOVE,
   ITEM_PUT,
+  ITEM_SPLICE,
   ITEM_TAKE,
   ITEM_TOUCH,
   KV_ATOMIC,
+  KV_CHANGES,
   KV_HISTORY,
+  KV_IDEMPOTENT,
+  KV_INFO,
   KV_ONCE,
   KV_RANGE,
   KV_UPGRADE,
   KV_UPGRADE_KEY,
   KV_VERSION,
+  KV_VERSION_LATEST,
   ONCE_HEADER_BYTES,
+  RANGE_KEYS,
+  SPLICE_BYTES_MAX,
+  TTL_KEPT,
 } from './layout.ts';
 import { KV_DELETE, KV_GET } from './single-key.ts';
 
@@ -52,30 +79,91 @@ export const item = {
     operand: costUs,
     ttl: holdsUs,
   }),
+
+  // The remaining items need version 3. Ranges are [from, to); an empty `to` has no upper bound.
+
+  /** Holds if the range has no key. */
+  empty: (from: Uint8Array, to: Uint8Array): Item => ({ kind: CHECK_EMPTY, key: from, value: to }),
+  /** Holds if every key with the prefix has this value, and so also if there is no such key. */
+  uniform: (prefix: Uint8Array, value: Uint8Array): Item => ({ kind: CHECK_UNIFORM, key: prefix, value }),
+  /** Holds if the key has the raw expiry that `inspect` reported. A missing or permanent key has 0. */
+  expiryIs: (key: Uint8Array, expiry: number): Item => ({ kind: CHECK_EXPIRY, key, operand: expiry }),
+  /** Holds if the key exists and expires in less than `ms`. */
+  expiresWithin: (key: Uint8Array, ms: number): Item => ({ kind: CHECK_EXPIRES_WITHIN, key, operand: ms }),
+  not: (check: Item): Item => ({ ...check, kind: check.kind ^ CHECK_NOT }),
+  /** Evaluates a check among the operations. If it fails, the next `count` items answer KV_SKIPPED. */
+  guard: (check: Item, count = 1): Item => ({ ...check, kind: check.kind | ITEM_GUARD, ttl: count }),
+  /** Puts a value under the prefix plus SEQUENCE_BYTES digits that sort in log order, and returns that key. */
+  append: (prefix: Uint8Array, value: Uint8Array, ttl = 0): Item => ({ kind: ITEM_APPEND, key: prefix, value, ttl }),
+  first: (from: Uint8Array, to: Uint8Array): Item => ({ kind: ITEM_FIRST, key: from, value: to }),
+  last: (from: Uint8Array, to: Uint8Array): Item => ({ kind: ITEM_LAST, key: from, value: to }),
+  /** Moves the first key of the range to `parkedKey(tag, key)` and increments the uint32 that starts its value. */
+  claim: (from: Uint8Array, to: Uint8Array, tag: number, ttl: number): Item => ({
+    kind: ITEM_CLAIM,
+    key: from,
+    value: to,
+    operand: tag,
+    ttl,
+  }),
+  inspect: (key: Uint8Array): Item => ({ kind: ITEM_INSPECT, key }),
+  /** Writes bytes at an offset (-1 appends), fills a gap with zeros and keeps the expiry. */
+  splice: (key: Uint8Array, offset: number, value: Uint8Array, maxLength = SPLICE_BYTES_MAX): Item => ({
+    kind: ITEM_SPLICE,
+    key,
+    value,
+    operand: offset,
+    ttl: maxLength,
+  }),
+  /** Adds two signed 64-bit integers in canonical decimal form. `ttl` applies only to a new key. */
+  add: (key: Uint8Array, decimal: Uint8Array, ttl = 0): Item => ({ kind: ITEM_ADD, key, value: decimal, ttl }),
+  /** With TTL_KEPT the destination gets the expiry of the source. */
+  copy: (from: Uint8Array, to: Uint8Array, ttl = TTL_KEPT): Item => ({ kind: ITEM_COPY, key: from, value: to, ttl }),
+  move: (from: Uint8Array, to: Uint8Array, ttl = TTL_KEPT): Item => ({ kind: ITEM_MOVE, key: from, value: to, ttl }),
+  /** Sets the shard's calendar, which then advances with log time. Calendar expiries are compared with it. */
+  clock: (unixMs: number): Item => ({ kind: ITEM_CLOCK, key: new Uint8Array(), operand: unixMs }),
 };
+
+/** The `ttl` that binds a key to a lease. */
+export const leased = (id: number): number => -id;
+/** The `ttl` that expires a key when the shard's calendar reaches a Unix time in ms. */
+export const calendar = (unixMs: number): number => CALENDAR_BASE + Math.min(Math.max(unixMs, 1), 2 ** 52);
+
+/** True for the kinds of items that a query may contain. */
+export function isReadingKind(kind: number): boolean {
+  if (kind >= ITEM_GUARD || (kind >= CHECK_REVISION && kind <= CHECK_UNIFORM)) return true;
+  return kind === ITEM_GET || kind === ITEM_INSPECT || kind === ITEM_FIRST || kind === ITEM_LAST;
+}
+
+export const isReadOnly = (items: readonly Item[]): boolean => items.every(({ kind }) => isReadingKind(kind));
 
 const padded = (length: number): number => (length + 3) & ~3;
 
 const encoder = new TextEncoder();
 
-export function encodeUpgrade(): Uint8Array {
+export function encodeUpgrade(version = KV_VERSION): Uint8Array {
   const key = encoder.encode(KV_UPGRADE_KEY);
   const bytes = new Uint8Array(8 + key.length);
-  new Int32Array(bytes.buffer).set([KV_UPGRADE | (key.length << 8), KV_VERSION]);
+  new Int32Array(bytes.buffer).set([KV_UPGRADE | (key.length << 8), version]);
   bytes.set(key, 8);
   return bytes;
 }
 
 const UPGRADE = encodeUpgrade();
 
-/** Also where the kv machine is beside another one. Like the machine, it does not look at the length of the key. Callers may pass anything. */
-export function isUpgrade(command: Uint8Array): boolean {
-  if (!ArrayBuffer.isView(command)) return false;
+/**
+ * The version that a command upgrades to, or 0 for any other argument. It accepts the sidecar mark and, like the
+ * machine, ignores the key length.
+ */
+export function upgradeVersion(command: Uint8Array): number {
+  if (!ArrayBuffer.isView(command)) return 0;
   const isBeside = command.length === BESIDE_MARK_BYTES + UPGRADE.length;
-  if (!isBeside && command.length !== UPGRADE.length) return false;
+  if (!isBeside && command.length !== UPGRADE.length) return 0;
   const inner = isBeside ? command.subarray(BESIDE_MARK_BYTES) : command;
-  return UPGRADE.every((byte, at) => inner[at] === byte || (at > 0 && at < 4));
+  if (!UPGRADE.every((byte, at) => inner[at] === byte || (at > 0 && at <= 4))) return 0;
+  return inner[4] === KV_VERSION || inner[4] === KV_VERSION_LATEST ? inner[4] : 0;
 }
+
+export const isUpgrade = (command: Uint8Array): boolean => upgradeVersion(command) !== 0;
 
 export function encodeAtomic(
   checks: readonly Item[],
@@ -121,11 +209,56 @@ export function encodeOnce(id: Uint8Array, keptMs: number, command: Uint8Array):
   return bytes;
 }
 
+/** Like `encodeOnce`, but a repeat with another fingerprint answers KV_ID_REUSED. */
+export function encodeIdempotent(
+  id: Uint8Array,
+  fingerprint: Uint8Array,
+  keptMs: number,
+  command: Uint8Array,
+): Uint8Array {
+  const bytes = new Uint8Array(IDEMPOTENT_HEADER_BYTES + command.length);
+  new Int32Array(bytes.buffer, 0, 10).set([KV_IDEMPOTENT, 0, 0, 0, 0, 0, 0, 0, keptMs, highWord(keptMs)]);
+  bytes.set(id, 8);
+  bytes.set(fingerprint, ONCE_HEADER_BYTES);
+  bytes.set(command, IDEMPOTENT_HEADER_BYTES);
+  return bytes;
+}
+
+export function fingerprintOf(bytes: Uint8Array): Uint8Array {
+  return createHash('sha256').update(bytes).digest().subarray(0, FINGERPRINT_BYTES);
+}
+
+/** Like `encodeHistory`, but only for keys in the ranges. `skip` counts changes of all keys. */
+export function encodeChanges(
+  after: number,
+  skip: number,
+  ranges: readonly { from: Uint8Array; to: Uint8Array }[],
+  keysOnly = false,
+): Uint8Array {
+  const bytes = new Uint8Array(
+    ranges.reduce((sum, { from, to }) => sum + 8 + padded(from.length) + padded(to.length), 20),
+  );
+  const words = new Int32Array(bytes.buffer);
+  words.set([KV_CHANGES | (keysOnly ? RANGE_KEYS << 8 : 0), skip, after, highWord(after), ranges.length]);
+  let at = 20;
+  for (const { from, to } of ranges) {
+    words.set([from.length, to.length], at / 4);
+    bytes.set(from, at + 8);
+    bytes.set(to, at + 8 + padded(from.length));
+    at += 8 + padded(from.length) + padded(to.length);
+  }
+  return bytes;
+}
+
+/** A query for the machine's version, revision and log time. */
+export const encodeInfo = (): Uint8Array => Uint8Array.of(KV_INFO, 0, 0, 0, 0, 0, 0, 0);
+
 /** False for a get, a deletion, and several of them at once, also where such a command may arrive twice. */
 export function mayGrow(command: Uint8Array): boolean {
   const op = command[0];
   if (op === KV_GET || op === KV_DELETE) return false;
   if (op === KV_ONCE) return mayGrow(command.subarray(ONCE_HEADER_BYTES));
+  if (op === KV_IDEMPOTENT) return mayGrow(command.subarray(IDEMPOTENT_HEADER_BYTES));
   if (op !== KV_ATOMIC || command.length < ATOMIC_HEADER_BYTES) return true;
   const words = new DataView(command.buffer, command.byteOffset, command.length);
   const checks = words.getInt32(4, true);
@@ -135,7 +268,7 @@ export function mayGrow(command: Uint8Array): boolean {
     if (at + ITEM_HEADER_BYTES > command.length) return true;
     const sizes = words.getUint32(at, true);
     const kind = sizes & 0xff;
-    if (i >= checks && kind !== ITEM_GET && kind !== ITEM_DELETE && kind !== ITEM_CLEAR) return true;
+    if (i >= checks && !isReadingKind(kind) && kind !== ITEM_DELETE && kind !== ITEM_CLEAR) return true;
     at += ITEM_HEADER_BYTES + padded(sizes >>> 8) + padded(words.getUint32(at + 4, true));
   }
   return false;

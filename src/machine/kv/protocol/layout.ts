@@ -81,6 +81,21 @@
  *   then all keys  KEY_LENGTH | VALUE_LENGTH | expiry ×2, 0 = never | revision ×2 | key | value     in the order of keys, in chunks of whole keys
  *
  * A chunk ends with the change or key by which it reaches IMAGE_CHUNK_BYTES.
+ *
+ * VERSION 3 starts with an UPGRADE that names version 3 and is not nested in another command. Before it, the commands
+ * below are malformed and change nothing. The queries below need only version 2.
+ *
+ *   TTL_MS      May also be the negated id of a lease, or CALENDAR_BASE plus a Unix time. Both are stored as the expiry.
+ *   items       The kinds from CHECK_EMPTY on; `item` in machine/kv/protocol/encode describes each. CHECK_NOT in KIND
+ *               negates a check. ITEM_GUARD makes it an operation that skips TTL_MS items if the check fails.
+ *   ATOMIC      Is also a query, if it does not write.
+ *   RANGE       Is also a command. The flag 8 omits the values.
+ *   IDEMPOTENT  11 | 0 | id, 16 bytes | fingerprint, 8 bytes | KEPT_MS ×2 | the command
+ *   RUN         See machine/kv/protocol/run.
+ *   CHANGES     13 | FLAGS << 8, SKIP, AFTER ×2, RANGES, then for each range FROM_LENGTH, TO_LENGTH, from, to. The reply is
+ *               that of HISTORY, with one more word before each key: index in its revision << 1 | 1 if it is the last.
+ *   INFO        14, 0. Reply: STATUS | version | last revision ×2 | log time ×2
+ *   IMAGE       Version 4. The two zero words of the first chunk hold the calendar time minus the log time: low, high.
  */
 
 export const KV_UPGRADE = 6;
@@ -148,3 +163,62 @@ export const BESIDE_MARK_BYTES = 16;
 export function besideMark(): Uint8Array {
   return new TextEncoder().encode('synod.kv.beside\0');
 }
+
+export const KV_VERSION_LATEST = 3;
+export const IMAGE_VERSION_LATEST = 4;
+
+export const KV_IDEMPOTENT = 11;
+export const KV_RUN = 12;
+export const KV_CHANGES = 13;
+export const KV_INFO = 14;
+
+export const CHECK_EMPTY = 19;
+export const CHECK_EXPIRY = 20;
+export const CHECK_EXPIRES_WITHIN = 21;
+export const CHECK_UNIFORM = 22;
+export const ITEM_APPEND = 32;
+export const ITEM_FIRST = 33;
+export const ITEM_LAST = 34;
+export const ITEM_CLAIM = 35;
+export const ITEM_INSPECT = 36;
+export const ITEM_SPLICE = 37;
+export const ITEM_ADD = 38;
+export const ITEM_COPY = 39;
+export const ITEM_MOVE = 40;
+export const ITEM_CLOCK = 41;
+/** Flags in the kind of a check. */
+export const ITEM_GUARD = 0x40;
+export const CHECK_NOT = 0x80;
+
+/** Statuses of version 3. They continue those of machine/kv/protocol/single-key. */
+export const KV_SKIPPED = 5;
+export const KV_NO_LEASE = 6;
+export const KV_TOO_LARGE = 7;
+export const KV_OVERFLOW = 8;
+export const KV_ID_REUSED = 9;
+export const KV_REPLY_EVICTED = 10;
+export const KV_EXPIRED = 11;
+
+export const RANGE_KEYS = 8;
+
+/** A negative expiry from -LEASE_ID_MAX to -2 names a lease. A lower one is CALENDAR_BASE plus a Unix time in ms. */
+export const LEASE_ID_MAX = 2 ** 52 - 1;
+export const CALENDAR_BASE = -(2 ** 53);
+
+/** Hexadecimal digits that APPEND adds to its key: 14 for the revision and 4 for the position in the command. */
+export const SEQUENCE_BYTES = 18;
+/** Claims stop at this reply size, so that an idempotency record or a run record can hold the reply. */
+export const CLAIM_BYTES_MAX = 60_000;
+/** The longest value that SPLICE produces. It still fits a reply. */
+export const SPLICE_BYTES_MAX = (1 << 20) - 4096;
+
+export const FINGERPRINT_BYTES = 8;
+export const IDEMPOTENT_HEADER_BYTES = 40;
+export const RUN_HEADER_BYTES = 40;
+export const RUN_COMMANDS_MAX = 256;
+
+/** The machine's own keys start with 0xff, "synod", 0 and one of these bytes (0 for idempotency records). */
+export const RESERVED_LEASE = 1;
+export const RESERVED_PARKED = 2;
+export const RESERVED_RUN = 3;
+export const RESERVED_BYTES = 8;

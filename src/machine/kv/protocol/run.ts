@@ -1,0 +1,69 @@
+/**
+ * KV_RUN applies a sequence of commands exactly once, each with its own revision. The machine keeps one record per
+ * client and slot until the latest deadline, so a late copy finds either that record or its deadline passed.
+ *
+ *   command  12 | SLOT << 8, COUNT, client (16 bytes), NUMBER ×2, DEADLINE ×2, then for each command LENGTH, bytes
+ *   reply    STATUS, COUNT, log time ×2, then for each command LENGTH (-1 if its reply did not fit), bytes
+ *
+ * STATUS is KV_OK (applied now or earlier), KV_EXPIRED, KV_CONFLICT (the slot has a higher number), KV_REPLY_EVICTED
+ * (applied earlier, but the replies were too long to store) or KV_MALFORMED.
+ */
+import { fromWords, highWord, wordAt } from '../../../base/bits.ts';
+import { KV_RUN, RUN_HEADER_BYTES } from './layout.ts';
+import { KV_MALFORMED, KV_REPLY_BYTES } from './single-key.ts';
+
+export interface RunHeader {
+  /** 16 random bytes. */
+  client: Uint8Array;
+  /** 0 to 255. */
+  slot: number;
+  /** Starts at 1 and rises with each run in the slot. */
+  number: number;
+  /** The log time from which the run is no longer applied. */
+  deadlineMs: number;
+}
+
+export interface RunAnswer {
+  status: number;
+  logTimeMs: number;
+  /** Views into the reply. An entry is undefined if its command was applied but its reply did not fit. */
+  replies: (Uint8Array | undefined)[];
+}
+
+const padded = (length: number): number => (length + 3) & ~3;
+
+export function writeRunHeader(bytes: Uint8Array, at: number, header: RunHeader, count: number): void {
+  const view = new DataView(bytes.buffer, bytes.byteOffset + at, RUN_HEADER_BYTES);
+  view.setInt32(0, KV_RUN | (header.slot << 8), true);
+  view.setInt32(4, count, true);
+  bytes.set(header.client, at + 8);
+  view.setInt32(24, header.number, true);
+  view.setInt32(28, highWord(header.number), true);
+  view.setInt32(32, header.deadlineMs, true);
+  view.setInt32(36, highWord(header.deadlineMs), true);
+}
+
+export function encodeRun(header: RunHeader, commands: readonly Uint8Array[]): Uint8Array {
+  const bytes = new Uint8Array(commands.reduce((sum, { length }) => sum + 4 + padded(length), RUN_HEADER_BYTES));
+  const words = new Int32Array(bytes.buffer);
+  writeRunHeader(bytes, 0, header, commands.length);
+  let at = RUN_HEADER_BYTES;
+  for (const command of commands) {
+    words[at / 4] = command.length;
+    bytes.set(command, at + 4);
+    at += 4 + padded(command.length);
+  }
+  return bytes;
+}
+
+export function readRun(reply: Uint8Array): RunAnswer {
+  const status = wordAt(reply, 0);
+  if (status === KV_MALFORMED) return { status, logTimeMs: 0, replies: [] };
+  const replies: (Uint8Array | undefined)[] = [];
+  for (let at = KV_REPLY_BYTES; at < reply.length; ) {
+    const length = wordAt(reply, at);
+    replies.push(length < 0 ? undefined : reply.subarray(at + 4, at + 4 + length));
+    at += 4 + padded(Math.max(length, 0));
+  }
+  return { status, logTimeMs: fromWords(wordAt(reply, 8), wordAt(reply, 12)), replies };
+}
