@@ -1,108 +1,181 @@
-/** Values as bytes and back: text, bytes and JSON, and which codec a key has. `structured` stands in a file of its own. */
+/** The built-in codecs `text`, `bytes` and `json`, and the choice of a codec by key prefix. */
 import { SynodError } from '../base/errors.ts';
 import { encodeUtf8 } from '../base/utf8.ts';
 
-/** Both ways are synchronous and pure. */
-export interface Codec<Value> {
-  readonly encode: (value: Value) => Uint8Array;
+/**
+ * Converts values to bytes and back. Both functions must be synchronous and free of side effects.
+ *
+ * @typeParam Value The type that reads return.
+ * @typeParam Input The type that writes accept. It differs from `Value` for a schema with a transform or a default.
+ */
+export interface Codec<Value, Input = Value> {
+  readonly encode: (value: Input) => Uint8Array;
   readonly decode: (bytes: Uint8Array) => Value;
 }
 
-/** Codecs by the prefix of a key. */
+/** Maps key prefixes to codecs. The longest prefix that matches a key is used. */
 export interface CodecsByPrefix {
-  // biome-ignore lint/suspicious/noExplicitAny: reason: codecs of any values stand side by side
+  // biome-ignore lint/suspicious/noExplicitAny: reason: each prefix has its own value type
   readonly [prefix: string]: Codec<any>;
 }
 
-/** The part of the Standard Schema interface that is used: zod, valibot, arktype and others have it. */
-export interface Schema<Value> {
+/** The part of the Standard Schema interface that `json.of` uses. Zod, Valibot, ArkType and others implement it. */
+export interface Schema<Value, Input = unknown> {
   readonly '~standard': {
-    readonly types?: { readonly output: Value } | undefined;
+    readonly types?: { readonly input?: Input; readonly output: Value } | undefined;
     readonly validate: (value: unknown) => unknown;
   };
 }
 
+interface Issue {
+  message: string;
+  path?: readonly (PropertyKey | { key: PropertyKey })[];
+}
+
+type Validation = { value: unknown; issues?: undefined } | { issues: readonly Issue[] };
+
+const ISSUES_SHOWN_MAX = 10;
 const decoder = new TextDecoder();
-/** What was put is what comes back: a mark of the byte order at its beginning too. */
+/** Keeps a leading byte order mark, which is part of the value. */
 const exactDecoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 export function noValue(message: string, options?: ErrorOptions): SynodError {
   return new SynodError('ERR_SYNOD_VALUE', message, options);
 }
 
-/** Strings as UTF-8. */
+/** Stores strings as UTF-8. This is the default codec. As everywhere in Node.js, a lone surrogate becomes U+FFFD. */
 export const text: Codec<string> = {
   encode(value) {
-    if (typeof value !== 'string') throw noValue('The codec `text` takes strings; give the store another one.');
-    return encodeUtf8(value);
+    if (typeof value === 'string') return encodeUtf8(value);
+    throw noValue(
+      `The codec \`text\` takes strings, got ${typeof value}. Open the store with a codec such as \`json\`.`,
+    );
   },
   decode: (value) => exactDecoder.decode(value),
 };
 
+/** Stores a `Uint8Array` as it is. */
 export const bytes: Codec<Uint8Array> = {
   encode(value) {
-    if (!(value instanceof Uint8Array)) throw noValue('The codec `bytes` takes a Uint8Array.');
+    if (!(value instanceof Uint8Array)) throw noValue(`The codec \`bytes\` takes a Uint8Array, got ${typeof value}.`);
     return value;
   },
   decode: (value) => value,
 };
 
-function writeJson(value: unknown): Uint8Array {
-  // It would be written as {}.
-  if (value instanceof Promise) throw noValue('A promise is no value: await it first.');
-  const written = stringify(value);
-  if (written === undefined) throw noValue('JSON has no form for undefined, functions and symbols.');
-  return encodeUtf8(written);
-}
-
-function stringify(value: unknown): string | undefined {
+function stringify(value: unknown): string {
+  // JSON.stringify would write a promise as {}.
+  if (value instanceof Promise) throw noValue('The value is a promise. Await it first.');
+  let written: string | undefined;
   try {
-    return JSON.stringify(value);
+    written = JSON.stringify(value);
   } catch (cause) {
-    throw noValue(`The value has no form in JSON: ${String(cause)}`, { cause });
+    throw noValue(`The value cannot be written as JSON: ${String(cause)}`, { cause });
   }
+  if (written === undefined) throw noValue(`A value of type ${typeof value} cannot be written as JSON.`);
+  return written;
 }
 
 function readJson(value: Uint8Array): unknown {
   try {
     return JSON.parse(decoder.decode(value));
   } catch (cause) {
-    throw noValue(`What stands there is no JSON: ${String(cause)}`, { cause });
+    throw noValue(`The stored value is not JSON: ${String(cause)}`, { cause });
   }
 }
 
-function checked<Value>(schema: Schema<Value> | undefined, value: unknown): Value {
-  if (schema === undefined) return value as Value;
-  const result = schema['~standard'].validate(value) as { value?: Value; issues?: readonly { message: string }[] };
-  if (result instanceof Promise) throw noValue('The schema answers later: a codec takes schemas that answer at once.');
-  if (result.issues === undefined) return result.value as Value;
-  throw noValue(`The value is not what its schema says: ${result.issues.map(({ message }) => message).join('; ')}`);
+function validate(schema: Schema<unknown>, value: unknown): Validation {
+  const result = schema['~standard'].validate(value) as Validation | PromiseLike<Validation>;
+  if (!('then' in result)) return result;
+  // The validation is abandoned, so its failure must not become an unhandled rejection.
+  result.then(undefined, () => {});
+  throw noValue('The schema validates asynchronously. A codec needs a synchronous schema.');
 }
 
-/** What `JSON.stringify` keeps: no dates, maps, bigints. `json.of<Cart>()` is the same for one type; `json.of(schema)` checks too. */
-// biome-ignore lint/suspicious/noExplicitAny: reason: the values of JSON are of any type
-export const json: Codec<any> & { of<Value>(schema?: Schema<Value>): Codec<Value> } = {
-  encode: writeJson,
+function describe(issues: readonly Issue[]): string {
+  const described = Array.from(issues)
+    .slice(0, ISSUES_SHOWN_MAX)
+    .map(({ message, path = [] }) => {
+      const field = Array.from(path, (part) => String(typeof part === 'object' ? part.key : part)).join('.');
+      return field === '' ? message : `${field}: ${message}`;
+    });
+  return described.join('; ');
+}
+
+function parse(schema: Schema<unknown>, value: unknown): unknown {
+  const result = validate(schema, value);
+  if (result.issues === undefined) return result.value;
+  throw noValue(`The value does not match the schema: ${describe(result.issues)}`);
+}
+
+/** Returns the JSON text of a schema's output if reading that text through the schema reproduces it. */
+function stableJson(schema: Schema<unknown>, output: unknown): string | undefined {
+  try {
+    const written = stringify(output);
+    return stringify(parse(schema, JSON.parse(written))) === written ? written : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Reads pass the stored value through the schema. The output is stored if that leaves it unchanged, which fixes defaults
+ * and drops unknown fields. Otherwise the input is stored, so that the reader sees a transform applied exactly once.
+ */
+function stringifyWith(schema: Schema<unknown>, input: unknown): string {
+  const stable = stableJson(schema, parse(schema, input));
+  if (stable !== undefined) return stable;
+  const written = stringify(input);
+  const { issues } = validate(schema, JSON.parse(written));
+  if (issues === undefined) return written;
+  throw noValue(
+    `The value could not be read back, because its JSON form does not match the schema: ${describe(issues)}. Use a schema that accepts the JSON form, such as z.coerce.date(), or the codec \`structured\`.`,
+  );
+}
+
+/**
+ * Returns a JSON codec for one type. With a schema, every write and every read is validated.
+ *
+ * @param schema A synchronous Standard Schema. Writes take its input type, and reads return its output type.
+ * @throws {SynodError} `ERR_SYNOD_VALUE`, from a write or read: the value or its JSON form does not match the schema.
+ * @example
+ * const carts = kv(cluster, { codec: json.of(z.object({ items: z.array(z.string()) })) });
+ */
+function jsonOf<Value, Input>(schema: Schema<Value, Input>): Codec<Value, Input>;
+function jsonOf<Value>(schema?: Schema<Value>): Codec<Value>;
+function jsonOf(schema?: Schema<unknown>): Codec<unknown> {
+  if (schema === undefined) return { encode: json.encode, decode: readJson };
+  if (typeof schema?.['~standard']?.validate !== 'function')
+    throw new SynodError('ERR_SYNOD_CONFIG', 'Invalid schema: json.of takes a Standard Schema, such as one of Zod.');
+  return {
+    encode: (value) => encodeUtf8(stringifyWith(schema, value)),
+    decode: (value) => parse(schema, readJson(value)),
+  };
+}
+
+/** Stores values with `JSON.stringify`. Use `structured` for dates, maps, sets and bigints. */
+// biome-ignore lint/suspicious/noExplicitAny: reason: JSON values are of any type
+export const json: Codec<any> & { of: typeof jsonOf } = {
+  encode: (value) => encodeUtf8(stringify(value)),
   decode: readJson,
-  of: <Value>(schema?: Schema<Value>): Codec<Value> => ({
-    encode: (value) => writeJson(checked(schema, value)),
-    decode: (value) => checked(schema, readJson(value)),
-  }),
+  of: jsonOf,
 };
 
-/** The codec of each key: one for all, or by the longest prefix that the key has. */
+const isCodec = (codec: unknown): codec is Codec<unknown> => typeof (codec as Codec<unknown>)?.encode === 'function';
+
+/** Returns a function that finds the codec of a key, and throws ERR_SYNOD_KEY if no prefix matches. */
 export function codecByKey(codec: Codec<unknown> | CodecsByPrefix): (key: string) => Codec<unknown> {
-  if (typeof codec.encode === 'function') return () => codec as Codec<unknown>;
-  const codecs = Object.entries(codec as CodecsByPrefix).sort(([a], [b]) => b.length - a.length);
-  if (codecs.length === 0 || codecs.some(([, one]) => typeof one?.encode !== 'function'))
-    throw new SynodError('ERR_SYNOD_CONFIG', '`codec` is one such as `json`, or has one for each prefix of keys.');
+  if (isCodec(codec)) return () => codec;
+  const codecs = Object.entries(codec ?? {}).sort(([a], [b]) => b.length - a.length);
+  if (codecs.length === 0 || !codecs.every(([, one]) => isCodec(one)))
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      'Invalid codec: expected a codec such as `json`, or an object with a codec for each key prefix.',
+    );
   return (key) => {
     const found = codecs.find(([prefix]) => key.startsWith(prefix));
     if (found !== undefined) return found[1];
     const names = codecs.map(([prefix]) => `'${prefix}'`).join(', ');
-    throw new SynodError(
-      'ERR_SYNOD_KEY',
-      `'${key}' has none of the prefixes that this store has codecs for: ${names}.`,
-    );
+    throw new SynodError('ERR_SYNOD_KEY', `The key '${key}' has no codec. This store has codecs for ${names}.`);
   };
 }

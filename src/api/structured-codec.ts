@@ -16,6 +16,8 @@ class Writer {
   #bytes = new Uint8Array(256);
   #view = new DataView(this.#bytes.buffer);
   #at = 0;
+  /** The objects that contain the one being written. Meeting one of them again closes a cycle. */
+  readonly #ancestors = new Set<object>();
 
   #reserve(count: number): number {
     const at = this.#at;
@@ -55,7 +57,7 @@ class Writer {
   }
 
   write(value: unknown, depth: number): this {
-    if (depth > DEPTH_MAX) throw noValue('The value holds itself, or is deeper than 1,000 levels.');
+    if (depth > DEPTH_MAX) throw noValue('The value is nested deeper than 1,000 levels.');
     if (value === undefined) this.#tag('u');
     else if (value === null) this.#tag('0');
     else if (typeof value === 'boolean') this.#tag(value ? 't' : 'f');
@@ -76,6 +78,13 @@ class Writer {
   }
 
   #object(value: object, depth: number): void {
+    if (this.#ancestors.has(value)) throw noValue('The value contains itself. Remove the circular reference.');
+    this.#ancestors.add(value);
+    this.#members(value, depth);
+    this.#ancestors.delete(value);
+  }
+
+  #members(value: object, depth: number): void {
     if (value instanceof Uint8Array) this.#content('y', value);
     else if (value instanceof Date) this.#double('d', value.getTime());
     else if (value instanceof Map) this.#entries('m', value.size, value, depth);

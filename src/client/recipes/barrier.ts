@@ -1,6 +1,6 @@
 /** Resolves when `parties` processes wait at the same time. It opens once: the next round has another name. */
 import { SynodError } from '../../base/errors.ts';
-import { checkNames, HOLD } from '../store/check-options.ts';
+import { checkOptions } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
 import type { HoldOptions } from '../store/types.ts';
 import { aborted, recipeStore, ttlOf } from './namespace.ts';
@@ -15,7 +15,7 @@ export async function barrier(
   name: string,
   options: Partial<HoldOptions> & { parties: number },
 ): Promise<void> {
-  checkNames(options, { parties: true, ...HOLD });
+  checkOptions('barrier', options);
   const { parties, signal } = options;
   if (!Number.isSafeInteger(parties) || parties < 1)
     throw new SynodError('ERR_SYNOD_CONFIG', `parties is a whole number from 1 on, not ${parties}.`);

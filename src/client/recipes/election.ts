@@ -1,6 +1,6 @@
 /** The application's own leader, which has nothing to do with those of the shards. */
 import type { ReadOptions } from '../../api/options.ts';
-import { checkNames, HOLD } from '../store/check-options.ts';
+import { checkOptions } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
 import type { HoldOptions, Lock } from '../store/types.ts';
 import { type RecipeStore, recipeStore } from './namespace.ts';
@@ -19,24 +19,23 @@ export interface Leader {
   token: number;
 }
 
-const SIGNAL = { signal: true } as const;
-
 export function election(host: Host, name: string, options: Partial<HoldOptions> = {}): Election {
-  checkNames(options, HOLD);
+  checkOptions('election', options);
   const line = recipeStore<QueueTicket>(host, 'election', name);
   return {
     async campaign(value = '', waiting = {}) {
-      checkNames(waiting, SIGNAL);
+      checkOptions('election.campaign', waiting);
       const signals = [options.signal, waiting.signal].filter((one) => one !== undefined);
       const any = signals.length === 0 ? {} : { signal: AbortSignal.any(signals) };
       return (await enter(line, name, { mode: 'exclusive', value }, { ...options, ...any })) as Lock;
     },
     async leader(reading) {
+      checkOptions('election.leader', reading);
       const entries = await line.store.list('', reading).toArray();
       return firstOf(entries.map(({ value, revision }) => ({ value: value.value ?? '', token: revision })));
     },
     watch(watching = {}) {
-      checkNames(watching, SIGNAL);
+      checkOptions('election.watch', watching);
       return leaders(line, watching);
     },
   };

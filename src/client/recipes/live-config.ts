@@ -2,7 +2,7 @@
 import { EventEmitter } from 'node:events';
 import { type Codec, json } from '../../api/codecs.ts';
 import type { ProposeOptions } from '../../api/options.ts';
-import { checkNames } from '../store/check-options.ts';
+import { checkOptions } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
 import type { Store } from '../store/types.ts';
 import { recipeStore } from './namespace.ts';
@@ -59,6 +59,7 @@ export class LiveConfig<Value extends object>
   }
 
   async update(change: (value: Value) => Value, options?: ProposeOptions): Promise<Value> {
+    checkOptions('liveConfig.update', options);
     const merged = (value: Value | undefined): Value => change({ ...this.#defaults, ...value });
     const { value, revision } = await this.#store.update(KEY, merged, options);
     this.#hear(value, revision);
@@ -76,7 +77,7 @@ export function liveConfig<Value extends object>(
   name: string,
   options: { defaults: Value; codec?: Codec<Value> },
 ): Promise<LiveConfig<Value>> {
-  checkNames(options, { defaults: true, codec: true });
+  checkOptions('liveConfig', options);
   const { store } = recipeStore<Value>(host, 'config', name, options.codec ?? json);
   return new LiveConfig(store, options.defaults).begin();
 }

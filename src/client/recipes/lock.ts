@@ -1,6 +1,6 @@
 /** A lock that one holder has at a time, or many readers and no writer. */
 import { SynodError } from '../../base/errors.ts';
-import { checkNames, HOLD } from '../store/check-options.ts';
+import { checkOptions } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
 import type { HoldOptions, Lock } from '../store/types.ts';
 import { recipeStore } from './namespace.ts';
@@ -23,7 +23,7 @@ export async function lock(
   name: string,
   options: LockOptions & { ifAvailable?: boolean } = {},
 ): Promise<Lock | undefined> {
-  checkNames(options, { mode: true, ifAvailable: true, ...HOLD });
+  checkOptions('lock', options);
   const { mode = 'exclusive' } = options;
   if (mode !== 'exclusive' && mode !== 'shared')
     throw new SynodError('ERR_SYNOD_CONFIG', `mode is 'exclusive' or 'shared', not ${mode}.`);

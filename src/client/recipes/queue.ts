@@ -9,7 +9,7 @@
 import { type Codec, json } from '../../api/codecs.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
-import { checkNames, GUARD, HOLD, type Names } from '../store/check-options.ts';
+import { checkOptions } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
 import { wholeMs } from '../store/operations.ts';
 import type { HoldOptions } from '../store/types.ts';
@@ -39,7 +39,6 @@ export interface Queue<Job> {
   retry(id: string): Promise<boolean>;
 }
 
-const OPTIONS: Names<QueueOptions<unknown>> = { codec: true, attemptsMax: true, idsKeptMs: true };
 const ATTEMPTS_MAX = 10;
 const IDS_KEPT_MS = 86_400_000;
 const TIME_DIGITS = 14;
@@ -53,7 +52,7 @@ function unread<Job>(codec: Codec<Job>): Codec<unknown> {
 }
 
 export function queue<Job>(host: Host, name: string, options: QueueOptions<Job> = {}): Queue<Job> {
-  checkNames(options, OPTIONS);
+  checkOptions('queue', options);
   const { codec = json, attemptsMax = ATTEMPTS_MAX, idsKeptMs = IDS_KEPT_MS } = options;
   if (!Number.isSafeInteger(attemptsMax) || attemptsMax < 1)
     throw new SynodError('ERR_SYNOD_CONFIG', `attemptsMax is a whole number from 1 on, not ${attemptsMax}.`);
@@ -61,7 +60,7 @@ export function queue<Job>(host: Host, name: string, options: QueueOptions<Job> 
   const { store } = line;
   return {
     async add(job, adding = {}) {
-      checkNames(adding, { id: true, delayMs: true, ...GUARD });
+      checkOptions('queue.add', adding);
       const { id = crypto.randomUUID(), delayMs = 0, ...calling } = adding;
       const place = newPlace();
       const command = store.atomic().check(`id/${id}`, 'absent').put(`id/${id}`, place).put(`job/${place}`, job);
@@ -70,7 +69,7 @@ export function queue<Job>(host: Host, name: string, options: QueueOptions<Job> 
       return id;
     },
     async process(work, working = {}) {
-      checkNames(working, { concurrency: true, ...HOLD });
+      checkOptions('queue.process', working);
       const { concurrency = 1, ...holding } = working;
       if (!Number.isSafeInteger(concurrency) || concurrency < 1)
         throw new SynodError('ERR_SYNOD_CONFIG', `concurrency is a whole number from 1 on, not ${concurrency}.`);

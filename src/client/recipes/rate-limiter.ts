@@ -4,7 +4,7 @@ import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
-import { CALL, checkNames } from '../store/check-options.ts';
+import { checkOptions } from '../store/check-options.ts';
 import { recipeKeys } from '../store/keyspace.ts';
 import { type Host, KvCalls } from '../store/kv-calls.ts';
 
@@ -20,7 +20,7 @@ export interface RateLimiter {
 const US_PER_MS = 1000;
 
 export function rateLimiter(host: Host, name: string, options: { limit: number; perMs: number }): RateLimiter {
-  checkNames(options, { limit: true, perMs: true });
+  checkOptions('rateLimiter', options);
   const { limit, perMs } = options;
   const areCounts = Number.isSafeInteger(limit) && limit > 0 && Number.isSafeInteger(perMs) && perMs > 0;
   if (!areCounts || limit > US_PER_MS * perMs)
@@ -29,12 +29,12 @@ export function rateLimiter(host: Host, name: string, options: { limit: number; 
       'limit and perMs are whole numbers from 1 on, and a microsecond has one at most.',
     );
   const calls = KvCalls.of(host);
-  const keys = recipeKeys('rate', name, true);
+  const keys = recipeKeys('rate', name);
   const holdsUs = US_PER_MS * perMs;
   const eachUs = holdsUs / limit;
   return {
     async take(key, count = 1, calling) {
-      checkNames(calling, { id: true, ...CALL });
+      checkOptions('rateLimiter.take', calling);
       if (!Number.isSafeInteger(count) || count < 0 || count > limit)
         throw new SynodError('ERR_SYNOD_CONFIG', `From 0 to ${limit} can be taken at once, not ${count}.`);
       const costUs = Math.floor(count * eachUs);

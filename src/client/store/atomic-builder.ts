@@ -3,10 +3,10 @@ import { SynodError } from '../../base/errors.ts';
 import type { ItemResult } from '../../machine/kv/protocol/decode.ts';
 import { type Item, item } from '../../machine/kv/protocol/encode.ts';
 import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_OK } from '../../machine/kv/protocol/single-key.ts';
-import { COMMIT, checkNames, PART } from './check-options.ts';
+import { checkOptions } from './check-options.ts';
 import type { StoreContext } from './context.ts';
 import type { AnyKey } from './keyspace.ts';
-import { attach, checkOf, checkTtl, notANumber, putOf, sameShard } from './operations.ts';
+import { attach, checkAddend, checkOf, checkTtl, decodeValue, notANumber, putOf, sameShard } from './operations.ts';
 import type { Expected, GuardOptions, Lease, Named, PutOptions } from './types.ts';
 
 interface Operation {
@@ -23,7 +23,7 @@ export class AtomicBuilder {
   readonly #store: StoreContext;
   readonly #checks: Operation[] = [];
   readonly #operations: Operation[] = [];
-  #others: Operation[] = [];
+  readonly #others: Operation[] = [];
 
   constructor(store: StoreContext) {
     this.#store = store;
@@ -34,23 +34,25 @@ export class AtomicBuilder {
     return this;
   }
 
-  get(key: AnyKey): this {
+  get(key: AnyKey, options?: object): this {
+    checkOptions('atomic.get', options);
     const read = ({ status, value, revision }: ItemResult): unknown =>
-      status === KV_OK ? { value: this.#store.codecOf(key).decode(value), revision } : undefined;
+      status === KV_OK ? { value: decodeValue(this.#store, key, value), revision } : undefined;
     return this.#add({ key, item: item.get(this.#store.keys.encode(key)), read });
   }
 
   put(key: AnyKey, value: unknown, options: Pick<PutOptions, 'ttlMs' | 'lease'> = {}): this {
-    checkNames(options, PART);
-    return this.#add({ key, item: putOf(this.#store, key, value, options), lease: options.lease });
+    checkOptions('atomic.put', options);
+    return this.#add({ key, item: putOf(this.#store, key, value, options), lease: options?.lease });
   }
 
-  delete(key: AnyKey): this {
+  delete(key: AnyKey, options?: object): this {
+    checkOptions('atomic.delete', options);
     return this.#add({ key, item: item.delete(this.#store.keys.encode(key)) });
   }
 
   increment(key: AnyKey, by = 1, options: { ttlMs?: number } = {}): this {
-    checkNames(options, { ttlMs: true });
+    checkOptions('atomic.increment', options);
     const name = this.#store.keys.encode(key);
     // All numbers are judged before anything is written, so none may become something else on the way.
     if (this.#operations.some((other) => other.read === undefined && Buffer.compare(other.item.key, name) === 0))
@@ -59,7 +61,7 @@ export class AtomicBuilder {
         `'${String(key)}' is written and added to in one command: do one of both.`,
       );
     const read = ({ value }: ItemResult): number => Number(decoder.decode(value));
-    return this.#add({ key, item: item.increment(name, by, checkTtl(options.ttlMs)), read });
+    return this.#add({ key, item: item.increment(name, checkAddend(by), checkTtl(options?.ttlMs)), read });
   }
 
   #add(operation: Operation): this {
@@ -70,12 +72,14 @@ export class AtomicBuilder {
   else(branch: (operations: AtomicBuilder) => unknown): this {
     const other = new AtomicBuilder(this.#store);
     branch(other);
-    this.#others = other.#operations;
+    if (other.#checks.length > 0 || other.#others.length > 0)
+      throw new SynodError('ERR_SYNOD_CONFIG', 'An else branch takes only get, put, delete and increment.');
+    this.#others.push(...other.#operations);
     return this;
   }
 
   async commit(options?: GuardOptions & Named): Promise<unknown> {
-    checkNames(options, COMMIT);
+    checkOptions('atomic.commit', options);
     const all = [...this.#checks, ...this.#operations, ...this.#others];
     const routes = all.map(({ key }) => this.#store.keys.route(key));
     const route = routes[0];

@@ -1,38 +1,121 @@
 /**
- * The options that each call of a store knows. A misspelt one would be passed over in silence, and a key without its time to live, or a write without its
- * condition, looks like any other.
+ * The one table of which call takes which option. An option that a call does not take is rejected, because a write that
+ * silently lost its condition, fence or time to live looks like any other write.
  */
 
-import type { ReadOptions } from '../../api/options.ts';
+import { inspect } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
-import type { AnyKey } from './keyspace.ts';
-import type { GuardOptions, HoldOptions, ListOptions, Named, PutOptions, WatchOptions, WriteOptions } from './types.ts';
 
-/** Complete by its type: an option that is new must be named here too. */
-export type Names<Options> = Readonly<Record<keyof Options, true>>;
+/** Every call accepts these, so one object can carry them to all calls. Ignoring them never changes a result. */
+export const COMMON_OPTIONS = ['timeout', 'signal', 'consistency'] as const;
 
-export const CALL: Names<ReadOptions> = { timeout: true, signal: true, consistency: true };
-export const GUARD: Names<GuardOptions> = { held: true, ...CALL };
-export const WRITE: Names<WriteOptions> = { ttlMs: true, ...GUARD };
-export const NAMED_WRITE: Names<WriteOptions & Named> = { id: true, ...WRITE };
-export const PUT: Names<PutOptions & Named & { if: unknown }> = { if: true, lease: true, ...NAMED_WRITE };
-export const COMMIT: Names<GuardOptions & Named> = { id: true, ...GUARD };
-export const DELETE: Names<GuardOptions & Named & { if: unknown }> = { if: true, ...COMMIT };
-/** Of a put that is part of a command. */
-export const PART: Names<Pick<PutOptions, 'ttlMs' | 'lease'>> = { ttlMs: true, lease: true };
-export const LIST: Names<ListOptions<AnyKey>> = { after: true, limit: true, reverse: true, ...CALL };
-export const WATCH: Names<WatchOptions> = { from: true, after: true, initial: true, signal: true };
-export const HOLD: Names<HoldOptions> = { ttlMs: true, signal: true };
+/** The options of each call, in addition to `COMMON_OPTIONS`. */
+export const CALL_OPTIONS = {
+  kv: ['prefix', 'keys', 'codec'],
+  get: [],
+  put: ['if', 'ttlMs', 'lease', 'held', 'id'],
+  delete: ['if', 'held', 'id'],
+  increment: ['if', 'ttlMs', 'held', 'id'],
+  touch: ['if', 'ttlMs', 'held', 'id'],
+  update: ['ttlMs', 'lease', 'held'],
+  list: ['after', 'limit', 'reverse', 'keysOnly'],
+  count: [],
+  clear: ['held'],
+  watch: ['from', 'after', 'initial'],
+  lease: ['ttlMs'],
+  transaction: ['held'],
+  'tx.get': [],
+  'tx.put': ['ttlMs', 'lease'],
+  'tx.delete': [],
+  'atomic.get': [],
+  'atomic.put': ['ttlMs', 'lease'],
+  'atomic.delete': [],
+  'atomic.increment': ['ttlMs'],
+  'atomic.commit': ['held', 'id'],
+  lock: ['ttlMs', 'mode', 'ifAvailable'],
+  barrier: ['ttlMs', 'parties'],
+  election: ['ttlMs'],
+  'election.campaign': [],
+  'election.leader': [],
+  'election.watch': [],
+  liveConfig: ['defaults', 'codec'],
+  'liveConfig.update': ['held'],
+  queue: ['codec', 'attemptsMax', 'idsKeptMs'],
+  'queue.add': ['id', 'delayMs', 'held'],
+  'queue.process': ['ttlMs', 'concurrency'],
+  rateLimiter: ['limit', 'perMs'],
+  'rateLimiter.take': ['id'],
+} as const satisfies Record<string, readonly string[]>;
 
-/** One object may serve several calls: what another one knows means nothing here, and is no mistake. */
-const ELSEWHERE: Readonly<Record<string, true>> = { ...PUT, ...LIST, ...WATCH };
+export type CallName = keyof typeof CALL_OPTIONS;
 
-/** Throws ERR_SYNOD_CONFIG for an option that no call knows. */
-export function checkNames(options: object | null | undefined, known: Readonly<Record<string, true>>): void {
+const CONSISTENCIES: readonly unknown[] = ['linearizable', 'lease', 'session', 'stale'];
+const FLAGS: readonly string[] = ['reverse', 'keysOnly', 'initial', 'ifAvailable'];
+
+/** What to use instead, for options that users are likely to try. */
+const ALTERNATIVES: Readonly<Record<string, string>> = {
+  'atomic.put if': 'Use check(key, expected).',
+  'atomic.delete if': 'Use check(key, expected).',
+  'atomic.increment if': 'Use check(key, expected).',
+  'update id': 'It may send several commands. Use a transaction that writes a marker key.',
+  'transaction id': 'It may send several commands. Write a marker key in the transaction.',
+  'clear after': 'Pass a range: { from, to }.',
+  'count after': 'Pass a range: { from, to }.',
+};
+
+/** Throws ERR_SYNOD_CONFIG unless `call` takes all of `options`. An option whose value is undefined counts as absent. */
+export function checkOptions(call: CallName, options: object | null | undefined): void {
   if (options === undefined || options === null) return;
-  for (const name of Object.keys(options)) {
-    if (Object.hasOwn(known, name) || Object.hasOwn(ELSEWHERE, name)) continue;
-    if ((options as Record<string, unknown>)[name] === undefined) continue;
-    throw new SynodError('ERR_SYNOD_CONFIG', `${name}: unknown option; known are ${Object.keys(known).join(', ')}`);
+  if (!isOptionsObject(options)) throw invalid(`options of ${call}`, 'an object such as { timeout: 5000 }', options);
+  const own: readonly string[] = CALL_OPTIONS[call];
+  for (const name in options) {
+    const value = (options as Record<string, unknown>)[name];
+    if (value === undefined) continue;
+    if (own.includes(name) || (COMMON_OPTIONS as readonly string[]).includes(name)) checkValue(name, value);
+    else throw unknownOption(call, name);
   }
+}
+
+function isOptionsObject(options: object): boolean {
+  if (typeof options !== 'object') return false;
+  // The tag excludes arrays, promises, maps and signals, also those of another realm.
+  return options.constructor === Object || Object.prototype.toString.call(options) === '[object Object]';
+}
+
+/** Checks the options that mean the same in every call. The others are checked where they are used. */
+function checkValue(name: string, value: unknown): void {
+  if (value === null) return;
+  if (name === 'timeout' && (typeof value !== 'number' || Number.isNaN(value)))
+    throw invalid(name, 'a number of milliseconds', value);
+  if (name === 'signal' && typeof (value as AbortSignal).addEventListener !== 'function')
+    throw invalid(name, 'an AbortSignal', value);
+  if (name === 'consistency' && !CONSISTENCIES.includes(value)) throw invalid(name, CONSISTENCIES.join(', '), value);
+  if (typeof value !== 'boolean' && FLAGS.includes(name)) throw invalid(name, 'true or false', value);
+}
+
+function unknownOption(call: CallName, name: string): SynodError {
+  const known = [...CALL_OPTIONS[call], ...COMMON_OPTIONS].join(', ');
+  const alternative = ALTERNATIVES[`${call} ${name}`];
+  const message = `${name}: unknown option; ${call} takes ${known}.`;
+  return new SynodError('ERR_SYNOD_CONFIG', alternative === undefined ? message : `${message} ${alternative}`);
+}
+
+/** Formats a caller's value for an error message, on one short line. */
+export function show(value: unknown): string {
+  return inspect(value, { depth: 1, maxStringLength: 80, maxArrayLength: 8, breakLength: Number.POSITIVE_INFINITY });
+}
+
+/** The ERR_SYNOD_CONFIG for an argument or option with a wrong value. */
+export function invalid(name: string, expected: string, value: unknown): SynodError {
+  return new SynodError('ERR_SYNOD_CONFIG', `Invalid ${name}: expected ${expected}, got ${show(value)}.`);
+}
+
+/** Returns `value` if it is an integer of at least `min`, and throws ERR_SYNOD_CONFIG otherwise. */
+export function checkInteger(name: string, value: number | undefined, min: number): number {
+  if (Number.isSafeInteger(value) && (value as number) >= min) return value as number;
+  throw invalid(name, `an integer of at least ${min}`, value);
+}
+
+export function checkFunction(name: string, value: unknown): void {
+  if (typeof value !== 'function') throw invalid(name, 'a function', value);
 }

@@ -6,10 +6,12 @@
  * Keys of recipes begin with a byte that no text begins with, so that stores of texts never meet them; ranges of bytes leave them out.
  */
 
+import { isUtf8 } from 'node:buffer';
 import { type Routing, tagOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { encodeUtf8 } from '../../base/utf8.ts';
+import { show } from './check-options.ts';
 import type { Keys } from './types.ts';
 
 export type AnyKey = string | Uint8Array;
@@ -43,8 +45,10 @@ const BEHIND_TEXTS = Uint8Array.of(0xff);
 export const RECIPES = Uint8Array.of(0xff, ...encodeUtf8('synod'), 0);
 /** Characters of a route at most: each may take several bytes of a key. */
 const ROUTE_CHARACTERS = KEY_BYTES_MAX / 4;
-const HALF_PAIR = /\p{Surrogate}/u;
-const ENDS = ['key', 'from', 'to'];
+/** The rate limiter is the only recipe whose keys are spread over all shards. */
+const SPREAD_RECIPE = 'rate';
+export const HALF_PAIR = /\p{Surrogate}/u;
+const BOUNDS = ['from', 'to'];
 
 /** The first key behind all that begin so; empty where there is none. */
 function behind(prefix: Uint8Array): Uint8Array {
@@ -61,12 +65,37 @@ function checked(key: Uint8Array): Uint8Array {
   throw new SynodError('ERR_SYNOD_KEY', `A key has 1 to ${KEY_BYTES_MAX} bytes; this one has ${key.length}.`);
 }
 
-/** Whoever clears the keys of a misspelt range would clear all. */
+const isKey = (key: unknown): key is AnyKey => typeof key === 'string' || key instanceof Uint8Array;
+
+/** True for object literals and objects without a prototype, also those of another realm. */
+function isPlainObject(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== 'object' || value === null) return false;
+  const prototype = Object.getPrototypeOf(value);
+  return prototype === null || (Object.getPrototypeOf(prototype) === null && prototype.constructor?.name === 'Object');
+}
+
+function isRange(keys: unknown): boolean {
+  if (!isPlainObject(keys)) return false;
+  const names = Object.keys(keys);
+  if (names.includes('key'))
+    return isKey(keys['key']) && names.every((name) => name === 'key' || keys[name] === undefined);
+  return names.every((name) => BOUNDS.includes(name) && (keys[name] === undefined || isKey(keys[name])));
+}
+
+/** Throws ERR_SYNOD_KEY unless `keys` is a prefix or a range. Any other object would be read as "all keys". */
 export function checkKeys(keys: Keys<AnyKey>): void {
-  if (typeof keys === 'string' || keys instanceof Uint8Array) return;
-  const isRange = typeof keys === 'object' && keys !== null && Object.keys(keys).every((name) => ENDS.includes(name));
-  if (isRange) return;
-  throw new SynodError('ERR_SYNOD_KEY', "Keys are a prefix ('' for all), { key } or { from, to }.");
+  if (isKey(keys) || isRange(keys)) return;
+  throw new SynodError(
+    'ERR_SYNOD_KEY',
+    `Invalid keys: expected a prefix ('' for all), { key } or { from, to }, got ${show(keys)}.`,
+  );
+}
+
+/** Rejects a range such as `{ from: undefined }`, whose bounds were meant to be set but select every key. */
+export function checkBounded(keys: Keys<AnyKey>): void {
+  if (isKey(keys) || 'key' in keys || Object.keys(keys).length === 0) return;
+  if (keys.from !== undefined || (keys.to !== undefined && keys.to.length > 0)) return;
+  throw new SynodError('ERR_SYNOD_KEY', `The range ${show(keys)} has no bounds. To delete every key, pass ''.`);
 }
 
 const concat = (...parts: Uint8Array[]): Uint8Array => new Uint8Array(Buffer.concat(parts));
@@ -121,6 +150,7 @@ export function textKeys(prefix: string): Keyspace {
     decode: (key) => decoder.decode(key).slice(prefix.length),
     ofText: (key) => (prefix === '' ? key : key.slice(prefix.length)),
     ranges(keys) {
+      if (keys instanceof Uint8Array) encode(keys);
       const { from, to } = rangeOf(keys, inside, encode);
       return [{ from, to: to.length === 0 ? BEHIND_TEXTS : to }];
     },
@@ -132,39 +162,59 @@ export function textKeys(prefix: string): Keyspace {
   };
 }
 
+const isRecipeKey = (key: Uint8Array): boolean => RECIPES.every((byte, at) => key[at] === byte);
+const latin1Route = (key: Uint8Array): string => Buffer.from(key.subarray(0, ROUTE_CHARACTERS)).toString('latin1');
+const routeOfBytes = (key: Uint8Array): string => (isUtf8(key) ? decoder.decode(key) : latin1Route(key));
+const spreadRoute = (name: string, key: AnyKey): string => `${name}/${key}`.slice(0, ROUTE_CHARACTERS);
+
+/** Splits the stored key of a recipe into its parts. Returns undefined for any other key. */
+export function parseRecipeKey(stored: Uint8Array): { recipe: string; name: string; key: string } | undefined {
+  if (!isRecipeKey(stored)) return undefined;
+  const [recipe = '', name = '', ...rest] = decoder.decode(stored.subarray(RECIPES.length)).split('\0');
+  return { recipe, name, key: rest.join('\0') };
+}
+
+/** The inverse of all keyspaces: the route under which a store or recipe writes this stored key. */
+export function routeOfStoredKey(stored: Uint8Array): string {
+  const parts = parseRecipeKey(stored);
+  if (parts === undefined) return routeOfBytes(stored);
+  return parts.recipe === SPREAD_RECIPE ? spreadRoute(parts.name, parts.key) : parts.name;
+}
+
 /** Keys are bytes of any kind; one that is a text lies where that text does. */
 export function byteKeys(prefix: string): Keyspace {
   const inside = encodeUtf8(prefix);
+  const encodeBound = (key: AnyKey): Uint8Array => {
+    if (key instanceof Uint8Array) return checked(concat(inside, key));
+    throw new SynodError('ERR_SYNOD_KEY', `Invalid key: expected a Uint8Array, got ${show(key)}.`);
+  };
   const encode = (key: AnyKey): Uint8Array => {
-    if (!(key instanceof Uint8Array)) throw new SynodError('ERR_SYNOD_KEY', 'A key of this store is a Uint8Array.');
-    return checked(concat(inside, key));
+    const stored = encodeBound(key);
+    if (!isRecipeKey(stored)) return stored;
+    throw new SynodError('ERR_SYNOD_KEY', "Keys that begin with the bytes ff 'synod' 00 are reserved for recipes.");
   };
-  const route = (key: AnyKey): string => {
-    const all = encode(key);
-    try {
-      return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(all);
-    } catch {
-      return Buffer.from(all.subarray(0, ROUTE_CHARACTERS)).toString('latin1');
-    }
-  };
+  const route = (key: AnyKey): string => routeOfBytes(encode(key));
   return {
     route,
     encode,
     decode: (key) => key.slice(inside.length),
-    ranges: (keys) => withoutRecipes(rangeOf(keys, inside, encode)),
+    ranges: (keys) => withoutRecipes(rangeOf(keys, inside, encodeBound)),
     onlyRoute(keys, { byTag }) {
       if (typeof keys === 'object' && 'key' in keys) return route(keys.key);
-      return byTag && tagOf(prefix) !== prefix ? prefix : undefined;
+      // The tag of a key that is not UTF-8 is read as Latin-1, which may select another shard than the prefix does.
+      const tag = tagOf(prefix);
+      return byTag && tag !== prefix && tag === tagOf(latin1Route(inside)) ? prefix : undefined;
     },
   };
 }
 
 /** Keys of one recipe of one name: all in the shard of the key that has the name, unless each `isApart`. */
-export function recipeKeys(recipe: string, name: string, isApart = false): Keyspace {
+export function recipeKeys(recipe: string, name: string): Keyspace {
+  const isApart = recipe === SPREAD_RECIPE;
   const inside = concat(RECIPES, encodeUtf8(`${recipe}\0${name}\0`));
   const encode = (key: AnyKey): Uint8Array => checked(concat(inside, encodeUtf8(key as string)));
   return {
-    route: (key) => (isApart ? `${name}/${key}`.slice(0, ROUTE_CHARACTERS) : name),
+    route: (key) => (isApart ? spreadRoute(name, key) : name),
     encode,
     decode: (key) => decoder.decode(key.subarray(inside.length)),
     ranges: (keys) => [rangeOf(keys, inside, encode)],

@@ -6,14 +6,18 @@
  */
 
 import { text } from '../../api/codecs.ts';
-import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
+import type { ReadOptions } from '../../api/options.ts';
 import type { RangePage } from '../../machine/kv/protocol/decode.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
 import { RANGE_COUNT, RANGE_REVERSE } from '../../machine/kv/protocol/layout.ts';
 import type { StoreContext } from './context.ts';
 import type { AnyKey, KeyRange } from './keyspace.ts';
 import { keysOfShards } from './kv-calls.ts';
-import type { KeyedEntry, Keys, ListOptions } from './types.ts';
+import { calling, decodeValue, guardOf, sameShard } from './operations.ts';
+import type { GuardOptions, Keys, ListOptions } from './types.ts';
+
+type Options = ListOptions<AnyKey> & { keysOnly?: boolean };
+type Listed = { key: AnyKey; value?: unknown; revision: number };
 
 /** Asked of each shard where the caller says how many it wants. */
 const LIMIT_MAX = 2 ** 31 - 1;
@@ -46,12 +50,12 @@ const isEmpty = ({ from, to }: KeyRange): boolean => to.length > 0 && Buffer.com
 class Pages {
   readonly #store: StoreContext;
   readonly #route: string;
-  readonly #options: ListOptions<AnyKey>;
+  readonly #options: Options;
   /** What is left, the range of the page at hand included. */
   #ranges: readonly KeyRange[];
   #page: RangePage | undefined;
 
-  constructor(store: StoreContext, route: string, ranges: readonly KeyRange[], options: ListOptions<AnyKey>) {
+  constructor(store: StoreContext, route: string, ranges: readonly KeyRange[], options: Options) {
     this.#store = store;
     this.#route = route;
     this.#ranges = ranges;
@@ -86,7 +90,8 @@ class Pages {
   }
 
   async #fetch(): Promise<void> {
-    const { limit = 0, reverse = false, after: _after, ...options } = this.#options;
+    const { limit = 0, reverse = false, consistency } = this.#options;
+    const options = { ...calling(this.#options), ...(consistency === undefined ? {} : { consistency }) };
     const asked = {
       ...(this.#ranges[0] as KeyRange),
       limit: Math.min(limit, LIMIT_MAX),
@@ -103,14 +108,16 @@ class Merged {
   readonly #store: StoreContext;
   readonly #shards: readonly Pages[];
   readonly #isReverse: boolean;
+  readonly #isKeysOnly: boolean;
 
-  private constructor(store: StoreContext, shards: readonly Pages[], isReverse: boolean) {
+  private constructor(store: StoreContext, shards: readonly Pages[], options: Options) {
     this.#store = store;
     this.#shards = shards;
-    this.#isReverse = isReverse;
+    this.#isReverse = options.reverse === true;
+    this.#isKeysOnly = options.keysOnly === true;
   }
 
-  static async open(store: StoreContext, wanted: Keys<AnyKey>, options: ListOptions<AnyKey>): Promise<Merged> {
+  static async open(store: StoreContext, wanted: Keys<AnyKey>, options: Options): Promise<Merged> {
     const { reverse = false, after } = options;
     const { keys } = store;
     const all = keys.ranges(wanted);
@@ -118,7 +125,7 @@ class Merged {
     const ranges = (reverse ? behind.reverse() : behind).filter((range) => !isEmpty(range));
     const routes = await routesOf(store, wanted);
     const shards = routes.map((route) => new Pages(store, route, ranges, options));
-    return new Merged(store, shards, reverse);
+    return new Merged(store, shards, options);
   }
 
   /** Undefined where every shard has an entry at hand, or none left. */
@@ -127,21 +134,21 @@ class Merged {
     return Promise.all(this.#shards.map((pages) => pages.fill()));
   }
 
-  take(): KeyedEntry<AnyKey, unknown> | undefined {
+  take(): Listed | undefined {
     let first: Pages | undefined;
     for (const pages of this.#shards) if (pages.head !== undefined && this.#isBefore(pages, first)) first = pages;
     if (first === undefined) return undefined;
     const { keys } = this.#store;
     const head = first.head as RangePage;
     const key = keys.ofText === undefined ? keys.decode(head.key) : keys.ofText(head.keyText);
-    const codec = this.#store.codecOf(key);
-    const entry = {
-      key,
-      value: codec === text ? head.valueText : codec.decode(head.value),
-      revision: head.revision,
-    };
+    const { revision } = head;
+    const entry = this.#isKeysOnly ? { key, revision } : { key, value: this.#valueOf(key, head), revision };
     first.take();
     return entry;
+  }
+
+  #valueOf(key: AnyKey, page: RangePage): unknown {
+    return this.#store.codecOf(key) === text ? page.valueText : decodeValue(this.#store, key, page.value);
   }
 
   #isBefore({ head }: Pages, other: Pages | undefined): boolean {
@@ -151,18 +158,18 @@ class Merged {
   }
 }
 
-export class MergedListing implements AsyncIterable<KeyedEntry<AnyKey, unknown>> {
+export class MergedListing implements AsyncIterable<Listed> {
   readonly #store: StoreContext;
   readonly #keys: Keys<AnyKey>;
-  readonly #options: ListOptions<AnyKey>;
+  readonly #options: Options;
 
-  constructor(store: StoreContext, keys: Keys<AnyKey>, options: ListOptions<AnyKey>) {
+  constructor(store: StoreContext, keys: Keys<AnyKey>, options: Options) {
     this.#store = store;
     this.#keys = keys;
     this.#options = options;
   }
 
-  async *[Symbol.asyncIterator](): AsyncGenerator<KeyedEntry<AnyKey, unknown>> {
+  async *[Symbol.asyncIterator](): AsyncGenerator<Listed> {
     const merged = await Merged.open(this.#store, this.#keys, this.#options);
     for (let left = this.#options.limit ?? Number.POSITIVE_INFINITY; left > 0; left--) {
       const pages = merged.fill();
@@ -173,10 +180,10 @@ export class MergedListing implements AsyncIterable<KeyedEntry<AnyKey, unknown>>
     }
   }
 
-  async toArray(): Promise<KeyedEntry<AnyKey, unknown>[]> {
+  async toArray(): Promise<Listed[]> {
     const merged = await Merged.open(this.#store, this.#keys, this.#options);
     const { limit = Number.POSITIVE_INFINITY } = this.#options;
-    const entries: KeyedEntry<AnyKey, unknown>[] = [];
+    const entries: Listed[] = [];
     while (entries.length < limit) {
       const pages = merged.fill();
       if (pages !== undefined) await pages;
@@ -197,15 +204,18 @@ export async function countKeys(store: StoreContext, keys: Keys<AnyKey>, options
   return pages.reduce((sum, { count }) => sum + count, 0);
 }
 
-export async function clearKeys(store: StoreContext, keys: Keys<AnyKey>, options?: ProposeOptions): Promise<number> {
+export async function clearKeys(store: StoreContext, keys: Keys<AnyKey>, options?: GuardOptions): Promise<number> {
   const routes = await routesOf(store, keys);
+  const guard = guardOf(options ?? {});
+  // A lock can fence only its own shard. Check all of them before anything is deleted.
+  if (guard !== undefined) for (const route of routes) sameShard(await store.calls.host.routing, route, guard.route);
   const ranges = store.keys.ranges(keys);
   const counts = await Promise.all(
     routes.map(async (route) => {
       let count = 0;
       for (const { from, to } of ranges) {
         for (let next: Uint8Array | undefined = from; next !== undefined; ) {
-          const { results } = await store.calls.atomic(route, { operations: [item.clear(next, to)] }, options);
+          const { results } = await store.guarded(route, { checks: [], operations: [item.clear(next, to)] }, options);
           count += results[0]?.revision ?? 0;
           next = results[0]?.value.length ? results[0].value : undefined;
         }

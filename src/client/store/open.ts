@@ -3,11 +3,11 @@
 import { bytes, type Codec, type CodecsByPrefix, codecByKey, text } from '../../api/codecs.ts';
 import type { Consistency } from '../../api/options.ts';
 import { kv as commands } from '../../machine/kv/protocol/single-key.ts';
-import { checkNames, type Names } from './check-options.ts';
+import { checkOptions, invalid } from './check-options.ts';
 import { type AnyKey, byteKeys, textKeys } from './keyspace.ts';
 import { type Host, KvCalls } from './kv-calls.ts';
 import { StoreHandle } from './store.ts';
-import type { ByteKeys, Store, TypesOf } from './types.ts';
+import type { ByteKeys, InputsOf, Store, TypesOf } from './types.ts';
 
 export interface StoreOptions {
   /**
@@ -27,18 +27,27 @@ export interface OpenStore {
     host: Host,
     options: StoreOptions & { keys: 'bytes'; codec?: Codec<Value> },
   ): Store<ByteKeys<Value>>;
+  /** A codec whose input type differs from its output type, such as a schema with a transform. */
+  <Value, Input>(
+    host: Host,
+    options: StoreOptions & { codec: Codec<Value, Input> },
+  ): Store<{ [key: string]: Value }, { [key: string]: Input }>;
   /** One codec for all values: `kv<Cart>(cluster, { codec: json })`. */
   <Value>(host: Host, options: StoreOptions & { codec: Codec<Value> }): Store<{ [key: string]: Value }>;
   /** A codec for each prefix: only keys with one of them are taken, and each has its type. */
-  <Codecs extends CodecsByPrefix>(host: Host, options: StoreOptions & { codec: Codecs }): Store<TypesOf<Codecs>>;
+  <Codecs extends CodecsByPrefix>(
+    host: Host,
+    options: StoreOptions & { codec: Codecs },
+  ): Store<TypesOf<Codecs>, InputsOf<Codecs>>;
 }
 
 type AnyOptions = StoreOptions & { keys?: 'bytes'; codec?: Codec<unknown> | CodecsByPrefix };
-const OPEN: Names<AnyOptions> = { prefix: true, consistency: true, keys: true, codec: true };
 
 function openStore(host: Host, options: AnyOptions = {}): unknown {
-  checkNames(options, OPEN);
+  checkOptions('kv', options);
   const { prefix = '', consistency, keys: kind, codec = kind === 'bytes' ? bytes : text } = options;
+  if (typeof prefix !== 'string') throw invalid('prefix', 'a string', prefix);
+  if (kind !== undefined && kind !== 'bytes') throw invalid('keys', "'bytes'", kind);
   const find = codecByKey(codec as Codec<unknown>);
   const codecOf = (key: AnyKey): Codec<unknown> => find(typeof key === 'string' ? key : '');
   const keys = kind === 'bytes' ? byteKeys(prefix) : textKeys(prefix);

@@ -5,6 +5,8 @@ import type { ProposeOptions } from '../../api/options.ts';
 import { type Routing, shardOf, tagOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { type Item, item } from '../../machine/kv/protocol/encode.ts';
+import { TTL_KEPT } from '../../machine/kv/protocol/layout.ts';
+import { invalid, show } from './check-options.ts';
 import { type HeldKey, KeepAlive, lost } from './keep-alive.ts';
 import type { AnyKey, Keyspace } from './keyspace.ts';
 import type { NamedOptions } from './kv-calls.ts';
@@ -49,11 +51,31 @@ function holdOf(lease: Lease): KeepAlive {
   return lease;
 }
 
-/** `kept`: without a time to live the one that runs goes on. */
-export function putOf(coding: Coding, key: AnyKey, value: unknown, options: PutOptions = {}, isKept = false): Item {
-  const encoded = coding.codecOf(key).encode(value);
+export function putOf(coding: Coding, key: AnyKey, value: unknown, options?: PutOptions): Item {
+  return putBytes(coding, key, coding.codecOf(key).encode(value), options ?? {}, false);
+}
+
+/** With `keepsTtl`, a put that names no expiry leaves the key's expiry as it is. */
+export function putBytes(coding: Coding, key: AnyKey, value: Uint8Array, options: PutOptions, keepsTtl: boolean): Item {
+  if (options.lease !== undefined && options.ttlMs !== undefined)
+    throw new SynodError('ERR_SYNOD_CONFIG', 'A key expires either with its lease or after ttlMs. Pass only one.');
   const ttl = options.lease === undefined ? checkTtl(options.ttlMs) : holdOf(options.lease).ttlMs;
-  return item.put(coding.keys.encode(key), encoded, ttl === 0 && isKept ? -1 : ttl);
+  return item.put(coding.keys.encode(key), value, ttl === 0 && keepsTtl ? TTL_KEPT : ttl);
+}
+
+export function checkAddend(by: number): number {
+  if (Number.isSafeInteger(by)) return by;
+  throw invalid('increment', 'a safe integer', by);
+}
+
+/** Decodes a value that was read with others. The error names the key, which the caller could not tell otherwise. */
+export function decodeValue({ codecOf }: Coding, key: AnyKey, value: Uint8Array): unknown {
+  const codec = codecOf(key);
+  try {
+    return codec.decode(value);
+  } catch (cause) {
+    throw noValue(`Cannot decode the value of ${show(key)}. ${(cause as Error)?.message ?? cause}`, { cause });
+  }
 }
 
 /** The key that was put with a lease is renewed with it from now on. Of a lease that was lost meanwhile it vanishes, and the write is done all the same. */
@@ -98,18 +120,9 @@ export function naming(options: (ProposeOptions & Named) | undefined): NamedOpti
   throw new SynodError('ERR_SYNOD_CONFIG', `id is a text that no other write has, not ${JSON.stringify(id)}.`);
 }
 
-/** Several commands under one id would all get the answer of the first. */
-export function unnamed<Options extends object>(options: Options | undefined): Options | undefined {
-  if (options === undefined || (options as Named).id === undefined) return options;
-  throw new SynodError(
-    'ERR_SYNOD_CONFIG',
-    'id: update and transaction write again where others were faster, so no one command has it. Put a marker of your own beside what you write.',
-  );
-}
-
 /** What of the options is the call's own. */
 export function calling(options: ProposeOptions | undefined): ProposeOptions | undefined {
-  if (options === undefined) return undefined;
+  if (options === undefined || options === null) return undefined;
   const { timeout, signal } = options;
   if (timeout === undefined && signal === undefined) return undefined;
   return { ...(timeout === undefined ? {} : { timeout }), ...(signal === undefined ? {} : { signal }) };

@@ -3,14 +3,16 @@
  * client/store/types.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import { type Codec, text } from '../../api/codecs.ts';
-import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
+import type { ReadOptions } from '../../api/options.ts';
 import { shardOf } from '../../api/routing.ts';
 import { fromWords, wordAt } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
 import { item, type Item as MachineItem } from '../../machine/kv/protocol/encode.ts';
 import {
+  KV_CONFLICT,
   KV_NOT_A_NUMBER,
   KV_OK,
   KV_REPLY_BYTES,
@@ -18,26 +20,27 @@ import {
   kv,
 } from '../../machine/kv/protocol/single-key.ts';
 import { AtomicBuilder } from './atomic-builder.ts';
-import { CALL, checkNames, DELETE, GUARD, HOLD, LIST, NAMED_WRITE, PUT, WATCH, WRITE } from './check-options.ts';
+import { checkFunction, checkInteger, checkOptions } from './check-options.ts';
 import type { StoreContext } from './context.ts';
 import { KeepAlive, lost } from './keep-alive.ts';
-import { type AnyKey, checkKeys, type Keyspace, recipeKeys } from './keyspace.ts';
+import { type AnyKey, checkBounded, checkKeys, type Keyspace, recipeKeys } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
 import { clearKeys, countKeys, MergedListing } from './listing.ts';
 import {
   attach,
   calling,
+  checkAddend,
   checkOf,
   checkTtl,
   guardOf,
   naming,
   notANumber,
+  putBytes,
   putOf,
   sameShard,
-  unnamed,
   wholeMs,
 } from './operations.ts';
-import { attempts, type BufferedTransaction, runTransaction } from './transaction.ts';
+import { type BufferedTransaction, CONFLICT, retryOnConflict, runTransaction } from './transaction.ts';
 import type {
   Entry,
   Expected,
@@ -52,6 +55,8 @@ import type {
   WriteOptions,
 } from './types.ts';
 import { Watcher } from './watcher.ts';
+
+type Conditional = Named & { if?: Expected<unknown> };
 
 export class StoreHandle implements StoreContext {
   readonly calls: KvCalls;
@@ -73,13 +78,15 @@ export class StoreHandle implements StoreContext {
 
   /** With the store's consistency where none is said. */
   reading(options: ReadOptions | undefined): ReadOptions | undefined {
-    return this.#consistency === undefined ? options : { consistency: this.#consistency, ...options };
+    return this.#consistency === undefined
+      ? options
+      : { ...options, consistency: options?.consistency ?? this.#consistency };
   }
 
   /** It is not `async`, because a suspended function takes as much memory as the rest of the call. */
   get(key: AnyKey, options?: ReadOptions): Promise<Entry<unknown> | undefined> {
     try {
-      checkNames(options, CALL);
+      checkOptions('get', options);
       const codec = this.codecOf(key);
       const query = kv.get(this.#nameOf(key));
       return this.calls.read(this.keys.route(key), query, this.reading(options)).then((reply) => entryIn(reply, codec));
@@ -97,8 +104,8 @@ export class StoreHandle implements StoreContext {
     value: unknown,
     options?: PutOptions & Named & { if?: Expected<unknown> },
   ): Promise<number | undefined> {
-    checkNames(options, PUT);
-    if (options === undefined || isPlain(options)) {
+    checkOptions('put', options);
+    if (options === undefined || options === null || isPlain(options)) {
       const name = this.#nameOf(key);
       const codec = this.codecOf(key);
       const command = kv.put(name, codec === text && typeof value === 'string' ? value : codec.encode(value));
@@ -139,7 +146,7 @@ export class StoreHandle implements StoreContext {
   }
 
   async delete(key: AnyKey, options?: GuardOptions & Named & { if?: Expected<unknown> }): Promise<boolean> {
-    checkNames(options, DELETE);
+    checkOptions('delete', options);
     const { if: expected, held, id } = options ?? {};
     if (expected === undefined && held === undefined && id === undefined) {
       const command = kv.delete(this.#nameOf(key));
@@ -150,59 +157,63 @@ export class StoreHandle implements StoreContext {
     return answer.status === KV_OK && answer.results[0]?.status === KV_OK;
   }
 
-  async increment(key: AnyKey, by = 1, options?: WriteOptions & Named): Promise<number> {
-    checkNames(options, NAMED_WRITE);
-    if (!Number.isSafeInteger(by))
-      throw new SynodError('ERR_SYNOD_CONFIG', `A whole number within 2^53 can be added, not ${by}.`);
-    const operation = item.increment(this.keys.encode(key), by, checkTtl(options?.ttlMs));
-    const { status, results } = await this.write(key, [operation], undefined, options);
+  async increment(key: AnyKey, by = 1, options?: WriteOptions & Conditional): Promise<number | undefined> {
+    checkOptions('increment', options);
+    const operation = item.increment(this.keys.encode(key), checkAddend(by), checkTtl(options?.ttlMs));
+    const { status, results } = await this.write(key, [operation], options?.if, options);
     if (status === KV_NOT_A_NUMBER) throw notANumber(key);
-    return Number(new TextDecoder().decode(results[0]?.value));
+    return status === KV_CONFLICT ? undefined : Number(new TextDecoder().decode(results[0]?.value));
   }
 
-  async touch(key: AnyKey, options: ProposeOptions & { ttlMs: number }): Promise<boolean> {
-    checkNames(options, NAMED_WRITE);
+  async touch(key: AnyKey, options: WriteOptions & Conditional): Promise<boolean> {
+    checkOptions('touch', options);
     const operation = item.touch(this.keys.encode(key), wholeMs('ttlMs', options?.ttlMs));
-    const { results } = await this.write(key, [operation], undefined, options);
+    const { results } = await this.write(key, [operation], options.if, options);
     return results[0]?.status === KV_OK;
   }
 
-  async update(key: AnyKey, change: (value: unknown) => unknown, options?: WriteOptions): Promise<Entry<unknown>> {
-    checkNames(unnamed(options), WRITE);
-    for await (const _attempt of attempts(options)) {
-      const entry = await this.get(key, { ...calling(options), consistency: 'linearizable' });
-      const value = change(entry?.value);
-      const operation = putOf(this, key, value, options, true);
-      const answer = await this.write(key, [operation], entry?.revision ?? 'absent', options);
-      if (answer.status === KV_OK) return { value, revision: answer.revision };
-    }
-    throw new Error('attempts end with an error');
+  async update(key: AnyKey, change: (value: unknown) => unknown, options?: PutOptions): Promise<Entry<unknown>> {
+    checkOptions('update', options);
+    checkFunction('update function', change);
+    const codec = this.codecOf(key);
+    const route = this.keys.route(key);
+    return retryOnConflict(options, async (attempt) => {
+      const reply = await this.calls.read(route, kv.get(this.#nameOf(key)), attempt);
+      const stored = reply[0] === KV_OK ? reply.subarray(KV_REPLY_BYTES) : undefined;
+      const bytes = encodeChanged(codec, stored, change);
+      const operation = putBytes(this, key, bytes, options ?? {}, true);
+      const expected = stored === undefined ? 'absent' : revisionIn(reply);
+      const { status, revision } = await this.write(key, [operation], expected, { ...options, ...attempt });
+      if (status !== KV_OK) return CONFLICT;
+      attach(options?.lease, { route, key: operation.key, revision });
+      return { value: codec.decode(bytes), revision };
+    });
   }
 
-  list(keys: Keys<AnyKey>, options: ListOptions<AnyKey> = {}): MergedListing {
+  list(keys: Keys<AnyKey>, options?: ListOptions<AnyKey> & { keysOnly?: boolean }): MergedListing {
     checkKeys(keys);
-    checkNames(options, LIST);
-    const { limit = 0 } = options;
-    if (!(limit >= 0)) throw new SynodError('ERR_SYNOD_CONFIG', `limit is a number of entries, not ${limit}.`);
-    return new MergedListing(this, keys, options);
+    checkOptions('list', options);
+    if (options?.limit !== Number.POSITIVE_INFINITY) checkInteger('limit', options?.limit ?? 0, 0);
+    return new MergedListing(this, keys, options ?? {});
   }
 
   async count(keys: Keys<AnyKey>, options?: ReadOptions): Promise<number> {
     checkKeys(keys);
-    checkNames(options, CALL);
+    checkOptions('count', options);
     return countKeys(this, keys, options);
   }
 
-  async clear(keys: Keys<AnyKey>, options?: ProposeOptions): Promise<number> {
+  async clear(keys: Keys<AnyKey>, options?: GuardOptions): Promise<number> {
     checkKeys(keys);
-    checkNames(options, CALL);
-    return clearKeys(this, keys, calling(options));
+    checkBounded(keys);
+    checkOptions('clear', options);
+    return clearKeys(this, keys, options);
   }
 
-  watch(keys: Keys<AnyKey>, options: WatchOptions = {}): Watcher {
+  watch(keys: Keys<AnyKey>, options?: WatchOptions): Watcher {
     checkKeys(keys);
-    checkNames(options, WATCH);
-    return new Watcher(this, keys, options);
+    checkOptions('watch', options);
+    return new Watcher(this, keys, options ?? {});
   }
 
   atomic(): AtomicBuilder {
@@ -213,19 +224,19 @@ export class StoreHandle implements StoreContext {
     work: (tx: BufferedTransaction) => Promise<Result> | Result,
     options?: GuardOptions,
   ): Promise<Result> {
-    checkNames(unnamed(options), GUARD);
+    checkOptions('transaction', options);
+    checkFunction('transaction function', work);
     return runTransaction(this, work, options);
   }
 
   async lease(options: HoldOptions): Promise<Lease> {
-    checkNames(options, HOLD);
-    const { ttlMs, signal } = options;
-    wholeMs('ttlMs', ttlMs);
+    checkOptions('lease', options);
+    const ttlMs = wholeMs('ttlMs', options?.ttlMs);
     const name = `lease-${crypto.randomUUID()}`;
     const key = recipeKeys('lease', name).encode('');
     const since = performance.now();
     const operations = [item.put(key, new Uint8Array(), ttlMs)];
-    const { revision } = await this.calls.atomic(name, { operations }, signal === undefined ? undefined : { signal });
+    const { revision } = await this.calls.atomic(name, { operations }, calling(options));
     return new KeepAlive(this.calls, name, { route: name, key, revision }, ttlMs, since);
   }
 
@@ -240,6 +251,21 @@ export class StoreHandle implements StoreContext {
 function isPlain({ ttlMs, lease, held, id, if: expected }: PutOptions & Named & { if?: Expected<unknown> }): boolean {
   const areNone = ttlMs === undefined && lease === undefined && held === undefined;
   return areNone && expected === undefined && id === undefined;
+}
+
+/**
+ * Encodes the result of an update function. An unchanged value keeps its bytes, so that a schema's transform is not
+ * applied to its own output.
+ */
+function encodeChanged(
+  codec: Codec<unknown>,
+  stored: Uint8Array | undefined,
+  change: (value: unknown) => unknown,
+): Uint8Array {
+  if (stored === undefined) return codec.encode(change(undefined));
+  // The function may modify its argument, which the `bytes` codec does not copy.
+  const value = change(codec.decode(new Uint8Array(stored)));
+  return isDeepStrictEqual(value, codec.decode(stored)) ? stored : codec.encode(value);
 }
 
 function entryIn(reply: Uint8Array, codec: Codec<unknown>): Entry<unknown> | undefined {

@@ -1,6 +1,10 @@
 /**
- * Reads, decides and writes as if alone: reads are remembered with their revisions, writes wait, and one command does them all where nothing that was
- * read has changed.
+ * Optimistic transactions. Writes are buffered, and one command applies them if no key that was read has changed.
+ *
+ * The function only ever sees a state that existed. Each read is known to be current over an interval of the shard's
+ * revisions: from the key's revision to the shard's revision at the time of the read. While the intervals of all reads
+ * overlap, they form a snapshot. A read that does not overlap is repeated together with checks of the earlier ones, and
+ * if a check fails, the attempt is abandoned before the function sees the value.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
@@ -8,75 +12,146 @@ import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { type Item, item } from '../../machine/kv/protocol/encode.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
-import { checkNames, PART } from './check-options.ts';
+import { checkOptions } from './check-options.ts';
 import type { StoreContext } from './context.ts';
 import type { AnyKey } from './keyspace.ts';
-import { attach, calling, putOf, sameShard } from './operations.ts';
+import { behindKey } from './listing.ts';
+import { attach, decodeValue, putOf, sameShard } from './operations.ts';
 import type { Entry, GuardOptions, Lease, PutOptions } from './types.ts';
 
 interface Write {
   key: AnyKey;
   item: Item;
-  /** Undefined for a deletion. */
-  entry: Entry<unknown> | undefined;
   lease?: Lease | undefined;
 }
 
+type Stored = Entry<Uint8Array> | undefined;
+
+const PAUSE_MS_MAX = 64;
+
+/** The result of an attempt that lost against another writer. */
+export const CONFLICT = Symbol('conflict');
+
 const nameOf = (key: AnyKey): string => (typeof key === 'string' ? key : Buffer.from(key).toString('latin1'));
+const ignore = (): void => {};
 
 export class BufferedTransaction {
   readonly #store: StoreContext;
-  readonly #options: GuardOptions | undefined;
-  readonly #reads = new Map<string, { key: AnyKey; entry: Promise<Entry<unknown> | undefined> }>();
+  readonly #options: GuardOptions;
+  readonly #reads = new Map<string, Promise<Entry<unknown> | undefined>>();
   readonly #writes = new Map<string, Write>();
+  /** One revision check for each read in the snapshot. */
+  readonly #checks: Item[] = [];
+  /** The revisions at which all reads so far were current. */
+  #snapshot = { first: 0, last: Number.POSITIVE_INFINITY };
+  /** Reads are fetched concurrently, but join the snapshot one at a time. */
+  #joining: Promise<unknown> = Promise.resolve();
   #route: string | undefined;
+  #isClosed = false;
+  hasConflict = false;
 
-  constructor(store: StoreContext, options: GuardOptions | undefined) {
+  constructor(store: StoreContext, options: GuardOptions) {
     this.#store = store;
     this.#options = options;
   }
 
-  async get(key: AnyKey): Promise<Entry<unknown> | undefined> {
-    const written = this.#writes.get(nameOf(key));
-    if (written !== undefined) return written.entry;
-    const known = this.#reads.get(nameOf(key));
-    if (known !== undefined) return known.entry;
-    const entry = this.#read(key);
-    this.#reads.set(nameOf(key), { key, entry });
+  get(key: AnyKey, options?: object): Promise<Entry<unknown> | undefined> {
+    const entry = this.#get(key, options);
+    // A conflict rejects all pending reads, and the function may have stopped at the first of them.
+    entry.catch(ignore);
     return entry;
   }
 
-  async #read(key: AnyKey): Promise<Entry<unknown> | undefined> {
-    await this.#meet(key);
-    return this.#store.get(key, { ...calling(this.#options), consistency: 'linearizable' });
+  async #get(key: AnyKey, options: object | undefined): Promise<Entry<unknown> | undefined> {
+    checkOptions('tx.get', options);
+    this.#checkOpen();
+    const stored = this.#store.keys.encode(key);
+    const written = this.#writes.get(nameOf(key))?.item;
+    if (written !== undefined)
+      return written.value && { value: decodeValue(this.#store, key, written.value), revision: 0 };
+    const entry = this.#reads.get(nameOf(key)) ?? this.#read(key, stored);
+    this.#reads.set(nameOf(key), entry);
+    return entry;
   }
 
-  /** Throws where the key lies in another shard than those before it. */
-  async #meet(key: AnyKey): Promise<void> {
+  async #read(key: AnyKey, stored: Uint8Array): Promise<Entry<unknown> | undefined> {
+    const route = await this.#routeOf(key);
+    const { entries, revision } = await this.#store.calls.range(
+      route,
+      { from: stored, to: behindKey(stored) },
+      this.#callOptions(),
+    );
+    const joined = this.#joining.then(() => this.#join(route, stored, entries[0], revision));
+    this.#joining = joined.catch(ignore);
+    const entry = await joined;
+    return entry && { value: decodeValue(this.#store, key, entry.value), revision: entry.revision };
+  }
+
+  async #join(route: string, key: Uint8Array, read: Stored, readAt: number): Promise<Stored> {
+    let entry = read;
+    let first = Math.max(this.#snapshot.first, entry?.revision ?? readAt);
+    let last = Math.min(this.#snapshot.last, readAt);
+    if (first > last && !this.hasConflict) {
+      const items = { checks: this.#checks, operations: [item.get(key)] };
+      const { status, revision, results } = await this.#store.calls.atomic(route, items, this.#callOptions());
+      this.hasConflict = status !== KV_OK;
+      entry = results[0]?.status === KV_OK ? results[0] : undefined;
+      first = last = revision;
+    }
+    if (this.hasConflict)
+      throw new SynodError(
+        'ERR_SYNOD_ABORTED',
+        'Another writer changed a key that was read. The transaction restarts.',
+      );
+    this.#snapshot = { first, last };
+    this.#checks.push(item.revision(key, entry?.revision ?? 0));
+    return entry;
+  }
+
+  #callOptions(): ProposeOptions {
+    const { held: _held, ...options } = this.#options;
+    return options;
+  }
+
+  /** Throws ERR_SYNOD_CROSS_SHARD if the key is in another shard than the transaction's first key. */
+  async #routeOf(key: AnyKey): Promise<string> {
     const route = this.#store.keys.route(key);
     this.#route ??= route;
     sameShard(await this.#store.calls.host.routing, this.#route, route);
+    return route;
   }
 
-  put(key: AnyKey, value: unknown, options: Pick<PutOptions, 'ttlMs' | 'lease'> = {}): void {
-    checkNames(options, PART);
-    const operation = putOf(this.#store, key, value, options);
-    this.#writes.set(nameOf(key), { key, item: operation, entry: { value, revision: 0 }, lease: options.lease });
+  put(key: AnyKey, value: unknown, options?: PutOptions): void {
+    checkOptions('tx.put', options);
+    this.#write({ key, item: putOf(this.#store, key, value, options), lease: options?.lease });
   }
 
-  delete(key: AnyKey): void {
-    this.#writes.set(nameOf(key), { key, item: item.delete(this.#store.keys.encode(key)), entry: undefined });
+  delete(key: AnyKey, options?: object): void {
+    checkOptions('tx.delete', options);
+    this.#write({ key, item: item.delete(this.#store.keys.encode(key)) });
   }
 
-  /** False where somebody else wrote what was read. */
+  #write(write: Write): void {
+    this.#checkOpen();
+    this.#writes.set(nameOf(write.key), write);
+  }
+
+  #checkOpen(): void {
+    if (!this.#isClosed) return;
+    throw new SynodError('ERR_SYNOD_CLOSED', 'The transaction has ended. Await all of its work inside its function.');
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  /** Returns false if another writer changed a key that was read. */
   async commit(): Promise<boolean> {
+    await Promise.all(this.#reads.values());
     const writes = [...this.#writes.values()];
-    for (const { key } of writes) await this.#meet(key);
-    if (this.#route === undefined || (writes.length === 0 && this.#reads.size <= 1)) return true;
-    const checks: Item[] = [];
-    for (const { key, entry } of this.#reads.values())
-      checks.push(item.revision(this.#store.keys.encode(key), (await entry)?.revision ?? 0));
-    const items = { checks, operations: writes.map((write) => write.item) };
+    for (const { key } of writes) await this.#routeOf(key);
+    if (this.#route === undefined || (writes.length === 0 && this.#options.held === undefined)) return true;
+    const items = { checks: this.#checks, operations: writes.map((write) => write.item) };
     const { status, revision } = await this.#store.guarded(this.#route, items, this.#options);
     if (status !== KV_OK) return false;
     for (const { key, lease } of writes)
@@ -85,33 +160,48 @@ export class BufferedTransaction {
   }
 }
 
-export async function runTransaction<Result>(
+export function runTransaction<Result>(
   store: StoreContext,
   work: (tx: BufferedTransaction) => Promise<Result> | Result,
   options?: GuardOptions,
 ): Promise<Result> {
-  for await (const _attempt of attempts(options)) {
-    const tx = new BufferedTransaction(store, options);
-    const result = await work(tx);
-    if (await tx.commit()) return result;
-  }
-  throw new Error('attempts end with an error');
+  return retryOnConflict(options, async (attempt) => {
+    const held = options?.held;
+    const tx = new BufferedTransaction(store, held === undefined ? attempt : { ...attempt, held });
+    try {
+      const result = await work(tx);
+      tx.close();
+      return !tx.hasConflict && (await tx.commit()) ? result : CONFLICT;
+    } catch (error) {
+      if (tx.hasConflict) return CONFLICT;
+      throw error;
+    } finally {
+      tx.close();
+    }
+  });
 }
 
-const PAUSE_MS_MAX = 64;
-
-/** Tries again where somebody else was faster, with growing pauses. Gives the number of each attempt; ends with ERR_SYNOD_TIMEOUT or ERR_SYNOD_ABORTED. */
-export async function* attempts({ timeout, signal }: ProposeOptions = {}): AsyncGenerator<number> {
+/**
+ * Runs `attempt` until it has no conflict, with growing random pauses. Each attempt gets the signal and the time that is
+ * left. Rejects with ERR_SYNOD_TIMEOUT or ERR_SYNOD_ABORTED between two attempts.
+ */
+export async function retryOnConflict<Result>(
+  options: ProposeOptions | undefined,
+  attempt: (options: ProposeOptions) => Promise<Result | typeof CONFLICT>,
+): Promise<Result> {
+  const { timeout, signal } = options ?? {};
   const deadline = performance.now() + (timeout || Number.POSITIVE_INFINITY);
-  for (let attempt = 1; ; attempt++) {
-    yield attempt;
-    await pause(Math.random() * Math.min(2 ** attempt, PAUSE_MS_MAX));
+  for (let count = 1, left = timeout; ; count++) {
+    const result = await attempt({ ...(left === undefined ? {} : { timeout: left }), ...(signal ? { signal } : {}) });
+    if (result !== CONFLICT) return result;
+    await pause(Math.random() * Math.min(2 ** count, PAUSE_MS_MAX));
     if (signal?.aborted)
-      throw new SynodError('ERR_SYNOD_ABORTED', 'Aborted between two attempts: nothing was written.');
-    if (performance.now() >= deadline)
+      throw new SynodError('ERR_SYNOD_ABORTED', 'Aborted between two attempts. Nothing was written.');
+    if (timeout) left = Math.ceil(deadline - performance.now());
+    if (timeout && (left as number) <= 0)
       throw new SynodError(
         'ERR_SYNOD_TIMEOUT',
-        `Others wrote the same keys ${attempt} times meanwhile: nothing was written.`,
+        `Timed out after ${count} conflicts with other writers of the same keys. Nothing was written.`,
       );
   }
 }

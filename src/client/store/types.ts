@@ -4,7 +4,7 @@ import type { Codec } from '../../api/codecs.ts';
 import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 
 /** Keys and values of one cluster. The part of a key within `{…}` decides on its shard, or else the whole key. */
-export interface Store<Types extends object = { [key: string]: string }> {
+export interface Store<Types extends object = { [key: string]: string }, Inputs extends object = Types> {
   /** Undefined for a key that does not exist. */
   get<Key extends KeyOf<Types>>(key: Key, options?: ReadOptions): Promise<Entry<ValueOf<Types, Key>> | undefined>;
   /**
@@ -13,18 +13,18 @@ export interface Store<Types extends object = { [key: string]: string }> {
    */
   put<Key extends KeyOf<Types>>(
     key: Key,
-    value: ValueOf<Types, Key>,
+    value: ValueOf<Inputs, Key>,
     options?: PutOptions & Named & { if?: never },
   ): Promise<number>;
   put<Key extends KeyOf<Types>>(
     key: Key,
-    value: ValueOf<Types, Key>,
-    options: PutOptions & Named & { if: Expected<ValueOf<Types, Key>> },
+    value: ValueOf<Inputs, Key>,
+    options: PutOptions & Named & { if: Expected<ValueOf<Inputs, Key>> },
   ): Promise<number | undefined>;
   /** False where there was nothing to delete, or `if` does not hold. */
   delete<Key extends KeyOf<Types>>(
     key: Key,
-    options?: GuardOptions & Named & { if?: Expected<ValueOf<Types, Key>> },
+    options?: GuardOptions & Named & { if?: Expected<ValueOf<Inputs, Key>> },
   ): Promise<boolean>;
   /**
    * Adds to a whole number, from 0 where there is none, and resolves with the sum. `ttlMs` counts from the first increment; later ones keep it.
@@ -33,20 +33,29 @@ export interface Store<Types extends object = { [key: string]: string }> {
   increment<Key extends KeyOf<Types>>(
     key: Key & Countable<ValueOf<Types, Key>>,
     by?: number,
-    options?: WriteOptions & Named,
+    options?: WriteOptions & Named & { if?: never },
   ): Promise<number>;
+  increment<Key extends KeyOf<Types>>(
+    key: Key & Countable<ValueOf<Types, Key>>,
+    by: number,
+    options: WriteOptions & Named & { if: Expected<ValueOf<Inputs, Key>> },
+  ): Promise<number | undefined>;
   /** Gives a key a new time to live and leaves its value alone; false where there is no key. */
-  touch(key: KeyOf<Types>, options: ProposeOptions & { ttlMs: number }): Promise<boolean>;
+  touch<Key extends KeyOf<Types>>(
+    key: Key,
+    options: GuardOptions & Named & { ttlMs: number; if?: Expected<ValueOf<Inputs, Key>> },
+  ): Promise<boolean>;
   /**
    * Reads, calls `change`, and writes if nobody wrote meanwhile; else from the beginning. The time to live is kept where none is given.
    * `change` may run several times: it does nothing but return the new value.
    */
   update<Key extends KeyOf<Types>>(
     key: Key,
-    change: (value: ValueOf<Types, Key> | undefined) => ValueOf<Types, Key>,
-    options?: WriteOptions,
+    change: (value: ValueOf<Types, Key> | undefined) => ValueOf<Inputs, Key>,
+    options?: PutOptions,
   ): Promise<Entry<ValueOf<Types, Key>>>;
 
+  list(keys: Keys<KeyOf<Types>>, options: ListOptions<KeyOf<Types>> & { keysOnly: true }): KeyListing<KeyOf<Types>>;
   /** Entries in the order of their keys' bytes. Each page is one moment of a shard; keys that stand throughout are given once. */
   list<Where extends Keys<KeyOf<Types>>>(
     keys: Where,
@@ -54,7 +63,7 @@ export interface Store<Types extends object = { [key: string]: string }> {
   ): Listing<Under<Types, Where>>;
   count(keys: Keys<KeyOf<Types>>, options?: ReadOptions): Promise<number>;
   /** Deletes all of them and resolves with how many: 1,000 at once, so not in one moment. */
-  clear(keys: Keys<KeyOf<Types>>, options?: ProposeOptions): Promise<number>;
+  clear(keys: Keys<KeyOf<Types>>, options?: GuardOptions): Promise<number>;
 
   /** Every change, in order within a shard, without gaps or repeats, over fail-over and reconnects. There is no order between shards. */
   watch<Where extends Keys<KeyOf<Types>>>(
@@ -64,13 +73,13 @@ export interface Store<Types extends object = { [key: string]: string }> {
   watch<Where extends Keys<KeyOf<Types>>>(keys: Where, options?: WatchOptions): Watch<Change<Under<Types, Where>>>;
 
   /** Several operations as one command, under conditions that are known beforehand. All keys lie in one shard. */
-  atomic(): Atomic<Types>;
+  atomic(): Atomic<Types, [], [], Inputs>;
   /**
    * Reads, decides and writes as if alone; runs `work` again where somebody else wrote what it read, and writes nothing where `work` throws.
    * All keys lie in one shard: ERR_SYNOD_CROSS_SHARD names the two that do not, before anything is written.
    */
   transaction<Result>(
-    work: (tx: Transaction<Types>) => Promise<Result> | Result,
+    work: (tx: Transaction<Types, Inputs>) => Promise<Result> | Result,
     options?: GuardOptions,
   ): Promise<Result>;
 
@@ -132,6 +141,10 @@ export interface Listing<Types extends object> extends AsyncIterable<EntryOf<Typ
   toArray(): Promise<EntryOf<Types>[]>;
 }
 
+export interface KeyListing<Key> extends AsyncIterable<{ key: Key; revision: number }> {
+  toArray(): Promise<{ key: Key; revision: number }[]>;
+}
+
 export interface WatchOptions {
   /**
    * A revision to begin with; where nothing is said, what comes from now on. Each shard counts for itself:
@@ -173,24 +186,32 @@ export interface Atomic<
   Types extends object,
   Results extends readonly unknown[] = [],
   Else extends readonly unknown[] = [],
+  Inputs extends object = Types,
 > {
-  check<Key extends KeyOf<Types>>(key: Key, expected: Expected<ValueOf<Types, Key>>): Atomic<Types, Results, Else>;
-  get<Key extends KeyOf<Types>>(key: Key): Atomic<Types, [...Results, Entry<ValueOf<Types, Key>> | undefined], Else>;
+  check<Key extends KeyOf<Types>>(
+    key: Key,
+    expected: Expected<ValueOf<Inputs, Key>>,
+  ): Atomic<Types, Results, Else, Inputs>;
+  get<Key extends KeyOf<Types>>(
+    key: Key,
+  ): Atomic<Types, [...Results, Entry<ValueOf<Types, Key>> | undefined], Else, Inputs>;
   put<Key extends KeyOf<Types>>(
     key: Key,
-    value: ValueOf<Types, Key>,
+    value: ValueOf<Inputs, Key>,
     options?: Pick<PutOptions, 'ttlMs' | 'lease'>,
-  ): Atomic<Types, Results, Else>;
-  delete(key: KeyOf<Types>): Atomic<Types, Results, Else>;
+  ): Atomic<Types, Results, Else, Inputs>;
+  delete(key: KeyOf<Types>): Atomic<Types, Results, Else, Inputs>;
   increment<Key extends KeyOf<Types>>(
     key: Key & Countable<ValueOf<Types, Key>>,
     by?: number,
     options?: { ttlMs?: number },
-  ): Atomic<Types, [...Results, number], Else>;
+  ): Atomic<Types, [...Results, number], Else, Inputs>;
   /** What is done instead where a check does not hold. */
   else<Others extends readonly unknown[]>(
-    branch: (operations: Omit<Atomic<Types>, 'check' | 'else' | 'commit'>) => Pick<Atomic<Types, Others>, 'commit'>,
-  ): Atomic<Types, Results, Others>;
+    branch: (
+      operations: Omit<Atomic<Types, [], [], Inputs>, 'check' | 'else' | 'commit'>,
+    ) => Pick<Atomic<Types, Others>, 'commit'>,
+  ): Atomic<Types, Results, Others, Inputs>;
   commit(options?: GuardOptions & Named): Promise<Committed<Types, Results, Else>>;
 }
 
@@ -199,12 +220,12 @@ export type Committed<Types extends object, Results, Else> =
   /** `failed`: keys whose check did not hold. */
   | { ok: false; failed: KeyOf<Types>[]; results: Else };
 
-export interface Transaction<Types extends object> {
+export interface Transaction<Types extends object, Inputs extends object = Types> {
   /** What this transaction wrote itself is given back with revision 0. */
   get<Key extends KeyOf<Types>>(key: Key): Promise<Entry<ValueOf<Types, Key>> | undefined>;
   put<Key extends KeyOf<Types>>(
     key: Key,
-    value: ValueOf<Types, Key>,
+    value: ValueOf<Inputs, Key>,
     options?: Pick<PutOptions, 'ttlMs' | 'lease'>,
   ): void;
   delete(key: KeyOf<Types>): void;
@@ -254,7 +275,16 @@ export type Under<Types, Where> = Where extends string
 
 /** `{ 'cart/': Codec<Cart> }` as `{ [key: `cart/${string}`]: Cart }`. */
 export type TypesOf<Codecs> = {
-  [Prefix in keyof Codecs & string as `${Prefix}${string}`]: Codecs[Prefix] extends Codec<infer Value> ? Value : never;
+  [Prefix in keyof Codecs & string as `${Prefix}${string}`]: Codecs[Prefix] extends Codec<infer Value, never>
+    ? Value
+    : never;
+};
+
+/** Like `TypesOf`, for the values that the codecs accept. */
+export type InputsOf<Codecs> = {
+  [Prefix in keyof Codecs & string as `${Prefix}${string}`]: Codecs[Prefix] extends Codec<unknown, infer Input>
+    ? Input
+    : never;
 };
 
 type Countable<Value> = Value extends number | string | Uint8Array ? unknown : never;

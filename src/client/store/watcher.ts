@@ -26,6 +26,7 @@ import {
 import type { StoreContext } from './context.ts';
 import { type AnyKey, contains, type KeyRange } from './keyspace.ts';
 import { behindKey, routesOf } from './listing.ts';
+import { decodeValue } from './operations.ts';
 import type { Keys, Watch, WatchOptions } from './types.ts';
 
 export type Event =
@@ -310,7 +311,7 @@ export class Watcher implements Watch<Event> {
   #eventOf({ kind, key: name, value, revision }: HistoryChange): Event {
     const key = this.#store.keys.decode(name);
     if (kind !== CHANGE_PUT) return { type: 'delete', key, revision, isExpired: kind === CHANGE_EXPIRY };
-    return { type: 'put', key, value: this.#store.codecOf(key).decode(value), revision };
+    return { type: 'put', key, value: decodeValue(this.#store, key, value), revision };
   }
 
   async *#list(): AsyncGenerator<Event> {
@@ -337,7 +338,7 @@ export class Watcher implements Watch<Event> {
       shard.listed.push({ last: last ?? (to.length > 0 ? to : undefined), revision: page.revision });
       for (const { key: name, value, revision } of page.entries) {
         const key = this.#store.keys.decode(name);
-        yield { type: 'put', key, value: this.#store.codecOf(key).decode(value), revision };
+        yield { type: 'put', key, value: decodeValue(this.#store, key, value), revision };
       }
       next = last === undefined ? undefined : behindKey(last);
     }

@@ -30,15 +30,34 @@ test('a schema checks when written and when read', () => {
   assert.throws(() => codec.encode('5' as unknown as number), /no number/);
   assert.throws(() => codec.decode(text.encode('"5"')), /no number/);
   const late: Schema<number> = { '~standard': { validate: () => Promise.resolve({ value: 1 }) } };
-  assert.throws(() => json.of(late).encode(1), /answer at once/);
+  assert.throws(() => json.of(late).encode(1), /synchronous schema/);
 });
 
 test('the longest prefix of a key decides on its codec; a key without one is refused', () => {
   const find = codecByKey({ 'a/': text, 'a/b/': json });
   assert.is(find('a/x'), text);
   assert.is(find('a/b/x'), json);
-  assert.throws(() => find('c'), /none of the prefixes.*'a\/b\/', 'a\/'/);
+  assert.throws(() => find('c'), /has no codec.*'a\/b\/', 'a\/'/);
   assert.is(codecByKey(bytes as never)('anything'), bytes);
+});
+
+const schemaOf = (validate: (value: never) => unknown): Schema<unknown> => ({
+  '~standard': { validate: validate as (value: unknown) => unknown },
+});
+
+test('a transform is applied once, and a default is fixed when the value is written', () => {
+  const cents = json.of(schemaOf((value: number) => ({ value: value * 100 })));
+  assert.is(cents.decode(cents.encode(5)), 500);
+  let next = 1;
+  const numbered = json.of(schemaOf(({ id = next++ }: { id?: number }) => ({ value: { id } })));
+  assert.is(written(numbered.encode({ unknown: true })), '{"id":1}');
+});
+
+test('a value that could not be read back is rejected, with the path of the field', () => {
+  const issues = [{ message: 'expected a date', path: ['order', { key: 'at' }] }];
+  const dated = json.of(schemaOf((value: unknown) => (value instanceof Date ? { value } : { issues })));
+  assert.throws(() => dated.encode(new Date()), /could not be read back.*order\.at: expected a date/);
+  assert.throws(() => json.of(schemaOf(() => Promise.reject(new Error('late')))).encode(1), noValue);
 });
 
 test.run();

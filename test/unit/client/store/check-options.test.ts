@@ -1,67 +1,169 @@
-/** A misspelt option is refused by every call of a store and of the recipes. */
+/** Every pair of a call and an option: the option either has its effect, or the call is rejected before it writes. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { barrier, election, liveConfig, lock, queue, rateLimiter } from '../../../../src/client/recipes/index.ts';
-import { checkNames, HOLD, PUT } from '../../../../src/client/store/check-options.ts';
+import { json } from '../../../../src/api/codecs.ts';
+import { barrier } from '../../../../src/client/recipes/barrier.ts';
+import { election } from '../../../../src/client/recipes/election.ts';
+import { liveConfig } from '../../../../src/client/recipes/live-config.ts';
+import { lock } from '../../../../src/client/recipes/lock.ts';
+import { queue } from '../../../../src/client/recipes/queue.ts';
+import { rateLimiter } from '../../../../src/client/recipes/rate-limiter.ts';
+import { CALL_OPTIONS, type CallName } from '../../../../src/client/store/check-options.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 
-const WRONG = { ttl: 5 } as never;
-
 const test = suite('client/store/check-options');
 
-test('the error names the options that there are; what is undefined says nothing', () => {
-  assert.throws(() => checkNames({ ttl: 5 }, PUT), /^ttl: unknown option; known are if, lease, id, ttlMs, held, /);
-  assert.throws(() => checkNames({ constructor: 5 }, PUT), /unknown option/);
-  for (const options of [undefined, null, {}, { ttl: undefined }, { ttlMs: 5, consistency: 'stale' }])
-    checkNames(options, PUT);
-  checkNames({ timeout: 5, initial: true, limit: 1 }, HOLD);
-});
-
-test('no call passes over an option that it does not know, and nothing is done', async () => {
+/** A store in which `k` is '1', and a way to make each call with further options. */
+async function setUp() {
   const cluster = new KvCluster();
   const host = cluster.process();
   const store = kv(host);
-  const limiter = rateLimiter(host, 'api', { limit: 5, perMs: 5 });
-  const calls = [
-    () => kv(host, WRONG),
-    () => store.get('a', WRONG),
-    () => store.put('a', 'x', WRONG),
-    () => store.delete('a', WRONG),
-    () => store.increment('a', 1, WRONG),
-    () => store.touch('a', WRONG),
-    () => store.update('a', () => 'x', WRONG),
-    () => store.list('', WRONG),
-    () => store.count('', WRONG),
-    () => store.clear('', WRONG),
-    () => store.watch('', WRONG),
-    () => store.transaction(() => {}, WRONG),
-    () => store.transaction((tx) => tx.put('a', 'x', WRONG)),
-    () => store.atomic().put('a', 'x', WRONG),
-    () => store.atomic().increment('a', 1, WRONG),
-    () => store.atomic().delete('a').commit(WRONG),
-    () => store.lease(WRONG),
-    () => lock(host, 'job', WRONG),
-    () => barrier(host, 'start', WRONG),
-    () => liveConfig(host, 'checkout', WRONG),
-    () => election(host, 'boss', WRONG),
-    () => election(host, 'boss').campaign('me', WRONG),
-    () => election(host, 'boss').leader(WRONG),
-    () => election(host, 'boss').watch(WRONG),
-    () => queue(host, 'jobs', WRONG),
-    () => queue(host, 'jobs').add('job', WRONG),
-    () => queue(host, 'jobs').process(async () => {}, WRONG),
-    () => rateLimiter(host, 'api', WRONG),
-    () => limiter.take('ann', 1, WRONG),
-  ];
-  for (const call of calls) {
-    const error = await (async () => call())().then(
-      () => undefined,
-      (thrown: Error) => thrown,
+  await store.put('k', '1');
+  const stopped = AbortSignal.abort();
+  const calls: Record<CallName, (options: never) => unknown> = {
+    kv: (options) => kv(host, options),
+    get: (options) => store.get('k', options),
+    put: (options) => store.put('k', '2', options),
+    delete: (options) => store.delete('k', options),
+    increment: (options) => store.increment('k', 1, options),
+    touch: (options: object) => store.touch('k', { ttlMs: 1000, ...options }),
+    update: (options) => store.update('k', () => '2', options),
+    list: (options) => store.list('', options),
+    count: (options) => store.count('', options),
+    clear: (options) => store.clear('', options),
+    watch: (options) => store.watch('', options),
+    lease: (options) => store.lease(options),
+    transaction: (options) => store.transaction((tx) => tx.put('k', '2'), options),
+    'tx.get': (options) => store.transaction((tx) => Reflect.apply(tx.get, tx, ['k', options])),
+    'tx.put': (options) => store.transaction((tx) => tx.put('k', '2', options)),
+    'tx.delete': (options) => store.transaction((tx) => Reflect.apply(tx.delete, tx, ['k', options])),
+    'atomic.get': (options) => Reflect.apply(store.atomic().get, store.atomic(), ['k', options]),
+    'atomic.put': (options) => store.atomic().put('k', '2', options).commit(),
+    'atomic.delete': (options) => Reflect.apply(store.atomic().delete, store.atomic(), ['k', options]),
+    'atomic.increment': (options) => store.atomic().increment('k', 1, options).commit(),
+    'atomic.commit': (options) => store.atomic().increment('k').commit(options),
+    lock: (options) => lock(host, 'job', options),
+    barrier: (options) => barrier(host, 'start', options),
+    election: (options) => election(host, 'boss', options),
+    'election.campaign': (options) => election(host, 'boss').campaign('me', options),
+    'election.leader': (options) => election(host, 'boss').leader(options),
+    'election.watch': (options) => election(host, 'boss').watch(options),
+    liveConfig: (options) => liveConfig(host, 'checkout', options),
+    'liveConfig.update': async (options) => {
+      await using config = await liveConfig(host, 'checkout', { defaults: { limit: 1 } });
+      return await config.update(() => ({ limit: 2 }), options);
+    },
+    queue: (options) => queue(host, 'jobs', options),
+    'queue.add': (options) => queue(host, 'jobs').add('job', options),
+    'queue.process': (options: object) => queue(host, 'jobs').process(async () => {}, { signal: stopped, ...options }),
+    rateLimiter: (options) => rateLimiter(host, 'api', options),
+    'rateLimiter.take': (options) => rateLimiter(host, 'api', { limit: 5, perMs: 5 }).take('ann', 1, options),
+  };
+  const run = (call: CallName, options: unknown): Promise<Error & { code?: string }> =>
+    (async () => calls[call](options as never))().then(
+      () => new Error('accepted'),
+      (error) => error,
     );
-    assert.match(error?.message ?? 'done', /^ttl: unknown option; known are /, String(call));
+  return { cluster, host, store, run, stored: async () => (await store.get('k'))?.value };
+}
+
+const CALLS = Object.keys(CALL_OPTIONS) as CallName[];
+const takes = (call: CallName, option: string): boolean => (CALL_OPTIONS[call] as readonly string[]).includes(option);
+const callsWith = (option: string, ...except: CallName[]): CallName[] =>
+  CALLS.filter((call) => takes(call, option) && !except.includes(call));
+
+test('each call rejects every option outside its row, before it writes', async () => {
+  const { cluster, run } = await setUp();
+  const before = cluster.commands;
+  for (const call of CALLS)
+    for (const option of new Set([...Object.values(CALL_OPTIONS).flat(), 'ttl', 'constructor'])) {
+      if (takes(call, option)) continue;
+      const { code, message } = await run(call, { [option]: json });
+      assert.is(code, 'ERR_SYNOD_CONFIG', `${call} ${option}`);
+      assert.ok(message.startsWith(`${option}: unknown option; ${call} takes `), message);
+    }
+  assert.is(cluster.commands, before);
+});
+
+test('options must be an object, and common options must have their type', async () => {
+  const { run, stored } = await setUp();
+  const wrong = [5000, 'absent', [], Promise.resolve({}), AbortSignal.abort()];
+  for (const options of [...wrong, { timeout: '5s' }, { signal: {} }, { consistency: 'strong' }])
+    for (const call of ['get', 'put', 'delete', 'clear', 'watch', 'lock'] as const)
+      assert.is((await run(call, options)).code, 'ERR_SYNOD_CONFIG', `${call} ${String(options)}`);
+  assert.is((await run('list', { reverse: 'false' })).code, 'ERR_SYNOD_CONFIG');
+  assert.is(await stored(), '1');
+  for (const options of [null, { ttl: undefined }, { timeout: 500, consistency: 'stale' }])
+    assert.is((await run('put', options)).message, 'accepted');
+});
+
+test('every call that takes `if` writes only if the condition holds', async () => {
+  for (const call of callsWith('if'))
+    for (const expected of ['absent', 'present']) {
+      const { cluster, run, stored } = await setUp();
+      assert.is((await run(call, { if: expected })).message, 'accepted');
+      cluster.advance(2000);
+      assert.is((await stored()) === '1', expected === 'absent', `${call} if ${expected}`);
+    }
+});
+
+test('every call that takes `held` is fenced by it', async () => {
+  for (const call of callsWith('held')) {
+    const { cluster, host, run, stored } = await setUp();
+    const held = await lock(host, 'k');
+    await held.release();
+    assert.is((await run(call, { held })).code, 'ERR_SYNOD_LOST', call);
+    cluster.advance(2000);
+    assert.is(await stored(), '1', call);
+    await using current = await lock(host, 'k');
+    assert.is((await run(call, { held: current })).message, 'accepted', call);
   }
-  assert.is(cluster.commands, 0);
+});
+
+test('every write that takes `ttlMs` or `lease` makes its key expire', async () => {
+  for (const call of callsWith('ttlMs', 'lease', 'lock', 'barrier', 'election', 'queue.process')) {
+    const { cluster, store, run, stored } = await setUp();
+    if (call.endsWith('increment')) await store.delete('k');
+    await run(call, { ttlMs: 60_000 });
+    cluster.advance(30_000);
+    assert.ok(await stored(), call);
+    cluster.advance(30_001);
+    assert.is(await stored(), undefined, call);
+  }
+  for (const call of callsWith('lease')) {
+    const { store, run, stored } = await setUp();
+    const lease = await store.lease({ ttlMs: 60_000 });
+    assert.is((await run(call, { lease, ttlMs: 5 })).code, 'ERR_SYNOD_CONFIG', call);
+    await run(call, { lease });
+    assert.is(await stored(), '2', call);
+    await lease.release();
+    assert.is(await stored(), undefined, call);
+  }
+});
+
+test('every write that takes `id` has no effect when it is repeated', async () => {
+  for (const call of callsWith('id', 'queue.add', 'rateLimiter.take')) {
+    const { cluster, store, run, stored } = await setUp();
+    await run(call, { id: 'request-1' });
+    await store.put('k', '7');
+    assert.is((await run(call, { id: 'request-1' })).message, 'accepted', call);
+    cluster.advance(2000);
+    assert.is(await stored(), '7', call);
+  }
+});
+
+test('only a string or a plain object is a range', async () => {
+  const { store, stored } = await setUp();
+  const wrong = [/^tmp/, Promise.resolve('tmp'), [], new Map(), new Date(), new (class {})(), new Uint8Array()];
+  for (const keys of [...wrong, null, 5, { from: [] }, { to: null }, { key: 'x', to: 'y' }, { prefix: 'x' }])
+    for (const call of [store.clear, store.count, (all: never) => store.list(all).toArray(), store.watch]) {
+      const error = await (async () => Reflect.apply(call, store, [keys]))().catch((thrown) => thrown);
+      assert.is(error.code, 'ERR_SYNOD_KEY', String(keys));
+    }
+  for (const keys of [{ from: undefined }, { to: '' }, { from: undefined, to: undefined }])
+    assert.is(await store.clear(keys as never).catch(({ code }) => code), 'ERR_SYNOD_KEY');
+  assert.is(await stored(), '1');
 });
 
 test.run();

@@ -1,7 +1,14 @@
 /** Keys of programs as keys of the machine, and ranges of them. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { byteKeys, contains, RECIPES, recipeKeys, textKeys } from '../../../../src/client/store/keyspace.ts';
+import {
+  byteKeys,
+  contains,
+  RECIPES,
+  recipeKeys,
+  routeOfStoredKey,
+  textKeys,
+} from '../../../../src/client/store/keyspace.ts';
 
 const ROUTING = { shards: 4, byTag: true };
 const hex = (key: Uint8Array): string => Buffer.from(key).toString('latin1');
@@ -42,7 +49,7 @@ test('bytes that are a text lie where the text does; others have a place too', (
   const keys = byteKeys('');
   assert.is(keys.route(new TextEncoder().encode('ann')), 'ann');
   assert.is(keys.route(Uint8Array.of(0xc3, 0x28)), 'Ã(');
-  assert.throws(() => keys.encode('ann'), /is a Uint8Array/);
+  assert.throws(() => keys.encode('ann'), /expected a Uint8Array/);
 });
 
 test('one shard is asked where all keys surely lie there', () => {
@@ -53,8 +60,24 @@ test('one shard is asked where all keys surely lie there', () => {
   assert.is(byteKeys('{acme}:').onlyRoute(new Uint8Array(), ROUTING), '{acme}:');
   assert.is(byteKeys('').onlyRoute({ key: Uint8Array.of(65) }, ROUTING), 'A');
   assert.is(recipeKeys('lock', 'job').onlyRoute('', ROUTING), 'job');
-  assert.is(recipeKeys('rate', 'api', true).onlyRoute('', ROUTING), undefined);
-  assert.is(recipeKeys('rate', 'api', true).route('ann'), 'api/ann');
+  assert.is(recipeKeys('rate', 'api').onlyRoute('', ROUTING), undefined);
+  assert.is(recipeKeys('rate', 'api').route('ann'), 'api/ann');
+});
+
+test('byte keys cannot reach the keys of recipes', () => {
+  assert.throws(() => byteKeys('').encode(recipeKeys('config', 'app').encode('value')), /reserved for recipes/);
+});
+
+test('ranges of byte keys under a non-ASCII tag cover all shards, because their keys have two routes', () => {
+  assert.is(byteKeys('{müller}:').onlyRoute(new Uint8Array(), ROUTING), undefined);
+});
+
+test('the route of a stored key is the route under which it was written', () => {
+  for (const keys of [textKeys('{acme}:'), recipeKeys('lock', 'Zoë'), recipeKeys('rate', 'api')])
+    for (const key of ['a', 'Zoë\0/x', 'k'.repeat(300)]) assert.is(routeOfStoredKey(keys.encode(key)), keys.route(key));
+  const bytes = byteKeys('{müller}:');
+  for (const key of [Uint8Array.of(65), Uint8Array.of(200)])
+    assert.is(routeOfStoredKey(bytes.encode(key)), bytes.route(key));
 });
 
 test.run();

@@ -32,7 +32,7 @@ test('entries of all shards come in the order of their keys, both ways, page by 
 
 test('a limit that is none is refused', () => {
   const store = kv(new KvCluster().process());
-  for (const limit of [-1, Number.NaN]) assert.throws(() => store.list('', { limit }), /limit is a number/);
+  for (const limit of [-1, Number.NaN]) assert.throws(() => store.list('', { limit }), /Invalid limit/);
 });
 
 test('a loop that ends early fetches no more pages', async () => {

@@ -3,7 +3,15 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { text } from '../../../../src/api/codecs.ts';
 import { textKeys } from '../../../../src/client/store/keyspace.ts';
-import { checkOf, checkTtl, guardOf, notANumber, putOf, sameShard } from '../../../../src/client/store/operations.ts';
+import {
+  checkOf,
+  checkTtl,
+  guardOf,
+  notANumber,
+  putBytes,
+  putOf,
+  sameShard,
+} from '../../../../src/client/store/operations.ts';
 import type { Lease, Lock } from '../../../../src/client/store/types.ts';
 import { CHECK_EQUALS, CHECK_PRESENT, CHECK_REVISION } from '../../../../src/machine/kv/protocol/layout.ts';
 
@@ -27,8 +35,8 @@ test('a time to live is a whole number from 1 on; an update keeps the one that r
   assert.is(checkTtl(undefined), 0);
   for (const ttl of [0, -1, 1.5, Number.NaN, '5' as never])
     assert.throws(() => checkTtl(ttl), /ttlMs is a whole number/);
-  assert.is(putOf(coding, 'a', 'x', {}, true).ttl, -1);
-  assert.is(putOf(coding, 'a', 'x', { ttlMs: 5 }, true).ttl, 5);
+  assert.is(putBytes(coding, 'a', text.encode('x'), {}, true).ttl, -1);
+  assert.is(putBytes(coding, 'a', text.encode('x'), { ttlMs: 5 }, true).ttl, 5);
 });
 
 test('locks and leases are those that were given out', () => {

@@ -150,9 +150,9 @@ test('what would do something else than it says is refused, and nothing is done'
   for (const call of refused) codes.push(await codeOf(call()));
   const [keys, config, value] = ['ERR_SYNOD_KEY', 'ERR_SYNOD_CONFIG', 'ERR_SYNOD_VALUE'];
   assert.equal(codes, [keys, keys, keys, keys, config, config, config, config, value, value]);
-  assert.throws(() => store.list(undefined as never), /Keys are a prefix/);
+  assert.throws(() => store.list(undefined as never), /Invalid keys/);
   assert.throws(() => kv({} as never), /works on a cluster, a node or a client/);
-  assert.throws(() => kv(host, { codec: 'json' as never }), /`codec` is one such as/);
+  assert.throws(() => kv(host, { codec: 'json' as never }), /Invalid codec/);
   assert.equal(await store.list('').toArray(), [{ key: 'a', value: 'x', revision: 1 }]);
 });
 

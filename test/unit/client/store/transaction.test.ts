@@ -3,7 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs.ts';
 import { kv } from '../../../../src/client/store/open.ts';
-import { attempts } from '../../../../src/client/store/transaction.ts';
+import { CONFLICT, retryOnConflict } from '../../../../src/client/store/transaction.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 
@@ -76,16 +76,35 @@ test('keys of two shards are told at the first that does not belong', async () =
   assert.is(await codeOf(mixed), 'ERR_SYNOD_CROSS_SHARD');
 });
 
-test('attempts are counted, and end with the loop', async () => {
-  const seen: number[] = [];
-  for await (const attempt of attempts()) if (seen.push(attempt) === 3) break;
-  assert.equal(seen, [1, 2, 3]);
+test('the function never sees a state that did not exist', async () => {
+  const store = accounts(new KvCluster());
+  await store.atomic().put('checking', 100).put('savings', 0).commit();
+  const totals: number[] = [];
+  let runs = 0;
+  await store.transaction(async (tx) => {
+    const savings = (await tx.get('savings'))?.value ?? 0;
+    if (runs++ === 0) await store.atomic().delete('checking').put('savings', 100).commit();
+    totals.push(savings + ((await tx.get('checking'))?.value ?? 0));
+  });
+  assert.equal([totals, runs], [[100], 2]);
 });
 
-test('they end when the time is over, or when the caller says so', async () => {
-  const all = async (options: Parameters<typeof attempts>[0]): Promise<void> => {
-    for await (const _attempt of attempts(options));
-  };
+test('a transaction that only reads a quiet shard sends no command', async () => {
+  const cluster = new KvCluster();
+  const store = accounts(cluster);
+  await store.put('a', 1);
+  const before = cluster.commands;
+  await store.transaction(async (tx) => [await tx.get('a'), await tx.get('b')]);
+  assert.is(cluster.commands, before);
+});
+
+test('a write after the end of the transaction throws', async () => {
+  const leaked = await accounts(new KvCluster()).transaction((tx) => tx);
+  assert.throws(() => leaked.put('a', 1), /has ended/);
+});
+
+test('retries end at the timeout or the signal', async () => {
+  const all = (options: Parameters<typeof retryOnConflict>[0]) => retryOnConflict(options, async () => CONFLICT);
   assert.is(await codeOf(all({ timeout: 5 })), 'ERR_SYNOD_TIMEOUT');
   assert.is(await codeOf(all({ signal: AbortSignal.abort() })), 'ERR_SYNOD_ABORTED');
 });
