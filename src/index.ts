@@ -1,5 +1,6 @@
 /** The public API of Synod. This file only re-exports. */
 
+export { BatchError } from './api/batch.ts';
 export { bytes, type Codec, json, type Schema, text } from './api/codecs.ts';
 export type { EngineEvents, WorkerAllocation } from './api/events.ts';
 export type { Consistency, LaneOptions, ProposeOptions, ReadOptions, SessionOptions } from './api/options.ts';

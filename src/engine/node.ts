@@ -3,7 +3,7 @@
  * made by `openNode`; the same calls as a cluster's.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import type { ProposeOptions, ReadOptions } from '../api/options.ts';
+import type { ProposeOptions } from '../api/options.ts';
 import type { Routing } from '../api/routing.ts';
 import type { LinkStatus, NodeStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
@@ -95,14 +95,8 @@ export class Node extends Engine {
     return this.#accord.shardOf(key);
   }
 
-  override propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
-    if (!this.#accord.mustWait(key, command)) return super.propose(key, command, options);
-    return this.#agreed(options).then(() => super.propose(key, command, options));
-  }
-
-  override read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
-    if (!this.#accord.mustWait(key)) return super.read(key, query, options);
-    return this.#agreed(options).then(() => super.read(key, query, options));
+  protected override holdCall(key: string, command?: Uint8Array, options?: ProposeOptions): Promise<void> | undefined {
+    return this.#accord.mustWait(key, command) ? this.#agreed(options) : undefined;
   }
 
   override versionRefusalOf(command: Uint8Array): SynodError | undefined {

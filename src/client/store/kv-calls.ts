@@ -4,6 +4,15 @@
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
+import {
+  BYTES_RECEIVER,
+  callCommand,
+  callQuery,
+  forward,
+  type Receiver,
+  type Sender,
+  senderOf,
+} from '../../api/calls.ts';
 import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -56,6 +65,7 @@ export { keysOfShards };
 
 /** A watch that has not begun by then finds no leader. */
 const BEGIN_MS = 1000;
+const BESIDE_MARK = besideMark();
 const MEET_MS = 1000;
 const MEET_RETRY_MS = 50;
 /** The reply to a command with an id is kept for a day. */
@@ -65,6 +75,10 @@ const ID_KEPT_MS = 86_400_000;
 export class KvCalls {
   static readonly #all = new WeakMap<ByteHost, KvCalls>();
   readonly host: ByteHost;
+  readonly #sender: Sender;
+  #routing: Routing | undefined;
+  /** Shards that have accepted a command that needs the first upgrade. */
+  readonly #upgradedShards = new Set<number>();
   /** Watches that are about to begin: what is written after their call comes after them. */
   readonly #beginning = new Set<Promise<unknown>>();
 
@@ -77,6 +91,7 @@ export class KvCalls {
 
   private constructor(host: ByteHost) {
     this.host = host;
+    this.#sender = senderOf(host);
     const { routing } = host;
     if (routing instanceof Promise) {
       // Each call asks again, until one is answered.
@@ -99,6 +114,7 @@ export class KvCalls {
 
   #open(routing: Routing): void {
     this.#isOpen = true;
+    this.#routing = routing;
     this.#isBeside = routing.isKvBeside === true;
     // A program that goes through nodes begins nothing: they have.
     if (routing.byTag && this.host.moved === undefined) this.#untouched = new Set(keysOfShards(routing).keys());
@@ -121,29 +137,88 @@ export class KvCalls {
   }
 
   propose(route: string, command: Uint8Array, options?: NamedOptions): Promise<Uint8Array> {
-    const opened = this.#opened();
-    if (opened !== undefined) return opened.then(() => this.propose(route, command, options));
-    if (this.#untouched !== undefined) this.#touch(route, this.#untouched);
-    if (this.#beginning.size === 0) return this.#send(route, command, options);
-    return Promise.all(this.#beginning).then(() => this.#send(route, command, options));
-  }
-
-  #send(route: string, command: Uint8Array, options: NamedOptions | undefined): Promise<Uint8Array> {
-    if (options?.id === undefined) return this.host.propose(route, this.#marked(command), options);
-    const { id, ...calling } = options;
-    return this.host.propose(route, this.#marked(encodeOnce(idOf(route, id), ID_KEPT_MS, command)), calling);
+    return callCommand(this, route, command, BYTES_RECEIVER, options);
   }
 
   read(route: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
+    return callQuery(this, route, query, BYTES_RECEIVER, options);
+  }
+
+  /** `propose` without a promise; see `Sender`. */
+  sendCommand<C>(route: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: NamedOptions): void {
     const opened = this.#opened();
-    if (opened !== undefined) return opened.then(() => this.read(route, query, options));
-    return this.host.read(route, this.#marked(query), options);
+    if (opened !== undefined) {
+      sendAfter(opened, command, receiver, context, (copy) =>
+        this.sendCommand(route, copy, receiver, context, options),
+      );
+      return;
+    }
+    if (this.#untouched === undefined && this.#beginning.size === 0) {
+      this.#send(route, command, receiver, context, options);
+      return;
+    }
+    this.#sendBehindOthers(route, command, receiver, context, options);
+  }
+
+  /** Sends the command after the shard's upgrade and after the watches that are starting. */
+  #sendBehindOthers<C>(route: string, given: Uint8Array, to: Receiver<C>, context: C, options?: NamedOptions): void {
+    let command = given;
+    try {
+      if (this.#untouched?.has(shardOf(route, this.#routing as Routing))) {
+        // A trace subscriber that makes a call during the upgrade would overwrite the command buffer.
+        command = new Uint8Array(given);
+        this.#touch(route, this.#untouched);
+      }
+    } catch (error) {
+      to.fail(context, error);
+      return;
+    }
+    if (this.#beginning.size === 0) this.#send(route, command, to, context, options);
+    else
+      sendAfter(Promise.all(this.#beginning), command, to, context, (copy) =>
+        this.#send(route, copy, to, context, options),
+      );
+  }
+
+  #send<C>(route: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: NamedOptions): void {
+    if (options?.id === undefined) {
+      this.#sender.sendCommand(route, this.#marked(command), receiver, context, options);
+      return;
+    }
+    const { id, ...calling } = options;
+    const once = encodeOnce(idOf(route, id), ID_KEPT_MS, command);
+    this.#sender.sendCommand(route, this.#marked(once), receiver, context, calling);
+  }
+
+  /**
+   * `sendCommand` for a command that needs the first upgrade and no later one. Until the shard has accepted such a
+   * command, a copy is kept so that it can be repeated after the upgrade.
+   */
+  sendUpgraded<C>(route: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: NamedOptions): void {
+    const routing = this.#routing;
+    const known = this.#upgradedShards;
+    if (routing !== undefined && (known.size === routing.shards || known.has(shardOf(route, routing)))) {
+      this.sendCommand(route, command, receiver, context, options);
+      return;
+    }
+    const call = this.proposeUpgraded(route, new Uint8Array(command), options).then((reply) => {
+      known.add(shardOf(route, this.#routing as Routing));
+      return reply;
+    });
+    forward(call, receiver, context);
+  }
+
+  /** `read` without a promise; see `Sender`. */
+  sendQuery<C>(route: string, query: Uint8Array, receiver: Receiver<C>, context: C, options?: ReadOptions): void {
+    const opened = this.#opened();
+    if (opened === undefined) this.#sender.sendQuery(route, this.#marked(query), receiver, context, options);
+    else sendAfter(opened, query, receiver, context, (copy) => this.sendQuery(route, copy, receiver, context, options));
   }
 
   #marked(payload: Uint8Array): Uint8Array {
     if (!this.#isBeside) return payload;
-    const marked = new Uint8Array(BESIDE_MARK_BYTES + payload.length);
-    marked.set(besideMark());
+    const marked = Buffer.allocUnsafe(BESIDE_MARK_BYTES + payload.length);
+    marked.set(BESIDE_MARK);
     marked.set(payload, BESIDE_MARK_BYTES);
     return marked;
   }
@@ -166,7 +241,7 @@ export class KvCalls {
   }
 
   /** A command that a machine knows only once it is upgraded. */
-  async proposeUpgraded(route: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+  async proposeUpgraded(route: string, command: Uint8Array, options?: NamedOptions): Promise<Uint8Array> {
     const ask = async () => {
       const reply = await this.propose(route, command, options);
       return { status: reply[0], reply };
@@ -231,4 +306,16 @@ export class KvCalls {
 /** Of the command on this key: the same text means another one elsewhere. */
 function idOf(route: string, id: string): Uint8Array {
   return createHash('sha256').update(`${id}\0${route}`).digest().subarray(0, ONCE_ID_BYTES);
+}
+
+/** Copies the payload now, because the caller may reuse it, and sends the copy once `ready` resolves. */
+function sendAfter<C>(
+  ready: Promise<unknown>,
+  payload: Uint8Array,
+  receiver: Receiver<C>,
+  context: C,
+  send: (copy: Uint8Array) => void,
+): void {
+  const copy = new Uint8Array(payload);
+  ready.then(() => send(copy)).catch((error) => receiver.fail(context, error));
 }

@@ -5,6 +5,8 @@
  *   propose, read ─▶ proposals ─▶ lane ─▶ (router: which replica here serves it) ─▶ worker ─▶ completions ─▶ pump ─▶ promise
  */
 import { EventEmitter } from 'node:events';
+import { proposeMany } from '../../api/batch.ts';
+import { BYTES_RECEIVER, callCommand, callQuery, type Receiver } from '../../api/calls.ts';
 import type { EngineEvents } from '../../api/events.ts';
 import type { LaneOptions, ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
 import { type Routing, SESSION_KEY, shardOf } from '../../api/routing.ts';
@@ -28,7 +30,7 @@ import { Proposals } from './proposals.ts';
 import { Router } from './router.ts';
 import { parseToken, Session, type SessionHost, sessionToken } from './session.ts';
 import { CallTracer } from './tracing.ts';
-import { laneKindOf, resolveTimeout } from './validate.ts';
+import { laneKindOf, resolveTimeout, validatePayload } from './validate.ts';
 
 /** What is still to be told to the log at close is told so long at most: the rest expires. */
 const ENDING_MS = 500;
@@ -119,33 +121,119 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   // --- commands -----------------------------------------------------------------------------------------------------
 
   /**
-   * Resolves with the machine's reply once the command is durable on a majority and applied. Waits for room.
-   * Rejects with a SynodError; after ERR_SYNOD_OUTCOME_UNKNOWN the command may or may not take effect.
+   * Replicates a command and applies it to the state machine of the shard that owns `key`. Commands from one handle to
+   * one shard are applied in the order of the calls. If the lane is full, the call waits for capacity.
+   *
+   * @param key Selects the shard. It is not passed to the state machine.
+   * @param command At most `payloadBytesMax` bytes. They are copied, so the buffer can be reused at once.
+   * @param options `timeout` in milliseconds (default: the `timeoutMs` setting) and an abort `signal`.
+   * @returns The machine's reply, once the command is durable on a majority and has been applied.
+   * @throws {SynodError} `ERR_SYNOD_TIMEOUT`, `ERR_SYNOD_ABORTED`, `ERR_SYNOD_FULL`: the command was not applied, and
+   * retrying is safe.
+   * @throws {SynodError} `ERR_SYNOD_OUTCOME_UNKNOWN`: the command may have been applied, or may be applied later.
+   * @example
+   * const reply = await cluster.propose('visits', kv.increment('visits'), { timeout: 2000 });
    */
   propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
-    const proposals = this.#proposalsOf(LANE_WRITES, key, command);
-    if (!(proposals instanceof Proposals)) return Promise.reject(proposals);
-    return this.#calls.propose('propose', proposals, command, options);
+    return callCommand(this, key, command, BYTES_RECEIVER, options);
   }
 
-  /** As `propose`, but undefined when there is no room at once. */
+  /**
+   * Proposes many commands with one promise, which costs less than a `propose` for each. The batch is not atomic.
+   * Commands for the same shard are applied in the order of the entries.
+   *
+   * @param entries Pairs of a key and a command. More than 4,096 are sent in parts; do not change their bytes meanwhile.
+   * @param options `timeout` in milliseconds and an abort `signal`, both for the whole batch.
+   * @returns The replies, in the order of the entries.
+   * @throws {BatchError} At least one entry failed. `error.results` has the reply or the error of each entry.
+   * @example
+   * const replies = await cluster.proposeMany(names.map((name) => [name, kv.increment(name)]));
+   */
+  proposeMany(
+    entries: Iterable<readonly [key: string, command: Uint8Array]>,
+    options?: ProposeOptions,
+  ): Promise<Uint8Array[]> {
+    return proposeMany(this, entries, options);
+  }
+
+  /**
+   * Like `propose`, but never waits for capacity.
+   *
+   * @returns A promise of the reply, or undefined if the lane is full or its session is still opening. The command has
+   * then not been sent.
+   */
   tryPropose(key: string, command: Uint8Array): Promise<Uint8Array> | undefined {
     const proposals = this.#proposalsOf(LANE_WRITES, key, command);
     if (!(proposals instanceof Proposals)) return Promise.reject(proposals);
     return proposals.tryPropose(command);
   }
 
-  /** Resolves with the machine's answer, which reflects what `consistency` says: at least everything acknowledged before the call, if nothing. */
+  /**
+   * Runs a query on the state machine of the shard that owns `key`. Queries are not written to the log.
+   *
+   * @param key Selects the shard. It is not passed to the state machine.
+   * @param query At most `payloadBytesMax` bytes. They are copied, so the buffer can be reused at once.
+   * @param options `consistency`, `timeout` in milliseconds and an abort `signal`. The default, `'linearizable'`,
+   * reflects every write that was acknowledged before the call.
+   * @returns The machine's answer.
+   * @throws {SynodError} `ERR_SYNOD_TIMEOUT`, `ERR_SYNOD_ABORTED`: there was no answer. A read is always safe to retry.
+   * @throws {SynodError} `ERR_SYNOD_MACHINE_FAILED`: the machine's `query` threw.
+   * @example
+   * const answer = await cluster.read('visits', kv.get('visits'), { consistency: 'lease' });
+   */
   read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
+    return callQuery(this, key, query, BYTES_RECEIVER, options);
+  }
+
+  /** @internal `propose` without a promise; see `Sender`. */
+  sendCommand<C>(key: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: ProposeOptions): void {
+    this.#send(LANE_WRITES, key, command, receiver, context, options);
+  }
+
+  /** @internal `read` without a promise; see `Sender`. */
+  sendQuery<C>(key: string, query: Uint8Array, receiver: Receiver<C>, context: C, options?: ReadOptions): void {
     let kind: number;
     try {
       kind = laneKindOf(options?.consistency);
     } catch (error) {
-      return Promise.reject(error);
+      receiver.fail(context, error);
+      return;
     }
-    const reads = this.#proposalsOf(kind, key);
-    if (!(reads instanceof Proposals)) return Promise.reject(reads);
-    return this.#calls.propose('read', reads, query, options);
+    this.#send(kind, key, query, receiver, context, options);
+  }
+
+  #send<C>(kind: number, key: string, bytes: Uint8Array, to: Receiver<C>, context: C, options?: ProposeOptions): void {
+    const command = kind === LANE_WRITES ? bytes : undefined;
+    const held = this.holdCall(key, command, options);
+    if (held !== undefined) {
+      this.#sendAfter(held, kind, key, bytes, to, context, options);
+      return;
+    }
+    const proposals = this.#proposalsOf(kind, key, command);
+    if (!(proposals instanceof Proposals)) to.fail(context, proposals);
+    else this.#calls.send(kind === LANE_WRITES ? 'propose' : 'read', proposals, bytes, to, context, options);
+  }
+
+  #sendAfter<C>(
+    held: Promise<void>,
+    kind: number,
+    key: string,
+    bytes: Uint8Array,
+    to: Receiver<C>,
+    context: C,
+    options?: ProposeOptions,
+  ): void {
+    // An invalid payload is passed on as it is and rejected later.
+    const copy = validatePayload(bytes, Number.POSITIVE_INFINITY) === undefined ? new Uint8Array(bytes) : bytes;
+    held.then(
+      () => this.#send(kind, key, copy, to, context, options),
+      (error) => to.fail(context, error),
+    );
+  }
+
+  /** Returns a promise if the call must wait, as it must at a new node that has not yet agreed on the routing. */
+  protected holdCall(_key: string, _command?: Uint8Array, _options?: ProposeOptions): Promise<void> | undefined {
+    return undefined;
   }
 
   /** Changes of keys as they happen: the same as `kv(cluster).watch(…)`, with values as strings. */

@@ -1,157 +1,101 @@
 /**
- * Who waits for the answer to which command or query, by request number. A plain call has no functions of its own: up to 64 that come together hang on one
- * gate, which opens once each has its answer. That halves what a promise costs.
- *
- *   join ─▶ gate.then(take)   … answers …   the last one opens the gate ─▶ each `take`, in the order of the calls, gets its answer
- *   add  ─▶ resolve, reject                 of calls with options of their own, and of those that stood in line
+ * The calls in one lane that wait for their replies, indexed by request number. A call is a receiver, its context and a
+ * deadline, stored in arrays that grow with the number of calls in flight.
  */
-import { assert } from '../../base/assert.ts';
-import type { SynodError } from '../../base/errors.ts';
-import { SESSION_INFLIGHT_MAX } from '../../base/limits.ts';
+import type { Receiver } from '../../api/calls.ts';
 
 export interface PendingCall {
-  resolve(reply: Uint8Array): void;
-  reject(error: SynodError): void;
-  /** On the clock of `performance`. */
+  receiver: Receiver<unknown>;
+  context: unknown;
+  /** On the clock of `performance.now()`. */
   deadline: number;
 }
 
-type Answer = Uint8Array | SynodError;
+/** The deadline of a call that uses the default timeout, until `published` sets the real one. */
+export const DEFAULT_DEADLINE = Number.MAX_VALUE;
 
-interface Gate {
-  promise: Promise<void>;
-  open: () => void;
-  answers: (Answer | undefined)[];
-  missing: number;
-}
-
-const MASK = SESSION_INFLIGHT_MAX - 1;
-/** The first of them waits for the last. */
-const GATE_CALLS_MAX = 64;
-/** Of a call that asks for no deadline of its own, until its command is sent. */
-const FROM_SENDING = Number.MAX_VALUE;
+const INITIAL_CAPACITY = 64;
+const NEVER = Number.POSITIVE_INFINITY;
+const NOBODY: Receiver<unknown> = { reply() {}, fail() {} };
 
 export class PendingCalls {
-  readonly #gates = new Array<Gate | undefined>(SESSION_INFLIGHT_MAX).fill(undefined);
-  /** Of a call among those of its gate. */
-  readonly #places = new Uint8Array(SESSION_INFLIGHT_MAX);
-  readonly #deadlines = new Float64Array(SESSION_INFLIGHT_MAX).fill(Number.POSITIVE_INFINITY);
-  /** Calls without a gate, by index. */
-  readonly #others = new Map<number, PendingCall>();
-  /** Takes calls that will be sent with those at it. */
-  #gate: Gate | undefined;
-  /** Answers of open gates that nobody has taken yet. */
-  #answers: (Answer | undefined)[] = [];
-  #taken = 0;
-  #open: () => void = () => {};
-  readonly #executor = (resolve: () => void): void => {
-    this.#open = resolve;
-  };
-  readonly #take = (): Uint8Array => this.#next();
+  #mask = INITIAL_CAPACITY - 1;
+  /** The receiver of a call is at `2 * index`, and its context follows it. */
+  #slots = new Array<unknown>(2 * INITIAL_CAPACITY).fill(undefined);
+  #deadlines = new Float64Array(INITIAL_CAPACITY).fill(NEVER);
 
-  /** The promise of a plain call. */
-  join(number: number): Promise<Uint8Array> {
-    let gate = this.#gate;
-    if (gate === undefined || gate.missing === GATE_CALLS_MAX) {
-      const promise = new Promise<void>(this.#executor);
-      gate = { promise, open: this.#open, answers: [], missing: 0 };
-      this.#gate = gate;
+  /** `oldest` is the lowest number that can still get a reply. It keeps its index even if its call has timed out. */
+  add<C>(number: number, oldest: number, receiver: Receiver<C>, context: C, deadline: number): void {
+    while (number - oldest > this.#mask) this.#grow(oldest);
+    const index = number & this.#mask;
+    this.#slots[2 * index] = receiver;
+    this.#slots[2 * index + 1] = context;
+    this.#deadlines[index] = deadline;
+  }
+
+  #grow(oldest: number): void {
+    const capacity = this.#mask + 1;
+    const mask = 2 * capacity - 1;
+    const slots = new Array<unknown>(4 * capacity).fill(undefined);
+    const deadlines = new Float64Array(2 * capacity).fill(NEVER);
+    for (let number = oldest; number < oldest + capacity; number++) {
+      const from = number & this.#mask;
+      const to = number & mask;
+      slots[2 * to] = this.#slots[2 * from];
+      slots[2 * to + 1] = this.#slots[2 * from + 1];
+      deadlines[to] = this.#deadlines[from];
     }
-    const index = number & MASK;
-    this.#gates[index] = gate;
-    this.#places[index] = gate.missing;
-    this.#deadlines[index] = FROM_SENDING;
-    gate.missing += 1;
-    gate.answers.push(undefined);
-    return gate.promise.then(this.#take);
+    this.#mask = mask;
+    this.#slots = slots;
+    this.#deadlines = deadlines;
   }
 
-  add(number: number, settler: PendingCall): void {
-    const index = number & MASK;
-    this.#others.set(index, settler);
-    this.#deadlines[index] = settler.deadline;
-  }
-
-  /** `count` calls from `first` on are sent: those that named no deadline have this one. */
-  sent(first: number, count: number, deadline: number): void {
-    this.#gate = undefined;
+  /** Sets the deadline of those among the `count` calls from `first` that use the default timeout. */
+  published(first: number, count: number, deadline: number): void {
     for (let i = 0; i < count; i++) {
-      const index = (first + i) & MASK;
-      if (this.#deadlines[index] === FROM_SENDING) this.#deadlines[index] = deadline;
+      const index = (first + i) & this.#mask;
+      if (this.#deadlines[index] === DEFAULT_DEADLINE) this.#deadlines[index] = deadline;
     }
   }
 
-  /** Of a number that nobody waits for any more, nothing happens. */
-  settle(number: number, answer: Answer): void {
-    this.#settle(number & MASK, answer);
+  /** Delivers a reply. It is dropped if the call has already failed. */
+  reply(number: number, bytes: Uint8Array, offset: number, length: number): void {
+    const index = number & this.#mask;
+    const receiver = this.#slots[2 * index] as Receiver<unknown> | undefined;
+    const context = this.#slots[2 * index + 1];
+    this.#clear(index);
+    receiver?.reply(context, bytes, offset, length);
   }
 
-  #settle(index: number, answer: Answer): void {
-    const gate = this.#gates[index];
-    this.#deadlines[index] = Number.POSITIVE_INFINITY;
-    if (gate !== undefined) {
-      this.#gates[index] = undefined;
-      this.#answer(gate, this.#places[index], answer);
-      return;
-    }
-    const other = this.#others.size === 0 ? undefined : this.#others.get(index);
-    if (other === undefined) return;
-    this.#others.delete(index);
-    if (answer instanceof Error) other.reject(answer);
-    else other.resolve(answer);
-  }
-
-  /** A call that is to be sent once more, or refused: whoever waits for it, apart from its number. */
+  /** Removes a call without settling it. If it has already failed, the result has a receiver that does nothing. */
   remove(number: number): PendingCall {
-    const index = number & MASK;
-    const gate = this.#gates[index];
-    const deadline = this.#deadlines[index];
-    const settler = this.#others.get(index);
-    this.#deadlines[index] = Number.POSITIVE_INFINITY;
-    this.#gates[index] = undefined;
-    this.#others.delete(index);
-    if (gate === undefined) return settler ?? { resolve: () => {}, reject: () => {}, deadline };
-    const place = this.#places[index];
-    const answer = (given: Answer): void => this.#answer(gate, place, given);
-    return { resolve: answer, reject: answer, deadline };
+    const index = number & this.#mask;
+    const receiver = (this.#slots[2 * index] as Receiver<unknown> | undefined) ?? NOBODY;
+    const call = { receiver, context: this.#slots[2 * index + 1], deadline: this.#deadlines[index] };
+    this.#clear(index);
+    return call;
   }
 
-  #answer(gate: Gate, place: number, answer: Answer): void {
-    assert(gate.missing > 0, 'a call has one answer');
-    gate.answers[place] = answer;
-    gate.missing -= 1;
-    if (gate.missing > 0) return;
-    if (this.#answers.length === 0) this.#answers = gate.answers;
-    else for (const each of gate.answers) this.#answers.push(each);
-    gate.open();
-  }
-
-  #next(): Uint8Array {
-    const answer = this.#answers[this.#taken] as Answer;
-    this.#answers[this.#taken] = undefined;
-    this.#taken += 1;
-    if (this.#taken === this.#answers.length) {
-      this.#answers = [];
-      this.#taken = 0;
+  /** Removes and returns the calls whose deadline is at or before `now`, in order from `oldest`. */
+  removeExpired(oldest: number, now: number): PendingCall[] {
+    const expired: PendingCall[] = [];
+    for (let number = oldest; number <= oldest + this.#mask; number++) {
+      const index = number & this.#mask;
+      if (this.#slots[2 * index] !== undefined && this.#deadlines[index] <= now) expired.push(this.remove(number));
     }
-    if (answer instanceof Error) throw answer;
-    return answer;
+    return expired;
   }
 
-  /** Calls whose time is over end with `error()`; returns the next deadline. */
-  expire(now: number, error: () => SynodError): number {
-    let next = Number.POSITIVE_INFINITY;
-    for (let index = 0; index < SESSION_INFLIGHT_MAX; index++) {
-      const deadline = this.#deadlines[index];
-      if (deadline <= now) this.#settle(index, error());
-      else if (deadline < next) next = deadline;
-    }
+  /** The earliest deadline, or infinity. */
+  get nextDeadline(): number {
+    let next = NEVER;
+    for (let index = 0; index <= this.#mask; index++) next = Math.min(next, this.#deadlines[index]);
     return next;
   }
 
-  /** All calls end with `error`. */
-  fail(error: SynodError): void {
-    this.#gate = undefined;
-    for (let index = 0; index < SESSION_INFLIGHT_MAX; index++) this.#settle(index, error);
+  #clear(index: number): void {
+    this.#slots[2 * index] = undefined;
+    this.#slots[2 * index + 1] = undefined;
+    this.#deadlines[index] = NEVER;
   }
 }

@@ -1,101 +1,102 @@
 /**
- * The promise form of a lane: one promise per command or query, settled in request-number order by `poll`; one publish per event-loop job.
+ * The calls of one lane. Each command or query is copied into the lane, all calls of one job are published together,
+ * and `poll` hands the replies to their receivers in request-number order.
  *
- *   propose ─▶ room? ─▶ claim, copy ─▶ (end of the job) publish ─▶ poll ─▶ settle (engine/calls/pending-calls)
- *                └▶ waits in line, bounded
+ *   send ─▶ capacity? ─▶ claim, copy ─▶ (end of the job) publish ─▶ poll ─▶ receiver
+ *              └▶ bounded wait queue
  */
 
+import { BYTES_RECEIVER, copyBytes, newPromise, type Receiver, takeResolve } from '../../api/calls.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
 import { REPLY_OK, REPLY_SESSIONS_FULL } from '../../platform/memory/layout.ts';
+import { AbortableCall } from './abortable-call.ts';
 import { expired, replyError, sessionsFull } from './errors.ts';
 import type { LaneClient } from './lane-client.ts';
-import { type PendingCall, PendingCalls } from './pending-calls.ts';
+import { DEFAULT_DEADLINE, type PendingCall, PendingCalls } from './pending-calls.ts';
 import { validateCallOptions, validatePayload } from './validate.ts';
 
-interface Waiting extends PendingCall {
+interface QueuedCall extends PendingCall {
   bytes: Uint8Array;
 }
 
-type Settle = (reply: Uint8Array) => void;
-type Fail = (error: SynodError) => void;
-
-/** Admitted callers that may stay in the array of the line before it is compacted. */
-const LINE_SLACK = 1024;
-/** Replies that are made before their callers get them: so many are still in the caches then. */
+/** Replies per poll. With more, the results would leave the CPU cache before their callers run. */
 const POLL_LIMIT = 1024;
-/** Taking commands back costs time for each: not at every deadline of a line that stands still. */
-const TAKE_BACK_PAUSE_MS = 25;
-const NOTHING = new Uint8Array(0);
-/** Replies up to here are copied byte by byte: `slice` takes longer. */
-const SHORT_BYTES = 32;
+/** Withdrawing costs time for every command in the lane, so it is not repeated at every deadline of a stalled lane. */
+const WITHDRAW_PAUSE_MS = 25;
+const NEVER = Number.POSITIVE_INFINITY;
+/** Cheaper than `queueMicrotask`, which creates an async resource. */
+const RESOLVED = Promise.resolve();
 
 export class Proposals {
   readonly lane: LaneClient;
-  /** The caller goes by the numbers of its commands: each keeps its own. */
+  /** True if the caller relies on the request numbers of its commands, so that none may be withdrawn and renumbered. */
   keepsNumbers = false;
-  /** Nobody needs to poll until `onUse` tells of the next call. */
+  /** True while the lane needs no polling. The next call resets it and calls `onUse`. */
   isIdle = false;
-  onUse: () => void = ignore;
-  readonly #settlers = new PendingCalls();
-  #waiting: Waiting[] = [];
-  #waitingHead = 0;
-  #nextDeadline = Number.POSITIVE_INFINITY;
+  onUse: () => void = () => {};
+  readonly #pending = new PendingCalls();
+  /** Calls that wait for capacity, oldest first. An abortable call is its own key, so that an abort finds it. */
+  #queue = new Map<object, QueuedCall>();
+  #nextDeadline = NEVER;
   #claimed = 0;
-  #isFlushDue = false;
   #failure: SynodError | undefined;
   readonly #timeoutMs: number;
-  readonly #waitingMax: number;
+  readonly #queueMax: number;
   readonly #refusal: () => SynodError | undefined;
   readonly #flush = (): void => this.#publish();
-  readonly #onCompleted = (number: number, status: number, bytes: Uint8Array, offset: number, length: number): void =>
-    this.#settle(number, status, bytes, offset, length);
-  #resolve: Settle = ignore;
-  #reject: Fail = ignore;
-  readonly #executor = (resolve: Settle, reject: Fail): void => {
-    this.#resolve = resolve;
-    this.#reject = reject;
+  readonly #onCompleted = (number: number, status: number, bytes: Uint8Array, offset: number, length: number): void => {
+    if (status === REPLY_OK) this.#pending.reply(number, bytes, offset, length);
+    else failAll([this.#pending.remove(number)], replyError(status, this.lane.isReads, bytes, offset, length));
+  };
+  readonly #onAbort = (call: AbortableCall): void => {
+    const isHarmless = this.#queue.delete(call) || this.lane.isReads;
+    call.fail(undefined, isHarmless ? aborted() : unknown('was aborted'));
   };
 
   /**
-   * `timeoutMs` is the deadline of calls that name none, 0 = none; `waitingMax` callers may wait for room at once. `refusal`: why nothing is taken for now,
-   * asked while somebody waits.
+   * @param timeoutMs The timeout of calls that set none; 0 disables it.
+   * @param queueMax The number of calls that may wait for capacity.
+   * @param refusal Returns an error while the shard accepts no commands. It is checked while calls are waiting.
    */
   constructor(
     lane: LaneClient,
     timeoutMs: number,
-    waitingMax: number,
+    queueMax: number,
     refusal: () => SynodError | undefined = () => undefined,
   ) {
     this.lane = lane;
-    this.#timeoutMs = timeoutMs === 0 ? Number.POSITIVE_INFINITY : timeoutMs;
-    this.#waitingMax = waitingMax;
+    this.#timeoutMs = timeoutMs === 0 ? NEVER : timeoutMs;
+    this.#queueMax = queueMax;
     this.#refusal = refusal;
   }
 
-  /** True once everything is refused: the shard failed or the session ended. */
+  get shard(): number {
+    return this.lane.shard;
+  }
+
+  /** True once every call is rejected, because the shard failed or the session ended. */
   get isOver(): boolean {
     return this.#failure !== undefined;
   }
 
-  /** Why it is over. */
+  /** The error that calls get once `isOver` is true. */
   get failure(): SynodError | undefined {
     return this.#failure;
   }
 
-  /** Number of the last command that found room. */
+  /** The request number of the last command that entered the lane. */
   get lastNumber(): number {
     return this.lane.lastNumber + this.#claimed;
   }
 
-  /** Calls that an answer may still come for. */
+  /** The number of calls that may still get a reply. */
   get pending(): number {
-    if (this.isOver) return 0;
-    return this.lane.inFlight + this.#claimed + this.#waiting.length - this.#waitingHead;
+    return this.isOver ? 0 : this.lane.inFlight + this.#claimed + this.#queue.size;
   }
 
-  /** Returns false, and stays as it is, while an answer is awaited. */
+  /** Marks the lane as idle unless a reply is outstanding, and returns whether it is idle. */
   becomeIdle(): boolean {
     this.isIdle = this.isOver || (this.lane.isOpen && this.pending === 0);
     return this.isIdle;
@@ -107,42 +108,63 @@ export class Proposals {
     this.onUse();
   }
 
-  /** A promise, or undefined when there is no room now. */
+  /** `send` with a promise of a copy of the reply. */
+  propose(bytes: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+    const promise = newPromise<Uint8Array>();
+    this.send(bytes, BYTES_RECEIVER, takeResolve<Uint8Array>(), options);
+    return promise;
+  }
+
+  /** Like `propose`, but returns undefined instead of waiting for capacity. */
   tryPropose(bytes: Uint8Array): Promise<Uint8Array> | undefined {
     const refusal = this.#failure ?? validatePayload(bytes, this.lane.payloadBytesMax);
     if (refusal !== undefined) return Promise.reject(refusal);
-    if (this.#waitingHead < this.#waiting.length) return undefined;
     this.#use();
-    const at = this.lane.claim(bytes.length);
-    if (at < 0) return undefined;
-    this.#claim(at, bytes);
-    return this.#settlers.join(this.lastNumber);
-  }
-
-  propose(bytes: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
-    if (options === undefined || isPlain(options)) {
-      const promise = this.tryPropose(bytes);
-      if (promise !== undefined) return promise;
-    }
-    return this.#proposeSlowly(bytes, options ?? {});
-  }
-
-  #proposeSlowly(bytes: Uint8Array, options: ProposeOptions): Promise<Uint8Array> {
-    const refusal = this.#failure ?? validatePayload(bytes, this.lane.payloadBytesMax) ?? validateCallOptions(options);
-    if (refusal !== undefined) return Promise.reject(refusal);
-    const signal = options.signal ?? undefined;
-    if (signal?.aborted === true) return Promise.reject(aborted());
-    if (this.#waiting.length - this.#waitingHead >= this.#waitingMax) return Promise.reject(full(this.#waitingMax));
-    const deadline = this.#deadlineIn(options.timeout ?? this.#timeoutMs);
-    const promise = new Promise<Uint8Array>(this.#executor);
-    const waiting = { bytes, resolve: this.#resolve, reject: this.#reject, deadline };
-    this.#use();
-    this.#waiting.push(waiting);
-    if (signal !== undefined) this.#watch(waiting, signal);
-    this.#admit();
-    // Whoever stays in line is copied: the caller may use its buffer again at once, as when there was room. (`slice` of a Buffer copies nothing.)
-    if (this.#waitingHead < this.#waiting.length) waiting.bytes = new Uint8Array(bytes);
+    if (this.#queue.size > 0 || !this.#write(bytes)) return undefined;
+    const promise = newPromise<Uint8Array>();
+    this.#register(BYTES_RECEIVER, takeResolve<Uint8Array>(), DEFAULT_DEADLINE);
     return promise;
+  }
+
+  /** Copies `bytes` into the lane, or into the wait queue if the lane is full. Every error goes to the receiver. */
+  send<C>(bytes: Uint8Array, receiver: Receiver<C>, context: C, options?: ProposeOptions): void {
+    const refusal = this.#failure ?? validatePayload(bytes, this.lane.payloadBytesMax) ?? validateOptions(options);
+    if (refusal !== undefined) {
+      receiver.fail(context, refusal);
+      return;
+    }
+    const timeout = options?.timeout ?? undefined;
+    const signal = options?.signal ?? undefined;
+    const deadline = timeout === undefined ? DEFAULT_DEADLINE : this.#deadlineIn(timeout);
+    const target = signal === undefined ? receiver : new AbortableCall(receiver, context, signal, this.#onAbort);
+    this.#use();
+    if (this.#queue.size === 0 && this.#write(bytes)) this.#register(target, context, deadline);
+    else this.#wait(bytes, target, context, deadline);
+  }
+
+  #write(bytes: Uint8Array): boolean {
+    const at = this.lane.claim(bytes.length);
+    if (at < 0) return false;
+    this.lane.memory.set(bytes, at);
+    if (++this.#claimed === 1) void RESOLVED.then(this.#flush);
+    return true;
+  }
+
+  #register<C>(receiver: Receiver<C>, context: C, deadline: number): void {
+    this.#pending.add(this.lastNumber, this.lane.writer.oldestNumber, receiver, context, deadline);
+  }
+
+  #wait(bytes: Uint8Array, receiver: Receiver<unknown>, context: unknown, given: number): void {
+    if (this.#queue.size >= this.#queueMax) {
+      receiver.fail(context, full(this.#queueMax));
+      return;
+    }
+    const deadline = given === DEFAULT_DEADLINE ? this.#deadlineIn(this.#timeoutMs) : given;
+    this.#enqueue({ receiver, context, deadline, bytes: copyForQueue(bytes) });
+  }
+
+  #enqueue(call: QueuedCall): void {
+    this.#queue.set(call.receiver instanceof AbortableCall ? call.receiver : call, call);
   }
 
   #deadlineIn(timeoutMs: number): number {
@@ -151,84 +173,15 @@ export class Proposals {
     return deadline;
   }
 
-  /** After an abort: surely not done while in line, unknown once published. */
-  #watch(waiting: Waiting, signal: AbortSignal): void {
-    const onAbort = (): void => {
-      const at = this.#waiting.indexOf(waiting, this.#waitingHead);
-      if (at >= 0) {
-        this.#waiting.splice(at, 1);
-        waiting.reject(aborted());
-      } else {
-        waiting.reject(this.lane.isReads ? aborted() : unknown('aborted'));
-      }
-    };
-    signal.addEventListener('abort', onAbort, { once: true });
-    const { resolve, reject } = waiting;
-    waiting.resolve = (reply) => {
-      signal.removeEventListener('abort', onAbort);
-      resolve(reply);
-    };
-    waiting.reject = (error) => {
-      signal.removeEventListener('abort', onAbort);
-      reject(error);
-    };
-  }
-
-  #serveLine(): number {
-    const refusal = this.#refusal();
-    if (refusal === undefined) return this.#waitingHead < this.#waiting.length ? this.#admit() : 0;
-    this.#takeBack();
-    const refused = this.#waiting.length - this.#waitingHead;
-    this.#refuseLine(refusal);
-    return refused;
-  }
-
-  /** Nothing of them was sent. */
-  #refuseLine(error: SynodError): void {
-    for (let i = this.#waitingHead; i < this.#waiting.length; i++) this.#waiting[i]?.reject(error);
-    this.#waiting = [];
-    this.#waitingHead = 0;
-  }
-
-  /** Moves callers from the line into the lane while there is room; returns how many. */
-  #admit(): number {
-    let admitted = 0;
-    while (this.#waitingHead < this.#waiting.length) {
-      const next = this.#waiting[this.#waitingHead] as Waiting;
-      const at = this.lane.claim(next.bytes.length);
-      if (at < 0) break;
-      this.#waitingHead += 1;
-      this.#claim(at, next.bytes);
-      next.bytes = NOTHING;
-      this.#settlers.add(this.lastNumber, next);
-      admitted += 1;
-    }
-    const isMostlyAdmitted = this.#waitingHead > LINE_SLACK && this.#waitingHead * 2 > this.#waiting.length;
-    if (isMostlyAdmitted || this.#waitingHead === this.#waiting.length) {
-      this.#waiting = this.#waiting.slice(this.#waitingHead);
-      this.#waitingHead = 0;
-    }
-    return admitted;
-  }
-
-  #claim(at: number, bytes: Uint8Array): void {
-    this.#claimed += 1;
-    this.lane.memory.set(bytes, at);
-    if (this.#isFlushDue) return;
-    this.#isFlushDue = true;
-    queueMicrotask(this.#flush);
-  }
-
-  /** The clock is read once for all that is sent together. */
+  /** Reads the clock once for all calls that are published together. */
   #publish(): void {
-    assert(this.#claimed > 0, 'only a claim makes a flush due');
-    this.#isFlushDue = false;
-    this.#settlers.sent(this.lane.lastNumber + 1, this.#claimed, this.#deadlineIn(this.#timeoutMs));
+    assert(this.#claimed > 0, 'only a claim schedules a flush');
+    this.#pending.published(this.lane.lastNumber + 1, this.#claimed, this.#deadlineIn(this.#timeoutMs));
     this.#claimed = 0;
     this.lane.publish();
   }
 
-  /** Settles what was completed and admits who waits; returns the work done. What goes wrong here ends this session and no other. */
+  /** Delivers replies and admits queued calls; returns the work done. An exception ends this session and no other. */
   poll(): number {
     try {
       return this.#poll();
@@ -242,97 +195,129 @@ export class Proposals {
   #poll(): number {
     const work = this.lane.poll(this.#onCompleted, POLL_LIMIT);
     if (this.lane.endStatus !== 0 && this.#failure === undefined) this.#end();
-    if (this.#nextDeadline < Number.POSITIVE_INFINITY) this.#expire();
+    if (this.#nextDeadline < NEVER) this.#expire();
     const isQuiet = work === 0 && this.lane.inFlight > 0;
-    return isQuiet || this.#waitingHead < this.#waiting.length ? work + this.#serveLine() : work;
+    return isQuiet || this.#queue.size > 0 ? work + this.#serveQueue() : work;
   }
 
-  /** Commands that no worker has passed on go back to the head of the line: they may be refused, with a word that is sure. */
-  #takeBack(): boolean {
+  #serveQueue(): number {
+    const refusal = this.#refusal();
+    if (refusal === undefined) return this.#queue.size > 0 ? this.#admit() : 0;
+    this.#withdraw();
+    const refused = this.#takeQueue();
+    failAll(refused, refusal);
+    return refused.length;
+  }
+
+  /** Moves queued calls into the lane while it has capacity; returns their number. */
+  #admit(): number {
+    let admitted = 0;
+    for (const [key, call] of this.#queue) {
+      if (!this.#write(call.bytes)) break;
+      this.#queue.delete(key);
+      this.#register(call.receiver, call.context, call.deadline);
+      admitted += 1;
+    }
+    return admitted;
+  }
+
+  #takeQueue(): QueuedCall[] {
+    const calls = [...this.#queue.values()];
+    this.#queue = new Map();
+    return calls;
+  }
+
+  /**
+   * Moves the commands that no worker has taken back to the head of the queue. They have definitely had no effect, so
+   * they can fail with an error that is safe to retry.
+   */
+  #withdraw(): boolean {
     if (this.#claimed > 0 || this.keepsNumbers) return false;
-    const back: Uint8Array[] = [];
-    this.lane.withdraw((offset, length) => back.push(this.lane.memory.slice(offset, offset + length)));
-    if (back.length === 0) return false;
+    const commands: Uint8Array[] = [];
+    this.lane.withdraw((offset, length) => commands.push(copyBytes(this.lane.memory, offset, length)));
+    if (commands.length === 0) return false;
     const first = this.lane.lastNumber + 1;
-    const line = this.#waiting.slice(this.#waitingHead);
-    this.#waiting = back.map((bytes, i) => Object.assign(this.#settlers.remove(first + i), { bytes }));
-    this.#waiting.push(...line);
-    this.#waitingHead = 0;
+    const later = this.#takeQueue();
+    for (const [i, bytes] of commands.entries()) this.#enqueue({ ...this.#pending.remove(first + i), bytes });
+    for (const call of later) this.#enqueue(call);
     return true;
   }
 
-  #settle(number: number, status: number, bytes: Uint8Array, offset: number, length: number): void {
-    const isOk = status === REPLY_OK;
-    const answer = isOk ? copyOf(bytes, offset, length) : replyError(status, this.lane.isReads, bytes, offset, length);
-    this.#settlers.settle(number, answer);
-  }
-
-  /** Rejects whoever waited longer than it allowed. */
+  /** Fails the calls whose deadline has passed. Receivers run last, because they may make new calls. */
   #expire(): void {
     const now = performance.now();
     if (now < this.#nextDeadline) return;
-    const earliest = this.#takeBack() ? now + TAKE_BACK_PAUSE_MS : 0;
-    let next = this.#settlers.expire(now, () => (this.lane.isReads ? unanswered() : unknown('timed out')));
-    this.#waiting = this.#waiting.slice(this.#waitingHead).filter((waiting) => {
-      if (waiting.deadline < next && waiting.deadline > now) next = waiting.deadline;
-      if (waiting.deadline > now) return true;
-      waiting.reject(
-        new SynodError(
-          'ERR_SYNOD_TIMEOUT',
-          'Nobody took it in time: nothing was done; try again or raise the timeout.',
-        ),
-      );
-      return false;
-    });
-    this.#waitingHead = 0;
+    const earliest = this.#withdraw() ? now + WITHDRAW_PAUSE_MS : 0;
+    const published = this.#pending.removeExpired(this.lane.writer.oldestNumber, now);
+    const queued: QueuedCall[] = [];
+    let next = this.#pending.nextDeadline;
+    for (const [key, call] of this.#queue) {
+      if (call.deadline > now) next = Math.min(next, call.deadline);
+      else if (this.#queue.delete(key)) queued.push(call);
+    }
     this.#nextDeadline = Math.max(next, earliest);
+    for (const call of published)
+      call.receiver.fail(call.context, this.lane.isReads ? unanswered() : unknown('timed out'));
+    for (const call of queued) call.receiver.fail(call.context, notTaken());
   }
 
-  /** The session ended: outcomes in flight are unknown, and nothing more is taken. */
+  /** The session has ended: the outcomes in flight are unknown, and no further call is accepted. */
   #end(): void {
     const error = this.lane.endStatus === REPLY_SESSIONS_FULL ? sessionsFull() : expired();
     this.fail(error, error);
   }
 
-  /** Rejects everything: published commands with `published`, those in line and all later ones with `later`. */
+  /** Fails the calls in the lane with `published`, and queued and future calls with `later`. */
   fail(published: SynodError, later: SynodError): void {
     this.#failure = later;
-    this.#settlers.fail(published);
-    this.#refuseLine(later);
-    this.#nextDeadline = Number.POSITIVE_INFINITY;
+    this.#nextDeadline = NEVER;
+    failAll(this.#pending.removeExpired(this.lane.writer.oldestNumber, NEVER), published);
+    failAll(this.#takeQueue(), later);
   }
 }
 
-function ignore(): void {}
+function failAll(calls: readonly PendingCall[], error: SynodError): void {
+  for (const { receiver, context } of calls) receiver.fail(context, error);
+}
 
-function copyOf(bytes: Uint8Array, offset: number, length: number): Uint8Array {
-  if (length > SHORT_BYTES) return bytes.slice(offset, offset + length);
-  const copy = new Uint8Array(length);
-  for (let i = 0; i < length; i++) copy[i] = bytes[offset + i];
+/** Copies into Node's buffer pool, which avoids a `malloc` per call. */
+function copyForQueue(bytes: Uint8Array): Uint8Array {
+  const copy = Buffer.allocUnsafe(bytes.length);
+  copy.set(bytes);
   return copy;
 }
 
-/** True where options ask for nothing that the way without them does not do. */
-function isPlain(options: ProposeOptions | null): boolean {
-  return typeof options === 'object' && options?.timeout === undefined && options?.signal === undefined;
+function validateOptions(options: ProposeOptions | undefined): SynodError | undefined {
+  if (options === undefined) return undefined;
+  return validateCallOptions(options) ?? (options?.signal?.aborted === true ? aborted() : undefined);
 }
 
 function aborted(): SynodError {
-  return new SynodError('ERR_SYNOD_ABORTED', 'Aborted: nothing was done.');
+  return new SynodError('ERR_SYNOD_ABORTED', 'The call was aborted and had no effect.');
+}
+
+function notTaken(): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_TIMEOUT',
+    'The call timed out before a replica took it, and had no effect. Retry it or raise the timeout.',
+  );
 }
 
 function unanswered(): SynodError {
-  return new SynodError('ERR_SYNOD_TIMEOUT', 'No answer in time: try again or raise the timeout.');
+  return new SynodError('ERR_SYNOD_TIMEOUT', 'The read timed out. Retry it or raise the timeout.');
 }
 
-function full(waitingMax: number): SynodError {
-  return new SynodError('ERR_SYNOD_FULL', `${waitingMax} calls wait for room already: slow down, or use tryPropose.`);
+function full(queueMax: number): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_FULL',
+    `The lane is full and ${queueMax} calls are already queued (waitersMax). Send fewer calls at once, or use tryPropose.`,
+  );
 }
 
 function unknown(what: string, cause?: SynodError): SynodError {
   return new SynodError(
     'ERR_SYNOD_OUTCOME_UNKNOWN',
-    `The command ${what} after it was sent: it may or may not take effect; read before you repeat it.`,
+    `The command ${what} after it was sent, so it may or may not take effect. Read the state before you repeat it.`,
     cause && { cause },
   );
 }
@@ -340,7 +325,7 @@ function unknown(what: string, cause?: SynodError): SynodError {
 function broken(error: unknown): SynodError {
   return new SynodError(
     'ERR_SYNOD_INVARIANT',
-    `The session stopped; what was sent before may or may not have taken effect. Report this: ${error}`,
+    `The session stopped on an internal error, and commands in flight may or may not take effect. Please report this: ${error}`,
     { cause: error },
   );
 }

@@ -9,11 +9,12 @@
  * Where there are more than TRACES_PER_SECOND, some are traced, and each trace says for how many calls it stands.
  */
 import { tracingChannel } from 'node:diagnostics_channel';
+import { types } from 'node:util';
+import type { Receiver } from '../../api/calls.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { Histogram } from '../../base/histogram.ts';
 import { nameOfKvCall } from '../../machine/kv/protocol/trace-names.ts';
-import type { Proposals } from './proposals.ts';
 
 /** Message of the tracing channels. Keys and values are not in it. */
 export interface CallTrace {
@@ -28,7 +29,12 @@ export interface CallTrace {
 }
 
 type Operation = 'propose' | 'read';
-type Callee = Pick<Proposals, 'propose'> & { readonly lane: { readonly shard: number } };
+
+/** Serves the calls of one shard. */
+export interface Callee {
+  readonly shard: number;
+  send<C>(bytes: Uint8Array, receiver: Receiver<C>, context: C, options?: ProposeOptions): void;
+}
 
 const CHANNELS = { propose: tracingChannel('synod:propose'), read: tracingChannel('synod:read') } as const;
 /** One call in so many is timed for the monitor: a power of two. */
@@ -55,14 +61,22 @@ export class CallTracer {
     this.#isKvBeside = isKvBeside;
   }
 
-  /** Makes the call, and returns it as it is. */
-  propose(operation: Operation, to: Callee, bytes: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
-    if (CHANNELS[operation].hasSubscribers && this.#mayTrace(operation))
-      return this.#trace(operation, to, bytes, options);
+  /** Sends the call, and traces or times it if it is sampled. */
+  send<C>(
+    operation: Operation,
+    to: Callee,
+    bytes: Uint8Array,
+    receiver: Receiver<C>,
+    context: C,
+    options?: ProposeOptions,
+  ): void {
+    if (isTraced(operation) && this.#mayTrace(operation)) {
+      this.#trace(operation, to, bytes, receiver, context, options);
+      return;
+    }
     this.#calls = (this.#calls + 1) & (TIMED_EACH - 1);
-    const call = to.propose(bytes, options);
-    if (this.#calls === 0 || this.#timed === 0) this.#time(call);
-    return call;
+    const isTimed = this.#calls === 0 || (this.#timed === 0 && this.#latency.count < TIMED_EACH);
+    to.send(bytes, isTimed ? this.#time(receiver) : receiver, context, options);
   }
 
   /** Median and p99 in milliseconds since the last time this was asked; null where nothing was timed. */
@@ -74,15 +88,12 @@ export class CallTracer {
     return found;
   }
 
-  #time(call: Promise<unknown>): void {
+  #time<C>(receiver: Receiver<C>): Receiver<C> {
     const start = performance.now();
     this.#timed += 1;
-    const done = (): void => {
+    return observe(receiver, (error) => {
       this.#timed -= 1;
-      this.#latency.record(performance.now() - start);
-    };
-    call.then(done, () => {
-      this.#timed -= 1;
+      if (error === undefined) this.#latency.record(performance.now() - start);
     });
   }
 
@@ -101,23 +112,53 @@ export class CallTracer {
     this.#refill = undefined;
   }
 
-  #trace(operation: Operation, to: Callee, bytes: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+  #trace<C>(
+    operation: Operation,
+    to: Callee,
+    given: Uint8Array,
+    receiver: Receiver<C>,
+    context: C,
+    options?: ProposeOptions,
+  ): void {
     const { start, end, asyncStart, asyncEnd, error: failed } = CHANNELS[operation];
-    const name = nameOfKvCall(bytes, this.#isKvBeside) ?? operation;
-    const trace: CallTrace = { operation: name, shard: to.lane.shard, calls: this.#untraced[operation] };
+    // A subscriber may make a call of its own, which would overwrite the store's command buffer.
+    const isBytes = types.isUint8Array(given) && given.length > 0;
+    const bytes = isBytes ? Buffer.from(given) : given;
+    const name = (isBytes ? nameOfKvCall(bytes, this.#isKvBeside) : undefined) ?? operation;
+    const trace: CallTrace = { operation: name, shard: to.shard, calls: this.#untraced[operation] };
     this.#untraced[operation] = 0;
     const from = performance.now();
-    start.publish(trace);
-    const call = to.propose(bytes, options);
-    end.publish(trace);
-    const over = (error?: SynodError): void => {
+    const settled = (error: SynodError | undefined): void => {
       trace.durationMs = performance.now() - from;
       if (error === undefined) this.#latency.record(trace.durationMs);
       else failed.publish(Object.assign(trace, { error }));
       asyncStart.publish(trace);
       asyncEnd.publish(trace);
     };
-    call.then(() => over(), over);
-    return call;
+    // The promise puts the final events after `end`, and into the async context of the caller.
+    const outcome = new Promise<SynodError | undefined>((resolve) => {
+      start.publish(trace);
+      to.send(bytes, observe(receiver, resolve), context, options);
+      end.publish(trace);
+    });
+    void outcome.then(settled);
   }
+}
+
+function isTraced(operation: Operation): boolean {
+  return (operation === 'read' ? CHANNELS.read : CHANNELS.propose).hasSubscribers;
+}
+
+/** Calls `onSettled` before the receiver gets the outcome. */
+function observe<C>(receiver: Receiver<C>, onSettled: (error: SynodError | undefined) => void): Receiver<C> {
+  return {
+    reply(context, bytes, offset, length) {
+      onSettled(undefined);
+      receiver.reply(context, bytes, offset, length);
+    },
+    fail(context, error) {
+      onSettled(error as SynodError);
+      receiver.fail(context, error);
+    },
+  };
 }

@@ -1,85 +1,61 @@
-/** Each call gets its own answer, once, whether or not it shares a promise with others. */
+/** Each call gets its own outcome, once, while the table grows and request numbers wrap. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { SynodError } from '../../../../src/base/errors.ts';
-import { SESSION_INFLIGHT_MAX } from '../../../../src/base/limits.ts';
-import { PendingCalls } from '../../../../src/engine/calls/pending-calls.ts';
+import type { Receiver } from '../../../../src/api/calls.ts';
+import { DEFAULT_DEADLINE, PendingCalls } from '../../../../src/engine/calls/pending-calls.ts';
 
-const late = (): SynodError => new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', 'late');
-const reply = (n: number): Uint8Array => Uint8Array.of(n);
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
-
-type Outcomes = (number | string | undefined)[];
-
-/** What became of each call so far: its answer, or its code. */
-function join(settlers: PendingCalls, first: number, count: number, deadline = 1): Outcomes {
-  const seen: Outcomes = new Array(count).fill(undefined);
-  for (let i = 0; i < count; i++)
-    settlers.join(first + i).then(
-      ([byte]) => {
-        seen[i] = byte;
-      },
-      ({ code }) => {
-        seen[i] = code;
-      },
-    );
-  settlers.sent(first, count, deadline);
-  return seen;
+function recorder(): Receiver<number> & { seen: [context: number, value: number][] } {
+  const seen: [number, number][] = [];
+  return {
+    seen,
+    reply: (context, bytes, offset) => seen.push([context, bytes[offset]]),
+    fail: (context) => seen.push([context, -1]),
+  };
 }
 
-const test = suite('settlers');
+const test = suite('engine/calls/pending-calls');
 
-test('plain calls get their own answers, also where they fill several gates and numbers wrap', async () => {
-  const settlers = new PendingCalls();
-  const first = SESSION_INFLIGHT_MAX - 70;
-  const seen = join(settlers, first, 150);
-  const more = join(settlers, first + 150, 2);
-  for (let n = 0; n < 100; n++) settlers.settle(first + n, n === 7 ? late() : reply(n));
-  await turn();
-  assert.equal([seen[0], seen[7], seen[63], seen[64]], [0, 'ERR_SYNOD_OUTCOME_UNKNOWN', 63, undefined]);
-  for (let n = 100; n < 152; n++) settlers.settle(first + n, reply(n));
-  await turn();
-  assert.equal([seen[64], seen[149], more], [64, 149, [150, 151]]);
+test('every call gets its own reply while the table grows, also with numbers beyond 2^32', () => {
+  const calls = new PendingCalls();
+  const receiver = recorder();
+  const first = 2 ** 32 - 70;
+  for (let i = 0; i < 250; i++) calls.add(first + i, first, receiver, i, DEFAULT_DEADLINE);
+  for (let i = 0; i < 250; i++) calls.reply(first + i, Uint8Array.of(0, i), 1, 1);
+  assert.equal(
+    receiver.seen,
+    Array.from({ length: 250 }, (_, i) => [i, i]),
+  );
 });
 
-test('a call with functions of its own stands among plain ones', async () => {
-  const settlers = new PendingCalls();
-  const told: unknown[] = [];
-  const before = join(settlers, 1, 1);
-  settlers.add(2, { resolve: ([byte]) => told.push(byte), reject: ({ code }) => told.push(code), deadline: 5 });
-  const behind = join(settlers, 3, 1, 9);
-  assert.is(settlers.expire(4, late), 5);
-  assert.is(settlers.expire(5, late), 9);
-  for (const n of [1, 2, 3]) settlers.settle(n, reply(n));
-  await turn();
-  const unknown = 'ERR_SYNOD_OUTCOME_UNKNOWN';
-  assert.equal([before, told, behind], [[unknown], [unknown], [3]]);
+test('the late reply of an expired call does not reach a newer call', () => {
+  const calls = new PendingCalls();
+  const receiver = recorder();
+  calls.add(1, 1, receiver, 1, 5);
+  assert.is(calls.removeExpired(1, 5).length, 1);
+  for (let number = 2; number <= 200; number++) calls.add(number, 1, receiver, number, 9);
+  calls.reply(1, Uint8Array.of(7), 0, 1);
+  assert.equal(receiver.seen, []);
 });
 
-test('who is taken from his number is answered apart from it, before others of his gate or after them', async () => {
-  const settlers = new PendingCalls();
-  const seen = join(settlers, 1, 3);
-  const last = settlers.remove(3);
-  assert.is(last.deadline, 1);
-  last.reject(late());
-  const second = settlers.remove(2);
-  settlers.settle(2, reply(99));
-  settlers.settle(1, reply(1));
-  await turn();
-  assert.equal(seen, [undefined, undefined, undefined]);
-  second.resolve(reply(2));
-  await turn();
-  assert.equal(seen, [1, 2, 'ERR_SYNOD_OUTCOME_UNKNOWN']);
+test('publishing sets the default deadline and keeps explicit ones', () => {
+  const calls = new PendingCalls();
+  const receiver = recorder();
+  calls.add(1, 1, receiver, 1, DEFAULT_DEADLINE);
+  calls.add(2, 1, receiver, 2, 5);
+  calls.published(1, 2, 9);
+  assert.is(calls.nextDeadline, 5);
+  assert.equal(calls.removeExpired(1, 8), [{ receiver, context: 2, deadline: 5 }]);
+  assert.is(calls.nextDeadline, 9);
 });
 
-test('a failure ends all calls, sent or not, and answers that follow are nobody’s', async () => {
-  const settlers = new PendingCalls();
-  const seen = join(settlers, 1, 1);
-  const unsent = settlers.join(2).catch(({ code }) => code);
-  settlers.fail(late());
-  settlers.settle(1, reply(1));
-  await turn();
-  assert.equal([...seen, await unsent], ['ERR_SYNOD_OUTCOME_UNKNOWN', 'ERR_SYNOD_OUTCOME_UNKNOWN']);
+test('a removed call is not settled under its old number', () => {
+  const calls = new PendingCalls();
+  const receiver = recorder();
+  calls.add(1, 1, receiver, 1, 3);
+  assert.equal(calls.remove(1), { receiver, context: 1, deadline: 3 });
+  calls.reply(1, Uint8Array.of(7), 0, 1);
+  calls.remove(1).receiver.fail(1, new Error('dropped'));
+  assert.equal(receiver.seen, []);
 });
 
 test.run();

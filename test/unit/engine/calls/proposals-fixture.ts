@@ -31,8 +31,8 @@ export function open(laneBytes = 1 << 16, timeoutMs = NO_TIMEOUT, waitingMax = W
   return fixture;
 }
 
-/** Publishing happens at the end of the job. */
-export const jobEnd = (): Promise<void> => Promise.resolve();
+/** Resolves once the microtasks of this job, and those that they queue, have run. */
+export const jobEnd = (): Promise<void> => Promise.resolve().then(() => new Promise(process.nextTick));
 
 export async function settle({ group, proposals }: Fixture): Promise<void> {
   do {

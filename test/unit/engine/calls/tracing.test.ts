@@ -1,13 +1,20 @@
 import { channel, tracingChannel } from 'node:diagnostics_channel';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { type CallTrace, CallTracer } from '../../../../src/engine/calls/tracing.ts';
+import { BYTES_RECEIVER, forward, newPromise, takeResolve } from '../../../../src/api/calls.ts';
+import { type Callee, type CallTrace, CallTracer } from '../../../../src/engine/calls/tracing.ts';
 
 const REPLY = new Uint8Array(1);
-const calling = (shard: number, answer: () => Promise<Uint8Array> = () => Promise.resolve(REPLY)) => ({
-  lane: { shard },
-  propose: answer,
+const calling = (shard: number, answer: () => Promise<Uint8Array> = () => Promise.resolve(REPLY)): Callee => ({
+  shard,
+  send: (_bytes, receiver, context) => forward(answer(), receiver, context),
 });
+
+function send(tracer: CallTracer, operation: 'propose' | 'read', to: Callee, bytes: Uint8Array): Promise<Uint8Array> {
+  const promise = newPromise<Uint8Array>();
+  tracer.send(operation, to, bytes, BYTES_RECEIVER, takeResolve<Uint8Array>());
+  return promise;
+}
 
 const test = suite('engine/call-meter');
 
@@ -24,16 +31,15 @@ test('a subscriber hears of each call without key or value, with its duration or
   const traced = tracingChannel('synod:propose');
   traced.subscribe(subscribers as never);
   const meter = new CallTracer();
-  await meter.propose('propose', calling(3), REPLY);
-  await meter
-    .propose(
-      'propose',
-      calling(1, () => Promise.reject(new Error('no'))),
-      REPLY,
-    )
-    .catch(() => {});
+  await send(meter, 'propose', calling(3), REPLY);
+  await send(
+    meter,
+    'propose',
+    calling(1, () => Promise.reject(new Error('no'))),
+    REPLY,
+  ).catch(() => {});
   traced.unsubscribe(subscribers as never);
-  await meter.propose('propose', calling(2), REPLY);
+  await send(meter, 'propose', calling(2), REPLY);
   assert.equal(heard, [
     'start propose 3 false undefined',
     'end propose 3 false undefined',
@@ -52,7 +58,7 @@ test('one subscriber to any of the five channels is enough', async () => {
   };
   const ends = channel('tracing:synod:read:asyncEnd');
   ends.subscribe(listener);
-  await new CallTracer().propose('read', calling(0), REPLY);
+  await send(new CallTracer(), 'read', calling(0), REPLY);
   ends.unsubscribe(listener);
   assert.is(count, 1);
 });
@@ -64,13 +70,13 @@ test('of too many calls a part is traced, and the traces say for how many they s
   ends.subscribe(listener);
   const meter = new CallTracer();
   const calls = 20_000;
-  for (let call = 0; call < calls; call += 1) void meter.propose('read', calling(0), REPLY);
+  for (let call = 0; call < calls; call += 1) void send(meter, 'read', calling(0), REPLY);
   const burst = traced.length;
   assert.ok(burst >= 1000 && burst < calls, 'a burst is traced whole up to a bound');
   let later = 0;
   for (; traced.length === burst; later += 1) {
     await new Promise((resolve) => setImmediate(resolve));
-    void meter.propose('read', calling(0), REPLY);
+    void send(meter, 'read', calling(0), REPLY);
   }
   ends.unsubscribe(listener);
   assert.is(
@@ -82,9 +88,9 @@ test('of too many calls a part is traced, and the traces say for how many they s
 test('a part of the calls is timed, and what was told begins anew', async () => {
   const meter = new CallTracer();
   assert.equal(meter.latencies(), { p50: null, p99: null });
-  await meter.propose('read', calling(0), REPLY);
+  await send(meter, 'read', calling(0), REPLY);
   assert.is.not(meter.latencies().p50, null, 'a lone call is');
-  for (let call = 0; call < 200; call += 1) await meter.propose('read', calling(0), REPLY);
+  for (let call = 0; call < 200; call += 1) await send(meter, 'read', calling(0), REPLY);
   const { p50, p99 } = meter.latencies();
   assert.ok(p50 !== null && p99 !== null && p50 <= p99);
   assert.equal(meter.latencies(), { p50: null, p99: null });

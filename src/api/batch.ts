@@ -1,0 +1,180 @@
+/** Many independent calls behind one promise: the common part of `proposeMany`, `putMany`, `getMany` and `deleteMany`. */
+import { inspect } from 'node:util';
+import { type ErrorCode, SynodError } from '../base/errors.ts';
+import { copyBytes, type Receiver, type Sender } from './calls.ts';
+import type { ProposeOptions } from './options.ts';
+
+/** A larger batch is sent in parts of this size, so that it neither overflows the wait queue nor blocks the thread. */
+export const BATCH_WINDOW = 4096;
+
+/**
+ * The error of a batch call in which at least one entry failed. The other entries have taken effect.
+ *
+ * `code` is `ERR_SYNOD_OUTCOME_UNKNOWN` if that is the code of any entry, and otherwise the code of the first failed
+ * entry, whose error is the `cause`. `retryable` is true only if every entry failed with a retryable error.
+ *
+ * @example
+ * const failed = entries.filter((_, index) => error.results[index].status === 'rejected');
+ */
+export class BatchError<Value = unknown> extends SynodError {
+  static override [Symbol.hasInstance](value: unknown): value is BatchError {
+    return value instanceof SynodError && 'results' in value;
+  }
+
+  /** The outcome of each entry, in the order of the entries and in the format of `Promise.allSettled`. */
+  readonly results: readonly PromiseSettledResult<Value>[];
+  declare readonly retryable: boolean;
+
+  constructor(results: readonly PromiseSettledResult<Value>[]) {
+    const errors = results.flatMap((result) => (result.status === 'rejected' ? [result.reason as SynodError] : []));
+    const first = results.findIndex(({ status }) => status === 'rejected');
+    const summary = `${errors.length} of ${results.length} entries failed; error.results has the outcome of each.`;
+    super(codeOfBatch(errors), `${summary} Entry ${first}: ${errors[0]?.message ?? errors[0]}`, { cause: errors[0] });
+    // Not enumerable, so that logging the error does not print every value.
+    this.results = results;
+    Object.defineProperty(this, 'results', { enumerable: false });
+    this.retryable = errors.length === results.length && errors.every((error) => error?.retryable === true);
+  }
+}
+
+function codeOfBatch(errors: readonly unknown[]): ErrorCode {
+  // An error of another class was thrown by the application's codec.
+  const codes = errors.map((error) => (error instanceof SynodError ? error.code : 'ERR_SYNOD_VALUE'));
+  return codes.includes('ERR_SYNOD_OUTCOME_UNKNOWN') ? 'ERR_SYNOD_OUTCOME_UNKNOWN' : codes[0];
+}
+
+/** How one kind of batch sends an entry and decodes its reply. Either may throw, which fails that entry only. */
+export interface BatchSteps<Entry, Value, Options> {
+  send(entry: Entry, receiver: Receiver<number>, index: number, options: Options | undefined): void;
+  decode(bytes: Uint8Array, offset: number, length: number, index: number): Value;
+}
+
+class Batch<Entry, Value, Options extends ProposeOptions> implements Receiver<number> {
+  readonly #entries: readonly Entry[];
+  readonly #steps: BatchSteps<Entry, Value, Options>;
+  readonly #options: Options | undefined;
+  readonly #deadline: number | undefined;
+  readonly #values: Value[];
+  readonly #resolve: (values: Value[]) => void;
+  readonly #reject: (error: BatchError<Value>) => void;
+  #errors: Map<number, unknown> | undefined;
+  #sent = 0;
+  #settled = 0;
+
+  constructor(
+    entries: readonly Entry[],
+    steps: BatchSteps<Entry, Value, Options>,
+    options: Options | undefined,
+    resolve: (values: Value[]) => void,
+    reject: (error: BatchError<Value>) => void,
+  ) {
+    this.#entries = entries;
+    this.#steps = steps;
+    this.#options = options;
+    this.#deadline = typeof options?.timeout === 'number' ? performance.now() + options.timeout : undefined;
+    this.#values = new Array(entries.length);
+    this.#resolve = resolve;
+    this.#reject = reject;
+  }
+
+  sendWindow(options = this.#options): void {
+    const from = this.#sent;
+    const end = Math.min(this.#entries.length, from + BATCH_WINDOW);
+    this.#sent = end;
+    for (let index = from; index < end; index++) {
+      try {
+        this.#steps.send(this.#entries[index], this, index, options);
+      } catch (error) {
+        this.fail(index, error);
+      }
+    }
+  }
+
+  reply(index: number, bytes: Uint8Array, offset: number, length: number): void {
+    try {
+      this.#values[index] = this.#steps.decode(bytes, offset, length, index);
+    } catch (error) {
+      this.fail(index, error);
+      return;
+    }
+    if (++this.#settled === this.#sent) this.#windowSettled();
+  }
+
+  fail(index: number, error: unknown): void {
+    this.#errors ??= new Map();
+    this.#errors.set(index, error);
+    if (++this.#settled === this.#sent) this.#windowSettled();
+  }
+
+  #windowSettled(): void {
+    if (this.#errors !== undefined) this.#giveUp('ERR_SYNOD_ABORTED', 'an earlier entry failed');
+    else if (this.#sent === this.#entries.length) this.#resolve(this.#values);
+    else setImmediate(() => this.#sendNextWindow());
+  }
+
+  #sendNextWindow(): void {
+    const timeout = this.#deadline === undefined ? undefined : this.#deadline - performance.now();
+    if (timeout === undefined) this.sendWindow();
+    else if (timeout > 0) this.sendWindow({ ...(this.#options as Options), timeout });
+    else this.#giveUp('ERR_SYNOD_TIMEOUT', 'the batch timed out');
+  }
+
+  #giveUp(code: ErrorCode, reason: string): void {
+    const notSent = new SynodError(code, `The entry was not sent because ${reason}. It is safe to send it again.`);
+    const results = Array.from(this.#values, (value, index): PromiseSettledResult<Value> => {
+      if (index >= this.#sent) return { status: 'rejected', reason: notSent };
+      if (this.#errors?.has(index)) return { status: 'rejected', reason: this.#errors.get(index) };
+      return { status: 'fulfilled', value };
+    });
+    this.#reject(new BatchError(results));
+  }
+}
+
+/**
+ * Sends every entry and resolves with the results in order. If any entry fails, it rejects with a `BatchError` once all
+ * entries that were sent have settled.
+ */
+export function runBatch<Entry, Value, Options extends ProposeOptions>(
+  entries: Iterable<Entry>,
+  steps: BatchSteps<Entry, Value, Options>,
+  options: Options | undefined,
+): Promise<Value[]> {
+  return new Promise((resolve, reject) => {
+    const list = listOf(entries);
+    if (list.length === 0) resolve([]);
+    else new Batch(list, steps, options, resolve, reject).sendWindow();
+  });
+}
+
+/** Copies the entries of a batch. A string or a typed array is iterable too, but passing one is a mistake. */
+export function listOf<Entry>(entries: Iterable<Entry>): Entry[] {
+  if (Array.isArray(entries)) return entries.slice();
+  if (typeof entries === 'object' && entries !== null && Symbol.iterator in entries && !ArrayBuffer.isView(entries))
+    return Array.from(entries);
+  throw new SynodError('ERR_SYNOD_CONFIG', `Invalid batch: expected an array or an iterable, got ${show(entries)}.`);
+}
+
+/** Throws ERR_SYNOD_CONFIG unless `entry` is a `[key, value]` pair. */
+export function checkPair(entry: unknown): void {
+  if (Array.isArray(entry) && entry.length === 2) return;
+  throw new SynodError('ERR_SYNOD_CONFIG', `Invalid entry: expected a [key, value] pair, got ${show(entry)}.`);
+}
+
+function show(value: unknown): string {
+  return inspect(value, { depth: 0, maxStringLength: 40, maxArrayLength: 4, breakLength: Number.POSITIVE_INFINITY });
+}
+
+/** `proposeMany` for any sender. A typed machine passes its own `encode` and `decode`. */
+export function proposeMany<Command = Uint8Array, Reply = Uint8Array>(
+  sender: Pick<Sender, 'sendCommand'>,
+  entries: Iterable<readonly [key: string, command: Command]>,
+  options?: ProposeOptions,
+  encode = (command: Command) => command as Uint8Array,
+  decode = copyBytes as (bytes: Uint8Array, offset: number, length: number) => Reply,
+): Promise<Reply[]> {
+  const send: BatchSteps<readonly [string, Command], Reply, ProposeOptions>['send'] = (entry, to, index, given) => {
+    checkPair(entry);
+    sender.sendCommand(entry[0], encode(entry[1]), to, index, given);
+  };
+  return runBatch(entries, { send, decode }, options);
+}

@@ -1,0 +1,148 @@
+/**
+ * The path of every call. A sender copies the payload before it returns and hands the reply to a receiver, which decodes
+ * it where it is stored. A promise, a batch and a socket are different receivers on the same path.
+ *
+ *   payload ─▶ Sender ─▶ lane or network ─▶ Receiver.reply(context, bytes, offset, length)
+ */
+import type { ProposeOptions, ReadOptions } from './options.ts';
+
+/**
+ * Receives the outcome of calls; `context` identifies the call. Exactly one method is called per call, possibly before
+ * the send method returns. Neither may throw.
+ */
+export interface Receiver<Context> {
+  /** The reply is `bytes[offset, offset + length)`. It is valid until this method returns or makes another call. */
+  reply(context: Context, bytes: Uint8Array, offset: number, length: number): void;
+  fail(context: Context, error: unknown): void;
+}
+
+/** Sends commands and queries to the shard of `key`. The caller may reuse the payload as soon as a method returns. */
+export interface Sender {
+  sendCommand<C>(key: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: ProposeOptions): void;
+  sendQuery<C>(key: string, query: Uint8Array, receiver: Receiver<C>, context: C, options?: ReadOptions): void;
+}
+
+/** The promise form of `Sender`. */
+export interface PromiseCalls {
+  propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
+  read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
+}
+
+/** Builds a call's result from `bytes[offset, offset + length)`. The result must not keep a view of `bytes`. */
+export type Decode<Value> = (bytes: Uint8Array, offset: number, length: number) => Value;
+
+export type Resolve<Value> = (value: Value | PromiseLike<Value>) => void;
+
+/**
+ * Settles promises with decoded replies. One instance serves all calls with the same decoder, and a pending call keeps
+ * only its `resolve` function alive.
+ */
+export class PromiseReceiver<Value> implements Receiver<Resolve<Value>> {
+  readonly decode: Decode<Value>;
+
+  constructor(decode: Decode<Value>) {
+    this.decode = decode;
+  }
+
+  reply(resolve: Resolve<Value>, bytes: Uint8Array, offset: number, length: number): void {
+    try {
+      resolve(this.decode(bytes, offset, length));
+    } catch (error) {
+      this.fail(resolve, error);
+    }
+  }
+
+  fail(resolve: Resolve<Value>, error: unknown): void {
+    resolve(Promise.reject(error));
+  }
+}
+
+let lastResolve: unknown;
+
+function captureResolve(resolve: unknown): void {
+  lastResolve = resolve;
+}
+
+/** Creates a promise without allocating an executor. `takeResolve` must be called next. */
+export function newPromise<Value>(): Promise<Value> {
+  return new Promise<Value>(captureResolve);
+}
+
+/** Returns the `resolve` function of the promise that `newPromise` has just created. */
+export function takeResolve<Value>(): Resolve<Value> {
+  const resolve = lastResolve as Resolve<Value>;
+  lastResolve = undefined;
+  return resolve;
+}
+
+/** Sends a command and returns a promise of its decoded reply. */
+export function callCommand<Value, Options extends ProposeOptions>(
+  sender: Pick<Sender, 'sendCommand'>,
+  key: string,
+  command: Uint8Array,
+  receiver: PromiseReceiver<Value>,
+  options?: Options,
+): Promise<Value> {
+  const promise = newPromise<Value>();
+  sender.sendCommand(key, command, receiver, takeResolve<Value>(), options);
+  return promise;
+}
+
+/** Sends a query and returns a promise of its decoded reply. */
+export function callQuery<Value>(
+  sender: Pick<Sender, 'sendQuery'>,
+  key: string,
+  query: Uint8Array,
+  receiver: PromiseReceiver<Value>,
+  options?: ReadOptions,
+): Promise<Value> {
+  const promise = newPromise<Value>();
+  sender.sendQuery(key, query, receiver, takeResolve<Value>(), options);
+  return promise;
+}
+
+/** V8 keeps arrays of up to this size on its heap, and a loop fills them faster than `slice` does. */
+const LOOP_BYTES_MAX = 64;
+
+/** Returns a plain `Uint8Array` with a copy of the range. */
+export function copyBytes(bytes: Uint8Array, offset: number, length: number): Uint8Array {
+  const copy = new Uint8Array(length);
+  if (length > LOOP_BYTES_MAX) copy.set(bytes.subarray(offset, offset + length));
+  else for (let i = 0; i < length; i++) copy[i] = bytes[offset + i];
+  return copy;
+}
+
+/** Resolves with a copy of the reply. */
+export const BYTES_RECEIVER = new PromiseReceiver(copyBytes);
+
+/** `Buffer` views of completion rings, so that decoding a string allocates no view. */
+const ringViews = new WeakMap<Uint8Array, Buffer>();
+
+/** Decodes `bytes[from, to)` as UTF-8. A leading byte order mark is kept. */
+export function readUtf8(bytes: Uint8Array, from: number, to: number): string {
+  let view = ringViews.get(bytes);
+  if (view === undefined) {
+    view = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+    if (bytes.buffer instanceof SharedArrayBuffer) ringViews.set(bytes, view);
+  }
+  return view.toString(undefined, from, to);
+}
+
+/** Passes the outcome of a promise to a receiver. */
+export function forward<C>(call: Promise<Uint8Array>, receiver: Receiver<C>, context: C): void {
+  call.then(
+    (reply) => receiver.reply(context, reply, 0, reply.length),
+    (error) => receiver.fail(context, error),
+  );
+}
+
+/** Returns `host` if it is a sender, and otherwise an adapter over its `propose` and `read`. */
+export function senderOf(host: PromiseCalls & Partial<Sender>): Sender {
+  if (typeof host.sendCommand === 'function' && typeof host.sendQuery === 'function') return host as Sender;
+  return {
+    sendCommand: (key, command, receiver, context, options) =>
+      forward(host.propose(key, new Uint8Array(command), options), receiver, context),
+    sendQuery: (key, query, receiver, context, options) =>
+      forward(host.read(key, new Uint8Array(query), options), receiver, context),
+  };
+}

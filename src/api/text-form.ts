@@ -1,0 +1,40 @@
+/**
+ * The codecs `text` and `json` as functions on strings, so that a value needs no byte array between it and the lane.
+ * They are recognized by their functions: a codec that overrides `encode` or `decode` has no text form.
+ */
+import { encodeUtf8 } from '../base/utf8.ts';
+import { type Codec, json, text } from './codecs.ts';
+
+export interface TextForm {
+  /** Returns undefined for a value that the codec rejects; `encode` then throws the error. */
+  toText(value: unknown): string | undefined;
+  fromText(stored: string): unknown;
+}
+
+const TEXT: TextForm = {
+  toText: (value) => (typeof value === 'string' ? value : undefined),
+  fromText: (stored) => stored,
+};
+
+const JSON_TEXT: TextForm = {
+  toText(value) {
+    try {
+      return value instanceof Promise ? undefined : JSON.stringify(value);
+    } catch {
+      return undefined;
+    }
+  },
+  fromText(stored) {
+    try {
+      return JSON.parse(stored);
+    } catch {
+      // The codec skips a byte order mark, or throws its own error.
+      return json.decode(encodeUtf8(stored));
+    }
+  },
+};
+
+export function textFormOf({ encode, decode }: Codec<unknown>): TextForm | undefined {
+  if (encode === text.encode && decode === text.decode) return TEXT;
+  return encode === json.encode && decode === json.decode ? JSON_TEXT : undefined;
+}

@@ -1,0 +1,235 @@
+/**
+ * The store's calls on single keys, alone and in batches. Each writes its command into a reused buffer and decodes its
+ * reply where the host received it, with one promise per call or batch.
+ */
+import { checkPair, listOf, runBatch } from '../../api/batch.ts';
+import {
+  copyBytes,
+  type Decode,
+  newPromise,
+  PromiseReceiver,
+  type Receiver,
+  readUtf8,
+  takeResolve,
+} from '../../api/calls.ts';
+import type { Codec } from '../../api/codecs.ts';
+import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
+import { type TextForm, textFormOf } from '../../api/text-form.ts';
+import { fromWords, wordAt } from '../../base/bits.ts';
+import { commandWriter, type Field, type InlineItem } from '../../machine/kv/protocol/command-writer.ts';
+import {
+  ITEM_DELETE,
+  ITEM_INCREMENT,
+  ITEM_PUT,
+  ITEM_RESULT_BYTES,
+  ITEM_TOUCH,
+} from '../../machine/kv/protocol/layout.ts';
+import {
+  KV_CONFLICT,
+  KV_DELETE,
+  KV_GET,
+  KV_NOT_A_NUMBER,
+  KV_OK,
+  KV_PUT,
+  KV_REPLY_BYTES,
+  KV_REPLY_REVISION_BYTE,
+} from '../../machine/kv/protocol/single-key.ts';
+import type { StoreContext } from './context.ts';
+import type { AnyKey } from './keyspace.ts';
+import { checkOf, checkTtl, naming, notANumber } from './operations.ts';
+import type { Entry, Expected, Named } from './types.ts';
+
+/** The options of a write that depends on no lock or lease. */
+export interface KeyWriteOptions extends ProposeOptions, Named {
+  ttlMs?: number;
+  if?: Expected<unknown>;
+}
+
+type Found = Entry<unknown> | undefined;
+
+function revisionAt(bytes: Uint8Array, offset: number): number {
+  const at = offset + KV_REPLY_REVISION_BYTE;
+  return fromWords(wordAt(bytes, at), wordAt(bytes, at + 4));
+}
+
+const decodeRevision: Decode<number | undefined> = (bytes, offset) =>
+  bytes[offset] === KV_OK ? revisionAt(bytes, offset) : undefined;
+
+/** True if the command and, in a transaction, its one operation succeeded. */
+const decodeDone: Decode<boolean> = (bytes, offset, length) =>
+  bytes[offset] === KV_OK && (length === KV_REPLY_BYTES || bytes[offset + KV_REPLY_BYTES] === KV_OK);
+
+const REVISION = new PromiseReceiver(decodeRevision);
+const DONE = new PromiseReceiver(decodeDone);
+
+function decodeSum(bytes: Uint8Array, offset: number, key: AnyKey): number | undefined {
+  if (bytes[offset] === KV_NOT_A_NUMBER) throw notANumber(key);
+  if (bytes[offset] === KV_CONFLICT) return undefined;
+  const from = offset + KV_REPLY_BYTES + ITEM_RESULT_BYTES;
+  const end = from + wordAt(bytes, offset + KV_REPLY_BYTES + 4);
+  const isNegative = bytes[from] === 0x2d;
+  let sum = 0;
+  for (let at = isNegative ? from + 1 : from; at < end; at++) sum = 10 * sum + (bytes[at] - 0x30);
+  return isNegative ? -sum : sum;
+}
+
+const entryReceivers = new WeakMap<Codec<unknown>, PromiseReceiver<Found>>();
+
+function entryReceiver(codec: Codec<unknown>): PromiseReceiver<Found> {
+  const known = entryReceivers.get(codec);
+  if (known !== undefined) return known;
+  const form = textFormOf(codec);
+  const receiver = new PromiseReceiver<Found>((bytes, offset, length) => {
+    if (bytes[offset] !== KV_OK) return undefined;
+    const revision = revisionAt(bytes, offset);
+    const from = offset + KV_REPLY_BYTES;
+    if (form !== undefined) return { value: form.fromText(readUtf8(bytes, from, offset + length)), revision };
+    return { value: codec.decode(copyBytes(bytes, from, length - KV_REPLY_BYTES)), revision };
+  });
+  entryReceivers.set(codec, receiver);
+  return receiver;
+}
+
+/** The methods throw for invalid arguments; the store turns that into a rejection. Option names are checked there. */
+export class KeyCalls {
+  readonly #store: StoreContext;
+  /** The last codec that was used, with its lookups. Most stores have only one. */
+  #codec: Codec<unknown> | undefined;
+  #form: TextForm | undefined;
+  #entry: PromiseReceiver<Found> | undefined;
+
+  constructor(store: StoreContext) {
+    this.#store = store;
+  }
+
+  get(key: AnyKey, options: ReadOptions | undefined): Promise<Found> {
+    const receiver = this.#receiverFor(key);
+    const promise = newPromise<Found>();
+    this.#sendGet(key, receiver, takeResolve<Found>(), this.#store.reading(options));
+    return promise;
+  }
+
+  getMany(keys: Iterable<AnyKey>, options: ReadOptions | undefined): Promise<Found[]> {
+    const list = listOf(keys);
+    return runBatch<AnyKey, Found, ReadOptions>(
+      list,
+      {
+        send: (key, receiver, index, given) => this.#sendGet(key, receiver, index, given),
+        decode: (bytes, offset, length, index) => this.#receiverFor(list[index]).decode(bytes, offset, length),
+      },
+      this.#store.reading(options),
+    );
+  }
+
+  put(key: AnyKey, value: unknown, options: KeyWriteOptions | undefined): Promise<number | undefined> {
+    const promise = newPromise<number | undefined>();
+    this.#sendPut(key, value, REVISION, takeResolve<number | undefined>(), options);
+    return promise;
+  }
+
+  putMany(entries: Iterable<readonly [AnyKey, unknown]>, options: KeyWriteOptions | undefined): Promise<unknown[]> {
+    checkTtl(options?.ttlMs);
+    const send = (entry: readonly [AnyKey, unknown], to: Receiver<number>, index: number, given?: KeyWriteOptions) => {
+      checkPair(entry);
+      this.#sendPut(entry[0], entry[1], to, index, given);
+    };
+    return runBatch(entries, { send, decode: decodeRevision }, options);
+  }
+
+  delete(key: AnyKey, options: KeyWriteOptions | undefined): Promise<boolean> {
+    const promise = newPromise<boolean>();
+    this.#sendDelete(key, DONE, takeResolve<boolean>(), options);
+    return promise;
+  }
+
+  deleteMany(keys: Iterable<AnyKey>, options: ProposeOptions | undefined): Promise<boolean[]> {
+    const send = (key: AnyKey, to: Receiver<number>, index: number, given?: ProposeOptions) =>
+      this.#sendDelete(key, to, index, given);
+    return runBatch(keys, { send, decode: decodeDone }, options);
+  }
+
+  increment(key: AnyKey, by: number, options: KeyWriteOptions | undefined): Promise<number | undefined> {
+    const receiver = new PromiseReceiver((bytes, offset) => decodeSum(bytes, offset, key));
+    const operation = operationOf(ITEM_INCREMENT, this.#nameOf(key), '', by, checkTtl(options?.ttlMs));
+    const promise = newPromise<number | undefined>();
+    this.#sendOperation(key, operation, receiver, takeResolve<number | undefined>(), options);
+    return promise;
+  }
+
+  touch(key: AnyKey, ttlMs: number, options: KeyWriteOptions): Promise<boolean> {
+    const operation = operationOf(ITEM_TOUCH, this.#nameOf(key), '', 0, ttlMs);
+    const promise = newPromise<boolean>();
+    this.#sendOperation(key, operation, DONE, takeResolve<boolean>(), options);
+    return promise;
+  }
+
+  #sendGet<C>(key: AnyKey, receiver: Receiver<C>, context: C, options: ReadOptions | undefined): void {
+    const name = this.#nameOf(key);
+    const query = commandWriter.singleKey(KV_GET, name, '');
+    this.#store.calls.sendQuery(this.#routeOf(key, name), query, receiver, context, options);
+  }
+
+  #sendPut<C>(key: AnyKey, value: unknown, receiver: Receiver<C>, context: C, options?: KeyWriteOptions): void {
+    const name = this.#nameOf(key);
+    const codec = this.#use(key);
+    const encoded = this.#form?.toText(value) ?? codec.encode(value);
+    if (isPlain(options)) {
+      const command = commandWriter.singleKey(KV_PUT, name, encoded);
+      this.#store.calls.sendCommand(this.#routeOf(key, name), command, receiver, context, options);
+    } else {
+      const operation = operationOf(ITEM_PUT, name, encoded, 0, checkTtl(options?.ttlMs));
+      this.#sendOperation(key, operation, receiver, context, options);
+    }
+  }
+
+  #sendDelete<C>(key: AnyKey, receiver: Receiver<C>, context: C, options?: KeyWriteOptions): void {
+    const name = this.#nameOf(key);
+    if (isPlain(options)) {
+      const command = commandWriter.singleKey(KV_DELETE, name, '');
+      this.#store.calls.sendCommand(this.#routeOf(key, name), command, receiver, context, options);
+    } else {
+      this.#sendOperation(key, operationOf(ITEM_DELETE, name, '', 0, 0), receiver, context, options);
+    }
+  }
+
+  #sendOperation<C>(key: AnyKey, operation: InlineItem, to: Receiver<C>, context: C, options?: KeyWriteOptions): void {
+    const check = options?.if === undefined ? undefined : checkOf(this.#store, key, options.if);
+    const named = options?.id === undefined ? options : naming(options);
+    const command = commandWriter.conditional(check, operation);
+    this.#store.calls.sendUpgraded(this.#routeOf(key, operation.key), command, to, context, named);
+  }
+
+  #nameOf(key: AnyKey): Field {
+    const { keys } = this.#store;
+    return keys.asText?.(key) ?? keys.encode(key);
+  }
+
+  /** A text key is its own route, which saves a second concatenation with the prefix. */
+  #routeOf(key: AnyKey, name: Field): string {
+    return typeof name === 'string' ? name : this.#store.keys.route(key);
+  }
+
+  #use(key: AnyKey): Codec<unknown> {
+    const codec = this.#store.codecOf(key);
+    if (codec !== this.#codec) {
+      this.#codec = codec;
+      this.#form = textFormOf(codec);
+      this.#entry = entryReceiver(codec);
+    }
+    return codec;
+  }
+
+  #receiverFor(key: AnyKey): PromiseReceiver<Found> {
+    this.#use(key);
+    return this.#entry as PromiseReceiver<Found>;
+  }
+}
+
+function operationOf(kind: number, key: Field, value: Field, operand: number, ttl: number): InlineItem {
+  return { kind, key, value, operand, ttl };
+}
+
+/** True if the write fits a single-key command, which a machine accepts even before its upgrade. */
+function isPlain(options: KeyWriteOptions | undefined): boolean {
+  return options?.ttlMs === undefined && options?.if === undefined && options?.id === undefined;
+}

@@ -1,0 +1,60 @@
+/**
+ * A call with an `AbortSignal`. All calls that share a signal share one listener, because `addEventListener` takes time
+ * in proportion to the listeners that the signal has and warns above ten.
+ */
+import type { Receiver } from '../../api/calls.ts';
+
+interface Subscription {
+  calls: Set<AbortableCall>;
+  listener: () => void;
+}
+
+const subscriptions = new WeakMap<AbortSignal, Subscription>();
+
+function subscribe(signal: AbortSignal): Subscription {
+  const calls = new Set<AbortableCall>();
+  const listener = (): void => {
+    for (const call of calls) call.onAbort(call);
+  };
+  const subscription = { calls, listener };
+  subscriptions.set(signal, subscription);
+  signal.addEventListener('abort', listener);
+  return subscription;
+}
+
+/** Passes on the first outcome and drops a reply that arrives after the abort. */
+export class AbortableCall implements Receiver<unknown> {
+  /** Must fail the call. The owner chooses the error, which depends on whether the command was published. */
+  readonly onAbort: (call: AbortableCall) => void;
+  readonly #receiver: Receiver<unknown>;
+  readonly #context: unknown;
+  readonly #signal: AbortSignal;
+  readonly #subscription: Subscription;
+
+  constructor(receiver: Receiver<unknown>, context: unknown, signal: AbortSignal, onAbort: AbortableCall['onAbort']) {
+    this.onAbort = onAbort;
+    this.#receiver = receiver;
+    this.#context = context;
+    this.#signal = signal;
+    this.#subscription = subscriptions.get(signal) ?? subscribe(signal);
+    this.#subscription.calls.add(this);
+  }
+
+  reply(_context: unknown, bytes: Uint8Array, offset: number, length: number): void {
+    if (this.#unsubscribe()) this.#receiver.reply(this.#context, bytes, offset, length);
+  }
+
+  fail(_context: unknown, error: unknown): void {
+    if (this.#unsubscribe()) this.#receiver.fail(this.#context, error);
+  }
+
+  /** Returns false if the call has already settled. */
+  #unsubscribe(): boolean {
+    const { calls, listener } = this.#subscription;
+    if (!calls.delete(this)) return false;
+    if (calls.size > 0) return true;
+    subscriptions.delete(this.#signal);
+    this.#signal.removeEventListener('abort', listener);
+    return true;
+  }
+}
