@@ -4,7 +4,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { type Codec, text } from '../../api/codecs.ts';
+import type { Codec } from '../../api/codecs.ts';
 import type { ReadOptions } from '../../api/options.ts';
 import { shardOf } from '../../api/routing.ts';
 import { fromWords, wordAt } from '../../base/bits.ts';
@@ -23,6 +23,7 @@ import { AtomicBuilder } from './atomic-builder.ts';
 import { checkFunction, checkInteger, checkOptions } from './check-options.ts';
 import type { StoreContext } from './context.ts';
 import { KeepAlive, lost } from './keep-alive.ts';
+import { KeyCalls } from './key-calls.ts';
 import { type AnyKey, checkBounded, checkKeys, type Keyspace, recipeKeys } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
 import { clearKeys, countKeys, MergedListing } from './listing.ts';
@@ -62,6 +63,7 @@ export class StoreHandle implements StoreContext {
   readonly calls: KvCalls;
   readonly keys: Keyspace;
   readonly codecOf: (key: AnyKey) => Codec<unknown>;
+  readonly #keyCalls = new KeyCalls(this);
   readonly #consistency: ReadOptions['consistency'];
 
   constructor(
@@ -87,9 +89,7 @@ export class StoreHandle implements StoreContext {
   get(key: AnyKey, options?: ReadOptions): Promise<Entry<unknown> | undefined> {
     try {
       checkOptions('get', options);
-      const codec = this.codecOf(key);
-      const query = kv.get(this.#nameOf(key));
-      return this.calls.read(this.keys.route(key), query, this.reading(options)).then((reply) => entryIn(reply, codec));
+      return this.#keyCalls.get(key, options ?? undefined);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -99,18 +99,34 @@ export class StoreHandle implements StoreContext {
     return this.keys.asText?.(key) ?? this.keys.encode(key);
   }
 
-  async put(
-    key: AnyKey,
-    value: unknown,
-    options?: PutOptions & Named & { if?: Expected<unknown> },
-  ): Promise<number | undefined> {
-    checkOptions('put', options);
-    if (options === undefined || options === null || isPlain(options)) {
-      const name = this.#nameOf(key);
-      const codec = this.codecOf(key);
-      const command = kv.put(name, codec === text && typeof value === 'string' ? value : codec.encode(value));
-      return revisionIn(await this.calls.propose(this.keys.route(key), command, calling(options)));
+  async getMany(keys: Iterable<AnyKey>, options?: ReadOptions): Promise<(Entry<unknown> | undefined)[]> {
+    checkOptions('getMany', options);
+    return this.#keyCalls.getMany(keys, options ?? undefined);
+  }
+
+  async putMany(entries: Iterable<readonly [AnyKey, unknown]>, options?: WriteOptions): Promise<unknown[]> {
+    checkOptions('putMany', options);
+    return this.#keyCalls.putMany(entries, options ?? undefined);
+  }
+
+  async deleteMany(keys: Iterable<AnyKey>, options?: GuardOptions): Promise<boolean[]> {
+    checkOptions('deleteMany', options);
+    return this.#keyCalls.deleteMany(keys, options ?? undefined);
+  }
+
+  put(key: AnyKey, value: unknown, options?: PutOptions & Conditional): Promise<number | undefined> {
+    try {
+      checkOptions('put', options);
+      if (options?.lease === undefined && options?.held === undefined)
+        return this.#keyCalls.put(key, value, options ?? undefined);
+      return this.#putHeld(key, value, options);
+    } catch (error) {
+      return Promise.reject(error);
     }
+  }
+
+  /** A put that depends on a lease or a lock. */
+  async #putHeld(key: AnyKey, value: unknown, options: PutOptions & Conditional): Promise<number | undefined> {
     const { lease, if: expected } = options;
     const answer = await this.write(key, [putOf(this, key, value, options)], expected, options);
     if (answer.status !== KV_OK) return undefined;
@@ -145,31 +161,39 @@ export class StoreHandle implements StoreContext {
     return answer;
   }
 
-  async delete(key: AnyKey, options?: GuardOptions & Named & { if?: Expected<unknown> }): Promise<boolean> {
-    checkOptions('delete', options);
-    const { if: expected, held, id } = options ?? {};
-    if (expected === undefined && held === undefined && id === undefined) {
-      const command = kv.delete(this.#nameOf(key));
-      const reply = await this.calls.propose(this.keys.route(key), command, calling(options));
-      return kv.decodeReply(reply).status === 'ok';
+  delete(key: AnyKey, options?: GuardOptions & Conditional): Promise<boolean> {
+    try {
+      checkOptions('delete', options);
+      if (options?.held === undefined) return this.#keyCalls.delete(key, options ?? undefined);
+      return this.write(key, [item.delete(this.keys.encode(key))], options.if, options).then(isDone);
+    } catch (error) {
+      return Promise.reject(error);
     }
-    const answer = await this.write(key, [item.delete(this.keys.encode(key))], expected, options);
-    return answer.status === KV_OK && answer.results[0]?.status === KV_OK;
   }
 
-  async increment(key: AnyKey, by = 1, options?: WriteOptions & Conditional): Promise<number | undefined> {
-    checkOptions('increment', options);
-    const operation = item.increment(this.keys.encode(key), checkAddend(by), checkTtl(options?.ttlMs));
-    const { status, results } = await this.write(key, [operation], options?.if, options);
-    if (status === KV_NOT_A_NUMBER) throw notANumber(key);
-    return status === KV_CONFLICT ? undefined : Number(new TextDecoder().decode(results[0]?.value));
+  increment(key: AnyKey, by = 1, options?: WriteOptions & Conditional): Promise<number | undefined> {
+    try {
+      checkOptions('increment', options);
+      if (options?.held === undefined) return this.#keyCalls.increment(key, checkAddend(by), options ?? undefined);
+      const operation = item.increment(this.keys.encode(key), checkAddend(by), checkTtl(options.ttlMs));
+      return this.write(key, [operation], options.if, options).then(({ status, results }) => {
+        if (status === KV_NOT_A_NUMBER) throw notANumber(key);
+        return status === KV_CONFLICT ? undefined : Number(new TextDecoder().decode(results[0]?.value));
+      });
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
-  async touch(key: AnyKey, options: WriteOptions & Conditional): Promise<boolean> {
-    checkOptions('touch', options);
-    const operation = item.touch(this.keys.encode(key), wholeMs('ttlMs', options?.ttlMs));
-    const { results } = await this.write(key, [operation], options.if, options);
-    return results[0]?.status === KV_OK;
+  touch(key: AnyKey, options: WriteOptions & Conditional): Promise<boolean> {
+    try {
+      checkOptions('touch', options);
+      const ttlMs = wholeMs('ttlMs', options?.ttlMs);
+      if (options.held === undefined) return this.#keyCalls.touch(key, ttlMs, options);
+      return this.write(key, [item.touch(this.keys.encode(key), ttlMs)], options.if, options).then(isDone);
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   async update(key: AnyKey, change: (value: unknown) => unknown, options?: PutOptions): Promise<Entry<unknown>> {
@@ -247,10 +271,8 @@ export class StoreHandle implements StoreContext {
   }
 }
 
-/** True for a put that the first release's command can say. */
-function isPlain({ ttlMs, lease, held, id, if: expected }: PutOptions & Named & { if?: Expected<unknown> }): boolean {
-  const areNone = ttlMs === undefined && lease === undefined && held === undefined;
-  return areNone && expected === undefined && id === undefined;
+function isDone({ status, results }: AtomicAnswer): boolean {
+  return status === KV_OK && results[0]?.status === KV_OK;
 }
 
 /**
@@ -266,11 +288,6 @@ function encodeChanged(
   // The function may modify its argument, which the `bytes` codec does not copy.
   const value = change(codec.decode(new Uint8Array(stored)));
   return isDeepStrictEqual(value, codec.decode(stored)) ? stored : codec.encode(value);
-}
-
-function entryIn(reply: Uint8Array, codec: Codec<unknown>): Entry<unknown> | undefined {
-  if (reply[0] !== KV_OK) return undefined;
-  return { value: codec.decode(reply.subarray(KV_REPLY_BYTES)), revision: revisionIn(reply) };
 }
 
 function revisionIn(reply: Uint8Array): number {

@@ -55,6 +55,38 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
     options?: PutOptions,
   ): Promise<Entry<ValueOf<Types, Key>>>;
 
+  /**
+   * Reads many keys with one promise. Each read has the given consistency, but together they are not a snapshot.
+   *
+   * @returns The entries in the order of `keys`, with undefined for a key that does not exist.
+   * @throws {BatchError} At least one read failed. `error.results` has the outcome of each.
+   */
+  getMany<Key extends KeyOf<Types>>(
+    keys: Iterable<Key>,
+    options?: ReadOptions,
+  ): Promise<(Entry<ValueOf<Types, Key>> | undefined)[]>;
+  /**
+   * Writes many keys, in any shards, with one promise. The batch is not atomic. If a key occurs twice, the later entry
+   * wins. More than 4,096 entries are sent in parts; do not change their values meanwhile.
+   *
+   * @param options `ttlMs` applies to every entry. `timeout`, in milliseconds, and `signal` apply to the whole batch.
+   * @returns The new revisions, in the order of `entries`.
+   * @throws {BatchError} At least one write failed. `error.results` says which entries were written.
+   * @example
+   * await store.putMany([['a', '1'], ['b', '2']], { ttlMs: 60_000 });
+   */
+  putMany<Key extends KeyOf<Types>>(
+    entries: Iterable<readonly [key: Key, value: ValueOf<Inputs, Key>]>,
+    options?: ProposeOptions & { ttlMs?: number },
+  ): Promise<number[]>;
+  /**
+   * Deletes many keys, in any shards, with one promise. The batch is not atomic.
+   *
+   * @returns For each key, in order, whether it existed.
+   * @throws {BatchError} At least one deletion failed. `error.results` says which keys were deleted.
+   */
+  deleteMany(keys: Iterable<KeyOf<Types>>, options?: ProposeOptions): Promise<boolean[]>;
+
   list(keys: Keys<KeyOf<Types>>, options: ListOptions<KeyOf<Types>> & { keysOnly: true }): KeyListing<KeyOf<Types>>;
   /** Entries in the order of their keys' bytes. Each page is one moment of a shard; keys that stand throughout are given once. */
   list<Where extends Keys<KeyOf<Types>>>(

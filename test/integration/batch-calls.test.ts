@@ -1,0 +1,95 @@
+/** Batch calls, and single calls that share a signal, on a real cluster. */
+import { getEventListeners } from 'node:events';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { BATCH_WINDOW } from '../../src/api/batch.ts';
+import { json } from '../../src/api/codecs.ts';
+import { BatchError, kv, SynodError } from '../../src/index.ts';
+import { openTestCluster } from '../../src/testing/index.ts';
+
+let cluster: Awaited<ReturnType<typeof openTestCluster>>;
+
+async function failureOf(call: Promise<unknown>): Promise<BatchError> {
+  const error = await call.then(undefined, (reason) => reason);
+  assert.ok(error instanceof BatchError);
+  return error;
+}
+
+const outcomesOf = ({ results }: BatchError): string[] =>
+  results.map((result) => (result.status === 'fulfilled' ? 'done' : result.reason.code));
+
+const test = suite('batch calls');
+test.before(async () => {
+  cluster = await openTestCluster({ shards: 4 });
+});
+test.after(() => cluster.close());
+
+test('results are in the order of the entries, across shards and windows', async () => {
+  const store = kv<{ n: number }>(cluster, { prefix: 'é/', codec: json });
+  const keys = Array.from({ length: 2 * BATCH_WINDOW + 5 }, (_, n) => `ключ-${n}`);
+  const revisions = await store.putMany(new Map(keys.map((key, n) => [key, { n }])));
+  const expected = revisions.map((revision, n) => ({ value: { n }, revision }));
+  assert.equal(await store.getMany([...keys, 'absent']), [...expected, undefined]);
+  assert.equal(await store.deleteMany([keys[0], 'absent', keys[0]]), [true, false, false]);
+  assert.equal(await store.putMany([]), []);
+});
+
+test('the later entry of a key wins, and ttlMs applies to every entry', async () => {
+  const store = kv(cluster, { prefix: 'ttl/' });
+  const entries = ['a', 'b', 'a'].map((key, n) => [key, `${n}`] as const);
+  await store.putMany(entries, { ttlMs: 3_600_000 });
+  assert.is((await store.get('a'))?.value, '2');
+  await cluster.advance(3_600_001);
+  assert.equal(await store.getMany(['a', 'b']), [undefined, undefined]);
+});
+
+test('a failure says which entries were written', async () => {
+  const store = kv(cluster, { prefix: 'failure/' });
+  const entries = [['a', 'x'], ['b', 'x'.repeat(1 << 17)], ['c', 5], 'd', ['e', 'x']];
+  const error = await failureOf(store.putMany(entries as never));
+  assert.equal(outcomesOf(error), [
+    'done',
+    'ERR_SYNOD_PAYLOAD_TOO_LARGE',
+    'ERR_SYNOD_VALUE',
+    'ERR_SYNOD_CONFIG',
+    'done',
+  ]);
+  assert.equal(
+    [error.code, error.retryable, error instanceof SynodError],
+    ['ERR_SYNOD_PAYLOAD_TOO_LARGE', false, true],
+  );
+  assert.is(await store.count(''), 2);
+});
+
+test('after a failure the remaining windows are not sent', async () => {
+  const store = kv(cluster, { prefix: 'window/' });
+  const entries = Array.from({ length: BATCH_WINDOW + 1 }, (_, n) => [`${n}`, n === 0 ? 0 : 'x']);
+  assert.is(outcomesOf(await failureOf(store.putMany(entries as never))).at(-1), 'ERR_SYNOD_ABORTED');
+  assert.is(await store.count(''), BATCH_WINDOW - 1);
+});
+
+test('an aborted batch writes nothing and is retryable; a string is not a batch', async () => {
+  const store = kv(cluster, { prefix: 'aborted/' });
+  const error = await failureOf(store.putMany([['a', 'x']], { signal: AbortSignal.abort() }));
+  assert.equal([error.code, error.retryable, await store.get('a')], ['ERR_SYNOD_ABORTED', true, undefined]);
+  assert.is(await store.deleteMany('abc').catch(({ code }) => code), 'ERR_SYNOD_CONFIG');
+});
+
+test('proposeMany applies the commands of a shard in order', async () => {
+  const replies = await cluster.proposeMany([1, 2, 3].map((by) => ['sum', kv.increment('sum', by)] as const));
+  assert.equal(
+    replies.map((reply) => kv.decodeReply(reply).number),
+    [1, 3, 6],
+  );
+});
+
+test('calls that share a signal share one listener, which is removed when they have settled', async () => {
+  const { signal } = new AbortController();
+  const store = kv(cluster, { prefix: 'signal/' });
+  const calls = Array.from({ length: 100 }, (_, n) => store.put(`${n}`, 'x', { signal }));
+  assert.is(getEventListeners(signal, 'abort').length, 1);
+  await Promise.all(calls);
+  assert.is(getEventListeners(signal, 'abort').length, 0);
+});
+
+test.run();
