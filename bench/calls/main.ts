@@ -45,7 +45,7 @@ const redisProblem = missingRedis();
 
 /** A peer that is not installed has no entry in the table. */
 function peers(payloadBytes: number, inFlight: number, figure: keyof PeerRun): Case['beside'] {
-  const load: PeerLoad = { payloadBytes, inFlight, seconds };
+  const load: PeerLoad = { payloadBytes, inFlight, seconds: Math.max(1, seconds) };
   return {
     'C raft': 'missing' in raft ? undefined : async () => (await runRaft(raft.program, scratch(), load))[figure],
     redis: redisProblem === undefined ? async () => (await runRedis(scratch(), load))[figure] : undefined,
@@ -142,7 +142,8 @@ async function row({ name, unit, measure, beside }: Case, stores: Store[]): Prom
   for (let round = 0; round < ROUNDS; round++) {
     for (const [index, store] of stores.entries())
       note(index === 0 ? 'own' : 'the earlier build', await measure(store));
-    for (const [who, other] of Object.entries(beside)) note(who, await other?.());
+    for (const [who, other] of Object.entries(beside))
+      note(who, await other?.().catch((error) => void console.error(`${who} failed: ${error.message}`)));
   }
   const [own, ...others] = [...results].map(([who, values]) => ({ who, value: median(values) }));
   const ratios = others.map(({ who, value }) => `${(own.value / value).toFixed(2)} × ${who} (${shown(value)})`);

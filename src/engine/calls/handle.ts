@@ -1,8 +1,8 @@
 /**
- * Calls, lanes and sessions of one thread: what the handle of the thread that opened the engine (engine.ts) and those of other threads
- * (thread-handle.ts) have in common.
+ * The calls, lanes and sessions of one thread. This is the base class of the handle in the thread that opened the
+ * engine (engine.ts) and of the handles in other threads (thread-handle.ts).
  *
- *   propose, read ─▶ proposals ─▶ lane ─▶ (router: which replica here serves it) ─▶ worker ─▶ completions ─▶ pump ─▶ promise
+ *   propose, read ─▶ Proposals ─▶ lane ─▶ worker (chosen by the router) ─▶ completion ring ─▶ receiver
  */
 import { EventEmitter } from 'node:events';
 import { proposeMany } from '../../api/batch.ts';
@@ -32,20 +32,20 @@ import { parseToken, Session, type SessionHost, sessionToken } from './session.t
 import { CallTracer } from './tracing.ts';
 import { laneKindOf, resolveTimeout, validatePayload } from './validate.ts';
 
-/** What is still to be told to the log at close is told so long at most: the rest expires. */
+/** How long `close` waits for the log to end the sessions. Sessions that remain expire later. */
 const ENDING_MS = 500;
 
 export interface HandleParts {
   config: EngineConfig;
   topology: Topology;
   routing: Routing;
-  /** By replica and group. */
+  /** The status blocks, by replica and group. */
   status: readonly (readonly SharedArrayBuffer[])[];
-  /** Workers ring it when this thread has something to fetch. */
+  /** Workers ring this doorbell when they have replies for this thread. */
   clientDoorbell: SharedArrayBuffer;
-  /** Says when there is something new in `status`; where it is absent that is always looked at. */
+  /** Holds a counter of changes in `status`. Without it, every poll reads the status blocks. */
   news?: SharedArrayBuffer | undefined;
-  /** Of the process; absent where this handle is its first. */
+  /** The lane counters shared by all handles of the engine. The first handle creates them. */
   laneCounts?: SharedArrayBuffer;
 }
 
@@ -54,11 +54,11 @@ export interface WorkerView {
   readonly isUp: boolean;
   readonly epoch: number;
   readonly doorbell: Doorbell;
-  /** Its block. */
+  /** The worker's shared control block. */
   readonly words: Int32Array;
 }
 
-/** The parameter means nothing: programs of the first release write one. */
+/** The type parameter is unused. It remains because programs written for the first release pass one. */
 export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvents> implements LaneHost, SessionHost {
   protected readonly topology: Topology;
   protected readonly router: Router;
@@ -66,10 +66,10 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   protected readonly pump: CompletionLoop;
   readonly #config: EngineConfig;
   readonly #routing: Routing;
-  /** By kind of lane, then by group. */
+  /** Indexed by the kind of lane, then by group. */
   readonly #tables: readonly (Proposals | undefined)[][] = Array.from({ length: LANE_READS_STALE + 1 }, () => []);
   readonly #active = new Set<Proposals>();
-  /** Those of them that are in use: a handle may have sessions with thousands of shards. */
+  /** The active lanes that are in use. Idle ones are not polled, because there may be thousands. */
   readonly #polled = new Set<Proposals>();
   readonly #calls: CallTracer;
   #closing: Promise<void> | undefined;
@@ -113,7 +113,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
 
   protected abstract slot(replica: number, group: GroupId): WorkerView;
 
-  /** Tells the workers of a new lane; `isKept`: its session outlives this handle. */
+  /** Announces a new lane to the workers. If `isKept`, its session outlives this handle. */
   protected abstract announceLane(lane: LaneClient, isKept: boolean): void;
 
   protected abstract withdrawLane(laneId: number, group: GroupId): void;
@@ -236,19 +236,35 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     return undefined;
   }
 
-  /** Changes of keys as they happen: the same as `kv(cluster).watch(…)`, with values as strings. */
+  /** Watches keys for changes. This is `kv(cluster).watch(…)`, with values as strings. */
   get watch(): Store['watch'] {
     return watchOf(this);
   }
 
-  /** The fast lane to the shard of `key`: of commands, or of reads of one consistency. */
+  /**
+   * Opens a low-level lane to the shard of `key`, which needs no promise per command. Close it when you are done.
+   *
+   * @param options `reads` opens a lane of queries with that consistency instead of a lane of commands.
+   * @throws {SynodError} `ERR_SYNOD_FULL`: the shard has the maximum number of lanes.
+   * @throws {SynodError} `ERR_SYNOD_CLOSED`: the handle is closed.
+   */
   lane(key: string, options?: LaneOptions): Lane {
     if (this.#closing !== undefined) throw closed();
     const kind = options?.reads === undefined ? LANE_WRITES : laneKindOf(options.reads);
     return new Lane(this.lanes.make(this.shardOf(key), kind), this);
   }
 
-  /** A session to the shard of `key` that outlives this process; with a `token`, the one that it names goes on. */
+  /**
+   * Opens or resumes a session, whose commands are applied exactly once and in order across restarts of this process.
+   *
+   * @param options `key` selects the shard of a new session, and `token` resumes an earlier one. `timeout` is in
+   * milliseconds (default: the `timeoutMs` setting).
+   * @throws {SynodError} `ERR_SYNOD_SESSION_EXPIRED`: the session of `token` has expired or was closed.
+   * @throws {SynodError} `ERR_SYNOD_TIMEOUT`, `ERR_SYNOD_SESSIONS_FULL`: the session was not opened. Retrying is safe.
+   * @example
+   * const session = await cluster.session({ token });
+   * for (const command of commands.slice(session.lastApplied)) await session.propose(command);
+   */
   async session({ key = SESSION_KEY, token, timeout }: SessionOptions = {}): Promise<Session> {
     if (this.#closing !== undefined) throw closed();
     const patienceMs = resolveTimeout(timeout ?? this.#config.timeoutMs);
@@ -266,22 +282,22 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     else this.lanes.remove(proposals.lane);
   }
 
-  /** By what the shard of a key is found; a promise while a new node has not met the others. */
+  /** How keys map to shards. It is a promise while a new node has not yet met the other members. */
   get routing(): Routing | Promise<Routing> {
     return this.#routing;
   }
 
-  /** The shard of a key. */
+  /** Returns the shard that owns `key`. */
   shardOf(key: string): number {
     return shardOf(key, this.#routing);
   }
 
-  /** The worker of each replica here that hosts a shard. */
+  /** Returns the index of the worker that hosts `shard` in each local replica. */
   workerOf(shard: number): number {
     return workerOfGroup(shard, this.topology);
   }
 
-  /** Where the calls of a key go, or why one cannot be taken. */
+  /** Returns the lane for a call on `key`, or the error that rejects the call. */
   #proposalsOf(kind: number, key: string, command?: Uint8Array): Proposals | SynodError {
     if (this.#closing !== undefined) return closed();
     try {
@@ -290,7 +306,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
       const refusal = tooNew ?? this.router.refusalFor(group, kind, command);
       if (refusal !== undefined) return refusal;
       const proposals = this.#tables[kind]?.[group];
-      // Its session may have ended while nobody looked.
+      // An idle lane is not polled, so its session may have ended unnoticed.
       if (proposals?.isIdle) proposals.poll();
       if (proposals !== undefined && !proposals.isOver) return proposals;
       if (proposals !== undefined) this.#discard(proposals);
@@ -300,7 +316,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     }
   }
 
-  /** Its session ended or its shard had failed: the next call begins a new session. */
+  /** Drops a lane whose session ended or whose shard failed. The next call opens a new session. */
   #discard(proposals: Proposals): void {
     this.#active.delete(proposals);
     this.#polled.delete(proposals);
@@ -325,7 +341,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     return proposals;
   }
 
-  /** Ends its session too. */
+  /** Closes a lane and ends its session. */
   closeLane(lane: LaneClient): void {
     this.lanes.end(lane);
   }
@@ -338,7 +354,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     return this.router.growthRefusalOf(shard, command);
   }
 
-  /** Why a member of an earlier version would answer the command otherwise. The replicas of one process have one version. */
+  /** Returns an error if a member of an earlier version would apply the command differently. */
   versionRefusalOf(_command: Uint8Array): SynodError | undefined {
     return undefined;
   }
@@ -347,23 +363,19 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     return this.pump.nextWake();
   }
 
-  // --- the pump -----------------------------------------------------------------------------------------------------
-
   #turn(): number {
     let work = this.router.check();
     for (const proposals of this.#polled) work += proposals.poll();
     return work + this.lanes.poll();
   }
 
-  /** Returns whether any are left. */
+  /** Stops polling idle lanes, and returns whether any lane is still polled. */
   #putAsideIdle(): boolean {
     for (const proposals of this.#polled) if (proposals.becomeIdle()) this.#polled.delete(proposals);
     return this.#polled.size > 0;
   }
 
-  // --- what happens to shards ---------------------------------------------------------------------------------------
-
-  /** In a job of its own: a listener that throws must not end the pump or a restart. */
+  /** Emits in a separate microtask, so that a listener that throws cannot stop the completion loop or a restart. */
   protected tell<Name extends keyof EngineEvents>(event: Name, ...details: EngineEvents[Name]): void {
     publishLifecycle(event, details[0]);
     queueMicrotask(() => (this as EventEmitter).emit(event, ...details));
@@ -375,7 +387,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     if (this.router.failureOf(shard) !== undefined || wouldBeFatal) setImmediate(() => this.#failShard(shard));
   }
 
-  /** Errors of its shards are new ones from here on. */
+  /** After a worker restart, errors of its shards are reported again. */
   protected onRestart(replica: number, worker: number): void {
     for (let group = 0; group < this.#config.shards; group++)
       if (this.workerOf(group) === worker) this.router.forget(replica, group);
@@ -390,13 +402,14 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     }
   }
 
-  // --- the end ------------------------------------------------------------------------------------------------------
-
   protected get isClosing(): boolean {
     return this.#closing !== undefined;
   }
 
-  /** Takes no more commands, waits a bounded time for those in flight, then stops the workers. Idempotent. */
+  /**
+   * Rejects new calls, waits up to `closeTimeoutMs` for calls in flight, and then releases the handle. Commands that
+   * are still unanswered reject with `ERR_SYNOD_OUTCOME_UNKNOWN`. Calling it again returns the same promise.
+   */
   close(): Promise<void> {
     this.#closing ??= this.leave();
     return this.#closing;
@@ -406,7 +419,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     await this.close();
   }
 
-  /** Nothing is in flight any more, and the sessions of all lanes are ended, when it resolves: or `closeTimeoutMs` is over. */
+  /** Resolves when no call is in flight and the sessions of all lanes have ended, or after `closeTimeoutMs`. */
   protected async leave(): Promise<void> {
     const deadline = performance.now() + this.#config.closeTimeoutMs;
     while (this.inFlight > 0 && performance.now() < deadline) await this.pump.nextWake();
@@ -416,12 +429,12 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     while (this.lanes.ending > 0 && performance.now() < last) await this.pump.nextWake();
   }
 
-  /** Calls that wait for an answer. */
+  /** The number of calls that wait for a reply. */
   get inFlight(): number {
     return [...this.#polled].reduce((count, proposals) => count + proposals.pending, 0);
   }
 
-  /** Median and p99 of calls in milliseconds, since this was asked last. */
+  /** Returns the median and p99 latency in milliseconds of a sample of calls since the previous invocation. */
   latencies(): { p50: number | null; p99: number | null } {
     return this.#calls.latencies();
   }

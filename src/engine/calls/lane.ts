@@ -1,5 +1,6 @@
 /**
- * The user's fast lane: claim, write in place, publish, poll; no promise per command. One lane = one session of its shard.
+ * The public low-level interface to one shard: claim space, write the payload in place, publish, and poll for replies.
+ * It creates no promise per command. A lane of commands is one session of its shard.
  */
 import { SynodError } from '../../base/errors.ts';
 import { REPLY_SESSIONS_FULL } from '../../platform/memory/layout.ts';
@@ -11,7 +12,7 @@ export interface LaneHost {
   nextWake(): Promise<void>;
   closeLane(lane: LaneClient): void;
   failureOf(shard: number, kind: number): SynodError | undefined;
-  /** Why the shard takes no command that may add to its state; undefined for a command that does not. */
+  /** Returns an error if the shard is out of state memory and the command could add to its state. */
   growthRefusalOf(shard: number, command?: Uint8Array): SynodError | undefined;
 }
 
@@ -29,34 +30,38 @@ export class Lane {
     return this.#client.shard;
   }
 
-  /** The lane's shared memory: payloads are written here. */
+  /** The lane's shared memory. Write each payload here, at the offset that `claim` returned. */
   get memory(): Uint8Array {
     return this.#client.memory;
   }
 
-  /** The same memory as words; a payload at byte offset o starts at word o / 4. */
+  /** `memory` as 32-bit words. A payload at byte offset `o` starts at word `o / 4`. */
   get words(): Int32Array {
     return this.#client.words;
   }
 
-  /** True once commands can be claimed: the session is opened by the log. */
+  /** True once the log has opened the session, so that commands can be claimed. */
   get isOpen(): boolean {
     return this.#client.isOpen;
   }
 
-  /** Commands published and not completed. */
+  /** The number of commands that are published and whose replies `poll` has not yet delivered. */
   get inFlight(): number {
     return this.#client.inFlight;
   }
 
-  /** Request number of the last command published; numbers count from 1. */
+  /** The request number of the last published command. Numbers start at 1. */
   get lastNumber(): number {
     return this.#client.lastNumber;
   }
 
   /**
-   * Byte offset in `memory` for a payload of `bytes`, 8-byte aligned; -1 while the lane opens or is full (`poll` makes room). Several claims may
-   * precede one publish. Throws where waiting would not help: too large a payload, and a shard or session that ended once `poll` has delivered everything.
+   * Reserves space for one payload. Several claims may precede one `publish`.
+   *
+   * @param bytes The length of the payload, at most `payloadBytesMax`.
+   * @returns An 8-byte aligned offset in `memory`, or -1 while the lane is opening or full. `poll` frees space.
+   * @throws {SynodError} `ERR_SYNOD_PAYLOAD_TOO_LARGE`: the payload can never fit.
+   * @throws {SynodError} The lane is closed, its session has ended or its shard has failed.
    */
   claim(bytes: number): number {
     if (bytes >>> 0 !== bytes) throw invalidOption('bytes', bytes, 'a whole number of bytes');
@@ -66,8 +71,9 @@ export class Lane {
   }
 
   /**
-   * Sends everything claimed. From here on its outcome is settled by `poll` alone. Throws ERR_SYNOD_STATE_FULL where the shard has no memory for one of the
-   * commands: nothing was sent then, and all claims are given up.
+   * Sends everything claimed since the last publish. `poll` reports the outcomes.
+   *
+   * @throws {SynodError} `ERR_SYNOD_STATE_FULL`: the shard is out of state memory. All claims are discarded.
    */
   publish(): void {
     const refusal = this.#client.isReads ? undefined : this.#host.growthRefusalOf(this.shard);
@@ -78,14 +84,18 @@ export class Lane {
     this.#client.publish();
   }
 
-  /** Gives up everything claimed since the last publish. */
+  /** Discards everything claimed since the last publish. */
   abandon(): void {
     this.#client.abandon();
   }
 
   /**
-   * Delivers at most `limit` replies, in request-number order, each command's exactly once; returns how many.
-   * `status` 0 = applied; the other REPLY_* are listed in platform/memory/layout. Throws when the shard or the session ended.
+   * Delivers replies in request-number order, each exactly once.
+   *
+   * @param onCompleted Receives each reply, whose bytes are valid only during the call. Status 0 means applied.
+   * @param limit The maximum number of replies to deliver.
+   * @returns The number of replies delivered.
+   * @throws {SynodError} No reply is left, and the lane is closed, its session has ended or its shard has failed.
    */
   poll(onCompleted: OnCompleted, limit: number): number {
     const delivered = this.#client.poll(onCompleted, limit);
@@ -93,7 +103,7 @@ export class Lane {
     return delivered;
   }
 
-  /** Resolves when a reply may be there, at the latest after about 20 ms. */
+  /** Resolves when a reply may have arrived, and at the latest after about 20 ms. */
   wait(): Promise<void> {
     return this.#host.nextWake();
   }

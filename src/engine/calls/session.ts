@@ -1,9 +1,10 @@
 /**
- * A session that outlives the process of its client: exactly once and in order across restarts (S17, S18).
+ * A session that outlives its client's process. Its commands are applied exactly once and in order across restarts
+ * (S17, S18).
  *
- *   open ─▶ token, kept by the caller ─▶ (process ends) ─▶ resume with the token ─▶ lastApplied: what of the earlier life took effect
+ *   open ─▶ the caller stores the token ─▶ (restart) ─▶ resume with the token ─▶ lastApplied: what took effect
  *
- * A resumed session goes on under the same numbers; whoever still uses it from an earlier life is refused from then on.
+ * A resumed session continues the same request numbers, and commands from the earlier process are then rejected.
  */
 
 import type { ProposeOptions } from '../../api/options.ts';
@@ -14,19 +15,19 @@ import type { Proposals } from './proposals.ts';
 
 const TOKEN = /^synod-session\.(\d{1,4})\.([0-9a-f]{1,14})$/;
 
-/** What a session needs of its engine. */
+/** What a session needs from its handle. */
 export interface SessionHost {
   nextWake(): Promise<void>;
   failureOf(shard: number, kind: number): SynodError | undefined;
-  /** Why the shard takes no such command, which may add to its state. */
+  /** Returns an error if the shard is out of state memory and the command could add to its state. */
   growthRefusalOf(shard: number, command: Uint8Array): SynodError | undefined;
   versionRefusalOf(command: Uint8Array): SynodError | undefined;
-  /** Ends it in the log too, or leaves it to be resumed. */
+  /** Releases the session's lane. If `isOver`, it also ends the session in the log, so that it cannot be resumed. */
   closeSession(proposals: Proposals, isOver: boolean): void;
 }
 
 export class Session {
-  /** Keep it in a safe place before the first command: who has it can go on with the session. */
+  /** Resumes this session when passed to `session({ token })`. Store it durably before the first command. */
   readonly token: string;
   readonly #proposals: Proposals;
   readonly #host: SessionHost;
@@ -43,17 +44,24 @@ export class Session {
     return this.#proposals.lane.shard;
   }
 
-  /** How many commands of earlier lives were applied: the number of the last one, 0 for a new session. */
+  /** The number of the last command that was applied before this session was resumed; 0 for a new session. */
   get lastApplied(): number {
     return this.#proposals.lane.lastApplied;
   }
 
-  /** Number of the last command proposed; the next one gets the number behind it. */
+  /** The request number of the last command that entered the lane. The next command gets the following number. */
   get lastNumber(): number {
     return this.#proposals.lastNumber;
   }
 
-  /** As `propose` of the handle, for the session's shard: applied once, in the order of the calls, across restarts of this process. */
+  /**
+   * Proposes a command to the session's shard. Commands are applied once and in the order of the calls.
+   *
+   * @param options `timeout` in milliseconds (default: the `timeoutMs` setting) and an abort `signal`.
+   * @returns The machine's reply.
+   * @throws {SynodError} `ERR_SYNOD_OUTCOME_UNKNOWN`: resume the session and check `lastApplied`.
+   * @throws {SynodError} `ERR_SYNOD_SESSION_EXPIRED`: the session expired or was resumed elsewhere.
+   */
   propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
     if (this.#isClosed) return Promise.reject(closedSession());
     const refusal = this.#host.growthRefusalOf(this.shard, command) ?? this.#host.versionRefusalOf(command);
@@ -61,12 +69,12 @@ export class Session {
     return this.#proposals.propose(command, options);
   }
 
-  /** Ends it for good, in the log too: the token is worth nothing any more. */
+  /** Ends the session permanently. Its token becomes invalid. */
   close(): void {
     this.#leave(true);
   }
 
-  /** Lets go of it: the token resumes it, here or in another process. */
+  /** Releases the session without ending it. Its token resumes it, in this process or another. */
   detach(): void {
     this.#leave(false);
   }
@@ -77,7 +85,7 @@ export class Session {
     this.#host.closeSession(this.#proposals, isOver);
   }
 
-  /** Resolves when the log has opened or resumed it. */
+  /** Resolves when the log has opened or resumed the session. */
   async opened(timeoutMs: number): Promise<this> {
     const { lane } = this.#proposals;
     const deadline = performance.now() + timeoutMs;
@@ -99,7 +107,7 @@ export function sessionToken(shard: number, nonce: number): string {
   return `synod-session.${shard}.${nonce.toString(16)}`;
 }
 
-/** Shard and nonce of a token. Throws ERR_SYNOD_CONFIG for anything else. */
+/** Returns the shard and nonce of a token. Throws ERR_SYNOD_CONFIG if the token is invalid. */
 export function parseToken(token: string, shards: number): { shard: number; nonce: number } {
   const [, shard, nonce] = TOKEN.exec(token) ?? [];
   const parsed = { shard: Number(shard), nonce: Number.parseInt(nonce ?? '', 16) };
