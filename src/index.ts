@@ -58,5 +58,12 @@ export { Node } from './engine/node.ts';
 export { openCluster } from './engine/open-cluster.ts';
 export { openNode } from './engine/open-node.ts';
 export type { Inspection } from './engine/workers/inspections.ts';
-export { type ApplyContext, defineMachine, type Machine, type MachineDefinition } from './machine/define-machine.ts';
+export {
+  type ApplyContext,
+  defineMachine,
+  type Machine,
+  type MachineDefinition,
+  type StoreMachineDefinition,
+} from './machine/define-machine.ts';
+export type { StoreState, StoreView } from './machine/store-transaction.ts';
 export { type MetricsRegistry, registerMetrics } from './server/metrics/prom-client.ts';

@@ -21,6 +21,8 @@ export interface Command {
   /** Log time in milliseconds: equal on every replica, never goes backwards, not a wall clock (S19). */
   logTimeMs: number;
   slot: number;
+  /** @internal The leader's calendar time in milliseconds; 0 or absent if the batch has none. */
+  calendarMs?: number;
 }
 
 /** Room for the answer, in place: write at most `capacity` bytes at `offset` and set `length`. */
@@ -36,6 +38,10 @@ export interface Reply {
    * the client learns that it is too large. A throw in `apply` would stop the group.
    */
   length: number;
+  /** @internal If positive, replicas compare only this many leading bytes of the reply. */
+  digestedLength?: number;
+  /** @internal A digest of the command's writes, which replicas compare too. */
+  writesDigest?: number;
 }
 
 /** Commands to apply one after the other, in place: valid only during the call. */
@@ -73,6 +79,10 @@ export interface Replies {
 }
 
 export interface StateMachine {
+  /** @internal The leader logs its calendar time with each batch. */
+  readonly usesCalendar?: boolean;
+  /** @internal The command that made `apply` throw, as text. */
+  readonly failedCommand?: string | undefined;
   /** Says that `applyBatch`, `dueMs` and `elapse` are those of this page: machines of the first release may have methods of these names that mean something else. */
   readonly contract?: 2;
   /** Applies one chosen command. Throwing stops the group on this replica with ERR_SYNOD_MACHINE_FAILED. */

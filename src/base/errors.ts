@@ -72,6 +72,8 @@ export const ERROR_CODES = {
   ERR_SYNOD_LOST: { retryable: false },
   /** The codec rejected a value, or `increment` found a value that is not a number. */
   ERR_SYNOD_VALUE: { retryable: false },
+  /** A store-backed machine threw in `apply`. The command was rolled back. */
+  ERR_SYNOD_REJECTED: { retryable: false },
   /** The requested membership change is invalid. Nothing was changed. */
   ERR_SYNOD_MEMBERS: { retryable: false },
   /** Another membership change is in progress, or some shards have not completed the last one. */

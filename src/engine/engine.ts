@@ -23,6 +23,7 @@ import { Handle } from './calls/handle.ts';
 import type { LaneClient } from './calls/lane-client.ts';
 import { publishHandle } from './calls/lifecycle-events.ts';
 import { type ThreadInit, ThreadPorts } from './calls/thread-ports.ts';
+import { type MachineDeployment, snapshotBeforeClose } from './machine-deployment.ts';
 import { Allocations, type Inspection, Inspections } from './workers/inspections.ts';
 import type { SharedMemory } from './workers/shared-memory.ts';
 import type { Supervisor, WorkerSlot } from './workers/supervisor.ts';
@@ -62,6 +63,8 @@ export class Engine<_Router = unknown> extends Handle {
   /** Called once: starts the workers. `settle` hears when all their logs are open, and of which replicas one ends too early. */
   async begin(settle: (short: readonly number[]) => void = () => {}): Promise<void> {
     await this.workers.start();
+    this.#parts.machine?.record();
+    for (const text of this.#parts.machine?.warnings ?? []) this.warn(text);
     settle(this.workers.slots.filter(({ ready }) => ready?.isShort === true).map(({ replica }) => replica));
     this.pump.start();
     publishHandle('opened', this.topology);
@@ -266,7 +269,22 @@ export class Engine<_Router = unknown> extends Handle {
     return this.monitor?.overview;
   }
 
+  async #snapshotBeforeClose(): Promise<void> {
+    if (this.#parts.machine?.snapshotsAtClose !== true || !this.workers.slots.some(({ isUp }) => isUp)) return;
+    const shards = Array.from({ length: this.#config.shards }, (_, shard) =>
+      this.topology.hosted.map((_, replica) => this.router.statusOf(shard, replica)),
+    );
+    if (
+      await snapshotBeforeClose(shards, (groupId, replica, kind) => this.slot(replica, groupId).post({ kind, groupId }))
+    )
+      return;
+    this.warn(
+      'The snapshot at close is incomplete, so the next start replays the log. Start it with the same machine code.',
+    );
+  }
+
   protected async stopWorkers(): Promise<void> {
+    await this.#snapshotBeforeClose();
     await this.workers.close();
   }
 
@@ -289,6 +307,7 @@ export interface EngineParts {
   /** Makes the workers of this process, which report to the handle; they are started later. */
   makeWorkers(engine: Engine): Supervisor;
   clusterId: number;
+  machine?: MachineDeployment | undefined;
   /** What workers learn of leading at their births. */
   leading: { payload: number };
   /** Where a replica here keeps the images of a group. */

@@ -37,6 +37,7 @@ export function openWorkers(births: WorkerDataFactory, release: (ends: number[][
     routing: routingOf(config, homes.routesByTag),
     memory,
     clusterId: homes.clusterId,
+    machine: births.machine,
     leading,
     images: (replica, group) => shelfOf(births, replica, group),
     release: () => {

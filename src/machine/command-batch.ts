@@ -167,9 +167,18 @@ export function emptyCommand(): Command {
     number: 0,
     logTimeMs: 0,
     slot: 0,
+    calendarMs: 0,
   };
 }
 
 export function emptyReply(bytes: Uint8Array): Reply {
-  return { bytes, words: new Int32Array(bytes.buffer), offset: 0, capacity: bytes.length, length: 0 };
+  return {
+    bytes,
+    words: new Int32Array(bytes.buffer),
+    offset: 0,
+    capacity: bytes.length,
+    length: 0,
+    digestedLength: 0,
+    writesDigest: 0,
+  };
 }

@@ -1,31 +1,60 @@
 /**
- * A state machine in values instead of bytes: what `defineMachine` makes, in the form that the engine loads.
+ * `defineMachine`: a state machine that works with values instead of bytes.
  *
- *   command bytes ─ codec ─▶ apply(state, command, context) ─ codec ─▶ 0 │ reply                 what the codec cannot read: 1 │ a text, and no change
+ *   command bytes ─ codec ─▶ apply(state, command, context) ─ codec ─▶ reply bytes (api/typed-protocol)
  */
 
-import { type Codec, json } from '../api/codecs.ts';
+import { inspect, types } from 'node:util';
+import { type Codec, json, type Schema } from '../api/codecs.ts';
 import type { Command, MachineModule, Reply, StateMachine } from '../api/state-machine.ts';
+import {
+  KEYED,
+  KEYED_HEADER_BYTES,
+  TYPED_OK,
+  TYPED_REFUSED,
+  TYPED_REJECTED,
+  TYPED_UNDEFINED,
+} from '../api/typed-protocol.ts';
+import { SynodError } from '../base/errors.ts';
+import { encodeUtf8 } from '../base/utf8.ts';
+import { CommandRandom, deterministicSources } from './determinism.ts';
+import { decodeState, encodeState, isBuiltinCodec, stateProblem } from './state-image.ts';
+import { type StoreState, StoreTransaction, type StoreView } from './store-transaction.ts';
 
-export interface MachineDefinition<Command, Query, Reply, State> {
-  /** Of commands, queries, replies and snapshots; `json` where nothing is said. A snapshot encodes the whole state at once. */
+interface CommonDefinition<Command> {
+  /** Recorded in the data directory. A machine with another name cannot open it. */
+  name?: string;
+  /** A whole number, 0 by default. A machine with a lower version cannot open the data directory. */
+  version?: number;
+  /** Encodes commands, queries, replies and stored values. The default is `json`. */
   // biome-ignore lint/suspicious/noExplicitAny: reason: one codec for values of several types
   codec?: Codec<any>;
+  /** A synchronous Standard Schema. The handle checks each command against it before the command is logged. */
+  command?: Schema<Command>;
+}
+
+/** A machine whose state is a JavaScript value in the worker's heap. */
+export interface MachineDefinition<Command, Query, Reply, State> extends CommonDefinition<Command> {
   init(): State;
-  /**
-   * Changes the state and returns the reply. No clock, no randomness, no I/O but those of `context`.
-   * A refusal is a reply: what is thrown here stops the shard, because half a change cannot be taken back.
-   */
+  /** Changes the state and returns the reply. A throw stops the shard, because a partial change cannot be undone. */
   apply(state: State, command: Command, context: ApplyContext): Reply;
-  /** Changes nothing. What is thrown here fails this query alone. */
+  /** Must not change the state. A throw fails this query alone. */
   query(state: State, query: Query, context: Pick<ApplyContext, 'logTimeMs'>): Reply;
 }
 
-/** The same on every replica. */
+/** A machine whose state is the kv keys `{routing key}name`. */
+export interface StoreMachineDefinition<Command, Query, Reply> extends CommonDefinition<Command> {
+  state: 'store';
+  /** A throw discards the writes and rejects this call alone with `ERR_SYNOD_REJECTED`. */
+  apply(state: StoreState, command: Command, context: ApplyContext): Reply;
+  query(state: StoreView, query: Query, context: Pick<ApplyContext, 'logTimeMs'>): Reply;
+}
+
+/** Equal on every replica. */
 export interface ApplyContext {
-  /** Never goes back; not a wall clock. */
+  /** Milliseconds of log time, which never goes backwards and is not calendar time. */
   readonly logTimeMs: number;
-  /** As `Math.random`. */
+  /** Returns a number in [0, 1). */
   random(): number;
 }
 
@@ -33,88 +62,197 @@ export interface Machine<Command, Query, Reply, State = unknown> extends Machine
   readonly definition: MachineDefinition<Command, Query, Reply, State>;
 }
 
-export const TYPED_OK = 0;
-export const TYPED_REFUSED = 1;
+type AnyDefinition = MachineDefinition<unknown, unknown, unknown, unknown> & { state?: unknown };
 
-/** Not what the codec says of it: that differs between versions of Node.js, and a replica whose replies differ is stopped. */
-const UNREADABLE = new TextEncoder().encode(
-  'The codec of the machine cannot read this command: write it with the same one.',
-);
-
-const IMAGE_CHUNK_BYTES = 1 << 18;
+/** The codec's own message differs between Node.js versions. This text is digested, so it must never change. */
+const UNREADABLE = encodeUtf8('The codec of the machine cannot read this command: write it with the same one.');
+const NOTHING = new Uint8Array(0);
+const REJECTION_LENGTH_MAX = 4096;
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /**
- * A deterministic state machine in values instead of bytes; the default export of its module. TypeScript infers all types or none:
- * name the state as the fourth, or name none and annotate the parameters.
+ * Defines a deterministic state machine. Make it the default export of its module. Inside `apply`, `Date.now()`,
+ * `new Date()` and `Math.random()` are equal on all replicas; I/O is not allowed.
+ *
+ * @throws {SynodError} `ERR_SYNOD_MACHINE_MODULE` if the definition is invalid.
+ * @example
+ * export default defineMachine({
+ *   state: 'store',
+ *   apply: (state, amount: number) => state.put('total', (state.get('total') ?? 0) + amount),
+ *   query: (state) => state.get('total'),
+ * });
  */
+export function defineMachine<Command, Query, Reply>(
+  definition: StoreMachineDefinition<Command, Query, Reply>,
+): Machine<Command, Query, Reply, StoreView>;
 // biome-ignore lint/suspicious/noExplicitAny: reason: a state that is not named may be anything
 export function defineMachine<Command, Query, Reply, State = any>(
   definition: MachineDefinition<Command, Query, Reply, State>,
-): Machine<Command, Query, Reply, State> {
-  const createMachine = (): StateMachine =>
-    new TypedMachine(definition as MachineDefinition<unknown, unknown, unknown, unknown>);
-  return { definition, createMachine };
+): Machine<Command, Query, Reply, State>;
+export function defineMachine(given: object): MachineModule & { definition: unknown; stateProblem?(): unknown } {
+  const definition = given as AnyDefinition;
+  checkDefinition(definition);
+  const isStore = definition.state === 'store';
+  return {
+    definition,
+    createMachine: () => (isStore ? new StoreMachine(definition) : new TypedMachine(definition)),
+    stateProblem: () => (isStore ? undefined : stateProblem(definition.init(), definition.codec ?? json)),
+  };
 }
 
-export class TypedMachine implements StateMachine {
-  readonly #definition: MachineDefinition<unknown, unknown, unknown, unknown>;
-  readonly #codec: Codec<unknown>;
-  state: unknown;
+function checkDefinition(definition: AnyDefinition): void {
+  const fail = (text: string): never => {
+    throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `defineMachine: ${text}.`);
+  };
+  const { name, version = 0, state, command } = definition;
+  const methods = state === 'store' ? (['apply', 'query'] as const) : (['init', 'apply', 'query'] as const);
+  for (const method of methods)
+    if (types.isAsyncFunction(definition[method])) fail(`${method} is async, but a machine must be synchronous`);
+  if (typeof definition.apply !== 'function') fail('apply must be a function');
+  if (state !== 'store' && typeof definition.init !== 'function') fail("give either init() or state: 'store'");
+  if (state === 'store' && definition.init !== undefined) fail("a machine with state: 'store' has no init()");
+  if (name !== undefined && (typeof name !== 'string' || name === ''))
+    fail(`name must be a string, not ${inspect(name)}`);
+  if (!Number.isSafeInteger(version) || version < 0) fail(`version must be a whole number, not ${inspect(version)}`);
+  if (command !== undefined && command['~standard'] === undefined) fail('command must be a Standard Schema');
+}
 
-  constructor(definition: MachineDefinition<unknown, unknown, unknown, unknown>) {
-    this.#definition = definition;
-    this.#codec = definition.codec ?? json;
-    this.state = definition.init();
+/** What both kinds of machine share: decoding, the deterministic context and the encoding of replies. */
+abstract class ValueMachine {
+  protected readonly definition: AnyDefinition;
+  protected readonly codec: Codec<unknown>;
+  readonly #sources = deterministicSources();
+  readonly #contextRandom = new CommandRandom();
+  /** A separate sequence, so that calling `Math.random()` does not shift the values of `context.random()`. */
+  readonly #mathRandom = new CommandRandom();
+  /** Asks the leader to log its calendar time with each batch. */
+  readonly usesCalendar = true;
+  /** No command of this machine begins with a kv opcode, so it can be added to a cluster that has kv data. */
+  readonly isDistinctFromKv: boolean;
+
+  constructor(definition: AnyDefinition) {
+    this.definition = definition;
+    this.codec = definition.codec ?? json;
+    this.isDistinctFromKv = definition.state === 'store' || isBuiltinCodec(this.codec);
   }
+
+  protected run(state: unknown, value: unknown, command: Command): unknown {
+    const { session, number, slot, logTimeMs } = command;
+    const seed = Math.imul(session ^ 0x9e3779b9, 0x85ebca6b) ^ Math.imul(number | 0, 0xc2b2ae35) ^ slot;
+    const sources = this.#sources;
+    this.#contextRandom.seed = seed;
+    this.#mathRandom.seed = ~seed;
+    sources.nowMs = command.calendarMs ?? 0;
+    sources.random = this.#mathRandom.next;
+    try {
+      return this.definition.apply(state, value, { logTimeMs, random: this.#contextRandom.next });
+    } finally {
+      sources.nowMs = 0;
+      sources.random = undefined;
+    }
+  }
+
+  protected decode({ bytes, offset, length }: Command, skipped = 0): unknown {
+    return this.codec.decode(bytes.slice(offset + skipped, offset + length));
+  }
+
+  protected answer(reply: Reply, value: unknown): void {
+    try {
+      writeReply(reply, TYPED_OK, this.codec.encode(value));
+    } catch (error) {
+      if (value !== undefined) throw error;
+      writeReply(reply, TYPED_UNDEFINED, NOTHING);
+    }
+  }
+}
+
+export class TypedMachine extends ValueMachine implements StateMachine {
+  state: unknown = this.definition.init();
 
   apply(command: Command, reply: Reply): void {
     let value: unknown;
     try {
-      value = this.#decode(command);
+      value = this.decode(command);
     } catch {
-      answer(reply, TYPED_REFUSED, UNREADABLE);
+      writeReply(reply, TYPED_REFUSED, UNREADABLE);
       return;
     }
-    const random = randomOf(command);
-    const { logTimeMs } = command;
-    answer(reply, TYPED_OK, this.#codec.encode(this.#definition.apply(this.state, value, { logTimeMs, random })));
+    try {
+      this.answer(reply, this.run(this.state, value, command));
+    } catch (error) {
+      this.failedCommand = inspect(value, { depth: 3, breakLength: Number.POSITIVE_INFINITY });
+      throw error;
+    }
   }
+
+  /** The command that made `apply` throw, for the error message. */
+  failedCommand: string | undefined;
 
   query(query: Command, reply: Reply): void {
-    const { logTimeMs } = query;
-    const answered = this.#definition.query(this.state, this.#decode(query), { logTimeMs });
-    answer(reply, TYPED_OK, this.#codec.encode(answered));
-  }
-
-  #decode({ bytes, offset, length }: Command): unknown {
-    return this.#codec.decode(bytes.slice(offset, offset + length));
+    this.answer(reply, this.definition.query(this.state, this.decode(query), { logTimeMs: query.logTimeMs }));
   }
 
   snapshot(): Iterable<Uint8Array> {
-    const image = this.#codec.encode(this.state);
-    const count = Math.max(1, Math.ceil(image.length / IMAGE_CHUNK_BYTES));
-    return Array.from({ length: count }, (_, i) => image.subarray(i * IMAGE_CHUNK_BYTES, (i + 1) * IMAGE_CHUNK_BYTES));
+    return encodeState(this.state, this.codec, this.definition.name !== undefined);
   }
 
   restore(chunks: Iterable<Uint8Array>): void {
-    this.state = this.#codec.decode(new Uint8Array(Buffer.concat(Array.from(chunks, (chunk) => chunk.slice()))));
+    this.state = decodeState(chunks, this.codec);
   }
 }
 
-function answer(reply: Reply, status: number, value: Uint8Array): void {
+/** Has no image of its own: its state is in the kv machine that the sidecar attaches. */
+class StoreMachine extends ValueMachine implements StateMachine {
+  #transaction = undefined as unknown as StoreTransaction;
+
+  attachStore(kv: StateMachine): void {
+    this.#transaction = new StoreTransaction(kv, this.codec);
+  }
+
+  apply(command: Command, reply: Reply): void {
+    const transaction = this.#transaction;
+    let writes: Uint8Array | undefined;
+    try {
+      this.answer(reply, this.run(transaction, this.#begin(command, true), command));
+      writes = transaction.prepare();
+    } catch (error) {
+      const message =
+        error instanceof Error ? String(error.message) : typeof error === 'string' ? error : inspect(error);
+      writeReply(reply, TYPED_REJECTED, encodeUtf8(message.slice(0, REJECTION_LENGTH_MAX)));
+      // V8 words its messages differently between versions, so only the status is compared between replicas.
+      reply.digestedLength = 1;
+    }
+    if (writes !== undefined) reply.writesDigest = transaction.commit(writes);
+  }
+
+  query(query: Command, reply: Reply): void {
+    const value = this.#begin(query, false);
+    this.answer(reply, this.definition.query(this.#transaction, value, { logTimeMs: query.logTimeMs }));
+  }
+
+  /** Starts a transaction on the command's routing key and returns the decoded command. */
+  #begin(command: Command, isWritable: boolean): unknown {
+    const { bytes, offset, length } = command;
+    const end = KEYED_HEADER_BYTES + (bytes[offset + 1] | (bytes[offset + 2] << 8));
+    if (bytes[offset] !== KEYED || !(end <= length))
+      throw new Error('The call has no routing key. Send it through a typed handle.');
+    const key = decoder.decode(bytes.slice(offset + KEYED_HEADER_BYTES, offset + end));
+    this.#transaction.begin(key, command.logTimeMs, isWritable);
+    return this.decode(command, end);
+  }
+
+  snapshot(): Iterable<Uint8Array> {
+    return [];
+  }
+
+  restore(): void {
+    this.#transaction.isUpgraded = false;
+  }
+}
+
+function writeReply(reply: Reply, status: number, value: Uint8Array): void {
   reply.length = 1 + value.length;
   if (reply.length > reply.capacity) return;
   reply.bytes[reply.offset] = status;
   reply.bytes.set(value, reply.offset + 1);
-}
-
-/** Numbers from 0 up to 1 that follow from the command's name: mulberry32. */
-function randomOf({ session, number, slot }: Command): () => number {
-  let seed = Math.imul(session ^ 0x9e3779b9, 0x85ebca6b) ^ Math.imul(number | 0, 0xc2b2ae35) ^ slot;
-  return () => {
-    seed = (seed + 0x6d2b79f5) | 0;
-    let mixed = Math.imul(seed ^ (seed >>> 15), 1 | seed);
-    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed;
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32;
-  };
 }

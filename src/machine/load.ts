@@ -4,6 +4,7 @@
  */
 import { resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { types } from 'node:util';
 import {
   BUILTIN_MACHINES,
   KV_MACHINES,
@@ -16,7 +17,48 @@ import { moduleUrl } from '../platform/module-url.ts';
 
 export type MachineFactory = MachineModule['createMachine'];
 
-type LoadedModule = Partial<MachineModule> & { default?: Partial<MachineModule> & { definition?: unknown } };
+/** A raw module declares its identity by exporting `name` and `version`. */
+type Declared = { name?: unknown; version?: unknown; state?: unknown };
+type LoadedModule = Partial<MachineModule> &
+  Declared & { default?: Partial<MachineModule> & { definition?: Declared; stateProblem?(): string | undefined } };
+
+/** What a data directory records about its machine. */
+export interface MachineIdentity {
+  kind: 'kv' | 'user' | 'store';
+  name?: string;
+  version: number;
+}
+
+export interface MachineDescription {
+  identity: MachineIdentity;
+  /** It was made by `defineMachine`. */
+  isTyped: boolean;
+  /** None of its commands can be mistaken for a kv command. */
+  isDistinctFromKv: boolean;
+  /** Why its initial state would not survive a snapshot. */
+  stateProblem: string | undefined;
+}
+
+/** Loads a machine and reports what the engine checks before it opens a directory. */
+export async function describeMachine(path: string): Promise<MachineDescription> {
+  const create = await loadMachine(path);
+  const module = await importModule(path);
+  const { name, version, state } = module.default?.definition ?? module;
+  const isTyped = module.default?.stateProblem !== undefined;
+  const kind = KV_MACHINES.includes(path) ? 'kv' : isTyped && state === 'store' ? 'store' : 'user';
+  const identity: MachineIdentity = {
+    kind,
+    ...(typeof name === 'string' && { name }),
+    version: Number.isSafeInteger(version) ? (version as number) : 0,
+  };
+  if (!isTyped) return { identity, isTyped, isDistinctFromKv: false, stateProblem: undefined };
+  try {
+    const { isDistinctFromKv = false } = create({ groupId: 0, replicaIndex: 0 }) as { isDistinctFromKv?: boolean };
+    return { identity, isTyped, isDistinctFromKv, stateProblem: module.default?.stateProblem?.() };
+  } catch (cause) {
+    throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `init() of ${path} threw: ${String(cause)}`, { cause });
+  }
+}
 
 const METHODS = ['apply', 'query', 'snapshot', 'restore'] as const;
 /** Shared libraries of the systems that have the addon. */
@@ -42,11 +84,11 @@ export async function loadMachine(name: string): Promise<MachineFactory> {
 }
 
 /** As a replica runs it: beside a machine that takes no kv commands stands one that does. */
-export async function loadHostedMachine(name: string): Promise<MachineFactory> {
+export async function loadHostedMachine(name: string, beganAsKv = false): Promise<MachineFactory> {
   const create = await loadMachine(name);
   if (KV_MACHINES.includes(name)) return create;
   const { withKvSidecar } = (await import(moduleUrl('src/machine/kv/sidecar').href)) as Beside;
-  return withKvSidecar(create);
+  return withKvSidecar(create, beganAsKv);
 }
 
 /** What `defineMachine` was given, where the module's default export is a machine that it made. */
@@ -56,7 +98,7 @@ export async function definitionOf(name: string): Promise<unknown> {
 
 /** Loaded like the ready-made machines, which groups do not know. */
 interface Beside {
-  withKvSidecar(create: MachineFactory): MachineFactory;
+  withKvSidecar(create: MachineFactory, beganAsKv: boolean): MachineFactory;
 }
 
 async function importModule(name: string): Promise<LoadedModule> {
@@ -86,6 +128,8 @@ function urlOf(name: string): string {
 
 function checkMachine(name: string, machine: StateMachine | undefined): void {
   const missing = METHODS.filter((method) => typeof machine?.[method] !== 'function');
+  if (types.isAsyncFunction(machine?.apply))
+    throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `apply of ${name} is async, but a machine must be synchronous.`);
   if (missing.length === 0) return;
   throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `The machine that ${name} makes lacks ${missing.join(', ')}.`);
 }

@@ -38,6 +38,9 @@ const RUNS = 5;
 const SHARE = 6;
 const NUMBERS = 7;
 
+/** Serves the single commands of all machines in this thread. */
+let single: { batch: GatheredCommands; replies: ReplyRun } | undefined;
+
 export class NativeMachine implements StateMachine {
   readonly contract = 2;
   readonly #addon: MachineBinding;
@@ -46,7 +49,6 @@ export class NativeMachine implements StateMachine {
   /** Whose memory the addon knows. */
   #batch: CommandBatch | undefined;
   #replies: Replies | undefined;
-  #single: { batch: GatheredCommands; replies: ReplyRun } | undefined;
 
   /** The image that was begun last. */
   #image = 0;
@@ -114,8 +116,8 @@ export class NativeMachine implements StateMachine {
 
   /** For whoever has one command: the engine has batches. */
   apply(command: Command, reply: Reply): void {
-    this.#single ??= { batch: new GatheredCommands(), replies: new ReplyRun() };
-    const { batch, replies } = this.#single;
+    single ??= { batch: new GatheredCommands(), replies: new ReplyRun() };
+    const { batch, replies } = single;
     replies.clear();
     batch.take(command);
     this.applyBatch(batch, replies);

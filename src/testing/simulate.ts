@@ -4,6 +4,7 @@
  */
 
 import { json } from '../api/codecs.ts';
+import { SynodError } from '../base/errors.ts';
 import { Prng } from '../base/prng.ts';
 import type { Machine, MachineDefinition } from '../machine/define-machine.ts';
 import { SimulatedCluster, SimulatedMemory } from './simulated-cluster.ts';
@@ -61,6 +62,8 @@ export async function simulate<M extends AnyMachine>(
   // biome-ignore lint/suspicious/noExplicitAny: reason: queries and replies do not matter here
   options: M extends Machine<infer Command, any, any, infer State> ? SimulateOptions<Command, State> : never,
 ): Promise<SimulateReport> {
+  if ('state' in machine.definition && machine.definition.state === 'store')
+    throw new SynodError('ERR_SYNOD_CONFIG', 'simulate does not support store-backed machines. Use openTestCluster.');
   const { seed, seeds = SEEDS, command } = options;
   const report: SimulateReport = { seeds: 0, commands: 0, faults: emptyCounts() };
   const tried = { machine, options, memory: new SimulatedMemory(options.replicas ?? REPLICAS) };

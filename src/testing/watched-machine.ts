@@ -3,6 +3,7 @@
  * and after it began again.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import type { MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
 import type { TypedMachine } from '../machine/define-machine.ts';
 import type { MachineFactory } from '../machine/load.ts';
@@ -38,6 +39,7 @@ export class WatchedMachines {
           this.#compare(command.number, reply);
           this.#invariant?.(machine.state);
         }),
+      usesCalendar: machine.usesCalendar,
       query: (query, reply) => machine.query(query, reply),
       snapshot: () => machine.snapshot(),
       restore: (chunks) => this.#watch(() => machine.restore(chunks)),
@@ -62,7 +64,10 @@ export class WatchedMachines {
   /** Throws where two replicas that applied the same commands are not in the same state. */
   compareStates(): void {
     const [first, ...others] = this.#machines.map((machine) => Buffer.concat([...machine.snapshot()]));
-    for (const other of others) if (first?.equals(other) === false) throw differs('the state at the end');
+    // V8 may serialize equal values differently, so unequal images alone prove nothing.
+    const isEqual = (i: number): boolean =>
+      isDeepStrictEqual(this.#machines[0].state, this.#machines[i + 1].state) && this.#machines[0].state !== undefined;
+    if (others.some((other, i) => first?.equals(other) === false && !isEqual(i))) throw differs('the state at the end');
   }
 }
 

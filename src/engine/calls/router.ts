@@ -297,7 +297,7 @@ export function describeError(group: GroupId, replica: MemberIndex, status: Stat
     case GROUP_ERROR_MACHINE:
       return new SynodError(
         'ERR_SYNOD_MACHINE_FAILED',
-        `The state machine threw (${where}): mend the machine, then reopen. Until then the log that it shares with other shards only grows.`,
+        `The state machine threw (${where}): mend the machine, then reopen. Until then the log that it shares with other shards only grows.\n${status.failureDetails}`,
       );
     case GROUP_ERROR_NONDETERMINISTIC: {
       const culprit = `shard ${group}, replica ${status.errorMember}, at or below slot ${status.errorSlot}`;

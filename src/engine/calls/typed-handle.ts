@@ -3,10 +3,9 @@
  * for endpoints, stores and recipes, which speak in bytes.
  */
 
-import { type Codec, json } from '../../api/codecs.ts';
 import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
-import { SynodError } from '../../base/errors.ts';
-import { type Machine, type MachineDefinition, TYPED_OK } from '../../machine/define-machine.ts';
+import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../api/typed-protocol.ts';
+import type { Machine } from '../../machine/define-machine.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: a machine of any types
 export type AnyMachine = Machine<any, any, any, any>;
@@ -37,8 +36,10 @@ interface ByteCalls {
 /** `definition`: what `defineMachine` was given; undefined for any other machine, whose handle speaks in bytes. */
 export function typedHandle<Handle extends ByteCalls>(handle: Handle, definition: unknown): Handle {
   if (definition === undefined) return handle;
-  const { codec = json } = definition as MachineDefinition<unknown, unknown, unknown, unknown>;
-  const calls: Record<PropertyKey, unknown> = { ...callsOf(handle, codec), inBytes: handle };
+  const calls: Record<PropertyKey, unknown> = {
+    ...callsOf(handle, typedProtocol(definition as CallerDefinition)),
+    inBytes: handle,
+  };
   // Its private fields are those of the handle, so its methods run on that.
   return new Proxy(handle, {
     get(target, name) {
@@ -49,16 +50,14 @@ export function typedHandle<Handle extends ByteCalls>(handle: Handle, definition
   });
 }
 
-function callsOf(handle: ByteCalls, codec: Codec<unknown>): Record<string, unknown> {
-  const decode = (reply: Uint8Array): unknown => {
-    if (reply[0] === TYPED_OK) return codec.decode(reply.slice(1));
-    throw new SynodError('ERR_SYNOD_VALUE', new TextDecoder().decode(reply.subarray(1)));
-  };
+function callsOf(handle: ByteCalls, protocol: TypedProtocol): Record<string, unknown> {
+  const { encodeCommand, encodeQuery, decodeReply } = protocol;
   return {
     propose: async (key: string, command: unknown, options?: ProposeOptions) =>
-      decode(await handle.propose(key, codec.encode(command), options)),
-    tryPropose: (key: string, command: unknown) => handle.tryPropose(key, codec.encode(command))?.then(decode),
+      decodeReply(await handle.propose(key, encodeCommand(key, command), options)),
+    tryPropose: (key: string, command: unknown) =>
+      handle.tryPropose(key, encodeCommand(key, command))?.then(decodeReply),
     read: async (key: string, query: unknown, options?: ReadOptions) =>
-      decode(await handle.read(key, codec.encode(query), options)),
+      decodeReply(await handle.read(key, encodeQuery(key, query), options)),
   };
 }

@@ -3,6 +3,7 @@ import type { CommonConfig } from '../../config/index.ts';
 
 import type { HostedLog, LaneData, WorkerData } from '../../replica/worker/protocol.ts';
 import type { TransportWorker } from '../../transport/link/worker-protocol.ts';
+import type { MachineDeployment } from '../machine-deployment.ts';
 import { LeaderBalancer } from './leader-balancer.ts';
 import { type LogMemory, SharedMemory, type WorkerMemory } from './shared-memory.ts';
 import type { Supervisor } from './supervisor.ts';
@@ -39,6 +40,7 @@ export class WorkerDataFactory {
   readonly homes: ReplicaDirectories;
   readonly memory: SharedMemory;
   readonly leading: LeaderBalancer;
+  machine: MachineDeployment | undefined;
 
   constructor(config: CommonConfig, topology: Topology, homes: ReplicaDirectories) {
     this.config = config;
@@ -74,6 +76,7 @@ export class WorkerDataFactory {
       lock: this.homes.lock,
       votePayload: this.leading.payload,
       machine: config.machine,
+      beganAsKv: this.machine?.beganAsKv === true,
       seed: config.seed,
       native: config.native,
       tuning: {

@@ -8,31 +8,58 @@
  * @hot
  */
 import type { Command, CommandBatch, MachineOptions, Replies, Reply, StateMachine } from '../../api/state-machine.ts';
+import { createMachine as createKv } from './builtin.ts';
 import { KvMachine } from './machine.ts';
 import { BESIDE_MARK_BYTES, besideMark } from './protocol/layout.ts';
 
 const MARK = new Int32Array(besideMark().buffer);
 
+/** Opcodes of kv commands are below this. JSON, `structured` and keyed commands begin with a higher byte. */
+const KV_OPCODES_END = 0x20;
+
+/** A store-backed machine keeps its state in the kv machine. */
+type OwnMachine = StateMachine & { attachStore?(kv: StateMachine): void };
+
 export class KvSidecar implements StateMachine {
   readonly own: StateMachine;
   readonly mark = new Uint8Array(MARK.buffer);
-  #kv: KvMachine | undefined;
+  readonly usesCalendar: boolean;
+  #kv: StateMachine | undefined;
+  /** The kv machine of a store-backed machine, which lasts across restores. */
+  readonly #store: StateMachine | undefined;
+  /** The cluster ran kv alone at first, so older commands and images have no mark. */
+  readonly #beganAsKv: boolean;
   prefetch?: NonNullable<StateMachine['prefetch']>;
   applyBatch?: NonNullable<StateMachine['applyBatch']>;
 
   readonly #hasTime: boolean;
 
-  constructor(own: StateMachine) {
+  constructor(own: OwnMachine, options: MachineOptions = { groupId: 0, replicaIndex: 0 }, beganAsKv = false) {
     this.own = own;
+    this.usesCalendar = own.usesCalendar === true;
+    this.#beganAsKv = beganAsKv;
+    if (own.attachStore !== undefined) {
+      this.#store = createKv(options);
+      own.attachStore(this.#store);
+    }
+    this.#kv = this.#store ?? (beganAsKv ? new KvMachine() : undefined);
     this.#hasTime = hearsOfTime(own);
     if (own.contract === 2 && own.applyBatch !== undefined)
       this.applyBatch = (batch, replies) => this.#applyBatch(batch, replies);
     if (own.prefetch !== undefined) this.prefetch = (words, payloads, count) => this.#announce(words, payloads, count);
   }
 
+  get failedCommand(): string | undefined {
+    return this.own.failedCommand;
+  }
+
+  #isUnmarkedKv({ bytes, offset, length }: Command): boolean {
+    return this.#beganAsKv && length > 0 && bytes[offset] < KV_OPCODES_END;
+  }
+
   apply(command: Command, reply: Reply): void {
     if (!isMarked(command.words, command.offset >> 2, command.length)) {
-      this.own.apply(command, reply);
+      (this.#isUnmarkedKv(command) ? (this.#kv as StateMachine) : this.own).apply(command, reply);
       return;
     }
     this.#kv ??= new KvMachine();
@@ -65,7 +92,7 @@ export class KvSidecar implements StateMachine {
 
   query(query: Command, reply: Reply): void {
     if (!isMarked(query.words, query.offset >> 2, query.length)) {
-      this.own.query(query, reply);
+      (this.#isUnmarkedKv(query) ? (this.#kv as StateMachine) : this.own).query(query, reply);
       return;
     }
     skipMark(query);
@@ -85,12 +112,12 @@ export class KvSidecar implements StateMachine {
 
   dueMs(): number {
     const due = (this.#hasTime ? this.own.dueMs?.() : undefined) ?? Number.POSITIVE_INFINITY;
-    return this.#kv === undefined ? due : Math.min(due, this.#kv.dueMs());
+    return this.#kv === undefined ? due : Math.min(due, this.#kv.dueMs?.() ?? due);
   }
 
   elapse(logTimeMs: number): void {
     if (this.#hasTime) this.own.elapse?.(logTimeMs);
-    this.#kv?.elapse(logTimeMs);
+    this.#kv?.elapse?.(logTimeMs);
   }
 
   snapshot(): Iterable<Uint8Array> {
@@ -98,20 +125,26 @@ export class KvSidecar implements StateMachine {
   }
 
   snapshotBytesKept(): number {
-    return (this.own.snapshotBytesKept?.() ?? 0) + (this.#kv?.snapshotBytesKept() ?? 0);
+    return (this.own.snapshotBytesKept?.() ?? 0) + (this.#kv?.snapshotBytesKept?.() ?? 0);
   }
 
   *restore(chunks: Iterable<Uint8Array>): Generator<unknown> {
     const image = chunks[Symbol.iterator]();
     const first = image.next();
-    this.#kv = undefined;
-    if (first.done === true || !isMark(first.value)) {
+    const hasMark = first.done !== true && isMark(first.value);
+    this.#kv = this.#store ?? (hasMark || this.#beganAsKv ? new KvMachine() : undefined);
+    if (!hasMark && this.#kv !== undefined) {
+      if (!this.#beganAsKv) throw new Error('The snapshot was not written by a store-backed machine.');
+      yield* stepsOf(this.#kv.restore(withFirst(first, image)));
+      if (this.#store !== undefined) this.own.restore([]);
+      return;
+    }
+    if (this.#kv === undefined) {
       yield* stepsOf(this.own.restore(withFirst(first, image)));
       return;
     }
-    this.#kv = new KvMachine();
     const rest = { [Symbol.iterator]: () => ({ next: () => image.next() }) }; // reason: snapshots are not on the hot path
-    yield* this.#kv.restore(rest);
+    yield* stepsOf(this.#kv.restore(rest));
     yield* stepsOf(this.own.restore(rest));
   }
 }
@@ -170,6 +203,6 @@ function* withFirst(first: IteratorResult<Uint8Array, unknown>, rest: Iterator<U
 }
 
 /** What a module makes, with a kv machine beside it. */
-export function withKvSidecar(createMachine: (options: MachineOptions) => StateMachine) {
-  return (options: MachineOptions): StateMachine => new KvSidecar(createMachine(options));
+export function withKvSidecar(createMachine: (options: MachineOptions) => StateMachine, beganAsKv = false) {
+  return (options: MachineOptions): StateMachine => new KvSidecar(createMachine(options), options, beganAsKv);
 }

@@ -24,6 +24,8 @@ import {
   STATUS_ERROR_MEMBER_WORD,
   STATUS_ERROR_SLOT_WORD,
   STATUS_ERROR_WORD,
+  STATUS_FAILURE_BYTES,
+  STATUS_FAILURE_WORD,
   STATUS_FLUSH_MS_WORD,
   STATUS_FLUSHES_WORD,
   STATUS_LEADER_HINT_WORD,
@@ -131,6 +133,12 @@ export class StatusWriter {
   /** Bytes of the log that are not given back yet. */
   setLogKept(bytes: number): void {
     storeNumber(this.words, STATUS_LOG_KEPT_WORD, bytes);
+  }
+
+  /** Stores what the machine threw, truncated to fit. Call it before `setError`. */
+  setFailureDetails(text: string): void {
+    const bytes = new Uint8Array(this.words.buffer, 4 * STATUS_FAILURE_WORD, STATUS_FAILURE_BYTES);
+    bytes.fill(0).set(new TextEncoder().encode(text).slice(0, STATUS_FAILURE_BYTES));
   }
 
   setSnapshots(figures: Float64Array): void {
@@ -268,6 +276,11 @@ export class StatusReader {
   /** 0, or GROUP_ERROR_*; then `errorSlot` and `errorMember` are set. */
   get error(): number {
     return Atomics.load(this.words, STATUS_ERROR_WORD);
+  }
+
+  get failureDetails(): string {
+    const bytes = new Uint8Array(this.words.buffer, 4 * STATUS_FAILURE_WORD, STATUS_FAILURE_BYTES).slice();
+    return new TextDecoder().decode(bytes).replace(/\0+$/, '');
   }
 
   get errorSlot(): number {

@@ -48,18 +48,31 @@ import {
   TYPE_PADDING,
   TYPE_RESUME_SESSION,
 } from '../../platform/memory/layout.ts';
+import { readStamp } from './calendar-stamp.ts';
 import { DigestHistory } from './digest-history.ts';
 import { chainParts, stepsOf } from './image-chain.ts';
 import { NativeBatch } from './native-batch.ts';
-import { encodeMessage } from './query-error.ts';
+import { encodeMessage, messageOf } from './query-error.ts';
 import { FRESH, type SessionTable } from './session-table.ts';
 
 const NONCE_BYTES = 8;
+const DETAIL_LENGTH_MAX = 300;
 
 /** The state machine threw; the cause is what it threw. */
 export class MachineFailure extends Error {
-  constructor(cause: unknown) {
+  readonly #command: string | undefined;
+
+  constructor(cause: unknown, command?: string) {
     super('the state machine threw', { cause });
+    this.#command = command;
+  }
+
+  /** The exception, the command and the stack, in that order because the text may be truncated. */
+  get details(): string {
+    const stack = this.cause instanceof Error ? String(this.cause.stack) : '';
+    const frames = stack.includes('\n    at ') ? stack.slice(stack.indexOf('\n    at ')) : '';
+    const command = this.#command === undefined ? '' : `\nCommand: ${this.#command.slice(0, DETAIL_LENGTH_MAX)}`;
+    return `${messageOf(this.cause).slice(0, DETAIL_LENGTH_MAX)}${command}${frames}`;
   }
 }
 
@@ -84,6 +97,8 @@ export class Applier {
   commands = 0;
   /** A restore has begun and not ended: there is no state to apply to or to ask. */
   isRestoring = false;
+  /** The leader stamps each batch with its calendar time. */
+  readonly usesCalendar: boolean;
   queryLength = 0;
   queryStatus = REPLY_OK;
 
@@ -91,6 +106,7 @@ export class Applier {
     this.#machine = machine;
     this.#sessions = sessions;
     this.#memory = memory;
+    this.usesCalendar = machine.usesCalendar === true;
     this.#command = emptyCommand();
     this.#reply = emptyReply(memory.reply);
     this.#query = emptyCommand();
@@ -125,6 +141,7 @@ export class Applier {
       const logTime = fromWords(words[time], words[time + 1]);
       if (logTime > this.#logTime[0]) this.#logTime[0] = logTime;
       this.#prepare(bytes, words, slot);
+      if (this.usesCalendar) this.#command.calendarMs = readStamp(words, offset, length);
       try {
         this.#elapse();
         this.#applyRecords(words, offset + BATCH_HEADER_BYTES, offset + length);
@@ -274,10 +291,14 @@ export class Applier {
   #applyOne(command: Command, place: number): void {
     const reply = this.#reply;
     reply.length = 0;
+    reply.digestedLength = 0;
+    reply.writesDigest = 0;
     try {
       this.#machine.apply(command, reply);
     } catch (cause) {
-      throw new MachineFailure(cause);
+      const { bytes, offset, length } = command;
+      const hex = Buffer.from(bytes.slice(offset, offset + Math.min(length, DETAIL_LENGTH_MAX))).toString('hex');
+      throw new MachineFailure(cause, this.#machine.failedCommand ?? `0x${hex}`);
     }
     const fits = isLength(reply.length, REPLY_BYTES_MAX);
     const length = fits ? reply.length : 0;
@@ -287,8 +308,8 @@ export class Applier {
       this.digest,
       reply.words,
       0,
-      length,
-      (command.number | 0) ^ command.session ^ (status << 24),
+      reply.digestedLength || length,
+      (command.number | 0) ^ command.session ^ (status << 24) ^ reply.writesDigest,
     );
   }
 

@@ -9,7 +9,7 @@ export function encodeMessage(error: unknown, target: Uint8Array, capacity: numb
 }
 
 /** Anything can be thrown, also what cannot be turned into a string. */
-function messageOf(error: unknown): string {
+export function messageOf(error: unknown): string {
   try {
     return error instanceof Error ? String(error.message) : String(error);
   } catch {

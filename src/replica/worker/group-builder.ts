@@ -286,6 +286,7 @@ export class GroupBuilder {
   stopped(group: GroupRunner, error: unknown): void {
     const status = this.#status.get(group.groupId) as StatusWriter;
     const slot = group.stoppedAt;
+    if (error instanceof MachineFailure) status.setFailureDetails(error.details);
     if (error instanceof MachineFailure) status.setError(GROUP_ERROR_MACHINE, slot, -1);
     else if (error instanceof LogFailure) status.setError(GROUP_ERROR_LOG, slot, -1);
     else if (error instanceof DivergenceError) {

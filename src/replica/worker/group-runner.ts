@@ -12,6 +12,7 @@ import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { countShared } from '../../platform/memory/gc-pressure.ts';
 import { BATCH_HEADER_BYTES } from '../../platform/memory/layout.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
+import { stampBatch } from '../apply/calendar-stamp.ts';
 import type { SessionTable } from '../apply/session-table.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { ReconfigurationRequest } from '../group/reconfiguration.ts';
@@ -186,13 +187,19 @@ export class GroupRunner {
       this.#updateLogTime();
       const length = this.#batch.build(this.#sources, this.#logTime);
       if (length === 0) break;
-      driver.propose(this.#batch.offset, length);
+      driver.propose(this.#batch.offset, this.#stamp(length));
       proposed += 1;
       this.#stages?.proposed(driver, this.#writers);
     }
     if (proposed === 0) proposed = this.#tellTime();
     this.#desk?.announce(proposed);
     return proposed;
+  }
+
+  /** Adds the calendar time to the staged batch if the machine needs it, and returns the batch's length. */
+  #stamp(length: number): number {
+    if (!this.driver.applier.usesCalendar) return length;
+    return stampBatch(this.#log.stagedWords, this.#batch.offset, length, Date.now());
   }
 
   /** Hands over to `member`, with a command that no other leader adds: it is the last one of this leadership, or has no effect at all. */
@@ -234,7 +241,7 @@ export class GroupRunner {
       if (!driver.canPropose(command.length + this.#batchBytes)) return 0;
       const length = this.#batch.buildAlone(command, this.#sessions.nextId, this.#logTime);
       if (length === 0) return 0;
-      driver.propose(this.#batch.offset, length);
+      driver.propose(this.#batch.offset, this.#stamp(length));
       state.lastLeadership = serial;
       if (CONTRACTS) ensures(!driver.replica.canPropose, 'P21: the last value is the last one');
     } else return 0;

@@ -103,6 +103,8 @@ export interface WorkerData {
   votePayload: number;
   /** Module URL or ready-made name, and what createMachine gets. */
   machine: string;
+  /** The machine was added to a cluster that had kv data. */
+  beganAsKv?: boolean;
   seed: number;
   native: 'auto' | 'required' | 'off';
   tuning: Tuning;

@@ -2,7 +2,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json, text } from '../../../src/api/codecs.ts';
-import { defineMachine, TYPED_OK, TYPED_REFUSED } from '../../../src/machine/define-machine.ts';
+import { TYPED_OK, TYPED_REFUSED } from '../../../src/api/typed-protocol.ts';
+import { defineMachine } from '../../../src/machine/define-machine.ts';
 import { MachineCalls } from '../../support/machine-calls.ts';
 import { runSteps } from '../../support/run-steps.ts';
 
@@ -37,7 +38,7 @@ test('a command that its codec cannot read changes nothing and stops nothing', (
   assert.is(reply[0], TYPED_REFUSED);
   assert.match(text.decode(reply.slice(1)), /cannot read this command/);
   assert.is(json.decode(calls.query(json.encode('')).slice(1)), 0);
-  assert.throws(() => calls.query(text.encode('{')), /is no JSON/);
+  assert.throws(() => calls.query(text.encode('{')), /is not JSON/);
 });
 
 test('replicas answer alike to what they cannot read, whatever their codecs say', () => {

@@ -1,6 +1,7 @@
 /** A sound machine passes under every fault; each kind of mistake is found, told shortly, and repeated by its seed. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { json } from '../../../src/api/codecs.ts';
 import { structured } from '../../../src/api/structured-codec.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
 import { simulate } from '../../../src/testing/simulate.ts';
@@ -45,6 +46,8 @@ test('what depends on more than state and command is found', async () => {
 
 test('what a snapshot loses is found', async () => {
   const forgetful = defineMachine<number, null, number, Set<number>>({
+    // A custom codec also encodes the snapshots, and this one loses the set.
+    codec: { encode: json.encode, decode: json.decode },
     init: () => new Set(),
     apply: (seen, number) => new Set(seen).size + (seen.add?.(number) === undefined ? 0 : 1),
     query: ({ size }) => size,

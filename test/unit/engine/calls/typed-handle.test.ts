@@ -2,8 +2,8 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json, text } from '../../../../src/api/codecs.ts';
+import { TYPED_OK, TYPED_REFUSED } from '../../../../src/api/typed-protocol.ts';
 import { typedHandle } from '../../../../src/engine/calls/typed-handle.ts';
-import { TYPED_OK, TYPED_REFUSED } from '../../../../src/machine/define-machine.ts';
 import { codeOf } from '../../../support/code-of.ts';
 
 class Handle {

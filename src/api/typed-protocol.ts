@@ -1,0 +1,76 @@
+/**
+ * The bytes that callers and a `defineMachine` machine exchange.
+ *
+ *   command, query   value                                     plain state
+ *                    0xfe | key length (2 bytes) | key | value   store-backed: the key is the routing key's hash tag
+ *   reply            0 | value      1 | text (unreadable)      16 (undefined)      17 | text (rejected)
+ */
+import { SynodError } from '../base/errors.ts';
+import { encodeUtf8 } from '../base/utf8.ts';
+import { type Codec, json, type Schema } from './codecs.ts';
+import { tagOf } from './routing.ts';
+
+export const TYPED_OK = 0;
+export const TYPED_REFUSED = 1;
+export const TYPED_UNDEFINED = 16;
+export const TYPED_REJECTED = 17;
+export const KEYED = 0xfe;
+export const KEYED_HEADER_BYTES = 3;
+
+/** The parts of a machine definition that a caller needs. */
+export interface CallerDefinition {
+  codec?: Codec<unknown>;
+  command?: Schema<unknown>;
+  state?: 'store';
+}
+
+export interface TypedProtocol {
+  /** @throws {SynodError} `ERR_SYNOD_VALUE` if the command does not match the machine's schema. */
+  encodeCommand(key: string, command: unknown): Uint8Array;
+  encodeQuery(key: string, query: unknown): Uint8Array;
+  /** @throws {SynodError} `ERR_SYNOD_REJECTED` if a store-backed machine threw. */
+  decodeReply(reply: Uint8Array): unknown;
+}
+
+const decoder = new TextDecoder();
+
+export function typedProtocol({ codec = json, command: schema, state }: CallerDefinition): TypedProtocol {
+  const encodeQuery = (key: string, value: unknown): Uint8Array =>
+    state === 'store' ? withKey(key, codec.encode(value)) : codec.encode(value);
+  return {
+    encodeQuery,
+    encodeCommand: schema === undefined ? encodeQuery : (key, command) => encodeQuery(key, validate(schema, command)),
+    decodeReply(reply) {
+      if (reply[0] === TYPED_OK) return codec.decode(reply.slice(1));
+      if (reply[0] === TYPED_UNDEFINED) return undefined;
+      const code = reply[0] === TYPED_REJECTED ? 'ERR_SYNOD_REJECTED' : 'ERR_SYNOD_VALUE';
+      throw new SynodError(code, decoder.decode(reply.subarray(1)));
+    },
+  };
+}
+
+function validate(schema: Schema<unknown>, command: unknown): unknown {
+  const result = schema['~standard'].validate(command) as { value?: unknown; issues?: readonly { message: string }[] };
+  if (result instanceof Promise)
+    throw new SynodError('ERR_SYNOD_VALUE', 'The command schema is asynchronous. Use a synchronous schema.');
+  if (result.issues === undefined) return result.value;
+  const issues = result.issues.map(({ message }) => message).join('; ');
+  throw new SynodError('ERR_SYNOD_VALUE', `The command does not match the machine's schema: ${issues}`);
+}
+
+function withKey(key: string, value: Uint8Array): Uint8Array {
+  const tag = typeof key === 'string' ? tagOf(key) : '';
+  // The keys `{tag}name` would otherwise be routed to another shard than the command.
+  if (tag === '' || tag.includes('}')) {
+    const text = `Invalid routing key ${JSON.stringify(key)}: a store-backed machine needs a string without a stray '}'.`;
+    throw new SynodError('ERR_SYNOD_KEY', text);
+  }
+  const tagBytes = encodeUtf8(tag);
+  const bytes = new Uint8Array(KEYED_HEADER_BYTES + tagBytes.length + value.length);
+  bytes[0] = KEYED;
+  bytes[1] = tagBytes.length;
+  bytes[2] = tagBytes.length >> 8;
+  bytes.set(tagBytes, KEYED_HEADER_BYTES);
+  bytes.set(value, KEYED_HEADER_BYTES + tagBytes.length);
+  return bytes;
+}

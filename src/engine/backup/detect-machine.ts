@@ -1,0 +1,98 @@
+/** Determines whether a directory of an earlier release, which does not record its machine, holds kv data. */
+import { closeSync, existsSync, openSync, readdirSync, readSync } from 'node:fs';
+import { join } from 'node:path';
+import { KEYED } from '../../api/typed-protocol.ts';
+import { align } from '../../base/bits.ts';
+import { crc32c } from '../../base/crc32c.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { CLASSES } from '../../machine/kv/block.ts';
+import {
+  BATCH_HEADER_BYTES,
+  BATCH_MAGIC,
+  COMMAND_HEADER_BYTES,
+  RECORD_TYPE_SHIFT,
+  TYPE_COMMAND,
+} from '../../platform/memory/layout.ts';
+import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
+import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../storage/snapshot/file-store.ts';
+import { readSnapshot, readSnapshotName } from '../../storage/snapshot/format.ts';
+import { ENTRY_HEADER_BYTES, ENTRY_VALUE_LENGTH_WORD } from '../../storage/wal/format.ts';
+
+/** 'kv-like': the log holds kv commands, which a raw machine may have used as its own format. */
+export type Detected = 'kv' | 'kv-like' | 'keyed' | 'user' | 'nothing';
+
+const LOG_BYTES_READ = 1 << 21;
+/** The length of the first chunk of a kv image, by image version. */
+const KV_HEAD_BYTES: Readonly<Record<number, number>> = { 2: 4 * (7 + CLASSES), 3: 40 };
+
+const namesIn = (directory: string): string[] => (existsSync(directory) ? readdirSync(directory).sort() : []);
+
+export function detectMachine(directory: string): Detected {
+  const homes = [directory, join(directory, 'replica-0'), join(directory, 'replica-1')];
+  for (const home of homes) {
+    for (const group of namesIn(join(home, 'snapshots')).filter((name) => name.startsWith('group-'))) {
+      const found = detectInSnapshot(join(home, 'snapshots', group));
+      if (found !== 'nothing') return found;
+    }
+  }
+  const logs = homes.flatMap((home) =>
+    namesIn(home).flatMap((name) => (/^log-\d+$/.test(name) ? [join(home, name)] : [])),
+  );
+  let found: Detected = 'nothing';
+  for (const log of logs) {
+    for (const segment of namesIn(log).filter((name) => name.endsWith('.seg'))) {
+      for (const shape of classifyCommands(join(log, segment))) {
+        if (shape === 'kv-like') return shape;
+        if (found !== 'keyed') found = shape;
+      }
+    }
+  }
+  return found;
+}
+
+function detectInSnapshot(folder: string): Detected {
+  const newest = listSnapshots(folder).at(-1);
+  if (newest === undefined) return 'nothing';
+  const source = openSnapshotFile(join(folder, snapshotFileName(newest)));
+  try {
+    const name = readSnapshotName(source);
+    if (name === undefined) return 'nothing';
+    const chunks = readSnapshot(source, name, crc32c);
+    const next = (): Uint8Array => chunks.next().value ?? new Uint8Array(0);
+    next();
+    const table = new Float64Array(next().slice().buffer);
+    for (let i = 0; i < table[1]; i++) if (table[IMAGE_HEADER + i * IMAGE_SESSION] !== 0) next();
+    const head = next();
+    chunks.return(undefined);
+    const isKv = head[1] === 0 && head[2] === 0 && head[3] === 0 && KV_HEAD_BYTES[head[0]] === head.length;
+    return isKv ? 'kv' : 'nothing';
+  } catch {
+    // Recovery reports a damaged snapshot.
+    return 'nothing';
+  } finally {
+    source.close();
+  }
+}
+
+/** Yields, for each command at the start of a segment, the kind of machine that its shape suggests. */
+function* classifyCommands(segment: string): Generator<Detected> {
+  const words = new Int32Array(LOG_BYTES_READ / 4);
+  const file = openSync(segment, 'r');
+  try {
+    readSync(file, words, 0, LOG_BYTES_READ, 0);
+  } finally {
+    closeSync(file);
+  }
+  for (let value = ENTRY_HEADER_BYTES; value < LOG_BYTES_READ; value += ENTRY_HEADER_BYTES) {
+    if (words[value >> 2] !== BATCH_MAGIC) continue;
+    const end = Math.min(LOG_BYTES_READ, value + words[((value - ENTRY_HEADER_BYTES) >> 2) + ENTRY_VALUE_LENGTH_WORD]);
+    for (let at = value + BATCH_HEADER_BYTES; at < end && words[at >> 2] > 0; at += align(words[at >> 2], 8)) {
+      if (words[(at >> 2) + 1] >>> RECORD_TYPE_SHIFT !== TYPE_COMMAND) continue;
+      const first = words[(at + COMMAND_HEADER_BYTES) >> 2];
+      const [op, keyLength, length] = [first & 0xff, first >>> 8, words[at >> 2] - COMMAND_HEADER_BYTES];
+      const hasKey = op >= 1 && op <= 6 && keyLength > 0 && keyLength <= KEY_BYTES_MAX && length >= 8 + keyLength;
+      const isKv = hasKey || ((first === 7 || first === 10) && length >= 16);
+      yield isKv ? 'kv-like' : op === KEYED ? 'keyed' : 'user';
+    }
+  }
+}

@@ -1,0 +1,28 @@
+/**
+ * The leader's calendar time in a batch, from which `Date.now()` inside `apply` is answered.
+ *
+ *   header word 1: seconds since 1970, 0 if there is no stamp      last record: padding whose type word has the milliseconds
+ *
+ * Earlier releases ignore both, so stamped batches are safe in a rolling upgrade.
+ *
+ * @hot
+ */
+import { RECORD_HEADER_BYTES, RECORD_TYPE_SHIFT, TYPE_PADDING } from '../../platform/memory/layout.ts';
+
+const SECONDS_WORD = 1;
+const MS_MASK = 0x3ff;
+
+/** Stamps a staged batch and returns its new length. The batch builder always leaves room for one record header. */
+export function stampBatch(words: Int32Array, offset: number, length: number, nowMs: number): number {
+  const end = (offset + length) >> 2;
+  words[(offset >> 2) + SECONDS_WORD] = Math.floor(nowMs / 1000);
+  words[end] = RECORD_HEADER_BYTES;
+  words[end + 1] = (TYPE_PADDING << RECORD_TYPE_SHIFT) | (nowMs % 1000);
+  return length + RECORD_HEADER_BYTES;
+}
+
+/** Returns the calendar time of a batch in milliseconds, or 0 if it has no stamp. */
+export function readStamp(words: Int32Array, offset: number, length: number): number {
+  const seconds = words[(offset >> 2) + SECONDS_WORD] >>> 0;
+  return seconds === 0 ? 0 : 1000 * seconds + (words[((offset + length) >> 2) - 1] & MS_MASK);
+}

@@ -1,0 +1,184 @@
+/** A user's machine across restarts, changed code, mistakes and data of release 8113388. */
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { type ClusterOptions, json, kv, type Machine, openCluster, type SynodError } from '../../src/index.ts';
+import { unpackFixture } from '../support/stored-directory.ts';
+import { until } from '../support/until.ts';
+
+const test = suite('integration: machine lifecycle');
+const entry = new URL('../../src/index.js', import.meta.url).href;
+const COUNTER = 'init: () => ({ sum: 0 }), apply: (s, c) => (s.sum += c), query: (s) => s.sum';
+const DICE = `init: () => ({ rolls: [] }), query: (s) => s.rolls,
+  apply(s, c, { random }) { Math.random(); s.rolls.push(Math.floor(random() * c)); return s.rolls.at(-1); }`;
+let root = '';
+let modules = 0;
+
+test.before.each(() => {
+  root = mkdtempSync(join(tmpdir(), 'synod-lifecycle-'));
+});
+test.after.each(() => rmSync(root, { recursive: true, force: true }));
+
+function define(fields: string): string {
+  const file = join(root, `machine-${modules++}.mjs`);
+  const head = `import { defineMachine, structured } from '${entry}';\nclass Account { sum = 0 }`;
+  writeFileSync(file, `${head}\nexport default defineMachine({ ${fields} });`);
+  return file;
+}
+
+const data = (): string => join(root, 'data');
+const open = (machine?: string, options: ClusterOptions = {}) =>
+  openCluster<Machine<unknown, unknown, unknown>>({
+    ...{ directory: data(), durability: 'fs', replicas: 1, shards: 1, machine },
+    ...options,
+  });
+
+async function using<T>(machine: string | undefined, work: (c: Awaited<ReturnType<typeof open>>) => Promise<T>) {
+  await using cluster = await open(machine);
+  return await work(cluster);
+}
+
+const failure = (call: Promise<unknown>): Promise<SynodError> =>
+  call.then(
+    () => Promise.reject(new Error('the call did not fail')),
+    (error: SynodError) => error,
+  );
+
+test('Set, Map, Date, bigint, typed arrays and shared references survive a snapshot with the default codec', async () => {
+  const machine = define(`init: () => ({}),
+    apply(s) { s.a = new Set([1n]); s.b = new Map([['a', s.a]]); s.c = new Date(5); s.d = Float64Array.of(1.5); },
+    query: (s) => [s.a.has(1n), s.b.get('a') === s.a, s.c.getTime(), s.d[0]]`);
+  assert.is(await using(machine, (c) => c.propose('k', 0)), undefined);
+  await using cluster = await open(machine);
+  assert.equal(await cluster.read('k', 0), [true, true, 5, 1.5]);
+  await until(() => cluster.status().shards[0].replicas[0].snapshot.watermark > 0);
+});
+
+test('a class instance is reported at open, and no snapshot flattens it', async () => {
+  const machine = define(
+    'init: () => new Account(), apply: (s, c) => (s.sum += c), query: (s) => [s.sum, s instanceof Account]',
+  );
+  const said: unknown[] = [];
+  const logger = { debug() {}, info() {}, error() {}, warn: (...parts: unknown[]) => void said.push(...parts) };
+  {
+    await using cluster = await open(machine, { logger });
+    assert.match(said.join(), /instance of Account/);
+    await cluster.propose('k', 2);
+  }
+  assert.equal(await using(machine, (c) => c.read('k', 0)), [2, true]);
+});
+
+test('changed code does not undo commands after a clean close', async () => {
+  const withFee = (fee: number) =>
+    define(`init: () => ({ sum: 100 }), query: (s) => s.sum, apply: (s, c) => (s.sum -= c + ${fee})`);
+  {
+    await using cluster = await open(withFee(0), { replicas: 3 });
+    await cluster.propose('k', 100);
+  }
+  await using cluster = await open(withFee(1), { replicas: 3 });
+  for (const replica of [0, 1, 2])
+    assert.is(json.decode((await cluster.inspect(0, replica, json.encode(0))).reply.slice(1)), 0);
+});
+
+test('kv, another name and an older version are refused before anything is written', async () => {
+  const machine = define(`name: 'ledger', version: 2, ${COUNTER}`);
+  await using(machine, (c) => c.propose('k', 7));
+  const before = readFileSync(join(data(), 'cluster.json'), 'utf8');
+  for (const [other, label] of [
+    [undefined, /kv machine/],
+    [define(`name: 'cart', version: 2, ${COUNTER}`), /'cart'/],
+    [define(`name: 'ledger', version: 1, ${COUNTER}`), /version 1/],
+  ] as const) {
+    const error = await failure(open(other));
+    assert.is(error.code, 'ERR_SYNOD_DIRECTORY_MISMATCH');
+    assert.match(error.message, /'ledger' \(version 2\)/);
+    assert.match(error.message, label);
+  }
+  assert.is(readFileSync(join(data(), 'cluster.json'), 'utf8'), before);
+  assert.is(await using(machine, (c) => c.read('k', 0)), 7);
+});
+
+for (const [fixture, fields] of [
+  ['kv-log-only', COUNTER],
+  ['kv-snapshot', COUNTER],
+  ['kv-snapshot', "state: 'store', apply: (s, c) => s.put('sum', c), query: (s) => s.get('sum')"],
+]) {
+  test(`a machine (${fields.slice(0, 5)}) is added to the ${fixture} data of 8113388`, async () => {
+    unpackFixture(`${fixture}-8113388.br`, data());
+    const machine = define(fields);
+    await using(machine, (c) => c.propose('k', 1));
+    assert.equal(await using(machine, async (c) => [(await kv(c).get('a'))?.value, await c.read('k', 0)]), ['b', 1]);
+  });
+}
+
+test('machines of 8113388 keep their state, their keys and their random numbers', async () => {
+  unpackFixture('machine-json-8113388.br', data());
+  assert.is((await failure(open())).code, 'ERR_SYNOD_DIRECTORY_MISMATCH');
+  await using(define(DICE), async (c) => {
+    assert.equal(await c.read('k', 0), [729804, 396180, 674209, 476860]);
+    assert.equal([(await kv(c).get('a'))?.value, (await kv(c).get('b'))?.value], ['before', 'after']);
+  });
+  rmSync(data(), { recursive: true });
+  unpackFixture('machine-log-only-8113388.br', data());
+  assert.is((await failure(open())).code, 'ERR_SYNOD_DIRECTORY_MISMATCH');
+  assert.is(
+    (await failure(open(define("state: 'store', apply() {}, query() {}")))).code,
+    'ERR_SYNOD_DIRECTORY_MISMATCH',
+  );
+  assert.equal(await using(define(DICE), (c) => c.read('k', 0)), [335575]);
+  rmSync(data(), { recursive: true });
+  unpackFixture('machine-structured-8113388.br', data());
+  const map = define(
+    'codec: structured, init: () => new Map(), apply: (s, c) => s.set(c, BigInt(s.size)).size, query: (s) => [...s].join()',
+  );
+  assert.is(await using(map, (c) => c.read('k', 0)), 'a,0,b,1');
+});
+
+test('Date and Math.random are equal on all replicas, and the time is calendar time', async () => {
+  const machine = define(
+    'init: () => ({}), apply(s) { s.seen = [Date.now(), +new Date(), Math.random()]; }, query: (s) => s.seen ?? null',
+  );
+  await using cluster = await open(machine, { replicas: 3, durability: 'memory' });
+  const before = Date.now();
+  await cluster.propose('k', 0);
+  const seen = (await cluster.read('k', 0)) as number[];
+  assert.ok(seen[0] >= before && seen[0] <= Date.now() && seen[1] === seen[0]);
+  for (const replica of [0, 1, 2])
+    await until(
+      async () =>
+        String(json.decode((await cluster.inspect(0, replica, json.encode(0))).reply.slice(1))) === String(seen),
+    );
+});
+
+test('mistakes are explained: an async apply, a command against the schema, a throw', async () => {
+  assert.match((await failure(open(define('init: () => 0, async apply() {}, query() {}')))).message, /apply is async/);
+  const machine = define(`init: () => 0, query() {}, apply() { throw new Error('no such account'); },
+    command: { '~standard': { validate: (value) => (value ? { value } : { issues: [{ message: 'required' }] }) } }`);
+  await using cluster = await open(machine);
+  assert.match((await failure(cluster.propose('k', null))).message, /schema: required/);
+  assert.is(await cluster.read('k', 0), undefined);
+  const { message } = await failure(cluster.propose('k', { from: 'ann' }));
+  assert.match(message, /slot \d+.*no such account\nCommand: \{ from: 'ann' \}\n {4}at .*machine-\d+\.mjs/s);
+});
+
+for (const native of ['auto', 'off'] as const) {
+  test(`a store-backed machine rolls back, lists, and shares its keys with kv (native ${native})`, async () => {
+    const machine = define(`state: 'store', query: (s, prefix) => s.list(prefix),
+      apply(s, c) { s.put('n/b', 2); s.put('n/a', 1); s.delete('n/b'); s.put('n/' + c.name, s.get('n/a') + 1); return s.list('n/', { limit: 2 }).map(({ key }) => key); }`);
+    {
+      await using cluster = await open(machine, { native });
+      assert.is((await failure(cluster.propose('t', null))).code, 'ERR_SYNOD_REJECTED');
+      assert.equal(await cluster.read('t', ''), []);
+      assert.equal(await cluster.propose('t', { name: 'é' }), ['n/a', 'n/é']);
+    }
+    await using cluster = await open(machine, { native });
+    assert.equal(await cluster.propose('t', { name: 'c' }), ['n/a', 'n/c']);
+    assert.equal(await cluster.read('t', 'n/é'), [{ key: 'n/é', value: 2 }]);
+    assert.equal(await cluster.read('other', ''), []);
+    assert.is((await kv<number>(cluster, { prefix: '{t}', codec: json }).get('n/c'))?.value, 2);
+  });
+}
+
+test.run();
