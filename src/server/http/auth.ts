@@ -1,8 +1,8 @@
 /**
- * Who may do what at the client endpoint: a request proves by its token, or its connection's certificate, to come from somebody in the file of
- * `client.access`.
+ * Access control for HTTP requests and RESP connections. A client proves its identity with a token or with the
+ * certificate of its connection, and the `client.access` file assigns it a role.
  *
- *   request ─▶ digest of the token, or DNS names of the certificate ─▶ entry ─▶ its role ≥ the path's ?
+ *   digest of the token, or DNS names of the certificate ─▶ entry ─▶ is its role at least the required one?
  */
 import { createHash } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
@@ -12,17 +12,19 @@ import { type AccessEntry, ROLES, type Role } from '../../config/index.ts';
 import { dnsNamesOf, nodeName } from '../../transport/tls/identity.ts';
 import { AccessDenied } from './rejections.ts';
 
-/** What a path takes; 'anybody' needs no proof. */
+/** The role that a route requires. 'anybody' needs no credentials. */
 export type RequiredRole = Role | 'anybody';
+
+export type Identity = Pick<AccessEntry, 'name' | 'role'>;
 
 export class Authorizer {
   readonly #cluster: string;
   readonly #tokens: ReadonlyMap<string, AccessEntry>;
   readonly #certificates: ReadonlyMap<string, AccessEntry>;
-  /** A connection proves itself once. */
+  /** The certificate of a connection is parsed once. */
   readonly #names = new WeakMap<Socket, readonly string[]>();
 
-  /** `cluster`: as in the certificates of its nodes. */
+  /** `cluster` is the cluster's name as it appears in the certificates of its nodes. */
   constructor(entries: readonly AccessEntry[], cluster: string) {
     const by = (proof: 'token' | 'certificate') =>
       new Map(entries.flatMap((entry) => (entry[proof] === undefined ? [] : [[entry[proof], entry] as const])));
@@ -31,19 +33,19 @@ export class Authorizer {
     this.#certificates = by('certificate');
   }
 
-  /** Throws a Refusal unless whoever sent the request may do what needs this role. */
+  /** @throws {AccessDenied} Unless the sender of the request has the role. */
   admit(request: IncomingMessage, needed: RequiredRole): void {
-    if (needed === 'anybody') return;
-    const { name, role } = this.#senderOf(request);
-    if (ROLES.indexOf(role) >= ROLES.indexOf(needed)) return;
-    throw new AccessDenied(403, 'role', `${name} has the role ${role}, and this takes ${needed}`);
+    if (needed !== 'anybody') requireRole(this.identify(request.socket, bearerTokenOf(request)), needed);
   }
 
-  #senderOf({ headers, socket }: IncomingMessage): Pick<AccessEntry, 'name' | 'role'> {
-    const { authorization } = headers;
-    if (authorization !== undefined) {
-      const token = /^Bearer +(\S+) *$/i.exec(authorization)?.[1];
-      const entry = token === undefined ? undefined : this.#tokens.get(digestOf(token));
+  /**
+   * Identifies a client by its token or, if it has none, by its certificate.
+   *
+   * @throws {AccessDenied} If the credentials are missing or unknown.
+   */
+  identify(socket: Socket, token: string | undefined): Identity {
+    if (token !== undefined) {
+      const entry = token === '' ? undefined : this.#tokens.get(digestOf(token));
       if (entry !== undefined) return entry;
       throw new AccessDenied(401, 'token', 'the token is not one of those that are known here');
     }
@@ -52,7 +54,7 @@ export class Authorizer {
     const known = names.map((name) => this.#certificates.get(name)).find((entry) => entry !== undefined);
     if (known !== undefined) return known;
     const node = names.find((name) => this.#isNode(name));
-    // Whoever has the key of a node can do more than any client.
+    // A node's private key already allows more than any role does.
     if (node !== undefined) return { name: node, role: 'operate' };
     if (names.length > 0) throw new AccessDenied(401, 'certificate', `nobody here is known as ${names.join(', ')}`);
     throw new AccessDenied(401, 'nobody', 'give a token, or a certificate');
@@ -64,12 +66,23 @@ export class Authorizer {
   }
 }
 
-/** Tokens are random and long: one round of hashing hides them. */
+/** @throws {AccessDenied} Unless the client has this role or a higher one. */
+export function requireRole({ name, role }: Identity, needed: Role): void {
+  if (ROLES.indexOf(role) >= ROLES.indexOf(needed)) return;
+  throw new AccessDenied(403, 'role', `${name} has the role ${role}, and this takes ${needed}`);
+}
+
+/** Returns undefined without an Authorization header, and '' if the header holds no bearer token. */
+export function bearerTokenOf({ headers: { authorization } }: IncomingMessage): string | undefined {
+  return authorization === undefined ? undefined : (/^Bearer +(\S+) *$/i.exec(authorization)?.[1] ?? '');
+}
+
+/** Tokens are long and random, so one round of hashing is enough to hide them. */
 export function digestOf(token: string): string {
   return createHash('sha256').update(token).digest('hex');
 }
 
-/** A connection that goes on with an earlier one counts as authorized without any certificate: the names decide. */
+/** A resumed TLS session counts as authorized even without a certificate, so only the names can identify a client. */
 function namesOf(socket: Socket): readonly string[] {
   const { authorized, getPeerCertificate } = socket as Partial<TLSSocket>;
   if (authorized !== true || getPeerCertificate === undefined) return [];

@@ -12,6 +12,8 @@ import type { SecureContextOptions } from 'node:tls';
 import { SynodError } from '../../base/errors.ts';
 import { type Address, formatAddress, isLoopback } from '../../config/index.ts';
 import { renderMetrics, type Sample } from '../metrics/prometheus.ts';
+import { RespServer } from '../resp/server.ts';
+import { acceptUpgrade, UpgradableRequest } from '../resp/upgrade.ts';
 import type { Authorizer } from './auth.ts';
 import type { ClientTarget, RouteContext } from './context.ts';
 import { HttpError, HttpExchange } from './exchange.ts';
@@ -40,6 +42,8 @@ export interface ClientEndpointOptions {
   routes?: Routes;
   /** Name of the setting that says where it listens, for messages. */
   setting?: string;
+  /** Serves upgraded connections. By default an endpoint for clients creates its own; `false` ignores upgrades. */
+  upgrade?: RespServer | false;
 }
 
 const CONNECTIONS_MAX = 256;
@@ -56,6 +60,7 @@ const CLOSE_MS = 2000;
 const IDLE_LOOK_MS = 10;
 
 const SERVER_OPTIONS = {
+  IncomingMessage: UpgradableRequest as typeof IncomingMessage,
   maxHeaderSize: HEADER_BYTES_MAX,
   headersTimeout: HEADERS_MS_MAX,
   requestTimeout: REQUEST_MS_MAX,
@@ -73,6 +78,7 @@ export class HttpServer {
   readonly #refusals: AccessRejections;
   /** The last answer on each connection. */
   readonly #answers = new WeakMap<Duplex, ServerResponse>();
+  readonly #resp: RespServer | undefined;
   #access: Authorizer | undefined;
   #refusedConnections = 0;
   #malformed = 0;
@@ -94,12 +100,14 @@ export class HttpServer {
   private constructor(options: ClientEndpointOptions) {
     this.#options = options;
     this.#routes = options.routes ?? ROUTES;
-    this.#refusals = new AccessRejections(options.warn ?? (() => {}));
+    this.#resp = (options.upgrade ?? (options.routes === undefined && new RespServer(options))) || undefined;
+    this.#refusals = this.#resp?.rejections ?? new AccessRejections(options.warn ?? (() => {}));
     this.#access = options.access;
     // Who has a token needs no certificate; who shows one that the authority did not sign is nobody.
     this.#server = makeServer(options.tls, options.access === undefined);
     this.#server.maxConnections = CONNECTIONS_MAX;
     this.#server.on('request', (request: IncomingMessage, response: ServerResponse) => this.#serve(request, response));
+    if (this.#resp !== undefined) this.#serveUpgrades(this.#resp);
     this.#server.on('drop', () => {
       this.#refusedConnections += 1;
     });
@@ -143,6 +151,7 @@ export class HttpServer {
   /** Requests are judged by this from now on. */
   renewAccess(access: Authorizer): void {
     this.#access = access;
+    this.#resp?.renewAccess(access);
   }
 
   /** Takes no more requests and lets those in flight finish for a bounded time. Idempotent. */
@@ -154,7 +163,7 @@ export class HttpServer {
     // A connection whose last answer ends later would wait for another request.
     const idle = setInterval(() => this.#server.closeIdleConnections(), IDLE_LOOK_MS);
     const timer = setTimeout(() => this.#server.closeAllConnections(), withinMs);
-    await closed;
+    await Promise.all([closed, this.#resp?.close(withinMs)]);
     this.#context.sessions.close();
     clearInterval(idle);
     clearTimeout(timer);
@@ -173,6 +182,19 @@ export class HttpServer {
         this.#server.off('error', fail);
         this.#server.on('error', () => {});
         resolve();
+      });
+    });
+  }
+
+  #serveUpgrades(resp: RespServer): void {
+    this.#server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
+      const status = acceptUpgrade(resp, request, head, () => this.#checkHost(request.headers.host ?? ''));
+      this.#count(`/routing ${status}`);
+      if (status !== 101) return;
+      // Upgraded connections have their own limit.
+      this.#server.maxConnections += 1;
+      socket.once('close', () => {
+        this.#server.maxConnections -= 1;
       });
     });
   }
@@ -250,6 +272,7 @@ export class HttpServer {
     return [
       ...requests,
       ...this.#refusals.samples(),
+      ...(this.#resp?.samples() ?? []),
       plain('synod_endpoint_refused_connections_total', this.#refusedConnections),
       plain('synod_endpoint_malformed_requests_total', this.#malformed),
       plain('process_resident_memory_bytes', process.memoryUsage.rss()),

@@ -87,6 +87,10 @@ export const DESCRIPTIONS: Readonly<Record<string, Description>> = {
   'node.behindSlots': { type: 'gauge', help: 'slots that others know to be chosen and this node has not applied' },
   'node.diskFreeBytes': { type: 'gauge', help: 'free bytes of the disk of its directory' },
   'node.certificateEndSeconds': { type: 'gauge', help: 'when its certificate ends, in seconds since 1970' },
+  'resp.connections': { type: 'gauge', help: 'open connections of synod/client and of Redis clients' },
+  'resp.requests': { type: 'counter', help: 'requests on these connections; a run counts once' },
+  'resp.heldBytes': { type: 'gauge', help: 'memory held for their requests and replies' },
+  'resp.disconnects': { type: 'counter', help: 'connections that the node closed or refused, by reason' },
   'endpoint.requests': { type: 'counter', help: 'requests by path and status' },
   'endpoint.refusedConnections': { type: 'counter', help: 'connections beyond the limit' },
   'endpoint.refusals': {

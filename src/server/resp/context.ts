@@ -1,0 +1,52 @@
+/** What the connections of a RESP server share: the node that they serve, the limits and the access rules. */
+import type { NodeHello } from '../../api/resp-runs.ts';
+import type { ByteHost } from '../../client/store/kv-calls.ts';
+import type { Authorizer } from '../http/auth.ts';
+import type { ClientTarget } from '../http/context.ts';
+import type { AccessRejections } from '../http/rejections.ts';
+
+/** The part of a cluster or node that the server needs. */
+export type RespTarget = ByteHost & Pick<ClientTarget, 'status'>;
+
+export interface RespLimits {
+  connectionsMax: number;
+  /** The time that a new connection has to authenticate. */
+  authMs: number;
+  /** The time that a peer has to finish a request that it began, or to read output that is waiting for it. */
+  stallMs: number;
+  /** The interval at which these two deadlines are checked. */
+  sweepMs: number;
+  /** If a connection holds more than this, large replies are replaced with errors. */
+  connectionBytesMax: number;
+  /** If all connections together hold more than this, each is limited to a small share. */
+  serverBytesMax: number;
+}
+
+export const DEFAULT_LIMITS: RespLimits = {
+  connectionsMax: 10_000,
+  authMs: 5000,
+  stallMs: 30_000,
+  sweepMs: 1000,
+  connectionBytesMax: 1 << 26,
+  serverBytesMax: 1 << 28,
+};
+
+/** Why the server closed a connection, as counted in `synod_resp_disconnects_total`. */
+export type DisconnectReason = 'protocol' | 'stalled' | 'unauthenticated' | 'revoked' | 'limit';
+
+export interface RespContext {
+  readonly target: RespTarget;
+  readonly payloadBytesMax: number;
+  readonly timeoutMs: number;
+  readonly limits: RespLimits;
+  /** Undefined if every client has all roles. */
+  readonly access: Authorizer | undefined;
+  readonly rejections: AccessRejections;
+  /** Returns the key that a payload names, if the machine is known to be `kv`. */
+  readonly keyOfCommand: ((command: Uint8Array) => string | undefined) | undefined;
+  /** The memory that all connections hold for requests and replies. Each connection adds its own share. */
+  heldBytes: number;
+  requests: number;
+  hello(): NodeHello;
+  countDisconnect(reason: DisconnectReason): void;
+}

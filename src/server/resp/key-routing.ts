@@ -1,0 +1,15 @@
+/** Finds the shard of a key that is given as bytes. The result is the same as for a store with `keys: 'bytes'`. */
+import { isUtf8 } from 'node:buffer';
+import { type Routing, shardOf } from '../../api/routing.ts';
+import { byteKeys } from '../../client/store/keyspace.ts';
+
+const BYTE_KEYS = byteKeys('');
+const REPLACEMENT_CHARACTER = '\ufffd';
+
+/** The key is `bytes[from, to)` and has a valid length. */
+export function shardOfBytes(bytes: Buffer, from: number, to: number, routing: Routing): number {
+  if (routing.shards === 1) return 0;
+  const text = bytes.toString('utf8', from, to);
+  const isText = !text.includes(REPLACEMENT_CHARACTER) || isUtf8(bytes.subarray(from, to));
+  return shardOf(isText ? text : BYTE_KEYS.route(bytes.subarray(from, to)), routing);
+}

@@ -1,0 +1,163 @@
+/**
+ * Splits the bytes of a connection into RESP requests: arrays of bulk strings. Arguments are reported as offsets, so
+ * nothing is copied unless a request spans chunks. Parsing resumes where it stopped, so time is linear in the input,
+ * and declared lengths are checked before anything is buffered for them.
+ *
+ * The only inline commands are PING and QUIT, for health checks. Any other line is a protocol error, so the request
+ * line of a browser's POST ends the connection before its body is parsed.
+ */
+
+/** The input is not RESP or exceeds a limit. The connection cannot continue. */
+export class ProtocolError extends Error {}
+
+export const ARGUMENTS_MAX = 4096;
+const INLINE_BYTES_MAX = 64;
+const LENGTH_DIGITS_MAX = 10;
+const CR = 13;
+const LF = 10;
+const STAR = 42;
+const DOLLAR = 36;
+const ZERO = 48;
+const EMPTY = Buffer.alloc(0);
+
+export class RequestParser {
+  /** Holds the current request. Received bytes are never overwritten, so views of them stay valid. */
+  bytes: Buffer = EMPTY;
+  /** The number of arguments, including the command name. */
+  count = 0;
+  /** Where each argument starts and ends in `bytes`. */
+  readonly starts: number[] = [];
+  readonly ends: number[] = [];
+  /** Offsets of the current request, of the next byte to parse, and of the end of the received input. */
+  #from = 0;
+  #at = 0;
+  #end = 0;
+  /** The declared number of arguments; -1 before the array header has been parsed. */
+  #declared = -1;
+  #length = 0;
+
+  /** True if input has been received that is not consumed yet. */
+  get hasInput(): boolean {
+    return this.#from < this.#end;
+  }
+
+  /** The size of the current request, once `next` has returned true. */
+  get size(): number {
+    return this.#at - this.#from;
+  }
+
+  push(chunk: Buffer): void {
+    if (!this.hasInput) {
+      this.bytes = chunk;
+      this.#end = chunk.length;
+      return;
+    }
+    if (this.#end + chunk.length > this.bytes.length) this.#grow(chunk.length);
+    this.#end += chunk.copy(this.bytes, this.#end);
+  }
+
+  #grow(extra: number): void {
+    const shift = this.#from;
+    const grown = Buffer.allocUnsafe(2 * (this.#end - shift) + extra);
+    this.bytes.copy(grown, 0, shift, this.#end);
+    this.bytes = grown;
+    this.#from = 0;
+    this.#at -= shift;
+    this.#end -= shift;
+    for (let i = 0; i < this.count; i++) {
+      this.starts[i] -= shift;
+      this.ends[i] -= shift;
+    }
+  }
+
+  /**
+   * Returns true if a complete request is available. It stays the current request until `consume` is called.
+   *
+   * @throws {ProtocolError} If the input is malformed, or the request is longer than `bytesMax`.
+   */
+  next(bytesMax: number): boolean {
+    while (this.#declared <= 0) {
+      // Redis ignores empty arrays and blank lines.
+      if (this.#declared === 0) this.consume();
+      if (!this.hasInput || !this.#parseHeader()) return false;
+    }
+    const { bytes } = this;
+    while (this.count < this.#declared) {
+      if (this.#at >= this.#end) return false;
+      if (bytes[this.#at] !== DOLLAR) throw new ProtocolError("expected '$'");
+      const start = this.#parseLength(this.#at + 1, 'invalid bulk length');
+      if (start < 0) return false;
+      const end = start + this.#length;
+      if (end + 2 - this.#from > bytesMax) throw new ProtocolError(`the request is longer than ${bytesMax} bytes`);
+      if (end + 2 > this.#end) return false;
+      if (bytes[end] !== CR || bytes[end + 1] !== LF) throw new ProtocolError('expected CRLF after a bulk string');
+      this.starts[this.count] = start;
+      this.ends[this.count] = end;
+      this.count += 1;
+      this.#at = end + 2;
+    }
+    return true;
+  }
+
+  consume(): void {
+    this.#from = this.#at;
+    this.#declared = -1;
+    this.count = 0;
+    if (!this.hasInput) this.clear();
+  }
+
+  /** Discards all input and releases its memory. */
+  clear(): void {
+    this.bytes = EMPTY;
+    this.#from = 0;
+    this.#at = 0;
+    this.#end = 0;
+    this.#declared = -1;
+    this.count = 0;
+  }
+
+  /** Returns a view of an argument. */
+  argument(index: number): Buffer {
+    return this.bytes.subarray(this.starts[index], this.ends[index]);
+  }
+
+  #parseHeader(): boolean {
+    if (this.bytes[this.#at] !== STAR) return this.#parseInline();
+    const next = this.#parseLength(this.#at + 1, 'invalid multibulk length');
+    if (next < 0) return false;
+    if (this.#length > ARGUMENTS_MAX) throw new ProtocolError(`a request has at most ${ARGUMENTS_MAX} arguments`);
+    this.#declared = this.#length;
+    this.#at = next;
+    return true;
+  }
+
+  #parseInline(): boolean {
+    const start = this.bytes.toString('latin1', this.#at, Math.min(this.#end, this.#at + INLINE_BYTES_MAX));
+    const lineEnd = start.indexOf('\n');
+    if (lineEnd < 0 && start.length < INLINE_BYTES_MAX) return false;
+    const command = /^(ping|quit|) *\r?\n/i.exec(start)?.[1];
+    if (command === undefined) throw new ProtocolError('send commands as arrays; only PING and QUIT may be inline');
+    this.count = command === '' ? 0 : 1;
+    this.#declared = this.count;
+    this.starts[0] = this.#at;
+    this.ends[0] = this.#at + command.length;
+    this.#at += lineEnd + 1;
+    return true;
+  }
+
+  /** Parses digits and CRLF into `#length`. Returns the offset after them, or -1 if they are incomplete. */
+  #parseLength(from: number, problem: string): number {
+    const { bytes } = this;
+    let length = 0;
+    for (let at = from; at + 1 < this.#end; at++) {
+      const digit = bytes[at] - ZERO;
+      if (digit < 0 || digit > 9 || at - from >= LENGTH_DIGITS_MAX) {
+        if (at === from || bytes[at] !== CR || bytes[at + 1] !== LF) throw new ProtocolError(problem);
+        this.#length = length;
+        return at + 2;
+      }
+      length = 10 * length + digit;
+    }
+    return -1;
+  }
+}

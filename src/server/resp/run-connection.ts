@@ -1,0 +1,283 @@
+/**
+ * A connection of `synod/client`, which speaks the commands in api/resp-runs.ts. Records are opaque here and go to the
+ * engine one by one, with all of its checks. The server keeps no state for retries: exactly-once is the job of the kv
+ * machine's KV_RUN command, which is a record like any other.
+ */
+
+import type { ReadOptions } from '../../api/options.ts';
+import {
+  PENDING_BYTES_MAX,
+  PENDING_RECORDS_MAX,
+  type PushKind,
+  pushHead,
+  RECORD_HEADER_BYTES,
+  RUN_MODES,
+  RUN_RECORDS_MAX,
+} from '../../api/resp-runs.ts';
+import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
+import { SynodError } from '../../base/errors.ts';
+import { GROUPS_MAX } from '../../base/limits.ts';
+import { ChangeFeeds } from '../../client/store/change-feed.ts';
+import { KvCalls } from '../../client/store/kv-calls.ts';
+import { BESIDE_MARK_BYTES } from '../../machine/kv/protocol/layout.ts';
+import { KV_GET } from '../../machine/kv/protocol/single-key.ts';
+import { AccessDenied } from '../http/rejections.ts';
+import { Connection, replyDropped } from './connection.ts';
+import { ProtocolError, type RequestParser } from './parser.ts';
+import { encodeError, RunReplies } from './run-replies.ts';
+import { type Receiver, type Sender, senderOf } from './sender.ts';
+
+/** A client needs one watch per shard. The rest allows for watches whose cancellation is still on its way. */
+const WATCHES_MAX = 2 * GROUPS_MAX;
+/** An estimate of the memory that one watch holds. */
+const WATCH_BYTES = 1024;
+/** A watch fails once its shard has had no leader here for this many sweeps, so that the client tries another node. */
+const LEADERLESS_SWEEPS_MAX = 2;
+const TIMEOUT_MS_MAX = 2 ** 31 - 1;
+const CRLF = Buffer.from('\r\n');
+/** The number of arguments of each command, including its name. */
+const ARITY = new Map([
+  ['SYNOD.RUN', 6],
+  ['SYNOD.HELLO', 2],
+  ['SYNOD.WATCH', 4],
+  ['SYNOD.UNWATCH', 2],
+]);
+
+interface Watch {
+  shard: number;
+  leaderlessSweeps: number;
+  cancel(): void;
+}
+
+export class RunConnection extends Connection {
+  readonly #sender: Sender = senderOf(this.context.target);
+  readonly #watches = new Map<number, Watch>();
+  #output: Buffer[] = [];
+  #outputBytes = 0;
+  #pendingRecords = 0;
+  #isClosing = false;
+
+  protected get isIdle(): boolean {
+    return this.#pendingRecords === 0 && this.#output.length === 0;
+  }
+
+  protected override get stateBytes(): number {
+    return WATCH_BYTES * this.#watches.size;
+  }
+
+  protected execute(request: RequestParser): boolean {
+    const name = request.bytes.toString('latin1', request.starts[0], Math.min(request.ends[0], request.starts[0] + 32));
+    if (request.count < 2) throw new ProtocolError('a request needs a command and a tag');
+    const tag = wholeArgument(request, 1, 'tag', Number.MAX_SAFE_INTEGER);
+    const isFull = this.#pendingRecords >= PENDING_RECORDS_MAX || this.requestBytes >= PENDING_BYTES_MAX;
+    if (isFull && name === 'SYNOD.RUN') return false;
+    try {
+      if (ARITY.get(name) !== request.count)
+        throw new ProtocolError(`there is no command ${JSON.stringify(name)} with ${request.count - 1} arguments`);
+      if (name === 'SYNOD.UNWATCH') this.#unwatch(tag);
+      else if (this.#isClosing) throw shuttingDown();
+      else if (name === 'SYNOD.RUN') this.#run(tag, request);
+      else if (name === 'SYNOD.WATCH') this.#watch(tag, request);
+      else this.#push('hello', tag, Buffer.from(JSON.stringify(this.context.hello())));
+    } catch (error) {
+      this.#pushError(tag, error);
+    }
+    return true;
+  }
+
+  #routing(): Routing {
+    const { routing } = this.context.target;
+    if (!(routing instanceof Promise)) return routing;
+    throw new SynodError('ERR_SYNOD_NO_LEADER', 'This new node has not met its peers yet. Try again.');
+  }
+
+  // --- runs ---------------------------------------------------------------------------------------------------------
+
+  #run(tag: number, request: RequestParser): void {
+    const routing = this.#routing();
+    const shard = wholeArgument(request, 2, 'shard', routing.shards - 1);
+    const mode = RUN_MODES[wholeArgument(request, 3, 'mode', RUN_MODES.length - 1)];
+    const timeout = wholeArgument(request, 4, 'timeout', TIMEOUT_MS_MAX);
+    if (mode === 'write') this.authorize('SYNOD.RUN', 'write');
+    const records = splitRecords(request.bytes, request.starts[5], request.ends[5]);
+    const options: ReadOptions = mode === 'write' ? {} : { consistency: mode };
+    if (timeout > 0) options.timeout = timeout;
+    const run = new RunReplies(tag, mode === 'write', records.length, request.size);
+    const receiver = this.#receiverFor(run);
+    const route = keysOfShards(routing)[shard];
+    const opAt = routing.isKvBeside === true ? BESIDE_MARK_BYTES : 0;
+    this.#pendingRecords += run.count;
+    this.requestBytes += run.requestBytes;
+    records.forEach((record, index) => {
+      const key = routing.shards > 1 ? this.context.keyOfCommand?.(record) : undefined;
+      if (key !== undefined && !belongsTo(key, shard, routing)) receiver.fail(index, wrongShard(key, shard));
+      else if (run.isWrite) this.#sender.sendCommand(route, record, receiver, index, options);
+      else if (record[opAt] === KV_GET) this.#sender.sendQuery(route, record, receiver, index, options);
+      else this.#readUpgraded(route, record, options, receiver, index);
+    });
+  }
+
+  /** Other queries may need the kv upgrade, which a client with the `read` role cannot propose itself. */
+  #readUpgraded(route: string, query: Uint8Array, options: ReadOptions, to: Receiver<number>, index: number): void {
+    KvCalls.of(this.context.target)
+      .readFor(route, query, options)
+      .then(
+        (reply) => to.reply(index, reply, 0, reply.length),
+        (error) => to.fail(index, error),
+      );
+  }
+
+  #receiverFor(run: RunReplies): Receiver<number> {
+    const receiver: Receiver<number> = {
+      reply: (index, bytes, offset, length) => {
+        if (!this.canHoldReply(length)) return receiver.fail(index, replyDropped(run.isWrite));
+        run.add(index, bytes, offset, length);
+        this.replyBytes += length;
+        if (run.isComplete) this.#finish(run);
+      },
+      fail: (index, error) => {
+        const before = run.replyBytes;
+        run.addError(index, error);
+        this.replyBytes += run.replyBytes - before;
+        if (run.isComplete) this.#finish(run);
+      },
+    };
+    return receiver;
+  }
+
+  #finish(run: RunReplies): void {
+    this.#pendingRecords -= run.count;
+    this.requestBytes -= run.requestBytes;
+    this.replyBytes -= run.replyBytes;
+    this.#send(run.finish());
+  }
+
+  // --- watches ------------------------------------------------------------------------------------------------------
+
+  #watch(tag: number, request: RequestParser): void {
+    const routing = this.#routing();
+    const shard = wholeArgument(request, 2, 'shard', routing.shards - 1);
+    const after = wholeArgument(request, 3, 'revision', Number.MAX_SAFE_INTEGER);
+    this.#unwatch(tag);
+    if (this.#watches.size >= WATCHES_MAX || this.isServerFull)
+      throw new SynodError('ERR_SYNOD_FULL', 'This node has no capacity for another watch. Try another node.');
+    const listener = {};
+    const poll = ChangeFeeds.of(this.context.target).next(keysOfShards(routing)[shard], { after, skip: 0 }, listener);
+    const watch: Watch = { shard, leaderlessSweeps: 0, cancel: () => poll.leave(listener) };
+    const finish = (): boolean => this.#watches.get(tag) === watch && this.#unwatch(tag);
+    this.#watches.set(tag, watch);
+    poll.answer.then(
+      ({ revision }) => finish() && this.#push('moved', tag, Buffer.from(`${revision}`)),
+      (error) => finish() && this.#pushError(tag, error),
+    );
+  }
+
+  #unwatch(tag: number): boolean {
+    this.#watches.get(tag)?.cancel();
+    return this.#watches.delete(tag);
+  }
+
+  override sweep(): void {
+    super.sweep();
+    if (this.#watches.size === 0) return;
+    const unavailable = new Set(this.context.hello().unavailable);
+    for (const [tag, watch] of this.#watches) {
+      watch.leaderlessSweeps = unavailable.has(watch.shard) ? watch.leaderlessSweeps + 1 : 0;
+      if (watch.leaderlessSweeps <= LEADERLESS_SWEEPS_MAX) continue;
+      this.#unwatch(tag);
+      const message = `Shard ${watch.shard} has no leader that this node knows of. Watch it on another node.`;
+      this.#pushError(tag, new SynodError('ERR_SYNOD_NO_LEADER', message));
+    }
+  }
+
+  // --- output and shutdown ------------------------------------------------------------------------------------------
+
+  #push(kind: PushKind, tag: number, body: Buffer): void {
+    this.#send(Buffer.concat([Buffer.from(pushHead(kind, tag, body.length)), body, CRLF]));
+  }
+
+  #pushError(tag: number, error: unknown): void {
+    const isMalformed = error instanceof ProtocolError;
+    const typed = isMalformed ? new SynodError('ERR_SYNOD_CONFIG', `Protocol error: ${error.message}.`) : error;
+    this.#push('error', tag, encodeError(typed));
+  }
+
+  #send(push: Buffer): void {
+    this.#output.push(push);
+    this.#outputBytes += push.length;
+    this.replyBytes += push.length;
+    this.wake();
+  }
+
+  protected writeReady(): void {
+    const output = this.#output;
+    if (output.length > 0 && this.socket.writable) {
+      this.socket.cork();
+      for (const push of output) this.socket.write(push, this.onWritten);
+      this.socket.uncork();
+    }
+    this.replyBytes -= this.#outputBytes;
+    this.#output = [];
+    this.#outputBytes = 0;
+    if (this.#isClosing && this.isIdle && this.socket.writable) this.end();
+  }
+
+  protected sendFatal(error: ProtocolError | AccessDenied): void {
+    this.#pushError(0, error);
+    if (error instanceof AccessDenied) this.onClose();
+  }
+
+  /** Until the accepted runs are answered, new requests get an error, so the client knows that they had no effect. */
+  override shutDown(): void {
+    this.#isClosing = true;
+    this.onClose();
+    this.#push('closing', 0, Buffer.alloc(0));
+  }
+
+  protected override onClose(): void {
+    for (const tag of this.#watches.keys()) this.#unwatch(tag);
+  }
+}
+
+function wholeArgument({ bytes, starts, ends }: RequestParser, index: number, name: string, max: number): number {
+  let value = ends[index] > starts[index] ? 0 : Number.NaN;
+  for (let at = starts[index]; at < ends[index] && value <= max; at++) {
+    const digit = bytes[at] - 48;
+    value = digit >= 0 && digit <= 9 ? 10 * value + digit : Number.NaN;
+  }
+  if (value <= max) return value;
+  throw new ProtocolError(`the ${name} must be a whole number from 0 to ${max}`);
+}
+
+/** Returns views of the records. The whole run is checked before any record is sent. */
+function splitRecords(bytes: Buffer, from: number, to: number): Uint8Array[] {
+  const records: Uint8Array[] = [];
+  const { buffer, byteOffset } = bytes;
+  let at = from;
+  while (at + RECORD_HEADER_BYTES <= to && records.length < RUN_RECORDS_MAX) {
+    const start = at + RECORD_HEADER_BYTES;
+    at = start + bytes.readUInt32LE(at);
+    if (at <= to) records.push(new Uint8Array(buffer, byteOffset + start, at - start));
+  }
+  if (at === to && records.length > 0) return records;
+  throw new ProtocolError(`a run must consist of 1 to ${RUN_RECORDS_MAX} complete records`);
+}
+
+/** A key that cannot be routed is left to the machine, which rejects it. */
+function belongsTo(key: string, shard: number, routing: Routing): boolean {
+  try {
+    return shardOf(key, routing) === shard;
+  } catch {
+    return true;
+  }
+}
+
+/** The machine of the wrong shard would accept the key, and no later read would find it. */
+function wrongShard(key: string, shard: number): SynodError {
+  const message = `The key ${JSON.stringify(key.slice(0, 100))} does not belong to shard ${shard}. Route by that key.`;
+  return new SynodError('ERR_SYNOD_KEY', message);
+}
+
+function shuttingDown(): SynodError {
+  return new SynodError('ERR_SYNOD_CLOSED', 'The node is shutting down, and nothing was done. Try another node.');
+}

@@ -1,0 +1,95 @@
+/** Collects the replies to one SYNOD.RUN in a single buffer, which becomes the `run` push (api/resp-runs.ts). */
+import { pushHead, RECORD_ERROR_BIT, RECORD_HEADER_BYTES, type WireError } from '../../api/resp-runs.ts';
+import { SynodError } from '../../base/errors.ts';
+import { AccessDenied } from '../http/rejections.ts';
+
+/** Space before the body for the head of the push, whose length is not known until the end. */
+const HEAD_BYTES = 48;
+const INITIAL_RECORD_BYTES = 96;
+const MESSAGE_LENGTH_MAX = 1000;
+/** Up to this length a loop copies faster than `set`, which needs a view of the source. */
+const SHORT_BYTES = 96;
+
+export class RunReplies {
+  readonly tag: number;
+  readonly isWrite: boolean;
+  /** The size of the request's records. */
+  readonly requestBytes: number;
+  readonly count: number;
+  /** The size of the replies that were added so far. */
+  replyBytes = 0;
+  #buffer: Buffer;
+  #at = HEAD_BYTES;
+  #next = 0;
+  /** Replies that arrived before an earlier one, such as an immediate rejection. */
+  #early: Map<number, { bytes: Uint8Array; flag: number }> | undefined;
+
+  constructor(tag: number, isWrite: boolean, count: number, requestBytes: number) {
+    this.tag = tag;
+    this.isWrite = isWrite;
+    this.count = count;
+    this.requestBytes = requestBytes;
+    this.#buffer = Buffer.allocUnsafe(HEAD_BYTES + count * INITIAL_RECORD_BYTES);
+  }
+
+  get isComplete(): boolean {
+    return this.#next === this.count;
+  }
+
+  /** Copies the reply to the record at `index`. */
+  add(index: number, bytes: Uint8Array, offset: number, length: number, flag = 0): void {
+    this.replyBytes += length;
+    if (index !== this.#next) {
+      this.#early ??= new Map();
+      this.#early.set(index, { bytes: new Uint8Array(bytes.subarray(offset, offset + length)), flag });
+      return;
+    }
+    this.#append(bytes, offset, length, flag);
+    for (let early = this.#early?.get(this.#next); early !== undefined; early = this.#early?.get(this.#next))
+      this.#append(early.bytes, 0, early.bytes.length, early.flag);
+  }
+
+  addError(index: number, error: unknown): void {
+    const bytes = encodeError(this.isWrite ? error : asReadError(error));
+    this.add(index, bytes, 0, bytes.length, RECORD_ERROR_BIT);
+  }
+
+  #append(bytes: Uint8Array, offset: number, length: number, flag: number): void {
+    const from = this.#at + RECORD_HEADER_BYTES;
+    if (from + length + 2 > this.#buffer.length) {
+      const isLast = this.#next === this.count - 1;
+      const grown = Buffer.allocUnsafe((isLast ? 1 : 2) * (from + length) + 2);
+      this.#buffer.copy(grown, 0, 0, this.#at);
+      this.#buffer = grown;
+    }
+    const buffer = this.#buffer;
+    buffer.writeInt32LE(length | flag, this.#at);
+    if (length > SHORT_BYTES) buffer.set(bytes.subarray(offset, offset + length), from);
+    else for (let i = 0; i < length; i++) buffer[from + i] = bytes[offset + i];
+    this.#at = from + length;
+    this.#next += 1;
+  }
+
+  /** Returns the complete push. */
+  finish(): Buffer {
+    const head = pushHead('run', this.tag, this.#at - HEAD_BYTES);
+    this.#buffer.write(head, HEAD_BYTES - head.length, 'latin1');
+    this.#buffer[this.#at] = 13;
+    this.#buffer[this.#at + 1] = 10;
+    return this.#buffer.subarray(HEAD_BYTES - head.length, this.#at + 2);
+  }
+}
+
+/** Encodes any error as a WireError. */
+export function encodeError(error: unknown): Buffer {
+  const code = error instanceof SynodError || error instanceof AccessDenied ? error.code : 'ERR_SYNOD_INVARIANT';
+  const message = (error instanceof Error ? error.message : String(error)).slice(0, MESSAGE_LENGTH_MAX);
+  return Buffer.from(JSON.stringify({ code, message } satisfies WireError));
+}
+
+/** A read changes nothing, so it has no unknown outcome and can always be repeated. */
+export function asReadError(error: unknown): unknown {
+  const code = error instanceof SynodError ? error.code : undefined;
+  if (code !== 'ERR_SYNOD_OUTCOME_UNKNOWN' && code !== 'ERR_SYNOD_SESSION_EXPIRED') return error;
+  return new SynodError('ERR_SYNOD_TIMEOUT', 'The read was not answered. Try again, or check the shard for a leader.');
+}

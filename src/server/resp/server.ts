@@ -1,0 +1,149 @@
+/**
+ * The RESP server of a node. It owns no listener: `synod/client` arrives through an HTTP Upgrade on `client.listen`
+ * (upgrade.ts), and Redis clients through `resp.listen` (listener.ts). Both share its limits and its access rules.
+ */
+import type { Socket } from 'node:net';
+import type { NodeHello } from '../../api/resp-runs.ts';
+import type { Authorizer } from '../http/auth.ts';
+import { AccessRejections } from '../http/rejections.ts';
+import type { Sample } from '../metrics/prometheus.ts';
+import type { Connection } from './connection.ts';
+import {
+  DEFAULT_LIMITS,
+  type DisconnectReason,
+  type RespContext,
+  type RespLimits,
+  type RespTarget,
+} from './context.ts';
+
+export interface RespServerOptions {
+  target: RespTarget;
+  payloadBytesMax: number;
+  /** The node's default deadline of a call. */
+  timeoutMs: number;
+  /** Without it, every client has all roles. */
+  access?: Authorizer | undefined;
+  /** Receives a line for each rejected client. */
+  warn?: (text: string) => void;
+  keyOfCommand?: RespContext['keyOfCommand'];
+  limits?: Partial<RespLimits>;
+}
+
+/** A status takes time for each shard, and every client asks for it with each ping. */
+const HELLO_CACHE_MS = 250;
+
+export class RespServer implements RespContext {
+  readonly target: RespTarget;
+  readonly payloadBytesMax: number;
+  readonly timeoutMs: number;
+  readonly limits: RespLimits;
+  readonly rejections: AccessRejections;
+  readonly keyOfCommand: RespContext['keyOfCommand'];
+  access: Authorizer | undefined;
+  heldBytes = 0;
+  requests = 0;
+  readonly #connections = new Set<Connection>();
+  readonly #disconnects = new Map<DisconnectReason, number>();
+  #sweeper: NodeJS.Timeout | undefined;
+  #hello: NodeHello | undefined;
+  #helloAt = 0;
+  #closing: Promise<void> | undefined;
+
+  constructor(options: RespServerOptions) {
+    this.target = options.target;
+    this.payloadBytesMax = options.payloadBytesMax;
+    this.timeoutMs = options.timeoutMs;
+    this.limits = { ...DEFAULT_LIMITS, ...options.limits };
+    this.rejections = new AccessRejections(options.warn ?? (() => {}));
+    this.keyOfCommand = options.keyOfCommand;
+    this.access = options.access;
+  }
+
+  get isClosing(): boolean {
+    return this.#closing !== undefined;
+  }
+
+  /** Returns false, and counts the refusal, if the connection limit has been reached. */
+  hasCapacity(): boolean {
+    if (this.#connections.size < this.limits.connectionsMax) return true;
+    this.countDisconnect('limit');
+    return false;
+  }
+
+  add(connection: Connection): void {
+    this.#connections.add(connection);
+    this.#sweeper ??= setInterval(() => {
+      for (const each of this.#connections) each.sweep();
+    }, this.limits.sweepMs).unref();
+    connection.socket.once('close', () => {
+      this.#connections.delete(connection);
+      if (this.#connections.size > 0) return;
+      clearInterval(this.#sweeper);
+      this.#sweeper = undefined;
+    });
+  }
+
+  /** Replaces the access rules, also for connections that are open. */
+  renewAccess(access: Authorizer): void {
+    if (access === this.access) return;
+    this.access = access;
+    for (const connection of this.#connections) connection.renewAccess();
+  }
+
+  hello(): NodeHello {
+    const now = performance.now();
+    if (this.#hello?.routing != null && now < this.#helloAt + HELLO_CACHE_MS) return this.#hello;
+    const { id, shards } = this.target.status();
+    const { routing } = this.target;
+    // Node ids count from 1, and the replicas of an in-process cluster from 0.
+    const firstId = id === undefined ? 0 : 1;
+    const unavailable = shards.filter(({ leader, error }) => leader < firstId || error !== undefined);
+    this.#helloAt = now;
+    this.#hello = {
+      protocol: 1,
+      node: id ?? 0,
+      routing: routing instanceof Promise ? null : routing,
+      payloadBytesMax: this.payloadBytesMax,
+      timeoutMs: this.timeoutMs,
+      leads: shards.filter(({ leader }) => leader >= firstId && (id === undefined || leader === id)).length,
+      unavailable: unavailable.map(({ shard }) => shard),
+      full: shards.filter(({ refusal }) => refusal !== undefined).map(({ shard }) => shard),
+    };
+    return this.#hello;
+  }
+
+  countDisconnect(reason: DisconnectReason): void {
+    this.#disconnects.set(reason, (this.#disconnects.get(reason) ?? 0) + 1);
+  }
+
+  samples(): Sample[] {
+    const disconnects = [...this.#disconnects].map(([reason, value]) => ({
+      name: 'synod_resp_disconnects_total',
+      labels: { reason },
+      value,
+    }));
+    return [
+      { name: 'synod_resp_connections', labels: {}, value: this.#connections.size },
+      { name: 'synod_resp_requests_total', labels: {}, value: this.requests },
+      { name: 'synod_resp_held_bytes', labels: {}, value: this.heldBytes },
+      ...disconnects,
+    ];
+  }
+
+  /** Answers the accepted requests and closes all connections, by force after `withinMs`. Idempotent. */
+  close(withinMs: number): Promise<void> {
+    this.#closing ??= this.#close(withinMs);
+    return this.#closing;
+  }
+
+  async #close(withinMs: number): Promise<void> {
+    const sockets: Socket[] = [...this.#connections].map(({ socket }) => socket);
+    const closed = sockets.map((socket) => new Promise((resolve) => socket.once('close', resolve)));
+    for (const connection of this.#connections) connection.shutDown();
+    const timer = setTimeout(() => {
+      for (const socket of sockets) socket.destroy();
+    }, withinMs);
+    await Promise.all(closed);
+    clearTimeout(timer);
+  }
+}

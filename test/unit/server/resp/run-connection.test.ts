@@ -1,0 +1,89 @@
+/** The protocol of `synod/client`, spoken by hand through the HTTP Upgrade. */
+import { once } from 'node:events';
+import { type IncomingMessage, request } from 'node:http';
+import type { Socket } from 'node:net';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import {
+  encodeHello,
+  encodeRunRequest,
+  encodeWatch,
+  PushReader,
+  readError,
+  readRunReplies,
+  UPGRADE_PROTOCOL,
+} from '../../../../src/api/resp-runs.ts';
+import { shardOf } from '../../../../src/api/routing.ts';
+import type { SynodError } from '../../../../src/base/errors.ts';
+import { kv } from '../../../../src/client/store/open.ts';
+import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
+import { serve } from '../../../support/kv-endpoint.ts';
+import { until } from '../../../support/until.ts';
+
+const test = suite('server/resp/run-connection');
+
+async function upgrade(url: string, headers: Record<string, string> = {}) {
+  const sent = request(`${url}/routing`, {
+    agent: false,
+    headers: { connection: 'upgrade', upgrade: UPGRADE_PROTOCOL, ...headers },
+  }).end();
+  const [response, socket] = (await Promise.race([once(sent, 'upgrade'), once(sent, 'response')])) as [
+    IncomingMessage,
+    Socket,
+  ];
+  response.resume();
+  const pushes = new Map<number, { kind: string; body: Buffer }>();
+  const reader = new PushReader((kind, tag, body) => pushes.set(tag, { kind, body }));
+  socket?.on('data', (chunk: Buffer) => reader.read(chunk));
+  const push = async (tag: number) => {
+    await until(() => pushes.has(tag));
+    return pushes.get(tag)!;
+  };
+  return { status: response.statusCode, socket, pushes, push };
+}
+
+test('runs are answered record by record, and a watch fires after a write', async () => {
+  const { endpoint, url, target } = await serve();
+  const { socket, push } = await upgrade(url);
+  const shard = shardOf('a', target.routing);
+  socket.write(encodeHello(1));
+  assert.is(JSON.parse((await push(1)).body.toString()).routing.shards, 2);
+  socket.write(encodeWatch(2, shard, 0));
+  socket.write(encodeRunRequest(3, shard, 'write', 0, [kv.put('a', '1'), kv.put('a', 'x'.repeat(5000))]));
+  const revisions = readRunReplies((await push(3)).body).map((reply) => kv.decodeReply(reply as Uint8Array).revision);
+  assert.equal(revisions, [1, 2]);
+  assert.is((await push(2)).kind, 'moved');
+  socket.write(encodeRunRequest(4, shard, 'linearizable', 0, [kv.get('a')]));
+  assert.is(kv.decodeReply(readRunReplies((await push(4)).body)[0] as Uint8Array).value?.length, 5000);
+  socket.write(encodeRunRequest(5, 2, 'write', 0, [kv.get('a')]));
+  assert.is(readError((await push(5)).body).code, 'ERR_SYNOD_CONFIG');
+  target.lostAnswers = 1;
+  socket.write(encodeRunRequest(6, shard, 'write', 0, [kv.put('a', '2')]));
+  assert.is((readRunReplies((await push(6)).body)[0] as SynodError).code, 'ERR_SYNOD_OUTCOME_UNKNOWN');
+  await endpoint.close();
+  assert.is((await push(0)).kind, 'closing');
+});
+
+test('an Origin header is refused, and an offer of h2c is served as an ordinary request', async () => {
+  const { endpoint, url } = await serve();
+  assert.is((await upgrade(url, { origin: 'http://localhost' })).status, 403);
+  assert.is((await upgrade(url, { upgrade: 'h2c' })).status, 200);
+  await endpoint.close();
+});
+
+test('roles apply to runs, and revoking a token closes its connection', async () => {
+  const { endpoint, url } = await serve();
+  endpoint.renewAccess(new Authorizer([{ name: 'reader', role: 'read', token: digestOf('secret') }], 'test'));
+  assert.is((await upgrade(url)).status, 401);
+  const { socket, push } = await upgrade(url, { authorization: 'Bearer secret' });
+  socket.write(encodeRunRequest(1, 0, 'write', 0, [kv.put('a', '1')]));
+  assert.is(readError((await push(1)).body).code, 'ERR_SYNOD_ACCESS');
+  const ended = once(socket, 'end');
+  endpoint.renewAccess(new Authorizer([], 'test'));
+  assert.is(readError((await push(0)).body).code, 'ERR_SYNOD_ACCESS');
+  await ended;
+  socket.destroy();
+  await endpoint.close();
+});
+
+test.run();
