@@ -160,6 +160,8 @@ export interface NodeConfig extends CommonConfig {
   /** Allows unencrypted connections between nodes on addresses other than loopback. */
   insecure: boolean;
   client: Readonly<ClientEndpointConfig>;
+  /** The address for Redis clients, if any, and the connection limit that they share with `synod/client`. */
+  resp: Readonly<{ listen: Address | undefined; connectionsMax: number }>;
   transport: TransportChoice;
   rdmaProvider: RdmaProvider;
 }
@@ -178,10 +180,11 @@ type WithMachineUrl<T> = Omit<T, 'machine' | 'workers' | 'leaseMs' | 'monitorLis
 export type ClusterOptions = Given<WithMachineUrl<Config>>;
 
 /** The options of `openNode`. Addresses and members may be given as strings. */
-export type NodeOptions = Given<Omit<WithMachineUrl<NodeConfig>, 'members' | 'listen' | 'client' | 'tls'>> & {
+export type NodeOptions = Given<Omit<WithMachineUrl<NodeConfig>, 'members' | 'listen' | 'client' | 'resp' | 'tls'>> & {
   members?: string | readonly (string | Member)[] | undefined;
   listen?: WrittenAddress;
   tls?: Given<TlsFiles> | undefined;
+  resp?: { listen?: WrittenAddress; connectionsMax?: number | undefined } | undefined;
   client?: { listen?: WrittenAddress; insecure?: boolean | undefined; access?: string | undefined } | undefined;
 };
 

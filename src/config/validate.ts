@@ -68,6 +68,8 @@ export function nodeConfig(resolved: Resolved): Readonly<NodeConfig> {
     insecure: get(resolved, 'client.insecure'),
     access: get(resolved, 'client.access'),
   };
+  const resp = get<Address | 'off'>(resolved, 'resp.listen');
+  config.resp = Object.freeze({ listen: resp === 'off' ? undefined : resp, connectionsMax: get<number>(resolved, 'resp.connectionsMax') });
   return freeze(config);
 }
 
@@ -146,11 +148,12 @@ function checkSecrecy(
     if (open !== undefined) fail('members', resolved.get('members')?.source ?? '', formatMember(open), advice);
     if (!isLoopback(listen.host)) fail('listen', resolved.get('listen')?.source ?? '', listen.host, advice);
   }
-  const client = get<Address | 'off'>(resolved, 'client.listen');
-  if (client === 'off' || isLoopback(client.host) || get<boolean>(resolved, 'client.insecure')) return;
-  const source = resolved.get('client.listen')?.source ?? '';
+  if (get<boolean>(resolved, 'client.insecure')) return;
   const advice = `a loopback address, because TLS is off. Set ${remedy}, or set client.insecure: true to allow unencrypted traffic`;
-  fail('client.listen', source, client.host, advice);
+  for (const name of ['client.listen', 'resp.listen']) {
+    const address = get<Address | 'off'>(resolved, name);
+    if (address !== 'off' && !isLoopback(address.host)) fail(name, resolved.get(name)?.source ?? '', address.host, advice);
+  }
 }
 
 function get<T>(resolved: Resolved, name: string): T {

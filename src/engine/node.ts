@@ -112,6 +112,11 @@ export class Node extends Engine {
     return this.#endpoint?.url;
   }
 
+  /** The `redis://` or `rediss://` URL for Redis clients; undefined unless `resp.listen` is set. */
+  get respUrl(): string | undefined {
+    return this.#endpoint?.respUrl;
+  }
+
   /** What the client endpoint counts, as Prometheus text; '' where there is none. */
   clientMetrics(): string {
     return this.#endpoint?.metrics() ?? '';

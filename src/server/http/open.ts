@@ -5,6 +5,9 @@
 import { isLoopback, type NodeConfig, readAccessFile } from '../../config/index.ts';
 import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
 import { versionOf } from '../../transport/tls/certificates.ts';
+import { renderMetrics } from '../metrics/prometheus.ts';
+import { RedisListener } from '../resp/listener.ts';
+import { RespServer } from '../resp/server.ts';
 import { loadNodeTls } from '../tls.ts';
 import { Authorizer } from './auth.ts';
 import type { ClientTarget } from './context.ts';
@@ -13,7 +16,8 @@ import { HttpServer } from './server.ts';
 const FILES_CHECK_MS = 2000;
 
 export interface NodeEndpoint {
-  readonly url: string;
+  readonly url: string | undefined;
+  readonly respUrl: string | undefined;
   /** Reads the certificate files again now. */
   reloadTls(): Promise<void>;
   /** What it counts, as Prometheus text. */
@@ -29,16 +33,27 @@ export async function openNodeEndpoint(
 ): Promise<NodeEndpoint | undefined> {
   const { client, payloadBytesMax, timeoutMs } = config;
   const { listen, insecure } = client;
-  if (listen === undefined) return undefined;
-  const material = isLoopback(listen.host) ? undefined : await loadNodeTls(config);
-  const tls = material?.options;
+  const respListen = config.resp.listen;
+  if (listen === undefined && respListen === undefined) return undefined;
+  const isRemote = (address: typeof listen): boolean => address !== undefined && !isLoopback(address.host);
+  const material = isRemote(listen) || isRemote(respListen) ? await loadNodeTls(config) : undefined;
+  const tlsAt = (address: typeof listen) => (isRemote(address) ? material?.options : undefined);
   const keyOfCommand = config.machine === 'kv' ? keyOfKvCommand : undefined;
   const file = client.access === undefined ? undefined : await AccessFile.read(client.access, config.cluster);
-  const options = { target, listen, payloadBytesMax, timeoutMs, insecure, tls, keyOfCommand, warn };
-  const endpoint = await HttpServer.open({ ...options, access: file?.access });
+  const options = { target, payloadBytesMax, timeoutMs, insecure, keyOfCommand, warn, access: file?.access };
+  const resp = new RespServer({ ...options, limits: { connectionsMax: config.resp.connectionsMax } });
+  const endpoint = listen && (await HttpServer.open({ ...options, listen, tls: tlsAt(listen), upgrade: resp }));
+  const redis =
+    respListen &&
+    (await RedisListener.open(resp, respListen, tlsAt(respListen)).catch(async (error: unknown) => {
+      await endpoint?.close();
+      throw error;
+    }));
   const reload = async (): Promise<void> => {
-    await material?.reload();
-    if (material !== undefined) endpoint.renewTls(material.options);
+    if (material === undefined) return;
+    await material.reload();
+    if (isRemote(listen)) endpoint?.renewTls(material.options);
+    redis?.renewTls(material.options);
   };
   const check = async (): Promise<void> => {
     try {
@@ -47,19 +62,20 @@ export async function openNodeEndpoint(
       warn(`client endpoint: the certificates stay as they were: ${String(error)}`);
     }
     try {
-      if (await file?.hasChanged()) endpoint.renewAccess((file as AccessFile).access);
+      if (await file?.hasChanged()) (endpoint ?? resp).renewAccess((file as AccessFile).access);
     } catch (error) {
       warn(`client endpoint: who may do what stays as it was: ${String(error)}`);
     }
   };
   const timer = setInterval(() => void check(), FILES_CHECK_MS).unref();
   return {
-    url: endpoint.url,
+    url: endpoint?.url,
+    respUrl: redis?.url,
     reloadTls: reload,
-    metrics: () => endpoint.metrics(),
-    close(withinMs) {
+    metrics: () => endpoint?.metrics() ?? renderMetrics(resp.samples()),
+    async close(withinMs) {
       clearInterval(timer);
-      return endpoint.close(withinMs);
+      await Promise.all([endpoint?.close(withinMs), redis?.close(withinMs)]);
     },
   };
 }

@@ -1,0 +1,100 @@
+/** The table of Redis commands, and the commands that concern only the connection. */
+import { AccessDenied } from '../http/rejections.ts';
+import { type Client, type Command, command, int64, MANY, word } from './command.ts';
+import { KEY_COMMANDS } from './key-commands.ts';
+import { array, bulk, integer, latin1, OK, reject } from './replies.ts';
+import { STRING_COMMANDS } from './string-commands.ts';
+
+/** Libraries choose their commands by this version. */
+const REDIS_VERSION = '7.0.0';
+const INFO = [
+  `# Server\r\nredis_version:${REDIS_VERSION}\r\nredis_mode:standalone\r\nserver_name:synod\r\n`,
+  '# Persistence\r\nloading:0\r\n',
+  '# Replication\r\nrole:master\r\n',
+].join('\r\n');
+
+/** The password is a token from `synod token`. It identifies the client, so the user name is ignored. */
+function auth(args: Buffer[], client: Client): string {
+  try {
+    client.authenticate(args[args.length - 1].toString());
+  } catch (error) {
+    if (!(error instanceof AccessDenied)) throw error;
+    reject('WRONGPASS invalid username-password pair or user is disabled.');
+  }
+  return OK;
+}
+
+function setName(name: Buffer, client: Client): string {
+  if (name.length > 256 || /[^!-~]/.test(latin1(name)))
+    reject('ERR Client names cannot contain spaces, newlines or special characters, or exceed 256 bytes.');
+  client.name = latin1(name);
+  return OK;
+}
+
+function hello([version, ...options]: Buffer[], client: Client): string {
+  const protocol = version === undefined ? client.protocol : Number(int64(version));
+  if (protocol !== 2 && protocol !== 3) reject('NOPROTO unsupported protocol version');
+  for (let i = 0; i < options.length; i++) {
+    const option = word(options[i]);
+    if (option === 'auth' && i + 2 < options.length) auth([options[(i += 2)]], client);
+    else if (option === 'setname' && i + 1 < options.length) setName(options[++i], client);
+    else reject(`ERR Syntax error in HELLO option '${option}'`);
+  }
+  if (!client.isAuthenticated) reject('NOAUTH Authentication required.');
+  client.protocol = protocol;
+  const fields = Object.entries({
+    server: bulk('synod'),
+    version: bulk(REDIS_VERSION),
+    proto: integer(protocol),
+    id: integer(client.id),
+    mode: bulk('standalone'),
+    role: bulk('master'),
+    modules: array([]),
+  });
+  const head = protocol === 3 ? `%${fields.length}` : `*${2 * fields.length}`;
+  return `${head}\r\n${fields.map(([name, value]) => bulk(name) + value).join('')}`;
+}
+
+function clientCommand([action, ...args]: Buffer[], client: Client): string {
+  const form = `${word(action)} ${args.length}`;
+  if (form === 'id 0') return integer(client.id);
+  if (form === 'getname 0') return client.name === '' ? client.nil : bulk(client.name);
+  if (form === 'setname 1') return setName(args[0], client);
+  if (form === 'setinfo 2') return OK;
+  return reject(`ERR unknown subcommand or wrong number of arguments for '${word(action)}'`);
+}
+
+/** redis-cli falls back to its own help if COMMAND DOCS fails. */
+function describeCommands([action]: Buffer[]): string {
+  if (action === undefined) return array([]);
+  if (word(action) === 'count') return integer(COMMANDS.size);
+  if (word(action) === 'list') return array([...COMMANDS.keys()].map(bulk));
+  return reject(`ERR unknown subcommand '${word(action)}'`);
+}
+
+/** The connection executes these itself. Only a queued UNWATCH is compiled, and EXEC has already done its work. */
+const control = (least: number, most: number): Command => command('read', least, most, () => OK);
+
+export const COMMANDS: ReadonlyMap<string, Command> = new Map(
+  Object.entries({
+    ...STRING_COMMANDS,
+    ...KEY_COMMANDS,
+    auth: { ...command(undefined, 1, 2, auth), notInMulti: true },
+    hello: { ...command(undefined, 0, MANY, hello), notInMulti: true },
+    quit: command(undefined, 0, MANY, () => OK),
+    ping: command('read', 0, 1, ([message]) => (message === undefined ? '+PONG\r\n' : bulk(latin1(message)))),
+    echo: command('read', 1, 1, ([message]) => bulk(latin1(message))),
+    select: command('read', 1, 1, ([index]) => (int64(index) === 0n ? OK : reject('ERR DB index is out of range'))),
+    info: command('read', 0, MANY, () => bulk(INFO)),
+    client: command('read', 1, MANY, clientCommand),
+    command: command('read', 0, MANY, describeCommands),
+    function: command('read', 1, MANY, ([action]) =>
+      word(action) === 'flush' ? OK : reject('ERR Synod has no functions or scripts'),
+    ),
+    multi: control(0, 0),
+    exec: control(0, 0),
+    discard: control(0, 0),
+    watch: control(1, MANY),
+    unwatch: control(0, 0),
+  } satisfies Record<string, Command>),
+);

@@ -1,0 +1,125 @@
+/** The Redis commands that work on keys: existence, expiry, renaming and listing. */
+import { readInspection } from '../../machine/kv/protocol/decode.ts';
+import { type Item, item } from '../../machine/kv/protocol/encode.ts';
+import { type Command, command, durationMs, int64, MANY, type Plan, type Steps, type TimeUnit, word } from './command.ts';
+import { Glob } from './glob.ts';
+import { array, bulk, errorLine, integer, OK, reject, SYNTAX } from './replies.ts';
+import { absent, expireIn, guarded, isOk, lastSucceeded, onKey } from './string-commands.ts';
+
+const NO_SUCH_KEY = errorLine('ERR no such key');
+const ALL = Buffer.from('*');
+
+const countKeys = (role: 'read' | 'write', operation: (key: Buffer) => Item): Command =>
+  command(role, 1, MANY, (keys) => ({
+    keys,
+    operations: keys.map((key) => operation(key)),
+    maySplit: true,
+    decode: (results) => integer(results.filter(isOk).length),
+  }));
+
+const expire = (name: string, unit: TimeUnit): Command =>
+  command('write', 2, MANY, ([key, time, ...rest]) => {
+    const unknown = rest.find((option) => !/^(?:nx|xx|gt|lt)$/.test(word(option)));
+    if (unknown !== undefined) reject(`ERR Unsupported option ${unknown.toString('latin1', 0, 128)}`);
+    const options = new Set(rest.map(word));
+    if (options.has('nx') && options.size > 1)
+      reject('ERR NX and XX, GT or LT options at the same time are not compatible');
+    if (options.has('gt') && options.has('lt')) reject('ERR GT and LT options at the same time are not compatible');
+    const ms = durationMs(time, unit, name, false);
+    const checks: Item[] = [];
+    if (options.has('nx')) checks.push(item.expiryIs(key, 0));
+    if (options.has('xx')) checks.push(item.not(item.expiryIs(key, 0)));
+    if (options.has('gt')) checks.push(item.expiresWithin(key, Math.max(ms, 0)));
+    if (options.has('lt')) checks.push(item.not(item.expiresWithin(key, Math.max(ms + 1, 0))));
+    return onKey(key, guarded(checks, [expireIn(key, ms)]), lastSucceeded);
+  });
+
+const timeToLive = (unitMs: number, isAbsolute: boolean): Command =>
+  command('read', 1, 1, ([key]) => ({
+    ...onKey(key, [item.inspect(key)], ([result]) => {
+      if (!isOk(result)) return integer(-2);
+      const { remainingMs } = readInspection(result);
+      return integer(remainingMs < 0 ? -1 : Math.round((remainingMs + (isAbsolute ? Date.now() : 0)) / unitMs));
+    }),
+    needsClock: true,
+  }));
+
+function rename([from, to]: Buffer[], isOnlyIfNew: boolean): Plan {
+  const move = from.equals(to) ? item.inspect(from) : item.move(from, to);
+  return {
+    keys: [from, to],
+    operations: [item.inspect(from), ...guarded(isOnlyIfNew ? [absent(to)] : [], [move])],
+    decode: (results) => (isOk(results[0]) ? (isOnlyIfNew ? lastSucceeded(results) : OK) : NO_SUCH_KEY),
+  };
+}
+
+function copy([from, to, ...options]: Buffer[]): Plan {
+  let isReplace = false;
+  for (let i = 0; i < options.length; i++) {
+    if (word(options[i]) === 'replace') isReplace = true;
+    else if (word(options[i]) !== 'db' || i + 1 === options.length) reject(SYNTAX);
+    else if (int64(options[++i]) !== 0n) reject('ERR DB index is out of range');
+  }
+  if (from.equals(to)) reject('ERR source and destination objects are the same');
+  const operations = guarded(isReplace ? [] : [absent(to)], [item.copy(from, to)]);
+  return { keys: [from, to], operations, decode: lastSucceeded };
+}
+
+function scan([cursor, ...options]: Buffer[]): Steps {
+  let [pattern, count, type]: [Buffer, number, string] = [ALL, 10, 'string'];
+  for (let i = 0; i < options.length; i += 2) {
+    const option = i + 1 < options.length ? word(options[i]) : '';
+    if (option === 'match') pattern = options[i + 1];
+    else if (option === 'count') count = Number(int64(options[i + 1]));
+    else if (option === 'type') type = word(options[i + 1]);
+    else reject(SYNTAX);
+    if (count < 1) reject(SYNTAX);
+  }
+  const glob = new Glob(pattern);
+  return async (keyspace) => {
+    const page = type === 'string' ? await keyspace.scan(word(cursor), glob, count) : { cursor: '0', keys: [] };
+    return array([bulk(page.cursor), array(page.keys.map(bulk))]);
+  };
+}
+
+const spanningShards = (...definition: Parameters<typeof command>): Command => ({
+  ...command(...definition),
+  notInMulti: true,
+});
+
+const flush = spanningShards('operate', 0, 1, ([mode]) => {
+  if (mode !== undefined && !/^a?sync$/.test(word(mode))) reject(SYNTAX);
+  return (keyspace) => keyspace.clear().then(() => OK);
+});
+
+export const KEY_COMMANDS: Record<string, Command> = {
+  exists: countKeys('read', item.inspect),
+  touch: countKeys('read', item.inspect),
+  del: countKeys('write', item.delete),
+  unlink: countKeys('write', item.delete),
+  type: command('read', 1, 1, ([key]) =>
+    onKey(key, [item.inspect(key)], ([result]) => (isOk(result) ? '+string\r\n' : '+none\r\n')),
+  ),
+  expire: expire('expire', 'ex'),
+  pexpire: expire('pexpire', 'px'),
+  expireat: expire('expireat', 'exat'),
+  pexpireat: expire('pexpireat', 'pxat'),
+  persist: command('write', 1, 1, ([key]) =>
+    onKey(key, guarded([item.not(item.expiryIs(key, 0))], [item.touch(key, 0)]), lastSucceeded),
+  ),
+  ttl: timeToLive(1000, false),
+  pttl: timeToLive(1, false),
+  expiretime: timeToLive(1000, true),
+  pexpiretime: timeToLive(1, true),
+  rename: command('write', 2, 2, (args) => rename(args, false)),
+  renamenx: command('write', 2, 2, (args) => rename(args, true)),
+  copy: command('write', 2, MANY, copy),
+  scan: spanningShards('read', 1, MANY, scan),
+  keys: spanningShards('read', 1, 1, ([pattern]) => {
+    const glob = new Glob(pattern);
+    return async (keyspace) => array((await keyspace.keys(glob)).map(bulk));
+  }),
+  dbsize: spanningShards('read', 0, 0, () => async (keyspace) => integer(await keyspace.count())),
+  flushdb: flush,
+  flushall: flush,
+};

@@ -1,0 +1,84 @@
+/** The listener of `resp.listen`, for Redis clients. It follows the TLS and access rules of the HTTP endpoint. */
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { createServer as createTlsServer, type SecureContextOptions, type Server as TlsServer } from 'node:tls';
+import { SynodError } from '../../base/errors.ts';
+import { type Address, formatAddress } from '../../config/index.ts';
+import { RedisBackend } from './redis-backend.ts';
+import { RedisConnection } from './redis-connection.ts';
+import type { RespServer } from './server.ts';
+
+/** Sockets beyond the connection limit that may be in a TLS handshake or be receiving their refusal. */
+const SPARE_SOCKETS = 256;
+const BACKLOG = 4096;
+
+export class RedisListener {
+  readonly #resp: RespServer;
+  readonly #backend: RedisBackend;
+  readonly #server: Server;
+  readonly #isTls: boolean;
+  readonly #sockets = new Set<Socket>();
+
+  /** @throws {SynodError} `ERR_SYNOD_LISTEN` if the address is not available. */
+  static async open(resp: RespServer, listen: Address, tls?: SecureContextOptions): Promise<RedisListener> {
+    const listener = new RedisListener(resp, tls);
+    try {
+      await once(listener.#server.listen({ host: listen.host, port: listen.port, backlog: BACKLOG }), 'listening');
+    } catch (cause) {
+      const problem = `cannot listen on ${formatAddress(listen)} (${(cause as NodeJS.ErrnoException).code})`;
+      throw new SynodError('ERR_SYNOD_LISTEN', `resp.listen: ${problem}. Choose another address.`, { cause });
+    }
+    return listener;
+  }
+
+  private constructor(resp: RespServer, tls: SecureContextOptions | undefined) {
+    this.#resp = resp;
+    this.#backend = new RedisBackend(resp);
+    this.#isTls = tls !== undefined;
+    const accept = (socket: Socket): void => this.#accept(socket);
+    // With an access file, a client that has a token needs no certificate.
+    const mutual = { requestCert: true, rejectUnauthorized: resp.access === undefined, minVersion: 'TLSv1.3' } as const;
+    this.#server =
+      tls === undefined
+        ? createServer(accept)
+        : createTlsServer({ ...mutual, handshakeTimeout: resp.limits.authMs, ...tls }, accept);
+    this.#server.maxConnections = resp.limits.connectionsMax + SPARE_SOCKETS;
+    this.#server.on('error', () => {});
+    this.#server.on('connection', (socket: Socket) => {
+      this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket)));
+    });
+    this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket: Socket) => {
+      resp.rejections.add('handshake', socket.remoteAddress, 'a connection', error.code ?? error.message);
+      socket.destroy();
+    });
+  }
+
+  get address(): Address {
+    const { address, port } = this.#server.address() as AddressInfo;
+    return { host: address, port };
+  }
+
+  get url(): string {
+    return `${this.#isTls ? 'rediss' : 'redis'}://${formatAddress(this.address)}`;
+  }
+
+  /** New connections use these certificates. */
+  renewTls(tls: SecureContextOptions): void {
+    if (this.#isTls) (this.#server as TlsServer).setSecureContext(tls);
+  }
+
+  async close(withinMs: number): Promise<void> {
+    this.#server.close();
+    await this.#resp.close(withinMs);
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  #accept(socket: Socket): void {
+    socket.on('error', () => {});
+    // A client that has finished sending still gets its replies.
+    socket.allowHalfOpen = true;
+    if (this.#resp.isClosing) socket.destroy();
+    else if (this.#resp.hasCapacity()) this.#resp.add(new RedisConnection(this.#resp, socket, this.#backend));
+    else socket.resume().end('-ERR max number of clients reached\r\n', () => socket.destroy());
+  }
+}

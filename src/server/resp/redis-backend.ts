@@ -1,0 +1,151 @@
+/** What the Redis connections of a node share: the way to its kv machines, and the division of plans into shards. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { keysOfShards, type Routing } from '../../api/routing.ts';
+import type { SynodError } from '../../base/errors.ts';
+import { KvCalls } from '../../client/store/kv-calls.ts';
+import { encodeAtomic, encodeUpgrade } from '../../machine/kv/protocol/encode.ts';
+import {
+  ATOMIC_HEADER_BYTES,
+  BESIDE_MARK_BYTES,
+  besideMark,
+  ITEM_HEADER_BYTES,
+} from '../../machine/kv/protocol/layout.ts';
+import { KV_HEADER_BYTES, KV_OK } from '../../machine/kv/protocol/single-key.ts';
+import { checkKey, type Plan } from './command.ts';
+import type { RespContext } from './context.ts';
+import { shardOfBytes } from './key-routing.ts';
+import { Keyspace } from './keyspace.ts';
+import { reject } from './replies.ts';
+import { type Sender, senderOf } from './sender.ts';
+
+/** One transaction of a plan. `indexes` are the places of its results among those of a plan that was split. */
+export interface Part {
+  shard: number;
+  payload: Uint8Array;
+  indexes?: number[];
+}
+
+/** After a shard could not be upgraded, commands for it fail at once for this long. */
+const RETRY_MS = 1000;
+const UPGRADE_POLL_MS = 50;
+const KV_VERSION_NEEDED = 3;
+const VIEWS_MAX_BYTES = 512;
+
+export class RedisBackend {
+  readonly sender: Sender;
+  readonly keyspace: Keyspace;
+  readonly #context: RespContext;
+  readonly #calls: KvCalls;
+  readonly #scratch: Uint8Array;
+  readonly #views: Uint8Array[] = [];
+  readonly #upgrades = new Map<number, Promise<void> | { error: unknown; until: number }>();
+  readonly #upgraded = new Set<number>();
+  #routing: Routing | undefined;
+  #routes: string[] = [];
+  #markBytes = 0;
+
+  constructor(context: RespContext) {
+    this.#context = context;
+    this.#calls = KvCalls.of(context.target);
+    this.sender = senderOf(context.target);
+    this.keyspace = new Keyspace(this.#calls);
+    this.#scratch = new Uint8Array(context.payloadBytesMax + 4);
+  }
+
+  get routing(): Routing {
+    if (this.#routing !== undefined) return this.#routing;
+    const { routing } = this.#context.target;
+    if (routing instanceof Promise) reject('LOADING this new node has not met its peers yet');
+    this.#routes = keysOfShards(routing);
+    this.#markBytes = routing.isKvBeside === true ? BESIDE_MARK_BYTES : 0;
+    this.#routing = routing;
+    return routing;
+  }
+
+  routeOf(shard: number): string {
+    return this.#routes[shard];
+  }
+
+  /** Returns undefined if the shard's kv machine is up to date, and otherwise a promise that ends the attempt. */
+  upgrade(shard: number): Promise<void> | undefined {
+    if (this.#upgraded.has(shard)) return undefined;
+    const known = this.#upgrades.get(shard);
+    if (known instanceof Promise) return known;
+    if (known !== undefined && performance.now() < known.until) throw known.error;
+    const attempt = this.#proposeUpgrade(this.#routes[shard])
+      .then(() => void this.#upgraded.add(shard))
+      .catch((error: unknown) => void this.#upgrades.set(shard, { error, until: performance.now() + RETRY_MS }));
+    this.#upgrades.set(shard, attempt);
+    return attempt;
+  }
+
+  /** The node refuses the upgrade until every member has said that it supports it, which takes a moment at startup. */
+  async #proposeUpgrade(route: string): Promise<void> {
+    for (const deadline = performance.now() + RETRY_MS; ; await delay(UPGRADE_POLL_MS)) {
+      try {
+        if ((await this.#calls.propose(route, encodeUpgrade(KV_VERSION_NEEDED)))[0] === KV_OK) return;
+        reject(`ERR Redis commands need version ${KV_VERSION_NEEDED} of the kv machine`);
+      } catch (error) {
+        if ((error as SynodError).code !== 'ERR_SYNOD_UPGRADING' || performance.now() > deadline) throw error;
+      }
+    }
+  }
+
+  /** Encodes a plain get or put from a request. The result is valid until the next call. */
+  encodeShort(op: number, bytes: Buffer, keyAt: number, keyEnd: number, valueAt: number, valueEnd: number): Uint8Array {
+    const scratch = this.#scratch;
+    const keyLength = keyEnd - keyAt;
+    let at = this.#markBytes;
+    const size = this.#checkSize(at + KV_HEADER_BYTES + ((keyLength + 3) & ~3) + valueEnd - valueAt);
+    if (at > 0) scratch.set(MARK);
+    scratch[at] = op;
+    scratch[at + 1] = keyLength;
+    scratch[at + 2] = keyLength >> 8;
+    at += KV_HEADER_BYTES;
+    for (let i = keyAt; i < keyEnd; i++) scratch[at++] = bytes[i];
+    while (at % 4 !== 0) scratch[at++] = 0;
+    if (valueEnd - valueAt > 96) scratch.set(bytes.subarray(valueAt, valueEnd), at);
+    else for (let i = valueAt; i < valueEnd; i++) scratch[at++] = bytes[i];
+    return size < VIEWS_MAX_BYTES ? (this.#views[size] ??= scratch.subarray(0, size)) : scratch.subarray(0, size);
+  }
+
+  /** Checks the whole plan, so that nothing is sent if any part is invalid. */
+  split({ keys, checks = [], operations, maySplit }: Plan): Part[] {
+    const { routing } = this;
+    for (const key of keys) checkKey(key);
+    const shards = keys.map((key) => shardOfBytes(key, 0, key.length, routing));
+    if (maySplit !== true) {
+      if (shards.some((shard) => shard !== shards[0])) reject("CROSSSLOT Keys in request don't hash to the same slot");
+      return [{ shard: shards[0], payload: this.#marked(encodeAtomic(checks, operations)) }];
+    }
+    const groups: { shard: number; indexes: number[]; bytes: number }[] = [];
+    const open = new Map<number, (typeof groups)[number]>();
+    shards.forEach((shard, index) => {
+      const bytes = ITEM_HEADER_BYTES + ((keys[index].length + 3) & ~3);
+      let group = open.get(shard);
+      if (group === undefined || group.bytes + bytes > this.#context.payloadBytesMax) {
+        group = { shard, indexes: [], bytes: this.#markBytes + ATOMIC_HEADER_BYTES };
+        open.set(shard, group);
+        groups.push(group);
+      }
+      group.indexes.push(index);
+      group.bytes += bytes;
+    });
+    return groups.map(({ shard, indexes }) => {
+      const own = indexes.map((index) => operations[index]);
+      return { shard, indexes, payload: this.#marked(encodeAtomic([], own)) };
+    });
+  }
+
+  #marked(payload: Uint8Array): Uint8Array {
+    this.#checkSize(this.#markBytes + payload.length);
+    return this.#markBytes === 0 ? payload : new Uint8Array(Buffer.concat([MARK, payload]));
+  }
+
+  #checkSize(size: number): number {
+    const max = this.#context.payloadBytesMax;
+    return size <= max ? size : reject(`ERR the command needs ${size} bytes, but payloadBytesMax is ${max}`);
+  }
+}
+
+const MARK = besideMark();

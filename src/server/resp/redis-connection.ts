@@ -1,0 +1,315 @@
+/**
+ * A connection of a Redis client. Replies are written in request order, and commands take effect in that order within
+ * each shard. Queries bypass the log, so two rules keep them in order with writes: a read after an unanswered write
+ * goes through the log, and a write waits for the unanswered queries before it.
+ */
+import type { Socket } from 'node:net';
+import { REQUEST_SLACK_BYTES } from '../../api/resp-runs.ts';
+import { type ItemResult, readAtomic } from '../../machine/kv/protocol/decode.ts';
+import { isReadOnly } from '../../machine/kv/protocol/encode.ts';
+import { KV_CONFLICT, KV_GET, KV_NOT_FOUND, KV_OK, KV_PUT, KV_REPLY_BYTES } from '../../machine/kv/protocol/single-key.ts';
+import { type Client, type Command, checkKey, type Plan, type Steps, word } from './command.ts';
+import { COMMANDS } from './command-table.ts';
+import { Connection, replyDropped } from './connection.ts';
+import type { RespContext } from './context.ts';
+import { shardOfBytes } from './key-routing.ts';
+import type { RequestParser } from './parser.ts';
+import type { Part, RedisBackend } from './redis-backend.ts';
+import { CommandError, errorLine, errorReply, OK, reject } from './replies.ts';
+import type { Receiver } from './sender.ts';
+import { Transaction } from './transaction.ts';
+
+/** Unanswered commands per connection. With the default `payloadBytesMax`, their replies fit `connectionBytesMax`. */
+const WINDOW = 1000;
+const REQUEST_BYTES_MAX = 1 << 22;
+/** The names as three upper-case bytes in one number. */
+const GET = 0x544547;
+const SET = 0x544553;
+const REJECTED = errorLine('ERR the kv machine rejected the command');
+const CONTROL = new Set(['multi', 'exec', 'discard', 'watch', 'quit']);
+
+let lastId = 0;
+let lastBytes: Uint8Array | undefined;
+let lastView: Buffer;
+
+export class RedisConnection extends Connection implements Client {
+  protocol: 2 | 3 = 2;
+  name = '';
+  readonly id = ++lastId;
+  readonly #backend: RedisBackend;
+  /** The replies from slot `#first` on. A number stands for an unanswered command, and is its size. */
+  readonly #replies: (string | number)[] = [];
+  #first = 0;
+  /** Unanswered calls that go through the log, and that bypass it. */
+  #logged = 0;
+  #queries = 0;
+  #isHeld = false;
+  #transaction = new Transaction();
+  readonly #onSet = this.#shortReceiver(true, true);
+  readonly #onLoggedGet = this.#shortReceiver(false, true);
+  readonly #onGet = this.#shortReceiver(false, false);
+
+  constructor(context: RespContext, socket: Socket, backend: RedisBackend) {
+    super(context, socket, undefined);
+    this.#backend = backend;
+  }
+
+  get nil(): string {
+    return this.protocol === 3 ? '_\r\n' : '$-1\r\n';
+  }
+
+  get payloadBytesMax(): number {
+    return this.context.payloadBytesMax;
+  }
+
+  get isAuthenticated(): boolean {
+    return this.identity !== undefined;
+  }
+
+  protected get isIdle(): boolean {
+    return this.#replies.length === 0;
+  }
+
+  protected override get stateBytes(): number {
+    return this.socket.destroyed ? 0 : this.#transaction.bytes;
+  }
+
+  protected execute(request: RequestParser): boolean {
+    if (this.#isHeld || this.#replies.length >= WINDOW || this.requestBytes >= REQUEST_BYTES_MAX) return false;
+    const { bytes, count } = request;
+    const at = request.starts[0];
+    const code = request.ends[0] - at === 3 ? (bytes[at] | (bytes[at + 1] << 8) | (bytes[at + 2] << 16)) & 0xdfdfdf : 0;
+    const role = this.#transaction.queued === undefined ? this.identity?.role : undefined;
+    try {
+      if (code === GET && count === 2 && role !== undefined) return this.#getOrSet(request, false);
+      if (code === SET && count === 3 && role !== undefined && role !== 'read') return this.#getOrSet(request, true);
+      return this.#dispatch(request);
+    } catch (error) {
+      if (this.#transaction.queued !== undefined) this.#transaction.isAborted = true;
+      return this.#reply(errorReply(error, false));
+    }
+  }
+
+  /** The fast path, which creates no argument list and no plan. */
+  #getOrSet({ bytes, starts, ends, size }: RequestParser, isSet: boolean): boolean {
+    const backend = this.#backend;
+    checkKey(bytes, starts[1], ends[1]);
+    const shard = shardOfBytes(bytes, starts[1], ends[1], backend.routing);
+    if (isSet && (this.#queries > 0 || !this.#isUpgraded(shard))) return false;
+    const payload = isSet
+      ? backend.encodeShort(KV_PUT, bytes, starts[1], ends[1], starts[2], ends[2])
+      : backend.encodeShort(KV_GET, bytes, starts[1], ends[1], 0, 0);
+    const isLogged = isSet || this.#logged > 0;
+    const receiver = isSet ? this.#onSet : isLogged ? this.#onLoggedGet : this.#onGet;
+    this.#send(shard, payload, isLogged, receiver, this.#reserve(size));
+    return true;
+  }
+
+  #shortReceiver(isSet: boolean, isLogged: boolean): Receiver<number> {
+    const done = (slot: number, reply: string): void => {
+      this.#countAnswer(isLogged);
+      this.#fill(slot, reply, isSet);
+    };
+    return {
+      reply: (slot, bytes, offset, length) => {
+        if (bytes[offset] !== KV_OK) return done(slot, bytes[offset] === KV_NOT_FOUND ? this.nil : REJECTED);
+        if (isSet) return done(slot, OK);
+        if (bytes !== lastBytes) lastView = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+        lastBytes = bytes;
+        const value = lastView.toString('latin1', offset + KV_REPLY_BYTES, offset + length);
+        done(slot, `$${value.length}\r\n${value}\r\n`);
+      },
+      fail: (slot, error) => done(slot, errorReply(error, isSet)),
+    };
+  }
+
+  #dispatch(request: RequestParser): boolean {
+    const name = word(request.argument(0));
+    const args = Array.from({ length: request.count - 1 }, (_, i) => request.argument(i + 1));
+    const command = COMMANDS.get(name);
+    if (command === undefined) reject(`ERR unknown command '${name}'; Synod supports only strings, and no scripts`);
+    if (args.length < command.arity[0] || args.length > command.arity[1])
+      reject(`ERR wrong number of arguments for '${name}' command`);
+    if (command.role !== undefined) this.authorize(name, command.role);
+    const { queued } = this.#transaction;
+    if (CONTROL.has(name) || (name === 'unwatch' && queued === undefined)) return this.#control(name, args, request);
+    if (queued !== undefined) return this.#queue(name, command, args);
+    // Earlier replies must be encoded in the protocol version under which they were requested.
+    if (name === 'hello' && this.#logged + this.#queries > 0) return false;
+    const work = command.compile(args, this);
+    if (typeof work === 'string') return this.#reply(work);
+    if (typeof work === 'function') return this.#runSteps(work, command.role === 'operate', request.size);
+    return this.#runPlan(work, request.size);
+  }
+
+  // --- transactions -------------------------------------------------------------------------------------------------
+
+  #queue(name: string, command: Command, args: Buffer[]): boolean {
+    if (command.notInMulti) reject(`ERR '${name}' is not allowed inside MULTI`);
+    this.#transaction.queued?.push({ name, command, args: this.#retain(args) });
+    return this.#reply('+QUEUED\r\n');
+  }
+
+  #retain(args: Buffer[]): Buffer[] {
+    const max = this.isServerFull ? 0 : this.payloadBytesMax + REQUEST_SLACK_BYTES;
+    if (this.#transaction.bytes > max) reject(`ERR the transaction holds more than ${max} bytes`);
+    return this.#transaction.retain(args);
+  }
+
+  #control(name: string, args: Buffer[], { size }: RequestParser): boolean {
+    const transaction = this.#transaction;
+    const isOpen = transaction.queued !== undefined;
+    if (name === 'quit') this.end();
+    else if (name === 'watch')
+      return isOpen ? this.#reply(errorLine('ERR WATCH inside MULTI is not allowed')) : this.#watch(args, size);
+    else if (name === 'multi') {
+      if (isOpen) return this.#reply(errorLine('ERR MULTI calls can not be nested'));
+      transaction.queued = [];
+    } else if (name !== 'unwatch' && !isOpen) reject(`ERR ${name.toUpperCase()} without MULTI`);
+    else if (name === 'exec') return this.#exec(size);
+    else this.#transaction = new Transaction();
+    return this.#reply(OK);
+  }
+
+  #watch(keys: Buffer[], size: number): boolean {
+    const transaction = this.#transaction;
+    const { bytes } = transaction;
+    transaction.unconfirmedWatches += 1;
+    if (this.#runPlan(transaction.watch(this.#retain(keys)), size)) return true;
+    transaction.unconfirmedWatches -= 1;
+    transaction.bytes = bytes;
+    return false;
+  }
+
+  #exec(size: number): boolean {
+    const transaction = this.#transaction;
+    if (transaction.unconfirmedWatches > 0 && this.#logged + this.#queries > 0) return false;
+    this.#transaction = new Transaction();
+    if (transaction.isAborted) reject('EXECABORT Transaction discarded because of previous errors.');
+    // The role may have been lowered since the commands were queued.
+    for (const { name, command } of transaction.queued ?? []) this.authorize(name, command.role ?? 'read');
+    const plan = transaction.compile(this);
+    if (typeof plan === 'string' ? this.#reply(plan) : this.#runPlan(plan, size)) return true;
+    this.#transaction = transaction;
+    return false;
+  }
+
+  // --- calls --------------------------------------------------------------------------------------------------------
+
+  #isUpgraded(shard: number): boolean {
+    const attempt = this.#backend.upgrade(shard);
+    if (attempt !== undefined) this.#holdUntil(attempt);
+    return attempt === undefined;
+  }
+
+  #holdUntil(work: Promise<unknown>): void {
+    this.#isHeld = true;
+    void work.then(() => {
+      this.#isHeld = false;
+      this.wake();
+    });
+  }
+
+  #runSteps(steps: Steps, isWrite: boolean, size: number): boolean {
+    if (this.#logged + this.#queries > 0) return false;
+    void this.#backend.routing;
+    const slot = this.#reserve(size);
+    const reply = steps(this.#backend.keyspace).catch((error) => errorReply(error, isWrite));
+    this.#holdUntil(reply.then((text) => this.#fill(slot, text, isWrite)));
+    return true;
+  }
+
+  #runPlan(plan: Plan, size: number): boolean {
+    const isWrite = !isReadOnly(plan.operations);
+    const isLogged = isWrite || plan.needsClock === true || this.#logged > 0;
+    if (isLogged && this.#queries > 0) return false;
+    const parts = this.#backend.split(plan);
+    if (!parts.every(({ shard }) => this.#isUpgraded(shard))) return false;
+    const receiver = this.#planReceiver(plan, parts.length, isWrite, isLogged, this.#reserve(size));
+    for (const part of parts) this.#send(part.shard, part.payload, isLogged, receiver, part);
+    return true;
+  }
+
+  #planReceiver(plan: Plan, count: number, isWrite: boolean, isLogged: boolean, slot: number): Receiver<Part> {
+    const results: ItemResult[] = [];
+    let [left, held, hasPassedChecks] = [count, 0, true];
+    let failure: unknown;
+    const done = (): void => {
+      this.#countAnswer(isLogged);
+      if (--left > 0) return;
+      this.replyBytes -= held;
+      if (failure === undefined) this.#fill(slot, plan.decode(results, hasPassedChecks), isWrite);
+      else if (isWrite && count > 1) this.#fill(slot, errorLine('UNKNOWN only some keys may have been deleted'), true);
+      else this.#fill(slot, errorReply(failure, isWrite), isWrite);
+    };
+    const fail = (_part: Part, error: unknown): void => {
+      failure ??= error;
+      done();
+    };
+    const reply: Receiver<Part>['reply'] = (part, bytes, offset, length) => {
+      if (!this.canHoldReply(length)) return fail(part, replyDropped(isWrite));
+      const answer = readAtomic(new Uint8Array(bytes.subarray(offset, offset + length)));
+      if (answer.status !== KV_OK && answer.status !== KV_CONFLICT)
+        return fail(part, new CommandError('ERR the kv machine rejected the command'));
+      hasPassedChecks = answer.status === KV_OK;
+      for (const [i, result] of answer.results.entries()) results[part.indexes?.[i] ?? i] = result;
+      held += length;
+      this.replyBytes += length;
+      done();
+    };
+    return { reply, fail };
+  }
+
+  #send<C>(shard: number, payload: Uint8Array, isLogged: boolean, receiver: Receiver<C>, context: C): void {
+    const { sender } = this.#backend;
+    if (isLogged) {
+      this.#logged += 1;
+      sender.sendCommand(this.#backend.routeOf(shard), payload, receiver, context);
+    } else {
+      this.#queries += 1;
+      sender.sendQuery(this.#backend.routeOf(shard), payload, receiver, context);
+    }
+  }
+
+  #countAnswer(isLogged: boolean): void {
+    if (isLogged) this.#logged -= 1;
+    else this.#queries -= 1;
+  }
+
+  // --- replies ------------------------------------------------------------------------------------------------------
+
+  #reserve(size: number): number {
+    this.requestBytes += size;
+    return this.#first + this.#replies.push(size) - 1;
+  }
+
+  #fill(slot: number, reply: string, isWrite: boolean): void {
+    const kept = this.canHoldReply(reply.length) || reply[0] === '-' ? reply : errorReply(replyDropped(isWrite), isWrite);
+    this.requestBytes -= this.#replies[slot - this.#first] as unknown as number;
+    this.#replies[slot - this.#first] = kept;
+    this.replyBytes += kept.length;
+    this.wake();
+  }
+
+  #reply(reply: string): true {
+    this.#replies.push(reply);
+    this.replyBytes += reply.length;
+    this.wake();
+    return true;
+  }
+
+  protected writeReady(): void {
+    const replies = this.#replies;
+    let [output, ready] = ['', 0];
+    while (ready < replies.length && typeof replies[ready] === 'string') output += replies[ready++];
+    if (ready === 0) return;
+    replies.splice(0, ready);
+    this.#first += ready;
+    this.replyBytes -= output.length;
+    if (this.socket.writable) this.socket.write(output, 'latin1', this.onWritten);
+  }
+
+  protected sendFatal(error: Error): void {
+    this.#reply(errorReply(error, false));
+  }
+}

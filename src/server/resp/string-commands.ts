@@ -1,0 +1,145 @@
+/** The Redis commands that read and write values. Conditions are guards, so every command also works inside MULTI. */
+import { type ItemResult, readInspection, readLength } from '../../machine/kv/protocol/decode.ts';
+import { type Item, item } from '../../machine/kv/protocol/encode.ts';
+import { KV_OVERFLOW, TTL_KEPT } from '../../machine/kv/protocol/layout.ts';
+import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
+import { type Client, type Command, command, durationMs, int64, isTimeUnit, MANY, type Plan, word } from './command.ts';
+import { array, bulk, errorLine, integer, latin1, NOT_AN_INTEGER, OK, reject, SYNTAX } from './replies.ts';
+
+export const isOk = ({ status }: ItemResult): boolean => status === KV_OK;
+/** Replies 1 if the last operation took effect, and otherwise 0. */
+export const lastSucceeded = (results: ItemResult[]): string => integer(Number(isOk(results[results.length - 1])));
+export const absent = (key: Buffer): Item => item.not(item.present(key));
+export const expireIn = (key: Buffer, ms: number): Item => (ms > 0 ? item.touch(key, ms) : item.delete(key));
+export const onKey = (key: Buffer, operations: Item[], decode: Plan['decode']): Plan => ({
+  keys: [key],
+  operations,
+  decode,
+});
+/** Runs the operations only if all checks hold. */
+export const guarded = (checks: Item[], operations: Item[]): Item[] => [
+  ...checks.map((check, i) => item.guard(check, checks.length - 1 - i + operations.length)),
+  ...operations,
+];
+
+const valueOrNil = (client: Client, result: ItemResult): string =>
+  isOk(result) ? bulk(latin1(result.value)) : client.nil;
+const getThen = (client: Client, key: Buffer, ...operations: Item[]): Plan =>
+  onKey(key, [item.get(key), ...operations], ([result]) => valueOrNil(client, result));
+const length = (key: Buffer): Plan =>
+  onKey(key, [item.inspect(key)], ([result]) => integer(isOk(result) ? readInspection(result).length : 0));
+
+function set([key, value, ...options]: Buffer[], client: Client): Plan {
+  let condition: string | undefined;
+  let expiry: string | undefined;
+  let time: Buffer | undefined;
+  let isGet = false;
+  const checks: Item[] = [];
+  for (let i = 0; i < options.length; i++) {
+    const option = word(options[i]);
+    const hasOperand = i + 1 < options.length;
+    const isCondition = option === 'nx' || option === 'xx' || (option === 'ifeq' && hasOperand);
+    if (option === 'get') isGet = true;
+    else if (isCondition && (condition ?? option) === option) {
+      condition = option;
+      if (option === 'ifeq') checks[0] = item.equals(key, options[++i]);
+      else checks[0] = option === 'nx' ? absent(key) : item.present(key);
+    } else if ((option === 'keepttl' || (isTimeUnit(option) && hasOperand)) && (expiry ?? option) === option) {
+      expiry = option;
+      if (option !== 'keepttl') time = options[++i];
+    } else reject(SYNTAX);
+  }
+  let write = item.put(key, value, expiry === 'keepttl' ? TTL_KEPT : 0);
+  if (expiry !== undefined && isTimeUnit(expiry)) {
+    const ms = durationMs(time as Buffer, expiry, 'set', true);
+    write = ms > 0 ? item.put(key, value, ms) : item.delete(key);
+  }
+  if (isGet) return getThen(client, key, ...guarded(checks, [write]));
+  return onKey(key, guarded(checks, [write]), ([first]) => (checks.length === 0 || isOk(first) ? OK : client.nil));
+}
+
+function getex([key, ...options]: Buffer[], client: Client): Plan {
+  if (options.length === 0) return getThen(client, key);
+  const option = word(options[0]);
+  if (option === 'persist' && options.length === 1) return getThen(client, key, item.touch(key, 0));
+  if (!isTimeUnit(option) || options.length !== 2) reject(SYNTAX);
+  return getThen(client, key, expireIn(key, durationMs(options[1], option, 'getex', true)));
+}
+
+function add(key: Buffer, delta: bigint): Plan {
+  if (delta === 2n ** 63n) reject('ERR decrement would overflow');
+  return onKey(key, [item.add(key, Buffer.from(`${delta}`))], ([result]) => {
+    if (isOk(result)) return integer(latin1(result.value));
+    return errorLine(result.status === KV_OVERFLOW ? 'ERR increment or decrement would overflow' : NOT_AN_INTEGER);
+  });
+}
+
+function splice(key: Buffer, offset: number, value: Buffer, { payloadBytesMax }: Client): Plan {
+  const tooLong = `ERR string exceeds maximum allowed size (payloadBytesMax is ${payloadBytesMax})`;
+  if (offset + value.length > payloadBytesMax) reject(tooLong);
+  return onKey(key, [item.splice(key, offset, value, payloadBytesMax)], ([result]) =>
+    isOk(result) ? integer(readLength(result)) : errorLine(tooLong),
+  );
+}
+
+function setrange([key, at, value]: Buffer[], client: Client): Plan {
+  const offset = Number(int64(at));
+  if (offset < 0) reject('ERR offset is out of range');
+  return value.length === 0 ? length(key) : splice(key, offset, value, client);
+}
+
+function getrange([key, first, last]: Buffer[]): Plan {
+  const [start, end] = [Number(int64(first)), Number(int64(last))];
+  return onKey(key, [item.get(key)], ([{ value }]) => {
+    if (start < 0 && end < 0 && start > end) return bulk('');
+    const clamp = (index: number): number => Math.max(0, index < 0 ? value.length + index : index);
+    return bulk(latin1(value.subarray(clamp(start), clamp(end) + 1)));
+  });
+}
+
+function mset(args: Buffer[], name: 'mset' | 'msetnx'): Plan {
+  if (args.length % 2 !== 0) reject(`ERR wrong number of arguments for '${name}' command`);
+  const keys = args.filter((_, i) => i % 2 === 0);
+  const puts = keys.map((key, i) => item.put(key, args[2 * i + 1]));
+  if (name === 'mset') return { keys, operations: puts, decode: () => OK };
+  return { keys, operations: guarded(keys.map(absent), puts), decode: lastSucceeded };
+}
+
+const setex = (name: string, unit: 'ex' | 'px'): Command =>
+  command('write', 3, 3, ([key, time, value]) =>
+    onKey(key, [item.put(key, value, durationMs(time, unit, name, true))], () => OK),
+  );
+
+const deleteIf = (key: Buffer, checks: Item[]): Plan => onKey(key, guarded(checks, [item.delete(key)]), lastSucceeded);
+
+export const STRING_COMMANDS: Record<string, Command> = {
+  get: command('read', 1, 1, ([key], client) => getThen(client, key)),
+  mget: command('read', 1, MANY, (keys, client) => ({
+    keys,
+    operations: keys.map((key) => item.get(key)),
+    maySplit: true,
+    decode: (results) => array(results.map((result) => valueOrNil(client, result))),
+  })),
+  strlen: command('read', 1, 1, ([key]) => length(key)),
+  getrange: command('read', 3, 3, getrange),
+  set: command('write', 2, MANY, set),
+  setex: setex('setex', 'ex'),
+  psetex: setex('psetex', 'px'),
+  setnx: command('write', 2, 2, (args) => mset(args, 'msetnx')),
+  mset: command('write', 2, MANY, (args) => mset(args, 'mset')),
+  msetnx: command('write', 2, MANY, (args) => mset(args, 'msetnx')),
+  getset: command('write', 2, 2, ([key, value], client) => getThen(client, key, item.put(key, value))),
+  getdel: command('write', 1, 1, ([key], client) => getThen(client, key, item.delete(key))),
+  getex: command('write', 1, MANY, getex),
+  delifeq: command('write', 2, 2, ([key, value]) => deleteIf(key, [item.equals(key, value)])),
+  delex: command('write', 1, 3, ([key, option, value]) => {
+    if (option === undefined) return deleteIf(key, []);
+    return word(option) === 'ifeq' && value !== undefined ? deleteIf(key, [item.equals(key, value)]) : reject(SYNTAX);
+  }),
+  incr: command('write', 1, 1, ([key]) => add(key, 1n)),
+  decr: command('write', 1, 1, ([key]) => add(key, -1n)),
+  incrby: command('write', 2, 2, ([key, delta]) => add(key, int64(delta))),
+  decrby: command('write', 2, 2, ([key, delta]) => add(key, -int64(delta))),
+  append: command('write', 2, 2, ([key, value], client) => splice(key, -1, value, client)),
+  setrange: command('write', 3, 3, setrange),
+};

@@ -1,0 +1,70 @@
+/** The state of WATCH and MULTI on one connection. EXEC becomes a single transaction of the kv machine. */
+import { readInspection } from '../../machine/kv/protocol/decode.ts';
+import { type Item, item } from '../../machine/kv/protocol/encode.ts';
+import { type Client, type Command, checkKey, type Plan } from './command.ts';
+import { array, errorReply, OK } from './replies.ts';
+import { isOk } from './string-commands.ts';
+
+/** An estimate of the memory that a stored argument needs beyond its bytes. */
+const ARGUMENT_BYTES = 128;
+
+export class Transaction {
+  /** Undefined until MULTI. */
+  queued: { name: string; command: Command; args: Buffer[] }[] | undefined;
+  /** A command was rejected while it was queued, so EXEC must fail. */
+  isAborted = false;
+  /** The number of WATCH commands without a result. One that failed stays counted and makes EXEC return nil. */
+  unconfirmedWatches = 0;
+  bytes = 0;
+  readonly #watched = new Map<string, { key: Buffer; checks: Item[] }>();
+
+  /** Returns copies, because a view would keep the whole chunk of input alive. */
+  retain(args: readonly Buffer[]): Buffer[] {
+    for (const arg of args) this.bytes += ARGUMENT_BYTES + arg.length;
+    this.bytes += ARGUMENT_BYTES;
+    return args.map((arg) => Buffer.from(arg));
+  }
+
+  /** A change of the expiry takes no revision, so both are checked. */
+  watch(keys: Buffer[]): Plan {
+    const decode: Plan['decode'] = (results) => {
+      results.forEach((result, i) => {
+        const key = keys[i];
+        const [revision, expiry] = isOk(result) ? [result.revision, readInspection(result).expiry] : [0, 0];
+        const checks = [item.revision(key, revision), item.expiryIs(key, expiry)];
+        if (!this.#watched.has(key.toString('latin1'))) this.#watched.set(key.toString('latin1'), { key, checks });
+      });
+      this.unconfirmedWatches -= 1;
+      return OK;
+    };
+    return { keys, operations: keys.map((key) => item.inspect(key)), maySplit: true, decode };
+  }
+
+  /** As in Redis, a command with invalid arguments gets an error as its reply, and the others still run. */
+  compile(client: Client): Plan | string {
+    const conflict = client.protocol === 3 ? client.nil : '*-1\r\n';
+    if (this.unconfirmedWatches > 0) return conflict;
+    const parts = (this.queued ?? []).map(({ command, args }) => {
+      try {
+        const part = command.compile(args, client) as Plan | string;
+        if (typeof part !== 'string') for (const key of part.keys) checkKey(key);
+        return part;
+      } catch (error) {
+        return errorReply(error, false);
+      }
+    });
+    const plans = parts.filter((part) => typeof part !== 'string');
+    const watched = [...this.#watched.values()];
+    const decode: Plan['decode'] = (results, hasPassedChecks) => {
+      if (!hasPassedChecks) return conflict;
+      let at = 0;
+      const next = ({ operations }: Plan) => results.slice(at, (at += operations.length));
+      return array(parts.map((part) => (typeof part === 'string' ? part : part.decode(next(part), true))));
+    };
+    const keys = [...watched.map(({ key }) => key), ...plans.flatMap((plan) => plan.keys)];
+    if (keys.length === 0) return decode([], true);
+    const operations = plans.flatMap((plan) => plan.operations);
+    const needsClock = plans.some((plan) => plan.needsClock);
+    return { keys, checks: watched.flatMap(({ checks }) => checks), operations, needsClock, decode };
+  }
+}

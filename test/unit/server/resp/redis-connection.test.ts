@@ -1,0 +1,181 @@
+/** Redis clients against the server: a seeded comparison with redis-server, real libraries, access and limits. */
+import { execFile, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { promisify } from 'node:util';
+import { createKeyv } from '@keyv/redis';
+import { RedisStore } from 'connect-redis';
+import fc from 'fast-check';
+import { Redis } from 'ioredis';
+import { createClient } from 'redis';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
+import { RedisListener } from '../../../../src/server/resp/listener.ts';
+import { ProtocolError, RequestParser } from '../../../../src/server/resp/parser.ts';
+import { RespServer, type RespServerOptions } from '../../../../src/server/resp/server.ts';
+import { effort } from '../../../support/effort.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
+import { freePorts } from '../../../support/node-process.ts';
+import { until } from '../../../support/until.ts';
+
+const test = suite('server/resp/redis-connection');
+const withRedis = spawnSync('redis-server', ['--version']).status === 0 ? test : test.skip;
+const host = '127.0.0.1';
+
+async function serve(shards = 1, options: Partial<RespServerOptions> = {}) {
+  const target = Object.assign(new KvCluster(shards).process(), { status: () => ({ shards: [] }) });
+  const server = new RespServer({ target, payloadBytesMax: 1 << 16, timeoutMs: 1000, ...options });
+  const listener = await RedisListener.open(server, { host, port: 0 });
+  return { target, server, url: listener.url, port: listener.address.port, close: () => listener.close(100) };
+}
+
+const encode = (words: readonly string[]): string =>
+  `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
+const pipeline = (...lines: string[]): string => [...lines, 'QUIT'].map((line) => encode(line.split(' '))).join('');
+
+/** Returns everything that the server sends until it closes the connection. */
+async function exchange(port: number, input: string): Promise<string> {
+  const socket = connect(port, host).setEncoding('latin1');
+  socket.write(input, 'latin1');
+  return (await socket.toArray()).join('');
+}
+
+const WORDS: Record<string, string[]> = {
+  k: ['a', 'b', 'c\xff'],
+  v: ['', '1', '007', 'text', '9223372036854775807', '-5'],
+  n: ['0', '1', '-2', '3', 'x'],
+  t: ['100000000', '0', '-1', 'x'],
+  o: ['NX', 'XX', 'GET', 'KEEPTTL'],
+  p: ['a*', '[^ac]', '[b-b]', 'c?'],
+};
+const FORMS = `GET k|SET k v|SET k v o|SET k v o o|SET k v EX t|SET k v EXAT 1|SETNX k v|SETEX k t v|GETSET k v|GETDEL k|
+GETEX k PERSIST|MGET k k|MSET k v k v|MSETNX k v k v|STRLEN k|APPEND k v|SETRANGE k n v|GETRANGE k n n|INCR k|DECRBY k v|
+DEL k k|EXISTS k k|TYPE k|RENAME k k|RENAMENX k k|COPY k k|COPY k k REPLACE|EXPIRE k t|EXPIRE k t NX|EXPIRE k t XX|
+EXPIRE k 1000 GT|EXPIRE k 900000000 LT|PERSIST k|PING|GET`.split(/\|\n?/);
+
+const commandLine = (forms: string[]) =>
+  fc
+    .constantFrom(...forms)
+    .chain((form) => fc.tuple(...form.split(' ').map((word) => fc.constantFrom(...(WORDS[word] ?? [word])))))
+    .map((words) => words.join(' '));
+
+withRedis('seeded pipelines get the same replies as from redis-server', async () => {
+  const [port] = await freePorts(1);
+  const redis = spawn('redis-server', ['--bind', host, '--port', `${port}`, '--save', ''], { stdio: 'ignore' });
+  const ours = await serve();
+  // A repeated LT or GT with an equal time depends on the clock, so each occurrence gets a time of its own.
+  const distinct = (line: string, i: number): string =>
+    line.replace('900000000', `${900_000_000 - 1000 * i}`).replace(' 1000 GT', ` ${1000 * (i + 1)} GT`);
+  const transaction = fc.array(commandLine(FORMS), { maxLength: 5 }).map((lines) => ['MULTI', ...lines, 'EXEC']);
+  const single = commandLine([...FORMS, 'DBSIZE', 'KEYS p']).map((line) => [line]);
+  const steps = fc.array(fc.oneof({ arbitrary: single, weight: 5 }, { arbitrary: transaction, weight: 1 }), {
+    minLength: 30,
+    maxLength: 60,
+  });
+  try {
+    await until(() => exchange(port, pipeline()).then(Boolean, () => false));
+    const property = fc.asyncProperty(steps, fc.constantFrom('HELLO 2', 'HELLO 3'), async (lines, hello) => {
+      const input = pipeline(hello, 'FLUSHALL', ...lines.flat().map(distinct));
+      const [actual, expected] = await Promise.all([exchange(ours.port, input), exchange(port, input)]);
+      assert.fixture(actual.slice(actual.indexOf('+OK')), expected.slice(expected.indexOf('+OK')));
+    });
+    await fc.assert(property, { seed: 1, numRuns: effort(100, 2000), endOnFailure: true });
+  } finally {
+    redis.kill('SIGKILL');
+    await ours.close();
+  }
+});
+
+withRedis('redis-cli and redis-benchmark work', async () => {
+  const { port, close } = await serve(2);
+  const run = (program: string, args: string) => promisify(execFile)(program, `-h ${host} -p ${port} ${args}`.split(' '));
+  await run('redis-benchmark', '-c 4 -P 10 -n 200 -t set,get,incr -q');
+  assert.ok(Number((await run('redis-cli', 'get counter:__rand_int__')).stdout) >= 200);
+  await close();
+});
+
+test('ioredis, node-redis, connect-redis and @keyv/redis work', async () => {
+  const { url, close } = await serve(3);
+  const [io, other] = [new Redis(url), new Redis(url)];
+  const keys = Array.from({ length: 50 }, (_, i) => `key:${i}`);
+  await Promise.all(keys.map((key) => io.set(key, key, 'EX', 1000)));
+  assert.equal((await io.scanStream({ match: 'key:*' }).toArray()).flat().sort(), keys.toSorted());
+  assert.equal(await io.mget(keys), keys);
+  assert.ok((await io.ttl('key:1')) > 900);
+  assert.match(String(await io.mset(keys.flatMap((key) => [key, ''])).catch(String)), 'CROSSSLOT');
+  await io.watch('key:1');
+  await other.expire('key:1', 5000);
+  assert.is(await io.multi().set('key:1', 'lost').exec(), null);
+  await io.watch('key:1');
+  assert.equal(await io.multi().set('key:1', 'won').exec(), [[null, 'OK']]);
+  const client = await createClient({ url }).connect();
+  const sessions = new RedisStore({ client });
+  await sessions.set('id', { cookie: { originalMaxAge: 5 } });
+  assert.equal(await sessions.get('id'), { cookie: { originalMaxAge: 5 } });
+  assert.is(await sessions.length(), 1);
+  const cache = createKeyv(url);
+  await cache.set('cached', { a: 1 }, 100_000);
+  assert.equal(await cache.get('cached'), { a: 1 });
+  await Promise.all([io.quit(), other.quit(), client.close(), cache.disconnect()]);
+  await close();
+});
+
+test('a lost answer is reported as unknown, and the connection stays open', async () => {
+  const { port, target, close } = await serve();
+  await exchange(port, pipeline('SET n 1'));
+  target.lostAnswers = 1;
+  const replies = await exchange(port, pipeline('INCR n', 'GET n', 'EVAL x 0'));
+  assert.match(replies, /^-UNKNOWN .*\r\n\$1\r\n2\r\n-ERR unknown command 'eval'.*\r\n\+OK\r\n$/);
+  await close();
+});
+
+test('AUTH and roles apply, and revoking a token closes its connection', async () => {
+  const access = new Authorizer([{ name: 'reader', role: 'read', token: digestOf('secret') }], 'test');
+  const { port, server, close } = await serve(1, { access });
+  const replies = await exchange(port, pipeline('GET a', 'AUTH wrong', 'AUTH secret', 'GET a', 'SET a 1', 'FLUSHALL'));
+  assert.match(replies, /^-NOAUTH .*\r\n-WRONGPASS .*\r\n\+OK\r\n\$-1\r\n-NOPERM .*\r\n-NOPERM .*\r\n\+OK\r\n$/);
+  assert.match(await exchange(port, '*1\r\n$5000\r\n'), 'longer than 4096 bytes');
+  const socket = connect(port, host);
+  socket.write(encode(['AUTH', 'secret']));
+  await once(socket, 'data');
+  server.renewAccess(new Authorizer([], 'test'));
+  assert.match((await socket.toArray()).join(''), /^-NOAUTH .* revoked/);
+  await close();
+});
+
+test('a POST, an oversized length and an unfinished request end the connection', async () => {
+  const { port, server, close } = await serve(1, { limits: { sweepMs: 10, stallMs: 200 } });
+  assert.match(await exchange(port, `POST / HTTP/1.1\r\n\r\n${pipeline('SET a 1')}`), /^-ERR Protocol error.*\r\n$/);
+  assert.match(await exchange(port, '*1\r\n$999999999\r\n'), 'the request is longer');
+  assert.match(await exchange(port, '*2\r\n$3\r\nGET'), 'was not complete');
+  assert.is(await exchange(port, pipeline('GET a')), '$-1\r\n+OK\r\n');
+  await until(() => server.heldBytes === 0);
+  await close();
+});
+
+test('the parser gives the same result for any chunking of valid or damaged input', () => {
+  const parse = (input: Buffer, step: number): unknown[] => {
+    const [parser, requests] = [new RequestParser(), [] as unknown[]];
+    try {
+      for (let at = 0; at < input.length; at += step)
+        for (parser.push(input.subarray(at, at + step)); parser.next(4096); parser.consume())
+          requests.push(Array.from({ length: parser.count }, (_, i) => parser.argument(i).toString('latin1')));
+    } catch (error) {
+      assert.instance(error, ProtocolError);
+      requests.push('error');
+    }
+    return requests;
+  };
+  const requests = fc.array(fc.array(fc.string(), { minLength: 1 }), { minLength: 1 });
+  const property = fc.property(requests, fc.integer({ min: 1, max: 40 }), fc.nat(), fc.nat(255), (sent, step, at, byte) => {
+    const input = Buffer.from(sent.map(encode).join(''));
+    assert.equal(parse(input, step), sent);
+    const damaged = Buffer.from(input);
+    damaged[at % input.length] = byte;
+    assert.equal(parse(damaged, step), parse(damaged, input.length));
+  });
+  fc.assert(property, { seed: 1, numRuns: effort(300, 10_000) });
+});
+
+test.run();
