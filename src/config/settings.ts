@@ -161,8 +161,18 @@ export const SETTINGS: readonly Setting[] = [
     text('a path'),
     'file that assigns roles to clients; without it, every client that can connect has all roles',
   ),
-  node('resp.listen', 'off', wordOr(['off'], address(0)), 'address for Redis clients; TLS and roles are those of client.listen'),
-  node('resp.connectionsMax', 10_000, integer(1, 1_000_000), 'maximum number of connections of Redis clients and synod/client'),
+  node(
+    'resp.listen',
+    'off',
+    wordOr(['off'], address(0)),
+    'address for Redis clients; TLS and roles are those of client.listen',
+  ),
+  node(
+    'resp.connectionsMax',
+    10_000,
+    integer(1, 1_000_000),
+    'maximum number of connections of Redis clients and synod/client',
+  ),
   both(
     'monitorListen',
     'off',

@@ -69,7 +69,10 @@ export function nodeConfig(resolved: Resolved): Readonly<NodeConfig> {
     access: get(resolved, 'client.access'),
   };
   const resp = get<Address | 'off'>(resolved, 'resp.listen');
-  config.resp = Object.freeze({ listen: resp === 'off' ? undefined : resp, connectionsMax: get<number>(resolved, 'resp.connectionsMax') });
+  config.resp = Object.freeze({
+    listen: resp === 'off' ? undefined : resp,
+    connectionsMax: get<number>(resolved, 'resp.connectionsMax'),
+  });
   return freeze(config);
 }
 
@@ -152,7 +155,8 @@ function checkSecrecy(
   const advice = `a loopback address, because TLS is off. Set ${remedy}, or set client.insecure: true to allow unencrypted traffic`;
   for (const name of ['client.listen', 'resp.listen']) {
     const address = get<Address | 'off'>(resolved, name);
-    if (address !== 'off' && !isLoopback(address.host)) fail(name, resolved.get(name)?.source ?? '', address.host, advice);
+    if (address !== 'off' && !isLoopback(address.host))
+      fail(name, resolved.get(name)?.source ?? '', address.host, advice);
   }
 }
 

@@ -109,7 +109,7 @@ export class Node extends Engine {
 
   /** Where the client endpoint answers; undefined where there is none. */
   get clientUrl(): string | undefined {
-    return this.#endpoint?.url;
+    return this.#endpoint?.url || undefined;
   }
 
   /** The `redis://` or `rediss://` URL for Redis clients; undefined unless `resp.listen` is set. */

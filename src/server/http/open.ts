@@ -16,7 +16,8 @@ import { HttpServer } from './server.ts';
 const FILES_CHECK_MS = 2000;
 
 export interface NodeEndpoint {
-  readonly url: string | undefined;
+  /** Empty if only `resp.listen` is set. */
+  readonly url: string;
   readonly respUrl: string | undefined;
   /** Reads the certificate files again now. */
   reloadTls(): Promise<void>;
@@ -69,7 +70,7 @@ export async function openNodeEndpoint(
   };
   const timer = setInterval(() => void check(), FILES_CHECK_MS).unref();
   return {
-    url: endpoint?.url,
+    url: endpoint?.url ?? '',
     respUrl: redis?.url,
     reloadTls: reload,
     metrics: () => endpoint?.metrics() ?? renderMetrics(resp.samples()),

@@ -1,7 +1,17 @@
 /** The Redis commands that work on keys: existence, expiry, renaming and listing. */
 import { readInspection } from '../../machine/kv/protocol/decode.ts';
 import { type Item, item } from '../../machine/kv/protocol/encode.ts';
-import { type Command, command, durationMs, int64, MANY, type Plan, type Steps, type TimeUnit, word } from './command.ts';
+import {
+  type Command,
+  command,
+  durationMs,
+  int64,
+  MANY,
+  type Plan,
+  type Steps,
+  type TimeUnit,
+  word,
+} from './command.ts';
 import { Glob } from './glob.ts';
 import { array, bulk, errorLine, integer, OK, reject, SYNTAX } from './replies.ts';
 import { absent, expireIn, guarded, isOk, lastSucceeded, onKey } from './string-commands.ts';

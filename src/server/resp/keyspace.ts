@@ -6,8 +6,8 @@
  */
 import { randomInt } from 'node:crypto';
 import { keysOfShards } from '../../api/routing.ts';
-import type { KvCalls } from '../../client/store/kv-calls.ts';
 import { byteKeys, type KeyRange } from '../../client/store/keyspace.ts';
+import type { KvCalls } from '../../client/store/kv-calls.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
 import { RANGE_AFTER, RANGE_COUNT, RANGE_KEYS } from '../../machine/kv/protocol/layout.ts';
 import type { Glob } from './glob.ts';

@@ -1,5 +1,6 @@
 /** What the Redis connections of a node share: the way to its kv machines, and the division of plans into shards. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { type Sender, senderOf } from '../../api/calls.ts';
 import { keysOfShards, type Routing } from '../../api/routing.ts';
 import type { SynodError } from '../../base/errors.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
@@ -16,7 +17,6 @@ import type { RespContext } from './context.ts';
 import { shardOfBytes } from './key-routing.ts';
 import { Keyspace } from './keyspace.ts';
 import { reject } from './replies.ts';
-import { type Sender, senderOf } from './sender.ts';
 
 /** One transaction of a plan. `indexes` are the places of its results among those of a plan that was split. */
 export interface Part {

@@ -4,10 +4,18 @@
  * goes through the log, and a write waits for the unanswered queries before it.
  */
 import type { Socket } from 'node:net';
+import type { Receiver } from '../../api/calls.ts';
 import { REQUEST_SLACK_BYTES } from '../../api/resp-runs.ts';
 import { type ItemResult, readAtomic } from '../../machine/kv/protocol/decode.ts';
 import { isReadOnly } from '../../machine/kv/protocol/encode.ts';
-import { KV_CONFLICT, KV_GET, KV_NOT_FOUND, KV_OK, KV_PUT, KV_REPLY_BYTES } from '../../machine/kv/protocol/single-key.ts';
+import {
+  KV_CONFLICT,
+  KV_GET,
+  KV_NOT_FOUND,
+  KV_OK,
+  KV_PUT,
+  KV_REPLY_BYTES,
+} from '../../machine/kv/protocol/single-key.ts';
 import { type Client, type Command, checkKey, type Plan, type Steps, word } from './command.ts';
 import { COMMANDS } from './command-table.ts';
 import { Connection, replyDropped } from './connection.ts';
@@ -16,7 +24,6 @@ import { shardOfBytes } from './key-routing.ts';
 import type { RequestParser } from './parser.ts';
 import type { Part, RedisBackend } from './redis-backend.ts';
 import { CommandError, errorLine, errorReply, OK, reject } from './replies.ts';
-import type { Receiver } from './sender.ts';
 import { Transaction } from './transaction.ts';
 
 /** Unanswered commands per connection. With the default `payloadBytesMax`, their replies fit `connectionBytesMax`. */
@@ -284,7 +291,8 @@ export class RedisConnection extends Connection implements Client {
   }
 
   #fill(slot: number, reply: string, isWrite: boolean): void {
-    const kept = this.canHoldReply(reply.length) || reply[0] === '-' ? reply : errorReply(replyDropped(isWrite), isWrite);
+    const kept =
+      this.canHoldReply(reply.length) || reply[0] === '-' ? reply : errorReply(replyDropped(isWrite), isWrite);
     this.requestBytes -= this.#replies[slot - this.#first] as unknown as number;
     this.#replies[slot - this.#first] = kept;
     this.replyBytes += kept.length;

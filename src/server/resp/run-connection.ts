@@ -4,6 +4,7 @@
  * machine's KV_RUN command, which is a record like any other.
  */
 
+import { type Receiver, type Sender, senderOf } from '../../api/calls.ts';
 import type { ReadOptions } from '../../api/options.ts';
 import {
   PENDING_BYTES_MAX,
@@ -25,7 +26,6 @@ import { AccessDenied } from '../http/rejections.ts';
 import { Connection, replyDropped } from './connection.ts';
 import { ProtocolError, type RequestParser } from './parser.ts';
 import { encodeError, RunReplies } from './run-replies.ts';
-import { type Receiver, type Sender, senderOf } from './sender.ts';
 
 /** A client needs one watch per shard. The rest allows for watches whose cancellation is still on its way. */
 const WATCHES_MAX = 2 * GROUPS_MAX;

@@ -49,7 +49,8 @@ const WORDS: Record<string, string[]> = {
   o: ['NX', 'XX', 'GET', 'KEEPTTL'],
   p: ['a*', '[^ac]', '[b-b]', 'c?'],
 };
-const FORMS = `GET k|SET k v|SET k v o|SET k v o o|SET k v EX t|SET k v EXAT 1|SETNX k v|SETEX k t v|GETSET k v|GETDEL k|
+const FORMS =
+  `GET k|SET k v|SET k v o|SET k v o o|SET k v EX t|SET k v EXAT 1|SETNX k v|SETEX k t v|GETSET k v|GETDEL k|
 GETEX k PERSIST|MGET k k|MSET k v k v|MSETNX k v k v|STRLEN k|APPEND k v|SETRANGE k n v|GETRANGE k n n|INCR k|DECRBY k v|
 DEL k k|EXISTS k k|TYPE k|RENAME k k|RENAMENX k k|COPY k k|COPY k k REPLACE|EXPIRE k t|EXPIRE k t NX|EXPIRE k t XX|
 EXPIRE k 1000 GT|EXPIRE k 900000000 LT|PERSIST k|PING|GET`.split(/\|\n?/);
@@ -68,7 +69,8 @@ withRedis('seeded pipelines get the same replies as from redis-server', async ()
   const distinct = (line: string, i: number): string =>
     line.replace('900000000', `${900_000_000 - 1000 * i}`).replace(' 1000 GT', ` ${1000 * (i + 1)} GT`);
   const transaction = fc.array(commandLine(FORMS), { maxLength: 5 }).map((lines) => ['MULTI', ...lines, 'EXEC']);
-  const single = commandLine([...FORMS, 'DBSIZE', 'KEYS p']).map((line) => [line]);
+  // DBSIZE is left out, because Redis also counts expired keys that it has not reclaimed yet.
+  const single = commandLine([...FORMS, 'KEYS p']).map((line) => [line]);
   const steps = fc.array(fc.oneof({ arbitrary: single, weight: 5 }, { arbitrary: transaction, weight: 1 }), {
     minLength: 30,
     maxLength: 60,
@@ -89,7 +91,8 @@ withRedis('seeded pipelines get the same replies as from redis-server', async ()
 
 withRedis('redis-cli and redis-benchmark work', async () => {
   const { port, close } = await serve(2);
-  const run = (program: string, args: string) => promisify(execFile)(program, `-h ${host} -p ${port} ${args}`.split(' '));
+  const run = (program: string, args: string) =>
+    promisify(execFile)(program, `-h ${host} -p ${port} ${args}`.split(' '));
   await run('redis-benchmark', '-c 4 -P 10 -n 200 -t set,get,incr -q');
   assert.ok(Number((await run('redis-cli', 'get counter:__rand_int__')).stdout) >= 200);
   await close();
@@ -102,6 +105,7 @@ test('ioredis, node-redis, connect-redis and @keyv/redis work', async () => {
   await Promise.all(keys.map((key) => io.set(key, key, 'EX', 1000)));
   assert.equal((await io.scanStream({ match: 'key:*' }).toArray()).flat().sort(), keys.toSorted());
   assert.equal(await io.mget(keys), keys);
+  assert.is(await io.dbsize(), keys.length);
   assert.ok((await io.ttl('key:1')) > 900);
   assert.match(String(await io.mset(keys.flatMap((key) => [key, ''])).catch(String)), 'CROSSSLOT');
   await io.watch('key:1');
@@ -168,13 +172,19 @@ test('the parser gives the same result for any chunking of valid or damaged inpu
     return requests;
   };
   const requests = fc.array(fc.array(fc.string(), { minLength: 1 }), { minLength: 1 });
-  const property = fc.property(requests, fc.integer({ min: 1, max: 40 }), fc.nat(), fc.nat(255), (sent, step, at, byte) => {
-    const input = Buffer.from(sent.map(encode).join(''));
-    assert.equal(parse(input, step), sent);
-    const damaged = Buffer.from(input);
-    damaged[at % input.length] = byte;
-    assert.equal(parse(damaged, step), parse(damaged, input.length));
-  });
+  const property = fc.property(
+    requests,
+    fc.integer({ min: 1, max: 40 }),
+    fc.nat(),
+    fc.nat(255),
+    (sent, step, at, byte) => {
+      const input = Buffer.from(sent.map(encode).join(''));
+      assert.equal(parse(input, step), sent);
+      const damaged = Buffer.from(input);
+      damaged[at % input.length] = byte;
+      assert.equal(parse(damaged, step), parse(damaged, input.length));
+    },
+  );
   fc.assert(property, { seed: 1, numRuns: effort(300, 10_000) });
 });
 
