@@ -40,6 +40,10 @@ const CHECKS: Readonly<Record<string, Check>> = {
     command: ['integration/rolling-upgrade-main.js'],
   },
   installed: { summary: 'installs the package as users do', command: ['platforms/installed/main.js'] },
+  ecosystem: {
+    summary: 'runs the adapters against the libraries that they serve',
+    command: ['platforms/ecosystem/main.js'],
+  },
   windows: { summary: 'runs the package on Windows, under Wine', command: ['platforms/installed/windows.js'] },
   arm64: { summary: 'runs the package on emulated arm64', command: ['platforms/installed/arm64.js'] },
   guest: { summary: 'tests RDMA and persistent memory in an emulated machine', command: ['platforms/guest/main.js'] },

@@ -1,0 +1,64 @@
+/** `synod/keyv`: a storage adapter for Keyv 5 and 6, and through Keyv for cache-manager. It does not import Keyv. */
+import { EventEmitter } from 'node:events';
+import type { Host } from '../client/store/kv-calls.ts';
+import { kv } from '../client/store/open.ts';
+import type { Store } from '../client/store/types.ts';
+import { type AdapterOptions, checkAdapterOptions, expiryAfter } from './options.ts';
+
+export type { AdapterOptions } from './options.ts';
+
+/**
+ * Stores Keyv's entries under `<prefix><namespace>/<key>`. The default prefix is `'keyv/'`.
+ *
+ * @example
+ * const cache = new Keyv({ store: new KeyvSynod(cluster), namespace: 'prices' });
+ * await cache.set('apple', 3, 60_000);
+ */
+export class KeyvSynod extends EventEmitter {
+  /** Keyv sets this. `clear` and `iterator` cover one namespace only. */
+  namespace: string | undefined = undefined;
+  /** Keyv 5 offers `iterator()` only if `dialect` is on its fixed list of stores. Synod's model is closest to etcd. */
+  readonly opts = { dialect: 'etcd', url: '' };
+  readonly #store: Store;
+
+  /**
+   * @param host A cluster, a node or a client. The adapter never closes it.
+   * @throws {SynodError} `ERR_SYNOD_CONFIG` if `host` or an option is invalid.
+   */
+  constructor(host: Host, options: AdapterOptions = {}) {
+    super();
+    this.#store = kv(host, checkAdapterOptions(options, 'keyv/'));
+  }
+
+  async get<Value>(key: string): Promise<Value | undefined> {
+    return (await this.#store.get(this.#prefix() + key))?.value as Value | undefined;
+  }
+
+  getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
+    return Promise.all(keys.map((key) => this.get<Value>(key)));
+  }
+
+  /** `value` is the string that Keyv's serializer produced. `ttl` is in milliseconds. */
+  async set(key: string, value: string, ttl?: number): Promise<boolean> {
+    await this.#store.put(this.#prefix() + key, value, expiryAfter(ttl));
+    return true;
+  }
+
+  delete(key: string): Promise<boolean> {
+    return this.#store.delete(this.#prefix() + key);
+  }
+
+  async clear(): Promise<void> {
+    await this.#store.clear(this.#prefix());
+  }
+
+  async *iterator<Value>(): AsyncGenerator<(string | Awaited<Value> | undefined)[], void> {
+    const prefix = this.#prefix();
+    for await (const { key, value } of this.#store.list(prefix)) yield [key.slice(prefix.length), value];
+  }
+
+  /** The namespace is escaped so that `a` is not a prefix of the keys of `a/b`. */
+  #prefix(): string {
+    return `${encodeURIComponent(this.namespace ?? '')}/`;
+  }
+}

@@ -1,0 +1,37 @@
+/** The options that all adapters share, and their conversion to those of the store. */
+import type { Consistency } from '../api/options.ts';
+import { SynodError } from '../base/errors.ts';
+import type { StoreOptions } from '../client/store/open.ts';
+import type { PutOptions } from '../client/store/types.ts';
+
+export interface AdapterOptions {
+  /** Precedes every key that the adapter stores. `clear` deletes nothing outside it, so it must not be empty. */
+  prefix?: string;
+  /** The consistency of reads. The default is `'linearizable'`. */
+  consistency?: Consistency;
+}
+
+/** Returns the options for `kv()`. Throws ERR_SYNOD_CONFIG for an unknown option or an empty prefix. */
+export function checkAdapterOptions(options: AdapterOptions, defaultPrefix: string): StoreOptions {
+  if (typeof options !== 'object' || options === null)
+    throw new SynodError('ERR_SYNOD_CONFIG', `Invalid options: expected an object, got ${String(options)}.`);
+  const { prefix = defaultPrefix, consistency, ...others } = options;
+  const [unknown] = Object.keys(others);
+  if (unknown !== undefined)
+    throw new SynodError('ERR_SYNOD_CONFIG', `Unknown option ${unknown}. Remove it or correct its name.`);
+  if (prefix === '')
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      "Invalid prefix '': clearing the adapter would delete every key of the cluster. Pass a prefix such as 'cache/'.",
+    );
+  return consistency === undefined ? { prefix } : { prefix, consistency };
+}
+
+/**
+ * Converts a library's time to live to the options of `put`. In these libraries, no value, zero and Infinity all mean
+ * that the key does not expire, and fractions of a millisecond are allowed.
+ */
+export function expiryAfter(ttlMs: number | null | undefined): Pick<PutOptions, 'ttlMs'> {
+  if (ttlMs === undefined || ttlMs === null || ttlMs === 0 || ttlMs === Number.POSITIVE_INFINITY) return {};
+  return { ttlMs: Math.max(1, Math.ceil(ttlMs)) };
+}

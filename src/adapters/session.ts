@@ -1,0 +1,114 @@
+/** `synod/session`: session stores for express-session and @fastify/session. It imports neither. */
+import { json } from '../api/codecs.ts';
+import { SynodError } from '../base/errors.ts';
+import type { Host } from '../client/store/kv-calls.ts';
+import { kv } from '../client/store/open.ts';
+import { type AdapterOptions, checkAdapterOptions, expiryAfter } from './options.ts';
+
+const TTL_MS_DEFAULT = 86_400_000;
+/** Errors with which a lookup rejects an id that no session can have, such as one that is too long. */
+const INVALID_ID = 'ERR_SYNOD_KEY';
+
+export interface SessionStoreOptions extends AdapterOptions {
+  /** The lifetime of a session whose cookie has no expiry date, in milliseconds. The default is one day. */
+  ttlMs?: number;
+}
+
+/** The part of a session that the store reads. The whole session is stored as JSON. */
+export interface StoredSession {
+  cookie?: { expires?: Date | string | null | undefined };
+}
+
+type Callback<Result = void> = (error: Error | null, result?: Result) => void;
+
+/** The store interface of express-session, of which @fastify/session uses `get`, `set` and `destroy`. */
+export interface SessionStore {
+  // biome-ignore lint/suspicious/noExplicitAny: each framework declares its own session type, which applications extend
+  get(id: string, callback: Callback<any>): void;
+  set(id: string, session: StoredSession, callback?: Callback): void;
+  /** Extends the session's lifetime without rewriting it, so that a concurrent request's changes are kept. */
+  touch(id: string, session: StoredSession, callback?: Callback): void;
+  destroy(id: string, callback?: Callback): void;
+  // biome-ignore lint/suspicious/noExplicitAny: see `get`
+  all(callback: Callback<any[]>): void;
+  length(callback: Callback<number>): void;
+  clear(callback?: Callback): void;
+}
+
+/**
+ * Creates a store for @fastify/session. Sessions are stored under `<prefix><id>`. The default prefix is `'session/'`.
+ *
+ * @param host A cluster, a node or a client. The store never closes it.
+ * @throws {SynodError} `ERR_SYNOD_CONFIG` if `host` or an option is invalid.
+ * @example
+ * await app.register(fastifySession, { secret, store: fastifySessionStore(cluster) });
+ */
+export function fastifySessionStore(host: Host, options: SessionStoreOptions = {}): SessionStore {
+  const { ttlMs = TTL_MS_DEFAULT, ...shared } = options;
+  if (!Number.isSafeInteger(ttlMs) || ttlMs < 1)
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      `Invalid ttlMs: expected a positive number of milliseconds, got ${ttlMs}.`,
+    );
+  const store = kv<StoredSession>(host, { ...checkAdapterOptions(shared, 'session/'), codec: json });
+  const remainingMs = ({ cookie }: StoredSession): number =>
+    cookie?.expires == null ? ttlMs : new Date(cookie.expires).getTime() - Date.now();
+  const find = async (id: string): Promise<StoredSession | null> => {
+    try {
+      return (await store.get(id))?.value ?? null;
+    } catch (error) {
+      if ((error as SynodError).code === INVALID_ID) return null;
+      throw error;
+    }
+  };
+  const save = async (id: string, session: StoredSession, isTouch: boolean): Promise<void> => {
+    const ms = remainingMs(session);
+    if (ms <= 0) await store.delete(id);
+    else if (isTouch) await store.touch(id, { ttlMs: ms });
+    // The frameworks pass class instances. JSON.stringify applies their `toJSON` methods.
+    else await store.put(id, JSON.parse(JSON.stringify(session)), expiryAfter(ms));
+  };
+  const all = async (): Promise<StoredSession[]> =>
+    (await store.list('').toArray()).map(({ key, value }) => ({ ...value, id: key }));
+  return {
+    get: (id, callback) => report(find(id), callback),
+    set: (id, session, callback) => report(save(id, session, false), callback),
+    touch: (id, session, callback) => report(save(id, session, true), callback),
+    destroy: (id, callback) => report(store.delete(id).then(ignore), callback),
+    all: (callback) => report(all(), callback),
+    length: (callback) => report(store.count(''), callback),
+    clear: (callback) => report(store.clear('').then(ignore), callback),
+  };
+}
+
+/**
+ * Creates a store for express-session. It takes the same options as `fastifySessionStore`.
+ *
+ * @param session The express-session module, whose `Store` class every store must extend.
+ * @param host A cluster, a node or a client. The store never closes it.
+ * @throws {SynodError} `ERR_SYNOD_CONFIG` if an argument is invalid.
+ * @example
+ * app.use(session({ secret, resave: false, saveUninitialized: false, store: expressSessionStore(session, cluster) }));
+ */
+export function expressSessionStore<Base extends object>(
+  session: { Store: abstract new () => Base },
+  host: Host,
+  options?: SessionStoreOptions,
+): Base & SessionStore {
+  if (typeof session?.Store !== 'function')
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      'The first argument must be the express-session module: expressSessionStore(session, cluster).',
+    );
+  return Object.assign(Reflect.construct(session.Store, []) as Base, fastifySessionStore(host, options));
+}
+
+function ignore(): void {}
+
+/** Calls back outside the promise chain, so that an exception in the callback is not mistaken for a store error. */
+function report<Result>(work: Promise<Result>, callback: Callback<Result> = ignore): void {
+  work.then(
+    (result) => process.nextTick(callback, null, result),
+    (error: Error) => process.nextTick(callback, error),
+  );
+}

@@ -1,0 +1,114 @@
+/** `synod/unstorage`: a driver for unstorage, and so for Nitro and Nuxt. It does not import unstorage. */
+import { bytes } from '../api/codecs.ts';
+import type { Host } from '../client/store/kv-calls.ts';
+import { kv } from '../client/store/open.ts';
+import type { Store } from '../client/store/types.ts';
+import { type AdapterOptions, checkAdapterOptions, expiryAfter } from './options.ts';
+
+export interface DriverOptions extends AdapterOptions {
+  /** The default time to live of an item, in seconds. By default items do not expire. */
+  ttl?: number;
+}
+
+/** The options of one write. */
+export interface ItemOptions {
+  /** The item's time to live in seconds. */
+  ttl?: number;
+}
+
+export type WatchCallback = (event: 'update' | 'remove', key: string) => unknown;
+
+/** The subset of unstorage's `Driver` interface that Synod implements. */
+export interface SynodDriver {
+  name: string;
+  flags: { ttl: true };
+  hasItem(key: string): Promise<boolean>;
+  getItem(key: string): Promise<string | null>;
+  getItemRaw(key: string): Promise<Uint8Array | null>;
+  setItem(key: string, value: string, options?: ItemOptions): Promise<void>;
+  setItemRaw(key: string, value: Uint8Array | ArrayBuffer | string, options?: ItemOptions): Promise<void>;
+  removeItem(key: string): Promise<void>;
+  getKeys(base?: string): Promise<string[]>;
+  clear(base?: string): Promise<void>;
+  watch(callback: WatchCallback): () => Promise<void>;
+  dispose(): Promise<void>;
+}
+
+/**
+ * Creates an unstorage driver that stores items under `<prefix><key>`. The default prefix is `'unstorage/'`.
+ *
+ * @param host A cluster, a node or a client. `dispose` does not close it.
+ * @throws {SynodError} `ERR_SYNOD_CONFIG` if `host` or an option is invalid.
+ * @example
+ * const storage = createStorage({ driver: synodDriver(cluster) });
+ * await storage.setItem('cart:7', { apples: 3 }, { ttl: 3600 });
+ */
+export function synodDriver(host: Host, options: DriverOptions = {}): SynodDriver {
+  const { ttl: defaultTtl, ...shared } = options;
+  const storeOptions = checkAdapterOptions(shared, 'unstorage/');
+  const texts = kv(host, storeOptions);
+  const raws = kv<Uint8Array>(host, { ...storeOptions, codec: bytes });
+  const expiry = (item: ItemOptions | undefined) => expiryAfter(1000 * (item?.ttl ?? defaultTtl ?? 0));
+  const watches = new Set<() => Promise<void>>();
+  const setItem: SynodDriver['setItem'] = async (key, value, item) => {
+    await texts.put(key, value, expiry(item));
+  };
+  return {
+    name: 'synod',
+    flags: { ttl: true },
+    hasItem: async (key) => (await raws.count({ key })) > 0,
+    getItem: async (key) => (await texts.get(key))?.value ?? null,
+    getItemRaw: async (key) => (await raws.get(key))?.value ?? null,
+    setItem,
+    async setItemRaw(key, value, item) {
+      if (typeof value === 'string') return setItem(key, value, item);
+      await raws.put(key, value instanceof ArrayBuffer ? new Uint8Array(value) : value, expiry(item));
+    },
+    async removeItem(key) {
+      await raws.delete(key);
+    },
+    getKeys: async (base = '') => (await raws.list(base, { keysOnly: true }).toArray()).map(({ key }) => key),
+    async clear(base = '') {
+      await raws.clear(base);
+    },
+    watch(callback) {
+      const stop = follow(raws, callback);
+      watches.add(stop);
+      return () => (watches.delete(stop) ? stop() : Promise.resolve());
+    },
+    async dispose() {
+      await Promise.all([...watches].map((stop) => stop()));
+      watches.clear();
+    },
+  };
+}
+
+/**
+ * Reports the changes of all instances until the returned function is called. unstorage has no channel for the errors
+ * of a watch, so they become process warnings. If changes were missed, the watch continues with the next ones.
+ */
+function follow(store: Store<{ [key: string]: Uint8Array }>, callback: WatchCallback): () => Promise<void> {
+  const controller = new AbortController();
+  const run = async (): Promise<void> => {
+    try {
+      for await (const { type, key } of store.watch('', { signal: controller.signal })) {
+        Promise.resolve()
+          .then(() => callback(type === 'put' ? 'update' : 'remove', key))
+          .catch(warn);
+      }
+    } catch (error) {
+      const { code } = error as { code?: string };
+      if (code !== 'ERR_SYNOD_CLOSED') warn(error);
+      if (code === 'ERR_SYNOD_REVISION_GONE') await run();
+    }
+  };
+  const running = run();
+  return () => {
+    controller.abort();
+    return running;
+  };
+}
+
+function warn(error: unknown): void {
+  process.emitWarning(error instanceof Error ? error : String(error));
+}

@@ -1,0 +1,58 @@
+import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
+import { createCache } from 'cache-manager';
+import Keyv from 'keyv';
+import Keyv6 from 'keyv6';
+import { kv } from 'synod';
+import { KeyvSynod } from 'synod/keyv';
+import { openTestCluster } from 'synod/testing';
+import * as vitest from 'vitest';
+import { KINDS, openHost } from './hosts.mjs';
+
+const { afterAll, beforeAll, describe, expect, test } = vitest;
+
+describe.each(KINDS)('%s', (kind) => {
+  let opened;
+  const store = () => new KeyvSynod(opened.host);
+  beforeAll(async () => {
+    opened = await openHost(kind);
+  });
+  afterAll(() => opened.close());
+
+  describe("Keyv's own suite", () => {
+    keyvTestSuite(vitest, Keyv, store);
+    keyvIteratorTests(vitest, Keyv, store);
+  });
+
+  test.each([
+    [5, Keyv],
+    [6, Keyv6],
+  ])('Keyv %i clears and iterates one namespace only', async (version, Class) => {
+    const open = (namespace) => new Class({ store: store(), namespace: `v${version}${namespace}` });
+    const [outer, inner] = [open('a'), open('a/b')];
+    await kv(opened.host).put('unrelated', 'kept');
+    await outer.set('x', { n: 1 }, 3_600_000);
+    await inner.set('x', { n: 2 });
+    const entries = [];
+    for await (const entry of outer.iterator()) entries.push(entry);
+    expect(entries).toEqual([['x', { n: 1 }]]);
+    await outer.clear();
+    expect([await outer.get('x'), await inner.get('x')]).toEqual([undefined, { n: 2 }]);
+    expect((await kv(opened.host).get('unrelated')).value).toBe('kept');
+  });
+
+  test('cache-manager computes a wrapped value once', async () => {
+    const cache = createCache({ stores: [new Keyv({ store: store(), namespace: 'manager' })] });
+    let calls = 0;
+    const load = () => cache.wrap('answer', () => ++calls, 3_600_000);
+    expect([await load(), await load()]).toEqual([1, 1]);
+  });
+});
+
+test('an expired entry is removed from the store', async () => {
+  const cluster = await openTestCluster();
+  await new Keyv({ store: new KeyvSynod(cluster) }).set('x', 1, 60_000.5);
+  expect(await kv(cluster).count('keyv/')).toBe(1);
+  await cluster.advance(61_000);
+  expect(await kv(cluster).count('keyv/')).toBe(0);
+  await cluster.close();
+});
