@@ -135,11 +135,11 @@ export class Election {
   /**
    * One tick: a leader shows that it lives, a follower that hears none asks the others.
    *
-   * ensures C4: by time alone nobody campaigns but who is alone, has caught up as it planned, or waited for a lease to end (S21)
+   * ensures C4: by time alone nobody campaigns but the only voter, or who has caught up as it planned, or waited for a lease to end (S21)
    */
   onTick(): void {
     const state = this.#state;
-    const isPlanned = this.#isDue || this.campaignAt > 0 || state.configuration.peers === 0;
+    const isPlanned = this.#isDue || this.campaignAt > 0 || state.isQuorumAlone;
     const wasCandidate = state.role === CANDIDATE;
     if (state.role === LEADER) this.#tickLeader();
     else if (state.role === FOLLOWER && this.#mayAsk) this.#tickFollower();
@@ -148,8 +148,8 @@ export class Election {
 
   /** A standby asks too: it may have slept through its removal, and nobody else would tell it (M20). */
   get #mayAsk(): boolean {
-    const { hasState, configuration, nextEpochSlot } = this.#state;
-    return hasState && configuration.isMember && nextEpochSlot === 0;
+    const { hasState, isHeld, configuration, nextEpochSlot } = this.#state;
+    return hasState && !isHeld && configuration.isMember && nextEpochSlot === 0;
   }
 
   /** Who has no state, no vote, or no open slot left in this epoch does not stand for leader. */
@@ -194,7 +194,8 @@ export class Election {
     this.#leaderlessMembers = state.selfBit;
     this.#leaderlessCommit = 0;
     this.campaignAt = 0;
-    if (state.configuration.peers === 0) {
+    // An unverified sole voter waits for a standby, which may hold commands that its own copy lacks.
+    if (state.isQuorumAlone && (!state.isUnverified || state.configuration.peers === 0)) {
       this.#campaign(false);
       return;
     }

@@ -164,7 +164,10 @@ export class Reconfiguration {
   onTick(): void {
     const state = this.#state;
     const { configuration, tick, timing, nextEpochSlot } = state;
-    if (configuration.isMember || nextEpochSlot !== 0 || (configuration.isKnown && this.isFounded)) return;
+    // A member that can only learn asks too: the other members of its epoch may be gone.
+    const isStranded = state.isSuperseded || (state.isRejoining && !state.isUnverified && state.isQuorumAlone);
+    const isContent = configuration.isMember ? !isStranded : configuration.isKnown && this.isFounded;
+    if (nextEpochSlot !== 0 || isContent) return;
     if (tick - this.#askTick < (configuration.isKnown ? timing.retryTicks : timing.electionTimeoutTicks)) return;
     this.#askTick = tick;
     const at = state.send(STATUS_QUERY, EVERYBODY & ~state.selfBit, 0);

@@ -106,8 +106,8 @@ export class Rejoin {
     if ((!state.isRejoining && !state.isUnverified) || !state.configuration.isMember) return;
     if (recoveryEnd >= 0 && state.commitWatermark >= recoveryEnd) state.isUnverified = false;
     if (this.#asked === 0) {
-      assert(!state.isRejoining || state.isUnverified, 'a member alone has nobody to ask');
-      this.#speak();
+      // A replica that lost its state only learns here: it is replaying an epoch in which it was the only voter.
+      if (state.isUnverified) this.#speak();
       return;
     }
     if (recoveryEnd >= 0 || (this.#askTick >= 0 && state.tick - this.#askTick < this.#pauseTicks)) return;

@@ -97,6 +97,10 @@ export class ReplicaState {
    * its PROMISE says so. Recovery sets it, rejoin clears it.
    */
   isUnverified = false;
+  /** The newest epoch that another node has announced, or 0. The worker sets it. */
+  announcedEpoch = 0;
+  /** True while this replica must not lead, because its node may be outdated (T19). The worker sets it. */
+  isHeld = false;
   /** No snapshot stands before the log: chosen values are missing here. It votes, and does not lead; recovery sets it. */
   lacksImage = false;
   /** This node was a member and is none any more: it serves what it has, and learns nothing further (M20); the driver sets it. */
@@ -154,6 +158,21 @@ export class ReplicaState {
   /** What is chosen can be applied and asked for here: no image is lacking, and none is being put in place. */
   get hasState(): boolean {
     return !this.lacksImage && !this.isRestoring;
+  }
+
+  /** True if this replica is the only voter. Standbys and learners do not count. */
+  get isQuorumAlone(): boolean {
+    return this.configuration.isMember && this.configuration.quorums.isLeaderQuorum(this.selfBit);
+  }
+
+  /**
+   * True if this replica must only learn, because other nodes have announced a later epoch and its own log cannot be
+   * trusted to say where this one ends (M26). A shard may lag one epoch behind the announced one and still need its
+   * votes, so a verified sole voter is superseded only from two epochs on.
+   */
+  get isSuperseded(): boolean {
+    const behind = this.announcedEpoch - this.configuration.epoch;
+    return behind > 0 && (this.isRejoining || this.isUnverified || (behind > 1 && this.isQuorumAlone));
   }
 
   /** Whom to ask for what only a leader can do: the leader, or who hears it while this replica does not; -1 = nobody. */

@@ -118,7 +118,7 @@ export class Replica {
     const from = message[M_FROM] as MemberIndex;
     if (from < 0 || from >= MEMBERS_MAX || from === state.configuration.self) return;
     const { epoch, isMember, peers } = state.configuration;
-    const isOfEpoch = message[M_EPOCH] === epoch && isMember && ((peers >>> from) & 1) === 1;
+    const isOfEpoch = message[M_EPOCH] === epoch && isMember && ((peers >>> from) & 1) === 1 && !state.isSuperseded;
     if (!isOfEpoch && !this.epochs.admits(message)) return;
     const promised = state.promisedBallot;
     const commit = state.commitWatermark;
@@ -302,8 +302,10 @@ export class Replica {
     this.rest.onTick(this.#contact.roundSerial + 1);
     this.#proposer.onTick();
     this.epochs.onTick();
-    this.#rejoin.onTick(this.isLeader ? this.#proposer.recoveryEnd : -1);
-    if (!this.state.isRejoining) this.#election.onTick();
+    const { isSuperseded, isHeld } = this.state;
+    if (isSuperseded || isHeld) this.#proposer.stepDown();
+    if (!isSuperseded) this.#rejoin.onTick(this.isLeader ? this.#proposer.recoveryEnd : -1);
+    if (!isSuperseded && !this.state.isRejoining) this.#election.onTick();
     // Slots that were recovered as learned are fetched from nobody, and no leader is there to move the watermark over them.
     if (this.#election.campaignAt > 0) this.#learner.maybeAdvance();
     this.catchUp.onTick();

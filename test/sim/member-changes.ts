@@ -83,7 +83,7 @@ export class MemberChanges {
       const epochs = groups.map(({ driver }) => driver.replica.state.configuration.epoch);
       if (newest !== FIRST)
         for (const { group, set } of dueSteps(newest, epochs, this.#members.length))
-          groups[group]?.host.change?.want(set, false);
+          groups[group]?.host.change?.want(set, true);
       const mayGo = groups.every(({ driver: { replica } }) => replica.state.hasLeft && replica.epochs.isFounded);
       if (!this.#members.some((other) => areLinked(member, other))) this.#wake(member);
       const isStranded = !this.#newest.members.some(({ id }) => areLinked(member, this.#members[id - 1]));

@@ -17,6 +17,8 @@ import { FlagError, type FlagSetting, integerIn, parseCall } from '../args/flags
 const EXITS = [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY, EXIT_UNKNOWN];
 const NOTHING = new Uint8Array(0);
 const POLL_MS = 200;
+/** How long a change waits for a new node to start listening. */
+const NEW_NODE_MS = 10_000;
 const MS_PER_S = 1000;
 const WAIT_S_MAX = 86_400;
 const WAIT_S_DEFAULT = 600;
@@ -126,13 +128,16 @@ async function runChange(command: Change, args: readonly string[]): Promise<numb
   const before = await statusOf(client);
   const { members, epoch } = before;
   const isMade = command.isMade?.(before, words) === true;
-  const wanted = isMade ? members : command.change(members, words, values['standby'] === true);
+  // A learner of the pending change is still meant to vote.
+  const intended = members.map((member) => ({ ...member, votes: member.votes || member.isLearning === true }));
+  const wanted = isMade ? intended : command.change(intended, words, values['standby'] === true);
   const standbys = wanted.filter(({ votes }) => !votes).map(({ id }) => id);
   const deadline = performance.now() + Number(values['wait']) * MS_PER_S;
   let failure: unknown;
   try {
     const parameters = { members: wanted.map(formatMember).join(), standbys: standbys.join(), epoch };
-    if (!isMade) await client.post('/members', { ...parameters, timeout: client.timeoutMs }, NOTHING);
+    const graceEnd = Math.min(deadline, performance.now() + NEW_NODE_MS);
+    if (!isMade) await requestChange(client, parameters, graceEnd);
   } catch (error) {
     failure = error;
   }
@@ -151,6 +156,25 @@ async function runChange(command: Change, args: readonly string[]): Promise<numb
   const warning = evenWarning(status.members.filter(({ votes }) => votes).length);
   if (warning !== undefined) console.error(`synod: ${warning}`);
   return EXIT_OK;
+}
+
+/** Requests the change. A new node may have been started a moment ago, so it has until `graceEnd` to answer. */
+async function requestChange(
+  client: HttpClient,
+  parameters: Record<string, string | number>,
+  graceEnd: number,
+): Promise<void> {
+  for (let attempt = 0; ; attempt++) {
+    try {
+      await client.post('/members', { ...parameters, timeout: client.timeoutMs }, NOTHING);
+      return;
+    } catch (error) {
+      const silent = error instanceof SynodError ? /Node \d+ at \S+(?= does not answer)/.exec(error.message) : null;
+      if (silent === null || performance.now() > graceEnd) throw error;
+      if (attempt === 0) console.error(`synod: ${silent[0]} does not answer yet; waiting for it to start.`);
+      await delay(POLL_MS);
+    }
+  }
 }
 
 /** Waits for a change that goes on, though nobody answered the call in time. */

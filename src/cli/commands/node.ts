@@ -31,8 +31,9 @@ export async function runNode(args: readonly string[]): Promise<number> {
     file: configFileOf(values, process.env),
   });
   const opening = openNode({ ...config, logger: stderrLogger(isJson) });
-  // Who is not taken in waits for ever, and has nothing to close.
-  const isOver = config.join && (await Promise.race([opening.then(() => false), stop.then(() => true)]));
+  // A node that waits for the members has nothing to close yet.
+  const mayWait = config.join || (config.lostReplicas === 'rejoin' && !config.bootstrap);
+  const isOver = mayWait && (await Promise.race([opening.then(() => false), stop.then(() => true)]));
   if (isOver) process.exit((await stop) === 'SIGTERM' ? EXIT_OK : EXIT_INTERRUPTED);
   const node = await opening;
   console.log(isJson ? JSON.stringify(openedJson(node)) : openedLine(node));

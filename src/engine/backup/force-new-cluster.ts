@@ -10,7 +10,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
-import { mintId } from '../../storage/datadir/files.ts';
+import { mintId, mismatch } from '../../storage/datadir/files.ts';
 import {
   appendAuditLine,
   lockOfflineDirectory,
@@ -58,6 +58,10 @@ export async function forceNewCluster(path: string, options: RecoverOptions = {}
     const { directory, nodeId: node, voterIds: members, workedMs } = home;
     const { machine, damages } = member;
     const recovery = { directory, node, members, machine, workedMs, shards: member.reach(), damages };
+    if (recovery.shards.every(({ held }) => held === 0))
+      throw mismatch(
+        `${directory} holds no state, so the new cluster would be empty. Use the directory of another node.`,
+      );
     if (options.isTrial !== true) await begin(member, recovery, options);
     return recovery;
   } finally {

@@ -11,7 +11,7 @@ import type { MemberIndex } from '../../base/types.ts';
 import { checkMembers, type Member } from '../../config/index.ts';
 import { evenWarning, type MemberEntry, type MemberSet, type WantedMember } from '../../paxos/member-set.ts';
 import type { ControlMessage, WorkerMessage } from '../../replica/worker/protocol.ts';
-import type { JoinedCluster, OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
+import type { JoinedCluster, OpenedNodeDirectory, SeenPeer } from '../../storage/datadir/node-metadata.ts';
 import type { makeAsk, NoAnswer, ProbeResult } from '../../transport/connection/probe.ts';
 import type { TransportControl } from '../../transport/link/worker-protocol.ts';
 import { invalidOption, resolveTimeout } from '../calls/validate.ts';
@@ -71,6 +71,8 @@ export interface AboutCluster extends JoinedCluster {
   set: MemberSet;
   /** Of the node that says this, while the members change. */
   progress?: Told;
+  /** The newest stamp that the sender has seen of each member, by id. */
+  seen?: Readonly<Record<string, SeenPeer>>;
 }
 
 export function aboutCluster(

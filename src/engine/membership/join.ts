@@ -11,7 +11,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
 import { checkMembers, formatMember, type NodeConfig } from '../../config/index.ts';
 import { firstMembers, type MemberEntry, type MemberSet } from '../../paxos/member-set.ts';
+import { directoryState } from '../../storage/datadir/directory-state.ts';
 import { readJson } from '../../storage/datadir/files.ts';
+import { clusterIdOf } from '../../storage/datadir/node-directory.ts';
 import type { JoinedCluster } from '../../storage/datadir/node-metadata.ts';
 import { MEMBERS_TO_REJOIN, type NodeFile, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import { makeAsk, serveProbes } from '../../transport/connection/probe.ts';
@@ -35,12 +37,15 @@ export async function joinCluster(
 ): Promise<OpenedNodeDirectory> {
   const path = join(config.directory ?? '', 'node.json');
   const stored = config.directory !== undefined && existsSync(path) ? readJson<NodeFile>(path) : undefined;
-  const found = stored === undefined ? await findCluster(config, material) : await findNews(config, material, stored);
+  // A waiting node stores no member set until one names it.
+  const news = stored === undefined || directoryState(stored) === 'waiting' ? undefined : stored;
+  const found =
+    stored === undefined ? await findCluster(config, material) : news && (await findNews(config, material, news));
   const directory = open(found);
   try {
     if (stored !== undefined && found !== undefined) directory.noteMembers(found.set, formerOf(stored, found.set));
     else if (found?.isBack === 'member' && directory.isJoined) directory.noteMembers(found.set);
-    if (directory.isJoined && directory.members === undefined) await waitForPlace(config, material, directory);
+    if (directory.state === 'waiting') await waitForPlace(config, material, directory);
     return directory;
   } catch (error) {
     directory.release();
@@ -53,10 +58,12 @@ async function findCluster(
   config: NodeConfig,
   material: TlsCertificates | undefined,
 ): Promise<(AboutCluster & JoinedCluster) | undefined> {
-  if (config.join) return await findNewHome(config, material);
+  if (config.join) return (await awaitMembers(config, material))[0];
   if (config.bootstrap || config.lostReplicas === 'refuse') return undefined;
-  const [about] = await askMembers(config, material, NOBODY);
-  if (about === undefined) return undefined;
+  // The directory refuses a rejoin with fewer members, and says why.
+  if (config.members.length === 1) return undefined;
+  const answers = await awaitMembers(config, material);
+  const [about] = answers;
   const { members, removed, epoch } = about.set;
   if (removed.includes(config.id)) throw usedBefore(config.id);
   if (members.filter(({ isVoter }) => isVoter).length < MEMBERS_TO_REJOIN)
@@ -64,9 +71,13 @@ async function findCluster(
       'ERR_SYNOD_MEMBERS',
       `Too few members vote to give back what node ${config.id} lost: where they have a majority, replace it by a new node (synod member replace).`,
     );
-  return members.some(({ id }) => id === config.id)
-    ? { ...about, isBack: epoch > 1 ? 'member' : 'founder' }
-    : undefined;
+  if (members.every(({ id }) => id !== config.id))
+    throw new SynodError(
+      'ERR_SYNOD_MEMBERS',
+      `Node ${config.id} is not a member of this cluster, so it cannot rejoin. Start it with join: true, then add it.`,
+    );
+  const lastIncarnation = Math.max(...answers.map(({ seen }) => seen?.[config.id]?.incarnation ?? 0));
+  return { ...about, lastIncarnation, isBack: epoch > 1 ? 'member' : 'founder' };
 }
 
 /** What members say that the settings name and the directory does not know; undefined where there are none, or the members are those that it knows. */
@@ -88,17 +99,18 @@ function formerOf({ members, memberIds, addresses = {} }: NodeFile, { members: p
   return (members ?? firstMembers(founders)).members.filter(({ place }) => present.every((one) => one.place !== place));
 }
 
-async function findNewHome(config: NodeConfig, material: TlsCertificates | undefined): Promise<AboutCluster> {
+/** Returns at least one answer. Only a bootstrap may derive the cluster's identity from the settings. */
+async function awaitMembers(config: NodeConfig, material: TlsCertificates | undefined): Promise<AboutCluster[]> {
   const deadline = performance.now() + config.startTimeoutMs;
   while (performance.now() < deadline) {
-    const [about] = await askMembers(config, material, NOBODY);
-    if (about !== undefined) return about;
+    const answers = await askMembers(config, material, NOBODY);
+    if (answers.length > 0) return answers;
     await delay(ASK_AGAIN_MS);
   }
   const others = config.members.filter(({ id }) => id !== config.id).map(formatMember);
   throw new SynodError(
     'ERR_SYNOD_UNREACHABLE',
-    `No member answers node ${config.id}, which is to join: is one up at ${others.join(', ')}?`,
+    `No member answers node ${config.id}, which is to ${config.join ? 'join' : 'rejoin'}: is one up at ${others.join(', ')}? Nothing was written.`,
   );
 }
 
@@ -147,15 +159,23 @@ function usedBefore(id: number): SynodError {
 
 /** What the members say that answer; who knows the newest members comes first. */
 async function askMembers(
-  { id, shards, members, insecure }: NodeConfig,
+  { id, shards, members, insecure, cluster, join: isJoining }: NodeConfig,
   material: TlsCertificates | undefined,
   self: { clusterId: number; incarnation: number },
 ): Promise<AboutCluster[]> {
   const ask = makeAsk(material, insecure, { ...self, nodeId: id, bootCounter: 0, shards });
   const others = members.filter((member) => member.id !== id).map((member) => ({ ...member, nodeId: member.id }));
   const answers = await Promise.allSettled(others.map((member) => ask(member, ANSWER_MS)));
-  const told = answers.flatMap((answer) =>
-    answer.status === 'fulfilled' && answer.value.about !== '' ? [JSON.parse(answer.value.about) as AboutCluster] : [],
-  );
+  const memberIds = members.map((member) => member.id);
+  const told = answers.flatMap((answer): AboutCluster[] => {
+    if (answer.status !== 'fulfilled') return [];
+    const { hello, about } = answer.value;
+    if (about !== '') return [JSON.parse(about) as AboutCluster];
+    // The first release describes no members, but its hello confirms the cluster id, and its members never change.
+    const isFirstRelease = !isJoining && hello.level === 0 && hello.clusterId === clusterIdOf(cluster, memberIds);
+    return isFirstRelease
+      ? [{ clusterId: hello.clusterId, memberIds, shards: hello.shards, set: firstMembers(members) }]
+      : [];
+  });
   return told.sort((a, b) => b.set.epoch - a.set.epoch);
 }

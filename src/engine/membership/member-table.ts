@@ -30,7 +30,10 @@ export class MemberTable {
   }
 
   /** Returns who came to a place, and who is found elsewhere than before. */
-  adopt({ members }: Pick<MemberSet, 'members'>): { come: MemberEntry[]; moved: MemberEntry[] } {
+  adopt(set: Pick<MemberSet, 'members'>): { come: MemberEntry[]; moved: MemberEntry[] } {
+    // The index of a removed node may have been given to another one. This node keeps its own id all the same.
+    const [self] = this.topology.hosted;
+    const members = set.members.filter(({ id, place }) => place !== self || id === this.#nodeIds[self]);
     const come = members.filter(({ id, place }) => this.#nodeIds[place] !== id);
     const isElsewhere = ({ host, port }: MemberEntry, before: Address | undefined): boolean =>
       before !== undefined && (before.host !== host || before.port !== port);
@@ -42,7 +45,7 @@ export class MemberTable {
       this.#entries[member.place] = member;
     }
     for (let place = 0; place < this.#nodeIds.length; place++) this.#nodeIds[place] ??= 0;
-    this.#voters.splice(0, Infinity, ...members.filter(({ isVoter }) => isVoter).map(({ place }) => place));
+    this.#voters.splice(0, Infinity, ...set.members.filter(({ isVoter }) => isVoter).map(({ place }) => place));
     return { come, moved };
   }
 

@@ -87,6 +87,16 @@ export class MembershipTracker {
     return this.#newest.wanted === undefined && this.#behind === 0 && this.#unfounded === 0;
   }
 
+  /** Another node has announced a later member set than any shard here has learned. */
+  adopt(set: MemberSet): void {
+    this.#newest = set;
+    this.#behind = this.#epochs.length;
+    this.#late = undefined;
+    this.#ports.onMembers(set);
+    this.#answer();
+    this.#watch();
+  }
+
   /** A group here is in another epoch, or whoever left that may go. */
   onGroup({ groupId, set, isFounded }: Extract<WorkerMessage, { kind: 'members' }>): void {
     const { epoch } = this.#newest;
@@ -117,7 +127,8 @@ export class MembershipTracker {
       return refuse(`Node ${back.id} was removed from this cluster, and an id never comes back: give it another one.`);
     if (!wanted.some(({ isVoter }) => isVoter)) return refuse('Nobody would vote: name at least one member that does.');
     const isUnderWay = present.wanted !== undefined && isAlike(present.wanted, wanted);
-    const isGivenUp = present.wanted !== undefined && wanted.every((one) => isVoterOf(present, one));
+    // While learners catch up the voters have not changed, so any other target may replace the pending one.
+    const replacesPending = present.wanted !== undefined && !isUnderWay;
     let next: MemberSet | undefined;
     try {
       next = isUnderWay ? present : nextMembers(present, wanted, MEMBERS_MAX);
@@ -125,7 +136,9 @@ export class MembershipTracker {
       return Promise.reject(error);
     }
     const isSame = isUnderWay || next === undefined;
-    if (this.#request !== undefined || (!this.isSettled && !isSame && !isGivenUp)) return busy(present);
+    if (replacesPending && this.#request !== undefined && this.#request.set.epoch <= present.epoch)
+      this.giveUp(new SynodError('ERR_SYNOD_MEMBERS_BUSY', 'A later request replaced this change of members.'));
+    if (this.#request !== undefined || (!this.isSettled && !isSame && !replacesPending)) return busy(present);
     if (next === undefined && this.#late !== undefined && performance.now() < this.#late.untilMs)
       return busy(this.#late.set);
     if (next === undefined && this.isSettled) return Promise.resolve();
@@ -162,7 +175,8 @@ export class MembershipTracker {
     const haveArrived = this.#behind === 0;
     this.#reports = 0;
     const steps = dueSteps(this.#newest, haveArrived ? [] : this.#epochs, MEMBERS_MAX);
-    for (const { group, set } of steps.slice(0, GROUPS_AT_ONCE)) this.#ports.want(group, set, false);
+    // Every node forwards a due step to the leader, whose own node may have a stopped shard and never see it as due.
+    for (const { group, set } of steps.slice(0, GROUPS_AT_ONCE)) this.#ports.want(group, set, true);
     // A group enters one epoch after the other: the first one waits for those behind it.
     if (request !== undefined && request.set.epoch > epoch && haveArrived) this.#ports.want(0, request.set, true);
     if (request !== undefined || !this.isSettled) return;
@@ -194,10 +208,6 @@ function isAlike(
       .sort()
       .join();
   return name(some) === name(others);
-}
-
-function isVoterOf({ members }: MemberSet, { id }: WantedMember): boolean {
-  return members.some((member) => member.id === id && member.isVoter);
 }
 
 function refuse(text: string): Promise<never> {

@@ -28,6 +28,7 @@ export interface ReplicaDirectories {
   endOf(replica: number, log: number): number;
   /** Every group of the replica holds what the others know: its doubt is over. */
   trust(replica: number): void;
+  standing?(): WorkerData['standing'];
   lock: WorkerData['lock'];
 }
 
@@ -60,6 +61,7 @@ export class WorkerDataFactory {
       forwards: !isWhole(this.topology),
       memberNodeIds: [...(this.homes.firstMembers ?? nodeIds)],
       memberCount: voters.length,
+      standing: this.homes.standing?.(),
       shards: config.shards,
       block,
       clientDoorbell: this.memory.clientDoorbell,

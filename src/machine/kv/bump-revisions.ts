@@ -12,7 +12,7 @@ import { DUMP_VERSION } from './machine.ts';
 import { IMAGE_VERSION } from './protocol/layout.ts';
 import { isMark } from './sidecar.ts';
 
-/** More than a shard changes between a backup and its loss: an hour at a million changes a second. Who knows of more says so. */
+/** The margin used only if the clock is behind the stored revision: an hour at a million changes a second. */
 export const REVISIONS_LOST_MAX = 2 ** 32;
 
 /** Word of an image's head at which the last revision stands. */
@@ -53,7 +53,10 @@ function raise(head: Int32Array, least: number): number {
   const [version, bytes = 0] = [head[0], head[HISTORY_BYTES]];
   assert(version === DUMP_VERSION || version === IMAGE_VERSION, 'an image of the kv machine has a known version');
   const at = version === DUMP_VERSION ? DUMP_REVISION : REVISION;
-  const raised = Math.max(fromWords(head[at], head[at + 1]) + REVISIONS_LOST_MAX, least);
+  const revision = fromWords(head[at], head[at + 1]);
+  // A shard issues less than one revision per microsecond, so the clock is above all that the lost cluster issued.
+  // Adding a margin to it would run ahead of the clock, on which the next restore relies.
+  const raised = least > revision ? least : revision + REVISIONS_LOST_MAX;
   head.set([raised | 0, highWord(raised)], at);
   if (version === DUMP_VERSION) return 0;
   head.set([raised | 0, highWord(raised), 0], FLOOR);

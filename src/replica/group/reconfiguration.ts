@@ -54,7 +54,9 @@ export class ReconfigurationRequest {
   #onChange(message: Float64Array, bytes: Uint8Array, offset: number): void {
     const length = message[M_VALUE_LENGTH];
     if (!this.#driver.replica.isLeader || crc32c(bytes, offset, length, 0) !== message[M_VALUE_CRC]) return;
-    this.want(decodeMembers(bytes.slice(offset, offset + length)), false);
+    const set = decodeMembers(bytes.slice(offset, offset + length));
+    // A request from a lagging node must not displace the one for the next epoch.
+    if (set.epoch === this.#driver.replica.state.configuration.epoch + 1) this.want(set, false);
   }
 
   /** One turn; returns the work done. */

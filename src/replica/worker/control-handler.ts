@@ -65,6 +65,12 @@ export class ControlHandler {
       case 'change':
         host.group(message.groupId)?.change?.want(message.set, message.isAsking);
         break;
+      case 'standing':
+        for (const { groupId, driver } of host.groups) {
+          Object.assign(driver.replica.state, message.standing);
+          host.group(groupId)?.driver.replica.rest.recordActivity();
+        }
+        break;
       case 'peer':
         this.#worker.addPeer(message.peer);
         break;

@@ -169,6 +169,7 @@ export class GroupBuilder {
     this.#sibling ??= driver;
     driver.replica.state.mayLead = group.mayLead;
     driver.replica.state.payload = data.votePayload;
+    Object.assign(driver.replica.state, data.standing);
     return driver;
   }
 

@@ -77,6 +77,12 @@ export interface GroupData {
   lanes: LaneData[];
 }
 
+/** What the node knows about being outdated. See the fields of the same names in `ReplicaState`. */
+export interface Standing {
+  announcedEpoch: number;
+  isHeld: boolean;
+}
+
 export interface WorkerData {
   /** Grows with each task that owned this worker's rings. */
   ownerEpoch: number;
@@ -89,6 +95,7 @@ export interface WorkerData {
   memberNodeIds: number[];
   /** Of the present members those that vote. */
   memberCount: number;
+  standing?: Standing | undefined;
   /** Of the cluster. */
   shards: number;
   block: SharedArrayBuffer;
@@ -144,6 +151,7 @@ export type ControlMessage =
   | { kind: 'handOver' }
   /** The group's present epoch shall end, and `set` be the next; `isAsking`: its leader is told of it, wherever that is. */
   | { kind: 'change'; groupId: number; set: MemberSet; isAsking: boolean }
+  | { kind: 'standing'; standing: Standing }
   /** A member came to a place that had no links. */
   | { kind: 'peer'; peer: PeerLinkData }
   /** Log time passes at once: for tests of programs. */

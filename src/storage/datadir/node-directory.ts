@@ -17,6 +17,7 @@ import { join, resolve } from 'node:path';
 import type { SynodError } from '../../base/errors.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
 import { movedCluster, readReplica } from './convert-replica.ts';
+import { directoryState } from './directory-state.ts';
 import { checkNotGivenUp } from './excluded-members.ts';
 import { hasSegments, makeDirectory, mismatch, prepareDirectory, readJson } from './files.ts';
 import { lockDirectory } from './lock.ts';
@@ -34,7 +35,8 @@ import {
   SNAPSHOTS,
   UNSEEN,
 } from './node-metadata.ts';
-import { forgetRestored, isReborn, restoredNode } from './restored-directory.ts';
+import { forgetRestored, isReborn, restoredNode, undoMistakenStart } from './restored-directory.ts';
+import { setStateAside } from './spare-state.ts';
 import { hasStamp, mintMark } from './stamp-file.ts';
 
 const FORMAT = 1;
@@ -53,8 +55,8 @@ export function clusterIdOf(cluster: string, memberIds: readonly number[]): numb
  * Incarnations of one node are ordered by the time at which its directories were made, so that peers know a replacement from a lost
  * directory that was found again: milliseconds, then random bits. Only an operator makes directories; no vote depends on the clock.
  */
-function mintIncarnation(): number {
-  return Date.now() * INCARNATION_RANDOM + randomInt(INCARNATION_RANDOM);
+function mintIncarnation(above = 0): number {
+  return Math.max(Date.now() * INCARNATION_RANDOM, above + 1) + randomInt(INCARNATION_RANDOM);
 }
 
 /**
@@ -74,6 +76,7 @@ export function openNodeDirectory(asked: NodeIdentity): OpenedNodeDirectory {
   const held = lockDirectory(identity.directory);
   try {
     const path = join(identity.directory, 'node.json');
+    undoMistakenStart(identity);
     const former = existsSync(path) ? checked(identity, path) : adopted(identity);
     const restored = former === undefined ? restoredNode(identity) : undefined;
     const reborn = restored && { ...restored, format: FORMAT, incarnation: mintIncarnation() };
@@ -86,7 +89,7 @@ export function openNodeDirectory(asked: NodeIdentity): OpenedNodeDirectory {
     const isKnown = former !== undefined && (former.isSettled || hasStamp(identity.directory));
     const origin = isKnown ? 'known' : stored.isReplacement || stored.isJoined === true ? 'new' : 'empty';
     const home = new NodeMetadata(identity, path, file, held, origin);
-    forgetRestored(identity.directory, file.nodeId === Math.min(...file.memberIds));
+    forgetRestored(identity.directory, file.nodeId === Math.min(...file.memberIds), setStateAside);
     return home;
   } catch (error) {
     held.release();
@@ -109,7 +112,7 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
   return {
     clusterId: joined?.clusterId ?? clusterIdOf(identity.cluster, identity.memberIds),
     logs: 0,
-    incarnation: mintIncarnation(),
+    incarnation: mintIncarnation(joined?.lastIncarnation),
     boots: 1,
     starts,
     isReplacement: !isNew,
@@ -134,6 +137,9 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
     givenName: joined?.givenName,
     memberIds: joined?.memberIds ?? identity.memberIds,
     isJoined: joined !== undefined && joined.isBack !== 'founder',
+    get state() {
+      return directoryState({ nodeId: identity.id, isJoined: this.isJoined, ...(members && { members }) });
+    },
     place: identity.memberIds.indexOf(identity.id),
     get members() {
       return members;
@@ -218,7 +224,13 @@ function joining(identity: NodeIdentity, joined: JoinedCluster): NodeFile {
   const place = isBack === 'member' ? set?.members.find((member) => member.id === id)?.place : undefined;
   return {
     ...{ format: FORMAT, clusterId, nodeId: id, memberIds: [...memberIds], shards, logs: workers, routesByTag },
-    ...{ incarnation: mintIncarnation(), boots: 0, isSettled: false, isReplacement: isLost, isForgotten: isLost },
+    ...{
+      incarnation: mintIncarnation(joined.lastIncarnation),
+      boots: 0,
+      isSettled: false,
+      isReplacement: isLost,
+      isForgotten: isLost,
+    },
     ...{ peers: {}, isJoined: isBack !== 'founder', ...(givenName !== undefined && { cluster: givenName }) },
     // At once: without them it would wait to be taken in as a new node, which it is not.
     ...(place !== undefined && { format: FORMAT_CHANGED, members: set, place }),

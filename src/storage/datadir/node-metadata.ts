@@ -9,8 +9,10 @@ import type { GenerationStamp } from '../../base/generation-stamp.ts';
 import type { MemberEntry, MemberSet } from '../../paxos/member-set.ts';
 import { AtomicJsonFile } from './atomic-json-file.ts';
 import { forgetReplica, movedCluster } from './convert-replica.ts';
+import { checkTransition, type DirectoryState, directoryState } from './directory-state.ts';
 import type { HeldDirectory } from './lock.ts';
 import type { LockOwner } from './lock-heartbeat.ts';
+import { dropSpareState } from './spare-state.ts';
 import { type Origin, StampStore, timeOf } from './stamp-file.ts';
 
 /** Of a node whose cluster has changed its members: versions that know nothing of that refuse it. */
@@ -94,6 +96,7 @@ export interface OpenedNodeDirectory {
   /** Ids of the first epoch's members. */
   readonly memberIds: readonly number[];
   readonly isJoined: boolean;
+  readonly state: DirectoryState;
   /** Of this node among the members; the last one where it is none any more. */
   readonly place: number;
   /** The newest members that are stored; undefined in the first epoch. */
@@ -224,6 +227,10 @@ export class NodeMetadata implements OpenedNodeDirectory {
     return this.#file.isJoined === true;
   }
 
+  get state(): DirectoryState {
+    return directoryState(this.#file);
+  }
+
   get place(): number {
     return this.#file.place ?? this.#file.memberIds.indexOf(this.#file.nodeId);
   }
@@ -237,6 +244,7 @@ export class NodeMetadata implements OpenedNodeDirectory {
   }
 
   noteMembers(set: MemberSet, former: readonly MemberEntry[] = []): void {
+    checkTransition(this.#file, set);
     const { nodeId, place } = this.#file;
     this.#file.former = former;
     this.#file.place = set.members.find(({ id }) => id === nodeId)?.place ?? place ?? this.place;
@@ -250,7 +258,9 @@ export class NodeMetadata implements OpenedNodeDirectory {
   }
 
   markVerified(): void {
-    if (this.#held.isOurs()) this.#stamp.settle();
+    if (!this.#held.isOurs()) return;
+    this.#stamp.settle();
+    dropSpareState(this.home, this.#file.shards);
   }
 
   logDirectory(log: number): string {
@@ -382,4 +392,6 @@ export interface JoinedCluster {
   isBack?: 'founder' | 'member';
   /** Its members, for one of them that is back. */
   set?: MemberSet;
+  /** The newest incarnation of this node that any member has seen. A replacement directory must exceed it. */
+  lastIncarnation?: number;
 }

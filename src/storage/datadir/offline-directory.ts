@@ -3,10 +3,11 @@
  */
 import { appendFileSync, existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { directoryState } from './directory-state.ts';
 import { mismatch, readJson } from './files.ts';
 import { lockDirectory } from './lock.ts';
 import { type NodeFile, voterIdsOf } from './node-metadata.ts';
-import { isRestored } from './restored-directory.ts';
+import { checkArrived, isRestored } from './restored-directory.ts';
 import { lastWritten } from './stamp-file.ts';
 
 export interface OfflineDirectory extends Pick<NodeFile, 'clusterId' | 'nodeId' | 'memberIds' | 'shards' | 'logs'> {
@@ -33,6 +34,9 @@ export function lockOfflineDirectory(path: string): OfflineDirectory {
   const { release } = lockDirectory(directory);
   try {
     const stored = readJson<NodeFile>(file);
+    checkArrived(directory);
+    if (directoryState(stored) === 'waiting')
+      throw mismatch(`${directory} holds no state: its node was never added. Use the directory of a member.`);
     const { routesByTag, machine, addresses = {}, members, ...node } = stored;
     return {
       ...node,

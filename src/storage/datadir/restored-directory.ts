@@ -12,6 +12,7 @@ import { copyFileSync, existsSync, linkSync, readdirSync, renameSync, rmSync } f
 import { join } from 'node:path';
 import { makeDirectory, mismatch, readJson, syncDirectory, syncFile, writeDurably } from './files.ts';
 import type { NodeFile, NodeIdentity } from './node-metadata.ts';
+import { hasEverySnapshot, hasSpareState, putStateBack } from './spare-state.ts';
 
 const FILE = 'restored.json';
 const ORIGIN = 'origin.json';
@@ -96,23 +97,58 @@ function linkOrCopy(from: string, to: string): void {
 }
 
 /**
- * The directory has an identity of its own now. Two restored states are never quite the same, since revisions rise with the time: so only one member of a
- * cluster `keepsState`.
+ * Ends the restored state once the directory has an identity. Two restores of one backup differ in their revisions, so
+ * only one member of a cluster `keepsState`. By default the state is deleted, which suits an in-process cluster: each
+ * replica has a durable copy by then. A node passes a `discard` that sets it aside.
  */
-export function forgetRestored(directory: string, keepsState: boolean): void {
+export function forgetRestored(directory: string, keepsState: boolean, discard = deleteState): void {
   if (!isRestored(directory)) return;
-  if (!keepsState) rmSync(join(directory, SNAPSHOTS), { recursive: true, force: true });
+  if (!keepsState) discard(directory);
   renameSync(join(directory, FILE), join(directory, ORIGIN));
+  syncDirectory(directory);
 }
 
-/** Throws ERR_SYNOD_DIRECTORY_MISMATCH for a node that still waits for the restored state: a majority of such nodes would begin with an empty one. */
+function deleteState(directory: string): void {
+  rmSync(join(directory, SNAPSHOTS), { recursive: true, force: true });
+}
+
+/**
+ * Returns the directory to the restored state if its first start named other members and never reached any of them.
+ * Such a node had no quorum, so its logs hold nothing. `node.json` is deleted last, so an interrupted call is repeated.
+ */
+export function undoMistakenStart(identity: NodeIdentity): void {
+  const { directory } = identity;
+  const path = join(directory, 'node.json');
+  const origin = join(directory, ORIGIN);
+  if (!existsSync(path) || !(existsSync(origin) || isRestored(directory))) return;
+  const file = readJson<NodeFile>(path);
+  const isUnused = file.memberIds.length > 1 && file.members === undefined && Object.keys(file.peers).length === 0;
+  const hasState = hasSpareState(directory) || hasEverySnapshot(directory, file.shards);
+  const isSameNode = file.nodeId === identity.id && file.shards === identity.shards;
+  // Only a start as the sole member is safe to assume: it asks for nothing but the state that is stored here.
+  if (!isUnused || !hasState || !isSameNode || identity.memberIds.length > 1) return;
+  putStateBack(directory);
+  for (const name of readdirSync(directory))
+    if (/^(log-\d+|stamp\.json|absent\.json)$/.test(name)) rmSync(join(directory, name), { recursive: true });
+  if (existsSync(origin)) renameSync(origin, join(directory, FILE));
+  syncDirectory(directory);
+  rmSync(path);
+  syncDirectory(directory);
+}
+
+/**
+ * Throws ERR_SYNOD_DIRECTORY_MISMATCH for a node that still waits for the restored state. A tool that took such a
+ * directory at face value would produce an empty cluster.
+ */
 export function checkArrived(directory: string): void {
   const path = join(directory, 'node.json');
   if (!existsSync(join(directory, ORIGIN)) || !existsSync(path)) return;
   const { shards, memberIds } = readJson<NodeFile>(path);
-  const folders = Array.from({ length: shards }, (_, group) => join(directory, SNAPSHOTS, `group-${group}`));
-  if (folders.every((one) => existsSync(one) && readdirSync(one).some((name) => name.endsWith('.snap')))) return;
+  if (hasEverySnapshot(directory, shards)) return;
+  const remedy = hasSpareState(directory)
+    ? 'start this node with only itself in --members, and it uses its own restored state'
+    : 'restore the backup into new directories, and start them without it in --members';
   throw mismatch(
-    `${directory} has not got the restored state yet, which node ${Math.min(...memberIds)} brings: let both run together first. Where that node is gone, restore the backup into new directories, and start them without it in --members. Nothing was changed.`,
+    `${directory} has not got the restored state yet, which node ${Math.min(...memberIds)} brings: let both run together first. If that node is gone, ${remedy}. Nothing was changed.`,
   );
 }

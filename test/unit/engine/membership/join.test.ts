@@ -26,7 +26,11 @@ const test = suite('engine/membership/join');
 
 test('who does not join, or has a place, opens at once', async () => {
   const asked: (JoinedCluster | undefined)[] = [];
-  const known = { isJoined: true, members: firstMembers([{ id: 2, host: 'h', port: 2 }]) as MemberSet | undefined };
+  const known = {
+    state: 'member',
+    isJoined: true,
+    members: firstMembers([{ id: 2, host: 'h', port: 2 }]) as MemberSet | undefined,
+  };
   for (const directory of [{ isJoined: false, members: undefined }, known]) {
     const open = (joined: JoinedCluster | undefined): OpenedNodeDirectory => {
       asked.push(joined);
