@@ -7,6 +7,7 @@
  * epochs that follow one another give a place to two nodes.
  */
 import { SynodError } from '../base/errors.ts';
+import { MEMBERS_MAX } from '../base/limits.ts';
 
 export interface MemberEntry {
   readonly id: number;
@@ -129,11 +130,15 @@ export function decodeMembers(bytes: Uint8Array): MemberSet {
   throw new SynodError('ERR_SYNOD_INVARIANT', 'What names the members of an epoch makes no sense: report this.');
 }
 
-function isMemberSet(value: unknown): value is MemberSet {
+export function isMemberSet(value: unknown): value is MemberSet {
   const { epoch, members, removed } = (value ?? {}) as Partial<MemberSet>;
   if (!Number.isSafeInteger(epoch) || !Array.isArray(members) || !Array.isArray(removed)) return false;
-  const isEntry = ({ id, place, host, port }: MemberEntry): boolean =>
-    [id, place, port].every(Number.isSafeInteger) && typeof host === 'string';
+  const isEntry = (entry: MemberEntry | null): boolean =>
+    entry !== null &&
+    [entry.id, entry.place, entry.port].every(Number.isSafeInteger) &&
+    entry.place >= 0 &&
+    entry.place < MEMBERS_MAX &&
+    typeof entry.host === 'string';
   return members.length > 0 && members.every(isEntry);
 }
 

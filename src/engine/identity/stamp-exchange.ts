@@ -98,6 +98,16 @@ export class StampExchange {
     this.#node.warn(`This node stays apart: ${givenUpText(id)}`);
   }
 
+  /** This node served on its own from an outdated directory. Its log may differ from the cluster's, so it stays apart. */
+  onFork(by: number): void {
+    this.#isShutOut = true;
+    this.#keep('that this directory is outdated', () => this.#absentees?.shutOut(by));
+    this.#node.tellTransport({ kind: 'leave' });
+    this.#node.warn(
+      `This node has stopped serving: it ran alone from an outdated directory, and node ${by} knows later members. Writes that it accepted since exist only here. Start it with an empty directory, the current members and lostReplicas: 'rejoin'.`,
+    );
+  }
+
   #keep(what: string, write: () => void): void {
     try {
       write();

@@ -7,15 +7,17 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { MemberStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
+import { remembers } from '../../base/generation-stamp.ts';
 import type { MemberIndex } from '../../base/types.ts';
 import { checkMembers, type Member } from '../../config/index.ts';
 import { evenWarning, type MemberEntry, type MemberSet, type WantedMember } from '../../paxos/member-set.ts';
-import type { ControlMessage, WorkerMessage } from '../../replica/worker/protocol.ts';
+import type { ControlMessage, Standing, WorkerMessage } from '../../replica/worker/protocol.ts';
 import type { JoinedCluster, OpenedNodeDirectory, SeenPeer } from '../../storage/datadir/node-metadata.ts';
 import type { makeAsk, NoAnswer, ProbeResult } from '../../transport/connection/probe.ts';
 import type { TransportControl } from '../../transport/link/worker-protocol.ts';
 import { invalidOption, resolveTimeout } from '../calls/validate.ts';
 import type { SharedMemory } from '../workers/shared-memory.ts';
+import { Announcements } from './announcements.ts';
 import type { FeatureNegotiation } from './feature-negotiation.ts';
 import type { MemberTable } from './member-table.ts';
 import { ChangeProgress, type Told } from './progress.ts';
@@ -64,6 +66,10 @@ export interface NodeMembersParts {
   memory: Pick<SharedMemory, 'linkTo'>;
   workers: number;
   ask: ReturnType<typeof makeAsk>;
+  /** Shared with the start data of the workers. */
+  standing?: Standing;
+  /** This node has led on its own from a directory that node `by` knows to be outdated. */
+  onFork?(by: number): void;
 }
 
 /** What whoever asks for the members is told. */
@@ -75,13 +81,10 @@ export interface AboutCluster extends JoinedCluster {
   seen?: Readonly<Record<string, SeenPeer>>;
 }
 
-export function aboutCluster(
-  { clusterId, memberIds, routesByTag, givenName }: OpenedNodeDirectory,
-  shards: number,
-  set: MemberSet,
-  progress?: Told,
-): string {
+export function aboutCluster(directory: OpenedNodeDirectory, shards: number, set: MemberSet, progress?: Told): string {
+  const { clusterId, memberIds, routesByTag, givenName } = directory;
   return JSON.stringify({
+    seen: Object.fromEntries(set.members.map(({ id }) => [id, directory.peer(id)])),
     clusterId,
     memberIds,
     shards,
@@ -97,6 +100,8 @@ export class MembershipChanges {
   readonly #host: MembersHost;
   readonly #membership: MembershipTracker;
   readonly #progress: ChangeProgress;
+  readonly #standing: Standing;
+  readonly #announcements: Announcements;
   #isReleased = false;
 
   constructor(parts: NodeMembersParts, host: MembersHost) {
@@ -113,6 +118,19 @@ export class MembershipChanges {
       want: (groupId, set, isAsking) => host.post(groupId, { kind: 'change', groupId, set, isAsking }),
       onMembers: (set) => this.#adopt(set),
     });
+    this.#standing = parts.standing ?? { announcedEpoch: 0, isHeld: false };
+    this.#announcements = new Announcements({
+      ...{ id, directory: parts.directory, standing: this.#standing },
+      set: () => this.#membership.set,
+      isUp: (place) => host.isUp(place),
+      probe: async (member, announces) => {
+        const text = announces ? aboutCluster(parts.directory, shards, this.#membership.set) : '';
+        const answer = await parts.ask({ ...member, nodeId: member.id }, ANSWER_MS, text).catch(() => undefined);
+        return answer?.about ?? '';
+      },
+      adopt: (set) => this.#adoptAnnounced(set),
+      publish: () => this.#publishStanding(),
+    });
     this.#progress = new ChangeProgress({
       id: parts.id,
       isChanging: () => this.isChanging,
@@ -126,6 +144,57 @@ export class MembershipChanges {
           : (JSON.parse(answer.about) as AboutCluster).progress;
       },
     });
+  }
+
+  /** Starts probing. Called once the node listens. */
+  start(): void {
+    this.#announcements.start();
+  }
+
+  /** Node `by` sent its description with a probe. */
+  onAnnouncement(by: number, text: string): void {
+    const about = this.#announcements.laterOf(text);
+    if (about === undefined) return;
+    const { id, directory, onFork } = this.#parts;
+    const { incarnation = 0, boots = 0, mark = 0, beat = 0 } = about.seen?.[id] ?? {};
+    const isKnown = incarnation === directory.incarnation && remembers(directory.starts, { start: boots, mark, beat });
+    if (incarnation === 0 || isKnown || !this.hasLedAlone) {
+      this.#adoptAnnounced(about.set);
+      return;
+    }
+    this.stopLeading();
+    onFork?.(by);
+  }
+
+  /** True if this node is the only voter and may have chosen commands that no other node knows of. */
+  get hasLedAlone(): boolean {
+    const { id, directory } = this.#parts;
+    const isSoleVoter = this.entries.every((member) => member.isVoter === (member.id === id));
+    return isSoleVoter && !directory.isInDoubt && !this.#standing.isHeld;
+  }
+
+  /** This node never leads or probes again. */
+  stopLeading(): void {
+    this.#announcements.holdForever();
+  }
+
+  #adoptAnnounced(set: MemberSet): void {
+    this.#standing.announcedEpoch = set.epoch;
+    this.#parts.directory.announcedEpoch = set.epoch;
+    this.#publishStanding();
+    this.#membership.adopt(set);
+    const { id } = this.#parts;
+    if (set.removed.includes(id))
+      this.#host.warn(`node ${id} was removed from the cluster in epoch ${set.epoch} or earlier`);
+  }
+
+  #publishStanding(): void {
+    this.#host.postEach(() => ({ kind: 'standing', standing: this.#standing }));
+  }
+
+  /** Updates what probes are told, after a peer's stamp has changed. */
+  refresh(): void {
+    this.#tell();
   }
 
   get epoch(): number {
@@ -285,6 +354,7 @@ export class MembershipChanges {
   }
 
   close(error: SynodError): void {
+    this.#announcements.close();
     this.#progress.close();
     this.#membership.close(error);
   }

@@ -43,6 +43,7 @@ export async function joinCluster(
     stored === undefined ? await findCluster(config, material) : news && (await findNews(config, material, news));
   const directory = open(found);
   try {
+    if (stored !== undefined && found !== undefined) directory.announcedEpoch = found.set.epoch;
     if (stored !== undefined && found !== undefined) directory.noteMembers(found.set, formerOf(stored, found.set));
     else if (found?.isBack === 'member' && directory.isJoined) directory.noteMembers(found.set);
     if (directory.state === 'waiting') await waitForPlace(config, material, directory);

@@ -83,7 +83,7 @@ export function checkNotGivenUp(home: string, incarnation: number): void {
 
 export function givenUpText(by: number): string {
   return (
-    `node ${by} went on without this node after synod accept, so their states may differ. ` +
+    `node ${by} went on without this node (after synod accept, or because this directory is outdated), so their states may differ. ` +
     "Start this node with an empty directory and lostReplicas: 'rejoin', or replace it. synod recover makes a cluster of its own from the old directory."
   );
 }

@@ -60,6 +60,8 @@ export interface NodeFile {
   former?: readonly MemberEntry[];
   /** Of this node among the members, where they have changed. */
   place?: number;
+  /** The newest epoch that was learned from another node instead of from the log (M26). */
+  announcedEpoch?: number;
   /** Made to join: the first epoch was not its own. */
   isJoined?: boolean;
 }
@@ -97,6 +99,8 @@ export interface OpenedNodeDirectory {
   readonly memberIds: readonly number[];
   readonly isJoined: boolean;
   readonly state: DirectoryState;
+  /** The newest epoch that another node has announced. It is stored with the next member set. */
+  announcedEpoch?: number;
   /** Of this node among the members; the last one where it is none any more. */
   readonly place: number;
   /** The newest members that are stored; undefined in the first epoch. */
@@ -229,6 +233,14 @@ export class NodeMetadata implements OpenedNodeDirectory {
 
   get state(): DirectoryState {
     return directoryState(this.#file);
+  }
+
+  get announcedEpoch(): number {
+    return this.#file.announcedEpoch ?? 0;
+  }
+
+  set announcedEpoch(epoch: number) {
+    this.#file.announcedEpoch = epoch;
   }
 
   get place(): number {

@@ -26,6 +26,7 @@ import { describeError, type PeerSocket, reasonOfError } from './peer-socket.ts'
 const MAGIC_BYTES = 4;
 /** A refusal that the peer does not read is not waited for. */
 const FAREWELL_MS = 500;
+const ANNOUNCEMENT_BYTES_MAX = 1 << 16;
 
 /** Who the dialler means. */
 export interface Dialled {
@@ -44,6 +45,8 @@ export interface HandshakePorts {
   onFailed(failure: HandshakeFailure): void;
   /** What whoever only asks is told behind the hello: who the members are. */
   about?(): string;
+  /** An authenticated node of this cluster sent its description with a probe. */
+  onAnnouncement?(nodeId: number, text: string): void;
   /** Only questions are answered for now: who comes for a link comes again. */
   answersOnly?: boolean;
 }
@@ -147,14 +150,28 @@ export class Handshake {
   }
 
   /** Tells who it is and who the members are, and ends the connection: that is no refusal that anybody has to hear of. */
-  #answer({ lane, linkNumber, nodeId }: Hello): void {
+  #answer({ lane, linkNumber, nodeId, clusterId }: Hello): void {
     const { stream } = this.line;
     const isKnown = this.line.isNode(nodeId);
     this.#fail(isKnown ? 'stopping' : 'certificate', `the certificate does not name node ${nodeId}`, false);
+    if (isKnown && clusterId === this.#ports.self.clusterId) this.#readAnnouncement(nodeId, linkNumber);
     stream.write(this.#hello(2, nodeId, lane, linkNumber, 'stopping'));
     stream.end(isKnown ? (this.#ports.about?.() ?? '') : '');
     const timer = setTimeout(() => stream.destroy(), FAREWELL_MS);
     stream.once('close', () => clearTimeout(timer));
+  }
+
+  #readAnnouncement(nodeId: number, length: number): void {
+    if (length === 0 || length > ANNOUNCEMENT_BYTES_MAX) return;
+    const { stream } = this.line;
+    const read = (): void => {
+      const body = stream.read(length) as Buffer | null;
+      if (body === null) return;
+      stream.off('readable', read);
+      if (body.length === length) this.#ports.onAnnouncement?.(nodeId, body.toString());
+    };
+    stream.on('readable', read);
+    read();
   }
 
   /** Third step: the same sender about the same link. */

@@ -54,13 +54,20 @@ export function makeAsk(
   material: TlsCertificates | undefined,
   isInsecure: boolean,
   self: Identity,
-): (target: Target, withinMs?: number) => Promise<ProbeResult> {
+): (target: Target, withinMs?: number, announcement?: string) => Promise<ProbeResult> {
   const dial = makeDial(material, isInsecure);
-  return (target, withinMs = HANDSHAKE_MS_MAX) => probeNode(dial, target, self, withinMs);
+  return (target, withinMs = HANDSHAKE_MS_MAX, announcement = '') =>
+    probeNode(dial, target, self, withinMs, announcement);
 }
 
-/** Rejects with NoAnswer. */
-export function probeNode(dial: Dial, target: Target, self: Identity, withinMs: number): Promise<ProbeResult> {
+/** Rejects with NoAnswer. `announcement` follows the hello, whose link number is its length in bytes. */
+export function probeNode(
+  dial: Dial,
+  target: Target,
+  self: Identity,
+  withinMs: number,
+  announcement = '',
+): Promise<ProbeResult> {
   return new Promise((resolve, reject) => {
     let end = (): void => {};
     const fail = (reason: Reason, detail: string): void => {
@@ -93,7 +100,8 @@ export function probeNode(dial: Dial, target: Target, self: Identity, withinMs: 
           resolve({ hello, about: bytes.subarray(HELLO_BYTES).toString() });
         });
         const question = { ...self, step: 1, lane: 0, linkNumber: 0, receiverId: target.nodeId, refusal: undefined };
-        stream.write(encodeHello({ ...question, isQuestion: true }));
+        const body = Buffer.from(announcement);
+        stream.write(Buffer.concat([encodeHello({ ...question, linkNumber: body.length, isQuestion: true }), body]));
       },
     });
   });

@@ -167,6 +167,7 @@ export class LinkManager {
       self: this.#self,
       expect: (nodeId) => this.#expect(nodeId),
       about: () => this.#ports.about?.() ?? '',
+      onAnnouncement: (nodeId, text) => this.#ports.reports.onAnnouncement?.(nodeId, text),
       onDone: (done, hello) => {
         over();
         this.#onAccepted(done, hello);

@@ -134,6 +134,8 @@ export type TransportMessage =
   | { kind: 'seen'; memberIndex: number; incarnation: number; bootCounter: number; mark: number; beat: number }
   /** A member saw a stamp of this node that it does not know: its disk went back. No link is established until it began anew. */
   | { kind: 'wentBack'; memberIndex: number; told: GenerationStamp; isSure: boolean }
+  /** A node of this cluster sent its description with a probe. */
+  | { kind: 'announced'; nodeId: number; text: string }
   /** A member went on without this node's directory. All links are closed for good. */
   | { kind: 'givenUp'; memberIndex: number };
 
@@ -149,5 +151,6 @@ export interface LinkReports {
   onSeen(memberIndex: number, incarnation: number, bootCounter: number, mark: number, beat: number): void;
   /** A member saw a stamp of this node that is not known here. Until `begin` no link is established. */
   onWentBack(memberIndex: number, told: ToldStamp, isSure: boolean): void;
+  onAnnouncement?(nodeId: number, text: string): void;
   onGivenUp(memberIndex: number): void;
 }

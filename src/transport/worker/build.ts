@@ -211,6 +211,7 @@ function makeReports(post: Post): LinkReports {
       post({ kind: 'seen', memberIndex, incarnation, bootCounter, mark, beat }),
     onWentBack: (memberIndex, { start, mark, beat }, isSure) =>
       post({ kind: 'wentBack', memberIndex, told: { start, mark, beat }, isSure }),
+    onAnnouncement: (nodeId, text) => post({ kind: 'announced', nodeId, text }),
     onGivenUp: (memberIndex) => post({ kind: 'givenUp', memberIndex }),
   };
 }

@@ -27,6 +27,7 @@ function make(there: Record<number, { nodeId: number; clusterId: number; incarna
     memberIds: [1, 2, 3],
     routesByTag: true,
     former: [],
+    peer: () => ({ incarnation: 0, boots: 0 }),
     noteMembers: ({ epoch }: MemberSet) => void noted.push(epoch),
   };
   const link = { memberIndex: 3 } as never;

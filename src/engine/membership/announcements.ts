@@ -1,0 +1,116 @@
+/**
+ * Finds outdated members (T19). Links are dialed by the lower id only, so a node with an old member set may never be
+ * contacted. Therefore every member probes each member that it has no link to, whatever the ids:
+ *
+ *   probe + own description ──▶ peer adopts a later member set      peer's description ──▶ this node does the same
+ *
+ * A node that could be a quorum with an outdated directory waits for such probes before it leads.
+ */
+import { isMemberSet, type MemberEntry, type MemberSet } from '../../paxos/member-set.ts';
+import type { Standing } from '../../replica/worker/protocol.ts';
+import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
+import type { AboutCluster } from './changes.ts';
+
+const PROBE_MS = 200;
+/** Without a change of members there is nothing to announce, and one probe in this many rounds is enough. */
+const QUIET_ROUNDS = 5;
+/** Rounds for which a node with one or two voters waits: a new directory, and one that may be outdated. */
+const FIRST_START_ROUNDS = 3;
+const RESTART_ROUNDS = 7;
+
+export interface AnnouncementPorts {
+  id: number;
+  directory: Pick<OpenedNodeDirectory, 'clusterId' | 'isInDoubt' | 'boots'>;
+  /** Shared with the start data of the workers. */
+  standing: Standing;
+  set(): MemberSet;
+  isUp(place: number): boolean;
+  /** Resolves with the member's description, or with '' if it does not answer. */
+  probe(member: MemberEntry, announces: boolean): Promise<string>;
+  adopt(set: MemberSet): void;
+  /** `standing` has changed. */
+  publish(): void;
+}
+
+/** The standing with which a node starts. */
+export function initialStanding(
+  set: MemberSet,
+  { isInDoubt }: Pick<OpenedNodeDirectory, 'isInDoubt'>,
+  announcedEpoch = 0,
+): Standing {
+  const voters = set.members.filter(({ isVoter }) => isVoter).length;
+  return { announcedEpoch, isHeld: isInDoubt ? voters <= 2 : voters === 1 && set.members.length > 1 };
+}
+
+export class Announcements {
+  readonly #ports: AnnouncementPorts;
+  readonly #probing = new Set<number>();
+  #timer: NodeJS.Timeout | undefined;
+  #rounds = 0;
+  #isForked = false;
+
+  constructor(ports: AnnouncementPorts) {
+    this.#ports = ports;
+  }
+
+  /** Called once the node listens. */
+  start(): void {
+    this.#timer ??= setInterval(() => this.#round(), PROBE_MS).unref();
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+  }
+
+  /** The node has served from an outdated directory, and must never lead again. */
+  holdForever(): void {
+    this.#isForked = true;
+    this.#ports.standing.isHeld = true;
+    this.#ports.publish();
+    this.close();
+  }
+
+  /** Returns the description if it is of this cluster and names a later epoch that follows from the known one. */
+  laterOf(text: string): AboutCluster | undefined {
+    const about = parse(text);
+    const known = this.#ports.set();
+    if (this.#isForked || about?.clusterId !== this.#ports.directory.clusterId || !isMemberSet(about.set))
+      return undefined;
+    const { epoch, members, removed } = about.set;
+    const isKept = ({ id, place }: MemberEntry): boolean =>
+      removed.includes(id) || members.some((member) => member.id === id && member.place === place);
+    return epoch > known.epoch && known.members.every(isKept) ? about : undefined;
+  }
+
+  #round(): void {
+    const { id, directory, standing, set, isUp, publish } = this.#ports;
+    const { members, epoch, removed } = set();
+    const unlinked = members.filter((member) => member.id !== id && !isUp(member.place));
+    this.#rounds += 1;
+    const isConfirmed = !directory.isInDoubt && unlinked.length === 0;
+    if (
+      standing.isHeld &&
+      (isConfirmed || this.#rounds >= (directory.boots > 1 ? RESTART_ROUNDS : FIRST_START_ROUNDS))
+    ) {
+      standing.isHeld = false;
+      publish();
+    }
+    if (removed.includes(id) || (epoch === 1 && this.#rounds % QUIET_ROUNDS !== 0)) return;
+    for (const member of unlinked) if (!this.#probing.has(member.id)) void this.#probe(member, epoch > 1);
+  }
+
+  async #probe(member: MemberEntry, announces: boolean): Promise<void> {
+    this.#probing.add(member.id);
+    const about = this.laterOf(await this.#ports.probe(member, announces));
+    this.#probing.delete(member.id);
+    if (about !== undefined) this.#ports.adopt(about.set);
+  }
+}
+
+function parse(text: string): AboutCluster | undefined {
+  try {
+    return (JSON.parse(text) as AboutCluster | null) ?? undefined;
+  } catch {
+    return undefined;
+  }
+}
