@@ -23,7 +23,7 @@ export const REASONS = {
   wrongReceiver: { code: 15, text: 'another node was meant', isHostile: true },
   wrongIncarnation: {
     code: 16,
-    text: 'its directory is not the newest that was made for this node: put that one back, or correct the clock if this one was made later, and start again',
+    text: 'its data directory is empty, was replaced, or was excluded by synod accept: restore the right one, or start it with an empty directory and --lost-replicas rejoin',
     isHostile: true,
   },
   oldBoot: {

@@ -4,9 +4,11 @@
  */
 
 import type { LinkStatus, NodeShardStatus } from '../../api/status.ts';
-import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
+import { FIRST_START, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 
 const NOTICE_MS = 10_000;
+/** A slow first start is normal, so its warnings mention `synod accept` only from this one on. */
+const FIRST_START_NOTICES = 30;
 
 export interface Noticed {
   readonly links: readonly Pick<LinkStatus, 'node' | 'state' | 'reason'>[];
@@ -24,8 +26,11 @@ export function warnWhileRejoining(
   path: string | undefined,
   everyMs = NOTICE_MS,
 ): () => void {
+  let notices = 0;
   const timer = setInterval(() => {
-    const text = directory.isInDoubt ? noticeOf(node, directory, path) : lossOf(node);
+    notices += 1;
+    const isEarly = directory.doubt === FIRST_START && notices < FIRST_START_NOTICES;
+    const text = directory.isInDoubt ? noticeOf(node, directory, isEarly ? undefined : path) : lossOf(node);
     if (text !== '') node.warn(text);
   }, everyMs);
   timer.unref();

@@ -4,9 +4,9 @@
  *
  *   'seen' ─────▶ directory ─▶ 'kept': the link goes on
  *   'wentBack' ─▶ directory: a start above what was told, without votes ─▶ every group worker begins anew ─▶ 'stamps': links may come again
- *   'link' ─────▶ absentees ─▶ 'stamps': who is given up is refused      'givenUp' ─▶ this directory opens no more
+ *   'told' ─────▶ absentees ─▶ 'stamps': who is given up is refused      'givenUp' ─▶ this directory opens no more
  */
-import { ExcludedMembers, givenUpText } from '../../storage/datadir/excluded-members.ts';
+import { ExcludedMembers, type Exclusion, givenUpText } from '../../storage/datadir/excluded-members.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import type { OwnStamps, TransportControl, TransportMessage } from '../../transport/link/worker-protocol.ts';
 import type { WorkerMemory } from '../workers/shared-memory.ts';
@@ -63,7 +63,30 @@ export class StampExchange {
   get own(): OwnStamps {
     const { starts, isInDoubt, isForgotten } = this.#directory;
     const givenUp = this.#absentees?.givenUp ?? [];
-    return { starts, isSure: !isInDoubt && !isForgotten, givenUp, isShutOut: this.#isShutOut };
+    return {
+      starts,
+      isSure: !isInDoubt && !isForgotten,
+      givenUp,
+      isShutOut: this.#isShutOut,
+      excluded: this.#absentees?.inherited ?? [],
+      isPaused: this.#absentees?.isPending === true,
+    };
+  }
+
+  /** The exclusions that are durable here. */
+  get exclusions(): readonly Exclusion[] {
+    return this.#absentees?.shared ?? [];
+  }
+
+  /** Stores the exclusions that node `id` knows. They are undefined if its version has none. */
+  onExclusions(id: number, isVoter: boolean, told: readonly Exclusion[] | undefined): void {
+    const wasPending = this.#absentees?.isPending;
+    let isNew = false;
+    this.#keep(`the exclusions of node ${id}`, () => {
+      isNew = this.#absentees?.merge(told ?? []) === true;
+      if (isVoter) this.#absentees?.confirm(id, told);
+    });
+    if (isNew || wasPending !== this.#absentees?.isPending) this.tell();
   }
 
   /** The stamp was renewed, or the doubt is over. */
@@ -84,11 +107,14 @@ export class StampExchange {
     this.#node.tellTransport({ kind: 'kept', memberIndex, mark });
   }
 
-  onLink({ memberIndex, isUp }: Told<'link'>): void {
+  /** A handshake with a member has succeeded. */
+  onHello({ memberIndex, level }: Told<'told'>): void {
     const id = this.#nodeIds[memberIndex] ?? 0;
     const before = this.#absentees?.givenUp;
-    if (isUp) this.#keep(`that node ${id} is there`, () => this.#absentees?.meet(id));
+    this.#keep(`that node ${id} is there`, () => this.#absentees?.meet(id));
     if (this.#absentees?.givenUp !== before) this.tell();
+    // The first release answers no probe, and so cannot confirm anything.
+    if (level === 0) this.onExclusions(id, true, undefined);
   }
 
   onGivenUp({ memberIndex }: Told<'givenUp'>): void {

@@ -8,6 +8,7 @@
  */
 import { isMemberSet, type MemberEntry, type MemberSet } from '../../paxos/member-set.ts';
 import type { Standing } from '../../replica/worker/protocol.ts';
+import type { Exclusion } from '../../storage/datadir/excluded-members.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import type { AboutCluster } from './changes.ts';
 
@@ -27,6 +28,9 @@ export interface AnnouncementPorts {
   isUp(place: number): boolean;
   /** Resolves with the member's description, or with '' if it does not answer. */
   probe(member: MemberEntry, announces: boolean): Promise<string>;
+  exclusions(): readonly Exclusion[];
+  /** Node `by` of this cluster has described itself. */
+  onDescription(by: number, about: AboutCluster): void;
   adopt(set: MemberSet): void;
   /** `standing` has changed. */
   publish(): void;
@@ -45,6 +49,8 @@ export function initialStanding(
 export class Announcements {
   readonly #ports: AnnouncementPorts;
   readonly #probing = new Set<number>();
+  /** The exclusions that each member reported last; undefined for a version that has none. */
+  readonly #knownTo = new Map<number, string | undefined>();
   #timer: NodeJS.Timeout | undefined;
   #rounds = 0;
   #isForked = false;
@@ -71,11 +77,13 @@ export class Announcements {
   }
 
   /** Returns the description if it is of this cluster and names a later epoch that follows from the known one. */
-  laterOf(text: string): AboutCluster | undefined {
+  receive(by: number, text: string): AboutCluster | undefined {
     const about = parse(text);
     const known = this.#ports.set();
     if (this.#isForked || about?.clusterId !== this.#ports.directory.clusterId || !isMemberSet(about.set))
       return undefined;
+    this.#ports.onDescription(by, about);
+    this.#knownTo.set(by, Array.isArray(about.exclusions) ? fingerprint(about.exclusions) : undefined);
     const { epoch, members, removed } = about.set;
     const isKept = ({ id, place }: MemberEntry): boolean =>
       removed.includes(id) || members.some((member) => member.id === id && member.place === place);
@@ -95,16 +103,31 @@ export class Announcements {
       standing.isHeld = false;
       publish();
     }
-    if (removed.includes(id) || (epoch === 1 && this.#rounds % QUIET_ROUNDS !== 0)) return;
-    for (const member of unlinked) if (!this.#probing.has(member.id)) void this.#probe(member, epoch > 1);
+    const own = fingerprint(this.#ports.exclusions());
+    const announces = epoch > 1 || own !== '';
+    if (removed.includes(id) || (!announces && this.#rounds % QUIET_ROUNDS !== 0)) return;
+    // A linked member is probed too until it has the same exclusions.
+    const differs = (other: number): boolean =>
+      own !== '' && (!this.#knownTo.has(other) || (this.#knownTo.get(other) ?? own) !== own);
+    for (const member of members) {
+      const isDue = member.id !== id && (unlinked.includes(member) || differs(member.id));
+      if (isDue && !this.#probing.has(member.id)) void this.#probe(member, announces);
+    }
   }
 
   async #probe(member: MemberEntry, announces: boolean): Promise<void> {
     this.#probing.add(member.id);
-    const about = this.laterOf(await this.#ports.probe(member, announces));
+    const about = this.receive(member.id, await this.#ports.probe(member, announces));
     this.#probing.delete(member.id);
     if (about !== undefined) this.#ports.adopt(about.set);
   }
+}
+
+function fingerprint(exclusions: readonly Exclusion[]): string {
+  return exclusions
+    .map((one) => JSON.stringify(one))
+    .sort()
+    .join();
 }
 
 function parse(text: string): AboutCluster | undefined {

@@ -12,10 +12,12 @@ import type { MemberIndex } from '../../base/types.ts';
 import { checkMembers, type Member } from '../../config/index.ts';
 import { evenWarning, type MemberEntry, type MemberSet, type WantedMember } from '../../paxos/member-set.ts';
 import type { ControlMessage, Standing, WorkerMessage } from '../../replica/worker/protocol.ts';
+import type { Exclusion } from '../../storage/datadir/excluded-members.ts';
 import type { JoinedCluster, OpenedNodeDirectory, SeenPeer } from '../../storage/datadir/node-metadata.ts';
 import type { makeAsk, NoAnswer, ProbeResult } from '../../transport/connection/probe.ts';
 import type { TransportControl } from '../../transport/link/worker-protocol.ts';
 import { invalidOption, resolveTimeout } from '../calls/validate.ts';
+import type { StampExchange } from '../identity/stamp-exchange.ts';
 import type { SharedMemory } from '../workers/shared-memory.ts';
 import { Announcements } from './announcements.ts';
 import type { FeatureNegotiation } from './feature-negotiation.ts';
@@ -68,6 +70,7 @@ export interface NodeMembersParts {
   ask: ReturnType<typeof makeAsk>;
   /** Shared with the start data of the workers. */
   standing?: Standing;
+  exclusions?: Pick<StampExchange, 'exclusions' | 'onExclusions'> | undefined;
   /** This node has led on its own from a directory that node `by` knows to be outdated. */
   onFork?(by: number): void;
 }
@@ -79,11 +82,20 @@ export interface AboutCluster extends JoinedCluster {
   progress?: Told;
   /** The newest stamp that the sender has seen of each member, by id. */
   seen?: Readonly<Record<string, SeenPeer>>;
+  /** The exclusions that are durable at the sender. Earlier versions omit the field. */
+  exclusions?: readonly Exclusion[];
 }
 
-export function aboutCluster(directory: OpenedNodeDirectory, shards: number, set: MemberSet, progress?: Told): string {
+export function aboutCluster(
+  directory: OpenedNodeDirectory,
+  shards: number,
+  set: MemberSet,
+  progress?: Told,
+  exclusions: readonly Exclusion[] = [],
+): string {
   const { clusterId, memberIds, routesByTag, givenName } = directory;
   return JSON.stringify({
+    exclusions,
     seen: Object.fromEntries(set.members.map(({ id }) => [id, directory.peer(id)])),
     clusterId,
     memberIds,
@@ -124,10 +136,12 @@ export class MembershipChanges {
       set: () => this.#membership.set,
       isUp: (place) => host.isUp(place),
       probe: async (member, announces) => {
-        const text = announces ? aboutCluster(parts.directory, shards, this.#membership.set) : '';
+        const text = announces ? this.#description : '';
         const answer = await parts.ask({ ...member, nodeId: member.id }, ANSWER_MS, text).catch(() => undefined);
         return answer?.about ?? '';
       },
+      exclusions: () => parts.exclusions?.exclusions ?? [],
+      onDescription: (by, about) => this.#onDescription(by, about),
       adopt: (set) => this.#adoptAnnounced(set),
       publish: () => this.#publishStanding(),
     });
@@ -153,7 +167,7 @@ export class MembershipChanges {
 
   /** Node `by` sent its description with a probe. */
   onAnnouncement(by: number, text: string): void {
-    const about = this.#announcements.laterOf(text);
+    const about = this.#announcements.receive(by, text);
     if (about === undefined) return;
     const { id, directory, onFork } = this.#parts;
     const { incarnation = 0, boots = 0, mark = 0, beat = 0 } = about.seen?.[id] ?? {};
@@ -332,9 +346,18 @@ export class MembershipChanges {
   }
 
   #tell(): void {
-    const { directory, shards } = this.#parts;
-    const text = aboutCluster(directory, shards, this.#membership.set, this.#own);
-    this.#host.transport({ kind: 'about', text });
+    this.#host.transport({ kind: 'about', text: this.#description });
+  }
+
+  get #description(): string {
+    const { directory, shards, exclusions } = this.#parts;
+    return aboutCluster(directory, shards, this.#membership.set, this.#own, exclusions?.exclusions);
+  }
+
+  #onDescription(by: number, { exclusions }: AboutCluster): void {
+    const isVoter = this.entries.some((member) => member.id === by && member.isVoter);
+    this.#parts.exclusions?.onExclusions(by, isVoter, Array.isArray(exclusions) ? exclusions : undefined);
+    this.#tell();
   }
 
   #note(set: MemberSet, former: readonly MemberEntry[]): void {

@@ -12,6 +12,7 @@ import { SynodError } from '../../base/errors.ts';
 import { checkMembers, formatMember, type NodeConfig } from '../../config/index.ts';
 import { firstMembers, type MemberEntry, type MemberSet } from '../../paxos/member-set.ts';
 import { directoryState } from '../../storage/datadir/directory-state.ts';
+import { ExcludedMembers, type Exclusion } from '../../storage/datadir/excluded-members.ts';
 import { readJson } from '../../storage/datadir/files.ts';
 import { clusterIdOf } from '../../storage/datadir/node-directory.ts';
 import type { JoinedCluster } from '../../storage/datadir/node-metadata.ts';
@@ -46,12 +47,18 @@ export async function joinCluster(
     if (stored !== undefined && found !== undefined) directory.announcedEpoch = found.set.epoch;
     if (stored !== undefined && found !== undefined) directory.noteMembers(found.set, formerOf(stored, found.set));
     else if (found?.isBack === 'member' && directory.isJoined) directory.noteMembers(found.set);
+    if (directory.home !== undefined && found?.exclusions !== undefined)
+      new ExcludedMembers(directory.home, directory.incarnation).merge(found.exclusions);
     if (directory.state === 'waiting') await waitForPlace(config, material, directory);
     return directory;
   } catch (error) {
     directory.release();
     throw error;
   }
+}
+
+export function storedExclusions({ home, incarnation }: OpenedNodeDirectory): readonly Exclusion[] {
+  return home === undefined ? [] : new ExcludedMembers(home, incarnation).shared;
 }
 
 /** What a node without a directory must know to belong to a cluster whose id does not follow from the settings. */

@@ -35,7 +35,7 @@ export function lockOfflineDirectory(path: string): OfflineDirectory {
   try {
     const stored = readJson<NodeFile>(file);
     checkArrived(directory);
-    if (directoryState(stored) === 'waiting')
+    if (stored.isJoined === true && directoryState(stored) === 'waiting')
       throw mismatch(`${directory} holds no state: its node was never added. Use the directory of a member.`);
     const { routesByTag, machine, addresses = {}, members, ...node } = stored;
     return {

@@ -73,6 +73,8 @@ export interface ShownStamp {
 export interface Self extends Identity {
   starts?: readonly GenerationStamp[];
   givenUp?: readonly ExcludedMember[] | undefined;
+  /** Incarnations that other members have excluded. */
+  excluded?: readonly number[] | undefined;
 }
 
 /** A stamp of the receiver that the sender saw, and of which directory. */
@@ -203,6 +205,7 @@ export function helloViolation(self: Self, hello: Hello, expected: Expected | un
   if (hello.receiverId !== self.nodeId) return 'wrongReceiver';
   if (expected === undefined || expected.nodeId !== hello.nodeId || hello.nodeId === self.nodeId) return 'notMember';
   if (isGivenUp(self, hello)) return 'givenUp';
+  if (self.excluded?.includes(hello.incarnation) === true) return 'wrongIncarnation';
   if (!isRemembered(self, hello.told)) return 'wentBack';
   if (replaces(hello, expected)) return disagreement(self, hello);
   if (expected.incarnation !== 0 && expected.incarnation !== hello.incarnation) return 'wrongIncarnation';

@@ -21,6 +21,7 @@ export class Admission {
   #askedMs = -1;
   /** This node went back: it has no voice until it began anew. */
   #isHeld = false;
+  #isPaused = false;
 
   /** `asked`: members to ask first; none where this start has asked before. */
   constructor(asked: readonly number[], establish: Establish) {
@@ -70,6 +71,12 @@ export class Admission {
     for (const memberIndex of [...this.#waiting.keys()]) this.#drop(memberIndex);
   }
 
+  /** While paused, handshakes complete but no link is established. */
+  pause(isPaused: boolean): void {
+    this.#isPaused = isPaused;
+    this.#admit();
+  }
+
   release(): void {
     this.#isHeld = false;
   }
@@ -80,7 +87,7 @@ export class Admission {
   }
 
   #admit(): void {
-    if (this.#isHeld || this.#unheard.size > 0) return;
+    if (this.#isHeld || this.#isPaused || this.#unheard.size > 0) return;
     for (const [memberIndex, established] of [...this.#waiting]) {
       if (this.#unkept.has(memberIndex)) continue;
       this.#waiting.delete(memberIndex);

@@ -212,11 +212,15 @@ export class LinkManager {
   }
 
   /** This node's stamp is renewed, durably: peers with stamps of their own are told. `isAnew`: after its disk had gone back, as one that knows what it was told. */
-  renewStamp({ starts, isSure, givenUp }: OwnStamps, isAnew = false): void {
+  renewStamp({ starts, isSure, givenUp, excluded, isPaused = false }: OwnStamps, isAnew = false): void {
     const { start, mark, beat } = starts[starts.length - 1];
     this.#self.stamp = { mark, beat, isSure };
     this.#self.starts = starts;
     this.#self.givenUp = givenUp;
+    this.#self.excluded = excluded;
+    for (const peer of this.#peers)
+      if (excluded?.includes(peer.member.incarnation) === true) this.#end(peer, 'stopping');
+    this.admission.pause(isPaused);
     for (const { member, link } of this.#peers) if ((member.mark ?? 0) !== 0) link.tellBeat(beat);
     if (!isAnew) return;
     this.#self.bootCounter = start;

@@ -50,6 +50,10 @@ export interface OwnStamps {
   isSure: boolean;
   /** The peers that it went on without. */
   givenUp?: readonly ExcludedMember[];
+  /** Incarnations that other members have excluded. */
+  excluded?: readonly number[];
+  /** Links carry no frames yet: the decision of `synod accept` is not durable on a majority. */
+  isPaused?: boolean;
   /** A peer went on without this node: it links with nobody. */
   isShutOut?: boolean;
 }

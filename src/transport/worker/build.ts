@@ -82,6 +82,7 @@ export async function buildTransport(
     wake: () => late.agent?.wake(),
     about: () => about,
   });
+  links.admission.pause(data.stamps?.isPaused === true);
   if (data.stamps?.isShutOut === true) links.close();
   const listener = new Listener(material, data.insecureTransport, {
     onLine: (line, release) => links.accept(line, release),
@@ -159,7 +160,13 @@ function selfOf(data: TransportData): Self {
   const self = { clusterId, nodeId, incarnation, isReplacement, bootCounter, shards, keys };
   if (stamps === undefined) return self;
   const { mark, beat } = stamps.starts[stamps.starts.length - 1];
-  return { ...self, stamp: { mark, beat, isSure: stamps.isSure }, starts: stamps.starts, givenUp: stamps.givenUp };
+  return {
+    ...self,
+    stamp: { mark, beat, isSure: stamps.isSure },
+    starts: stamps.starts,
+    givenUp: stamps.givenUp,
+    excluded: stamps.excluded,
+  };
 }
 
 function refusePlainText({ tls, insecureTransport, listen, members, nodeId }: TransportData): void {

@@ -27,7 +27,7 @@ function notice(links: Link[], path?: string, isRefuted = false, isInDoubt = tru
         resolve(text);
       },
     };
-    const doubt = 'the first start needs every member once';
+    const doubt = 'its directory is a copy';
     const end = warnWhileRejoining(node, { isInDoubt, isRefuted, doubt }, path, 1);
   });
 }
@@ -40,7 +40,7 @@ test('it names the members that are away, and the explicit way out', async () =>
     ],
     './data',
   );
-  assert.match(text, /does not vote yet: the first start needs every member once. It waits for node 3./);
+  assert.match(text, /does not vote yet: its directory is a copy. It waits for node 3./);
   assert.match(text, /run synod accept .\/data/);
 });
 
