@@ -149,7 +149,7 @@ export class Election {
   /** A standby asks too: it may have slept through its removal, and nobody else would tell it (M20). */
   get #mayAsk(): boolean {
     const { hasState, isHeld, configuration, nextEpochSlot } = this.#state;
-    return hasState && !isHeld && configuration.isMember && nextEpochSlot === 0;
+    return hasState && configuration.isMember && nextEpochSlot === 0 && !isHeld;
   }
 
   /** Who has no state, no vote, or no open slot left in this epoch does not stand for leader. */

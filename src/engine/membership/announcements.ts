@@ -10,7 +10,7 @@ import { isMemberSet, type MemberEntry, type MemberSet } from '../../paxos/membe
 import type { Standing } from '../../replica/worker/protocol.ts';
 import type { Exclusion } from '../../storage/datadir/excluded-members.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
-import type { AboutCluster } from './changes.ts';
+import type { AboutCluster } from './description.ts';
 
 const PROBE_MS = 200;
 /** Without a change of members there is nothing to announce, and one probe in this many rounds is enough. */

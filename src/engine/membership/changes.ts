@@ -13,13 +13,14 @@ import { checkMembers, type Member } from '../../config/index.ts';
 import { evenWarning, type MemberEntry, type MemberSet, type WantedMember } from '../../paxos/member-set.ts';
 import type { ControlMessage, Standing, WorkerMessage } from '../../replica/worker/protocol.ts';
 import type { Exclusion } from '../../storage/datadir/excluded-members.ts';
-import type { JoinedCluster, OpenedNodeDirectory, SeenPeer } from '../../storage/datadir/node-metadata.ts';
+import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import type { makeAsk, NoAnswer, ProbeResult } from '../../transport/connection/probe.ts';
 import type { TransportControl } from '../../transport/link/worker-protocol.ts';
 import { invalidOption, resolveTimeout } from '../calls/validate.ts';
 import type { StampExchange } from '../identity/stamp-exchange.ts';
 import type { SharedMemory } from '../workers/shared-memory.ts';
 import { Announcements } from './announcements.ts';
+import type { AboutCluster } from './description.ts';
 import type { FeatureNegotiation } from './feature-negotiation.ts';
 import type { MemberTable } from './member-table.ts';
 import { ChangeProgress, type Told } from './progress.ts';
@@ -73,17 +74,6 @@ export interface NodeMembersParts {
   exclusions?: Pick<StampExchange, 'exclusions' | 'onExclusions'> | undefined;
   /** This node has led on its own from a directory that node `by` knows to be outdated. */
   onFork?(by: number): void;
-}
-
-/** What whoever asks for the members is told. */
-export interface AboutCluster extends JoinedCluster {
-  set: MemberSet;
-  /** Of the node that says this, while the members change. */
-  progress?: Told;
-  /** The newest stamp that the sender has seen of each member, by id. */
-  seen?: Readonly<Record<string, SeenPeer>>;
-  /** The exclusions that are durable at the sender. Earlier versions omit the field. */
-  exclusions?: readonly Exclusion[];
 }
 
 export function aboutCluster(

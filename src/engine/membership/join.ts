@@ -19,7 +19,7 @@ import type { JoinedCluster } from '../../storage/datadir/node-metadata.ts';
 import { MEMBERS_TO_REJOIN, type NodeFile, type OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import { makeAsk, serveProbes } from '../../transport/connection/probe.ts';
 import type { TlsCertificates } from '../../transport/tls/certificates.ts';
-import type { AboutCluster } from './changes.ts';
+import type { AboutCluster } from './description.ts';
 
 const ANSWER_MS = 1000;
 const ASK_AGAIN_MS = 200;

@@ -68,4 +68,10 @@ test('a node that was removed is still at its last place', () => {
   assert.equal([topology.nodeIds, topology.hosted, topology.voters], [[5, 6, 7], [1], [0, 2]]);
 });
 
+test('a removed node keeps its id when another node has its index', () => {
+  const successor = { id: 4, place: 0, incarnation: 0, host: 'h', port: 4, isVoter: true };
+  const table = new MemberTable({ epoch: 4, members: [successor], removed: [3] }, 3, 0, { logs: 1, workers: 1 });
+  assert.equal(table.topology.nodeIds, [3]);
+});
+
 test.run();

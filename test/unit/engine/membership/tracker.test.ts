@@ -79,6 +79,22 @@ test('a change that is given up goes on once every group has begun it: none is l
   return back;
 });
 
+test('any other target replaces a change whose learner is still catching up', async () => {
+  const { membership, wanted, learn } = make();
+  const first = membership.change([member(1), member(2), member(3), member(4, false), member(5)]);
+  for (const group of [0, 1]) learn(group, wanted[0].set);
+  const second = membership.change([member(1), member(2), member(3), member(4, false)]);
+  assert.is(await codeOf(first), 'ERR_SYNOD_MEMBERS_BUSY');
+  const { set } = wanted[wanted.length - 1];
+  assert.equal(set.removed, [5]);
+  assert.ok(
+    wanted.every(({ isAsking }) => isAsking),
+    'every step is forwarded to the leader',
+  );
+  for (const group of [0, 1]) learn(group, set);
+  await second;
+});
+
 test('the same call again waits until every group has arrived', async () => {
   const { membership, wanted, learn } = make();
   const target = [member(1), member(2)];

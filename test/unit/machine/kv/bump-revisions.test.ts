@@ -53,6 +53,16 @@ test('a revision that is asked for is the least', () => {
   assert.is(kv.decodeReply(new MachineCalls(restored).apply(kv.put('a', 'x'))).revision, 2 ** 50 + 1);
 });
 
+test('a chain of restores does not run ahead of the clock', () => {
+  let machine = new KvMachine();
+  for (const clock of [2 ** 50, 2 ** 50 + 1000, 2 ** 50 + 2000]) {
+    const image = imageOf(machine);
+    machine = new KvMachine();
+    runSteps(machine.restore(bumpRevisions('kv', image, clock)));
+    assert.is(kv.decodeReply(new MachineCalls(machine).apply(kv.put('a', 'x'))).revision, clock + 1);
+  }
+});
+
 test('a machine without keys keeps its image', () => {
   const machine = new KvSidecar(new CounterMachine());
   new MachineCalls(machine).apply(Uint8Array.of(7, 0, 0, 0, 0, 0, 0, 0));

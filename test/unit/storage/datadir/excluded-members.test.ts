@@ -67,4 +67,22 @@ test('a directory that was given up opens no more; its successor does', () => {
   checkNotGivenUp(home, OWN + 1);
 });
 
+test('the decision is pending until a majority has stored it, and only the accepted node lifts it', () => {
+  accept([1, 2, 3]);
+  opened().meet(2);
+  opened().confirm(2, []);
+  assert.ok(opened().isPending);
+  const peerHome = mkdtempSync(join(home, 'peer-'));
+  const peer = (): ExcludedMembers => new ExcludedMembers(peerHome, 20);
+  const decided = opened().shared;
+  peer().merge(decided);
+  assert.equal(peer().inherited, [30]);
+  opened().confirm(2, peer().shared);
+  assert.not(opened().isPending);
+  opened().meet(3);
+  peer().merge(opened().shared);
+  peer().merge(decided);
+  assert.equal(peer().inherited, []);
+});
+
 test.run();

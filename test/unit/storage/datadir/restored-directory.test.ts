@@ -44,6 +44,12 @@ test('others get it from there', ({ root }) => {
   assert.not(existsSync(join(root, 'snapshots')));
 });
 
+test('a start with the wrong members deletes nothing, and the node can still start alone', ({ root }) => {
+  openNodeDirectory(asked(root, { id: 5 })).release();
+  openNodeDirectory(asked(root, { id: 5, memberIds: [5] })).release();
+  assert.ok(existsSync(join(root, IMAGE)));
+});
+
 test('every replica of a cluster in one process has it', ({ root }) => {
   const options = { directory: root, replicas: 3, shards: 2, workers: 1, lostReplicas: 'refuse' as const };
   const cluster = openDirectory(options);
