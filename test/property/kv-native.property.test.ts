@@ -9,13 +9,20 @@ import type { StateMachine } from '../../src/api/state-machine.ts';
 import { createMachine } from '../../src/machine/kv/builtin.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import {
+  calendar,
   encodeAtomic,
+  encodeChanges,
   encodeHistory,
+  encodeIdempotent,
+  encodeInfo,
   encodeOnce,
   encodeRange,
   encodeUpgrade,
   item,
+  leased,
 } from '../../src/machine/kv/protocol/encode.ts';
+import { leaseKey, parkedKey } from '../../src/machine/kv/protocol/reserved-keys.ts';
+import { encodeRun } from '../../src/machine/kv/protocol/run.ts';
 import { kv } from '../../src/machine/kv/protocol/single-key.ts';
 import { NativeMachine, nativeOpener } from '../../src/machine/native-machine.ts';
 import { loadNative } from '../../src/platform/addon/binding.ts';
@@ -86,7 +93,10 @@ class Pair {
     const queries = [...keys.map((key) => kv.get(key)), encodeHistory(0), encodeHistory(3, 1)];
     const ends = [new Uint8Array(), Buffer.from('key-2'), Buffer.from('k\0')];
     for (const from of ends)
-      for (const to of ends) for (const flags of [0, 1, 2, 4, 5]) queries.push(encodeRange(from, to, 3 * flags, flags));
+      for (const to of ends)
+        for (const flags of [0, 1, 2, 4, 5, 8]) queries.push(encodeRange(from, to, 3 * flags, flags));
+    for (const from of ends) for (const to of ends) queries.push(encodeChanges(3, 1, [{ from, to }], to.length > 2));
+    queries.push(encodeInfo(), encodeAtomic([], [item.first(ends[0], ends[0]), item.inspect(ends[1])]));
     for (const query of queries) assert.equal(one.query(query, this.#nowMs), other.query(query, this.#nowMs));
   }
 
@@ -158,6 +168,62 @@ const command = fc.oneof(
 );
 const batch = fc.record({ commands: fc.array(command, { maxLength: 90 }), elapsedMs: fc.constantFrom(0, 1, 7, 40) });
 
+const plainKey = fc.nat(4).map((n): Uint8Array => Buffer.from(`key-${n}`));
+const anyKey = fc.oneof(
+  plainKey,
+  plainKey,
+  fc.constantFrom(leaseKey(2), leaseKey(3)),
+  plainKey.map((name) => parkedKey(1, name)),
+);
+const end = fc.oneof(anyKey, fc.constant(new Uint8Array()));
+const ttl = fc.constantFrom(0, -1, 3, 50, leased(2), leased(3), calendar(20), calendar(90));
+const digits = fc
+  .oneof(fc.bigInt(-(2n ** 63n) - 2n, 2n ** 63n + 2n), fc.integer(), fc.constantFrom('007', '-0', ''))
+  .map((n): Uint8Array => Buffer.from(String(n)));
+const latestCheck = fc.oneof(
+  anyKey.map(item.present),
+  fc.tuple(end, end).map(([from, to]) => item.empty(from, to)),
+  digits.map((text) => item.uniform(Buffer.from('key'), text)),
+  anyKey.map((name) => item.not(item.expiryIs(name, 0))),
+  anyKey.map((name) => item.expiresWithin(name, 10)),
+);
+const latestOperation = fc.oneof(
+  { weight: 4, arbitrary: fc.tuple(anyKey, digits, ttl).map(([name, text, ms]) => item.put(name, text, ms)) },
+  fc.tuple(anyKey, ttl).map(([name, ms]) => item.touch(name, ms)),
+  fc.tuple(anyKey, fc.constantFrom(item.get, item.delete, item.inspect)).map(([name, make]) => make(name)),
+  fc.tuple(end, end, fc.constantFrom(item.first, item.last, item.clear)).map(([from, to, make]) => make(from, to)),
+  fc.tuple(latestCheck, fc.nat(2)).map(([condition, count]) => item.guard(condition, count)),
+  fc.tuple(anyKey, digits, ttl).map(([name, text, ms]) => item.append(name, text, ms)),
+  fc.tuple(end, end, ttl).map(([from, to, ms]) => item.claim(from, to, 1, ms)),
+  fc
+    .tuple(anyKey, fc.integer({ min: -1, max: 99 }), digits)
+    .map(([name, at, text]) => item.splice(name, at, text, 110)),
+  fc.tuple(anyKey, digits, ttl).map(([name, text, ms]) => item.add(name, text, ms)),
+  fc
+    .tuple(anyKey, anyKey, ttl, fc.constantFrom(item.copy, item.move))
+    .map(([from, to, ms, make]) => make(from, to, ms)),
+  fc.nat(100).map(item.clock),
+);
+const latestAtomic = fc
+  .tuple(fc.array(latestCheck, { maxLength: 1 }), fc.array(latestOperation, { maxLength: 6 }))
+  .map(([checks, operations]) => encodeAtomic(checks, operations, operations.slice(1)));
+const idempotent = fc
+  .tuple(fc.nat(5), fc.nat(1), fc.oneof(wellFormed, latestAtomic))
+  .map(([id, print, inner]) => encodeIdempotent(new Uint8Array(16).fill(id), new Uint8Array(8).fill(print), 30, inner));
+const run = fc
+  .tuple(fc.nat(2), fc.nat(4), fc.nat(200), fc.array(fc.oneof(command, latestAtomic, idempotent), { maxLength: 4 }))
+  .map(([slot, count, deadlineMs, inner]) =>
+    encodeRun({ client: new Uint8Array(16), slot, number: count, deadlineMs }, inner),
+  );
+const latest = fc.oneof(latestAtomic, latestAtomic, latestAtomic, idempotent, run);
+const latestDamaged = fc
+  .tuple(latest, fc.nat(200), fc.nat(255))
+  .map(([bytes, at, byte]) => bytes.with(at % bytes.length, byte));
+const latestCommands = fc.array(fc.oneof(latest, latest, latest, latestDamaged, command), {
+  maxLength: 40,
+  size: 'max',
+});
+
 const test = suite('property: native kv');
 
 if (binding === undefined) {
@@ -174,6 +240,21 @@ if (binding === undefined) {
         pair.compare(['key-1', 'key-2', 'key-40', 'none']);
       }),
       { numRuns: 150 },
+    );
+  });
+
+  test('version 3 gives the same replies and images in both machines, before and after its upgrade', () => {
+    fc.assert(
+      fc.property(fc.array(latestCommands, { minLength: 6, maxLength: 8 }), (batches) => {
+        const pair = new Pair();
+        for (const [i, commands] of batches.entries()) {
+          if (i < 2) pair.apply([encodeUpgrade(2 + i)], 0);
+          if (i === 4) pair.exchange(commands);
+          pair.apply(commands, 3 * i);
+        }
+        pair.compare(['key-1', 'key-2']);
+      }),
+      { numRuns: 40 },
     );
   });
 

@@ -1,6 +1,8 @@
 #include "kv_atomic.h"
 
+#include <cinttypes>
 #include <cmath>
+#include <cstdio>
 #include <limits>
 
 namespace synod {
@@ -16,9 +18,30 @@ enum ItemKind : int32_t {
   kTake = 8,
   kRevision = 16,
   kPresent = 17,
-  kEquals = 18
+  kEquals = 18,
+  kEmpty = 19,
+  kExpiry = 20,
+  kExpiresWithin = 21,
+  kUniform = 22,
+  kAppend = 32,
+  kFirst = 33,
+  kLast = 34,
+  kClaim = 35,
+  kInspect = 36,
+  kSplice = 37,
+  kAdd = 38,
+  kCopy = 39,
+  kMove = 40,
+  kClock = 41
 };
 
+constexpr int32_t kGuard = 0x40;
+constexpr int32_t kNot = 0x80;
+// Version 2 accepts this kind and gives it no result.
+constexpr int32_t kUnusedKind = 4;
+constexpr int32_t kSequenceBytes = 18;
+constexpr int32_t kClaimBytesMax = 60000;
+constexpr int32_t kSpliceBytesMax = (1 << 20) - 4096;
 constexpr int32_t kHeaderBytes = 16;
 constexpr int32_t kItemWords = 6;
 constexpr int32_t kResultBytes = 16;
@@ -47,6 +70,25 @@ double readDecimal(const Text& text) {
   return isNegative ? 0 - number : number;
 }
 
+// Parses a signed 64-bit integer in canonical decimal form. Returns false for any other text.
+bool readInt64(const Text& text, int64_t* number) {
+  const int32_t first = text.length > 0 && byteAt(text, 0) == '-' ? 1 : 0;
+  if (text.length <= first || text.length > first + 19 || (text.length > 1 && byteAt(text, first) == '0')) return false;
+  uint64_t size = 0;
+  for (int32_t i = first; i < text.length; i++) {
+    const int32_t digit = byteAt(text, i) - '0';
+    if (digit < 0 || digit > 9) return false;
+    size = 10 * size + static_cast<uint64_t>(digit);
+  }
+  *number = static_cast<int64_t>(first == 1 ? 0 - size : size);
+  return size <= uint64_t{INT64_MAX} + static_cast<uint64_t>(first);
+}
+
+// Writes the last `digits` hexadecimal digits of a number.
+void writeHex(int64_t number, uint8_t* to, int32_t digits) {
+  for (int32_t i = digits - 1; i >= 0; i--, number >>= 4) to[i] = static_cast<uint8_t>("0123456789abcdef"[number & 15]);
+}
+
 // A whole number within 2^53 as digits.
 struct Decimal {
   explicit Decimal(double number) {
@@ -65,7 +107,8 @@ struct Decimal {
 
 }  // namespace
 
-bool KvItems::open(const int32_t* words, int32_t length) {
+bool KvItems::open(const int32_t* words, int32_t length, bool isLatest, bool isQuery) {
+  isLatest_ = isLatest;
   if (length < kHeaderBytes) return false;
   checks = words[1];
   operations = words[2];
@@ -74,17 +117,19 @@ bool KvItems::open(const int32_t* words, int32_t length) {
   end_ = words + (length >> 2);
   if ((length & 3) != 0 || !isCount(checks, length) || !isCount(operations, length) || !isCount(others, length)) return false;
   rewind();
-  for (int32_t i = 0; i < checks; i++)
-    if (!next() || kind < kRevision) return false;
-  for (int32_t i = 0; i < operations + others; i++)
-    if (!next() || kind > kTake) return false;
+  for (int32_t i = 0; i < checks + operations + others; i++) {
+    if (!next() || (isCheck() && !isGuard) != (i < checks)) return false;
+    if (isQuery && !isCheck() && kind != kGet && kind != kInspect && kind != kFirst && kind != kLast) return false;
+  }
   return next_ == end_;
 }
 
 bool KvItems::next() {
   const int32_t* at = next_;
   if (end_ - at < kItemWords) return false;
-  kind = at[0] & 0xff;
+  kind = at[0] & (kGuard - 1);
+  isGuard = (at[0] & kGuard) != 0;
+  isNegated = (at[0] & kNot) != 0;
   key = {at + kItemWords, static_cast<int32_t>(static_cast<uint32_t>(at[0]) >> 8)};
   operand = numberAt(at + 2);
   ttl = numberAt(at + 4);
@@ -92,23 +137,36 @@ bool KvItems::next() {
   value = {key.words + wordsOf(key.length), at[1]};
   next_ = value.words + wordsOf(value.length);
   if (next_ > end_ || !isKnown()) return false;
-  // A range begins before the first key where no key is said.
-  return key.length > 0 || kind == kClear;
+  return key.length > 0 || hasRange() || kind == kClock;
 }
+
+bool KvItems::hasRange() const { return kind == kClear || kind == kEmpty || (kind >= kFirst && kind <= kClaim); }
+
+bool KvItems::isCheck() const { return kind >= kRevision && kind <= kUniform; }
 
 bool KvItems::isKnown() const {
-  const bool isKind = (kind >= kPut && kind <= kTake) || (kind >= kRevision && kind <= kEquals);
+  const bool hasFlags = isGuard || isNegated;
+  if (!isSafeInteger(operand) || !isSafeInteger(ttl) || ttl > kTtlMax) return false;
   if (kind == kTake && (operand < 0 || ttl <= 0)) return false;
-  return isKind && isSafeInteger(operand) && ttl >= kTtlKept && ttl <= kTtlMax;
+  const bool isOld = (kind >= kPut && kind <= kTake) || (kind >= kRevision && kind <= kEquals);
+  if (!isLatest_) return isOld && !hasFlags && ttl >= kTtlKept;
+  if (isCheck()) return true;
+  if (hasFlags || kind == kUnusedKind) return false;
+  if (kind == kAppend) return key.length + kSequenceBytes <= kKeyBytesMax;
+  if (kind == kSplice) return operand >= -1;
+  if (kind == kClock) return operand >= 0 && operand <= kTtlMax;
+  if (kind == kCopy || kind == kMove) return value.length > 0 && value.length <= kKeyBytesMax;
+  return isOld || (kind >= kAppend && kind <= kClock);
 }
 
-bool KvAtomic::apply(const int32_t* words, int32_t length, double logTimeMs, Reply* reply) {
+bool KvAtomic::apply(const int32_t* words, int32_t length, double logTimeMs, Reply* reply, bool isQuery) {
   reply_ = reply;
   logTimeMs_ = logTimeMs;
   hasChanged_ = false;
-  isOutOfMemory_ = false;
+  isQuery_ = isQuery;
+  hasClaimed_ = false;
   reply->length = kReplyBytes;
-  if (!items_.open(words, length)) {
+  if (!items_.open(words, length, isQuery || records_.isLatest, isQuery)) {
     writeHead(reply->words, kMalformed, 0);
     return true;
   }
@@ -122,20 +180,32 @@ bool KvAtomic::apply(const int32_t* words, int32_t length, double logTimeMs, Rep
   }
   items_.rewind();
   items_.skip(items_.checks + skipped);
-  for (int32_t i = 0; i < count && !isOutOfMemory_; i++) {
+  double skipTo = 0;
+  for (int32_t i = 0; i < count && !records_.isOutOfMemory; i++) {
     items_.next();
-    operate();
+    if (i < skipTo) {
+      answer(kSkipped, 0, false);
+    } else if (!items_.isGuard) {
+      operate(i);
+    } else if (holds() != items_.isNegated) {
+      answer(kOk, 0, false);
+    } else {
+      answer(kConflict, 0, false);
+      skipTo = i + 1 + items_.ttl;
+    }
   }
   writeHead(reply->words, failed > 0 ? kConflict : kOk, records_.revision);
   reply->words[1] = failed;
-  return !isOutOfMemory_;
+  return !records_.isOutOfMemory;
 }
 
 // Block of the item's key, or 0.
 int32_t KvAtomic::find() {
   const KvKey key = KvStore::keyOf(items_.key.words, items_.key.length);
   hash_ = key.hash;
-  return records_.live(key, logTimeMs_);
+  if (!isQuery_) return records_.live(key, logTimeMs_);
+  const int32_t block = records_.store.find(key);
+  return block != 0 && records_.isExpired(block, logTimeMs_) ? 0 : block;
 }
 
 // Notes the places of the checks that do not hold; returns how many.
@@ -144,7 +214,7 @@ int32_t KvAtomic::check() {
   items_.rewind();
   for (int32_t i = 0; i < items_.checks; i++) {
     items_.next();
-    if (holds(find())) continue;
+    if (holds() != items_.isNegated) continue;
     failed += 1;
     if (reply_->length + 4 <= reply_->capacity) reply_->words[reply_->length / 4] = i;
     reply_->length += 4;
@@ -152,10 +222,52 @@ int32_t KvAtomic::check() {
   return failed;
 }
 
-bool KvAtomic::holds(int32_t block) const {
+// Evaluates the current check, without its negation.
+bool KvAtomic::holds() {
+  if (items_.kind == kEmpty) return first() == 0;
+  if (items_.kind == kUniform) return isUniform();
+  const int32_t block = find();
   if (items_.kind == kRevision) return (block == 0 ? 0 : records_.store.revision(block)) == items_.operand;
+  if (items_.kind == kExpiry) return (block == 0 ? 0 : records_.store.expiry(block)) == items_.operand;
   if (block == 0 || items_.kind == kPresent) return block != 0;
+  if (items_.kind == kExpiresWithin) return records_.deadline(block) - logTimeMs_ < items_.operand;
   return areEqual(records_.store.value(block), items_.value);
+}
+
+bool KvAtomic::isUniform() {
+  KvStore& store = records_.store;
+  store.seekKey(items_.key);
+  for (int32_t block = store.keys.block(); block != 0; block = store.keys.block()) {
+    const Text key = store.key(block);
+    if (key.length < items_.key.length || !areEqual(Text{key.words, items_.key.length}, items_.key)) break;
+    if (!areEqual(store.value(block), items_.value) && !records_.isExpired(block, logTimeMs_)) return false;
+    store.keys.next();
+  }
+  return true;
+}
+
+// The first live block of the item's range, or 0.
+int32_t KvAtomic::first() {
+  KvStore& store = records_.store;
+  store.seekKey(items_.key);
+  for (int32_t block = store.keys.block(); block != 0; block = store.keys.block()) {
+    if (items_.value.length > 0 && compare(items_.value, store.key(block)) <= 0) break;
+    if (!records_.isExpired(block, logTimeMs_)) return block;
+    store.keys.next();
+  }
+  return 0;
+}
+
+// The last live block of the item's range, or 0.
+int32_t KvAtomic::last() {
+  KvStore& store = records_.store;
+  if (items_.value.length == 0) store.keys.last();
+  else store.seekKey(items_.value);
+  for (int32_t block = store.keys.previous(); block != 0; block = store.keys.previous()) {
+    if (compare(items_.key, store.key(block)) > 0) break;
+    if (!records_.isExpired(block, logTimeMs_)) return block;
+  }
+  return 0;
 }
 
 // True where everything that is added to is a number, and so is the sum.
@@ -164,7 +276,7 @@ bool KvAtomic::areNumbers(int32_t skipped, int32_t count) {
   items_.skip(items_.checks + skipped);
   for (int32_t i = 0; i < count; i++) {
     items_.next();
-    if (items_.kind == kClear) continue;
+    if (items_.hasRange() || items_.kind == kClock) continue;
     const int32_t block = find();
     if (items_.kind == kIncrement && !isSafeInteger(numberIn(block) + items_.operand)) return false;
     if (items_.kind == kTake && !isSafeInteger(numberIn(block))) return false;
@@ -174,13 +286,145 @@ bool KvAtomic::areNumbers(int32_t skipped, int32_t count) {
 
 double KvAtomic::numberIn(int32_t block) const { return block == 0 ? 0 : readDecimal(records_.store.value(block)); }
 
-void KvAtomic::operate() {
-  if (items_.kind == kClear) {
-    clear();
-    return;
+void KvAtomic::operate(int32_t position) {
+  const int32_t kind = items_.kind;
+  if (kind == kClock) {
+    records_.calendarOffset = items_.operand - logTimeMs_;
+    return answer(kOk, 0, false);
   }
-  const int32_t block = find();
+  if (kind == kClear) return clear();
+  if (kind == kFirst) return entry(first(), 0);
+  if (kind == kLast) return entry(last(), 0);
+  if (kind == kCopy || kind == kMove) return copy();
+  if (!mayBind(items_.ttl, items_.key)) return answer(kNoLease, 0, false);
+  if (kind == kClaim) return claim(first());
+  if (kind == kAppend) return append(position);
+  operateOn(find());
+}
+
+// False if `ttl` names a lease that is not alive, or if the key is the record of a lease itself.
+bool KvAtomic::mayBind(double ttl, const Text& key) const {
+  if (ttl >= kTtlKept || ttl < -kLeaseIdMax) return true;
+  const int32_t lease = records_.findLease(-ttl);
+  return lease != 0 && !records_.isExpired(lease, logTimeMs_) && !isLeaseKey(key);
+}
+
+// The expiry to store for a TTL. kTtlKept gives `kept`.
+double KvAtomic::expiry(double ttl, double kept) const {
+  if (ttl == kTtlKept) return kept;
+  return ttl > 0 ? logTimeMs_ + ttl : ttl;
+}
+
+void KvAtomic::append(int32_t position) {
+  int32_t words[kKeyBytesMax / 4] = {};
+  const Text key{words, items_.key.length + kSequenceBytes};
+  const double revision = change();
+  copyText(items_.key, words);
+  uint8_t* digits = reinterpret_cast<uint8_t*>(words) + items_.key.length;
+  writeHex(static_cast<int64_t>(revision), digits, kSequenceBytes - 4);
+  writeHex(position, digits + kSequenceBytes - 4, 4);
+  const int32_t block = records_.write(key, items_.value, expiry(items_.ttl));
+  if (block == 0) return;
+  records_.remember(block);
+  write(kOk, revision, key);
+}
+
+void KvAtomic::claim(int32_t source) {
+  KvStore& store = records_.store;
+  if (source == 0) return answer(kNotFound, 0, false);
+  const Text value = store.value(source);
+  const int32_t length = 4 * kParkedWords + store.key(source).length;
+  const bool isFull = hasClaimed_ && reply_->length + length + value.length > kClaimBytesMax;
+  if (isFull || length > kKeyBytesMax) return answer(kTooLarge, 0, false);
+  const auto tag = static_cast<int32_t>(static_cast<int64_t>(items_.operand) & 0xff);
+  int32_t key[kKeyBytesMax / 4] = {kReservedWord, reservedWord(kReservedParked), tag};
+  copyText(store.key(source), key + kParkedWords);
+  change();
+  hasClaimed_ = true;
+  const int32_t block = records_.write(Text{key, length}, value, expiry(items_.ttl));
+  if (block == 0) return;
+  if (value.length >= 4) *store.valueAt(block) = static_cast<int32_t>(static_cast<uint32_t>(value.words[0]) + 1);
+  records_.remember(block);
+  entry(block, kParkedWords);
+  remove(source, KvStore::hashOf(store.key(source)));
+}
+
+// Answers with KEY_LENGTH | key | value, without the first `skipped` words of the key.
+void KvAtomic::entry(int32_t block, int32_t skipped) {
+  const KvStore& store = records_.store;
+  if (block == 0) return answer(kNotFound, 0, false);
+  // The value follows the key in the block, and the word before the key makes room for KEY_LENGTH.
+  const int32_t* from = store.key(block).words + skipped - 1;
+  const Text value = store.value(block);
+  const int64_t word = (reply_->length + kResultBytes) / 4;
+  write(kOk, store.revision(block), Text{from, 4 * static_cast<int32_t>(value.words - from) + value.length});
+  if (reply_->length <= reply_->capacity) reply_->words[word] = store.key(block).length - 4 * skipped;
+}
+
+void KvAtomic::copy() {
+  KvStore& store = records_.store;
+  const int32_t source = find();
+  if (source == 0) return answer(kNotFound, 0, false);
+  const double expires = expiry(items_.ttl, store.expiry(source));
+  if (!mayBind(expires, items_.value)) return answer(kNoLease, 0, false);
+  if (areEqual(items_.key, items_.value)) return answer(kOk, source, false);
+  change();
+  const int32_t block = records_.write(items_.value, store.value(source), expires);
+  if (block == 0) return;
+  records_.remember(block);
+  answer(kOk, block, false);
+  if (items_.kind == kMove) remove(source, hash_);
+}
+
+void KvAtomic::inspect(int32_t block) {
+  if (block == 0) return answer(kNotFound, 0, false);
+  const double deadline = records_.deadline(block);
+  int32_t words[5];
+  writeNumber(words, records_.store.expiry(block));
+  writeNumber(words + 2, deadline == kNever ? -1 : deadline - logTimeMs_);
+  words[4] = records_.store.value(block).length;
+  write(kOk, records_.store.revision(block), Text{words, sizeof(words)});
+}
+
+void KvAtomic::splice(int32_t found) {
+  KvStore& store = records_.store;
+  const int64_t before = found == 0 ? 0 : store.value(found).length;
+  const int64_t offset = items_.operand < 0 ? before : static_cast<int64_t>(items_.operand);
+  const int64_t wanted = std::max(before, offset + items_.value.length);
+  if (wanted > kSpliceBytesMax || static_cast<double>(wanted) > items_.ttl) return answer(kTooLarge, found, false);
+  const auto length = static_cast<int32_t>(wanted);
+  const double revision = change();
+  const int32_t block = records_.prepare(KvKey{items_.key, hash_}, length);
+  if (block == 0) return;
+  auto* bytes = reinterpret_cast<uint8_t*>(store.valueAt(block));
+  if (offset > before) memset(bytes + before, 0, static_cast<size_t>(offset - before));
+  memcpy(bytes + offset, items_.value.words, static_cast<size_t>(items_.value.length));
+  records_.remember(block);
+  write(kOk, revision, Text{&length, sizeof(length)});
+}
+
+void KvAtomic::add(int32_t block) {
+  int64_t sum = 0;
+  int64_t amount = 0;
+  const bool isNumber = block == 0 || readInt64(records_.store.value(block), &sum);
+  if (!isNumber || !readInt64(items_.value, &amount)) return answer(kNotANumber, block, false);
+  if (__builtin_add_overflow(sum, amount, &sum)) return answer(kOverflow, block, false);
+  int32_t words[6] = {};
+  const int length = snprintf(reinterpret_cast<char*>(words), sizeof(words), "%" PRId64, sum);
+  answer(kOk, put(block, Text{words, length}, block == 0 ? items_.ttl : kTtlKept), true);
+}
+
+void KvAtomic::operateOn(int32_t block) {
   switch (items_.kind) {
+    case kInspect:
+      inspect(block);
+      break;
+    case kSplice:
+      splice(block);
+      break;
+    case kAdd:
+      add(block);
+      break;
     case kPut:
       answer(kOk, put(block, items_.value, items_.ttl), false);
       break;
@@ -219,9 +463,9 @@ int32_t KvAtomic::put(int32_t found, const Text& value, double ttl) {
   if (block != 0) {
     store.setRevision(block, change());
     memcpy(store.valueAt(block), value.words, static_cast<size_t>(wordsOf(value.length)) * 4);
-    if (ttl != kTtlKept) block = store.setExpiry(block, hash_, ttl > 0 ? logTimeMs_ + ttl : 0);
+    if (ttl != kTtlKept) block = store.setExpiry(block, hash_, expiry(ttl));
   }
-  if (block == 0) isOutOfMemory_ = true;
+  if (block == 0) records_.isOutOfMemory = true;
   else records_.remember(block);
   return block;
 }
@@ -252,8 +496,8 @@ void KvAtomic::touch(int32_t block) {
     return;
   }
   const double ttl = items_.ttl;
-  const int32_t moved = ttl == kTtlKept ? block : records_.store.setExpiry(block, hash_, ttl > 0 ? logTimeMs_ + ttl : 0);
-  if (moved == 0) isOutOfMemory_ = true;
+  const int32_t moved = ttl == kTtlKept ? block : records_.store.setExpiry(block, hash_, expiry(ttl));
+  if (moved == 0) records_.isOutOfMemory = true;
   answer(kOk, moved, false);
 }
 
@@ -289,7 +533,10 @@ void KvAtomic::clear() {
   store.seekKey(items_.key);
   int32_t block = store.keys.block();
   for (; isInside(block) && count < most; block = store.keys.block()) {
+    const bool isLease = isLeaseKey(store.key(block));
     remove(block, KvStore::hashOf(store.key(block)));
+    // Removing the keys of a lease moves the position in the index.
+    if (isLease) store.seekKey(items_.key);
     count += 1;
   }
   write(kOk, count, isInside(block) ? store.key(block) : Text{nullptr, 0});

@@ -12,8 +12,10 @@ namespace synod {
 // Walks over the checks and operations of such a command.
 class KvItems {
  public:
-  // Looks at a whole command; false where it is malformed.
-  bool open(const int32_t* words, int32_t length);
+  // Validates a whole command. `isLatest` allows the items of version 3, and `isQuery` forbids writes.
+  bool open(const int32_t* words, int32_t length, bool isLatest, bool isQuery);
+  // True if key and value are the ends of a range.
+  bool hasRange() const;
   void rewind() { next_ = start_; }
   void skip(int32_t count) {
     for (int32_t i = 0; i < count; i++) next();
@@ -26,6 +28,8 @@ class KvItems {
   int32_t others = 0;
 
   int32_t kind = 0;
+  bool isGuard = false;
+  bool isNegated = false;
   Text key{};
   Text value{};
   double operand = 0;
@@ -33,7 +37,9 @@ class KvItems {
 
  private:
   bool isKnown() const;
+  bool isCheck() const;
 
+  bool isLatest_ = false;
   const int32_t* start_ = nullptr;
   const int32_t* end_ = nullptr;
   const int32_t* next_ = nullptr;
@@ -44,15 +50,28 @@ class KvAtomic {
   explicit KvAtomic(KvRecords* records) : records_(*records) {}
 
   // False where there is no memory left.
-  bool apply(const int32_t* words, int32_t length, double logTimeMs, Reply* reply);
+  bool apply(const int32_t* words, int32_t length, double logTimeMs, Reply* reply, bool isQuery = false);
 
  private:
   int32_t find();
   int32_t check();
-  bool holds(int32_t block) const;
+  bool holds();
+  bool isUniform();
+  int32_t first();
+  int32_t last();
   bool areNumbers(int32_t skipped, int32_t count);
   double numberIn(int32_t block) const;
-  void operate();
+  void operate(int32_t position);
+  void operateOn(int32_t block);
+  bool mayBind(double ttl, const Text& key) const;
+  double expiry(double ttl, double kept = 0) const;
+  void append(int32_t position);
+  void claim(int32_t source);
+  void entry(int32_t block, int32_t skipped);
+  void copy();
+  void inspect(int32_t block);
+  void splice(int32_t found);
+  void add(int32_t block);
   double change();
   int32_t put(int32_t found, const Text& value, double ttl);
   void remove(int32_t block, int32_t hash);
@@ -69,7 +88,8 @@ class KvAtomic {
   double logTimeMs_ = 0;
   int32_t hash_ = 0;
   bool hasChanged_ = false;
-  bool isOutOfMemory_ = false;
+  bool isQuery_ = false;
+  bool hasClaimed_ = false;
 };
 
 }  // namespace synod

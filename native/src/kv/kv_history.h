@@ -61,6 +61,38 @@ class KvHistory {
     reply->length = length;
   }
 
+  // Answers a valid CHANGES query. The caller writes the head of the reply.
+  void readFiltered(const int32_t* query, Reply* reply) const {
+    const int64_t room = reply->capacity < kRangeBytesMax ? reply->capacity : kRangeBytesMax;
+    const bool isKeysOnly = ((query[0] >> 8) & kKeysOnly) != 0;
+    int64_t at = seek(numberAt(query + 2));
+    int64_t length = kPageHeaderBytes;
+    int32_t count = 0;
+    for (int32_t seen = 0, index = 0; at < tail_; seen++) {
+      const int64_t next = at + sizeAt(at);
+      const bool isLast = next == tail_ || revisionAt(next) != revisionAt(at);
+      if (seen >= query[1] && matches(at, query + 5, query[4])) {
+        const int64_t body = isKeysOnly ? wordsOf(wordAt(at) >> 8) : next - at - kHeaderWords;
+        const int64_t size = 4 * (kHeaderWords + 1 + body);
+        if (length + size > room && count > 0) break;
+        if (length + size <= reply->capacity) {
+          int32_t* to = reply->words + length / 4;
+          copy(at, kHeaderWords, to);
+          if (isKeysOnly) to[1] = 0;
+          to[kHeaderWords] = 2 * index + (isLast ? 1 : 0);
+          copy(at + kHeaderWords, body, to + kHeaderWords + 1);
+        }
+        length += size;
+        count += 1;
+      }
+      index = isLast ? 0 : index + 1;
+      at = next;
+    }
+    reply->words[1] = count;
+    reply->words[4] = at < tail_ ? 1 : 0;
+    reply->length = length;
+  }
+
   // All of it in one piece, for an image.
   std::vector<int32_t> all() const {
     std::vector<int32_t> words(static_cast<size_t>(tail_ - head_));
@@ -100,6 +132,20 @@ class KvHistory {
   int64_t sizeAt(int64_t position) const {
     const int32_t sizes[2] = {wordAt(position), wordAt(position + 1)};
     return sizeOf(sizes);
+  }
+
+  // True if the key of a change is in one of `count` ranges.
+  bool matches(int64_t position, const int32_t* range, int32_t count) const {
+    int32_t words[kKeyBytesMax / 4];
+    const Text key{words, wordAt(position) >> 8};
+    copy(position + kHeaderWords, wordsOf(key.length), words);
+    for (; count > 0; count--) {
+      const Text from{range + 2, range[0]};
+      const Text to{from.words + wordsOf(from.length), range[1]};
+      if ((to.length == 0 || compare(to, key) > 0) && compare(from, key) <= 0) return true;
+      range = to.words + wordsOf(to.length);
+    }
+    return false;
   }
 
   void put(const Text& text) {

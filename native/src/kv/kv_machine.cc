@@ -32,6 +32,9 @@ constexpr int64_t kTooLong = SYNOD_REPLY_BYTES_MAX + 1;
 constexpr char kUpgradeKey[] = "synod.kv.version";
 constexpr int32_t kUpgradeKeyBytes = sizeof(kUpgradeKey) - 1;
 constexpr int32_t kUpgradeVersion = 2;
+constexpr int32_t kLatestVersion = 3;
+// Reply space reserved for each later command of a run: its length and the longest reply that is written unchecked.
+constexpr int64_t kRunReserveBytes = 32;
 // Where the first item of a command of several operations has its key, in words.
 constexpr int32_t kFirstItem = 4;
 constexpr int32_t kFirstItemKey = 10;
@@ -106,7 +109,7 @@ class KvMachine {
       const int32_t next = i - kAhead;
       if (next < 0) continue;
       Reply reply{reinterpret_cast<int32_t*>(replies->next), SYNOD_REPLY_BYTES_MAX, 0};
-      if (!applyOne(parsed[next], commands.log_time_ms, &reply)) return kFailed;
+      if (!applyOne(parsed[next], commands.log_time_ms, &reply, false) || records_.isOutOfMemory) return kFailed;
       // Thousands of long values in one answer may be longer than 32 bits tell.
       synod_end_reply(replies, static_cast<int32_t>(std::min(reply.length, kTooLong)));
     }
@@ -125,7 +128,9 @@ class KvMachine {
   int64_t query(const uint8_t* bytes, int32_t length, double logTimeMs, uint8_t* answer, int64_t capacity) {
     Reply reply{reinterpret_cast<int32_t*>(answer), capacity, 0};
     const Parsed query = parse(bytes, length);
-    if (records_.isUpgraded && query.op >= KvRange::kRangeOp) {
+    if (records_.isUpgraded && query.op == kAtomicOp) {
+      atomic_.apply(query.words, length, logTimeMs, &reply, true);
+    } else if (records_.isUpgraded && query.op >= KvRange::kRangeOp) {
       range_.query(query.words, length, logTimeMs, &reply);
     } else if (query.isMalformed || query.op != kGet) {
       head(&reply, kMalformed, 0);
@@ -191,7 +196,7 @@ class KvMachine {
   bool begin(const int32_t* words, int64_t length) {
     hasHead_ = true;
     if (!records_.open()) return false;
-    if (length == 4 * KvImage::kHeadWords && words[0] == KvImage::kVersion) {
+    if (length == 4 * KvImage::kHeadWords && (words[0] == KvImage::kVersion || words[0] == KvImage::kLatestVersion)) {
       loader_.begin(words);
       return true;
     }
@@ -201,11 +206,21 @@ class KvMachine {
   }
 
   // False where there is no memory left.
-  bool applyOne(const Parsed& command, double logTimeMs, Reply* reply) {
+  bool applyOne(const Parsed& command, double logTimeMs, Reply* reply, bool isNested) {
     if (records_.isUpgraded) {
       records_.elapse(logTimeMs);
       if (command.op == kAtomicOp) return atomic_.apply(command.words, command.length, logTimeMs, reply);
-      if (KvOnce::isOnce(command.words, command.length)) return applyOnce(command, logTimeMs, reply);
+      if (KvOnce::isOnce(command.words, command.length, records_.isLatest))
+        return applyOnce(command, KvOnce::kHeaderBytes, command.words[1], logTimeMs, reply);
+    }
+    if (records_.isLatest && command.op >= KvRange::kRangeOp) {
+      if (command.op == KvRange::kRangeOp) {
+        range_.query(command.words, command.length, logTimeMs, reply);
+        return true;
+      }
+      if (KvOnce::isIdempotent(command.words, command.length))
+        return applyOnce(command, KvOnce::kLongHeaderBytes, numberAt(command.words + 8), logTimeMs, reply);
+      if (!isNested && KvOnce::isRun(command.words, command.length)) return applyRun(command.words, logTimeMs, reply);
     }
     if (command.isMalformed) return head(reply, kMalformed, 0);
     const int32_t found = records_.live(command.key, logTimeMs);
@@ -223,23 +238,49 @@ class KvMachine {
       case kIncrement:
         return increment(command, found, reply);
       default:
-        return upgrade(command, reply);
+        return upgrade(command, isNested, reply);
     }
   }
 
-  bool applyOnce(const Parsed& command, double logTimeMs, Reply* reply) {
+  bool applyOnce(const Parsed& command, int32_t headerBytes, double keptMs, double logTimeMs, Reply* reply) {
     if (once_.find(command.words, logTimeMs, reply)) return true;
-    const auto* inner = reinterpret_cast<const uint8_t*>(command.words) + KvOnce::kHeaderBytes;
-    return applyOne(parse(inner, command.length - KvOnce::kHeaderBytes), logTimeMs, reply) &&
-           once_.keep(*reply, logTimeMs + command.words[1]);
+    const auto* inner = reinterpret_cast<const uint8_t*>(command.words) + headerBytes;
+    return applyOne(parse(inner, command.length - headerBytes), logTimeMs, reply, true) &&
+           once_.keep(*reply, logTimeMs + keptMs);
   }
 
-  // The one command of another kind that means something; every other is malformed, as it always was.
-  bool upgrade(const Parsed& command, Reply* reply) {
+  bool applyRun(const int32_t* words, double logTimeMs, Reply* reply) {
+    if (once_.findRun(words, logTimeMs, reply)) return true;
+    const int32_t count = words[1];
+    const int32_t* first = words + KvOnce::kLongHeaderBytes / 4;
+    const int32_t* next = first;
+    for (int32_t i = 0; i < count; i++, next += 1 + wordsOf(*next))
+      records_.store.prefetchSlot(firstHash(parse(reinterpret_cast<const uint8_t*>(next + 1), *next)));
+    int64_t used = kReplyBytes;
+    next = first;
+    for (int32_t i = 1; i <= count; i++, next += 1 + wordsOf(*next)) {
+      Reply inner{reply->words + used / 4 + 1, reply->capacity - used - 4 - kRunReserveBytes * (count - i), 0};
+      if (!applyOne(parse(reinterpret_cast<const uint8_t*>(next + 1), *next), logTimeMs, &inner, true)) return false;
+      const int32_t length = inner.length > inner.capacity ? -1 : static_cast<int32_t>(inner.length);
+      reply->words[used / 4] = length;
+      used += 4 + 4 * wordsOf(length);
+      if (length > 0 && (length & 3) > 0) inner.words[length / 4] = lastWord(inner.words[length / 4], length);
+    }
+    writeHead(reply->words, kOk, logTimeMs);
+    reply->words[1] = count;
+    reply->length = used;
+    return once_.keepRun(words, *reply);
+  }
+
+  // Any other command is malformed. A nested upgrade to version 3 would bypass the version gate.
+  bool upgrade(const Parsed& command, bool isNested, Reply* reply) {
+    const bool isLatest = command.words[1] == kLatestVersion && !isNested;
     const bool isUpgrade = command.length == kHeaderBytes + kUpgradeKeyBytes && command.op == kUpgrade &&
-                           command.words[1] == kUpgradeVersion && memcmp(command.words + 2, kUpgradeKey, kUpgradeKeyBytes) == 0;
+                           (command.words[1] == kUpgradeVersion || isLatest) &&
+                           memcmp(command.words + 2, kUpgradeKey, kUpgradeKeyBytes) == 0;
     if (!isUpgrade) return head(reply, kMalformed, 0);
     if (!records_.isUpgraded) records_.upgrade(records_.revision);
+    if (isLatest) records_.isLatest = true;
     writeHead(reply->words, kOk, records_.revision);
     reply->length = kReplyBytes;
     return true;

@@ -1,4 +1,4 @@
-// Commands that may arrive twice: twin of src/machine/kv/idempotency. The reply to each is kept under its id for a while, among the keys, behind all texts.
+// Stores the replies of commands that may arrive twice. Port of src/machine/kv/idempotency, which shows the records.
 #pragma once
 #include <cstdint>
 #include <cstring>
@@ -10,52 +10,130 @@ namespace synod {
 
 class KvOnce {
  public:
-  // Before the command that is in it: operation and time to keep the reply, then the id.
+  static constexpr int32_t kOnceOp = 10;
+  static constexpr int32_t kIdempotentOp = 11;
+  static constexpr int32_t kRunOp = 12;
   static constexpr int32_t kHeaderBytes = 24;
+  // Of IDEMPOTENT and of RUN.
+  static constexpr int32_t kLongHeaderBytes = 40;
 
-  explicit KvOnce(KvRecords* records) : records_(*records) {
-    const uint8_t prefix[8] = {0xff, 's', 'y', 'n', 'o', 'd', 0, 0};
-    memcpy(key_, prefix, sizeof(prefix));
+  explicit KvOnce(KvRecords* records) : records_(*records) {}
+
+  // True for a ONCE command that has a retention and wraps a command without an id.
+  static bool isOnce(const int32_t* words, int32_t length, bool isLatest) {
+    if (length <= kHeaderBytes || (words[0] & 0xff) != kOnceOp || words[1] <= 0) return false;
+    const int32_t inner = words[kHeaderBytes / 4] & 0xff;
+    return inner != kOnceOp && !(isLatest && inner == kIdempotentOp);
   }
 
-  // With a time to keep its reply, and another command in it that is none of its kind.
-  static bool isOnce(const int32_t* words, int32_t length) {
-    return length > kHeaderBytes && (words[0] & 0xff) == kOp && words[1] > 0 && (words[kHeaderBytes / 4] & 0xff) != kOp;
+  static bool isIdempotent(const int32_t* words, int32_t length) {
+    if (length <= kLongHeaderBytes || (words[0] & 0xff) != kIdempotentOp) return false;
+    const int32_t inner = words[kLongHeaderBytes / 4] & 0xff;
+    const double keptMs = numberAt(words + 8);
+    return keptMs > 0 && keptMs <= kDurationMax && inner != kOnceOp && inner != kIdempotentOp;
   }
 
-  // Answers a command that was done already; false where it is new.
+  static bool isRun(const int32_t* words, int32_t length) {
+    if (length < kLongHeaderBytes || (words[0] & 0xff) != kRunOp) return false;
+    const double number = numberAt(words + 6);
+    if (words[1] < 0 || words[1] > kRunCommandsMax || number < 1 || number > kDurationMax) return false;
+    int32_t at = kLongHeaderBytes;
+    for (int32_t i = 0; i < words[1]; i++) {
+      const int32_t size = at + 4 <= length ? words[at / 4] : 0;
+      if (size <= 0 || size > length) return false;
+      at += 4 + 4 * wordsOf(size);
+    }
+    return at == length && numberAt(words + 8) <= kDurationMax;
+  }
+
+  // Answers a ONCE or IDEMPOTENT command whose id is known. Returns false if the id is new.
   bool find(const int32_t* words, double logTimeMs, Reply* reply) {
     memcpy(key_ + 2, words + 2, 16);
+    head_[0] = (words[0] & 0xff) == kIdempotentOp ? kFingerprinted : 0;
+    if (head_[0] != 0) memcpy(head_ + 1, words + 6, 8);
     const int32_t block = records_.live(KvStore::keyOf(key_, sizeof(key_)), logTimeMs);
     if (block == 0) return false;
     const Text value = records_.store.value(block);
-    reply->length = value.length;
-    if (reply->length <= reply->capacity) memcpy(reply->words, value.words, static_cast<size_t>(wordsOf(value.length)) * 4);
+    const bool hasFingerprint = records_.isLatest && value.length >= 4 * kHeadWords && value.words[0] == kFingerprinted;
+    if (hasFingerprint && head_[0] != 0 && memcmp(value.words, head_, sizeof(head_)) != 0) return refuse(reply, kIdReused, 0);
+    replay(value, hasFingerprint ? kHeadWords : 0, reply);
     return true;
   }
 
-  // Keeps the reply to the command that was not found; of a long one status and revision. False where there is no memory left.
+  // Stores the reply to the command that `find` did not know. Returns false if memory is exhausted.
   bool keep(const Reply& reply, double expiryMs) {
-    const KvKey key = KvStore::keyOf(key_, sizeof(key_));
-    const Text value{reply.words, reply.length > kReplyBytesMax ? 16 : static_cast<int32_t>(reply.length)};
-    // The command itself may have put something there.
-    const int32_t found = records_.store.find(key);
-    const int32_t block =
-        found == 0 ? records_.store.insert(key, value.length) : records_.store.resize(found, key.hash, value.length);
-    if (block == 0) return false;
-    // An image tells by the revision what stood there at its moment.
-    records_.revision += 1;
-    records_.store.setRevision(block, records_.revision);
-    if (value.length > 0) copyText(value, records_.store.valueAt(block));
-    return records_.store.setExpiry(block, key.hash, expiryMs) != 0;
+    if (head_[0] != 0 && reply.words[0] == kMalformed) return true;
+    return store(KvStore::keyOf(key_, sizeof(key_)), head_, head_[0] == 0 ? 0 : kHeadWords, reply, expiryMs);
+  }
+
+  // Answers a run that must not be applied. Returns false if the run is new and its deadline has not passed.
+  bool findRun(const int32_t* words, double logTimeMs, Reply* reply) {
+    memcpy(runKey_ + 2, words + 2, 16);
+    runKey_[6] = (words[0] >> 8) & 0xff;
+    const double number = numberAt(words + 6);
+    const double deadlineMs = numberAt(words + 8);
+    const int32_t block = records_.live(KvStore::keyOf(runKey_, sizeof(runKey_)), logTimeMs);
+    const Text value = block == 0 ? Text{nullptr, 0} : records_.store.value(block);
+    const double last = value.length >= 4 * kNumberWords + kReplyBytes ? numberAt(value.words) : 0;
+    if (number == last) {
+      replay(value, kNumberWords, reply);
+      writeNumber(reply->words + 2, logTimeMs);
+      return true;
+    }
+    if (number < last) return refuse(reply, kConflict, logTimeMs);
+    if (deadlineMs <= logTimeMs) return refuse(reply, kExpired, logTimeMs);
+    runExpiryMs_ = std::max(deadlineMs, block == 0 ? 0 : records_.store.expiry(block));
+    return false;
+  }
+
+  // Stores the reply to the run that `findRun` let through. Returns false if memory is exhausted.
+  bool keepRun(const int32_t* words, const Reply& reply) {
+    return store(KvStore::keyOf(runKey_, sizeof(runKey_)), words + 6, kNumberWords, reply, runExpiryMs_);
   }
 
  private:
-  static constexpr int32_t kOp = 10;
   static constexpr int64_t kReplyBytesMax = 1 << 16;
+  static constexpr int32_t kRunCommandsMax = 256;
+  static constexpr double kDurationMax = 4503599627370496.0;
+  // No reply starts with this word.
+  static constexpr int32_t kFingerprinted = 0x80;
+  static constexpr int32_t kHeadWords = 3;
+  static constexpr int32_t kNumberWords = 2;
+
+  static bool refuse(Reply* reply, KvStatus status, double number) {
+    writeHead(reply->words, status, number);
+    reply->length = kReplyBytes;
+    return true;
+  }
+
+  static void replay(const Text& value, int32_t skipped, Reply* reply) {
+    const Text stored{value.words + skipped, value.length - 4 * skipped};
+    reply->length = stored.length;
+    if (reply->length <= reply->capacity) copyText(stored, reply->words);
+  }
+
+  bool store(const KvKey& key, const int32_t* head, int32_t headWords, const Reply& reply, double expiryMs) {
+    const bool isEvicted = reply.length > kReplyBytesMax || reply.length > reply.capacity;
+    const Text value{reply.words, isEvicted ? kReplyBytes : static_cast<int32_t>(reply.length)};
+    records_.revision += 1;
+    const int32_t block = records_.prepare(key, 4 * headWords + value.length);
+    if (block == 0) return false;
+    int32_t* to = std::copy_n(head, headWords, records_.store.valueAt(block));
+    copyText(value, to);
+    if (isEvicted && headWords > 0) {
+      to[1] = to[0];
+      to[0] = kReplyEvicted;
+    }
+    return records_.store.setExpiry(block, key.hash, expiryMs) != 0;
+  }
 
   KvRecords& records_;
-  int32_t key_[6] = {};
+  // The keys of the current command and the current run.
+  int32_t key_[6] = {kReservedWord, reservedWord(kReservedId)};
+  int32_t runKey_[7] = {kReservedWord, reservedWord(kReservedRun)};
+  // What precedes the reply in the record. The first word is 0 for ONCE.
+  int32_t head_[kHeadWords] = {};
+  double runExpiryMs_ = 0;
 };
 
 }  // namespace synod

@@ -14,13 +14,28 @@ constexpr int32_t kEntryWords = 4;
 // An end may be the first key behind a longest one.
 bool isKeyLength(int32_t length) { return length >= 0 && length <= kKeyBytesMax + 1; }
 
+// True if a CHANGES query holds as many well-formed ranges as it declares.
+bool hasRanges(const int32_t* words, int32_t length) {
+  if (length < kQueryBytes + 4) return false;
+  const int32_t end = length >> 2;
+  int32_t at = 5;
+  for (int32_t left = words[4]; left > 0; left--) {
+    if (at + 2 > end || !isKeyLength(words[at]) || !isKeyLength(words[at + 1])) return false;
+    at += 2 + wordsOf(words[at]) + wordsOf(words[at + 1]);
+  }
+  return at == end;
+}
+
 }  // namespace
 
 void KvRange::query(const int32_t* words, int32_t length, double logTimeMs, Reply* reply) {
   logTimeMs_ = logTimeMs;
   const int32_t op = words[0] & 0xff;
-  if (length >= kQueryBytes && op == kHistoryOp) {
+  if ((length >= kQueryBytes && op == kHistoryOp) || (op == kChangesOp && hasRanges(words, length))) {
     changes(words, reply);
+  } else if (op == kInfoOp) {
+    head(reply, records_.isLatest ? 3 : 2, false, kPageHeaderBytes);
+    writeNumber(reply->words + 4, logTimeMs);
   } else if (length >= kQueryBytes && op == kRangeOp && parse(words, length)) {
     if ((flags_ & kCount) != 0) head(reply, count(), false, kPageHeaderBytes);
     else entries(words[1] > 0 ? words[1] : std::numeric_limits<int32_t>::max(), reply);
@@ -33,8 +48,9 @@ void KvRange::query(const int32_t* words, int32_t length, double logTimeMs, Repl
 void KvRange::changes(const int32_t* words, Reply* reply) {
   const double after = numberAt(words + 2);
   head(reply, 0, false, kPageHeaderBytes);
-  if (after >= records_.history.floor) records_.history.read(after, words[1], reply);
-  else reply->words[0] = kNotFound;
+  if (after < records_.history.floor) reply->words[0] = kNotFound;
+  else if ((words[0] & 0xff) == kChangesOp) records_.history.readFiltered(words, reply);
+  else records_.history.read(after, words[1], reply);
   writeNumber(reply->words + 2, records_.revision);
 }
 
@@ -101,7 +117,7 @@ void KvRange::entries(int32_t limit, Reply* reply) {
   begin();
   int32_t block = next();
   for (; block != 0 && count < limit; block = next()) {
-    const int64_t size = 4 * int64_t{kEntryWords + wordsOf(store.key(block).length) + wordsOf(store.value(block).length)};
+    const int64_t size = 4 * int64_t{kEntryWords + wordsOf(store.key(block).length) + wordsOf(valueOf(block).length)};
     if (length + size > room && count > 0) break;
     if (length + size <= reply->capacity) write(block, reply->words + length / 4);
     length += size;
@@ -112,7 +128,7 @@ void KvRange::entries(int32_t limit, Reply* reply) {
 
 void KvRange::write(int32_t block, int32_t* to) const {
   const Text key = records_.store.key(block);
-  const Text value = records_.store.value(block);
+  const Text value = valueOf(block);
   to[0] = key.length;
   to[1] = value.length;
   writeNumber(to + 2, records_.store.revision(block));

@@ -11,6 +11,8 @@ class KvRange {
  public:
   static constexpr int32_t kRangeOp = 8;
   static constexpr int32_t kHistoryOp = 9;
+  static constexpr int32_t kChangesOp = 13;
+  static constexpr int32_t kInfoOp = 14;
 
   explicit KvRange(KvRecords* records) : records_(*records) {}
 
@@ -20,6 +22,7 @@ class KvRange {
  private:
   bool parse(const int32_t* words, int32_t length);
   void changes(const int32_t* words, Reply* reply);
+  Text valueOf(int32_t block) const { return (flags_ & kKeysOnly) == 0 ? records_.store.value(block) : Text{nullptr, 0}; }
   void begin();
   int32_t next();
   bool isInside(int32_t block, bool isReverse) const;

@@ -8,6 +8,21 @@
 
 namespace synod {
 
+// A negative expiry from -kLeaseIdMax to -2 names a lease. A lower one is kCalendarBase plus a Unix time in ms.
+constexpr double kLeaseIdMax = 4503599627370495.0;
+constexpr double kCalendarBase = -9007199254740992.0;
+constexpr double kNever = std::numeric_limits<double>::infinity();
+
+// Reserved keys start with two words: 0xff "syn", then "od" 0 and their kind.
+enum Reserved : int32_t { kReservedId, kReservedLease, kReservedParked, kReservedRun };
+constexpr int32_t kReservedWord = 0x6e7973ff;
+constexpr int32_t reservedWord(Reserved kind) { return 0x646f | (kind << 24); }
+constexpr int32_t kParkedWords = 3;
+
+inline bool isLeaseKey(const Text& key) {
+  return key.length == 16 && key.words[0] == kReservedWord && key.words[1] == reservedWord(kReservedLease);
+}
+
 class KvRecords {
  public:
   // Keys that go at once because their time is over, or that one command deletes.
@@ -18,10 +33,17 @@ class KvRecords {
   // Last revision given out.
   double revision = 0;
   bool isUpgraded = false;
+  // True from the upgrade to version 3 on.
+  bool isLatest = false;
+  // The calendar time minus the log time, in ms.
+  double calendarOffset = 0;
+  // Set when an allocation fails. The next batch then fails the machine.
+  bool isOutOfMemory = false;
 
   bool open() {
     revision = 0;
-    isUpgraded = false;
+    isUpgraded = isLatest = isOutOfMemory = false;
+    calendarOffset = 0;
     return store.open();
   }
 
@@ -32,9 +54,43 @@ class KvRecords {
     history.clear(floor);
   }
 
-  bool isExpired(int32_t block, double logTimeMs) const {
+  // The log time at which a key expires, or kNever.
+  double deadline(int32_t block) const {
     const double expiry = store.expiry(block);
-    return expiry > 0 && expiry <= logTimeMs;
+    if (expiry >= 0) return expiry == 0 ? kNever : expiry;
+    // Nothing is due at log time 0, which a restored machine is given.
+    if (expiry < -kLeaseIdMax) return std::max(1.0, expiry - kCalendarBase - calendarOffset);
+    const int32_t lease = findLease(-expiry);
+    return lease == 0 ? 0 : deadline(lease);
+  }
+
+  bool isExpired(int32_t block, double logTimeMs) const { return deadline(block) <= logTimeMs; }
+
+  // The block of a lease's record, or 0.
+  int32_t findLease(double id) const {
+    int32_t key[4] = {kReservedWord, reservedWord(kReservedLease)};
+    writeNumber(key + 2, id);
+    return store.find(KvStore::keyOf(key, sizeof(key)));
+  }
+
+  // Creates or resizes a key's block and gives it the last revision. Returns 0 if memory is exhausted.
+  int32_t prepare(const KvKey& key, int32_t valueLength) {
+    const int32_t found = store.find(key);
+    const int32_t block = found == 0 ? store.insert(key, valueLength) : store.resize(found, key.hash, valueLength);
+    if (block == 0) isOutOfMemory = true;
+    else store.setRevision(block, revision);
+    return block;
+  }
+
+  // Writes a value and an expiry under a key, with the last revision. Returns 0 if memory is exhausted.
+  int32_t write(const Text& name, const Text& value, double expiry) {
+    const KvKey key = KvStore::keyOf(name.words, name.length);
+    int32_t block = prepare(key, value.length);
+    if (block == 0) return 0;
+    copyText(value, store.valueAt(block));
+    block = store.setExpiry(block, key.hash, expiry);
+    if (block == 0) isOutOfMemory = true;
+    return block;
   }
 
   // Block of a key, or 0; an expired one is removed.
@@ -58,7 +114,12 @@ class KvRecords {
   // Removes a key of an upgraded machine under the last revision given out.
   void forget(int32_t block, int32_t hash, Change kind) {
     history.add(kind, revision, store.key(block), Text{nullptr, 0});
+    const double lease = leaseOf(block);
+    if (isLatest && kind == kChangeExpiry) unpark(block);
     store.remove(block, hash);
+    if (lease == 0) return;
+    for (int32_t member = store.firstBound(-lease); member != 0; member = store.firstBound(-lease))
+      forget(member, KvStore::hashOf(store.key(member)), kChangeExpiry);
   }
 
   // The value of a key was written: to be remembered where somebody may ask for it.
@@ -68,17 +129,49 @@ class KvRecords {
 
   // Log time at which the next key goes; infinite where none does.
   double dueMs() {
-    if (store.expiries.count() == 0) return std::numeric_limits<double>::infinity();
-    store.expiries.first();
-    return store.expiry(store.expiries.block());
+    if (store.expiries.count() == 0 && store.bound.count() == 0) return kNever;
+    const int32_t block = nextDue();
+    return block == 0 ? kNever : deadline(block);
   }
 
   // Log time has come to this moment: what is due goes, in order, some keys at once.
   void elapse(double logTimeMs) {
     for (int32_t i = 0; i < kExpiriesMax && dueMs() <= logTimeMs; i++) {
-      const int32_t block = store.expiries.block();
+      const int32_t due = nextDue();
+      // The keys of a lease expire one by one before its record, so that a large lease does not stall the shard.
+      const double lease = leaseOf(due);
+      const int32_t member = lease == 0 ? 0 : store.firstBound(-lease);
+      const int32_t block = member == 0 ? due : member;
       remove(block, KvStore::hashOf(store.key(block)), kChangeExpiry);
     }
+  }
+
+ private:
+  // The id of the lease that a block is the record of, or 0.
+  double leaseOf(int32_t block) const {
+    if (!isLatest || !isLeaseKey(store.key(block))) return 0;
+    const double id = numberAt(store.key(block).words + 2);
+    return id > 0 && id <= kLeaseIdMax ? id : 0;
+  }
+
+  // Writes the value of a parked key back to the key that it names. Other keys are left alone.
+  void unpark(int32_t block) {
+    const Text key = store.key(block);
+    const int32_t length = key.length - 4 * kParkedWords;
+    if (length <= 0 || key.words[0] != kReservedWord || key.words[1] != reservedWord(kReservedParked)) return;
+    const int32_t target = write(Text{key.words + kParkedWords, length}, store.value(block), 0);
+    if (target != 0) remember(target);
+  }
+
+  // The block that expires next by its own TTL or date, or 0.
+  int32_t nextDue() {
+    store.expiries.first();
+    const int32_t timed = store.expiries.block();
+    if (store.bound.count() == 0) return timed;
+    store.bound.first();
+    const int32_t dated = store.bound.block();
+    if (store.expiry(dated) >= -kLeaseIdMax) return timed;
+    return timed != 0 && deadline(timed) <= deadline(dated) ? timed : dated;
   }
 };
 

@@ -6,11 +6,15 @@
 
 namespace synod {
 
-enum KvStatus : int32_t { kOk, kNotFound, kConflict, kNotANumber, kMalformed };
+enum KvStatus : int32_t {
+  kOk, kNotFound, kConflict, kNotANumber, kMalformed,
+  kSkipped, kNoLease, kTooLarge, kOverflow, kIdReused, kReplyEvicted, kExpired
+};
 
 constexpr int32_t kReplyBytes = 16;
 constexpr int32_t kPageHeaderBytes = 24;
 constexpr int64_t kRangeBytesMax = 1 << 17;
+constexpr int32_t kKeysOnly = 8;
 constexpr int32_t kKeyBytesMax = 1024;
 
 struct Reply {

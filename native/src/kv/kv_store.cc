@@ -10,6 +10,7 @@ bool KvStore::open() {
   isFine = false;
   keys.clear();
   expiries.clear();
+  bound.clear();
   used_ = 0;
   count_ = 0;
   last_ = 2 * kTableMin - 2;
@@ -31,7 +32,7 @@ int32_t KvStore::insert(const KvKey& key, int32_t valueLength) {
 // Goes to the place of a block in the order of what expires.
 bool KvStore::seekExpiry(int32_t block, double timeMs) {
   const Text key = this->key(block);
-  return expiries.seek([this, &key, timeMs](int32_t other) {
+  return indexFor(timeMs).seek([this, &key, timeMs](int32_t other) {
     const double difference = timeMs - expiry(other);
     return difference != 0 ? difference : static_cast<double>(compare(key, this->key(other)));
   });
@@ -41,7 +42,7 @@ int32_t KvStore::setExpiry(int32_t block, int32_t hash, double timeMs) {
   if (watcher != nullptr) watcher->beforeChange(block);
   const double before = expiry(block);
   if (before == timeMs) return block;
-  if (before != 0 && seekExpiry(block, before)) expiries.drop();
+  if (before != 0 && seekExpiry(block, before)) indexFor(before).drop();
   if (timeMs == 0) {
     keepWhole(block);
     at(block)[kSizesWord] &= ~kExpires;
@@ -54,7 +55,7 @@ int32_t KvStore::setExpiry(int32_t block, int32_t hash, double timeMs) {
   own[kSizesWord] |= kExpires;
   writeNumber(own + expiryWord(own[kSizesWord]), timeMs);
   seekExpiry(room, timeMs);
-  expiries.add(room);
+  indexFor(timeMs).add(room);
   return room;
 }
 
@@ -62,7 +63,7 @@ int32_t KvStore::enlarge(int32_t block, int32_t hash, int32_t valueLength, int32
   const int32_t sizes = at(block)[kSizesWord];
   const Text key = this->key(block);
   const double expires = expiry(block);
-  if (expires != 0 && seekExpiry(block, expires)) expiries.drop();
+  if (expires != 0 && seekExpiry(block, expires)) indexFor(expires).drop();
   const int32_t moved = allocate(key.length, valueLength, extraWords);
   if (moved == 0) return 0;
   const int32_t kept = blockWords(key.length, std::min(valueLength, value(block).length));
@@ -79,7 +80,7 @@ int32_t KvStore::enlarge(int32_t block, int32_t hash, int32_t valueLength, int32
 void KvStore::remove(int32_t block, int32_t hash) {
   if (watcher != nullptr) watcher->beforeChange(block);
   const double expires = expiry(block);
-  if (expires != 0 && seekExpiry(block, expires)) expiries.drop();
+  if (expires != 0 && seekExpiry(block, expires)) indexFor(expires).drop();
   if (seekKey(key(block))) keys.drop();
   setSlot(slotOf(hash, block), hash, -1);
   arena_.release(block, at(block)[kSizesWord] & 0xff);

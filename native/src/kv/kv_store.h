@@ -117,6 +117,14 @@ class KvStore {
 
   KvOrder keys;
   KvOrder expiries;
+  // Blocks with a negative expiry, by expiry and key: calendar dates first, then the keys of each lease.
+  KvOrder bound;
+  // The first block with this negative expiry, or 0.
+  int32_t firstBound(double timeMs) {
+    bound.seek([this, timeMs](int32_t other) { return timeMs <= expiry(other) ? -1.0 : 1.0; });
+    const int32_t block = bound.block();
+    return block != 0 && expiry(block) == timeMs ? block : 0;
+  }
   // Hears of each block before it changes or goes.
   BlockWatcher* watcher = nullptr;
   // Sizes between the powers of two are used: images of version 2 cannot hold them.
@@ -158,6 +166,7 @@ class KvStore {
   }
   int32_t enlarge(int32_t block, int32_t hash, int32_t valueLength, int32_t extraWords);
   void keepWhole(int32_t block) { arena_.keep(block, wordsIn(at(block)[kSizesWord])); }
+  KvOrder& indexFor(double timeMs) { return timeMs > 0 ? expiries : bound; }
   bool seekExpiry(int32_t block, double timeMs);
 
   ReservedWords table_;

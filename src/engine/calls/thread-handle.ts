@@ -5,7 +5,8 @@
 import { MessagePort } from 'node:worker_threads';
 import { SynodError } from '../../base/errors.ts';
 import type { GroupId } from '../../base/types.ts';
-import { isUpgrade } from '../../machine/kv/protocol/encode.ts';
+import { isUpgrade, upgradeVersion } from '../../machine/kv/protocol/encode.ts';
+import { KV_VERSION_LATEST } from '../../machine/kv/protocol/layout.ts';
 import { definitionOf } from '../../machine/load.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { NativeWaker } from '../../platform/addon/memory.ts';
@@ -50,6 +51,11 @@ export class ThreadHandle extends Handle {
   }
 
   override versionRefusalOf(command: Uint8Array): SynodError | undefined {
+    if (upgradeVersion(command) === KV_VERSION_LATEST)
+      return new SynodError(
+        'ERR_SYNOD_UPGRADING',
+        'Only the cluster or node itself can upgrade a shard to kv version 3.',
+      );
     if (this.#mayUpgrade || !isUpgrade(command)) return undefined;
     const text =
       'Not every node was known to be at this version when this port was made: open another, then try again. Nothing was done.';

@@ -10,12 +10,15 @@
 import type { ProposeOptions } from '../../api/options.ts';
 import { type Routing, shardOf, tagOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
-import { isUpgrade } from '../../machine/kv/protocol/encode.ts';
+import { isUpgrade, upgradeVersion } from '../../machine/kv/protocol/encode.ts';
+import { KV_VERSION_LATEST } from '../../machine/kv/protocol/layout.ts';
 import type { KeyRule } from '../../transport/connection/hello.ts';
 import { resolveTimeout } from '../calls/validate.ts';
 
 /** Of the first version that knows the upgrade of the kv machine (LEVEL of transport/connection/hello). */
 const UPGRADE_LEVEL = 1;
+/** The first level that knows version 3 of the kv machine. */
+const LATEST_UPGRADE_LEVEL = 3;
 
 /** What a node's directory says, and keeps. */
 export interface AgreedKeys {
@@ -121,8 +124,9 @@ export class FeatureNegotiation {
   /** Why a command must wait: members of an earlier version would answer it otherwise, and replicas that differ stop. */
   refusalOf(command: Uint8Array): SynodError | undefined {
     if (!isUpgrade(command)) return undefined;
-    const missing = this.#others.filter((other) => (this.#levels.get(other) ?? 0) < UPGRADE_LEVEL);
-    if (missing.length === 0 || this.#routing.byTag) return undefined;
+    const level = upgradeVersion(command) === KV_VERSION_LATEST ? LATEST_UPGRADE_LEVEL : UPGRADE_LEVEL;
+    const missing = this.#others.filter((other) => (this.#levels.get(other) ?? 0) < level);
+    if (missing.length === 0 || (level === UPGRADE_LEVEL && this.#routing.byTag)) return undefined;
     return new SynodError(
       'ERR_SYNOD_UPGRADING',
       `This call needs every node at this version, and node ${missing.join(', ')} did not say so yet: start all with it once, then try again. Nothing was done.`,

@@ -89,3 +89,23 @@ function compareWords(one: number, other: number): number {
   const shift = (31 - Math.clz32((one ^ other) & -(one ^ other))) & 24;
   return ((one >>> shift) & 0xff) - ((other >>> shift) & 0xff);
 }
+
+export function copyWords(from: Int32Array, at: number, count: number, target: Int32Array, to: number): void {
+  for (let i = 0; i < count; i++) target[to + i] = from[at + i];
+}
+
+export function byteAt(words: Int32Array, at: number, index: number): number {
+  return (words[at + (index >> 2)] >>> (8 * (index & 3))) & 0xff;
+}
+
+export function setByte(words: Int32Array, at: number, index: number, byte: number): void {
+  const shift = 8 * (index & 3);
+  words[at + (index >> 2)] = (words[at + (index >> 2)] & ~(0xff << shift)) | (byte << shift);
+}
+
+/** True if two byte strings agree in their first `length` bytes. */
+export function areEqual(one: Int32Array, at: number, other: Int32Array, otherAt: number, length: number): boolean {
+  const whole = length >> 2;
+  for (let i = 0; i < whole; i++) if (one[at + i] !== other[otherAt + i]) return false;
+  return (length & 3) === 0 || lastWord(one[at + whole] ^ other[otherAt + whole], length & 3) === 0;
+}

@@ -9,7 +9,7 @@ import { assert } from '../../base/assert.ts';
 import { fromWords, highWord } from '../../base/bits.ts';
 import { AUDIT_CHUNKS } from './audit.ts';
 import { DUMP_VERSION } from './machine.ts';
-import { IMAGE_VERSION } from './protocol/layout.ts';
+import { IMAGE_VERSION, IMAGE_VERSION_LATEST } from './protocol/layout.ts';
 import { isMark } from './sidecar.ts';
 
 /** The margin used only if the clock is behind the stored revision: an hour at a million changes a second. */
@@ -51,7 +51,10 @@ export function* bumpRevisions(machine: string, chunks: Iterable<Uint8Array>, le
 /** Changes the head of a kv image; returns the bytes of history behind it, which are to be left out. */
 function raise(head: Int32Array, least: number): number {
   const [version, bytes = 0] = [head[0], head[HISTORY_BYTES]];
-  assert(version === DUMP_VERSION || version === IMAGE_VERSION, 'an image of the kv machine has a known version');
+  assert(
+    version === DUMP_VERSION || version === IMAGE_VERSION || version === IMAGE_VERSION_LATEST,
+    'an image of the kv machine has a known version',
+  );
   const at = version === DUMP_VERSION ? DUMP_REVISION : REVISION;
   const revision = fromWords(head[at], head[at + 1]);
   // A shard issues less than one revision per microsecond, so the clock is above all that the lost cluster issued.

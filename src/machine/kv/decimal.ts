@@ -4,14 +4,13 @@
  * @hot
  */
 
+import { byteAt, setByte } from './block.ts';
+
 const MINUS = 45;
 const ZERO = 48;
 const DIGITS_MAX = 16;
 /** Sign and digits. */
 export const DECIMAL_WORDS = 5;
-
-const byteAt = (words: Int32Array, at: number, index: number): number =>
-  (words[at + (index >> 2)] >>> (8 * (index & 3))) & 0xff;
 
 /** The number in `length` bytes from word `at` on: a minus or none, and 1 to 16 digits; NaN for anything else, and beyond 2^53. */
 export function readDecimal(words: Int32Array, at: number, length: number): number {
@@ -41,4 +40,60 @@ export function writeDecimal(number: number, words: Int32Array, at: number): num
   }
   if (number < 0) words[at] = words[at] | MINUS;
   return length;
+}
+
+const BILLION = 1e9;
+/** 2^63 is HIGH_MAX * 10^9 + LOW_MAX. */
+const HIGH_MAX = 9_223_372_036;
+const LOW_MAX = 854_775_808;
+
+/** A sum of signed 64-bit integers, held as high * 10^9 + low with both parts of the same sign. */
+export class Int64Sum {
+  #high = 0;
+  #low = 0;
+
+  clear(): void {
+    this.#high = 0;
+    this.#low = 0;
+  }
+
+  get isInRange(): boolean {
+    return isInRange(this.#high, this.#low);
+  }
+
+  /** Adds a 64-bit integer in canonical decimal form. Returns false for any other text. */
+  add(words: Int32Array, at: number, length: number): boolean {
+    const first = length > 0 && byteAt(words, at, 0) === MINUS ? 1 : 0;
+    if (length <= first || length > first + 19 || (length > 1 && byteAt(words, at, first) === ZERO)) return false;
+    const sign = first === 1 ? -1 : 1;
+    let high = 0;
+    let low = 0;
+    for (let i = first; i < length; i++) {
+      const digit = byteAt(words, at, i) - ZERO;
+      if (digit < 0 || digit > 9) return false;
+      if (i < length - 9) high = 10 * high + sign * digit;
+      else low = 10 * low + sign * digit;
+    }
+    if (!isInRange(high, low)) return false;
+    low += this.#low;
+    high += this.#high + Math.trunc(low / BILLION);
+    low %= BILLION;
+    const borrow = high * low < 0 ? Math.sign(high) : 0;
+    this.#high = high - borrow;
+    this.#low = low + borrow * BILLION;
+    return true;
+  }
+
+  /** Writes the sum into DECIMAL_WORDS words and returns its length in bytes. */
+  write(words: Int32Array): number {
+    if (this.#high === 0) return writeDecimal(this.#low, words, 0);
+    const length = writeDecimal(this.#high, words, 0) + 9;
+    let rest = Math.abs(this.#low);
+    for (let i = 1; i <= 9; i++, rest = Math.floor(rest / 10)) setByte(words, 0, length - i, ZERO + (rest % 10));
+    return length;
+  }
+}
+
+function isInRange(high: number, low: number): boolean {
+  return Math.abs(high) < HIGH_MAX || (Math.abs(high) === HIGH_MAX && low < LOW_MAX && low >= -LOW_MAX);
 }

@@ -40,6 +40,9 @@ const LINE_WORDS = 16;
 const FREE = 0;
 const REMOVED = -1;
 
+/** The word of its page at which a block's key starts. */
+export const keyAt = (block: number): number => (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
+
 export class KvHashTable {
   #table: Int32Array = new Int32Array(2 * TABLE_MIN);
   #mask = TABLE_MIN - 1;
@@ -53,6 +56,8 @@ export class KvHashTable {
   /** All blocks by key, and those that expire by expiry and key. */
   readonly keys = new OrderedIndex();
   readonly expiries = new OrderedIndex();
+  /** Blocks with a negative expiry, by expiry and key: calendar dates first, then the keys of each lease. */
+  readonly bound = new OrderedIndex();
   /** Hears of each block before it changes or goes. */
   watcher: BlockWatcher | undefined;
   /** Sizes between the powers of two are used: images of version 2 cannot hold them. */
@@ -200,15 +205,24 @@ export class KvHashTable {
     const at = start + expiryWord(own[start + SIZES_WORD]);
     own[at] = timeMs;
     own[at + 1] = highWord(timeMs);
-    this.expiries.seek(this.#sought.expiring(room, timeMs));
-    this.expiries.add(room);
+    const index = timeMs > 0 ? this.expiries : this.bound;
+    index.seek(this.#sought.expiring(room, timeMs));
+    index.add(room);
     return room;
   }
 
   #dropExpiry(block: number, expiry: number): void {
-    const isFound = this.expiries.seek(this.#sought.expiring(block, expiry));
-    assert(isFound, 'a block that expires stands in their order');
-    this.expiries.drop();
+    const index = expiry > 0 ? this.expiries : this.bound;
+    const isFound = index.seek(this.#sought.expiring(block, expiry));
+    assert(isFound, 'a block with an expiry is in the expiry index');
+    index.drop();
+  }
+
+  /** The first block with this negative expiry, or 0. */
+  firstBound(expiry: number): number {
+    this.bound.seek(this.#sought.beforeExpiry(expiry));
+    const block = this.bound.block;
+    return block !== 0 && this.expiry(block) === expiry ? block : 0;
   }
 
   /** Gives the block room for `valueLength` bytes and sets the length; returns the block, which may have moved and may now be changed. */
@@ -337,6 +351,7 @@ export class KvHashTable {
     this.#frozen = undefined;
     this.keys.clear();
     this.expiries.clear();
+    this.bound.clear();
     this.#arena.clear(free);
     return { tableWords: this.#table.length, arenaWords: end }; // reason: as above
   }

@@ -11,7 +11,15 @@
 import type { Reply } from '../../api/state-machine.ts';
 import { assert } from '../../base/assert.ts';
 import { fromWords, highWord } from '../../base/bits.ts';
-import { ENTRY_HEADER_BYTES, HISTORY_BYTES_MAX, PAGE_HEADER_BYTES, RANGE_BYTES_MAX } from './protocol/layout.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { compareKeys } from './block.ts';
+import {
+  ENTRY_HEADER_BYTES,
+  HISTORY_BYTES_MAX,
+  PAGE_HEADER_BYTES,
+  RANGE_BYTES_MAX,
+  RANGE_KEYS,
+} from './protocol/layout.ts';
 
 const WORDS_MAX = HISTORY_BYTES_MAX / 4;
 const WORDS_MIN = 1 << 10;
@@ -30,6 +38,8 @@ export class KvHistory {
   readonly #revisions = new Float64Array(MARKS);
   #firstMark = 0;
   #marks = 0;
+  /** A contiguous copy of a key, which may wrap around in the ring. */
+  readonly #key = new Int32Array(KEY_BYTES_MAX / 4);
   /** Revision of the last change that was forgotten; changes after it are known. */
   floor: number;
 
@@ -147,6 +157,51 @@ export class KvHistory {
     reply.words[word + 4] = at < this.#tail ? 1 : 0;
     reply.words[word + 5] = 0;
     reply.length = length;
+  }
+
+  /** Answers a valid CHANGES query that starts at `query[word]`. The caller writes the head of the reply. */
+  readFiltered(query: Int32Array, word: number, reply: Reply): void {
+    const room = reply.capacity < RANGE_BYTES_MAX ? reply.capacity : RANGE_BYTES_MAX;
+    const isKeysOnly = ((query[word] >>> 8) & RANGE_KEYS) !== 0;
+    let at = this.#seek(fromWords(query[word + 2], query[word + 3]));
+    let length = PAGE_HEADER_BYTES;
+    let count = 0;
+    for (let seen = 0, index = 0; at < this.#tail; seen++) {
+      const next = at + this.#sizeAt(at);
+      const isLast = next === this.#tail || this.#revisionAt(next) !== this.#revisionAt(at);
+      if (seen >= query[word + 1] && this.#matches(at, query, word + 5)) {
+        const body = isKeysOnly ? ((this.#words[at & this.#mask] >>> 8) + 3) >> 2 : next - at - HEADER_WORDS;
+        const size = 4 * (HEADER_WORDS + 1 + body);
+        if (length + size > room && count > 0) break;
+        if (length + size <= reply.capacity) {
+          const to = (reply.offset + length) >> 2;
+          this.#copy(at, HEADER_WORDS, reply.words, to);
+          if (isKeysOnly) reply.words[to + 1] = 0;
+          reply.words[to + HEADER_WORDS] = 2 * index + (isLast ? 1 : 0);
+          this.#copy(at + HEADER_WORDS, body, reply.words, to + HEADER_WORDS + 1);
+        }
+        length += size;
+        count += 1;
+      }
+      index = isLast ? 0 : index + 1;
+      at = next;
+    }
+    reply.words[(reply.offset >> 2) + 1] = count;
+    reply.words[(reply.offset >> 2) + 4] = at < this.#tail ? 1 : 0;
+    reply.length = length;
+  }
+
+  /** True if the key of a change is in one of the ranges that start at `query[first]`, after their count. */
+  #matches(position: number, query: Int32Array, first: number): boolean {
+    const length = this.#words[position & this.#mask] >>> 8;
+    this.#copy(position + HEADER_WORDS, (length + 3) >> 2, this.#key, 0);
+    for (let at = first, left = query[first - 1]; left > 0; left--) {
+      const to = at + 2 + ((query[at] + 3) >> 2);
+      const isBeforeEnd = query[at + 1] === 0 || compareKeys(query, to, query[at + 1], this.#key, 0, length) > 0;
+      if (isBeforeEnd && compareKeys(query, at + 2, query[at], this.#key, 0, length) <= 0) return true;
+      at = to + ((query[at + 1] + 3) >> 2);
+    }
+    return false;
   }
 
   #copy(position: number, count: number, target: Int32Array, to: number): void {

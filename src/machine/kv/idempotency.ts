@@ -1,68 +1,148 @@
 /**
- * Commands that may arrive twice: the reply to each is kept under its id for a while, so that a repeated one is answered with it and changes nothing
- * (machine/kv/protocol/layout). What is kept stands among the keys of the machine, behind all texts, and goes by its time to live.
+ * Stores the replies of commands that may arrive twice (ONCE, IDEMPOTENT and RUN in machine/kv/protocol/layout). The
+ * records are reserved keys with an expiry. Each takes a revision, which a snapshot needs, but adds nothing to history.
+ *
+ *   ONCE        reply, or its first 16 bytes if it is too long
+ *   IDEMPOTENT  FINGERPRINTED | fingerprint ×2 | reply, or KV_REPLY_EVICTED | status | revision ×2
+ *   RUN         number ×2 | reply, or a head with KV_REPLY_EVICTED
  *
  * @hot
  */
 import type { Command, Reply } from '../../api/state-machine.ts';
-import { lastWord } from './block.ts';
-import { ONCE_ID_BYTES, ONCE_KEY, ONCE_REPLY_BYTES_MAX } from './protocol/layout.ts';
+import { fromWords } from '../../base/bits.ts';
+import { copyWords } from './block.ts';
+import {
+  KV_EXPIRED,
+  KV_ID_REUSED,
+  KV_IDEMPOTENT,
+  KV_REPLY_EVICTED,
+  ONCE_ID_BYTES,
+  ONCE_REPLY_BYTES_MAX,
+  RESERVED_BYTES,
+  RESERVED_RUN,
+} from './protocol/layout.ts';
+import { reservedKey } from './protocol/reserved-keys.ts';
+import { KV_CONFLICT, KV_MALFORMED, KV_REPLY_BYTES } from './protocol/single-key.ts';
 import type { KvRecords } from './records.ts';
 
-const ID_WORD = ONCE_KEY.length / 4;
-const KEY_BYTES = ONCE_KEY.length + ONCE_ID_BYTES;
-/** Of a reply that is too long to keep: status and revision. */
-const HEAD_BYTES = 16;
+const ID_WORD = RESERVED_BYTES / 4;
+/** No reply starts with this word. */
+const FINGERPRINTED = 0x80;
+const FINGERPRINTED_WORDS = 3;
+const NUMBER_WORDS = 2;
 
 export class IdempotencyTable {
   readonly #records: KvRecords;
-  /** Of the last command: the prefix and its id. */
+  /** The keys of the current command and the current run. */
   readonly #key: Int32Array;
+  readonly #runKey: Int32Array;
+  /** What precedes the reply in their records. `#head[0]` is 0 for ONCE. */
+  readonly #head = new Int32Array(FINGERPRINTED_WORDS);
+  readonly #number = new Int32Array(NUMBER_WORDS);
+  #runExpiryMs = 0;
 
   constructor(records: KvRecords) {
-    const key = new Uint8Array(KEY_BYTES);
-    key.set(ONCE_KEY);
     this.#records = records;
-    this.#key = new Int32Array(key.buffer);
+    this.#key = new Int32Array(reservedKey(0, ONCE_ID_BYTES).buffer);
+    this.#runKey = new Int32Array(reservedKey(RESERVED_RUN, ONCE_ID_BYTES + 4).buffer);
   }
 
-  /** Answers a command that was done already; false where it is new. */
-  find(command: Command, reply: Reply): boolean {
-    const from = (command.offset >> 2) + 2;
-    for (let i = 0; i < ONCE_ID_BYTES / 4; i++) this.#key[ID_WORD + i] = command.words[from + i];
-    const { store } = this.#records;
-    const block = this.#records.live(this.#key, 0, KEY_BYTES, this.#hash(), command.logTimeMs);
+  /** Answers a ONCE or IDEMPOTENT command whose id is known. Returns false if the id is new. */
+  find({ words, offset, logTimeMs }: Command, reply: Reply): boolean {
+    const word = offset >> 2;
+    const head = this.#head;
+    copyWords(words, word + 2, ONCE_ID_BYTES / 4, this.#key, ID_WORD);
+    head[0] = (words[word] & 0xff) === KV_IDEMPOTENT ? FINGERPRINTED : 0;
+    if (head[0] !== 0) copyWords(words, word + 6, 2, head, 1);
+    const block = this.#live(this.#key, logTimeMs);
     if (block === 0) return false;
-    reply.length = store.valueLength(block);
-    if (reply.length > reply.capacity) return true;
+    const { store, isLatest } = this.#records;
     const page = store.page(block);
     const at = store.valueAt(block);
-    const to = reply.offset >> 2;
-    for (let i = 0; i < (reply.length + 3) >> 2; i++) reply.words[to + i] = page[at + i];
+    const hasFingerprint =
+      isLatest && store.valueLength(block) >= 4 * FINGERPRINTED_WORDS && page[at] === FINGERPRINTED;
+    if (hasFingerprint && head[0] !== 0 && (page[at + 1] !== head[1] || page[at + 2] !== head[2]))
+      this.#refuse(reply, KV_ID_REUSED, 0);
+    else this.#replay(block, hasFingerprint ? FINGERPRINTED_WORDS : 0, reply);
     return true;
   }
 
-  #hash(): number {
-    return this.#records.store.hash(this.#key, 0, KEY_BYTES);
+  /** Stores the reply to the command that `find` did not know. */
+  keep(reply: Reply, expiryMs: number): void {
+    if (this.#head[0] === 0) this.#store(this.#key, this.#head, 0, reply, expiryMs);
+    else if (reply.words[reply.offset >> 2] !== KV_MALFORMED)
+      this.#store(this.#key, this.#head, FINGERPRINTED_WORDS, reply, expiryMs);
   }
 
-  /** Keeps the reply to the command that was not found. */
-  keep(reply: Reply, expiryMs: number): void {
+  /** Answers a run that must not be applied. Returns false if the run is new and its deadline has not passed. */
+  findRun({ words, offset, logTimeMs }: Command, reply: Reply): boolean {
+    const word = offset >> 2;
+    const { store } = this.#records;
+    copyWords(words, word + 2, ONCE_ID_BYTES / 4, this.#runKey, ID_WORD);
+    this.#runKey[ID_WORD + ONCE_ID_BYTES / 4] = (words[word] >>> 8) & 0xff;
+    copyWords(words, word + 6, NUMBER_WORDS, this.#number, 0);
+    const number = fromWords(words[word + 6], words[word + 7]);
+    const deadlineMs = fromWords(words[word + 8], words[word + 9]);
+    const block = this.#live(this.#runKey, logTimeMs);
+    const isRecord = block !== 0 && store.valueLength(block) >= 4 * NUMBER_WORDS + KV_REPLY_BYTES;
+    const at = isRecord ? store.valueAt(block) : 0;
+    const last = isRecord ? fromWords(store.page(block)[at], store.page(block)[at + 1]) : 0;
+    if (number === last) {
+      this.#replay(block, NUMBER_WORDS, reply);
+      this.#records.writeHead(reply.words, reply.offset >> 2, store.page(block)[at + 2], logTimeMs);
+      reply.words[(reply.offset >> 2) + 1] = store.page(block)[at + 3];
+    } else if (number < last) this.#refuse(reply, KV_CONFLICT, logTimeMs);
+    else if (deadlineMs <= logTimeMs) this.#refuse(reply, KV_EXPIRED, logTimeMs);
+    else {
+      this.#runExpiryMs = Math.max(deadlineMs, block === 0 ? 0 : store.expiry(block));
+      return false;
+    }
+    return true;
+  }
+
+  /** Stores the reply to the run that `findRun` let through. */
+  keepRun(reply: Reply): void {
+    this.#store(this.#runKey, this.#number, NUMBER_WORDS, reply, this.#runExpiryMs);
+  }
+
+  #live(key: Int32Array, logTimeMs: number): number {
+    const hash = this.#records.store.hash(key, 0, key.byteLength);
+    return this.#records.live(key, 0, key.byteLength, hash, logTimeMs);
+  }
+
+  #refuse(reply: Reply, status: number, number: number): void {
+    this.#records.writeHead(reply.words, reply.offset >> 2, status, number);
+    reply.length = KV_REPLY_BYTES;
+  }
+
+  #replay(block: number, skipped: number, reply: Reply): void {
+    const { store } = this.#records;
+    reply.length = store.valueLength(block) - 4 * skipped;
+    if (reply.length > reply.capacity) return;
+    copyWords(
+      store.page(block),
+      store.valueAt(block) + skipped,
+      (reply.length + 3) >> 2,
+      reply.words,
+      reply.offset >> 2,
+    );
+  }
+
+  #store(key: Int32Array, head: Int32Array, headWords: number, reply: Reply, expiryMs: number): void {
     const { store, revision } = this.#records;
-    const length = reply.length > ONCE_REPLY_BYTES_MAX ? HEAD_BYTES : reply.length;
-    const hash = this.#hash();
-    // The command itself may have put something there.
-    const found = store.find(this.#key, 0, KEY_BYTES, hash);
-    const block = found === 0 ? store.insert(this.#key, 0, KEY_BYTES, hash, length) : store.resize(found, hash, length);
-    // An image tells by the revision what stood there at its moment.
+    const isEvicted = reply.length > ONCE_REPLY_BYTES_MAX || reply.length > reply.capacity;
+    const length = isEvicted ? KV_REPLY_BYTES : reply.length;
+    const hash = store.hash(key, 0, key.byteLength);
     revision[0] = revision[0] + 1;
-    store.setRevision(block, revision[0]);
+    const block = this.#records.prepare(key, 0, key.byteLength, hash, 4 * headWords + length);
     const page = store.page(block);
-    const at = store.valueAt(block);
-    const from = reply.offset >> 2;
-    const count = (length + 3) >> 2;
-    for (let i = 0; i < count; i++) page[at + i] = reply.words[from + i];
-    if ((length & 3) > 0) page[at + count - 1] = lastWord(page[at + count - 1], length & 3);
+    const at = store.valueAt(block) + headWords;
+    copyWords(head, 0, headWords, page, at - headWords);
+    copyWords(reply.words, reply.offset >> 2, (length + 3) >> 2, page, at);
+    if (isEvicted && headWords > 0) {
+      page[at + 1] = page[at];
+      page[at] = KV_REPLY_EVICTED;
+    }
     store.setExpiry(block, hash, expiryMs);
   }
 }

@@ -10,7 +10,13 @@ import { ARENA_PAGE_MASK } from './arena.ts';
 import { BLOCK_HEADER_WORDS, blockWords, compareKeys, lastWord } from './block.ts';
 import { type BlockWatcher, KvHashTable } from './hash-table.ts';
 import { KvHistory } from './history.ts';
-import { IMAGE_CHUNK_BYTES, IMAGE_HEAD_BYTES, IMAGE_RECORD_BYTES, IMAGE_VERSION } from './protocol/layout.ts';
+import {
+  IMAGE_CHUNK_BYTES,
+  IMAGE_HEAD_BYTES,
+  IMAGE_RECORD_BYTES,
+  IMAGE_VERSION,
+  IMAGE_VERSION_LATEST,
+} from './protocol/layout.ts';
 import type { KvRecords } from './records.ts';
 
 const CHUNK_WORDS = IMAGE_CHUNK_BYTES / 4;
@@ -41,8 +47,15 @@ export class KvImage implements BlockWatcher {
     this.#store = records.store;
     this.#revision = revision;
     this.#head = Int32Array.of(
-      ...[IMAGE_VERSION, 0, revision, highWord(revision), floor, highWord(floor)],
-      ...[bytes, 0, count, highWord(count)],
+      ...[
+        records.isLatest ? IMAGE_VERSION_LATEST : IMAGE_VERSION,
+        records.calendarOffset,
+        revision,
+        highWord(revision),
+        floor,
+        highWord(floor),
+      ],
+      ...[bytes, highWord(records.calendarOffset), count, highWord(count)],
     );
     this.#history = history.copy();
     records.store.watcher = this;
@@ -191,6 +204,8 @@ function bytesOf(words: Int32Array, count: number): Uint8Array {
 export function* loadImage(records: KvRecords, head: Int32Array, next: () => Int32Array): Generator<void> {
   const history = records.upgrade(fromWords(head[4], head[5]));
   records.revision[0] = fromWords(head[2], head[3]);
+  records.isLatest = head[0] === IMAGE_VERSION_LATEST;
+  records.calendarOffset = fromWords(head[1], head[7]);
   for (let left = head[6]; left > 0; yield) {
     const words = next();
     history.load(words);

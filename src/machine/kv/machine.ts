@@ -8,21 +8,28 @@ import type { Command, MachineOptions, Reply, StateMachine } from '../../api/sta
 import { assert } from '../../base/assert.ts';
 import { fromWords, highWord } from '../../base/bits.ts';
 import { KEY_BYTES_MAX, PREFETCH_COMMANDS_MAX } from '../../base/limits.ts';
-import { CLASSES } from './block.ts';
+import { CLASSES, lastWord } from './block.ts';
 import { UNIT_WORDS } from './copy-on-write.ts';
 import type { KvHashTable, KvView } from './hash-table.ts';
 import { IdempotencyTable } from './idempotency.ts';
 import { KvImage, loadImage } from './image.ts';
 import {
   CHANGE_DELETE,
+  IDEMPOTENT_HEADER_BYTES,
   IMAGE_VERSION,
+  IMAGE_VERSION_LATEST,
   KV_ATOMIC,
+  KV_IDEMPOTENT,
   KV_ONCE,
   KV_RANGE,
+  KV_RUN,
   KV_UPGRADE,
   KV_UPGRADE_KEY,
   KV_VERSION,
+  KV_VERSION_LATEST,
   ONCE_HEADER_BYTES,
+  RUN_COMMANDS_MAX,
+  RUN_HEADER_BYTES,
 } from './protocol/layout.ts';
 import {
   hasOperand,
@@ -47,6 +54,9 @@ import { KvRecords } from './records.ts';
 import { KvTransaction } from './transaction.ts';
 
 const NUMBER_BYTES = 8;
+/** Reply space reserved for each later command of a run: its length and the longest reply that is written unchecked. */
+const RUN_RESERVE_BYTES = 32;
+const DURATION_MAX = 2 ** 52;
 
 export class KvMachine implements StateMachine {
   readonly contract = 2;
@@ -65,6 +75,11 @@ export class KvMachine implements StateMachine {
   readonly #hashes = new Int32Array(PREFETCH_COMMANDS_MAX);
 
   apply(command: Command, reply: Reply): void {
+    this.#apply(command, reply, false);
+  }
+
+  /** `isNested`: the command is inside ONCE, IDEMPOTENT or RUN. */
+  #apply(command: Command, reply: Reply, isNested: boolean): void {
     if (this.#records.history !== undefined) {
       this.#records.elapse(command.logTimeMs);
       const op = command.words[command.offset >> 2] & 0xff;
@@ -72,10 +87,11 @@ export class KvMachine implements StateMachine {
         this.#atomic.apply(command, reply);
         return;
       }
-      if (op === KV_ONCE && isOnce(command)) {
-        this.#applyOnce(command, reply);
+      if (op === KV_ONCE && isOnce(command, this.#records.isLatest)) {
+        this.#applyOnce(command, reply, ONCE_HEADER_BYTES, command.words[(command.offset >> 2) + 1]);
         return;
       }
+      if (op >= KV_RANGE && this.#records.isLatest && this.#applyLatest(op, command, reply, isNested)) return;
     }
     if (!this.#parse(command)) {
       this.#answer(reply, KV_MALFORMED, 0);
@@ -99,27 +115,63 @@ export class KvMachine implements StateMachine {
         this.#increment(command, reply, block);
         break;
       default:
-        this.#upgrade(command, reply);
+        this.#upgrade(upgradeOf(command, isNested), reply);
     }
   }
 
-  #applyOnce(command: Command, reply: Reply): void {
-    const once = this.#once;
-    const keptMs = command.words[(command.offset >> 2) + 1];
-    if (once.find(command, reply)) return;
-    command.offset += ONCE_HEADER_BYTES;
-    command.length -= ONCE_HEADER_BYTES;
-    this.apply(command, reply);
-    once.keep(reply, command.logTimeMs + keptMs);
+  /** Applies a command that is new in version 3. Returns false if it is not a valid one. */
+  #applyLatest(op: number, command: Command, reply: Reply, isNested: boolean): boolean {
+    if (op === KV_RANGE) this.#range.query(command, reply);
+    else if (op === KV_IDEMPOTENT && isIdempotent(command))
+      this.#applyOnce(command, reply, IDEMPOTENT_HEADER_BYTES, numberAt(command, 8));
+    else if (op === KV_RUN && !isNested && isRun(command)) this.#applyRun(command, reply);
+    else return false;
+    return true;
   }
 
-  /** The one command of another kind that means something; every other is malformed, as it always was. */
-  #upgrade(command: Command, reply: Reply): void {
-    if (!isUpgrade(command)) {
+  #applyOnce(command: Command, reply: Reply, headerBytes: number, keptMs: number): void {
+    if (this.#once.find(command, reply)) return;
+    command.offset += headerBytes;
+    command.length -= headerBytes;
+    this.#apply(command, reply, true);
+    this.#once.keep(reply, command.logTimeMs + keptMs);
+  }
+
+  #applyRun(command: Command, reply: Reply): void {
+    if (this.#once.findRun(command, reply)) return;
+    const { offset, capacity, words } = reply;
+    const count = command.words[(command.offset >> 2) + 1];
+    let next = command.offset + RUN_HEADER_BYTES;
+    let used = KV_REPLY_BYTES;
+    for (let i = 1; i <= count; i++) {
+      command.length = command.words[next >> 2];
+      command.offset = next + 4;
+      next += 4 + ((command.length + 3) & ~3);
+      reply.offset = offset + used + 4;
+      reply.capacity = capacity - used - 4 - RUN_RESERVE_BYTES * (count - i);
+      this.#apply(command, reply, true);
+      const length = reply.length > reply.capacity ? -1 : reply.length;
+      words[(offset + used) >> 2] = length;
+      used += 4 + ((length + 3) & ~3);
+      const last = ((offset + used) >> 2) - 1;
+      if (length > 0 && (length & 3) > 0) words[last] = lastWord(words[last], length & 3);
+    }
+    reply.offset = offset;
+    reply.capacity = capacity;
+    reply.length = used;
+    this.#records.writeHead(words, offset >> 2, KV_OK, command.logTimeMs);
+    words[(offset >> 2) + 1] = count;
+    this.#once.keepRun(reply);
+  }
+
+  /** Upgrades to a version. 0 stands for any unknown command. */
+  #upgrade(version: number, reply: Reply): void {
+    if (version === 0) {
       this.#answer(reply, KV_MALFORMED, 0);
       return;
     }
     if (this.#records.history === undefined) this.#records.upgrade(this.#records.revision[0]);
+    if (version === KV_VERSION_LATEST) this.#records.isLatest = true;
     this.#records.writeHead(reply.words, reply.offset >> 2, KV_OK, this.#records.revision[0]);
     reply.length = KV_REPLY_BYTES;
   }
@@ -152,8 +204,10 @@ export class KvMachine implements StateMachine {
 
   /** Get; of an upgraded machine also ranges and history. */
   query(query: Command, reply: Reply): void {
-    if (this.#records.history !== undefined && (query.words[query.offset >> 2] & 0xff) >= KV_RANGE) {
-      this.#range.query(query, reply);
+    const op = query.words[query.offset >> 2] & 0xff;
+    if (this.#records.history !== undefined && op >= KV_ATOMIC) {
+      if (op === KV_ATOMIC) this.#atomic.apply(query, reply, true);
+      else this.#range.query(query, reply);
       return;
     }
     if (!this.#parse(query) || this.#op !== KV_GET) {
@@ -320,7 +374,7 @@ export class KvMachine implements StateMachine {
     this.#range = new KvRange(this.#records);
     this.#once = new IdempotencyTable(this.#records);
     this.#image = undefined;
-    if (head[0] === IMAGE_VERSION) {
+    if (head[0] === IMAGE_VERSION || head[0] === IMAGE_VERSION_LATEST) {
       yield* loadImage(this.#records, head.slice(), () => takeWords(image));
       return;
     }
@@ -379,21 +433,48 @@ function takeWords(image: Iterator<Uint8Array>): Int32Array {
     : new Int32Array(chunk.slice().buffer); // reason: snapshots are not on the hot path
 }
 
-/** With a time to keep its reply, and another command in it that is none of its kind. */
-function isOnce({ words, offset, length }: Command): boolean {
+function numberAt({ words, offset }: Command, word: number): number {
+  return fromWords(words[(offset >> 2) + word], words[(offset >> 2) + word + 1]);
+}
+
+/** True if a ONCE command has a retention and wraps a command without an id. */
+function isOnce({ words, offset, length }: Command, isLatest: boolean): boolean {
   if (length <= ONCE_HEADER_BYTES || words[(offset >> 2) + 1] <= 0) return false;
-  return (words[(offset + ONCE_HEADER_BYTES) >> 2] & 0xff) !== KV_ONCE;
+  const inner = words[(offset + ONCE_HEADER_BYTES) >> 2] & 0xff;
+  return inner !== KV_ONCE && !(isLatest && inner === KV_IDEMPOTENT);
+}
+
+function isIdempotent(command: Command): boolean {
+  if (command.length <= IDEMPOTENT_HEADER_BYTES) return false;
+  const inner = command.words[(command.offset + IDEMPOTENT_HEADER_BYTES) >> 2] & 0xff;
+  const keptMs = numberAt(command, 8);
+  return keptMs > 0 && keptMs <= DURATION_MAX && inner !== KV_ONCE && inner !== KV_IDEMPOTENT;
+}
+
+function isRun(command: Command): boolean {
+  const { words, offset, length } = command;
+  if (length < RUN_HEADER_BYTES) return false;
+  const count = words[(offset >> 2) + 1];
+  const number = numberAt(command, 6);
+  if (count < 0 || count > RUN_COMMANDS_MAX || number < 1 || number > DURATION_MAX) return false;
+  let at = RUN_HEADER_BYTES;
+  for (let i = 0; i < count; i++) {
+    const size = at + 4 <= length ? words[(offset + at) >> 2] : 0;
+    if (size <= 0 || size > length) return false;
+    at += 4 + ((size + 3) & ~3);
+  }
+  return at === length && numberAt(command, 8) <= DURATION_MAX;
 }
 
 const UPGRADE_WORDS = new Int32Array(new TextEncoder().encode(KV_UPGRADE_KEY).buffer);
 
-function isUpgrade(command: Command): boolean {
-  const word = command.offset >> 2;
-  const { words, length } = command;
-  if (length !== KV_HEADER_BYTES + KV_UPGRADE_KEY.length || (words[word] & 0xff) !== KV_UPGRADE) return false;
-  if (words[word + 1] !== KV_VERSION) return false;
-  for (let i = 0; i < UPGRADE_WORDS.length; i++) if (words[word + 2 + i] !== UPGRADE_WORDS[i]) return false;
-  return true;
+/** The version that a command upgrades to, or 0. A nested upgrade to version 3 would bypass the version gate. */
+function upgradeOf({ words, offset, length }: Command, isNested: boolean): number {
+  const word = offset >> 2;
+  if (length !== KV_HEADER_BYTES + KV_UPGRADE_KEY.length || (words[word] & 0xff) !== KV_UPGRADE) return 0;
+  for (let i = 0; i < UPGRADE_WORDS.length; i++) if (words[word + 2 + i] !== UPGRADE_WORDS[i]) return 0;
+  const version = words[word + 1];
+  return version === KV_VERSION || (version === KV_VERSION_LATEST && !isNested) ? version : 0;
 }
 
 export function createMachine(_options: MachineOptions): StateMachine {

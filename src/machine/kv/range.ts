@@ -12,12 +12,17 @@ import { ARENA_PAGE_MASK } from './arena.ts';
 import { BLOCK_HEADER_WORDS, compareKeys, lastWord } from './block.ts';
 import {
   ENTRY_HEADER_BYTES,
+  KV_CHANGES,
   KV_HISTORY,
+  KV_INFO,
   KV_RANGE,
+  KV_VERSION,
+  KV_VERSION_LATEST,
   PAGE_HEADER_BYTES,
   RANGE_AFTER,
   RANGE_BYTES_MAX,
   RANGE_COUNT,
+  RANGE_KEYS,
   RANGE_REVERSE,
 } from './protocol/layout.ts';
 import { KV_MALFORMED, KV_NOT_FOUND, KV_OK, KV_REPLY_BYTES } from './protocol/single-key.ts';
@@ -44,6 +49,8 @@ export class KvRange {
     const word = query.offset >> 2;
     const op = query.words[word] & 0xff;
     if (query.length >= QUERY_BYTES && op === KV_HISTORY) this.#changes(query.words, word, reply);
+    else if (op === KV_CHANGES && hasRanges(query)) this.#changes(query.words, word, reply);
+    else if (op === KV_INFO && query.length >= 8) this.#info(query.logTimeMs, reply);
     else if (query.length >= QUERY_BYTES && op === KV_RANGE && this.#parse(query)) {
       const limit = query.words[word + 1];
       if ((this.#flags & RANGE_COUNT) !== 0) this.#writeHead(reply, this.#count(), false, PAGE_HEADER_BYTES);
@@ -54,12 +61,23 @@ export class KvRange {
     }
   }
 
+  #info(logTimeMs: number, reply: Reply): void {
+    this.#writeHead(reply, this.#records.isLatest ? KV_VERSION_LATEST : KV_VERSION, false, PAGE_HEADER_BYTES);
+    reply.words[(reply.offset >> 2) + 4] = logTimeMs;
+    reply.words[(reply.offset >> 2) + 5] = highWord(logTimeMs);
+  }
+
+  #valueLength(block: number): number {
+    return (this.#flags & RANGE_KEYS) === 0 ? this.#records.store.valueLength(block) : 0;
+  }
+
   #changes(words: Int32Array, word: number, reply: Reply): void {
     const { history, revision } = this.#records;
     const after = fromWords(words[word + 2], words[word + 3]);
     const isKnown = history !== undefined && after >= history.floor;
     this.#writeHead(reply, 0, false, PAGE_HEADER_BYTES);
-    if (isKnown) history.read(after, words[word + 1], reply);
+    if (isKnown && (words[word] & 0xff) === KV_CHANGES) history.readFiltered(words, word, reply);
+    else if (isKnown) history.read(after, words[word + 1], reply);
     else reply.words[reply.offset >> 2] = KV_NOT_FOUND;
     reply.words[(reply.offset >> 2) + 2] = revision[0];
     reply.words[(reply.offset >> 2) + 3] = highWord(revision[0]);
@@ -158,14 +176,14 @@ export class KvRange {
 
   #sizeOf(block: number): number {
     const { store } = this.#records;
-    return ENTRY_HEADER_BYTES + ((store.keyLength(block) + 3) & ~3) + ((store.valueLength(block) + 3) & ~3);
+    return ENTRY_HEADER_BYTES + ((store.keyLength(block) + 3) & ~3) + ((this.#valueLength(block) + 3) & ~3);
   }
 
   #write(block: number, target: Int32Array, to: number): void {
     const { store } = this.#records;
     const page = store.page(block);
     const keyLength = store.keyLength(block);
-    const length = store.valueLength(block);
+    const length = this.#valueLength(block);
     const revision = store.revision(block);
     target[to] = keyLength;
     target[to + 1] = length;
@@ -183,4 +201,16 @@ export class KvRange {
 /** An end may be the first key behind a longest one. */
 function isKeyLength(length: number): boolean {
   return length >= 0 && length <= KEY_BYTES_MAX + 1;
+}
+
+/** True if a CHANGES query holds as many well-formed ranges as it declares. */
+function hasRanges({ words, offset, length }: Command): boolean {
+  if (length < QUERY_BYTES + 4) return false;
+  const end = (offset >> 2) + (length >> 2);
+  let at = (offset >> 2) + 5;
+  for (let left = words[at - 1]; left > 0; left--) {
+    if (at + 2 > end || !isKeyLength(words[at]) || !isKeyLength(words[at + 1])) return false;
+    at += 2 + ((words[at] + 3) >> 2) + ((words[at + 1] + 3) >> 2);
+  }
+  return at === end;
 }

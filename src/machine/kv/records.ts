@@ -4,12 +4,25 @@
  *
  * @hot
  */
-import { highWord } from '../../base/bits.ts';
-import { ARENA_PAGE_MASK } from './arena.ts';
-import { BLOCK_HEADER_WORDS } from './block.ts';
-import { KvHashTable } from './hash-table.ts';
+import { fromWords, highWord } from '../../base/bits.ts';
+import { copyWords } from './block.ts';
+import { KvHashTable, keyAt } from './hash-table.ts';
 import { KvHistory } from './history.ts';
-import { CHANGE_EXPIRY, CHANGE_PUT, EXPIRIES_MAX } from './protocol/layout.ts';
+import {
+  CALENDAR_BASE,
+  CHANGE_EXPIRY,
+  CHANGE_PUT,
+  EXPIRIES_MAX,
+  LEASE_ID_MAX,
+  RESERVED_BYTES,
+  RESERVED_LEASE,
+  RESERVED_PARKED,
+} from './protocol/layout.ts';
+import { reservedKey } from './protocol/reserved-keys.ts';
+
+export const LEASE_KEY_BYTES = RESERVED_BYTES + 8;
+export const PARKED_WORDS = 3;
+export const PARKED_PREFIX = new Int32Array(reservedKey(RESERVED_PARKED, 0).buffer);
 
 export class KvRecords {
   readonly store = new KvHashTable();
@@ -17,6 +30,11 @@ export class KvRecords {
   readonly revision = new Float64Array(1);
   /** Since the upgrade. */
   history: KvHistory | undefined;
+  /** True from the upgrade to version 3 on. */
+  isLatest = false;
+  /** The calendar time minus the log time, in ms. */
+  calendarOffset = 0;
+  readonly #leaseKey = new Int32Array(reservedKey(RESERVED_LEASE, 8).buffer);
 
   /** From now on, or from the image on that is loaded. `floor`: revision up to which changes are not known. */
   upgrade(floor: number): KvHistory {
@@ -25,12 +43,71 @@ export class KvRecords {
     return this.history;
   }
 
-  isExpired(block: number, logTimeMs: number): boolean {
+  /** The log time at which a key expires, or Infinity. */
+  deadline(block: number): number {
     const expiry = this.store.expiry(block);
-    return expiry > 0 && expiry <= logTimeMs;
+    if (expiry >= 0) return expiry === 0 ? Number.POSITIVE_INFINITY : expiry;
+    // Nothing is due at log time 0, which a restored native machine is given.
+    if (expiry < -LEASE_ID_MAX) return Math.max(1, expiry - CALENDAR_BASE - this.calendarOffset);
+    const lease = this.findLease(-expiry);
+    return lease === 0 ? 0 : this.deadline(lease);
   }
 
-  /** Block of a key, or 0; an expired one is removed. */
+  isExpired(block: number, logTimeMs: number): boolean {
+    return this.deadline(block) <= logTimeMs;
+  }
+
+  /** The block of a lease's record, or 0. */
+  findLease(id: number): number {
+    const key = this.#leaseKey;
+    key[2] = id;
+    key[3] = highWord(id);
+    return this.store.find(key, 0, LEASE_KEY_BYTES, this.store.hash(key, 0, LEASE_KEY_BYTES));
+  }
+
+  isLeaseKey(words: Int32Array, at: number, length: number): boolean {
+    return length === LEASE_KEY_BYTES && words[at] === this.#leaseKey[0] && words[at + 1] === this.#leaseKey[1];
+  }
+
+  /** The id of the lease that a block is the record of, or 0. */
+  #leaseOf(block: number): number {
+    const page = this.store.page(block);
+    const key = keyAt(block);
+    if (!this.isLatest || !this.isLeaseKey(page, key, this.store.keyLength(block))) return 0;
+    const id = fromWords(page[key + 2], page[key + 3]);
+    return id > 0 && id <= LEASE_ID_MAX ? id : 0;
+  }
+
+  /** Creates or resizes a key's block and gives it the last revision. The caller writes the value. */
+  prepare(words: Int32Array, at: number, length: number, hash: number, valueLength: number): number {
+    const store = this.store;
+    const found = store.find(words, at, length, hash);
+    const block =
+      found === 0 ? store.insert(words, at, length, hash, valueLength) : store.resize(found, hash, valueLength);
+    store.setRevision(block, this.revision[0]);
+    return block;
+  }
+
+  /** Writes the value of another key's block under a key, with the last revision, and returns the new block. */
+  copy(source: number, words: Int32Array, at: number, length: number, expiry: number): number {
+    const store = this.store;
+    const hash = store.hash(words, at, length);
+    const block = this.prepare(words, at, length, hash, store.valueLength(source));
+    const count = (store.valueLength(source) + 3) >> 2;
+    copyWords(store.page(source), store.valueAt(source), count, store.page(block), store.valueAt(block));
+    return store.setExpiry(block, hash, expiry);
+  }
+
+  /** Writes the value of a parked key back to the key that it names. Other keys are left alone. */
+  #unpark(block: number): void {
+    const page = this.store.page(block);
+    const key = keyAt(block);
+    const length = this.store.keyLength(block) - 4 * PARKED_WORDS;
+    if (length <= 0 || page[key] !== PARKED_PREFIX[0] || page[key + 1] !== PARKED_PREFIX[1]) return;
+    this.remember(this.copy(block, page, key + PARKED_WORDS, length, 0));
+  }
+
+  /** The block of a key, or 0. An expired key is removed. */
   live(words: Int32Array, at: number, length: number, hash: number, logTimeMs: number): number {
     const block = this.store.find(words, at, length, hash);
     if (block === 0 || !this.isExpired(block, logTimeMs)) return block;
@@ -49,16 +126,21 @@ export class KvRecords {
   /** Removes a key of an upgraded machine under the last revision given out. */
   forget(block: number, hash: number, kind: number): void {
     const store = this.store;
-    const key = (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
+    const key = keyAt(block);
     this.history?.add(kind, this.revision[0], store.page(block), key, store.keyLength(block), 0, 0);
+    const lease = this.#leaseOf(block);
+    if (this.isLatest && kind === CHANGE_EXPIRY) this.#unpark(block);
     store.remove(block, hash);
+    if (lease === 0) return;
+    for (let member = store.firstBound(-lease); member !== 0; member = store.firstBound(-lease))
+      this.forget(member, this.hashOf(member), CHANGE_EXPIRY);
   }
 
   /** The value of a key was written: to be remembered where somebody may ask for it. */
   remember(block: number): void {
     if (this.history === undefined) return;
     const store = this.store;
-    const key = (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
+    const key = keyAt(block);
     const value = store.valueAt(block);
     const length = store.keyLength(block);
     const revision = store.revision(block);
@@ -67,15 +149,27 @@ export class KvRecords {
 
   /** Hash of the key in a block. */
   hashOf(block: number): number {
-    const key = (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
+    const key = keyAt(block);
     return this.store.hash(this.store.page(block), key, this.store.keyLength(block));
   }
 
-  /** Log time at which the next key goes; Infinity where none does. */
+  /** The block that expires next by its own TTL or date, or 0. */
+  #nextDue(): number {
+    const { expiries, bound } = this.store;
+    expiries.first();
+    const timed = expiries.block;
+    if (bound.count === 0) return timed;
+    bound.first();
+    const dated = bound.block;
+    if (this.store.expiry(dated) >= -LEASE_ID_MAX) return timed;
+    return timed !== 0 && this.deadline(timed) <= this.deadline(dated) ? timed : dated;
+  }
+
+  /** The log time at which the next key expires, or Infinity. */
   dueMs(): number {
-    if (this.store.expiries.count === 0) return Number.POSITIVE_INFINITY;
-    this.store.expiries.first();
-    return this.store.expiry(this.store.expiries.block);
+    if (this.store.expiries.count === 0 && this.store.bound.count === 0) return Number.POSITIVE_INFINITY;
+    const block = this.#nextDue();
+    return block === 0 ? Number.POSITIVE_INFINITY : this.deadline(block);
   }
 
   /**
@@ -84,7 +178,11 @@ export class KvRecords {
    */
   elapse(logTimeMs: number): void {
     for (let i = 0; i < EXPIRIES_MAX && this.dueMs() <= logTimeMs; i++) {
-      const block = this.store.expiries.block;
+      const due = this.#nextDue();
+      // The keys of a lease expire one by one before its record, so that a large lease does not stall the shard.
+      const lease = this.#leaseOf(due);
+      const member = lease === 0 ? 0 : this.store.firstBound(-lease);
+      const block = member === 0 ? due : member;
       this.remove(block, this.hashOf(block), CHANGE_EXPIRY);
     }
   }

@@ -43,6 +43,13 @@ export class SearchKey implements Sought {
     return this;
   }
 
+  /** The position before all keys with this expiry. */
+  beforeExpiry(expiry: number): this {
+    this.#length = 0;
+    this.#expiry = expiry;
+    return this;
+  }
+
   compare(block: number): number {
     const own = this.#pages[block >>> ARENA_PAGE_BITS] as Int32Array;
     const start = block & ARENA_PAGE_MASK;

@@ -8,19 +8,34 @@
 import type { Command } from '../../api/state-machine.ts';
 import { fromWords } from '../../base/bits.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { isReadingKind } from './protocol/encode.ts';
 import {
   ATOMIC_HEADER_BYTES,
+  CHECK_EMPTY,
   CHECK_EQUALS,
+  CHECK_NOT,
   CHECK_REVISION,
+  CHECK_UNIFORM,
+  ITEM_APPEND,
+  ITEM_CLAIM,
   ITEM_CLEAR,
+  ITEM_CLOCK,
+  ITEM_COPY,
+  ITEM_FIRST,
+  ITEM_GUARD,
   ITEM_HEADER_BYTES,
+  ITEM_MOVE,
   ITEM_PUT,
+  ITEM_SPLICE,
   ITEM_TAKE,
+  SEQUENCE_BYTES,
   TTL_KEPT,
 } from './protocol/layout.ts';
 
 /** A time to live beyond it is longer than anybody waits, and its sum with log time would lose digits. */
 const TTL_MAX = 2 ** 52;
+/** Version 2 accepts this kind and gives it no result. */
+const UNUSED_KIND = 4;
 
 export class TransactionReader {
   words: Int32Array = new Int32Array(0);
@@ -28,7 +43,11 @@ export class TransactionReader {
   /** Operations of the first branch, and of the other one. */
   operations = 0;
   others = 0;
+  /** Without the flags, which are in `isGuard` and `isNegated`. */
   kind = 0;
+  isGuard = false;
+  isNegated = false;
+  #isLatest = false;
   keyAt = 0;
   keyLength = 0;
   valueAt = 0;
@@ -40,8 +59,9 @@ export class TransactionReader {
   #end = 0;
   #next = 0;
 
-  /** Looks at a whole command; false where it is malformed. */
-  open(command: Command): boolean {
+  /** Validates a whole command. `isLatest` allows the items of version 3, and `isQuery` forbids writes. */
+  open(command: Command, isLatest = false, isQuery = false): boolean {
+    this.#isLatest = isLatest;
     if (command.length < ATOMIC_HEADER_BYTES) return false;
     const word = command.offset >> 2;
     this.words = command.words;
@@ -54,8 +74,10 @@ export class TransactionReader {
     if ((command.length & 3) !== 0 || !isCount(this.checks, most)) return false;
     if (!isCount(this.operations, most) || !isCount(this.others, most)) return false;
     this.rewind();
-    for (let i = 0; i < this.checks; i++) if (!this.next() || this.kind < CHECK_REVISION) return false;
-    for (let i = 0; i < this.operations + this.others; i++) if (!this.next() || this.kind > ITEM_TAKE) return false;
+    for (let i = 0; i < this.checks + this.operations + this.others; i++) {
+      if (!this.next() || (isQuery && !isReadingKind(this.kind))) return false;
+      if ((this.#isCheck && !this.isGuard) !== i < this.checks) return false;
+    }
     return this.#next === this.#end;
   }
 
@@ -73,7 +95,9 @@ export class TransactionReader {
     const at = this.#next;
     if (at + ITEM_HEADER_BYTES / 4 > this.#end) return false;
     const words = this.words;
-    this.kind = words[at] & 0xff;
+    this.kind = words[at] & (ITEM_GUARD - 1);
+    this.isGuard = (words[at] & ITEM_GUARD) !== 0;
+    this.isNegated = (words[at] & CHECK_NOT) !== 0;
     this.keyLength = words[at] >>> 8;
     this.valueLength = words[at + 1];
     this.operand = fromWords(words[at + 2], words[at + 3]);
@@ -83,15 +107,33 @@ export class TransactionReader {
     this.valueAt = this.keyAt + ((this.keyLength + 3) >> 2);
     this.#next = this.valueAt + ((this.valueLength + 3) >> 2);
     if (this.#next > this.#end || !this.#isKnown()) return false;
-    // A range begins before the first key where no key is said.
-    return this.keyLength > 0 || this.kind === ITEM_CLEAR;
+    return this.keyLength > 0 || this.hasRange || this.kind === ITEM_CLOCK;
+  }
+
+  /** True if key and value are the ends of a range. */
+  get hasRange(): boolean {
+    const { kind } = this;
+    return kind === ITEM_CLEAR || kind === CHECK_EMPTY || (kind >= ITEM_FIRST && kind <= ITEM_CLAIM);
+  }
+
+  get #isCheck(): boolean {
+    return this.kind >= CHECK_REVISION && this.kind <= CHECK_UNIFORM;
   }
 
   #isKnown(): boolean {
-    const isKind =
-      (this.kind >= ITEM_PUT && this.kind <= ITEM_TAKE) || (this.kind >= CHECK_REVISION && this.kind <= CHECK_EQUALS);
-    if (this.kind === ITEM_TAKE && (this.operand < 0 || this.ttl <= 0)) return false;
-    return isKind && Number.isSafeInteger(this.operand) && this.ttl >= TTL_KEPT && this.ttl <= TTL_MAX;
+    const { kind, operand, ttl } = this;
+    const hasFlags = this.isGuard || this.isNegated;
+    if (!Number.isSafeInteger(operand) || !Number.isSafeInteger(ttl) || ttl > TTL_MAX) return false;
+    if (kind === ITEM_TAKE && (operand < 0 || ttl <= 0)) return false;
+    const isOld = (kind >= ITEM_PUT && kind <= ITEM_TAKE) || (kind >= CHECK_REVISION && kind <= CHECK_EQUALS);
+    if (!this.#isLatest) return isOld && !hasFlags && ttl >= TTL_KEPT;
+    if (this.#isCheck) return true;
+    if (hasFlags || kind === UNUSED_KIND) return false;
+    if (kind === ITEM_APPEND) return this.keyLength + SEQUENCE_BYTES <= KEY_BYTES_MAX;
+    if (kind === ITEM_SPLICE) return operand >= -1;
+    if (kind === ITEM_CLOCK) return isCount(operand, TTL_MAX);
+    if (kind === ITEM_COPY || kind === ITEM_MOVE) return this.valueLength > 0 && this.valueLength <= KEY_BYTES_MAX;
+    return isOld || (kind >= ITEM_APPEND && kind <= ITEM_CLOCK);
   }
 }
 

@@ -7,22 +7,47 @@
  * @hot
  */
 import type { Command, Reply } from '../../api/state-machine.ts';
+import { highWord } from '../../base/bits.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { ARENA_PAGE_MASK } from './arena.ts';
-import { BLOCK_HEADER_WORDS, compareKeys, lastWord } from './block.ts';
-import { DECIMAL_WORDS, readDecimal, writeDecimal } from './decimal.ts';
+import { areEqual, BLOCK_HEADER_WORDS, byteAt, compareKeys, copyWords, lastWord, setByte } from './block.ts';
+import { DECIMAL_WORDS, Int64Sum, readDecimal, writeDecimal } from './decimal.ts';
+import { keyAt } from './hash-table.ts';
 import {
   CHANGE_DELETE,
+  CHECK_EMPTY,
+  CHECK_EXPIRES_WITHIN,
+  CHECK_EXPIRY,
   CHECK_PRESENT,
   CHECK_REVISION,
+  CHECK_UNIFORM,
+  CLAIM_BYTES_MAX,
   EXPIRIES_MAX,
+  ITEM_ADD,
+  ITEM_APPEND,
+  ITEM_CLAIM,
   ITEM_CLEAR,
+  ITEM_CLOCK,
+  ITEM_COPY,
   ITEM_DELETE,
+  ITEM_FIRST,
   ITEM_GET,
   ITEM_INCREMENT,
+  ITEM_INSPECT,
+  ITEM_LAST,
+  ITEM_MOVE,
   ITEM_PUT,
   ITEM_RESULT_BYTES,
+  ITEM_SPLICE,
   ITEM_TAKE,
   ITEM_TOUCH,
+  KV_NO_LEASE,
+  KV_OVERFLOW,
+  KV_SKIPPED,
+  KV_TOO_LARGE,
+  LEASE_ID_MAX,
+  SEQUENCE_BYTES,
+  SPLICE_BYTES_MAX,
   TTL_KEPT,
 } from './protocol/layout.ts';
 import {
@@ -33,7 +58,7 @@ import {
   KV_OK,
   KV_REPLY_BYTES,
 } from './protocol/single-key.ts';
-import type { KvRecords } from './records.ts';
+import { type KvRecords, PARKED_PREFIX, PARKED_WORDS } from './records.ts';
 import { TransactionReader } from './transaction-reader.ts';
 
 const US_PER_MS = 1000;
@@ -42,6 +67,11 @@ export class KvTransaction {
   readonly #records: KvRecords;
   readonly #items = new TransactionReader();
   readonly #decimal = new Int32Array(DECIMAL_WORDS);
+  /** A key that an operation composes. */
+  readonly #key = new Int32Array(KEY_BYTES_MAX / 4);
+  readonly #sum = new Int64Sum();
+  #isQuery = false;
+  #hasClaimed = false;
   #reply: Reply | undefined;
   #logTimeMs = 0;
   #hash = 0;
@@ -55,7 +85,9 @@ export class KvTransaction {
     this.#records = records;
   }
 
-  apply(command: Command, reply: Reply): void {
+  apply(command: Command, reply: Reply, isQuery = false): void {
+    this.#isQuery = isQuery;
+    this.#hasClaimed = false;
     const items = this.#items;
     const words = reply.words;
     const word = reply.offset >> 2;
@@ -63,7 +95,7 @@ export class KvTransaction {
     this.#logTimeMs = command.logTimeMs;
     this.#hasChanged = false;
     reply.length = KV_REPLY_BYTES;
-    if (!items.open(command)) {
+    if (!items.open(command, isQuery || this.#records.isLatest, isQuery)) {
       this.#records.writeHead(words, word, KV_MALFORMED, 0);
       return;
     }
@@ -76,9 +108,15 @@ export class KvTransaction {
       return;
     }
     this.#rewind(skipped);
-    for (let i = 0; i < count; i++) {
+    for (let i = 0, skipTo = 0; i < count; i++) {
       items.next();
-      this.#operate();
+      if (i < skipTo) this.#answer(KV_SKIPPED, 0, false);
+      else if (!items.isGuard) this.#operate(i);
+      else if (this.#holds() !== items.isNegated) this.#answer(KV_OK, 0, false);
+      else {
+        this.#answer(KV_CONFLICT, 0, false);
+        skipTo = i + 1 + items.ttl;
+      }
     }
     this.#records.writeHead(words, word, failed > 0 ? KV_CONFLICT : KV_OK, this.#records.revision[0]);
     words[word + 1] = failed;
@@ -94,7 +132,9 @@ export class KvTransaction {
   #find(): number {
     const { words, keyAt, keyLength } = this.#items;
     this.#hash = this.#records.store.hash(words, keyAt, keyLength);
-    return this.#records.live(words, keyAt, keyLength, this.#hash, this.#logTimeMs);
+    if (!this.#isQuery) return this.#records.live(words, keyAt, keyLength, this.#hash, this.#logTimeMs);
+    const block = this.#records.store.find(words, keyAt, keyLength, this.#hash);
+    return block !== 0 && this.#records.isExpired(block, this.#logTimeMs) ? 0 : block;
   }
 
   /** Notes the places of the checks that do not hold; returns how many. */
@@ -105,7 +145,7 @@ export class KvTransaction {
     items.rewind();
     for (let i = 0; i < items.checks; i++) {
       items.next();
-      if (this.#holds(this.#find())) continue;
+      if (this.#holds() !== items.isNegated) continue;
       failed += 1;
       if (reply.length + 4 <= reply.capacity) reply.words[(reply.offset + reply.length) >> 2] = i;
       reply.length += 4;
@@ -113,19 +153,64 @@ export class KvTransaction {
     return failed;
   }
 
-  #holds(block: number): boolean {
+  /** Evaluates the current check, without its negation. */
+  #holds(): boolean {
+    const { kind, operand } = this.#items;
+    const store = this.#records.store;
+    if (kind === CHECK_EMPTY) return this.#first() === 0;
+    if (kind === CHECK_UNIFORM) return this.#isUniform();
+    const block = this.#find();
+    if (kind === CHECK_REVISION) return (block === 0 ? 0 : store.revision(block)) === operand;
+    if (kind === CHECK_EXPIRY) return (block === 0 ? 0 : store.expiry(block)) === operand;
+    if (block === 0 || kind === CHECK_PRESENT) return block !== 0;
+    if (kind === CHECK_EXPIRES_WITHIN) return this.#records.deadline(block) - this.#logTimeMs < operand;
+    return this.#hasValue(block);
+  }
+
+  #hasValue(block: number): boolean {
+    const { words, valueAt, valueLength } = this.#items;
+    const store = this.#records.store;
+    if (store.valueLength(block) !== valueLength) return false;
+    return areEqual(store.page(block), store.valueAt(block), words, valueAt, valueLength);
+  }
+
+  #isUniform(): boolean {
     const items = this.#items;
     const store = this.#records.store;
-    if (items.kind === CHECK_REVISION) return (block === 0 ? 0 : store.revision(block)) === items.operand;
-    if (block === 0 || items.kind === CHECK_PRESENT) return block !== 0;
-    const length = store.valueLength(block);
-    if (length !== items.valueLength) return false;
-    const own = store.page(block);
-    const at = store.valueAt(block);
-    const whole = length >> 2;
-    for (let i = 0; i < whole; i++) if (own[at + i] !== items.words[items.valueAt + i]) return false;
-    const rest = length & 3;
-    return rest === 0 || lastWord(own[at + whole] ^ items.words[items.valueAt + whole], rest) === 0;
+    store.seekKey(items.words, items.keyAt, items.keyLength);
+    for (let block = store.keys.block; block !== 0; block = store.keys.block) {
+      if (store.keyLength(block) < items.keyLength) break;
+      if (!areEqual(store.page(block), keyAt(block), items.words, items.keyAt, items.keyLength)) break;
+      if (!this.#hasValue(block) && !this.#records.isExpired(block, this.#logTimeMs)) return false;
+      store.keys.next();
+    }
+    return true;
+  }
+
+  /** The first live block of the item's range, or 0. */
+  #first(): number {
+    const items = this.#items;
+    const store = this.#records.store;
+    store.seekKey(items.words, items.keyAt, items.keyLength);
+    for (let block = store.keys.block; block !== 0; block = store.keys.block) {
+      if (!this.#isBefore(block, items.words, items.valueAt, items.valueLength)) break;
+      if (!this.#records.isExpired(block, this.#logTimeMs)) return block;
+      store.keys.next();
+    }
+    return 0;
+  }
+
+  /** The last live block of the item's range, or 0. */
+  #last(): number {
+    const items = this.#items;
+    const store = this.#records.store;
+    if (items.valueLength === 0) store.keys.last();
+    else store.seekKey(items.words, items.valueAt, items.valueLength);
+    for (let block = store.keys.previous(); block !== 0; block = store.keys.previous()) {
+      if (items.keyLength > 0 && this.#isBefore(block, items.words, items.keyAt, items.keyLength)) break;
+      if (!this.#records.isExpired(block, this.#logTimeMs)) return block;
+    }
+    return 0;
   }
 
   /** True where everything that is added to is a number, and so is the sum. */
@@ -134,7 +219,7 @@ export class KvTransaction {
     for (let i = 0; i < count; i++) {
       this.#items.next();
       const { kind, operand } = this.#items;
-      if (kind === ITEM_CLEAR) continue;
+      if (this.#items.hasRange || kind === ITEM_CLOCK) continue;
       const block = this.#find();
       if (kind === ITEM_INCREMENT && !Number.isSafeInteger(this.#numberOf(block) + operand)) return false;
       if (kind === ITEM_TAKE && !Number.isSafeInteger(this.#numberOf(block))) return false;
@@ -147,14 +232,183 @@ export class KvTransaction {
     return block === 0 ? 0 : readDecimal(store.page(block), store.valueAt(block), store.valueLength(block));
   }
 
-  #operate(): void {
+  #operate(position: number): void {
+    const { kind, ttl, words, keyAt, keyLength } = this.#items;
+    if (kind === ITEM_CLEAR) this.#clear();
+    else if (kind === ITEM_FIRST) this.#entry(this.#first(), 0);
+    else if (kind === ITEM_LAST) this.#entry(this.#last(), 0);
+    else if (kind === ITEM_CLOCK) this.#setCalendar();
+    else if (kind === ITEM_COPY || kind === ITEM_MOVE) this.#copy();
+    else if (!this.#mayBind(ttl, words, keyAt, keyLength)) this.#answer(KV_NO_LEASE, 0, false);
+    else if (kind === ITEM_CLAIM) this.#claim(this.#first());
+    else if (kind === ITEM_APPEND) this.#append(position);
+    else this.#operateOn(this.#find());
+  }
+
+  /** False if `ttl` names a lease that is not alive, or if the key is the record of a lease itself. */
+  #mayBind(ttl: number, words: Int32Array, at: number, length: number): boolean {
+    if (ttl >= TTL_KEPT || ttl < -LEASE_ID_MAX) return true;
+    const lease = this.#records.findLease(-ttl);
+    return (
+      lease !== 0 && !this.#records.isExpired(lease, this.#logTimeMs) && !this.#records.isLeaseKey(words, at, length)
+    );
+  }
+
+  /** The expiry to store for a TTL. TTL_KEPT gives `kept`. */
+  #expiry(ttl: number, kept = 0): number {
+    if (ttl === TTL_KEPT) return kept;
+    return ttl > 0 ? this.#logTimeMs + ttl : ttl;
+  }
+
+  #setCalendar(): void {
+    this.#records.calendarOffset = this.#items.operand - this.#logTimeMs;
+    this.#answer(KV_OK, 0, false);
+  }
+
+  #append(position: number): void {
     const items = this.#items;
-    if (items.kind === ITEM_CLEAR) {
-      this.#clear();
+    const { store } = this.#records;
+    const key = this.#key;
+    const length = items.keyLength + SEQUENCE_BYTES;
+    const revision = this.#change();
+    copyWords(items.words, items.keyAt, (items.keyLength + 3) >> 2, key, 0);
+    writeHex(revision, key, items.keyLength, SEQUENCE_BYTES - 4);
+    writeHex(position, key, length - 4, 4);
+    const hash = store.hash(key, 0, length);
+    const block = this.#records.prepare(key, 0, length, hash, items.valueLength);
+    copyWords(items.words, items.valueAt, (items.valueLength + 3) >> 2, store.page(block), store.valueAt(block));
+    this.#records.remember(store.setExpiry(block, hash, this.#expiry(items.ttl)));
+    this.#value(key, 0, length);
+    this.#write(KV_OK, revision);
+  }
+
+  #claim(source: number): void {
+    const { store } = this.#records;
+    if (source === 0) {
+      this.#answer(KV_NOT_FOUND, 0, false);
       return;
     }
-    const block = this.#find();
+    const length = 4 * PARKED_WORDS + store.keyLength(source);
+    const isFull =
+      this.#hasClaimed && (this.#reply as Reply).length + length + store.valueLength(source) > CLAIM_BYTES_MAX;
+    if (isFull || length > KEY_BYTES_MAX) {
+      this.#answer(KV_TOO_LARGE, 0, false);
+      return;
+    }
+    const key = this.#key;
+    copyWords(PARKED_PREFIX, 0, 2, key, 0);
+    key[2] = this.#items.operand & 0xff;
+    copyWords(store.page(source), keyAt(source), (store.keyLength(source) + 3) >> 2, key, PARKED_WORDS);
+    this.#change();
+    this.#hasClaimed = true;
+    const block = this.#records.copy(source, key, 0, length, this.#expiry(this.#items.ttl));
+    const page = store.page(block);
+    if (store.valueLength(block) >= 4) page[store.valueAt(block)] = page[store.valueAt(block)] + 1;
+    this.#records.remember(block);
+    this.#entry(block, PARKED_WORDS);
+    this.#remove(source, this.#records.hashOf(source));
+  }
+
+  /** Answers with KEY_LENGTH | key | value, without the first `skipped` words of the key. */
+  #entry(block: number, skipped: number): void {
+    const { store } = this.#records;
+    if (block === 0) {
+      this.#answer(KV_NOT_FOUND, 0, false);
+      return;
+    }
+    // The value follows the key in the block, and the word before the key makes room for KEY_LENGTH.
+    const from = keyAt(block) + skipped - 1;
+    this.#value(store.page(block), from, 4 * (store.valueAt(block) - from) + store.valueLength(block));
+    const reply = this.#reply as Reply;
+    const word = (reply.offset + reply.length + ITEM_RESULT_BYTES) >> 2;
+    this.#write(KV_OK, store.revision(block));
+    if (reply.length <= reply.capacity) reply.words[word] = store.keyLength(block) - 4 * skipped;
+  }
+
+  #copy(): void {
+    const { kind, ttl, words, valueAt, valueLength } = this.#items;
+    const { store } = this.#records;
+    const source = this.#find();
+    const expiry = source === 0 ? 0 : this.#expiry(ttl, store.expiry(source));
+    if (source === 0) this.#answer(KV_NOT_FOUND, 0, false);
+    else if (!this.#mayBind(expiry, words, valueAt, valueLength)) this.#answer(KV_NO_LEASE, 0, false);
+    else if (store.find(words, valueAt, valueLength, store.hash(words, valueAt, valueLength)) === source)
+      this.#answer(KV_OK, source, false);
+    else {
+      this.#change();
+      const block = this.#records.copy(source, words, valueAt, valueLength, expiry);
+      this.#records.remember(block);
+      this.#answer(KV_OK, block, false);
+      if (kind === ITEM_MOVE) this.#remove(source, this.#hash);
+    }
+  }
+
+  #inspect(block: number): void {
+    const { store } = this.#records;
+    if (block === 0) {
+      this.#answer(KV_NOT_FOUND, 0, false);
+      return;
+    }
+    const deadline = this.#records.deadline(block);
+    const remaining = deadline === Number.POSITIVE_INFINITY ? -1 : deadline - this.#logTimeMs;
+    const words = this.#decimal;
+    words[0] = store.expiry(block);
+    words[1] = highWord(store.expiry(block));
+    words[2] = remaining;
+    words[3] = highWord(remaining);
+    words[4] = store.valueLength(block);
+    this.#value(words, 0, 20);
+    this.#write(KV_OK, store.revision(block));
+  }
+
+  #splice(found: number): void {
+    const items = this.#items;
+    const { store } = this.#records;
+    const before = found === 0 ? 0 : store.valueLength(found);
+    const offset = items.operand < 0 ? before : items.operand;
+    const length = Math.max(before, offset + items.valueLength);
+    if (length > items.ttl || length > SPLICE_BYTES_MAX) {
+      this.#answer(KV_TOO_LARGE, found, false);
+      return;
+    }
+    const revision = this.#change();
+    const block = this.#records.prepare(items.words, items.keyAt, items.keyLength, this.#hash, length);
+    const page = store.page(block);
+    const at = store.valueAt(block);
+    for (let i = before; i < offset; i++) setByte(page, at, i, 0);
+    for (let i = 0; i < items.valueLength; i++) setByte(page, at, offset + i, byteAt(items.words, items.valueAt, i));
+    this.#records.remember(block);
+    this.#decimal[0] = length;
+    this.#value(this.#decimal, 0, 4);
+    this.#write(KV_OK, revision);
+  }
+
+  #add(block: number): void {
+    const { words, valueAt, valueLength, ttl } = this.#items;
+    const { store } = this.#records;
+    const sum = this.#sum;
+    sum.clear();
+    const isNumber = block === 0 || sum.add(store.page(block), store.valueAt(block), store.valueLength(block));
+    if (!isNumber || !sum.add(words, valueAt, valueLength)) this.#answer(KV_NOT_A_NUMBER, block, false);
+    else if (!sum.isInRange) this.#answer(KV_OVERFLOW, block, false);
+    else {
+      this.#value(this.#decimal, 0, sum.write(this.#decimal));
+      this.#answer(KV_OK, this.#put(block, block === 0 ? ttl : TTL_KEPT), true);
+    }
+  }
+
+  #operateOn(block: number): void {
+    const items = this.#items;
     switch (items.kind) {
+      case ITEM_INSPECT:
+        this.#inspect(block);
+        break;
+      case ITEM_SPLICE:
+        this.#splice(block);
+        break;
+      case ITEM_ADD:
+        this.#add(block);
+        break;
       case ITEM_PUT:
         this.#value(items.words, items.valueAt, items.valueLength);
         this.#answer(KV_OK, this.#put(block, items.ttl), false);
@@ -208,7 +462,7 @@ export class KvTransaction {
     const to = store.valueAt(block);
     const count = (this.#length + 3) >> 2;
     for (let i = 0; i < count; i++) own[to + i] = this.#words[this.#at + i];
-    if (ttl !== TTL_KEPT) block = store.setExpiry(block, this.#hash, ttl > 0 ? this.#logTimeMs + ttl : 0);
+    if (ttl !== TTL_KEPT) block = store.setExpiry(block, this.#hash, this.#expiry(ttl));
     this.#records.remember(block);
     return block;
   }
@@ -240,7 +494,7 @@ export class KvTransaction {
       this.#answer(KV_CONFLICT, block, false);
       return;
     }
-    const moved = ttl === TTL_KEPT ? block : store.setExpiry(block, this.#hash, ttl > 0 ? this.#logTimeMs + ttl : 0);
+    const moved = ttl === TTL_KEPT ? block : store.setExpiry(block, this.#hash, this.#expiry(ttl));
     this.#answer(KV_OK, moved, false);
   }
 
@@ -274,7 +528,14 @@ export class KvTransaction {
     let block = store.keys.block;
     for (; block !== 0 && this.#isBefore(block, words, valueAt, valueLength); block = store.keys.block) {
       if (count === most) break;
+      const isLease = this.#records.isLeaseKey(
+        store.page(block),
+        (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS,
+        store.keyLength(block),
+      );
       this.#remove(block, this.#records.hashOf(block));
+      // Removing the keys of a lease moves the position in the index.
+      if (isLease) store.seekKey(words, keyAt, keyLength);
       count += 1;
     }
     this.#value(words, 0, 0);
@@ -312,5 +573,13 @@ export class KvTransaction {
       if (rest > 0) words[word + 3 + count] = lastWord(words[word + 3 + count], rest);
     }
     reply.length += size;
+  }
+}
+
+/** Writes the last `digits` hexadecimal digits of a number, starting at byte `at`. */
+function writeHex(number: number, words: Int32Array, at: number, digits: number): void {
+  for (let i = digits - 1, rest = number; i >= 0; i--, rest = Math.floor(rest / 16)) {
+    const digit = rest % 16;
+    setByte(words, 0, at + i, digit < 10 ? 48 + digit : 87 + digit);
   }
 }

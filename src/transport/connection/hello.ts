@@ -33,8 +33,8 @@ export const HELLO_BYTES = 96;
 const HELLO_MAGIC = 0x684e5953;
 const FLAG_REPLACEMENT = 1;
 const KEYS_WORD = 21;
-/** What this version understands beyond the first release, which says 0: 1 = commands of an upgraded kv machine, 2 = changes of members. */
-export const LEVEL = 2;
+/** What this version understands beyond the first release, which says 0: 1 = commands of an upgraded kv machine, 2 = changes of members, 3 = kv version 3. */
+export const LEVEL = 3;
 const QUESTION_WORD = 22;
 const CRC_WORD = HELLO_BYTES / 4 - 1;
 const CHECKED_BYTES = CRC_WORD * 4;

@@ -1,0 +1,157 @@
+/** What version 3 of the kv machine answers. A property test checks that the native machine answers the same. */
+import fc from 'fast-check';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { FeatureNegotiation } from '../../../../src/engine/membership/feature-negotiation.ts';
+import { KvMachine } from '../../../../src/machine/kv/machine.ts';
+import {
+  readAtomic,
+  readChanges,
+  readEntry,
+  readInfo,
+  readInspection,
+  readRange,
+} from '../../../../src/machine/kv/protocol/decode.ts';
+import {
+  calendar,
+  encodeAtomic,
+  encodeChanges,
+  encodeIdempotent,
+  encodeInfo,
+  encodeOnce,
+  encodeRange,
+  encodeUpgrade,
+  type Item,
+  item,
+  leased,
+} from '../../../../src/machine/kv/protocol/encode.ts';
+import {
+  KV_EXPIRED,
+  KV_ID_REUSED,
+  KV_NO_LEASE,
+  KV_OVERFLOW,
+  KV_REPLY_EVICTED,
+  KV_SKIPPED,
+  RANGE_COUNT,
+} from '../../../../src/machine/kv/protocol/layout.ts';
+import { leaseKey, parkedKey } from '../../../../src/machine/kv/protocol/reserved-keys.ts';
+import { encodeRun, readRun } from '../../../../src/machine/kv/protocol/run.ts';
+import { KV_CONFLICT, KV_MALFORMED, KV_NOT_FOUND, KV_OK, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { MachineCalls } from '../../../support/machine-calls.ts';
+
+const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+const text = (value: Uint8Array): string => new TextDecoder().decode(value);
+const [A, B, NONE, ID] = [bytes('a'), bytes('b'), bytes(''), new Uint8Array(16)];
+
+function open(version = 3) {
+  const calls = new MachineCalls(new KvMachine());
+  calls.apply(encodeUpgrade(version));
+  const run = (timeMs: number, ...items: Item[]) => readAtomic(calls.apply(encodeAtomic([], items), timeMs)).results;
+  const statuses = (timeMs: number, ...items: Item[]) => run(timeMs, ...items).map(({ status }) => status);
+  return { calls, run, statuses };
+}
+
+const test = suite('kv version 3');
+
+test('new commands are malformed before the upgrade, and a nested upgrade does not count', () => {
+  const { calls } = open(2);
+  calls.apply(encodeOnce(ID, 10, encodeUpgrade(3)));
+  assert.is(readInfo(calls.query(encodeInfo())).version, 2);
+  for (const one of [item.append(A, B), item.put(A, B, leased(2)), item.guard(item.present(A))])
+    assert.is(calls.apply(encodeAtomic([], [one]))[0], KV_MALFORMED);
+});
+
+test('the upgrade is refused until every member has announced level 3', () => {
+  const gate = new FeatureNegotiation({ shards: 1, byTag: true } as never, [2], {
+    routesByTag: true,
+    decideRouting() {},
+  });
+  gate.heard(2, 'tag', 2);
+  assert.is(gate.refusalOf(encodeUpgrade(2)), undefined);
+  assert.is(gate.refusalOf(encodeUpgrade(3))?.code, 'ERR_SYNOD_UPGRADING');
+  gate.heard(2, 'tag', 3);
+  assert.is(gate.refusalOf(encodeUpgrade(3)), undefined);
+});
+
+test('one renewal keeps 100,000 keys, and all vanish when the lease expires', () => {
+  const { calls, run, statuses } = open();
+  const count = (timeMs: number) => readRange(calls.query(encodeRange(A, B, 0, RANGE_COUNT), timeMs)).count;
+  assert.equal(statuses(0, item.put(A, B, leased(7))), [KV_NO_LEASE]);
+  run(0, item.put(leaseKey(7), NONE, 10));
+  for (let i = 0; i < 100; i++) run(0, ...Array.from({ length: 1000 }, () => item.append(A, NONE, leased(7))));
+  run(9, item.touch(leaseKey(7), 10));
+  assert.equal([count(18), count(19)], [100_000, 0]);
+  assert.equal(statuses(19, item.touch(leaseKey(7), 10)), [KV_NOT_FOUND]);
+  assert.is(count(0), 0);
+});
+
+test('jobs are claimed in log order, and delayed or abandoned ones return to their place', () => {
+  const { run } = open();
+  const job = (name: string) => bytes(`\0\0\0\0${name}`);
+  const claim = (timeMs: number) => {
+    const [result] = run(timeMs, item.claim(A, B, 1, 10));
+    return result.status === KV_OK ? text(readEntry(result).value) : undefined;
+  };
+  run(0, item.append(parkedKey(2, A), job('late'), 5), item.append(A, job('one')), item.append(A, job('two')));
+  assert.equal([claim(0), claim(1), claim(4)], ['\x01\0\0\0one', '\x01\0\0\0two', undefined]);
+  assert.equal([claim(5), claim(10)], ['\x01\0\0\0late', '\x02\0\0\0one']);
+});
+
+test('a calendar expiry follows the clock and a TTL does not', () => {
+  const { run, statuses } = open();
+  run(0, item.clock(1000), item.put(A, A, calendar(1500)), item.put(B, B, 500));
+  assert.is(readInspection(run(100, item.inspect(A))[0]).remainingMs, 400);
+  run(100, item.clock(9000));
+  assert.equal(statuses(100, item.get(A), item.get(B)), [KV_NOT_FOUND, KV_OK]);
+});
+
+test('a guard skips operations, and splice and move change values', () => {
+  const { run, statuses } = open();
+  assert.equal(statuses(0, item.guard(item.present(A)), item.put(B, B), item.splice(A, 2, B)), [
+    KV_CONFLICT,
+    KV_SKIPPED,
+    KV_OK,
+  ]);
+  assert.is(text(run(0, item.splice(A, -1, A), item.move(A, B), item.get(B))[2].value), '\0\0ba');
+  assert.equal(statuses(0, item.guard(item.empty(A, B)), item.guard(item.uniform(B, A))), [KV_OK, KV_CONFLICT]);
+});
+
+test('counters add like 64-bit integers', () => {
+  const { run } = open();
+  const int64 = fc.oneof(fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n), fc.bigInt(-(2n ** 32n), 2n ** 32n));
+  fc.assert(
+    fc.property(int64, int64, (one, other) => {
+      const [, sum] = run(0, item.put(A, bytes(`${one}`)), item.add(A, bytes(`${other}`)));
+      if (BigInt.asIntN(64, one + other) === one + other) assert.is(text(sum.value), `${one + other}`);
+      else assert.is(sum.status, KV_OVERFLOW);
+    }),
+  );
+});
+
+test('changes are filtered by range and keep their position; a query cannot write', () => {
+  const { calls, run } = open();
+  run(0, item.put(B, B), item.put(A, A), item.put(B, A));
+  const { changes, next } = readChanges(calls.query(encodeChanges(0, 0, [{ from: A, to: B }])));
+  assert.equal(changes, [{ kind: 1, revision: 1, key: A, value: A, index: 1, isLast: false }]);
+  assert.equal(next, { after: 1, skip: 0 });
+  assert.equal(readAtomic(calls.query(encodeAtomic([], [item.get(B)]))).results[0].value, A);
+  assert.is(calls.query(encodeAtomic([], [item.delete(B)]))[0], KV_MALFORMED);
+});
+
+test('an id reports another fingerprint and a reply that was too long to store', () => {
+  const { calls, run } = open();
+  const send = (print: number) => calls.apply(encodeIdempotent(ID, new Uint8Array(8).fill(print), 10, kv.get('a')))[0];
+  run(0, item.put(A, new Uint8Array(70_000)));
+  assert.equal([send(1), send(1), send(2)], [KV_OK, KV_REPLY_EVICTED, KV_ID_REUSED]);
+});
+
+test('a run is applied once, however late a copy arrives', () => {
+  const { calls } = open();
+  const send = (number: number, timeMs: number) =>
+    readRun(calls.apply(encodeRun({ client: ID, slot: 3, number, deadlineMs: 50 }, [kv.increment('n')]), timeMs));
+  assert.equal(send(1, 0).replies, send(1, 5).replies);
+  assert.equal([send(2, 6).status, send(1, 7).status, send(2, 50).status], [KV_OK, KV_CONFLICT, KV_EXPIRED]);
+  assert.is(kv.decodeReply(calls.apply(kv.get('n'), 50)).number, 2);
+});
+
+test.run();
