@@ -218,6 +218,22 @@ test('a machine that goes on waiting for a moment in the past is told the time o
   for (const pause of pauses) assert.ok(pause >= 1000 && pause < 1100, `${pauses}`);
 });
 
+test('log time is recorded every second while something is due later, and never if nothing is', () => {
+  const cluster = led();
+  const recorded: number[] = [];
+  let due = 3_600_000;
+  const machine = machineOf(cluster, 0) as StateMachine;
+  machine.dueMs = () => due;
+  machine.elapse = (logTimeMs) => {
+    if (recorded.push(logTimeMs) === 4) due = Number.POSITIVE_INFINITY;
+  };
+  attend(cluster);
+  cluster.ticks(1000);
+  assert.is(recorded.length, 4);
+  for (const [i, time] of recorded.slice(1).entries())
+    assert.ok(time - recorded[i] >= 1000 && time - recorded[i] < 1100, `${recorded}`);
+});
+
 test('log time goes ahead at once where a test says so, and only where the replica leads', () => {
   const cluster = led();
   const lane = openLane(cluster);

@@ -1,0 +1,40 @@
+/** A directory written by 8113388, with a snapshot and a log after it, goes through the upgrade to kv version 3. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { lock, queue } from '../../src/client/recipes/index.ts';
+import { kv, openCluster } from '../../src/index.ts';
+import { readInfo } from '../../src/machine/kv/protocol/decode.ts';
+import { encodeInfo, encodeUpgrade } from '../../src/machine/kv/protocol/encode.ts';
+import { unpackFixture } from '../support/stored-directory.ts';
+
+const test = suite('kv version 3: stored data');
+
+test('keys, ids, leased keys, locks and jobs survive the upgrade, a snapshot and a restart', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'synod-kv3-'));
+  try {
+    unpackFixture('store-8113388.br', directory);
+    for (const version of [2, 3]) {
+      const cluster = await openCluster({ directory, shards: 1, replicas: 1 });
+      try {
+        const store = kv(cluster);
+        assert.is(readInfo(await cluster.read('any', encodeInfo())).version, version);
+        assert.equal([(await store.get('session'))?.value, (await store.get('service'))?.value], ['ann', 'up']);
+        await store.increment('visits', 1, { id: 'first' });
+        assert.is((await store.get('visits'))?.value, '1');
+        assert.is(await lock(cluster, 'report', { ifAvailable: true }), undefined);
+        assert.is((await queue(cluster, 'mail').status()).waiting, 1);
+        await cluster.propose('any', encodeUpgrade(3));
+        await cluster.snapshot(0);
+      } finally {
+        await cluster.close();
+      }
+    }
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+});
+
+test.run();
