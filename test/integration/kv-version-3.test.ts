@@ -5,9 +5,10 @@ import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { lock, queue } from '../../src/client/recipes/index.ts';
+import { type ByteHost, KvCalls } from '../../src/client/store/kv-calls.ts';
 import { kv, openCluster } from '../../src/index.ts';
 import { readInfo } from '../../src/machine/kv/protocol/decode.ts';
-import { encodeInfo, encodeUpgrade } from '../../src/machine/kv/protocol/encode.ts';
+import { encodeInfo } from '../../src/machine/kv/protocol/encode.ts';
 import { unpackFixture } from '../support/stored-directory.ts';
 
 const test = suite('kv version 3: stored data');
@@ -26,13 +27,31 @@ test('keys, ids, leased keys, locks and jobs survive the upgrade, a snapshot and
         assert.is((await store.get('visits'))?.value, '1');
         assert.is(await lock(cluster, 'report', { ifAvailable: true }), undefined);
         assert.is((await queue(cluster, 'mail').status()).waiting, 1);
-        await cluster.propose('any', encodeUpgrade(3));
+        assert.ok(await KvCalls.of(cluster).isCurrent('any'));
         await cluster.snapshot(0);
       } finally {
         await cluster.close();
       }
     }
   } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+});
+
+test('a remote client never proposes the upgrade; a node does when the client asks for the version', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'synod-kv3-'));
+  const cluster = await openCluster({ directory, shards: 1, replicas: 1 });
+  try {
+    const remote = (read: ByteHost['read']) =>
+      KvCalls.of({ routing: cluster.routing, read, propose: () => Promise.reject(new Error('proposed')) });
+    assert.not.ok(await remote((key, query) => cluster.read(key, query)).isCurrent('any'));
+    const calls = remote((key, query) => KvCalls.of(cluster).readFor(key, query));
+    assert.equal(
+      [calls.knownCurrent('any'), await calls.isCurrent('any'), calls.knownCurrent('any')],
+      [false, true, true],
+    );
+  } finally {
+    await cluster.close();
     rmSync(directory, { recursive: true, force: true });
   }
 });

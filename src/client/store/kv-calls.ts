@@ -23,17 +23,25 @@ import {
   RangePage,
   readAtomic,
   readHistory,
+  readInfo,
   readRange,
 } from '../../machine/kv/protocol/decode.ts';
 import {
   encodeAtomic,
   encodeHistory,
+  encodeInfo,
   encodeOnce,
   encodeRange,
   encodeUpgrade,
   type Item,
 } from '../../machine/kv/protocol/encode.ts';
-import { BESIDE_MARK_BYTES, besideMark, ONCE_ID_BYTES } from '../../machine/kv/protocol/layout.ts';
+import {
+  BESIDE_MARK_BYTES,
+  besideMark,
+  KV_INFO,
+  KV_VERSION_LATEST,
+  ONCE_ID_BYTES,
+} from '../../machine/kv/protocol/layout.ts';
 import { KV_MALFORMED, KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { nameOfKvCall } from '../../machine/kv/protocol/trace-names.ts';
 
@@ -68,6 +76,7 @@ const BEGIN_MS = 1000;
 const BESIDE_MARK = besideMark();
 const MEET_MS = 1000;
 const MEET_RETRY_MS = 50;
+const VERSION_RECHECK_MS = 1000;
 /** The reply to a command with an id is kept for a day. */
 const ID_KEPT_MS = 86_400_000;
 
@@ -79,6 +88,9 @@ export class KvCalls {
   #routing: Routing | undefined;
   /** Shards that have accepted a command that needs the first upgrade. */
   readonly #upgradedShards = new Set<number>();
+  /** Shards that are known to be at the latest kv version, and recent or pending checks of the others. */
+  readonly #currentShards = new Set<number>();
+  readonly #versionChecks = new Map<number, Promise<boolean>>();
   /** Watches that are about to begin: what is written after their call comes after them. */
   readonly #beginning = new Set<Promise<unknown>>();
 
@@ -230,6 +242,43 @@ export class KvCalls {
     this.host.propose(route, this.#marked(encodeUpgrade())).catch(() => {});
   }
 
+  /** True if `isCurrent` has found the route's shard at the latest kv version. */
+  knownCurrent(route: string): boolean {
+    const routing = this.#routing;
+    const known = this.#currentShards;
+    return routing !== undefined && (known.size === routing.shards || known.has(shardOf(route, routing)));
+  }
+
+  /** Brings the route's shard to the latest kv version. Resolves with false while a member may be too old for it. */
+  async isCurrent(route: string): Promise<boolean> {
+    await this.#opened();
+    const shard = shardOf(route, this.#routing as Routing);
+    if (this.#currentShards.has(shard)) return true;
+    let check = this.#versionChecks.get(shard);
+    if (check === undefined) {
+      const forget = (): void => void this.#versionChecks.delete(shard);
+      check = this.#checkVersion(route, shard);
+      this.#versionChecks.set(shard, check);
+      check.then(() => setTimeout(forget, VERSION_RECHECK_MS).unref(), forget);
+    }
+    return check;
+  }
+
+  async #checkVersion(route: string, shard: number): Promise<boolean> {
+    if (readInfo(await this.read(route, encodeInfo())).version < KV_VERSION_LATEST) {
+      // A remote client never proposes the upgrade, because an old node would not gate it. `readFor` does it instead.
+      if (!('versionRefusalOf' in this.host)) return false;
+      try {
+        if ((await this.host.propose(route, this.#marked(encodeUpgrade(KV_VERSION_LATEST))))[0] !== KV_OK) return false;
+      } catch (error) {
+        if ((error as SynodError).code === 'ERR_SYNOD_UPGRADING') return false;
+        throw error;
+      }
+    }
+    this.#currentShards.add(shard);
+    return true;
+  }
+
   async atomic(
     route: string,
     items: { checks?: readonly Item[]; operations: readonly Item[]; others?: readonly Item[] },
@@ -276,6 +325,10 @@ export class KvCalls {
 
   /** The query of a program over HTTP, as it came. Where that needs the upgrade it is brought here: the program may have no right to write. */
   async readFor(route: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
+    if (query.at(-8) === KV_INFO && query.length <= BESIDE_MARK_BYTES + 8) {
+      await this.#opened();
+      if (Buffer.compare(query, this.#marked(encodeInfo())) === 0) await this.isCurrent(route).catch(() => false);
+    }
     const reply = await this.host.read(route, query, options);
     if (reply[0] !== KV_MALFORMED) return reply;
     await this.#opened();
