@@ -3,7 +3,7 @@ import { SynodError } from '../../base/errors.ts';
 import { checkOptions } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
 import type { HoldOptions } from '../store/types.ts';
-import { aborted, recipeStore, ttlOf } from './namespace.ts';
+import { aborted, type RecipeStore, recipeStore, ttlOf, withDeadline } from './namespace.ts';
 import { putHeldKey } from './wait-queue.ts';
 
 /** That it is open is known so long to those who come late. */
@@ -16,19 +16,23 @@ export async function barrier(
   options: Partial<HoldOptions> & { parties: number },
 ): Promise<void> {
   checkOptions('barrier', options);
-  const { parties, signal } = options;
+  const { parties } = options;
   if (!Number.isSafeInteger(parties) || parties < 1)
     throw new SynodError('ERR_SYNOD_CONFIG', `parties is a whole number from 1 on, not ${parties}.`);
   const line = recipeStore<string>(host, 'barrier', name);
-  const { store } = line;
   const ttlMs = ttlOf(options);
+  return withDeadline(options, (signal) => waitForParties(line, parties, ttlMs, signal));
+}
+
+async function waitForParties(
+  line: RecipeStore<string>,
+  parties: number,
+  ttlMs: number,
+  signal?: AbortSignal,
+): Promise<void> {
+  const { store } = line;
   while (!signal?.aborted) {
-    await using party = await putHeldKey(
-      line,
-      name,
-      { key: `party/${crypto.randomUUID()}`, value: '' },
-      { ttlMs, signal },
-    );
+    await using party = await putHeldKey(line, { key: `party/${crypto.randomUUID()}`, value: '' }, { ttlMs, signal });
     const isOver = AbortSignal.any([party.signal, ...(signal === undefined ? [] : [signal])]);
     const present = new Set<string>();
     for await (const change of store.watch('', { initial: true, signal: isOver })) {

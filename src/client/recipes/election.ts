@@ -8,7 +8,7 @@ import { enter, type QueueTicket } from './wait-queue.ts';
 
 export interface Election {
   /** Waits until this process leads; `value` tells the others where it is to be found. */
-  campaign(value?: string, options?: { signal?: AbortSignal }): Promise<Lock>;
+  campaign(value?: string, options?: { signal?: AbortSignal; timeout?: number }): Promise<Lock>;
   leader(options?: ReadOptions): Promise<Leader | undefined>;
   /** The leader as of now, then each change; undefined while there is none. */
   watch(options?: { signal?: AbortSignal }): AsyncIterable<Leader | undefined>;
@@ -27,7 +27,7 @@ export function election(host: Host, name: string, options: Partial<HoldOptions>
       checkOptions('election.campaign', waiting);
       const signals = [options.signal, waiting.signal].filter((one) => one !== undefined);
       const any = signals.length === 0 ? {} : { signal: AbortSignal.any(signals) };
-      return (await enter(line, name, { mode: 'exclusive', value }, { ...options, ...any })) as Lock;
+      return (await enter(line, { mode: 'exclusive', value }, { ...options, ...waiting, ...any })) as Lock;
     },
     async leader(reading) {
       checkOptions('election.leader', reading);

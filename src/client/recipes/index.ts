@@ -8,3 +8,4 @@ export { type LockOptions, lock } from './lock.ts';
 export { type Queue, type QueueOptions, queue } from './queue.ts';
 export type { TakenJob } from './queue-workers.ts';
 export { type RateLimiter, rateLimiter } from './rate-limiter.ts';
+export { type ScheduledRun, type ScheduleOptions, schedule } from './schedule.ts';

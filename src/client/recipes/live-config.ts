@@ -1,6 +1,6 @@
 /** Settings that every process sees changing. A process that is cut off goes on with the last that it heard. */
 import { EventEmitter } from 'node:events';
-import { type Codec, json } from '../../api/codecs.ts';
+import { bytes, type Codec, json } from '../../api/codecs.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import { checkOptions } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
@@ -13,14 +13,17 @@ export class LiveConfig<Value extends object>
   extends EventEmitter<{ change: [value: Value]; error: [error: unknown] }>
   implements AsyncDisposable
 {
-  readonly #store: Store<{ [key: string]: Value }>;
+  readonly #store: Store<{ [key: string]: Uint8Array }>;
   readonly #defaults: Value;
   readonly #controller = new AbortController();
   #value: Value;
   #revision = 0;
+  #isReloading = false;
+  readonly #codec: Codec<Value>;
 
-  constructor(store: Store<{ [key: string]: Value }>, defaults: Value) {
+  constructor(store: Store<{ [key: string]: Uint8Array }>, defaults: Value, codec: Codec<Value>) {
     super();
+    this.#codec = codec;
     this.#store = store;
     this.#defaults = defaults;
     this.#value = defaults;
@@ -46,24 +49,57 @@ export class LiveConfig<Value extends object>
   async #follow(onReady: () => void): Promise<void> {
     const { signal } = this.#controller;
     for await (const change of this.#store.watch({ key: KEY }, { initial: true, signal })) {
-      if (change.type === 'ready') onReady();
-      if (change.type === 'put') this.#hear(change.value, change.revision);
+      // After a reset the cluster may be a new one, with lower revisions.
+      if (change.type === 'reset') this.#isReloading = true;
+      if (change.type === 'put') this.#receive(change.value, change.revision);
+      if (change.type !== 'ready') continue;
+      this.#isReloading = false;
+      onReady();
     }
   }
 
-  #hear(value: Value, revision: number): void {
-    if (revision <= this.#revision) return;
+  /** Neither a value that cannot be decoded nor a listener that throws may end the watch. */
+  #receive(bytes: Uint8Array, revision: number): void {
+    if (this.#isReloading ? revision === this.#revision : revision <= this.#revision) return;
     this.#revision = revision;
-    this.#value = { ...this.#defaults, ...value };
-    this.emit('change', this.#value);
+    try {
+      this.#value = { ...this.#defaults, ...this.#codec.decode(bytes) };
+    } catch (error) {
+      this.#report(error);
+      return;
+    }
+    for (const listener of this.rawListeners('change')) {
+      try {
+        listener.call(this, this.#value);
+      } catch (error) {
+        this.#report(error);
+      }
+    }
   }
 
+  #report(error: unknown): void {
+    if (this.listenerCount('error') === 0) process.emitWarning(`liveConfig: ${error}`, 'SynodWarning');
+    else queueMicrotask(() => this.emit('error', error));
+  }
+
+  /**
+   * Replaces the settings with the result of `change`, which runs again if another process updated them meanwhile. The
+   * whole result is stored, including defaults. If the stored value cannot be decoded, `change` gets the last good one.
+   */
   async update(change: (value: Value) => Value, options?: ProposeOptions): Promise<Value> {
     checkOptions('liveConfig.update', options);
-    const merged = (value: Value | undefined): Value => change({ ...this.#defaults, ...value });
-    const { value, revision } = await this.#store.update(KEY, merged, options);
-    this.#hear(value, revision);
+    const encodeChanged = (stored?: Uint8Array): Uint8Array => this.#codec.encode(change(this.#current(stored)));
+    const { value, revision } = await this.#store.update(KEY, encodeChanged, options);
+    if (revision > this.#revision) this.#receive(value, revision);
     return this.#value;
+  }
+
+  #current(stored: Uint8Array | undefined): Value {
+    try {
+      return { ...this.#defaults, ...(stored && this.#codec.decode(stored)) };
+    } catch {
+      return { ...this.#value };
+    }
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -78,6 +114,6 @@ export function liveConfig<Value extends object>(
   options: { defaults: Value; codec?: Codec<Value> },
 ): Promise<LiveConfig<Value>> {
   checkOptions('liveConfig', options);
-  const { store } = recipeStore<Value>(host, 'config', name, options.codec ?? json);
-  return new LiveConfig(store, options.defaults).begin();
+  const { store } = recipeStore(host, 'config', name, bytes);
+  return new LiveConfig(store, options.defaults, options.codec ?? json).begin();
 }

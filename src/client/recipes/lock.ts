@@ -27,5 +27,5 @@ export async function lock(
   const { mode = 'exclusive' } = options;
   if (mode !== 'exclusive' && mode !== 'shared')
     throw new SynodError('ERR_SYNOD_CONFIG', `mode is 'exclusive' or 'shared', not ${mode}.`);
-  return enter(recipeStore(host, 'lock', name), name, { mode }, options);
+  return enter(recipeStore(host, 'lock', name), { mode }, options);
 }

@@ -2,7 +2,8 @@
 
 import { type Codec, type CodecsByPrefix, codecByKey, json } from '../../api/codecs.ts';
 import { SynodError } from '../../base/errors.ts';
-import { recipeKeys } from '../store/keyspace.ts';
+import { show } from '../store/check-options.ts';
+import { HALF_PAIR, recipeKeys } from '../store/keyspace.ts';
 import { type Host, KvCalls } from '../store/kv-calls.ts';
 import { StoreHandle } from '../store/store.ts';
 import type { HoldOptions, Store } from '../store/types.ts';
@@ -14,6 +15,8 @@ const TTL_MS_MIN = 100;
 const NAME_CHARACTERS_MAX = 200;
 
 export interface RecipeStore<Value> {
+  readonly recipe: string;
+  readonly name: string;
   readonly calls: KvCalls;
   readonly handle: StoreHandle;
   readonly store: Store<{ [key: string]: Value }>;
@@ -25,13 +28,16 @@ export function recipeStore<Value>(
   name: string,
   codec: Codec<Value> | CodecsByPrefix = json,
 ): RecipeStore<Value> {
-  if (typeof name !== 'string' || name.length === 0 || name.length > NAME_CHARACTERS_MAX || name.includes('\0')) {
-    throw new SynodError('ERR_SYNOD_KEY', `A name has 1 to ${NAME_CHARACTERS_MAX} characters, none of them U+0000.`);
-  }
+  const hasLength = typeof name === 'string' && name.length > 0 && name.length <= NAME_CHARACTERS_MAX;
+  if (!hasLength || name.includes('\0') || HALF_PAIR.test(name))
+    throw new SynodError(
+      'ERR_SYNOD_KEY',
+      `Invalid name ${show(name)}. A name has 1 to ${NAME_CHARACTERS_MAX} characters, without U+0000 or lone surrogates.`,
+    );
   const calls = KvCalls.of(host);
   const codecOf = codecByKey(codec as Codec<unknown>);
   const handle = new StoreHandle(calls, recipeKeys(recipe, name), (key) => codecOf(key as string));
-  return { calls, handle, store: handle as unknown as Store<{ [key: string]: Value }> };
+  return { recipe, name, calls, handle, store: handle as unknown as Store<{ [key: string]: Value }> };
 }
 
 export function ttlOf({ ttlMs = TTL_MS_DEFAULT }: Partial<HoldOptions>): number {
@@ -45,3 +51,28 @@ export function ttlOf({ ttlMs = TTL_MS_DEFAULT }: Partial<HoldOptions>): number 
 export function aborted(signal: AbortSignal): SynodError {
   return new SynodError('ERR_SYNOD_ABORTED', 'Aborted while waiting: nothing is held.', { cause: signal.reason });
 }
+
+/** Runs `wait` with a signal that is also aborted after `timeout`, and then rejects with ERR_SYNOD_TIMEOUT. */
+export async function withDeadline<Result>(
+  { timeout, signal }: Partial<HoldOptions>,
+  wait: (signal: AbortSignal | undefined) => Promise<Result>,
+): Promise<Result> {
+  if (!timeout || timeout >= 2 ** 31) return wait(signal ?? undefined);
+  const deadline = new AbortController();
+  const timer = setTimeout(() => deadline.abort(), timeout);
+  try {
+    return await wait(signal ? AbortSignal.any([signal, deadline.signal]) : deadline.signal);
+  } catch (cause) {
+    if (!deadline.signal.aborted || signal?.aborted) throw cause;
+    throw new SynodError('ERR_SYNOD_TIMEOUT', `Timed out after waiting ${timeout} ms. Nothing is held.`, { cause });
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** The latest revision of the recipe's shard. */
+export async function currentRevision({ calls, name }: Pick<RecipeStore<unknown>, 'calls' | 'name'>): Promise<number> {
+  return (await calls.history(name, Number.MAX_SAFE_INTEGER, 0)).revision;
+}
+
+export const isHistoryLost = (error: unknown): boolean => (error as SynodError)?.code === 'ERR_SYNOD_REVISION_GONE';

@@ -1,228 +1,201 @@
 /**
- * The workers of a queue in one process. Each looks for the first job that nobody has and that is not for later, takes it by one command, and holds it
- * while it works; where there is none it waits until something changes in the queue.
+ * The workers of a queue in one process. One dispatcher hands each free slot the oldest ready job, which is claimed by
+ * one command and renewed while the work runs. The command that ends a job travels together with the next claim.
  */
+import { json } from '../../api/codecs.ts';
+import { type Item, item } from '../../machine/kv/protocol/encode.ts';
+import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { withRetries } from '../store/change-feed.ts';
 import { KeepAlive } from '../store/keep-alive.ts';
-import type { Entry, HoldOptions } from '../store/types.ts';
+import type { HoldOptions } from '../store/types.ts';
 import { type RecipeStore, ttlOf } from './namespace.ts';
+import { type Candidate, ReadyJobs, type Waiting } from './ready-jobs.ts';
 
+/** A job, as the work function receives it. */
 export interface TakenJob<Job> {
   readonly id: string;
   readonly value: Job;
-  /** From 1. */
+  /** The number of this attempt, from 1. */
   readonly attempt: number;
-  /** As that of a lock: higher for each worker that gets the job. */
+  /** A fencing token: it is higher for each worker that gets the job. */
   readonly token: number;
-  /** Aborted when another worker may get it. */
+  /** Aborted when the claim is lost and another worker may get the job. */
   readonly signal: AbortSignal;
 }
 
-interface Limits {
-  name: string;
+interface Settings<Job> {
   attemptsMax: number;
   idsKeptMs: number;
+  decode(value: Uint8Array): Job;
 }
 
-interface Waiting {
-  id: string;
-  attempt: number;
-}
-
-/** A job that this worker has, read or not. */
-interface Held {
+interface Claim extends Waiting {
   place: string;
-  job: Omit<TakenJob<unknown>, 'value'>;
+  payload: Uint8Array;
   hold: KeepAlive;
 }
 
-interface Taken<Job> extends Held {
-  job: TakenJob<Job>;
-}
-
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
-
-/** Jobs looked at in one go. */
-const PAGE = 100;
-const WAIT = 'wait/';
-/** Behind every place that begins so. */
-const END = '\x7f';
-/** Pause before a job comes again after its first failure, doubled each time. */
-const AGAIN_MS = 500;
-const AGAIN_MS_MAX = 600_000;
+/** The delay after a job's first failure. It doubles with each further one. */
+const BACKOFF_MS = 500;
+const BACKOFF_MS_MAX = 600_000;
+/** An error message is cut to this length, so that the command that stores it fits. */
+const ERROR_CHARACTERS_MAX = 1000;
 const VANISHED = 'its workers vanished';
+
+function messageOf(error: unknown): string {
+  try {
+    return String(error instanceof Error ? error.message : error).slice(0, ERROR_CHARACTERS_MAX);
+  } catch {
+    return 'an error that cannot be converted to a string';
+  }
+}
 
 export class QueueWorkers<Job> {
   readonly #line: RecipeStore<unknown>;
-  readonly #limits: Limits;
+  readonly #settings: Settings<Job>;
   readonly #work: (job: TakenJob<Job>) => Promise<void>;
   readonly #ttlMs: number;
   readonly #signal: AbortSignal | undefined;
-  /** Changes that may have brought a job, and who waits for the next one. */
-  #changes = 0;
-  #waiting: (() => void)[] = [];
+  readonly #stop = new AbortController();
+  readonly #ready: ReadyJobs;
+  readonly #running = new Set<Promise<void>>();
+  #freeSlots = 0;
+  #isDispatchDue = false;
+  #failure: { error: unknown } | undefined;
 
   constructor(
     line: RecipeStore<unknown>,
-    limits: Limits,
+    settings: Settings<Job>,
     work: (job: TakenJob<Job>) => Promise<void>,
     holding: Partial<HoldOptions>,
   ) {
     this.#line = line;
-    this.#limits = limits;
+    this.#settings = settings;
     this.#work = work;
     this.#ttlMs = ttlOf(holding);
     this.#signal = holding.signal;
+    this.#ready = new ReadyJobs(line, this.#stop.signal, this.#dispatchSoon, this.#fail);
   }
 
+  /** Works until the signal is aborted or a call fails permanently, then finishes the jobs that it has. */
   async run(concurrency: number): Promise<void> {
-    const failed = new AbortController();
-    const signal = AbortSignal.any([failed.signal, ...(this.#signal === undefined ? [] : [this.#signal])]);
-    signal.addEventListener('abort', () => this.#wake(), { once: true });
-    const workers = Array.from({ length: concurrency }, () => this.#serve(signal));
-    try {
-      await Promise.all([this.#listen(signal), ...workers]);
-    } finally {
-      // Where one cannot go on the others finish what they have.
-      failed.abort();
-      await Promise.allSettled(workers);
+    if (this.#signal?.aborted) return;
+    const stop = (): void => this.#stop.abort();
+    this.#signal?.addEventListener('abort', stop);
+    this.#freeSlots = concurrency;
+    await this.#ready.follow().catch(this.#fail);
+    this.#signal?.removeEventListener('abort', stop);
+    await Promise.all(this.#running);
+    if (this.#failure !== undefined) throw this.#failure.error;
+  }
+
+  readonly #fail = (error: unknown): void => {
+    if (!this.#stop.signal.aborted) this.#failure = { error };
+    this.#stop.abort();
+  };
+
+  /** Waits for the remaining changes of the same command, which may take the job away again. */
+  readonly #dispatchSoon = (): void => {
+    if (this.#isDispatchDue || this.#freeSlots === 0) return;
+    this.#isDispatchDue = true;
+    setImmediate(() => {
+      this.#isDispatchDue = false;
+      this.#dispatch();
+    });
+  };
+
+  #dispatch(): void {
+    while (this.#freeSlots > 0 && !this.#stop.signal.aborted) {
+      const candidate = this.#ready.take();
+      if (candidate === undefined) return;
+      this.#freeSlots -= 1;
+      const running: Promise<void> = this.#serve(candidate)
+        .catch(this.#fail)
+        .then(() => void this.#running.delete(running));
+      this.#running.add(running);
     }
   }
 
-  async #listen(signal: AbortSignal): Promise<void> {
-    for await (const change of this.#line.store.watch('', { initial: true, signal })) {
-      const isNews =
-        change.type === 'ready' ||
-        (change.type === 'put' && change.key.startsWith(WAIT)) ||
-        (change.type === 'delete' && /^(?:taken|later)\//.test(change.key));
-      if (isNews) this.#wake();
-    }
+  async #serve(candidate: Candidate): Promise<void> {
+    // A claim whose answer was lost fails when it is repeated, and the job returns when that claim expires.
+    const claim = await withRetries(
+      () => this.#claim(candidate),
+      () => this.#stop.signal.aborted,
+    );
+    const ended = claim && this.#end(claim, await this.#attempt(claim));
+    this.#freeSlots += 1;
+    this.#dispatch();
+    await ended;
   }
 
-  #wake(): void {
-    this.#changes += 1;
-    for (const wake of this.#waiting.splice(0)) wake();
+  #key(kind: string, place: string): Uint8Array {
+    return this.#line.handle.keys.encode(kind + place);
   }
 
-  async #serve(signal: AbortSignal): Promise<void> {
-    while (!signal.aborted) {
-      const seen = this.#changes;
-      const taken = await this.#takePatiently(signal);
-      if (taken !== undefined) await this.#do(taken);
-      else if (seen === this.#changes && !signal.aborted)
-        await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    }
-  }
-
-  /** Goes on where nobody answers for a while: what was taken by a command whose answer was lost comes again when its time is over. */
-  async #takePatiently(signal: AbortSignal): Promise<Taken<Job> | undefined> {
-    try {
-      return await withRetries(
-        () => this.#take(),
-        () => signal.aborted,
-      );
-    } catch (error) {
-      if (signal.aborted) return undefined;
-      throw error;
-    }
-  }
-
-  /** The first job that can be had. */
-  async #take(): Promise<Taken<Job> | undefined> {
-    const { store } = this.#line;
-    for (let after: string | undefined; ; ) {
-      const page = await store.list(WAIT, { limit: PAGE, after }).toArray();
-      if (page.length === 0) return undefined;
-      const busy = await this.#busy(page[0]?.key as string, page.at(-1)?.key as string);
-      for (const { key, value, revision } of page) {
-        const place = key.slice(WAIT.length);
-        const taken = busy.has(place) ? undefined : await this.#claim(place, value as Waiting, revision);
-        if (taken !== undefined) return taken;
-      }
-      if (page.length < PAGE) return undefined;
-      after = page.at(-1)?.key;
-    }
-  }
-
-  /** Places between two that somebody has, or that are for later. */
-  async #busy(first: string, last: string): Promise<Set<string>> {
-    const busy = new Set<string>();
-    for (const kind of ['taken/', 'later/']) {
-      const range = { from: first.replace(WAIT, kind), to: last.replace(WAIT, kind) + END };
-      for await (const { key } of this.#line.store.list(range)) busy.add(key.slice(kind.length));
-    }
-    return busy;
-  }
-
-  /** Counts the attempt as it begins: a worker that dies has tried too. Undefined where another one was faster. */
-  async #claim(place: string, { id, attempt: before }: Waiting, revision: number): Promise<Taken<Job> | undefined> {
-    const { store, handle, calls } = this.#line;
+  /** Counts the attempt as it begins, so that a worker that dies has tried too. Undefined if the job is not free. */
+  async #claim({ place, revision, waiting }: Candidate): Promise<Claim | undefined> {
+    const { calls, name } = this.#line;
+    if (waiting === undefined) return this.#claimCurrent(place);
+    const [wait, taken] = [this.#key('wait/', place), this.#key('taken/', place)];
+    const { id } = waiting;
+    const attempt = waiting.attempt + 1;
+    const checks = [
+      item.revision(wait, revision),
+      item.revision(taken, 0),
+      item.revision(this.#key('later/', place), 0),
+    ];
+    const operations = [
+      item.put(taken, json.encode(id), this.#ttlMs),
+      item.put(wait, json.encode({ id, attempt })),
+      item.get(this.#key('job/', place)),
+    ];
     const since = performance.now();
-    const attempt = before + 1;
-    const answer = await store
-      .atomic()
-      .check(WAIT + place, revision)
-      .check(`taken/${place}`, 'absent')
-      .check(`later/${place}`, 'absent')
-      .put(`taken/${place}`, id, { ttlMs: this.#ttlMs })
-      .put(WAIT + place, { id, attempt })
-      .get(`job/${place}`)
-      .commit();
-    if (!answer.ok) return undefined;
-    const token = answer.revision;
-    const key = { route: this.#limits.name, key: handle.keys.encode(`taken/${place}`), revision: token };
-    const hold = new KeepAlive(calls, `${this.#limits.name}/${id}`, key, this.#ttlMs, since);
-    const read = (answer.results[0] as Entry<() => Job>).value;
-    const job = { id, attempt, token, signal: hold.signal };
-    if (attempt > this.#limits.attemptsMax) await this.#again({ place, hold, job }, VANISHED);
-    else {
-      try {
-        return { place, hold, job: { ...job, value: read() } };
-      } catch (error) {
-        await this.#again({ place, hold, job }, messageOf(error));
-      }
-    }
-    return undefined;
+    const answer = await calls.atomic(name, { checks, operations });
+    // If only the first check failed, the job is free or gone, and the candidate was out of date.
+    if (answer.status !== KV_OK) return answer.failed.every((at) => at === 0) ? this.#claimCurrent(place) : undefined;
+    const key = { route: name, key: taken, revision: answer.revision };
+    const hold = new KeepAlive(calls, `${name}/${id}`, key, this.#ttlMs, since);
+    return { place, id, attempt, hold, payload: answer.results[2].value };
   }
 
-  async #do(taken: Taken<Job>): Promise<void> {
+  async #claimCurrent(place: string): Promise<Claim | undefined> {
+    const entry = await this.#line.store.get(`wait/${place}`);
+    return entry && this.#claim({ place, revision: entry.revision, waiting: entry.value as Waiting });
+  }
+
+  /** Runs the work. Returns the error message if it failed. */
+  async #attempt({ id, attempt, hold, payload }: Claim): Promise<string | undefined> {
+    if (attempt > this.#settings.attemptsMax) return VANISHED;
     try {
-      await this.#work(taken.job);
+      await this.#work({ id, attempt, token: hold.token, signal: hold.signal, value: this.#settings.decode(payload) });
+      return undefined;
     } catch (error) {
-      await this.#again(taken, messageOf(error));
-      return;
-    }
-    const { place, job } = taken;
-    const command = this.#ending(taken)
-      .delete(WAIT + place)
-      .delete(`job/${place}`);
-    await this.#end(taken, command.put(`id/${job.id}`, place, { ttlMs: this.#limits.idsKeptMs }));
-  }
-
-  /** Leaves the job to a later attempt, or puts it aside after the last one. */
-  async #again(taken: Held, error: string): Promise<void> {
-    const { place, job } = taken;
-    const command = this.#ending(taken);
-    if (job.attempt >= this.#limits.attemptsMax)
-      await this.#end(taken, command.delete(WAIT + place).put(`failed/${place}`, { id: job.id, error }));
-    else {
-      const ttlMs = Math.min(AGAIN_MS * 2 ** (job.attempt - 1), AGAIN_MS_MAX);
-      await this.#end(taken, command.put(`later/${place}`, 0, { ttlMs }));
+      return messageOf(error);
     }
   }
 
-  /** What is done with a job is done only while it is still this worker's. */
-  #ending({ place, hold }: Held) {
-    return this.#line.store.atomic().check(`taken/${place}`, hold.token).delete(`taken/${place}`);
-  }
-
-  async #end({ hold }: Held, command: { commit(): Promise<unknown> }): Promise<void> {
+  /** Records the outcome, provided that the job is still this worker's. */
+  async #end(claim: Claim, error: string | undefined): Promise<void> {
+    const { key, revision } = claim.hold.heldKey;
     try {
-      await command.commit();
-      hold.settle();
+      const operations = [item.delete(key), ...this.#outcome(claim, error)];
+      await this.#line.calls.atomic(this.#line.name, { checks: [item.revision(key, revision)], operations });
+      claim.hold.settle();
     } catch {
-      // Nobody knows whether it was written: the job comes again, or is done.
-      await hold.release();
+      // The outcome is unknown: the job is either done or runs again.
+      await claim.hold.release();
     }
+  }
+
+  #outcome({ place, id, attempt }: Claim, error: string | undefined): Item[] {
+    const leave = item.delete(this.#key('wait/', place));
+    if (error === undefined) {
+      const remember = item.put(this.#key('id/', id), json.encode(place), this.#settings.idsKeptMs);
+      return [leave, item.delete(this.#key('job/', place)), remember];
+    }
+    if (attempt >= this.#settings.attemptsMax)
+      return [leave, item.put(this.#key('failed/', place), json.encode({ id, error }))];
+    const delayMs = Math.min(BACKOFF_MS * 2 ** (attempt - 1), BACKOFF_MS_MAX);
+    return [item.put(this.#key('later/', place), json.encode(0), delayMs)];
   }
 }

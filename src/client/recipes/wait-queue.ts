@@ -1,92 +1,178 @@
 /**
- * Waiting in line: who comes puts a key with a time to live, and has what it waits for when no key stands before it that excludes it. The order is that of
- * revisions, so the revision is the token: higher for each holder. A holder or waiter that falls silent loses its key, and the line moves on.
+ * The wait queue of locks and elections. Each caller puts a ticket, a key with a time to live, and proceeds when no
+ * earlier ticket excludes it. Tickets are ordered by revision, which is also the fencing token. The ticket of a process
+ * that stops renewing expires, and the queue moves on.
  *
- *   ann 17  exclusive ◀ holds          bob 23  shared ◀ waits for ann          eve 29  shared ◀ waits for ann, not for bob
+ *   ann 17  exclusive ◀ holds          bob 23  shared ◀ waits for ann          eve 29  shared ◀ waits for ann only
+ *
+ * All waiters of one handle share one copy of the queue, kept current by one watch. A hand-over therefore costs the same
+ * however many of them wait.
  */
 
 import { json } from '../../api/codecs.ts';
+import { SynodError } from '../../base/errors.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
+import { withRetries } from '../store/change-feed.ts';
 import { KeepAlive } from '../store/keep-alive.ts';
-import type { HoldOptions, Store } from '../store/types.ts';
-import { aborted, type RecipeStore, ttlOf } from './namespace.ts';
+import type { KvCalls } from '../store/kv-calls.ts';
+import type { HoldOptions } from '../store/types.ts';
+import { aborted, currentRevision, isHistoryLost, type RecipeStore, ttlOf, withDeadline } from './namespace.ts';
 
 export interface QueueTicket {
   mode: 'exclusive' | 'shared';
-  /** What the others are told. */
+  /** The value that an election's leader publishes. */
   value?: string;
 }
 
 export interface LineOptions extends Partial<HoldOptions> {
-  /** Leaves at once where somebody stands before. */
   ifAvailable?: boolean;
 }
 
-/** Resolves with what is held then; undefined where it is not available. */
-export async function enter(
-  line: RecipeStore<QueueTicket>,
-  name: string,
-  place: QueueTicket,
-  options: LineOptions,
-): Promise<KeepAlive | undefined> {
-  const { signal, ifAvailable = false } = options;
-  const ttlMs = ttlOf(options);
-  for (;;) {
-    if (signal?.aborted) throw aborted(signal);
-    const hold = await putHeldKey(line, name, { key: crypto.randomUUID(), value: place }, { ttlMs, signal });
+interface Waiter {
+  resolve(isGranted: boolean): void;
+  reject(error: unknown): void;
+}
+
+type Line = RecipeStore<QueueTicket>;
+
+/** One handle's copy of a wait queue. It exists while the handle has waiters in that queue. */
+class TicketMirror {
+  static readonly #all = new WeakMap<KvCalls, Map<string, TicketMirror>>();
+  readonly #line: Line;
+  readonly #forget: () => void;
+  readonly #stop = new AbortController();
+  readonly #waiters = new Map<string, Waiter>();
+  /** The mode of each ticket by its key, in revision order. */
+  #tickets = new Map<string, QueueTicket['mode']>();
+
+  private constructor(line: Line, forget: () => void) {
+    this.#line = line;
+    this.#forget = forget;
+    this.#follow().catch((error) => {
+      for (const waiter of this.#waiters.values()) waiter.reject(error);
+    });
+  }
+
+  static of(line: Line): TicketMirror {
+    const mirrors = TicketMirror.#all.get(line.calls) ?? new Map<string, TicketMirror>();
+    TicketMirror.#all.set(line.calls, mirrors);
+    const id = `${line.recipe}\0${line.name}`;
+    const mirror = mirrors.get(id) ?? new TicketMirror(line, () => mirrors.delete(id));
+    mirrors.set(id, mirror);
+    return mirror;
+  }
+
+  /** Resolves with true when it is the ticket's turn, and with false when one of `signals` is aborted first. */
+  async wait(key: string, signals: readonly AbortSignal[]): Promise<boolean> {
+    const leave = (): void => this.#waiters.get(key)?.resolve(false);
     try {
-      if (await comesUp(line.store, hold, place, ifAvailable, signal)) return hold;
-    } catch (error) {
-      await hold.release();
-      throw error;
+      return await new Promise<boolean>((resolve, reject) => {
+        this.#waiters.set(key, { resolve, reject });
+        for (const signal of signals) signal.addEventListener('abort', leave);
+        if (signals.some((signal) => signal.aborted)) leave();
+        this.#grant();
+      });
+    } finally {
+      for (const signal of signals) signal.removeEventListener('abort', leave);
+      this.#waiters.delete(key);
+      if (this.#waiters.size === 0) {
+        this.#forget();
+        this.#stop.abort('no waiters');
+      }
     }
-    // It lost its place, as after a long pause: it stands behind again.
-    if (hold.signal.aborted) continue;
-    await hold.release();
-    return undefined;
+  }
+
+  #grant(): void {
+    let isFirst = true;
+    for (const [key, mode] of this.#tickets) {
+      if (isFirst || mode === 'shared') this.#waiters.get(key)?.resolve(true);
+      if (mode !== 'shared') return;
+      isFirst = false;
+    }
+  }
+
+  async #follow(): Promise<void> {
+    const { signal } = this.#stop;
+    while (!signal.aborted) {
+      try {
+        const after = await withRetries(
+          () => this.#load(),
+          () => signal.aborted,
+        );
+        for await (const change of this.#line.store.watch('', { after, signal })) {
+          if (change.type === 'put') this.#tickets.set(change.key, change.value.mode);
+          else this.#tickets.delete(change.key);
+          this.#grant();
+        }
+      } catch (error) {
+        if (!isHistoryLost(error)) throw error;
+      }
+    }
+  }
+
+  /**
+   * Loads the tickets up to a revision, and returns it. Later tickets are left to the watch: a listing of several pages
+   * could show one of them and miss its predecessor.
+   */
+  async #load(): Promise<number> {
+    const after = await currentRevision(this.#line);
+    const entries = (await this.#line.store.list('').toArray()).filter(({ revision }) => revision <= after);
+    this.#tickets = new Map(entries.sort((a, b) => a.revision - b.revision).map(({ key, value }) => [key, value.mode]));
+    this.#grant();
+    return after;
   }
 }
 
-/** Puts a key that is there for as long as this process holds it. */
+/** Joins the wait queue and resolves with the hold. With `ifAvailable`, resolves with undefined instead of waiting. */
+export function enter(line: Line, ticket: QueueTicket, options: LineOptions): Promise<KeepAlive | undefined> {
+  const ttlMs = ttlOf(options);
+  return withDeadline(options, async (signal) => {
+    for (;;) {
+      if (signal?.aborted) throw aborted(signal);
+      // A try that is bound to fail puts no ticket, which could make another caller's try fail.
+      if (options.ifAvailable && (await isBlocked(line, ticket, Number.POSITIVE_INFINITY, signal))) return undefined;
+      const key = crypto.randomUUID();
+      const hold = await putHeldKey(line, { key, value: ticket }, { ttlMs, signal });
+      let isGranted = false;
+      try {
+        isGranted = options.ifAvailable
+          ? !(await isBlocked(line, ticket, hold.token, signal))
+          : await TicketMirror.of(line).wait(key, signal === undefined ? [hold.signal] : [hold.signal, signal]);
+      } finally {
+        if (!isGranted) await hold.release();
+      }
+      // A waiter whose ticket expired, for example during a long pause, joins again at the end.
+      if (hold.signal.aborted) continue;
+      if (isGranted) return hold;
+      if (options.ifAvailable) return undefined;
+    }
+  });
+}
+
+/** True if a ticket with a revision below `token` excludes this one. */
+async function isBlocked(line: Line, { mode }: QueueTicket, token: number, signal?: AbortSignal): Promise<boolean> {
+  const isAnyEnough = mode === 'exclusive' && token === Number.POSITIVE_INFINITY;
+  const options = { ...(isAnyEnough ? { limit: 1 } : {}), ...(signal === undefined ? {} : { signal }) };
+  for await (const { value, revision } of line.store.list('', options))
+    if (revision < token && (mode === 'exclusive' || value.mode === 'exclusive')) return true;
+  return false;
+}
+
+/** Puts a key that exists for as long as this process renews it. */
 export async function putHeldKey(
-  { calls, handle }: Pick<RecipeStore<unknown>, 'calls' | 'handle'>,
-  name: string,
-  place: { key: string; value: unknown },
+  { calls, handle, name }: Pick<RecipeStore<unknown>, 'calls' | 'handle' | 'name'>,
+  entry: { key: string; value: unknown },
   { ttlMs, signal }: { ttlMs: number; signal: AbortSignal | undefined },
 ): Promise<KeepAlive> {
-  const key = handle.keys.encode(place.key);
+  const key = handle.keys.encode(entry.key);
   const since = performance.now();
   try {
-    const operations = [item.put(key, json.encode(place.value), ttlMs)];
+    const operations = [item.put(key, json.encode(entry.value), ttlMs)];
     const { revision } = await calls.atomic(name, { operations }, signal === undefined ? undefined : { signal });
     return new KeepAlive(calls, name, { route: name, key, revision }, ttlMs, since);
   } catch (error) {
-    // It may stand there all the same: then nobody waits for it longer than this takes, or than its time.
+    // The put may have been applied. Deleting the key spares the others the wait for its expiry.
     calls.atomic(name, { operations: [item.delete(key)] }).catch(() => {});
-    throw signal?.aborted ? aborted(signal) : error;
+    throw signal?.aborted && error instanceof SynodError ? aborted(signal) : error;
   }
-}
-
-/** False where it is not available, or its place was lost. */
-async function comesUp(
-  line: Store<{ [key: string]: QueueTicket }>,
-  hold: KeepAlive,
-  { mode }: QueueTicket,
-  ifAvailable: boolean,
-  signal: AbortSignal | undefined,
-): Promise<boolean> {
-  const isOver = AbortSignal.any([hold.signal, ...(signal === undefined ? [] : [signal])]);
-  // From its own revision on nobody's leaving is missed.
-  await using changes = line.watch('', { after: hold.token, signal: isOver });
-  const before = new Set<string>();
-  for await (const { key, value, revision } of line.list(''))
-    if (revision < hold.token && (mode === 'exclusive' || value.mode === 'exclusive')) before.add(key);
-  if (before.size === 0) return !hold.signal.aborted;
-  if (ifAvailable) return false;
-  for await (const { type, key } of changes) {
-    if (type === 'delete') before.delete(key);
-    if (before.size === 0) return !hold.signal.aborted;
-  }
-  if (signal?.aborted) throw aborted(signal);
-  return false;
 }

@@ -15,7 +15,13 @@ export interface FeedCursor {
   skip: number;
 }
 
-/** Pauses between questions while nothing happens. */
+/** How an embedded handle wakes a watch; see engine/calls/apply-signals.ts. */
+interface ApplyWaiter {
+  mark(shard: number): number;
+  wait(shard: number, mark: number, signal: AbortSignal): Promise<void>;
+}
+
+/** The polling interval, for a host that cannot wake a watch. */
 const PAUSE_MS_MIN = 2;
 const PAUSE_MS_MAX = 20;
 /** While no replica answers. */
@@ -132,15 +138,19 @@ export class ChangeFeeds {
   async #ask(route: string, { after, skip }: FeedCursor, question: ChangePoll): Promise<HistoryAnswer> {
     const isOver = (): boolean => question.isOver;
     const { host } = this.#calls;
+    const { applySignals } = host as { applySignals?: ApplyWaiter };
+    const shard = shardOf(route, await host.routing);
     for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
       // What one replica has applied is chosen; one that is behind has nothing new, and is asked again.
       const options = { consistency: 'stale', timeout: QUESTION_MS } as const;
+      const mark = applySignals?.mark(shard) ?? 0;
       const answer = await withRetries(() => this.#calls.history(route, after, skip, options), isOver);
       if (answer.status !== KV_OK || answer.changes.length > 0 || answer.revision > after) return answer;
       if (answer.revision < after && (await this.#isAhead(route, after, isOver)))
         return { ...answer, status: KV_NOT_FOUND };
-      if (host.moved === undefined) await pause(pauseMs);
-      else await host.moved(shardOf(route, await host.routing), after, question.signal);
+      if (applySignals !== undefined) await applySignals.wait(shard, mark, question.signal);
+      else if (host.moved === undefined) await pause(pauseMs);
+      else await host.moved(shard, after, question.signal);
       if (isOver()) throw new SynodError('ERR_SYNOD_ABORTED', 'Nobody listens any more.');
     }
   }
@@ -165,7 +175,7 @@ export async function withRetries<Answer>(ask: () => Promise<Answer>, isOver: ()
 }
 
 /** A question changes nothing: whatever became of it, it can be asked again. */
-function isPassing(error: unknown): boolean {
+export function isPassing(error: unknown): boolean {
   return error instanceof SynodError && (error.retryable || error.code === 'ERR_SYNOD_OUTCOME_UNKNOWN');
 }
 
@@ -181,7 +191,7 @@ export function readCursor(cursor: string, shards: readonly number[]): Map<numbe
   if (cursor === BEGIN) return undefined;
   const places = new Map<number, FeedCursor>();
   for (const part of cursor.split(',')) {
-    const numbers = /^(\d{1,4}):(\d{1,16})\.(\d{1,9})$/.exec(part)?.slice(1).map(Number);
+    const numbers = /^(\d{1,5}):(\d{1,16})\.(\d{1,9})$/.exec(part)?.slice(1).map(Number);
     if (numbers === undefined) break;
     const [shard, after, skip] = numbers as [number, number, number];
     places.set(shard, { after, skip });

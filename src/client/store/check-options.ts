@@ -46,6 +46,7 @@ export const CALL_OPTIONS = {
   queue: ['codec', 'attemptsMax', 'idsKeptMs'],
   'queue.add': ['id', 'delayMs', 'held'],
   'queue.process': ['ttlMs', 'concurrency'],
+  schedule: ['everyMs', 'offsetMs', 'retryMs', 'ttlMs', 'onError'],
   rateLimiter: ['limit', 'perMs'],
   'rateLimiter.take': ['id'],
 } as const satisfies Record<string, readonly string[]>;

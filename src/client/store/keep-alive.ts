@@ -5,8 +5,10 @@
  *   put ──── renewed ──── renewed ─ ✕ ─ ✕ ── lost        counted here from before each renewal was sent, in log time from when it was applied:
  *            │◀──────── ttlMs ────────────▶│             so the holder knows before anybody else can have it
  */
+import { shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
+import { ITEM_HEADER_BYTES } from '../../machine/kv/protocol/layout.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import type { KvCalls } from './kv-calls.ts';
 import type { Lease, Lock } from './types.ts';
@@ -16,6 +18,7 @@ export interface HeldKey {
   route: string;
   key: Uint8Array;
   revision: number;
+  hasMissed?: boolean;
 }
 
 /**
@@ -23,8 +26,8 @@ export interface HeldKey {
  * a block of half the time to live comes between two renewals and loses nothing.
  */
 const RENEWALS = 3;
-/** Keys renewed by one command. */
-const KEYS_MAX = 1000;
+/** The size of one renewal command. A release takes twice as much, which is still below the default payload limit. */
+const BATCH_BYTES = 16_384;
 const RETRY_MS = 200;
 /** What timers take: one that lasts longer comes early, and finds nothing lost. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
@@ -34,6 +37,8 @@ const ARRIVED_MS = 5;
 const SHARE_SURE = 0.9;
 
 const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1');
+
+const leasesWithKeys = new WeakMap<KvCalls, Set<KeepAlive>>();
 
 export class KeepAlive implements Lease, Lock {
   readonly name: string;
@@ -78,6 +83,23 @@ export class KeepAlive implements Lease, Lock {
   /** A key that was put with the time to live of the lease is renewed with it from now on. */
   add(key: HeldKey): void {
     this.#keys.set(nameOf(key.key), key);
+    if (key === this.#first || this.#isOver) return;
+    leasesWithKeys.set(this.#calls, (leasesWithKeys.get(this.#calls) ?? new Set()).add(this));
+  }
+
+  static renewsKeys(calls: KvCalls): boolean {
+    return (leasesWithKeys.get(calls)?.size ?? 0) > 0;
+  }
+
+  /** The leases of a handle that renew this key. */
+  static renewing(calls: KvCalls, key: Uint8Array): KeepAlive[] {
+    return [...(leasesWithKeys.get(calls) ?? [])].filter((lease) => lease.#keys.has(nameOf(key)));
+  }
+
+  /** Follows a write that kept the key's expiry, if it replaced the revision that this lease renews. */
+  follow(key: Uint8Array, replaced: number, revision: number): void {
+    const held = this.#keys.get(nameOf(key));
+    if (held?.revision === replaced) this.add({ route: held.route, key, revision });
   }
 
   #schedule(afterMs: number): void {
@@ -115,23 +137,42 @@ export class KeepAlive implements Lease, Lock {
     }
   }
 
-  /** False where the first key is not what it was. */
+  /** Renews all keys. Returns false if the first key is gone or was replaced. */
   async #touchAll(): Promise<boolean> {
-    const byRoute = new Map<string, HeldKey[][]>();
-    for (const key of this.#keys.values()) {
-      const commands = byRoute.get(key.route) ?? [[]];
-      if (commands.at(-1)?.length === KEYS_MAX) commands.push([]);
-      commands.at(-1)?.push(key);
-      byRoute.set(key.route, commands);
+    let isHeld = true;
+    const renew = async (keys: HeldKey[]): Promise<void> => {
+      const operations = keys.map(({ key, revision }) => item.touch(key, this.ttlMs, revision));
+      const { results } = await this.#calls.atomic(keys[0].route, { operations }, { timeout: this.ttlMs });
+      for (const [i, held] of keys.entries()) {
+        if (results[i]?.status === KV_OK) continue;
+        if (held === this.#first) isHeld = false;
+        // A write by the holder may have been in flight, so the key is dropped only at its second miss.
+        if (held.hasMissed && this.#keys.get(nameOf(held.key)) === held) this.#keys.delete(nameOf(held.key));
+        held.hasMissed = true;
+      }
+    };
+    await Promise.all((await this.#batches()).map(renew));
+    return isHeld;
+  }
+
+  /** Splits the keys into groups that each fit one command to one shard. */
+  async #batches(): Promise<HeldKey[][]> {
+    if (this.#keys.size === 1) return [[...this.#keys.values()]];
+    const routing = await this.#calls.host.routing;
+    const batches: HeldKey[][] = [];
+    const open = new Map<number, { keys: HeldKey[]; bytes: number }>();
+    for (const held of this.#keys.values()) {
+      const shard = shardOf(held.route, routing);
+      let batch = open.get(shard);
+      if (batch === undefined || batch.bytes > BATCH_BYTES) {
+        batch = { keys: [], bytes: 0 };
+        open.set(shard, batch);
+        batches.push(batch.keys);
+      }
+      batch.keys.push(held);
+      batch.bytes += ITEM_HEADER_BYTES + held.key.length;
     }
-    await Promise.all(
-      [...byRoute.values()].flat().map(async (keys) => {
-        const operations = keys.map(({ key, revision }) => item.touch(key, this.ttlMs, revision));
-        const { results } = await this.#calls.atomic(keys[0]?.route as string, { operations }, { timeout: this.ttlMs });
-        for (const [i, { key }] of keys.entries()) if (results[i]?.status !== KV_OK) this.#keys.delete(nameOf(key));
-      }),
-    );
-    return this.#keys.has(nameOf(this.#first.key));
+    return batches;
   }
 
   #lose(why: string): void {
@@ -141,6 +182,7 @@ export class KeepAlive implements Lease, Lock {
 
   #end(): void {
     this.#isOver = true;
+    leasesWithKeys.get(this.#calls)?.delete(this);
     clearTimeout(this.#timer);
   }
 
@@ -153,14 +195,17 @@ export class KeepAlive implements Lease, Lock {
     if (this.#isOver) return;
     this.#end();
     const timeout = Math.max(1, this.#sureUntil - performance.now());
-    const keys = [...this.#keys.values()].reverse();
-    // Where it cannot be told the keys go by themselves, within the time that is waited here.
-    await Promise.allSettled(keys.map((key) => this.#drop(key, timeout)));
+    // Keys that cannot be deleted now expire within the time that is waited here.
+    await Promise.allSettled((await this.#batches()).map((keys) => this.#drop(keys, timeout)));
   }
 
-  #drop({ route, key, revision }: HeldKey, timeout: number): Promise<unknown> {
-    const items = { checks: [item.revision(key, revision)], operations: [item.delete(key)] };
-    return this.#calls.atomic(route, items, { timeout });
+  /** Deletes those of the keys that no other writer has replaced. */
+  async #drop(keys: readonly HeldKey[], timeout: number): Promise<void> {
+    const checks = keys.map(({ key, revision }) => item.revision(key, revision));
+    const operations = keys.map(({ key }) => item.delete(key));
+    const { failed } = await this.#calls.atomic(keys[0].route, { checks, operations }, { timeout });
+    const rest = keys.filter((_, at) => !failed.includes(at));
+    if (failed.length > 0 && rest.length > 0) await this.#drop(rest, timeout);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -11,6 +11,7 @@ import { fromWords, wordAt } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
 import { item, type Item as MachineItem } from '../../machine/kv/protocol/encode.ts';
+import { ITEM_INCREMENT, TTL_KEPT } from '../../machine/kv/protocol/layout.ts';
 import {
   KV_CONFLICT,
   KV_NOT_A_NUMBER,
@@ -152,13 +153,32 @@ export class StoreHandle implements StoreContext {
     options: (GuardOptions & Named) | undefined,
   ): Promise<AtomicAnswer> {
     const guard = guardOf(options ?? {});
-    if (guard === undefined) return this.calls.atomic(route, items, naming(options));
+    if (guard === undefined) return this.#commit(route, items, options);
     sameShard(await this.calls.host.routing, route, guard.route);
     // The guard stands last, so that the places of the others stay what they are.
     const checks = [...items.checks, guard.check];
-    const answer = await this.calls.atomic(route, { ...items, checks }, naming(options));
+    const answer = await this.#commit(route, { ...items, checks }, options);
     if (answer.failed.includes(items.checks.length)) throw lost(guard.name, 'somebody else has it, or had it since');
     return answer;
+  }
+
+  /** Sends a command. A key that keeps its expiry stays with its lease, which must learn the key's new revision. */
+  #commit(
+    route: string,
+    items: Parameters<StoreContext['guarded']>[1],
+    options: (GuardOptions & Named) | undefined,
+  ): Promise<AtomicAnswer> {
+    const leased = items.operations
+      .filter(({ kind, ttl }) => kind === ITEM_INCREMENT || ttl === TTL_KEPT)
+      .flatMap(({ key }) => KeepAlive.renewing(this.calls, key).map((lease) => ({ key, lease })));
+    if (leased.length === 0) return this.calls.atomic(route, items, naming(options));
+    const operations = [...leased.map(({ key }) => item.get(key)), ...items.operations];
+    return this.calls.atomic(route, { ...items, operations }, naming(options)).then((answer) => {
+      if (answer.status !== KV_OK) return answer;
+      for (const [at, { key, lease }] of leased.entries())
+        lease.follow(key, answer.results[at].revision, answer.revision);
+      return { ...answer, results: answer.results.slice(-items.operations.length) };
+    });
   }
 
   delete(key: AnyKey, options?: GuardOptions & Conditional): Promise<boolean> {
@@ -174,9 +194,10 @@ export class StoreHandle implements StoreContext {
   increment(key: AnyKey, by = 1, options?: WriteOptions & Conditional): Promise<number | undefined> {
     try {
       checkOptions('increment', options);
-      if (options?.held === undefined) return this.#keyCalls.increment(key, checkAddend(by), options ?? undefined);
-      const operation = item.increment(this.keys.encode(key), checkAddend(by), checkTtl(options.ttlMs));
-      return this.write(key, [operation], options.if, options).then(({ status, results }) => {
+      if (options?.held === undefined && !KeepAlive.renewsKeys(this.calls))
+        return this.#keyCalls.increment(key, checkAddend(by), options ?? undefined);
+      const operation = item.increment(this.keys.encode(key), checkAddend(by), checkTtl(options?.ttlMs));
+      return this.write(key, [operation], options?.if, options).then(({ status, results }) => {
         if (status === KV_NOT_A_NUMBER) throw notANumber(key);
         return status === KV_CONFLICT ? undefined : Number(new TextDecoder().decode(results[0]?.value));
       });

@@ -277,6 +277,8 @@ export interface Held extends AsyncDisposable {
 export interface HoldOptions {
   /** How long it lasts after its holder fell silent. Recipes take 10,000 where nothing is said. */
   ttlMs: number;
+  /** The longest time to wait, in milliseconds. Locks, elections and barriers wait indefinitely by default. */
+  timeout?: number;
   /** Ends the waiting; what is held already stays held. */
   signal?: AbortSignal;
 }

@@ -95,6 +95,7 @@ export class Watcher implements Watch<Event> {
   /** Where it begins, which is settled at the call: what is written after it is seen. */
   readonly #start: Promise<Shard[]>;
   #shards: Shard[] = [];
+  #placed: Shard[] | undefined;
   /** Questions where the shards stand now, of a watch that begins there. */
   #joins: ChangePoll[] = [];
   readonly #joining: Listener = {};
@@ -124,7 +125,16 @@ export class Watcher implements Watch<Event> {
     else signal?.addEventListener('abort', this.#end, { once: true });
   }
 
+  /** @internal Resolves once `cursor` is the position at which the watch starts. */
+  get started(): Promise<void> {
+    return this.#start.then((shards) => {
+      this.#placed = shards;
+    });
+  }
+
   get cursor(): string {
+    if (this.#shards.length === 0 && this.#placed !== undefined && !this.#begins)
+      return writeCursor(new Map(this.#placed.map(({ number, place }) => [number, place])));
     const isWhole = this.#shards.length > 0 && !this.#begins && this.#shards.every(({ listed }) => listed.length === 0);
     return isWhole ? writeCursor(new Map(this.#shards.map(({ number, place }) => [number, place]))) : this.#unread();
   }

@@ -20,6 +20,7 @@ import { LANE_READS_STALE, LANE_WRITES } from '../../platform/memory/layout.ts';
 import { GroupDoorbell } from '../../platform/memory/wakeup-bitmap.ts';
 import { mintId } from '../../storage/datadir/files.ts';
 import { type Topology, workerOfGroup } from '../workers/topology.ts';
+import { ApplySignals } from './apply-signals.ts';
 import { CompletionLoop } from './completion-loop.ts';
 import { closed, publishedBefore, unknown } from './errors.ts';
 import { Lane, type LaneHost } from './lane.ts';
@@ -64,6 +65,8 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   protected readonly router: Router;
   protected readonly lanes: LaneRegistry;
   protected readonly pump: CompletionLoop;
+  /** @internal Wakes the watches of this handle. */
+  readonly applySignals: ApplySignals;
   readonly #config: EngineConfig;
   readonly #routing: Routing;
   /** Indexed by the kind of lane, then by group. */
@@ -80,6 +83,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     this.topology = topology;
     this.#routing = routing;
     this.#calls = new CallTracer(routing.isKvBeside);
+    this.applySignals = new ApplySignals(status);
     this.router = new Router(
       { status, clientDoorbell: news },
       {
@@ -377,6 +381,10 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
 
   /** Emits in a separate microtask, so that a listener that throws cannot stop the completion loop or a restart. */
   protected tell<Name extends keyof EngineEvents>(event: Name, ...details: EngineEvents[Name]): void {
+    // A leader change, a stop or a restart may send a watch's reads to another replica.
+    const { shard } = (details[0] ?? {}) as { shard?: number };
+    if (shard === undefined) this.applySignals.interruptAll();
+    else this.applySignals.interrupt(shard);
     publishLifecycle(event, details[0]);
     queueMicrotask(() => (this as EventEmitter).emit(event, ...details));
   }
@@ -412,6 +420,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
    */
   close(): Promise<void> {
     this.#closing ??= this.leave();
+    this.applySignals.interruptAll();
     return this.#closing;
   }
 

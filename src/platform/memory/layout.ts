@@ -239,6 +239,8 @@ export const STATUS_LOG_STATE_WORD = 22;
 export const STATUS_FLUSH_MS_WORD = 23;
 export const STATUS_LOG_KEPT_WORD = 24;
 export const STATUS_CROWDED_WORD = 26;
+/** 1 while a watch waits for the next applied slot. Watches set it; the worker clears it and notifies. */
+export const STATUS_WATCHED_WORD = 31;
 export const STATUS_SNAPSHOT_WORD = LINE_WORDS;
 /** Newest one: all slots below are in it; its bytes; when it was published (wall clock), how long it took from its begin. */
 export const SNAPSHOT_WATERMARK = 0;

@@ -38,6 +38,7 @@ import {
   STATUS_REASON_WORD,
   STATUS_ROLE_WORD,
   STATUS_SNAPSHOT_WORD,
+  STATUS_WATCHED_WORD,
   STATUS_WORDS,
 } from './layout.ts';
 
@@ -94,6 +95,9 @@ export class StatusWriter {
     storeNumber(words, STATUS_APPLIED_WORD, watermark);
     Atomics.store(words, STATUS_DIGEST_WORD, digest);
     Atomics.store(words, STATUS_CHANGE_WORD, (change + 2) | 0);
+    if (Atomics.load(words, STATUS_WATCHED_WORD) === 0) return;
+    Atomics.store(words, STATUS_WATCHED_WORD, 0);
+    Atomics.notify(words, STATUS_WATCHED_WORD);
   }
 
   setBallot(ballot: number): void {

@@ -7,7 +7,7 @@ const test = suite('recipes');
 test('synod/recipes gives every recipe', async () => {
   const name = 'synod/recipes';
   const recipes = (await import(name)) as Record<string, unknown>;
-  const expected = ['barrier', 'election', 'liveConfig', 'lock', 'queue', 'rateLimiter'];
+  const expected = ['barrier', 'election', 'liveConfig', 'lock', 'queue', 'rateLimiter', 'schedule'];
   assert.equal(Object.keys(recipes).sort(), expected);
 });
 

@@ -1,7 +1,9 @@
 /** Settings that every process sees changing. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { text } from '../../../../src/api/codecs.ts';
 import { liveConfig } from '../../../../src/client/recipes/live-config.ts';
+import { recipeStore } from '../../../../src/client/recipes/namespace.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
 
@@ -26,6 +28,20 @@ test('an update reaches all processes; one that is cut off goes on with what it 
   assert.is(seen.at(-1), 80);
   await using late = await liveConfig(cluster.process(), 'checkout', DEFAULTS);
   assert.equal(late.value, { currency: 'EUR', itemsMax: 80 });
+});
+
+test('a throwing listener and a bad value are reported, and later changes arrive', async () => {
+  const host = new KvCluster().process();
+  await using reader = await liveConfig(host, 'app', { defaults: { limit: 0 } });
+  await using writer = await liveConfig(host, 'app', { defaults: { limit: 0 } });
+  const errors: unknown[] = [];
+  for (const config of [reader, writer]) config.on('error', (error) => errors.push(error));
+  reader.once('change', () => assert.unreachable('a bug in a listener'));
+  await writer.update(() => ({ limit: 1 }));
+  await recipeStore(host, 'config', 'app', text).store.put('value', 'not JSON');
+  await until(() => errors.length === 3);
+  await writer.update(({ limit }) => ({ limit: limit + 1 }));
+  await until(() => reader.value.limit === 2);
 });
 
 test.run();

@@ -4,12 +4,13 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { recipeStore } from '../../../../src/client/recipes/namespace.ts';
 import { enter, type QueueTicket } from '../../../../src/client/recipes/wait-queue.ts';
+import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster, type KvProcess } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
 
 const line = (host: KvProcess) => recipeStore<QueueTicket>(host, 'lock', 'a');
-const come = (host: KvProcess, options = {}) => enter(line(host), 'a', { mode: 'exclusive' }, options);
+const come = (host: KvProcess, options = {}) => enter(line(host), { mode: 'exclusive' }, options);
 
 /** Resolves when so many stand in line. */
 const standing = (cluster: KvCluster, count: number): Promise<void> =>
@@ -51,23 +52,44 @@ test('a waiter that was cut off for longer than its time stands behind again', a
   await (await waiting)?.release();
 });
 
-test('who has it at once leaves no watch behind', async () => {
-  const at = line(new KvCluster().process());
-  const signals: AbortSignal[] = [];
-  const { store } = at;
-  const watch = store.watch.bind(store);
-  store.watch = ((keys, options) => {
-    signals.push(options?.signal as AbortSignal);
-    return watch(keys, options);
-  }) as typeof store.watch;
-  const controller = new AbortController();
-  const hold = await enter(at, 'a', { mode: 'exclusive' }, { signal: controller.signal });
-  assert.is(await enter(at, 'a', { mode: 'exclusive' }, { ifAvailable: true }), undefined);
-  assert.equal(
-    signals.map((signal) => getEventListeners(signal, 'abort').length),
-    [0, 0],
-  );
+test('a hand-over takes as many calls with 200 waiters as with 10', async () => {
+  const callsPerHandOver = async (count: number): Promise<number> => {
+    const cluster = new KvCluster();
+    const host = cluster.process();
+    const first = await come(host, { ttlMs: 600_000 });
+    const waiters = Array.from({ length: count }, async () => (await come(host, { ttlMs: 600_000 }))?.release());
+    await standing(cluster, count + 1);
+    const before = cluster.commands + cluster.queries;
+    await Promise.all([first?.release(), ...waiters]);
+    return (cluster.commands + cluster.queries - before) / count;
+  };
+  assert.ok((await callsPerHandOver(200)) < 2 * (await callsPerHandOver(10)));
+});
+
+test('a waiter keeps its place when the history of its shard is lost', async () => {
+  const cluster = new KvCluster();
+  const host = cluster.process();
+  const first = await come(cluster.process());
+  const waiting = come(host);
+  await standing(cluster, 2);
+  await until(async () => (await line(host).store.count('')) === 2);
+  for (let i = 0; i < 100; i++) cluster.apply('a', kv.put('blob', new Uint8Array(50_000)));
+  await first?.release();
+  const hold = await waiting;
+  assert.is(hold?.token, (first?.token ?? 0) + 1);
   await hold?.release();
+});
+
+test('a failing try does not make another try fail, and a timeout ends the wait', async () => {
+  const host = new KvCluster().process();
+  const { signal } = new AbortController();
+  await using _reader = await enter(line(host), { mode: 'shared' }, { signal });
+  const modes = ['exclusive', 'shared'] as const;
+  const [writer, second] = await Promise.all(modes.map((mode) => enter(line(host), { mode }, { ifAvailable: true })));
+  assert.equal([writer, second?.signal.aborted], [undefined, false]);
+  assert.is(await codeOf(come(host, { timeout: 20 })), 'ERR_SYNOD_TIMEOUT');
+  assert.is(getEventListeners(signal, 'abort').length, 0);
+  await second?.release();
 });
 
 test('a lost answer leaves nobody in the line', async () => {

@@ -8,6 +8,7 @@ import { liveConfig } from '../../../../src/client/recipes/live-config.ts';
 import { lock } from '../../../../src/client/recipes/lock.ts';
 import { queue } from '../../../../src/client/recipes/queue.ts';
 import { rateLimiter } from '../../../../src/client/recipes/rate-limiter.ts';
+import { schedule } from '../../../../src/client/recipes/schedule.ts';
 import { CALL_OPTIONS, type CallName } from '../../../../src/client/store/check-options.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
@@ -60,6 +61,7 @@ async function setUp() {
     queue: (options) => queue(host, 'jobs', options),
     'queue.add': (options) => queue(host, 'jobs').add('job', options),
     'queue.process': (options: object) => queue(host, 'jobs').process(async () => {}, { signal: stopped, ...options }),
+    schedule: (options) => schedule(host, 'nightly', () => {}, options),
     rateLimiter: (options) => rateLimiter(host, 'api', options),
     'rateLimiter.take': (options) => rateLimiter(host, 'api', { limit: 5, perMs: 5 }).take('ann', 1, options),
   };
@@ -125,7 +127,7 @@ test('every call that takes `held` is fenced by it', async () => {
 });
 
 test('every write that takes `ttlMs` or `lease` makes its key expire', async () => {
-  for (const call of callsWith('ttlMs', 'lease', 'lock', 'barrier', 'election', 'queue.process')) {
+  for (const call of callsWith('ttlMs', 'lease', 'lock', 'barrier', 'election', 'queue.process', 'schedule')) {
     const { cluster, store, run, stored } = await setUp();
     if (call.endsWith('increment')) await store.delete('k');
     await run(call, { ttlMs: 60_000 });

@@ -4,6 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { KeepAlive } from '../../../../src/client/store/keep-alive.ts';
 import { KvCalls } from '../../../../src/client/store/kv-calls.ts';
+import { kv } from '../../../../src/client/store/open.ts';
 import { item } from '../../../../src/machine/kv/protocol/encode.ts';
 import { KvCluster, type KvProcess } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
@@ -120,6 +121,21 @@ test('what went by a command of the holder is not given back again', async () =>
   const { commands } = cluster;
   await hold.release();
   assert.is(cluster.commands, commands);
+});
+
+test('update and increment by the holder leave a key with its lease', async () => {
+  const store = kv(new KvCluster(4).process());
+  const lease = await store.lease({ ttlMs: 600_000 });
+  for (const key of ['a', 'b', 'c']) await store.put(key, '1', { lease });
+  await store.update('a', () => '5');
+  assert.is(await store.increment('b'), 2);
+  await store.put('c', '7');
+  await store.increment('c');
+  await lease.release();
+  assert.equal(
+    (await store.list('').toArray()).map(({ value }) => value),
+    ['8'],
+  );
 });
 
 test.run();

@@ -1,0 +1,93 @@
+/** Runs a job once per period across all processes. A lock admits one runner, and a marker records the last period done. */
+import { setTimeout as pause } from 'node:timers/promises';
+import { isPassing, withRetries } from '../store/change-feed.ts';
+import { checkFunction, checkInteger, checkOptions, invalid } from '../store/check-options.ts';
+import type { Host } from '../store/kv-calls.ts';
+import type { Lock } from '../store/types.ts';
+import { recipeStore, ttlOf } from './namespace.ts';
+import { enter, type QueueTicket } from './wait-queue.ts';
+
+export interface ScheduleOptions {
+  /** The length of a period in milliseconds. Periods are counted from the Unix epoch, so a day starts at 00:00 UTC. */
+  everyMs: number;
+  /** Shifts the start of each period, for example by 3 hours for 03:00 UTC. Default: 0. */
+  offsetMs?: number;
+  /** The pause before this process repeats a run that failed. Default: 10,000. */
+  retryMs?: number;
+  /** How long a runner that died keeps the others waiting. Default: 10,000. */
+  ttlMs?: number;
+  /** Receives the error of a failed run. Default: a process warning. */
+  onError?: (error: unknown) => void;
+  /** Ends the schedule. A run in progress is finished first. */
+  signal?: AbortSignal;
+}
+
+export interface ScheduledRun {
+  /** The start of the period. It is the same if the run is repeated. */
+  readonly period: Date;
+  /** A fencing token: it is higher for each run. */
+  readonly token: number;
+  /** Aborted when the lock is lost and another process may start the run. */
+  readonly signal: AbortSignal;
+}
+
+/** The clock is read at least this often, because it may be set while the process sleeps. */
+const SLEEP_MS_MAX = 60_000;
+
+/**
+ * Runs `work` once in each period, in one of the processes that call this with the same name. The current period is
+ * run at once unless it is done; earlier periods are not made up for. A run that rejects, or whose process dies, is
+ * repeated, so `work` should be idempotent.
+ *
+ * @returns Resolves when `signal` is aborted.
+ * @throws {SynodError} `ERR_SYNOD_CLOSED`: the handle was closed.
+ * @example
+ * await schedule(cluster, 'report', ({ period }) => report(period), { everyMs: 86_400_000, signal });
+ */
+export async function schedule(
+  host: Host,
+  name: string,
+  work: (run: ScheduledRun) => unknown,
+  options: ScheduleOptions,
+): Promise<void> {
+  checkFunction('work', work);
+  checkOptions('schedule', options);
+  const everyMs = checkInteger('everyMs', options?.everyMs, 1);
+  const { offsetMs = 0, retryMs = 10_000, signal, onError = (error) => process.emitWarning(`${error}`) } = options;
+  if (!Number.isSafeInteger(offsetMs)) throw invalid('offsetMs', 'an integer', offsetMs);
+  checkInteger('retryMs', retryMs, 1);
+  checkFunction('onError', onError);
+  const abortable = signal === undefined ? {} : { signal };
+  const holding = { ttlMs: ttlOf(options), ...abortable };
+  const line = recipeStore<QueueTicket>(host, 'schedule', name);
+  const { store } = recipeStore<number>(host, 'schedule-done', name);
+  const periodStart = (): number => Math.floor((Date.now() - offsetMs) / everyMs) * everyMs + offsetMs;
+  const isDone = async (start: number): Promise<boolean> =>
+    ((await store.get('last', abortable))?.value ?? -1) >= start;
+
+  /** Returns the time of the next try. */
+  async function runIfDue(): Promise<number> {
+    let start = periodStart();
+    if (await isDone(start)) return start + everyMs;
+    await using held = (await enter(line, { mode: 'exclusive' }, holding)) as Lock;
+    start = periodStart();
+    if (await isDone(start)) return start + everyMs;
+    try {
+      await work({ period: new Date(start), token: held.token, signal: held.signal });
+    } catch (error) {
+      onError(error);
+      return Date.now() + retryMs;
+    }
+    const isLost = (): boolean => held.signal.aborted;
+    await withRetries(() => store.put('last', start, { held }), isLost);
+    return start + everyMs;
+  }
+
+  while (!signal?.aborted) {
+    const next = await runIfDue().catch((error) => {
+      if (isPassing(error) || error?.code === 'ERR_SYNOD_LOST') return Date.now() + Math.min(retryMs, 1000);
+      throw error;
+    });
+    await pause(Math.max(0, Math.min(next - Date.now(), SLEEP_MS_MAX)), undefined, abortable).catch(() => {});
+  }
+}

@@ -1,0 +1,80 @@
+/**
+ * Wakes watches when a replica in this process has applied new slots of a shard. A waiter sets the WATCHED word of the
+ * shard's status blocks and waits on it; the worker clears the word and notifies. A shard without a waiter costs its
+ * worker one load per batch, and an idle shard costs nothing.
+ */
+import { STATUS_CHANGE_WORD, STATUS_WATCHED_WORD } from '../../platform/memory/layout.ts';
+
+interface ShardSignal {
+  /** The shard's status block on each replica, and whether an asynchronous wait on it is pending. */
+  replicas: { words: Int32Array; isArmed: boolean }[];
+  waiters: Set<() => void>;
+  /** Counts wake-ups that have another cause than applied slots. */
+  interruptions: number;
+}
+
+export class ApplySignals {
+  readonly #status: readonly (readonly SharedArrayBuffer[])[];
+  readonly #shards = new Map<number, ShardSignal>();
+
+  /** `status` holds the status blocks by replica and shard. */
+  constructor(status: readonly (readonly SharedArrayBuffer[])[]) {
+    this.#status = status;
+  }
+
+  /** A number that changes whenever the shard may have changed. Take it before the read whose result is awaited. */
+  mark(shard: number): number {
+    const { replicas, interruptions } = this.#signalOf(shard);
+    return replicas.reduce((sum, { words }) => sum + Atomics.load(words, STATUS_CHANGE_WORD), interruptions);
+  }
+
+  /** Resolves once the shard's mark may differ from `mark`, or `signal` is aborted. */
+  wait(shard: number, mark: number, signal: AbortSignal): Promise<void> {
+    const { replicas, waiters } = this.#signalOf(shard);
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        waiters.delete(wake);
+        signal.removeEventListener('abort', wake);
+        resolve();
+      };
+      waiters.add(wake);
+      signal.addEventListener('abort', wake);
+      for (const replica of replicas) this.#arm(replica, waiters);
+      // The mark is read after the words are set, so either this thread sees the change or the worker sees the word.
+      if (signal.aborted || this.mark(shard) !== mark) wake();
+    });
+  }
+
+  #arm(replica: ShardSignal['replicas'][number], waiters: Set<() => void>): void {
+    Atomics.store(replica.words, STATUS_WATCHED_WORD, 1);
+    if (replica.isArmed) return;
+    replica.isArmed = true;
+    void Promise.resolve(Atomics.waitAsync(replica.words, STATUS_WATCHED_WORD, 1).value).then(() => {
+      replica.isArmed = false;
+      for (const wake of waiters) wake();
+    });
+  }
+
+  /** Wakes the shard's waiters because reads go to another replica now, or fail. */
+  interrupt(shard: number): void {
+    const signal = this.#shards.get(shard);
+    if (signal === undefined) return;
+    signal.interruptions += 1;
+    for (const { words } of signal.replicas) Atomics.notify(words, STATUS_WATCHED_WORD);
+    for (const wake of signal.waiters) wake();
+  }
+
+  interruptAll(): void {
+    for (const shard of this.#shards.keys()) this.interrupt(shard);
+  }
+
+  #signalOf(shard: number): ShardSignal {
+    let signal = this.#shards.get(shard);
+    if (signal === undefined) {
+      const replicas = this.#status.map((blocks) => ({ words: new Int32Array(blocks[shard]), isArmed: false }));
+      signal = { replicas, waiters: new Set(), interruptions: 0 };
+      this.#shards.set(shard, signal);
+    }
+    return signal;
+  }
+}
