@@ -21,6 +21,9 @@ export const COMMANDS: CommandTable = {
     summary: 'adds to a number (machine kv)',
     load: async () => (await import('./commands/kv.ts')).runIncrement,
   },
+  list: { summary: 'prints the keys with a prefix', load: async () => (await import('./commands/keys.ts')).runList },
+  watch: { summary: 'prints changes of keys', load: async () => (await import('./commands/keys.ts')).runWatch },
+  locks: { summary: 'prints the locks that are held', load: async () => (await import('./commands/keys.ts')).runLocks },
   propose: {
     summary: 'hands a command to any machine',
     load: async () => (await import('./commands/propose.ts')).runPropose,

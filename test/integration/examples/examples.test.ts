@@ -69,6 +69,13 @@ test('a leader, a queue and a barrier', async () => {
   const send = async (_mail: object, { id }: { id: string }) => working.abort(id);
   await manual.run('Queue', { cluster, send, signal: working.signal });
   assert.is(working.signal.reason, 'order-17');
+  const nightly = new AbortController();
+  await manual.run('Scheduled job', {
+    cluster,
+    report: ({ period }: { period: Date }) => nightly.abort(period),
+    signal: nightly.signal,
+  });
+  assert.is(nightly.signal.reason.getUTCHours(), 3);
   await Promise.all([1, 2, 3].map(() => manual.run('Barrier', { cluster, today: 'mon' })));
 });
 

@@ -1,0 +1,144 @@
+/** `synod list | watch | locks`: ranges of keys, their changes, and the holders of locks. */
+import { bytes, json } from '../../api/codecs.ts';
+import { keysOfShards } from '../../api/routing.ts';
+import { type Client, openClient } from '../../client/http/client.ts';
+import type { QueueTicket } from '../../client/recipes/wait-queue.ts';
+import { parseRecipeKey, RECIPES } from '../../client/store/keyspace.ts';
+import { KvCalls } from '../../client/store/kv-calls.ts';
+import { behindKey } from '../../client/store/listing.ts';
+import { kv } from '../../client/store/open.ts';
+import { jsonBytes, textOf } from '../args/bytes-input.ts';
+import { CLIENT_FLAGS, type CommandHelp, clientOptionsOf, printHelp } from '../args/client-flags.ts';
+import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
+import { anyText, type FlagValues, integerIn, parseCall } from '../args/flags.ts';
+
+const exits = [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY];
+const LIMIT_FLAG = {
+  name: 'limit',
+  default: undefined,
+  ...integerIn(1, Number.MAX_SAFE_INTEGER),
+  doc: 'stop after this many lines',
+};
+
+const LIST: CommandHelp = {
+  usage: 'synod list [prefix] [flags]',
+  summary: 'Prints the keys with a prefix and their values, in key order.',
+  examples: ['synod list account-', 'synod list --keys-only --limit 100'],
+  flags: [{ name: 'keysOnly', default: false, allowed: '', doc: 'omit the values' }, LIMIT_FLAG, ...CLIENT_FLAGS],
+  exits,
+};
+const WATCH: CommandHelp = {
+  usage: 'synod watch [prefix] [flags]',
+  summary: 'Prints each change of the keys with a prefix, until interrupted.',
+  examples: ['synod watch account-', 'synod watch --initial --json'],
+  flags: [
+    { name: 'initial', default: false, allowed: '', doc: 'print the existing keys first' },
+    { name: 'after', default: undefined, ...anyText('a cursor from --json'), doc: 'resume after this change' },
+    LIMIT_FLAG,
+    ...CLIENT_FLAGS,
+  ],
+  exits,
+};
+const LOCKS: CommandHelp = {
+  usage: 'synod locks [flags]',
+  summary: 'Prints the locks and elections that are held, with their fencing tokens and the number of waiters.',
+  examples: ['synod locks'],
+  flags: CLIENT_FLAGS,
+  exits,
+};
+
+function connect(values: FlagValues): Client {
+  const { urls, tls = {}, token } = clientOptionsOf(values);
+  return openClient({ url: urls.map(String), timeout: values['timeout'] as number, tls, token });
+}
+
+/** Quotes text with control characters, so that stored data cannot add lines or drive the terminal. */
+function printable(value: string | Uint8Array): string {
+  const text = typeof value === 'string' ? value : (textOf(value) ?? `0x${Buffer.from(value).toString('hex')}`);
+  if (!/\p{Cc}/u.test(text)) return text;
+  return JSON.stringify(text).replace(/\p{Cc}/gu, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}
+
+/** Resolves when the line is written, so that a slow reader slows the command down. False once the reader has gone. */
+function print(values: FlagValues, record: object, columns: readonly (string | Uint8Array)[]): Promise<boolean> {
+  const line = values['json'] === true ? JSON.stringify(record) : columns.map(printable).join('\t');
+  return new Promise((resolve) => process.stdout.write(`${line}\n`, (error) => resolve(!error)));
+}
+
+export async function runList(args: readonly string[]): Promise<number> {
+  const { values, words } = parseCall(LIST.flags, args, ['prefix?']);
+  if (values['help'] === true) return printHelp(LIST);
+  await using client = connect(values);
+  const options = {
+    limit: (values['limit'] as number) ?? Number.POSITIVE_INFINITY,
+    keysOnly: values['keysOnly'] === true,
+  };
+  for await (const { key, value, revision } of kv(client, { codec: bytes }).list(words[0] ?? '', options)) {
+    const record = { key, revision, value: value && jsonBytes(value) };
+    if (!(await print(values, record, options.keysOnly ? [key] : [key, value]))) break;
+  }
+  return EXIT_OK;
+}
+
+export async function runWatch(args: readonly string[]): Promise<number> {
+  const { values, words } = parseCall(WATCH.flags, args, ['prefix?']);
+  if (values['help'] === true) return printHelp(WATCH);
+  await using client = connect(values);
+  // A watch retries indefinitely. This call reports a wrong address instead.
+  await client.routing;
+  const options = { after: values['after'] as string | undefined, initial: (values['initial'] === true) as true };
+  const changes = kv(client, { codec: bytes }).watch(words[0] ?? '', options);
+  let left = (values['limit'] as number) ?? Number.POSITIVE_INFINITY;
+  for await (const change of changes) {
+    const columns = [
+      change.type,
+      ...('key' in change ? [change.key] : []),
+      ...('value' in change ? [change.value] : []),
+    ];
+    const record = {
+      ...change,
+      value: 'value' in change ? jsonBytes(change.value) : undefined,
+      cursor: changes.cursor,
+    };
+    if (!(await print(values, record, columns)) || --left === 0) break;
+  }
+  return EXIT_OK;
+}
+
+type Ticket = QueueTicket & { token: number };
+
+/** The tickets of all locks or all elections by name, in the order of their turns. */
+async function ticketsOf(client: Client, recipe: string): Promise<Map<string, Ticket[]>> {
+  const bound = (last: number): Uint8Array => Uint8Array.of(...RECIPES, ...Buffer.from(recipe), last);
+  const queues = new Map<string, Ticket[]>();
+  for (const route of keysOfShards(await client.routing))
+    for (let from = bound(0), hasMore = true; hasMore; ) {
+      const page = await KvCalls.of(client).range(route, { from, to: bound(1) });
+      for (const { key, value, revision } of page.entries) {
+        const name = parseRecipeKey(key)?.name as string;
+        const tickets = queues.get(name) ?? [];
+        tickets.push({ ...json.decode(value), token: revision });
+        queues.set(name, tickets);
+        from = behindKey(key);
+      }
+      hasMore = page.hasMore;
+    }
+  for (const tickets of queues.values()) tickets.sort((a, b) => a.token - b.token);
+  return queues;
+}
+
+export async function runLocks(args: readonly string[]): Promise<number> {
+  const { values } = parseCall(LOCKS.flags, args);
+  if (values['help'] === true) return printHelp(LOCKS);
+  await using client = connect(values);
+  for (const kind of ['lock', 'election'])
+    for (const [name, tickets] of await ticketsOf(client, kind)) {
+      const exclusive = tickets.findIndex(({ mode }) => mode === 'exclusive');
+      const tokens = tickets.slice(0, exclusive < 0 ? undefined : Math.max(1, exclusive)).map(({ token }) => token);
+      const [{ mode, value }] = tickets;
+      const waiting = tickets.length - tokens.length;
+      const columns = [kind, name, mode, `token ${tokens.join(',')}`, `${waiting} waiting`, ...(value ? [value] : [])];
+      await print(values, { kind, name, mode, tokens, waiting, value }, columns);
+    }
+  return EXIT_OK;
+}

@@ -1,0 +1,26 @@
+/** `synod list`, `watch` and `locks` against an endpoint with real kv machines. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { lock } from '../../../../src/client/recipes/lock.ts';
+import { kv } from '../../../../src/client/store/open.ts';
+import { serve } from '../../../support/kv-endpoint.ts';
+import { runCli } from '../../../support/run-cli.ts';
+
+const test = suite('cli/commands/keys');
+
+test('keys, changes and locks are printed one per line, with control characters quoted', async () => {
+  const { target, endpoint, url } = await serve();
+  const run = async (...args: string[]) => (await runCli(args, { environment: { SYNOD_URL: url } })).stdout;
+  try {
+    await kv(target).put('a/1', 'one');
+    await kv(target).put('a/2', 'two\nlines');
+    await using held = await lock(target, 'report', { ttlMs: 600_000 });
+    assert.is(await run('list', 'a/'), 'a/1\tone\na/2\t"two\\nlines"\n');
+    assert.is(await run('watch', 'a/1', '--initial', '--limit', '3'), 'reset\nput\ta/1\tone\nready\n');
+    assert.is(await run('locks'), `lock\treport\texclusive\ttoken ${held.token}\t0 waiting\n`);
+  } finally {
+    await endpoint.close(10);
+  }
+});
+
+test.run();
