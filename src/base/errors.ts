@@ -74,6 +74,10 @@ export const ERROR_CODES = {
   ERR_SYNOD_VALUE: { retryable: false },
   /** A store-backed machine threw in `apply`. The command was rolled back. */
   ERR_SYNOD_REJECTED: { retryable: false },
+  /** Over HTTP: the key does not exist. */
+  ERR_SYNOD_NOT_FOUND: { retryable: false },
+  /** Over HTTP: `If-Match` or `If-None-Match` does not hold. Nothing was changed. */
+  ERR_SYNOD_PRECONDITION: { retryable: false },
   /** The requested membership change is invalid. Nothing was changed. */
   ERR_SYNOD_MEMBERS: { retryable: false },
   /** Another membership change is in progress, or some shards have not completed the last one. */

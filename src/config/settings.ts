@@ -162,6 +162,12 @@ export const SETTINGS: readonly Setting[] = [
     'file that assigns roles to clients; without it, every client that can connect has all roles',
   ),
   node(
+    'client.streamsMax',
+    1024,
+    integer(1, 1_000_000),
+    'maximum number of open /watch and /news requests; further ones get status 503',
+  ),
+  node(
     'resp.listen',
     'off',
     wordOr(['off'], address(0)),

@@ -141,6 +141,8 @@ export interface ClientEndpointConfig {
   insecure: boolean;
   /** The path of the file that assigns roles. Without it, every client that can connect has all roles. */
   access: string | undefined;
+  /** The maximum number of open `/watch` and `/news` requests. */
+  streamsMax: number;
 }
 
 /** The complete, validated settings of a node. */
@@ -185,7 +187,14 @@ export type NodeOptions = Given<Omit<WithMachineUrl<NodeConfig>, 'members' | 'li
   listen?: WrittenAddress;
   tls?: Given<TlsFiles> | undefined;
   resp?: { listen?: WrittenAddress; connectionsMax?: number | undefined } | undefined;
-  client?: { listen?: WrittenAddress; insecure?: boolean | undefined; access?: string | undefined } | undefined;
+  client?:
+    | {
+        listen?: WrittenAddress;
+        insecure?: boolean | undefined;
+        access?: string | undefined;
+        streamsMax?: number | undefined;
+      }
+    | undefined;
 };
 
 export type EngineConfig = Pick<

@@ -67,6 +67,7 @@ export function nodeConfig(resolved: Resolved): Readonly<NodeConfig> {
     listen: client === 'off' ? undefined : client,
     insecure: get(resolved, 'client.insecure'),
     access: get(resolved, 'client.access'),
+    streamsMax: get(resolved, 'client.streamsMax'),
   };
   const resp = get<Address | 'off'>(resolved, 'resp.listen');
   config.resp = Object.freeze({

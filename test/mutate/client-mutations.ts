@@ -29,8 +29,8 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
   m('server/http/routes', '.catch(withoutDoubt)', '', 'a query is told to be in doubt', ['client-endpoint']),
   m(
     'client/http/http-client',
-    "onSilence: 'ERR_SYNOD_OUTCOME_UNKNOWN'",
-    "onSilence: 'ERR_SYNOD_TIMEOUT'",
+    "kind: 'write'",
+    "kind: 'read'",
     'a command without an answer is sent to the next node',
     ['client/http/http-client'],
   ),

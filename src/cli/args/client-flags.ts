@@ -3,6 +3,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { HttpClient, type HttpClientOptions } from '../../client/http/http-client.ts';
+import { decodeText } from '../../config/decode-text.ts';
 import { withProgress } from '../output/progress.ts';
 import { EXIT_CODES, EXIT_OK } from './exit-codes.ts';
 import { anyText, describeFlags, FlagError, type FlagSetting, type FlagValues, integerIn } from './flags.ts';
@@ -68,11 +69,15 @@ function tokenOf(path: string | undefined, environment: NodeJS.ProcessEnv): stri
 }
 
 function readToken(path: string): string {
+  let bytes: Uint8Array;
   try {
-    return readFileSync(path, 'utf8');
+    bytes = readFileSync(path);
   } catch (error) {
     throw new FlagError('--token-file', `${path} cannot be read (${(error as NodeJS.ErrnoException).code})`);
   }
+  const decoded = decodeText(bytes);
+  if ('text' in decoded) return decoded.text;
+  throw new FlagError('--token-file', `holds no token: ${decoded.problem}`);
 }
 
 function parseUrl(text: string): URL {

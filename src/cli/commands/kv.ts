@@ -117,6 +117,7 @@ export async function runIncrement(args: readonly string[]): Promise<number> {
  */
 async function addToText(call: Call, key: string, delta: number): Promise<KvReply | undefined> {
   const client = clientOf(call.values);
+  await client.findReadyNode();
   const timeout = client.timeoutMs;
   const host: ByteHost = {
     propose: (route, command) => client.post('/propose', { key: route, timeout }, command),
@@ -138,6 +139,7 @@ async function addToText(call: Call, key: string, delta: number): Promise<KvRepl
 /** Proposes a command of the kv machine and tells what became of it. */
 async function change(call: Call, key: string, command: Uint8Array): Promise<number> {
   const client = clientOf(call.values);
+  await client.findReadyNode();
   return tell(call, key, decode(await client.post('/propose', { key, timeout: client.timeoutMs }, command)));
 }
 

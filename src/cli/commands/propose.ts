@@ -36,6 +36,7 @@ export async function runPropose(args: readonly string[]): Promise<number> {
   if (values['help'] === true) return help(PROPOSE);
   const client = clientOf(values);
   const command = await readBytes(words[1], values['hex'] === true);
+  await client.findReadyNode();
   print(values, await client.post('/propose', { key: words[0], timeout: client.timeoutMs }, command));
   return EXIT_OK;
 }

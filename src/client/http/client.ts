@@ -1,11 +1,8 @@
 /**
- * A handle on a cluster of other processes, over the client endpoints of its nodes and without the engine. What it sends to the kv machine carries an id, so it can be
- * repeated at another node until somebody answers, and takes effect once.
- *
- *   propose ─▶ node 1  ✕ no answer ─▶ node 2  ─▶ the machine knows the id: the reply of the first time
+ * A handle on a cluster that runs in other processes. It uses the nodes' client endpoints and does not load the engine.
+ * Each kv command carries an id, so it can be repeated at another node; the machine answers a repeat from its record.
  */
 import { randomBytes } from 'node:crypto';
-import { setTimeout as pause } from 'node:timers/promises';
 import type { ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
 import type { Routing } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -18,200 +15,160 @@ import type { Store } from '../store/types.ts';
 import { type ClientTls, HttpClient } from './http-client.ts';
 import { type ClientSession, openClientSession } from './kv-session.ts';
 import { type MachineSession, openMachineSession, type Post } from './machine-session.ts';
+import { TIMEOUT_MS_MAX } from './node-pool.ts';
 import { WatchPoller } from './watch-poller.ts';
 
 export interface ClientOptions {
-  /** Endpoints of some or all nodes; several may stand in one string, with commas. */
+  /** The client endpoints of some or all nodes, as an array or separated by commas. A path prefix is kept. */
   url: string | readonly string[];
-  /** Paths of PEM files. */
+  /** Paths of PEM files, for `https:` URLs. */
   tls?: ClientTls;
-  /** Made by `synod token`, for nodes that tell clients apart. */
+  /** A token from `synod token`, for nodes with `client.access`. Surrounding white space is ignored. */
   token?: string | undefined;
-  /** Default deadline of a call, milliseconds. */
+  /** The default deadline of a call in milliseconds, including all retries. Default: 10,000. */
   timeout?: number;
 }
 
 const TIMEOUT_MS = 10_000;
-/** How long a reply is kept for a repeated command, beyond the caller's patience. */
+/** How long the machine keeps a reply for a repeated command, beyond the call's deadline. */
 const KEPT_MS = 60_000;
-const RETRY_MS = 50;
 const CONNECTIONS = 64;
-/** How long a node may keep a question for news. */
-const NEWS_MS = 20_000;
-/** What timers and endpoints take, with room for an answer on its way: 24 days. */
-const PATIENCE_MS_MAX = 2 ** 31 - 10_000;
+/** How long a node may hold a long poll. It bounds the time in which watches notice a paused or cut-off node. */
+const NEWS_MS = 2000;
+const MARK = besideMark();
+
+const parse = <T>(bytes: Uint8Array): T => JSON.parse(new TextDecoder().decode(bytes)) as T;
+
+/** The limits of one call, shared by all the requests that it makes. */
+interface Limits {
+  deadline: number;
+  signal: AbortSignal | undefined;
+}
 
 export class Client implements ByteHost, AsyncDisposable {
-  readonly #urls: readonly URL[];
-  readonly #tls: ClientTls;
-  readonly #token: string | undefined;
+  readonly #http: HttpClient;
   readonly #timeoutMs: number;
-  readonly #clients = new Map<string, HttpClient>();
-  /** Node that is asked first: the next one after each that gave no answer. */
-  #first = 0;
-  /** Of this handle; the number of the command makes it the command's. */
+  /** Random. A command's id is this value with the command's number in the first 8 bytes. */
   readonly #id = randomBytes(ONCE_ID_BYTES);
   #commands = 0;
-  #routing: Promise<Routing> | undefined;
-  #isClosed = false;
-  readonly #news = new WatchPoller(async (after, signal) => {
-    const answer = await this.#anywhere(NEWS_MS).get(`/news?after=${after}&timeout=${NEWS_MS}`, signal);
-    return JSON.parse(new TextDecoder().decode(answer)) as Record<string, number>;
-  });
+  #routing: Routing | undefined;
+  #routingRequest: Promise<Routing> | undefined;
+  readonly #news = new WatchPoller((after, signal) => this.#poll(after, signal));
 
   constructor({ url, tls = {}, token, timeout = TIMEOUT_MS }: ClientOptions) {
-    const urls = typeof url === 'string' ? url.split(',') : (url ?? []);
-    if (urls.length === 0) throw new SynodError('ERR_SYNOD_CONFIG', 'url: give the address of one node at least.');
-    this.#urls = urls.map((one) => urlOf(one.trim()));
-    this.#tls = tls;
-    this.#token = token;
-    this.#timeoutMs = timeout;
+    const texts = typeof url === 'string' ? url.split(',') : (url ?? []);
+    if (texts.length === 0) throw new SynodError('ERR_SYNOD_CONFIG', 'url: pass the address of at least one node.');
+    const urls = texts.map((text) => parseUrl(String(text).trim()));
+    this.#timeoutMs = checkTimeout(timeout);
+    this.#http = new HttpClient({ urls, timeoutMs: timeout, tls, token: checkToken(token), connections: CONNECTIONS });
   }
 
-  /** Asked for at the first call. */
-  get routing(): Promise<Routing> {
-    this.#routing ??= this.#askRouting();
+  /** How keys map to shards. It is a promise until a node has answered. */
+  get routing(): Routing | Promise<Routing> {
+    if (this.#routing !== undefined) return this.#routing;
+    this.#routingRequest ??= this.#fetchRouting(this.#limits({})).finally(() => {
+      this.#routingRequest = undefined;
+    });
+    return this.#routingRequest;
+  }
+
+  async #fetchRouting(limits: Limits): Promise<Routing> {
+    const answer = await this.#http.send({ method: 'GET', kind: 'read', path: '/routing', ...remaining(limits) });
+    this.#routing ??= parse<Routing>(answer);
     return this.#routing;
   }
 
-  async #askRouting(): Promise<Routing> {
-    try {
-      const answer = await this.#patiently({}, (client) => client.get('/routing'));
-      return JSON.parse(new TextDecoder().decode(answer)) as Routing;
-    } catch (error) {
-      // The next call asks again.
-      this.#routing = undefined;
-      throw error;
-    }
-  }
-
   /**
-   * Resolves with the machine's reply. A command of the kv machine takes effect once, however often it is sent; for a machine of one's own, and where nobody
-   * answers in time, ERR_SYNOD_OUTCOME_UNKNOWN remains. `machineSession` is for commands of one's own that must be repeatable.
+   * Replicates a command in the shard of `key` and resolves with the machine's reply. A kv command is repeated at other
+   * nodes under one id. A command for your own machine is not repeated; use `machineSession` for that.
+   *
+   * @throws {SynodError} `ERR_SYNOD_OUTCOME_UNKNOWN`: the command may have been applied, or may be applied later.
    */
   async propose(key: string, command: Uint8Array, options: ProposeOptions = {}): Promise<Uint8Array> {
-    const { isKvBeside = false } = await this.routing;
-    const isMarked = Buffer.compare(command.subarray(0, BESIDE_MARK_BYTES), besideMark()) === 0;
-    const parameters = { key, ...waiting(options) };
-    const { timeout = this.#timeoutMs, signal } = options;
-    if (isKvBeside && !isMarked) {
-      if (signal?.aborted) throw aborted();
-      return this.#anywhere(timeout).post('/propose', parameters, command, signal);
-    }
-    const marked = (one: Uint8Array): Uint8Array => (isKvBeside ? Buffer.concat([besideMark(), one]) : one);
-    const send = (one: Uint8Array): Promise<Uint8Array> => {
-      const body = marked(one);
-      return this.#patiently(options, (client) => client.post('/propose', parameters, body, signal));
-    };
+    const limits = this.#limits(options);
+    const { isKvBeside = false } = this.#routing ?? (await this.#fetchRouting(limits));
+    const send = (kind: 'write' | 'idempotent', body: Uint8Array) =>
+      this.#post(kind, '/propose', { key }, body, limits);
+    if (isKvBeside && Buffer.compare(command.subarray(0, BESIDE_MARK_BYTES), MARK) !== 0) return send('write', command);
+    const marked = (one: Uint8Array): Uint8Array => (isKvBeside ? Buffer.concat([MARK, one]) : one);
     const inner = isKvBeside ? command.subarray(BESIDE_MARK_BYTES) : command;
-    // What has an id of its own is sent under it.
-    const once = inner[0] === KV_ONCE ? inner : this.#once(inner, timeout);
-    const reply = await send(once);
+    const once = inner[0] === KV_ONCE ? inner : this.#withId(inner, limits);
+    const reply = await send('idempotent', marked(once));
     if (reply[0] !== KV_MALFORMED || once === inner) return reply;
-    // A machine that was not upgraded knows no ids yet, and has done nothing.
-    if (
-      await this.#isUpgraded(() =>
-        this.#anywhere(timeout).post('/propose', parameters, marked(encodeUpgrade()), signal),
-      )
-    )
-      return send(once);
-    if (signal?.aborted) throw aborted();
-    return this.#anywhere(timeout).post('/propose', parameters, command, signal);
-  }
-
-  /** False while some nodes are of an earlier version: until then commands go without an id. */
-  async #isUpgraded(upgrade: () => Promise<Uint8Array>): Promise<boolean> {
+    // A machine that has not been upgraded knows no ids and has done nothing. Repeating the upgrade is harmless.
     try {
-      await upgrade();
-      return true;
+      await this.#post('read', '/propose', { key }, marked(encodeUpgrade()), limits);
     } catch (error) {
-      if ((error as SynodError).code === 'ERR_SYNOD_UPGRADING') return false;
+      // While some nodes run an earlier version, commands go without an id.
+      if ((error as SynodError).code === 'ERR_SYNOD_UPGRADING') return send('write', command);
       throw error;
     }
+    return send('idempotent', marked(once));
   }
 
-  #once(command: Uint8Array, timeout: number): Uint8Array {
+  #withId(command: Uint8Array, { deadline }: Limits): Uint8Array {
     const id = Uint8Array.from(this.#id);
     this.#commands += 1;
     new DataView(id.buffer).setBigUint64(0, BigInt(this.#commands), true);
-    return encodeOnce(id, Math.min(KEPT_MS + patienceOf(timeout), PATIENCE_MS_MAX), command);
+    return encodeOnce(id, Math.min(KEPT_MS + Math.ceil(deadline - performance.now()), TIMEOUT_MS_MAX), command);
   }
 
-  /** For watches: they ask for changes when there are some. */
+  /** Used by watches. Resolves when the shard's revision may be above `after`, or when `signal` is aborted. */
   moved(shard: number, after: number, signal: AbortSignal): Promise<void> {
     return this.#news.wait(shard, after, signal);
   }
 
-  /** Changes of keys as they happen: the same as `kv(client).watch(…)`, with values as strings. */
+  async #poll(after: string, signal: AbortSignal): Promise<Record<string, number>> {
+    const request = { method: 'GET', kind: 'read', signal, isSinglePass: true, timeoutMs: TIMEOUT_MS } as const;
+    const parameters = { after, timeout: NEWS_MS };
+    const answer = await this.#http.send({ ...request, path: '/news', parameters, holdMs: NEWS_MS });
+    const news = parse<Record<string, number>>(answer);
+    // A node that is cut off or removed also reports nothing new. Its readiness shows the difference.
+    if (Object.keys(news).length === 0) await this.#http.findReadyNode();
+    return news;
+  }
+
+  /** Watches keys with string values. The same as `kv(client).watch(…)`. */
   get watch(): Store['watch'] {
     return watchOf(this);
   }
 
-  /** A session to the shard of `key` that outlives this process; with a `token`, the one that it names goes on. */
+  /** Opens a session for kv commands to the shard of `key` that outlives this process. A `token` resumes one. */
   session(options?: SessionOptions): Promise<ClientSession> {
     return openClientSession(this, options);
   }
 
-  /** A session for numbered commands of any machine to the shard of `key`: each takes effect once, at whichever nodes it is repeated. */
+  /** Opens a session for numbered commands of any machine. Each number takes effect once, at whichever node. */
   machineSession(options?: SessionOptions): Promise<MachineSession> {
-    const post: Post = (path, parameters, body, calling = {}) =>
-      this.#patiently(calling, (client) =>
-        client.post(path, { ...parameters, ...waiting(calling) }, body, calling.signal),
-      );
+    const post: Post = async (path, parameters, body, calling = {}) =>
+      this.#post('idempotent', path, parameters, body, this.#limits(calling));
     return openMachineSession(post, options);
   }
 
+  /** Runs a query in the shard of `key`. With several URLs, a `session` read is linearizable, because a node may lag. */
   async read(key: string, query: Uint8Array, options: ReadOptions = {}): Promise<Uint8Array> {
-    // What one node has answered another one may not have heard of yet.
-    const isAnywhere = options.consistency === 'session' && this.#urls.length > 1;
-    const consistency = isAnywhere ? 'linearizable' : options.consistency;
-    const parameters = { key, consistency, ...waiting(options) };
-    return this.#patiently(options, (client) => client.query('/read', parameters, query, options.signal));
+    const mayLag = options.consistency === 'session' && this.#http.pool.nodes.length > 1;
+    const consistency = mayLag ? 'linearizable' : options.consistency;
+    return this.#post('read', '/read', { key, consistency }, query, this.#limits(options));
   }
 
-  /**
-   * Sends again until somebody answers, or the caller's time is over. Once the outcome of one attempt is unknown, no later refusal says that nothing was
-   * done.
-   */
-  async #patiently(options: ProposeOptions, send: (client: HttpClient) => Promise<Uint8Array>): Promise<Uint8Array> {
-    const { timeout = this.#timeoutMs, signal } = options;
-    const deadline = performance.now() + timeout;
-    let doubt: SynodError | undefined;
-    for (;;) {
-      if (signal?.aborted) throw doubt ?? aborted();
-      try {
-        // One that is silent must leave time for the others.
-        return await send(this.#anywhere((deadline - performance.now()) / this.#urls.length));
-      } catch (error) {
-        const { code, retryable } = error as SynodError;
-        // It was applied: that ends all doubt.
-        if (code === 'ERR_SYNOD_REPLY_EVICTED') throw error;
-        this.#first = (this.#first + 1) % this.#urls.length;
-        if (code === 'ERR_SYNOD_OUTCOME_UNKNOWN') doubt = error as SynodError;
-        else if (!retryable) throw doubt ?? error;
-        if (signal?.aborted) continue;
-        if (performance.now() + RETRY_MS >= deadline) throw doubt ?? error;
-        await pause(RETRY_MS);
-      }
-    }
+  #post(
+    kind: 'read' | 'idempotent' | 'write',
+    path: string,
+    parameters: Record<string, string | number | undefined>,
+    body: Uint8Array,
+    limits: Limits,
+  ): Promise<Uint8Array> {
+    return this.#http.send({ method: 'POST', kind, path, parameters, body, passesTimeout: true, ...remaining(limits) });
   }
 
-  /** Connections are kept per first node and deadline in seconds, so that they serve many calls. */
-  #anywhere(timeout: number): HttpClient {
-    if (this.#isClosed) throw new SynodError('ERR_SYNOD_CLOSED', 'The client is closed: open another.');
-    const seconds = Math.ceil(patienceOf(timeout) / 1000);
-    const first = this.#first;
-    const urls = [...this.#urls.slice(first), ...this.#urls.slice(0, first)];
-    const [tls, token, name] = [this.#tls, this.#token, `${first} ${seconds}`];
-    const options = { urls, timeoutMs: 1000 * seconds, tls, token, connections: CONNECTIONS };
-    const client = this.#clients.get(name) ?? new HttpClient(options);
-    this.#clients.set(name, client);
-    return client;
+  #limits({ timeout, signal }: ProposeOptions): Limits {
+    return { deadline: performance.now() + checkTimeout(timeout ?? this.#timeoutMs), signal };
   }
 
+  /** Ends all calls, watches and connections. A write that was already sent rejects with an unknown outcome. */
   async close(): Promise<void> {
-    this.#isClosed = true;
-    for (const client of this.#clients.values()) client.close();
+    this.#http.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -219,26 +176,43 @@ export class Client implements ByteHost, AsyncDisposable {
   }
 }
 
-const patienceOf = (timeout: number): number => Math.min(Math.max(1, Math.ceil(timeout)), PATIENCE_MS_MAX);
+const remaining = ({ deadline, signal }: Limits) => ({ timeoutMs: Math.ceil(deadline - performance.now()), signal });
 
-const waiting = ({ timeout }: ProposeOptions): { timeout: number | undefined } => ({
-  timeout: timeout === undefined ? undefined : patienceOf(timeout),
-});
-
-const aborted = (): SynodError => new SynodError('ERR_SYNOD_ABORTED', 'Aborted: nothing was done.');
-
-function urlOf(text: string): URL {
-  try {
-    const url = new URL(text);
-    if (url.protocol === 'http:' || url.protocol === 'https:') return url;
-  } catch {}
+/** As for an embedded handle, 0 means no deadline. */
+function checkTimeout(timeout: number): number {
+  if (typeof timeout === 'number' && !Number.isNaN(timeout)) return Math.min(timeout || TIMEOUT_MS_MAX, TIMEOUT_MS_MAX);
   throw new SynodError(
     'ERR_SYNOD_CONFIG',
-    `url: ${JSON.stringify(text)} is no address, such as http://127.0.0.1:7201.`,
+    `Invalid timeout: expected a number of milliseconds, got ${String(timeout)}.`,
   );
 }
 
-/** A handle on a cluster of other processes, by the client endpoints of its nodes. Opens at the first call. */
+function checkToken(token: string | undefined): string | undefined {
+  const trimmed = String(token ?? '').trim();
+  if (/^[\x21-\x7e]*$/.test(trimmed)) return trimmed || undefined;
+  throw new SynodError(
+    'ERR_SYNOD_CONFIG',
+    'Invalid token: expected the single line that `synod token` printed or saved.',
+  );
+}
+
+function parseUrl(text: string): URL {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if (url?.protocol === 'http:' || url?.protocol === 'https:') return url;
+  throw new SynodError(
+    'ERR_SYNOD_CONFIG',
+    `Invalid url: expected an address such as http://127.0.0.1:7200, got ${JSON.stringify(text)}.`,
+  );
+}
+
+/**
+ * Opens a handle on a cluster that runs in other processes. It connects at the first call.
+ *
+ * @throws {SynodError} `ERR_SYNOD_CONFIG` if an option is invalid.
+ * @example
+ * await using client = openClient({ url: 'http://127.0.0.1:7201,http://127.0.0.1:7202' });
+ * await kv(client).put('greeting', 'hello');
+ */
 export function openClient(options: ClientOptions): Client {
   return new Client(options);
 }

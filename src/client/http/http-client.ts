@@ -1,12 +1,13 @@
 /**
- * Talks to the client endpoint of a running node: one request, bounded in time, errors as SynodErrors again. Of several addresses
- * the next is tried where the one before surely did nothing.
+ * HTTP requests to the client endpoints of a cluster, shared by `synod/client` and the command line. This file makes
+ * single attempts and classifies their failures; `NodePool` chooses the node, retries and keeps the deadline.
  */
 import { readFileSync } from 'node:fs';
 import { type IncomingMessage, Agent as PlainAgent, request as plainRequest } from 'node:http';
 import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { ERROR_CODES, type ErrorCode, SynodError } from '../../base/errors.ts';
+import { NodePool, type PoolRequest } from './node-pool.ts';
 
 /** Paths of PEM files. */
 export interface ClientTls {
@@ -17,151 +18,168 @@ export interface ClientTls {
 
 export interface HttpClientOptions {
   urls: readonly URL[];
-  /** The node gives up after this; the client a little later. */
+  /** The deadline of `get`, `query`, `post` and `stream` in milliseconds, to which a grace period is added. */
   timeoutMs: number;
   tls: ClientTls;
-  /** Proves who asks, where the nodes want to know. */
+  /** A bearer token, for nodes with `client.access`. */
   token?: string | undefined;
-  /** Connections that are kept for further requests; none when absent. */
+  /** The maximum number of keep-alive connections per node. By default, each request opens its own. */
   connections?: number;
-  /** Sees each answer that is waited for, and gives it back. */
+  /** Wraps each pending response, for example to show progress. */
   watch?: (answer: Promise<Uint8Array>, from: URL) => Promise<Uint8Array>;
 }
 
 type Parameters = Readonly<Record<string, string | number | undefined>>;
 
-interface Question {
+export interface HttpRequest extends Omit<PoolRequest<unknown>, 'send'> {
   method: 'GET' | 'POST';
   path: string;
-  parameters: Parameters;
+  parameters?: Parameters;
   body?: Uint8Array;
-  signal: AbortSignal | undefined;
-  /** What it means that no answer comes. */
-  onSilence: ErrorCode;
+  /** Tell the node how much time remains, in the `timeout` parameter. */
+  passesTimeout?: boolean;
 }
 
-/** What becomes of an answer that is none of a failure. */
-type Take<T> = (response: IncomingMessage) => Promise<T>;
-
 const BINARY = 'application/octet-stream';
-/** What an answer needs beyond the deadline that the node keeps. */
+/** Time for the node's own timeout error to arrive. Unlike silence, that error can say that nothing was done. */
 const GRACE_MS = 1000;
+/** For the same reason, a node that is told the remaining time gets this share of it. */
+const NODE_SHARE = 0.9;
 const ANSWER_BYTES_MAX = 1 << 26;
 
 export class HttpClient {
+  readonly pool: NodePool;
   readonly #options: HttpClientOptions;
-  readonly #agents: { plain: PlainAgent; tls: TlsAgent } | undefined;
+  #plainAgent: PlainAgent | undefined;
+  #tlsAgent: TlsAgent | undefined;
 
   constructor(options: HttpClientOptions) {
     this.#options = options;
-    if (options.connections === undefined) return;
-    const kept = { keepAlive: true, maxSockets: options.connections };
-    this.#agents = { plain: new PlainAgent(kept), tls: new TlsAgent({ ...kept, ...readTls(options.tls) }) };
+    this.pool = new NodePool(options.urls);
   }
 
-  /** Ends the kept connections. */
+  /** Ends all open requests and connections. */
   close(): void {
-    this.#agents?.plain.destroy();
-    this.#agents?.tls.destroy();
+    this.pool.close();
+    this.#plainAgent?.destroy();
+    this.#tlsAgent?.destroy();
   }
 
   get timeoutMs(): number {
     return this.#options.timeoutMs;
   }
 
-  /** May change something: an answer that does not come leaves the outcome unknown. An abort is one that does not come. */
+  /** Sends a request that may change state. Without a response, its outcome is unknown and it is not repeated. */
   post(path: string, parameters: Parameters, body: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
-    return this.#anywhere({ method: 'POST', path, parameters, body, signal, onSilence: 'ERR_SYNOD_OUTCOME_UNKNOWN' });
+    return this.send({ method: 'POST', kind: 'write', path, parameters, body, signal, ...this.#singlePass() });
   }
 
-  /** Changes nothing, though it has a body. */
+  /** Sends a request that has a body but changes nothing. */
   query(path: string, parameters: Parameters, body: Uint8Array, signal?: AbortSignal): Promise<Uint8Array> {
-    return this.#anywhere({ method: 'POST', path, parameters, body, signal, onSilence: 'ERR_SYNOD_TIMEOUT' });
+    return this.send({ method: 'POST', kind: 'read', path, parameters, body, signal, ...this.#singlePass() });
   }
 
   get(path: string, signal?: AbortSignal): Promise<Uint8Array> {
-    return this.#anywhere({ method: 'GET', path, parameters: {}, signal, onSilence: 'ERR_SYNOD_TIMEOUT' });
+    return this.send({ method: 'GET', kind: 'read', path, signal, ...this.#singlePass() });
   }
 
-  /** An answer that is taken as it comes: the timeout is for its begin. */
+  /** Returns the response as it arrives. The deadline covers only its start. */
   stream(path: string, parameters: Parameters): Promise<AsyncIterable<Uint8Array>> {
-    const question = { method: 'POST', path, parameters, signal: undefined, onSilence: 'ERR_SYNOD_TIMEOUT' } as const;
-    return this.#firstOf((url) => this.#exchange(url, question, async (response) => readOn(response)));
+    const limits = this.#singlePass();
+    // A backup is expensive, so a slow start must not begin a second one at another node.
+    const request = { method: 'POST', kind: 'read', path, parameters, holdMs: this.timeoutMs, ...limits } as const;
+    const send: PoolRequest<AsyncIterable<Uint8Array>>['send'] = ({ url }, signal, remainingMs) =>
+      this.#exchange(url, request, signal, remainingMs, async (response) => readOn(response));
+    return this.pool.run({ ...request, send });
   }
 
-  #anywhere(question: Question): Promise<Uint8Array> {
-    return this.#firstOf((url) => {
-      const answer = this.#exchange(url, question, collect);
-      return this.#options.watch?.(answer, url) ?? answer;
+  /** Ranks a ready node first. Call it before a write that cannot be repeated, so that no paused node receives it. */
+  async findReadyNode(): Promise<void> {
+    if (this.pool.nodes.length > 1) await this.get('/readyz').catch(() => {});
+  }
+
+  send(request: HttpRequest): Promise<Uint8Array> {
+    return this.pool.run({
+      ...request,
+      send: ({ url }, signal, remainingMs) => {
+        const answer = this.#exchange(url, request, signal, remainingMs, collect);
+        return this.#options.watch?.(answer, url) ?? answer;
+      },
     });
   }
 
-  async #firstOf<T>(ask: (url: URL) => Promise<T>): Promise<T> {
-    let failure: unknown;
-    for (const url of this.#options.urls) {
-      try {
-        return await ask(url);
-      } catch (error) {
-        failure = error;
-        if (!(error instanceof SynodError && error.retryable)) break;
-      }
-    }
-    throw failure;
+  #singlePass(): { timeoutMs: number; isSinglePass: true } {
+    return { timeoutMs: this.timeoutMs + GRACE_MS, isSinglePass: true };
   }
 
-  #exchange<T>(base: URL, { method, path, parameters, body, signal, onSilence }: Question, take: Take<T>): Promise<T> {
-    const url = new URL(path, base);
-    for (const [name, value] of Object.entries(parameters)) {
-      if (value !== undefined) url.searchParams.set(name, String(value));
+  #agent(isTls: boolean): PlainAgent {
+    const { connections, tls } = this.#options;
+    const options = connections === undefined ? {} : { keepAlive: true, maxSockets: connections };
+    if (isTls) {
+      this.#tlsAgent ??= new TlsAgent({ ...options, ...readTls(tls) });
+      return this.#tlsAgent;
     }
-    const isTls = url.protocol === 'https:';
-    const { token } = this.#options;
-    const headers = {
-      ...(method === 'POST' ? { 'content-type': BINARY, 'content-length': body?.length ?? 0 } : {}),
-      ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
-    };
-    const agent = (isTls ? this.#agents?.tls : this.#agents?.plain) ?? false;
-    const options = {
-      method,
-      headers,
-      agent,
-      ...(signal && { signal }),
-      ...(isTls && agent === false ? readTls(this.#options.tls) : {}),
-    } as const;
+    this.#plainAgent ??= new PlainAgent(options);
+    return this.#plainAgent;
+  }
+
+  #exchange<T>(
+    base: URL,
+    { method, kind, path, parameters = {}, body, passesTimeout }: HttpRequest,
+    signal: AbortSignal,
+    remainingMs: number,
+    take: (response: IncomingMessage) => Promise<T>,
+  ): Promise<T> {
     return new Promise((resolve, reject) => {
-      const request = (isTls ? tlsRequest : plainRequest)(url, options);
+      const timeout = passesTimeout ? { timeout: Math.max(1, Math.floor(NODE_SHARE * remainingMs)) } : {};
+      const url = urlAt(base, path, { ...parameters, ...timeout });
+      const isTls = url.protocol === 'https:';
+      const { token } = this.#options;
+      const headers = {
+        ...(method === 'POST' ? { 'content-type': BINARY, 'content-length': body?.length ?? 0 } : {}),
+        ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
+      };
+      const request = (isTls ? tlsRequest : plainRequest)(url, { method, headers, agent: this.#agent(isTls) });
+      signal.addEventListener('abort', () => request.destroy(), { once: true });
       let isConnected = false;
       request.once('socket', (socket) => {
-        isConnected = request.reusedSocket;
+        isConnected = request.reusedSocket || (!isTls && !socket.connecting) || socket.bytesRead > 0;
         if (isConnected) return;
         socket.once(isTls ? 'secureConnect' : 'connect', () => {
           isConnected = true;
         });
       });
-      const silence = (): SynodError => silent(onSilence, url, this.#options.timeoutMs);
-      const timer = setTimeout(() => {
-        reject(isConnected ? silence() : nobodyAt(base, 'ETIMEDOUT'));
-        request.destroy();
-      }, this.#options.timeoutMs + GRACE_MS);
+      const broken = (what = 'closed the connection before it answered'): SynodError => noAnswer(kind, url, what);
       request.once('response', (response) => {
         const { statusCode = 0 } = response;
         const taken =
           statusCode < 300
             ? take(response).then(resolve)
-            : collect(response).then((bytes) => reject(failureOf(url, statusCode, bytes)));
-        taken.catch(() => reject(silence())).finally(() => clearTimeout(timer));
+            : collect(response).then((bytes) => reject(failureOf(url, statusCode, bytes, broken)));
+        taken.catch(() => reject(broken()));
       });
-      request.once('error', (error: NodeJS.ErrnoException) => {
-        clearTimeout(timer);
+      request.on('error', (error: NodeJS.ErrnoException) => {
         const isRefused = !isConnected || (isAlert(error.code) && !request.reusedSocket);
-        reject(isRefused ? nobodyAt(base, error.code ?? error.message) : silence());
+        reject(isRefused ? noNodeAt(base, error.code ?? error.message) : broken());
       });
       request.end(body);
     });
   }
 }
 
-/** The other side would not talk to us: TLS 1.3 says so only after the handshake is over here. Any other failure may concern the answer. */
+/** Appends `path` to the path of `base`, which may be a proxy's prefix. */
+function urlAt(base: URL, path: string, parameters: Parameters): URL {
+  const url = new URL(base);
+  const [pathname = '', search = ''] = path.split('?');
+  url.pathname = base.pathname.replace(/\/+$/, '') + pathname;
+  url.search = search;
+  for (const [name, value] of Object.entries(parameters)) {
+    if (value !== undefined) url.searchParams.set(name, String(value));
+  }
+  return url;
+}
+
+/** True if the server rejected the handshake. With TLS 1.3, the alert arrives after the client considers it done. */
 function isAlert(code: string | undefined): boolean {
   return code?.startsWith('ERR_SSL') === true && code.includes('_ALERT_');
 }
@@ -172,7 +190,7 @@ function readTls({ ca, cert, key }: ClientTls): object {
   return ca === undefined ? options : { ...options, checkServerIdentity: checkNodeName };
 }
 
-/** Certificates of nodes name the node, not its address; whoever names the authority of a cluster trusts all its nodes. */
+/** A node's certificate names the node, not its address. A client that trusts the cluster's CA accepts any node. */
 function checkNodeName(host: string, certificate: PeerCertificate): Error | undefined {
   const isNode = /(^|, )DNS:synod-node-\d+(\.|,|$)/i.test(certificate.subjectaltname ?? '');
   return isNode ? undefined : checkServerIdentity(host, certificate);
@@ -183,7 +201,7 @@ function readPem(path: string): Buffer {
     return readFileSync(path);
   } catch (cause) {
     const why = (cause as NodeJS.ErrnoException).code;
-    throw new SynodError('ERR_SYNOD_CONFIG', `${path} cannot be read (${why}): check the path and its rights.`, {
+    throw new SynodError('ERR_SYNOD_CONFIG', `${path} cannot be read (${why}). Check the path and its permissions.`, {
       cause,
     });
   }
@@ -193,7 +211,7 @@ async function* readOn(response: IncomingMessage): AsyncGenerator<Uint8Array> {
   try {
     yield* response as AsyncIterable<Uint8Array>;
   } catch (cause) {
-    throw new SynodError('ERR_SYNOD_UNREACHABLE', 'The node broke off its answer: look at it, then try again.', {
+    throw new SynodError('ERR_SYNOD_UNREACHABLE', 'The response ended early. Check the node, then try again.', {
       cause,
     });
   }
@@ -210,14 +228,20 @@ async function collect(response: IncomingMessage): Promise<Uint8Array> {
   return Buffer.concat(chunks);
 }
 
-/** The node's own account, where it gave one. */
-function failureOf(url: URL, status: number, bytes: Uint8Array): SynodError {
-  const told = readFailure(bytes);
-  if (told !== undefined) return told;
-  if (url.pathname === '/readyz' && status === 503) {
-    return new SynodError('ERR_SYNOD_NO_LEADER', `${url.origin} is not ready: ${Buffer.from(bytes).toString().trim()}`);
+function failureOf(url: URL, status: number, bytes: Uint8Array, broken: (what: string) => SynodError): SynodError {
+  const reported = readFailure(bytes);
+  // To a caller, ERR_SYNOD_CLOSED means that its own handle is closed.
+  if (reported?.code === 'ERR_SYNOD_CLOSED') return noNodeAt(url, 'the node is shutting down');
+  if (reported !== undefined) return reported;
+  const text = Buffer.from(bytes).toString().trim();
+  if (url.pathname.endsWith('/readyz') && status === 503 && text.startsWith('{')) {
+    return new SynodError('ERR_SYNOD_NO_LEADER', `${url.origin} is not ready: ${text}`);
   }
-  return new SynodError('ERR_SYNOD_CONFIG', `${url.origin} answers ${status}: is this the client.listen of a node?`);
+  // These come from a proxy, which may already have forwarded the request.
+  if (status >= 500) return broken(`answered with status ${status} instead of a node's response`);
+  if (status === 408 || status === 429) return noNodeAt(url, `status ${status}`);
+  const message = `${url.origin} answered with status ${status}. Check that the URL leads to a node's client.listen.`;
+  return new SynodError('ERR_SYNOD_CONFIG', message);
 }
 
 function readFailure(bytes: Uint8Array): SynodError | undefined {
@@ -230,14 +254,14 @@ function readFailure(bytes: Uint8Array): SynodError | undefined {
   }
 }
 
-function silent(code: ErrorCode, url: URL, timeoutMs: number): SynodError {
-  const what = code === 'ERR_SYNOD_OUTCOME_UNKNOWN' ? 'it may or may not have taken effect' : 'try again';
-  return new SynodError(code, `${url.origin} gave no answer within ${timeoutMs} ms or broke off: ${what}.`);
+function noAnswer(kind: HttpRequest['kind'], url: URL, what: string): SynodError {
+  if (kind === 'read') return new SynodError('ERR_SYNOD_TIMEOUT', `${url.origin} ${what}. Try again.`);
+  return new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', `${url.origin} ${what}. The command may or may not take effect.`);
 }
 
-function nobodyAt(url: URL, why: string): SynodError {
+function noNodeAt(url: URL, why: string): SynodError {
   return new SynodError(
     'ERR_SYNOD_UNREACHABLE',
-    `No node answers at ${url.origin} (${why}): is it up, with client.listen there?`,
+    `No node answers at ${url.origin} (${why}). Check that the node is running and that this is its client.listen.`,
   );
 }

@@ -1,6 +1,6 @@
 /**
- * Tells watches over HTTP when there is something to fetch: one request waits at a node for all shards that they watch, and is answered when one of them has
- * moved on. Nodes that know no such request are asked again and again instead.
+ * Tells watches over HTTP when there is something to fetch. One long poll covers all watched shards and is answered
+ * when one of them changes. If the poll fails, the watches query their shards after a short pause.
  *
  *   watch ─ wait(shard 1, after 120) ─┐
  *   watch ─ wait(shard 3, after 33) ──┴▶ GET /news?after=1:120,3:33 ─▶ {"1":121} ─▶ the first one fetches its changes
@@ -34,7 +34,12 @@ export class WatchPoller {
 
   /** Resolves once the shard may have changes after this revision, or `signal` is aborted. */
   wait(shard: number, after: number, signal: AbortSignal): Promise<void> {
-    if (signal.aborted || (this.#heard.get(shard) ?? 0) > after) return Promise.resolve();
+    if (signal.aborted) return Promise.resolve();
+    if ((this.#heard.get(shard) ?? 0) > after) {
+      // A remembered revision wakes a caller only once: it may come from a cluster that has since been recreated.
+      this.#heard.delete(shard);
+      return Promise.resolve();
+    }
     return new Promise((resolve) => {
       const waiting = { shard, after, resolve: () => this.#end(waiting, signal, leave, resolve) };
       const leave = (): void => waiting.resolve();
@@ -79,7 +84,7 @@ export class WatchPoller {
   /** By shard, behind which revision there is news. */
   #places(moved: readonly number[]): Map<number, number> {
     const places = new Map(moved.map((shard) => [shard, this.#heard.get(shard) ?? 0]));
-    for (const { shard, after } of this.#waiting) places.set(shard, Math.max(after, this.#heard.get(shard) ?? 0));
+    for (const { shard, after } of this.#waiting) places.set(shard, Math.min(after, places.get(shard) ?? after));
     return places;
   }
 

@@ -52,3 +52,9 @@ export interface TargetStatus {
     refusal?: string | undefined;
   }[];
 }
+
+/** The shards that have no known leader or have stopped on this node. */
+export function unreadyShards(status: TargetStatus): number[] {
+  const first = status.id === undefined ? 0 : 1;
+  return status.shards.filter(({ leader, error }) => leader < first || error !== undefined).map(({ shard }) => shard);
+}

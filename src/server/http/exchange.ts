@@ -1,7 +1,9 @@
 /**
  * One request and its answer at the client endpoint: bounded body, parameters with ranges, typed errors.
  */
+import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
 
 /** Errors by the status that HTTP has for them; others are 500, and 503 where trying again may help. */
@@ -11,8 +13,11 @@ const STATUS_OF: Partial<Record<ErrorCode, number>> = {
   ERR_SYNOD_KEY: 400,
   ERR_SYNOD_VALUE: 400,
   ERR_SYNOD_CROSS_SHARD: 400,
+  ERR_SYNOD_NOT_FOUND: 404,
+  ERR_SYNOD_PRECONDITION: 412,
   ERR_SYNOD_REVISION_GONE: 410,
   ERR_SYNOD_PAYLOAD_TOO_LARGE: 413,
+  ERR_SYNOD_REJECTED: 422,
   ERR_SYNOD_OUTCOME_UNKNOWN: 504,
   ERR_SYNOD_CLOSED: 503,
 };
@@ -21,6 +26,40 @@ const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 const MESSAGE_LENGTH_MAX = 1000;
 /** How long a body that nobody wants may go on before the connection is cut: a client that still sends reads no answer. */
 const UNWANTED_BODY_MS_MAX = 2000;
+
+/** One signal per connection: creating and aborting one per request would cost more than a put. */
+const socketSignals = new WeakMap<Socket, AbortSignal>();
+
+function signalOf(socket: Socket): AbortSignal {
+  const known = socketSignals.get(socket);
+  if (known !== undefined) return known;
+  const controller = new AbortController();
+  // Each pipelined request adds a listener.
+  setMaxListeners(0, controller.signal);
+  if (socket.destroyed) controller.abort();
+  else socket.once('close', () => controller.abort());
+  socketSignals.set(socket, controller.signal);
+  return controller.signal;
+}
+
+let turn: Promise<void> | undefined;
+
+/** Resolves after the event loop has read all sockets, so that their commands enter the log as one batch. */
+function endOfTurn(): Promise<void> {
+  turn ??= new Promise((resolve) => {
+    setImmediate(() => {
+      turn = undefined;
+      resolve();
+    });
+  });
+  return turn;
+}
+
+const COMMON_HEADERS = {
+  'cache-control': 'no-store',
+  'x-content-type-options': 'nosniff',
+  'content-security-policy': "default-src 'self'; img-src data:; frame-ancestors 'none'",
+};
 
 /** A request that nobody can serve; `status` is HTTP's. */
 export class HttpError extends Error {
@@ -44,7 +83,7 @@ export class HttpExchange {
   readonly path: string;
   readonly parameters: URLSearchParams;
   readonly #response: ServerResponse;
-  readonly #gone = new AbortController();
+  #stream: AbortController | undefined;
 
   constructor(request: IncomingMessage, response: ServerResponse) {
     this.request = request;
@@ -54,12 +93,22 @@ export class HttpExchange {
     const [path = '', query = ''] = split(target);
     this.path = path === '' ? '/' : path;
     this.parameters = new URLSearchParams(query);
-    response.once('close', () => this.#gone.abort());
   }
 
-  /** Aborted once nobody waits for the answer any more. */
+  /** Aborted when the connection closes. It is shared by all requests on the connection. */
   get signal(): AbortSignal {
-    return this.#gone.signal;
+    return signalOf(this.request.socket);
+  }
+
+  /** For requests that stay open: aborted with a SynodError when the reader leaves or the server ends the request. */
+  get streamSignal(): AbortSignal {
+    this.#stream ??= new AbortController();
+    return this.#stream.signal;
+  }
+
+  endStream(reason: Error): void {
+    this.#stream ??= new AbortController();
+    this.#stream.abort(reason);
   }
 
   /** Media type of the body, in lower case and without parameters. */
@@ -80,9 +129,12 @@ export class HttpExchange {
         if (length <= bytesMax) chunks.push(chunk);
         else reject(tooLarge(bytesMax));
       });
-      request.once('end', () => resolve(Buffer.concat(chunks, Math.min(length, bytesMax))));
-      request.once('error', reject);
-      request.once('close', () => reject(new HttpError(400, 'the body ended early')));
+      request.on('end', () => {
+        const body = Buffer.concat(chunks, Math.min(length, bytesMax));
+        void endOfTurn().then(() => resolve(body));
+      });
+      request.on('error', reject);
+      request.on('close', () => request.readableEnded || reject(new HttpError(400, 'the body ended early')));
     });
   }
 
@@ -115,7 +167,8 @@ export class HttpExchange {
 
   /** Begins an answer that has no end of its own. */
   stream(type: string): ServerResponse {
-    this.#begin(200, type);
+    // nginx buffers a response unless it has this header.
+    this.#response.writeHead(200, { 'content-type': type, 'x-accel-buffering': 'no', ...COMMON_HEADERS });
     this.#response.flushHeaders();
     return this.#response;
   }
@@ -123,27 +176,18 @@ export class HttpExchange {
   answer(status: number, type: string, content: Uint8Array | string, headers: Record<string, string> = {}): void {
     const response = this.#response;
     if (response.headersSent || response.destroyed) return;
-    this.#begin(status, type);
-    for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
-    response.setHeader('content-length', Buffer.byteLength(content));
-    if (this.request.complete) response.end(content);
-    else this.#answerEarly(content);
-  }
-
-  #begin(status: number, type: string): void {
-    const response = this.#response;
-    response.statusCode = status;
-    response.setHeader('content-type', type);
-    response.setHeader('cache-control', 'no-store');
-    response.setHeader('x-content-type-options', 'nosniff');
-    response.setHeader('content-security-policy', "default-src 'self'; img-src data:; frame-ancestors 'none'");
+    const entity = status === 304 ? {} : { 'content-type': type, 'content-length': Buffer.byteLength(content) };
+    const isEarly = !this.request.complete;
+    if (isEarly) response.setHeader('connection', 'close');
+    response.writeHead(status, { ...entity, ...COMMON_HEADERS, ...headers });
+    if (isEarly) this.#answerEarly(content);
+    else response.end(content);
   }
 
   /** While a client still sends, closing would reset the connection, and the answer be lost with it. */
   #answerEarly(content: Uint8Array | string): void {
     const { request } = this;
     const response = this.#response;
-    response.setHeader('connection', 'close');
     response.flushHeaders();
     response.write(content);
     const end = (): void => {

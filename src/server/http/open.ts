@@ -33,7 +33,7 @@ export async function openNodeEndpoint(
   warn: (text: string) => void,
 ): Promise<NodeEndpoint | undefined> {
   const { client, payloadBytesMax, timeoutMs } = config;
-  const { listen, insecure } = client;
+  const { listen, insecure, streamsMax } = client;
   const respListen = config.resp.listen;
   if (listen === undefined && respListen === undefined) return undefined;
   const isRemote = (address: typeof listen): boolean => address !== undefined && !isLoopback(address.host);
@@ -43,7 +43,8 @@ export async function openNodeEndpoint(
   const file = client.access === undefined ? undefined : await AccessFile.read(client.access, config.cluster);
   const options = { target, payloadBytesMax, timeoutMs, insecure, keyOfCommand, warn, access: file?.access };
   const resp = new RespServer({ ...options, limits: { connectionsMax: config.resp.connectionsMax } });
-  const endpoint = listen && (await HttpServer.open({ ...options, listen, tls: tlsAt(listen), upgrade: resp }));
+  const endpoint =
+    listen && (await HttpServer.open({ ...options, listen, tls: tlsAt(listen), upgrade: resp, streamsMax }));
   const redis =
     respListen &&
     (await RedisListener.open(resp, respListen, tlsAt(respListen)).catch(async (error: unknown) => {

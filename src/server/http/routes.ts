@@ -22,11 +22,14 @@ import { SynodError } from '../../base/errors.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
 import type { RequiredRole } from './auth.ts';
-import type { RouteContext, TargetStatus } from './context.ts';
+import { type RouteContext, type TargetStatus, unreadyShards } from './context.ts';
 import { HttpError, type HttpExchange } from './exchange.ts';
-import { KV_PATH, knownRouting, serveKey, tellNews, watchKeys } from './kv-routes.ts';
+import { KV_PATH, knownRouting, serveKey } from './kv-routes.ts';
 import { OPENAPI } from './openapi.ts';
 import { closeSession, openSession, proposeInSession } from './session-routes.ts';
+import { tellNews, watchKeys } from './watch-routes.ts';
+
+export { unreadyShards };
 
 type Route = (exchange: HttpExchange, context: RouteContext) => Promise<void> | void;
 /** By path. */
@@ -37,6 +40,8 @@ export interface RouteEntry {
   run: Route;
   /** Who may ask, where `client.access` tells clients apart; operators alone where nothing is said. */
   role?: RequiredRole;
+  /** The request stays open: it counts against `client.streamsMax`, and ends when its access is revoked. */
+  isStream?: boolean;
 }
 
 const BINARY = 'application/octet-stream';
@@ -57,8 +62,8 @@ export const ROUTES: Routes = new Map([
     '/routing',
     { method: 'GET', role: 'read', run: async (exchange, { target }) => exchange.json(200, knownRouting(target)) },
   ],
-  ['/watch', { method: 'GET', role: 'read', run: watchKeys }],
-  ['/news', { method: 'GET', role: 'read', run: tellNews }],
+  ['/watch', { method: 'GET', role: 'read', run: watchKeys, isStream: true }],
+  ['/news', { method: 'GET', role: 'read', run: tellNews, isStream: true }],
   ['/openapi.json', { method: 'GET', role: 'read', run: (exchange) => exchange.json(200, OPENAPI) }],
   ['/propose', { method: 'POST', role: 'write', run: propose }],
   ['/session', { method: 'POST', role: 'write', run: openSession }],
@@ -72,7 +77,10 @@ export const ROUTES: Routes = new Map([
 ]);
 
 /** The route of a request, and the role that it needs. Throws HttpError. */
-export function routeOf(exchange: HttpExchange, routes: Routes = ROUTES): { run: Route; role: RequiredRole } {
+export function routeOf(
+  exchange: HttpExchange,
+  routes: Routes = ROUTES,
+): { run: Route; role: RequiredRole; isStream?: boolean } {
   if (routes === ROUTES && exchange.path.startsWith(KV_PATH)) {
     const isRead = ['GET', 'HEAD'].includes(exchange.request.method ?? '');
     return { run: serveKey, role: isRead ? 'read' : 'write' };
@@ -88,7 +96,7 @@ export function routeOf(exchange: HttpExchange, routes: Routes = ROUTES): { run:
   if (route.method === 'POST' && exchange.mediaType !== BINARY) {
     throw new HttpError(415, `${exchange.path} wants content-type: ${BINARY}`);
   }
-  return { run: route.run, role: route.role ?? 'operate' };
+  return { run: route.run, role: route.role ?? 'operate', isStream: route.isStream === true };
 }
 
 function ready(exchange: HttpExchange, { target }: RouteContext): void {
@@ -176,10 +184,4 @@ async function changeMembers(exchange: HttpExchange, { target, timeoutMs }: Rout
 /** Shards that answer reads and take no commands. */
 export function fullShards(status: TargetStatus): number[] {
   return status.shards.filter(({ refusal }) => refusal !== undefined).map(({ shard }) => shard);
-}
-
-/** Shards that answer nobody at the moment: without a known leader, or stopped here. */
-export function unreadyShards(status: TargetStatus): number[] {
-  const first = status.id === undefined ? 0 : 1;
-  return status.shards.filter(({ leader, error }) => leader < first || error !== undefined).map(({ shard }) => shard);
 }

@@ -10,16 +10,18 @@ import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { SecureContextOptions } from 'node:tls';
 import { SynodError } from '../../base/errors.ts';
+import { LogThrottle } from '../../base/log-throttle.ts';
 import { type Address, formatAddress, isLoopback } from '../../config/index.ts';
 import { renderMetrics, type Sample } from '../metrics/prometheus.ts';
 import { RespServer } from '../resp/server.ts';
 import { acceptUpgrade, UpgradableRequest } from '../resp/upgrade.ts';
-import type { Authorizer } from './auth.ts';
+import type { Authorizer, RequiredRole } from './auth.ts';
+import { Connections } from './connections.ts';
 import type { ClientTarget, RouteContext } from './context.ts';
 import { HttpError, HttpExchange } from './exchange.ts';
 import { KV_PATH } from './kv-routes.ts';
 import { AccessDenied, AccessRejections } from './rejections.ts';
-import { ROUTES, type Routes, routeOf } from './routes.ts';
+import { ROUTES, type RouteEntry, type Routes, routeOf } from './routes.ts';
 import { HttpSessions } from './sessions.ts';
 
 export interface ClientEndpointOptions {
@@ -44,9 +46,13 @@ export interface ClientEndpointOptions {
   setting?: string;
   /** Serves upgraded connections. By default an endpoint for clients creates its own; `false` ignores upgrades. */
   upgrade?: RespServer | false;
+  /** The maximum number of open `/watch` and `/news` requests. */
+  streamsMax?: number | undefined;
 }
 
-const CONNECTIONS_MAX = 256;
+/** Requests in progress, apart from streams and probes. Each may hold a body of `payloadBytesMax`. */
+const CALLS_MAX = 1024;
+const STREAMS_MAX = 1024;
 const HEADER_BYTES_MAX = 8192;
 const HEADERS_MS_MAX = 5000;
 /** To send a whole request; and for an answer to be taken. */
@@ -80,7 +86,11 @@ export class HttpServer {
   readonly #answers = new WeakMap<Duplex, ServerResponse>();
   readonly #resp: RespServer | undefined;
   #access: Authorizer | undefined;
-  #refusedConnections = 0;
+  readonly #connections = new Connections();
+  /** The open streams, with the role that each requires. */
+  readonly #streams = new Map<HttpExchange, RequiredRole>();
+  readonly #overloads = new LogThrottle(() => performance.now());
+  #calls = 0;
   #malformed = 0;
 
   /** Rejects with ERR_SYNOD_CONFIG where it may not or cannot listen. */
@@ -105,12 +115,9 @@ export class HttpServer {
     this.#access = options.access;
     // Who has a token needs no certificate; who shows one that the authority did not sign is nobody.
     this.#server = makeServer(options.tls, options.access === undefined);
-    this.#server.maxConnections = CONNECTIONS_MAX;
+    this.#server.on('connection', (socket: Socket) => this.#connections.add(socket));
     this.#server.on('request', (request: IncomingMessage, response: ServerResponse) => this.#serve(request, response));
     if (this.#resp !== undefined) this.#serveUpgrades(this.#resp);
-    this.#server.on('drop', () => {
-      this.#refusedConnections += 1;
-    });
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, { remoteAddress }: Socket) =>
       this.#refusals.add('handshake', remoteAddress, 'a connection', error.code ?? error.message),
     );
@@ -148,10 +155,17 @@ export class HttpServer {
     (this.#server as TlsServer).setSecureContext(tls);
   }
 
-  /** Requests are judged by this from now on. */
+  /** Applies new access rules to future requests, and ends the open streams that they no longer allow. */
   renewAccess(access: Authorizer): void {
     this.#access = access;
     this.#resp?.renewAccess(access);
+    for (const [exchange, role] of this.#streams) {
+      try {
+        access.admit(exchange.request, role);
+      } catch (error) {
+        exchange.endStream(error as Error);
+      }
+    }
   }
 
   /** Takes no more requests and lets those in flight finish for a bounded time. Idempotent. */
@@ -160,6 +174,8 @@ export class HttpServer {
     const closed = new Promise<void>((resolve) => {
       this.#server.close(() => resolve());
     });
+    const closing = new SynodError('ERR_SYNOD_CLOSED', 'The node is shutting down. Reconnect to another node.');
+    for (const exchange of this.#streams.keys()) exchange.endStream(closing);
     // A connection whose last answer ends later would wait for another request.
     const idle = setInterval(() => this.#server.closeIdleConnections(), IDLE_LOOK_MS);
     const timer = setTimeout(() => this.#server.closeAllConnections(), withinMs);
@@ -178,7 +194,8 @@ export class HttpServer {
         reject(new SynodError('ERR_SYNOD_LISTEN', message, { cause }));
       };
       this.#server.once('error', fail);
-      this.#server.listen({ host, port }, () => {
+      // Without `exclusive`, the workers of node:cluster would silently share the port and answer in turn.
+      this.#server.listen({ host, port, exclusive: true }, () => {
         this.#server.off('error', fail);
         this.#server.on('error', () => {});
         resolve();
@@ -190,12 +207,7 @@ export class HttpServer {
     this.#server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
       const status = acceptUpgrade(resp, request, head, () => this.#checkHost(request.headers.host ?? ''));
       this.#count(`/routing ${status}`);
-      if (status !== 101) return;
-      // Upgraded connections have their own limit.
-      this.#server.maxConnections += 1;
-      socket.once('close', () => {
-        this.#server.maxConnections -= 1;
-      });
+      if (status === 101) this.#connections.detach(socket);
     });
   }
 
@@ -207,7 +219,11 @@ export class HttpServer {
     response.once('prefinish', () => socket.setTimeout(REQUEST_MS_MAX));
     const exchange = new HttpExchange(request, response);
     const path = this.#nameOf(exchange.path);
-    response.once('close', () => this.#count(`${path} ${response.headersSent ? response.statusCode : 'gone'}`));
+    this.#connections.beginRequest(socket);
+    response.on('close', () => {
+      this.#count(`${path} ${response.headersSent ? response.statusCode : 'gone'}`);
+      this.#connections.endRequest(socket);
+    });
     void this.#answer(exchange, path);
   }
 
@@ -215,14 +231,46 @@ export class HttpServer {
     const { request } = exchange;
     try {
       this.#checkHost(exchange.authority);
-      const { run, role } = routeOf(exchange, this.#routes);
+      const { run, role, isStream } = routeOf(exchange, this.#routes);
       this.#access?.admit(request, role);
-      await run(exchange, this.#context);
+      if (role === 'anybody') await run(exchange, this.#context);
+      else if (isStream) await this.#runStream(exchange, role, run);
+      else {
+        if (this.#calls >= CALLS_MAX) throw this.#overloaded(`${CALLS_MAX} requests are in progress`);
+        this.#calls += 1;
+        try {
+          await run(exchange, this.#context);
+        } finally {
+          this.#calls -= 1;
+        }
+      }
     } catch (error) {
       if (error instanceof AccessDenied)
         this.#refusals.add(error.reason, request.socket.remoteAddress, `${request.method} ${path}`, error.message);
       exchange.fail(error);
     }
+  }
+
+  async #runStream(exchange: HttpExchange, role: RequiredRole, run: RouteEntry['run']): Promise<void> {
+    const { streamsMax = STREAMS_MAX } = this.#options;
+    if (this.#streams.size >= streamsMax) throw this.#overloaded(`client.streamsMax (${streamsMax}) streams are open`);
+    const onClose = (): void => exchange.endStream(new SynodError('ERR_SYNOD_ABORTED', 'The reader disconnected.'));
+    exchange.signal.addEventListener('abort', onClose);
+    this.#streams.set(exchange, role);
+    try {
+      await run(exchange, this.#context);
+    } finally {
+      this.#streams.delete(exchange);
+      exchange.signal.removeEventListener('abort', onClose);
+    }
+  }
+
+  #overloaded(limit: string): SynodError {
+    if (this.#overloads.shouldLog(limit)) this.#options.warn?.(`client endpoint: rejecting requests because ${limit}`);
+    return new SynodError(
+      'ERR_SYNOD_FULL',
+      `The request was rejected because ${limit}. Try again or use another node.`,
+    );
   }
 
   /** The path without what the client put into it. */
@@ -238,7 +286,8 @@ export class HttpServer {
       .toLowerCase()
       .replace(/:\d*$/, '')
       .replace(/^\[(.*)\]$/, '$1');
-    if (!isLoopback(host)) throw new AccessDenied(403, 'host', 'this endpoint answers to loopback names only');
+    const message = 'this endpoint answers to loopback names only; a proxy must send the header Host: localhost';
+    if (!isLoopback(host)) throw new AccessDenied(403, 'host', message);
   }
 
   #count(key: string): void {
@@ -273,7 +322,7 @@ export class HttpServer {
       ...requests,
       ...this.#refusals.samples(),
       ...(this.#resp?.samples() ?? []),
-      plain('synod_endpoint_refused_connections_total', this.#refusedConnections),
+      plain('synod_endpoint_refused_connections_total', this.#connections.evicted),
       plain('synod_endpoint_malformed_requests_total', this.#malformed),
       plain('process_resident_memory_bytes', process.memoryUsage.rss()),
       plain('process_cpu_seconds_total', cpuSeconds()),

@@ -172,7 +172,7 @@ test('a node knows its members, listens at its own address, and has no endpoint 
   assert.is(config.id, 1);
   assert.equal(config.members[2], { id: 3, host: '127.0.0.1', port: 7103 });
   assert.equal(config.listen, { host: '127.0.0.1', port: 7101 });
-  assert.equal(config.client, { listen: undefined, insecure: false, access: undefined });
+  assert.equal(config.client, { listen: undefined, insecure: false, access: undefined, streamsMax: 1024 });
   assert.is(config.tls, undefined);
   assert.is(config.bootstrap, false);
   const plain = NODE_SETTINGS.filter(({ name }) => !name.includes('.')).map(({ name }) => name);

@@ -166,7 +166,7 @@ test('nobody there, a closed client and a wrong address are told', async () => {
   assert.is(await codeOf(kv(client).get('a')), 'ERR_SYNOD_UNREACHABLE');
   await client.close();
   assert.is(await codeOf(kv(client).get('a')), 'ERR_SYNOD_CLOSED');
-  assert.throws(() => openClient({ url: 'localhost' }), /is no address/);
+  assert.throws(() => openClient({ url: 'localhost' }), /Invalid url/);
   assert.throws(() => openClient({ url: [] }), /url: /);
 });
 

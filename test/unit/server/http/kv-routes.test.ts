@@ -44,7 +44,15 @@ test('conditions are those of HTTP', () =>
     assert.is(await put({ 'if-match': '"1"' }), 412);
     assert.is(await put({ 'if-match': '"1"' }, 'DELETE'), 412);
     assert.is(await put({ 'if-match': '"2"' }, 'DELETE'), 200);
-    for (const wrong of [{ 'if-match': 'W/"1"' }, { 'if-none-match': '"1"' }]) assert.is(await put(wrong), 400);
+    for (const wrong of [{ 'if-match': '1' }, { 'if-none-match': '"1" "2"' }]) assert.is(await put(wrong), 400);
+    const etag = (await fetch(`${url}/kv/a`, { method: 'PUT' })).headers.get('etag') as string;
+    assert.is(await put({ 'if-none-match': `"1", W/${etag}` }, 'GET'), 304);
+    assert.is(await put({ 'if-none-match': '"1"' }, 'GET'), 200);
+    assert.is(await put({ 'if-match': '"1"' }, 'GET'), 412);
+    assert.is(await put({ 'if-match': `W/${etag}` }), 412);
+    assert.is(await put({ 'if-none-match': `"1", ${etag}` }), 412);
+    assert.is(await put({ 'if-match': `"x,y", ${etag}, "1"` }), 200);
+    assert.is(await put({ 'if-none-match': etag }), 200);
   }));
 
 test('who may only read finds a shard that nobody wrote to empty', () =>
@@ -81,10 +89,10 @@ test('who waits for news is answered when a shard has moved on, or when its time
     };
     await fetch(`${url}/kv/0`, { method: 'PUT', body: 'x' });
     await fetch(`${url}/kv/1`, { method: 'PUT', body: 'x' });
-    assert.equal(await ask('after=0:1000,1:1000&timeout=1'), [200, {}]);
     const [status, news] = await ask('after=0:0,1:0');
     assert.is(status, 200);
     assert.is(Object.keys(news).length, 1);
+    assert.equal(await ask(`after=${Object.entries(news)[0]?.join(':')}&timeout=1`), [200, {}]);
     for (const wrong of ['after=2:0', 'after=x', 'after=', 'other=1']) assert.is((await ask(wrong))[0], 400);
   }));
 
@@ -96,7 +104,8 @@ test('what cannot be is refused with what to do', () =>
     assert.is(await statusOf(`/kv/${'k'.repeat(2000)}`), 400);
     assert.is(await statusOf('/kv/a', 'PATCH'), 405);
     assert.is(await statusOf('/kv/a?ttlMs=0', 'PUT'), 400);
-    assert.is(await statusOf('/watch?cursor=nonsense'), 200, 'told as an event');
+    assert.is(await statusOf('/watch?cursor=nonsense'), 400);
+    assert.is(await statusOf('/watch?cursor=0:999.0,1:999.0'), 410);
   }));
 
 test('changes are events; the id of the last one goes on', () =>

@@ -2,18 +2,17 @@
 import { once } from 'node:events';
 import { request } from 'node:http';
 import { connect, type Socket } from 'node:net';
-import { setTimeout as delay } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { keyOfKvCommand, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { IDLE_CONNECTIONS_MAX } from '../../../../src/server/http/connections.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
 
 const test = suite('client-endpoint');
 
 const BYTES_MAX = 1000;
-const CONNECTIONS_MAX = 256;
 const LOOPBACK = { host: '127.0.0.1', port: 0 };
 let target = new FakeTarget();
 let endpoint: HttpServer;
@@ -167,24 +166,12 @@ test('a command for a key of another shard is refused, where the machine tells k
   }
 });
 
-test('silent connections that never close give their places back', async () => {
+test('silent connections do not lock out a probe: the oldest one makes room', async () => {
   const silent: Socket[] = [];
-  for (let count = 0; count < CONNECTIONS_MAX; count++) {
-    const { port } = endpoint.address;
-    const socket = connect({ host: '127.0.0.1', port, allowHalfOpen: true });
-    socket.on('error', () => {});
-    silent.push(socket.pause());
-  }
-  await Promise.all(silent.map((socket) => once(socket, 'connect')));
-  const shutOut = await dial();
-  await once(shutOut, 'close');
-  // They are given 5 s for their headers; a test that never ends is a failure.
-  for (let isServed = false; !isServed; ) {
-    isServed = await fetch(`${endpoint.url}/healthz`).then(
-      ({ ok }) => ok,
-      () => delay(100, false),
-    );
-  }
+  for (let count = 0; count < IDLE_CONNECTIONS_MAX; count++) silent.push(await dial());
+  const evicted = once(silent[0].resume(), 'close');
+  assert.is((await fetch(`${endpoint.url}/healthz`)).status, 200);
+  await evicted;
   for (const socket of silent) socket.destroy();
 });
 

@@ -1,0 +1,245 @@
+/**
+ * The client's only retry loop, and the health record of each node. It knows nothing about the transport.
+ *
+ *   request ─▶ preferred node ─ fails ──────▶ next node; the failed node moves to the end of the order
+ *                             └ is silent ──▶ next node as well, if the request is repeatable; the first answer wins
+ *
+ * A slow attempt is never cancelled before the deadline, so an overloaded cluster makes calls slow but does not fail
+ * them. A node loses its rank only if it fails, or if a node that was asked later answers first.
+ */
+import { SynodError } from '../../base/errors.ts';
+
+/** The health record of one address. */
+export interface PoolNode {
+  readonly url: URL;
+  /** Rises with each failure in the pool; 0 if the node never failed. The node with the lowest value is preferred. */
+  failure: number;
+}
+
+export interface PoolRequest<T> {
+  /** Makes one attempt. Rejects with `ERR_SYNOD_OUTCOME_UNKNOWN` if a write may have taken effect. */
+  send(node: PoolNode, signal: AbortSignal, remainingMs: number): Promise<T>;
+  /** A `write` may be sent again only after a definite rejection. An `idempotent` write may be sent at any time. */
+  kind: 'read' | 'idempotent' | 'write';
+  timeoutMs: number;
+  signal?: AbortSignal | undefined;
+  /** How long a healthy node may hold the request before it answers, in milliseconds. */
+  holdMs?: number | undefined;
+  /** Try each node at most once instead of retrying until the deadline. */
+  isSinglePass?: boolean | undefined;
+}
+
+/** The longest delay of a timer, less a margin: 24 days. */
+export const TIMEOUT_MS_MAX = 2 ** 31 - 10_000;
+/** Silence after which another node is asked too. It leaves time to renew a lock with a TTL of a few seconds. */
+const STALL_MS = 400;
+/** Under load the limit follows the usual latency, so that repeated requests do not add to an overload. */
+const STALL_LATENCIES = 4;
+const LATENCY_WEIGHT = 1 / 16;
+const RETRY_MS_MIN = 25;
+const RETRY_MS_MAX = 250;
+
+export class NodePool {
+  readonly nodes: readonly PoolNode[];
+  readonly #open = new Set<{ end(reason: SynodError): void }>();
+  #failures = 0;
+  #latencyMs = 0;
+  #isClosed = false;
+
+  constructor(urls: readonly URL[]) {
+    this.nodes = urls.map((url) => ({ url, failure: 0 }));
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
+  get stallMs(): number {
+    return Math.max(STALL_MS, STALL_LATENCIES * this.#latencyMs);
+  }
+
+  /** The healthiest node outside `excluded`. Ties go to the order of the URLs. */
+  best(excluded: (node: PoolNode) => boolean): PoolNode | undefined {
+    let best: PoolNode | undefined;
+    for (const node of this.nodes)
+      if (!excluded(node) && (best === undefined || node.failure < best.failure)) best = node;
+    return best;
+  }
+
+  demote(node: PoolNode): void {
+    this.#failures += 1;
+    node.failure = this.#failures;
+  }
+
+  recordLatency(ms: number): void {
+    this.#latencyMs += LATENCY_WEIGHT * (ms - this.#latencyMs);
+  }
+
+  /** Settles by the request's deadline. Once an attempt may have taken effect, no error claims that nothing was done. */
+  run<T>(request: PoolRequest<T>): Promise<T> {
+    if (this.#isClosed) return Promise.reject(clientClosed());
+    if (request.signal?.aborted) return Promise.reject(aborted());
+    return new Promise<T>((resolve, reject) => {
+      const call: PoolCall<T> = new PoolCall<T>(this, request, {
+        resolve,
+        reject,
+        forget: () => this.#open.delete(call),
+      });
+      this.#open.add(call);
+      call.start();
+    });
+  }
+
+  /** Ends every open request and rejects later ones. */
+  close(): void {
+    this.#isClosed = true;
+    for (const call of this.#open) call.end(clientClosed());
+  }
+}
+
+interface Outcome<T> {
+  resolve(value: T): void;
+  reject(error: unknown): void;
+  forget(): void;
+}
+
+class PoolCall<T> {
+  readonly #pool: NodePool;
+  readonly #request: PoolRequest<T>;
+  readonly #outcome: Outcome<T>;
+  readonly #deadline: number;
+  /** The open attempts, oldest first. */
+  readonly #attempts = new Map<PoolNode, AbortController>();
+  /** The nodes that failed since the last pause. */
+  readonly #failed = new Set<PoolNode>();
+  #deadlineTimer: NodeJS.Timeout | undefined;
+  #nextTimer: NodeJS.Timeout | undefined;
+  #retryMs = RETRY_MS_MIN;
+  #lastError: SynodError | undefined;
+  #unknown: SynodError | undefined;
+  #isSettled = false;
+
+  constructor(pool: NodePool, request: PoolRequest<T>, outcome: Outcome<T>) {
+    this.#pool = pool;
+    this.#request = request;
+    this.#outcome = outcome;
+    this.#deadline = performance.now() + Math.min(request.timeoutMs, TIMEOUT_MS_MAX);
+  }
+
+  start(): void {
+    this.#request.signal?.addEventListener('abort', this.#onAbort);
+    this.#deadlineTimer = setTimeout(this.#onDeadline, Math.max(1, this.#deadline - performance.now()));
+    this.#next();
+  }
+
+  /** Rejects with `reason`, or with an unknown outcome if a write may have taken effect or is still under way. */
+  end(reason: SynodError): void {
+    const isOpenWrite = this.#request.kind !== 'read' && this.#attempts.size > 0;
+    const unknown = this.#unknown ?? (isOpenWrite ? outcomeUnknown(this.#waitingFor(), reason) : undefined);
+    this.#settle();
+    this.#outcome.reject(unknown ?? reason);
+  }
+
+  readonly #onAbort = (): void => this.end(aborted());
+
+  readonly #onDeadline = (): void => {
+    const message = `No answer from ${this.#waitingFor()} within ${this.#request.timeoutMs} ms. Check the cluster's status.`;
+    // A deadline that is shorter than the stall limit must still steer later calls away from a silent node.
+    const [oldest] = this.#attempts.keys();
+    if (oldest !== undefined) this.#pool.demote(oldest);
+    this.end(this.#lastError ?? new SynodError('ERR_SYNOD_TIMEOUT', message));
+  };
+
+  #waitingFor(): string {
+    return [...this.#attempts.keys()].map(({ url }) => url.origin).join(', ');
+  }
+
+  readonly #next = (): void => {
+    clearTimeout(this.#nextTimer);
+    const node = this.#pool.best((one) => this.#attempts.has(one) || this.#failed.has(one));
+    if (node !== undefined) this.#attempt(node);
+    else if (this.#request.isSinglePass) {
+      if (this.#attempts.size === 0) this.end(this.#lastError as SynodError);
+    } else if (this.#failed.size > 0) this.#pause();
+  };
+
+  #pause(): void {
+    const jittered = this.#retryMs * (0.5 + Math.random() / 2);
+    this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX);
+    if (this.#attempts.size === 0 && performance.now() + jittered + RETRY_MS_MIN >= this.#deadline) {
+      // An attempt that the deadline cuts short would turn a definite rejection into an unknown outcome.
+      this.end(this.#lastError as SynodError);
+      return;
+    }
+    this.#failed.clear();
+    this.#nextTimer = setTimeout(this.#next, jittered);
+  }
+
+  #attempt(node: PoolNode): void {
+    const { kind, holdMs = 0 } = this.#request;
+    const controller = new AbortController();
+    const start = performance.now();
+    this.#attempts.set(node, controller);
+    if (this.#pool.nodes.length > 1) {
+      const onStall = kind === 'write' ? () => this.#pool.demote(node) : this.#next;
+      this.#nextTimer = setTimeout(onStall, holdMs + this.#pool.stallMs);
+    }
+    this.#request.send(node, controller.signal, this.#deadline - start).then(
+      (value) => this.#onAnswer(node, value, performance.now() - start),
+      (error) => this.#onError(node, error),
+    );
+  }
+
+  #onAnswer(node: PoolNode, value: T, latencyMs: number): void {
+    if (this.#isSettled) return;
+    for (const earlier of this.#attempts.keys()) {
+      if (earlier === node) break;
+      this.#pool.demote(earlier);
+    }
+    if (this.#request.holdMs === undefined) this.#pool.recordLatency(latencyMs);
+    this.#attempts.delete(node);
+    this.#settle();
+    this.#outcome.resolve(value);
+  }
+
+  #onError(node: PoolNode, error: SynodError): void {
+    if (this.#isSettled) return;
+    this.#attempts.delete(node);
+    if (error.code === 'ERR_SYNOD_REPLY_EVICTED') {
+      // The write was applied, which settles any earlier uncertainty.
+      this.#settle();
+      this.#outcome.reject(error);
+      return;
+    }
+    const isUnknown = error.code === 'ERR_SYNOD_OUTCOME_UNKNOWN';
+    if (isUnknown) this.#unknown = error;
+    const isNodeFailure = isUnknown || error.retryable === true;
+    if (isNodeFailure) this.#pool.demote(node);
+    // Waiting for an upgrade takes longer than any call, so the caller falls back instead.
+    if (!isNodeFailure || error.code === 'ERR_SYNOD_UPGRADING' || (isUnknown && this.#request.kind === 'write')) {
+      this.end(error);
+      return;
+    }
+    this.#lastError = error;
+    this.#failed.add(node);
+    this.#next();
+  }
+
+  #settle(): void {
+    this.#isSettled = true;
+    clearTimeout(this.#deadlineTimer);
+    clearTimeout(this.#nextTimer);
+    this.#request.signal?.removeEventListener('abort', this.#onAbort);
+    this.#outcome.forget();
+    for (const controller of this.#attempts.values()) controller.abort();
+  }
+}
+
+const aborted = (): SynodError => new SynodError('ERR_SYNOD_ABORTED', 'The call was aborted. Nothing was done.');
+
+const clientClosed = (): SynodError => new SynodError('ERR_SYNOD_CLOSED', 'The client is closed. Open a new one.');
+
+function outcomeUnknown(nodes: string, cause: SynodError): SynodError {
+  const message = `The command was sent to ${nodes} and may or may not take effect: the call ended with ${cause.code} before the answer.`;
+  return new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', message, { cause });
+}

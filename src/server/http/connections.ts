@@ -1,0 +1,65 @@
+/**
+ * Bounds the connections that have no request in progress. At the limit, the connection that has been idle longest is
+ * closed and the new one is accepted, so silent peers cannot lock out probes. The server bounds busy connections
+ * through its limits on calls and streams.
+ */
+import type { Socket } from 'node:net';
+
+export const IDLE_CONNECTIONS_MAX = 1024;
+
+interface Connection {
+  readonly socket: Socket;
+  requests: number;
+}
+
+/** Identifies a TCP connection, whether it is seen through its own socket or through the TLS socket on top of it. */
+const addressOf = (socket: Socket): string => `${socket.localAddress} ${socket.remoteAddress} ${socket.remotePort}`;
+
+export class Connections {
+  /** The number of idle connections that were closed to make room. */
+  evicted = 0;
+  readonly #byAddress = new Map<string, Connection>();
+  readonly #bySocket = new WeakMap<Socket, Connection>();
+  /** In the order in which they became idle. */
+  readonly #idle = new Set<Connection>();
+
+  add(socket: Socket): void {
+    const connection = { socket, requests: 0 };
+    const address = addressOf(socket);
+    this.#byAddress.set(address, connection);
+    socket.once('close', () => {
+      if (this.#byAddress.get(address) === connection) this.#byAddress.delete(address);
+      this.#idle.delete(connection);
+    });
+    this.#rest(connection);
+  }
+
+  beginRequest(socket: Socket): void {
+    const connection = this.#bySocket.get(socket) ?? this.#byAddress.get(addressOf(socket));
+    if (connection === undefined) return;
+    this.#bySocket.set(socket, connection);
+    connection.requests += 1;
+    this.#idle.delete(connection);
+  }
+
+  endRequest(socket: Socket): void {
+    const connection = this.#bySocket.get(socket);
+    if (connection === undefined) return;
+    connection.requests -= 1;
+    if (connection.requests === 0 && !connection.socket.destroyed) this.#rest(connection);
+  }
+
+  /** Exempts an upgraded connection from eviction. */
+  detach(socket: Socket): void {
+    this.beginRequest(socket);
+  }
+
+  #rest(connection: Connection): void {
+    this.#idle.add(connection);
+    if (this.#idle.size <= IDLE_CONNECTIONS_MAX) return;
+    const [oldest] = this.#idle;
+    this.#idle.delete(oldest);
+    this.evicted += 1;
+    oldest.socket.destroy();
+  }
+}

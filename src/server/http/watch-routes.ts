@@ -1,0 +1,160 @@
+/**
+ * The routes that wait for changes.
+ *
+ *   GET /news?after=<shard>:<revision>,…[&timeout=]     long poll; answers { "<shard>": <revision> }, or {} in time
+ *   GET /watch[?prefix=][&cursor=][&initial=true]       server-sent events, whose ids are cursors
+ */
+import { isUtf8 } from 'node:buffer';
+import { once } from 'node:events';
+import type { ServerResponse } from 'node:http';
+import { keysOfShards } from '../../api/routing.ts';
+import { SynodError } from '../../base/errors.ts';
+import { BEGIN, ChangeFeeds } from '../../client/store/change-feed.ts';
+import { KvCalls } from '../../client/store/kv-calls.ts';
+import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
+import { type ClientTarget, type RouteContext, unreadyShards } from './context.ts';
+import { HttpError, type HttpExchange } from './exchange.ts';
+import { knownRouting, storeOf } from './kv-routes.ts';
+
+/** A comment at this interval keeps proxies from closing a quiet stream. */
+const KEEP_ALIVE_MS = 15_000;
+const CHECK_MS = 1000;
+/** A stream ends if one of its shards has no leader at this many checks in a row, which is longer than an election. */
+const LEADERLESS_CHECKS_MAX = 3;
+const START_POLL_MS = 2;
+
+export async function tellNews(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {
+  const keys = keysOfShards(knownRouting(target));
+  const places = exchange
+    .text('after')
+    .split(',')
+    .map((place) => parsePlace(place, keys.length));
+  const timeout = exchange.timeout(timeoutMs);
+  const feeds = ChangeFeeds.of(target);
+  const listener = {};
+  const polls = places.map(([shard, after]) => {
+    return { shard, poll: feeds.next(keys[shard] as string, { after, skip: 0 }, listener) };
+  });
+  let timer: NodeJS.Timeout | undefined;
+  try {
+    const first = polls.map(async ({ shard, poll }) => ({ [shard]: (await poll.answer).revision }));
+    const end = new Promise<object>((resolve, reject) => {
+      timer = setTimeout(resolve, timeout, {});
+      exchange.streamSignal.addEventListener('abort', () => reject(exchange.streamSignal.reason));
+    });
+    exchange.json(200, await Promise.race([...first, end]));
+  } finally {
+    clearTimeout(timer);
+    for (const { poll } of polls) poll.leave(listener);
+  }
+}
+
+function parsePlace(place: string, shards: number): [shard: number, after: number] {
+  const [shard = shards, after = 0] = (/^(\d{1,5}):(\d{1,16})$/.exec(place) ?? []).slice(1).map(Number);
+  if (shard < shards) return [shard, after];
+  throw new HttpError(
+    400,
+    `Invalid after: expected shard:revision pairs such as 0:120,3:33, with shards below ${shards}`,
+  );
+}
+
+export async function watchKeys(exchange: HttpExchange, { target }: RouteContext): Promise<void> {
+  const after =
+    String(exchange.request.headers['last-event-id'] || exchange.parameters.get('cursor') || '') || undefined;
+  const initial = exchange.word('initial', ['false', 'true']) === 'true';
+  const { streamSignal: signal } = exchange;
+  const prefix = exchange.parameters.get('prefix') ?? '';
+  const changes = storeOf(target).watch(prefix, { signal, after, ...(initial ? { initial } : {}) });
+  const iterator = changes[Symbol.asyncIterator]();
+  let response: ServerResponse | undefined;
+  const leaders = checkLeaders(exchange, target, () => changes.cursor);
+  const keepAlive = setInterval(() => response?.write(`id: ${changes.cursor}\n\n`), KEEP_ALIVE_MS);
+  try {
+    const start = after ?? (initial ? BEGIN : undefined);
+    let next = iterator.next();
+    if (start === undefined) {
+      // Without an id, a reader that reconnects before the first change would start from "now" again and miss changes.
+      const cursor = await startCursor(changes, next);
+      response = exchange.stream('text/event-stream');
+      if (cursor !== undefined) response.write(`id: ${cursor}\nevent: cursor\ndata: {}\n\n`);
+    } else {
+      if (start !== BEGIN) await checkCursor(target, start, next);
+      response = exchange.stream('text/event-stream');
+    }
+    for (let result = await next; result.done !== true; result = await next) {
+      const { type, value, ...rest } = result.value as { type: string; value?: Uint8Array };
+      const data = JSON.stringify(value === undefined ? rest : { ...rest, ...encodeValue(value) });
+      if (!response.write(`id: ${changes.cursor}\nevent: ${type}\ndata: ${data}\n\n`)) await drained(response, signal);
+      next = iterator.next();
+    }
+    signal.throwIfAborted();
+  } catch (error) {
+    const { code, message, retryable } = error as SynodError;
+    // An EventSource gives up on any status but 200, so a passing failure is reported as an event.
+    if (response === undefined && !retryable && code !== 'ERR_SYNOD_CLOSED') throw error;
+    response ??= exchange.stream('text/event-stream');
+    // EventSource uses the name `error` itself. That event remains for existing readers.
+    const data = JSON.stringify({ code, message });
+    response.write(`event: error\ndata: ${data}\n\nevent: failure\ndata: ${data}\n\n`);
+  } finally {
+    clearInterval(leaders);
+    clearInterval(keepAlive);
+    void iterator.return?.();
+    if (response?.writableNeedDrain) response.destroy();
+    else response?.end();
+  }
+}
+
+/** Resolves with the watch's start position, or with undefined if its first event came first and carries the id. */
+function startCursor(changes: { cursor: string }, first: Promise<unknown>): Promise<string | undefined> {
+  let timer: NodeJS.Timeout;
+  return new Promise<string | undefined>((resolve, reject) => {
+    first.then(() => resolve(undefined), reject);
+    timer = setInterval(() => changes.cursor !== BEGIN && resolve(changes.cursor), START_POLL_MS);
+  }).finally(() => clearInterval(timer));
+}
+
+/** Rejects if the watch fails at once, because its cursor is malformed or its history is gone. */
+async function checkCursor(target: ClientTarget, cursor: string, first: Promise<unknown>): Promise<void> {
+  first.catch(() => {});
+  const routes = keysOfShards(knownRouting(target));
+  const places = cursor.split(',').map((place) => place.split(/[:.]/).map(Number));
+  const calls = KvCalls.of(target);
+  const pages = places.map(async ([shard, after, skip]) => {
+    if (routes[shard] === undefined || !(after >= 0 && skip >= 0)) return false;
+    const page = await calls.history(routes[shard], after, skip, { timeout: CHECK_MS }).catch(() => undefined);
+    return page === undefined || (page.status === KV_OK && page.revision >= after);
+  });
+  const allValid = Promise.all(pages).then((valid) => valid.every(Boolean) || first);
+  await Promise.race([first, allValid]);
+}
+
+const leaderless = new WeakMap<ClientTarget, { at: number; shards: Set<number> }>();
+
+/** Ends the stream when this node no longer follows one of its shards, so that the reader reconnects elsewhere. */
+function checkLeaders(exchange: HttpExchange, target: ClientTarget, cursor: () => string): NodeJS.Timeout {
+  let checks = 0;
+  return setInterval(() => {
+    let known = leaderless.get(target);
+    if (known === undefined || performance.now() - known.at > CHECK_MS / 2) {
+      known = { at: performance.now(), shards: new Set(unreadyShards(target.status())) };
+      leaderless.set(target, known);
+    }
+    const { shards } = known;
+    const isAffected = (place: string): boolean => place === BEGIN || shards.has(Number.parseInt(place, 10));
+    checks = shards.size > 0 && cursor().split(',').some(isAffected) ? checks + 1 : 0;
+    if (checks < LEADERLESS_CHECKS_MAX) return;
+    exchange.endStream(new SynodError('ERR_SYNOD_NO_LEADER', 'This node has no leader. Reconnect to another node.'));
+  }, CHECK_MS);
+}
+
+/** Resolves when the reader has caught up or the stream has ended. */
+async function drained(response: ServerResponse, signal: AbortSignal): Promise<void> {
+  await once(response, 'drain', { signal }).catch(() => {});
+}
+
+/** UTF-8 is sent as text, anything else in base64. */
+function encodeValue(value: Uint8Array): { value: string } | { base64: string } {
+  const bytes = Buffer.from(value.buffer, value.byteOffset, value.length);
+  return isUtf8(bytes) ? { value: bytes.toString() } : { base64: bytes.toString('base64') };
+}

@@ -1,0 +1,77 @@
+/** The client over real HTTP, with nodes and proxies that misbehave. */
+import { once } from 'node:events';
+import { createServer, type RequestListener } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { SynodError } from '../../../../src/base/errors.ts';
+import { openClient } from '../../../../src/client/http/client.ts';
+import { HttpClient } from '../../../../src/client/http/http-client.ts';
+import { kv } from '../../../../src/client/store/open.ts';
+import { codeOf } from '../../../support/code-of.ts';
+import { serve } from '../../../support/kv-endpoint.ts';
+import { until } from '../../../support/until.ts';
+
+const test = suite('client/http/failover');
+const cleanups: (() => unknown)[] = [];
+test.after.each(async () => {
+  for (const cleanup of cleanups.splice(0)) await cleanup();
+});
+
+async function twoNodes() {
+  const first = await serve();
+  const second = await serve(first.cluster);
+  const client = openClient({ url: [first.url, second.url], timeout: 60_000 });
+  cleanups.push(() => Promise.all([client.close(), first.endpoint.close(10), second.endpoint.close(10)]));
+  const store = kv(client);
+  await store.put('key', 'before');
+  return { first, client, store };
+}
+
+async function proxy(listener: RequestListener): Promise<string> {
+  const server = createServer(listener).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  cleanups.push(() => server.close().closeAllConnections());
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+test('concurrent writes leave a silent node and are applied once', async () => {
+  const { first, store } = await twoNodes();
+  first.target.propose = () => new Promise(() => {});
+  assert.equal((await Promise.all([1, 2, 3].map(() => store.increment('n')))).sort(), [1, 2, 3]);
+  assert.is(typeof store.shardOf('n'), 'number');
+});
+
+test('calls leave a node that is closing or out of disk space', async () => {
+  for (const code of ['ERR_SYNOD_CLOSED', 'ERR_SYNOD_DISK_FULL'] as const) {
+    const { first, store } = await twoNodes();
+    first.target.read = () => Promise.reject(new SynodError(code, 'Not here.'));
+    assert.is((await store.get('key'))?.value, 'before');
+  }
+});
+
+test('close() ends a waiting watch', async () => {
+  const { first, client, store } = await twoNodes();
+  const ended = codeOf(store.watch('quiet')[Symbol.asyncIterator]().next());
+  await until(() => first.cluster.queries > 4);
+  await client.close();
+  assert.is(await ended, 'ERR_SYNOD_CLOSED');
+});
+
+test("a proxy's 5xx is a broken connection", async () => {
+  const url = await proxy((_request, response) => response.writeHead(502).end('<h1>502</h1>'));
+  const client = new HttpClient({ urls: [new URL(url)], timeoutMs: 60_000, tls: {} });
+  assert.is(await codeOf(client.post('/propose', {}, new Uint8Array(1))), 'ERR_SYNOD_OUTCOME_UNKNOWN');
+  assert.is(await codeOf(client.get('/status')), 'ERR_SYNOD_TIMEOUT');
+});
+
+test('the path prefix of a URL is kept, and a token is trimmed', async () => {
+  const url = await proxy((request, response) => response.end(`${request.url} ${request.headers.authorization}`));
+  for (const prefix of ['/staging', '/staging/']) {
+    await using client = openClient({ url: url + prefix, token: 'secret\n' });
+    const echo = Buffer.from(await client.read('k', new Uint8Array(1))).toString();
+    assert.match(echo, /^\/staging\/read\?key=k&timeout=\d+ Bearer secret$/);
+  }
+});
+
+test.run();

@@ -1,0 +1,69 @@
+/** Event streams: resuming, their budget, revoked access and nodes without a leader. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
+import { HttpServer } from '../../../../src/server/http/server.ts';
+import { serve } from '../../../support/kv-endpoint.ts';
+
+const test = suite('server/http/watch-routes');
+let served: Awaited<ReturnType<typeof serve>>;
+test.before.each(async () => {
+  served = await serve();
+});
+test.after.each(() => served.endpoint.close(10));
+
+async function readUntil({ body }: Response, pattern: RegExp): Promise<RegExpExecArray> {
+  let text = '';
+  for await (const chunk of body as unknown as AsyncIterable<Uint8Array>) {
+    text += Buffer.from(chunk).toString();
+    const found = pattern.exec(text);
+    if (found !== null) return found;
+  }
+  throw new Error(`The stream ended without ${pattern}: ${text}`);
+}
+
+test('a reader that reconnects before its first change misses nothing', async () => {
+  const first = await fetch(`${served.url}/watch`);
+  assert.is(first.headers.get('x-accel-buffering'), 'no');
+  const [, id] = await readUntil(first, /^id: (.+)\n/m);
+  await fetch(`${served.url}/kv/key`, { method: 'PUT', body: 'while away' });
+  const [, value] = await readUntil(
+    await fetch(`${served.url}/watch`, { headers: { 'last-event-id': id } }),
+    /"value":"(.*)"/,
+  );
+  assert.is(value, 'while away');
+});
+
+test('surplus streams get 503 while calls and probes are served', async () => {
+  const listen = { host: '127.0.0.1', port: 0 };
+  const endpoint = await HttpServer.open({
+    target: served.target,
+    listen,
+    payloadBytesMax: 99,
+    timeoutMs: 1000,
+    streamsMax: 1,
+  });
+  const open = await fetch(`${endpoint.url}/watch`);
+  const surplus = await fetch(`${endpoint.url}/watch`);
+  assert.equal([open.status, surplus.status], [200, 503]);
+  assert.match(await surplus.text(), 'client.streamsMax (1)');
+  assert.is((await fetch(`${endpoint.url}/healthz`)).status, 200);
+  assert.is((await fetch(`${endpoint.url}/kv/a`, { method: 'PUT' })).status, 200);
+  await endpoint.close(10);
+});
+
+test('revoking a token ends its stream', async () => {
+  const entry = { name: 'reader', role: 'read', token: digestOf('secret') } as const;
+  served.endpoint.renewAccess(new Authorizer([entry], 'test'));
+  const stream = await fetch(`${served.url}/watch`, { headers: { authorization: 'Bearer secret' } });
+  served.endpoint.renewAccess(new Authorizer([], 'test'));
+  assert.match(await stream.text(), /event: failure\ndata: \{"code":"ERR_SYNOD_ACCESS"/);
+});
+
+test('a stream ends when its node has no leader', async () => {
+  const stream = await fetch(`${served.url}/watch`);
+  Object.assign(served.target, { status: () => ({ shards: [{ shard: 1, leader: -1 }] }) });
+  assert.match(await stream.text(), /ERR_SYNOD_NO_LEADER/);
+});
+
+test.run();
