@@ -1,4 +1,4 @@
-/** What the client endpoint answers, in the form that generators of clients read: OpenAPI 3.1. A test compares it with the server. */
+/** The OpenAPI 3.1 description of the client endpoint. A test compares it with the server. */
 
 const text = (name: string, description: string, isRequired = false) => ({
   name,
@@ -14,165 +14,177 @@ const number = (name: string, description: string, isRequired = false) => ({
 const header = (name: string, description: string) => ({ ...text(name, description), in: 'header' });
 
 const KEY = { name: 'key', in: 'path', required: true, description: 'Percent-encoded.', schema: { type: 'string' } };
-const ROUTED = text('key', 'Its shard is asked.', true);
+const ROUTED = text('key', 'Selects the shard.', true);
 const TIMEOUT = number('timeout', 'Milliseconds that the caller waits.');
 const CONSISTENCY = {
   ...text('consistency', 'What the answer must reflect.'),
   schema: { enum: ['linearizable', 'lease', 'session', 'stale'], default: 'linearizable' },
 };
-const REPEATED = header(
-  'Idempotency-Key',
-  'A name of your own: a repeated request is answered as the first, for a day.',
-);
-const TOKEN = text('token', 'Of the session.', true);
-const MATCH = header('If-Match', 'The ETag that must stand there, or * for any.');
+const REPEATED = header('Idempotency-Key', 'A unique name. For a day, a repeated request gets the first response.');
+const TOKEN = text('token', 'The token of the session.', true);
+const MATCH = header('If-Match', 'Entity tags of which the key must have one, or * if it must exist.');
+const NONE_MATCH = header('If-None-Match', 'Entity tags that the key must not have, or * if it must not exist.');
 
-const answer = (description: string, type = 'application/json') => ({ description, content: { [type]: {} } });
-const bytes = (description: string) => answer(description, 'application/octet-stream');
-const GONE = answer('The session was closed or has expired: what was not answered may have been applied.');
-const etag = { headers: { ETag: { description: 'The revision, in quotes.', schema: { type: 'string' } } } };
-const BODY = { required: true, content: { 'application/octet-stream': {} } };
-const VALUE = { required: true, content: { '*/*': {} } };
-/** Any other status: `{ error: { code, message, retryable } }`. */
-const FAILED = { default: answer('Nothing was done, unless the code is ERR_SYNOD_OUTCOME_UNKNOWN.') };
+const [STRING, INTEGER, BOOLEAN] = ['string', 'integer', 'boolean'].map((type) => ({ type }));
+const INTEGERS = { type: 'array', items: INTEGER };
+const BINARY = { type: 'string', format: 'binary' };
+const object = (properties: Record<string, object>, optional: Record<string, object> = {}) => ({
+  type: 'object',
+  required: Object.keys(properties),
+  properties: { ...properties, ...optional },
+});
+const ANY_OBJECT = { type: 'object', additionalProperties: true };
+const ERROR = object({ error: object({ code: STRING, message: STRING, retryable: BOOLEAN }) });
+const READINESS = object({ ready: BOOLEAN, withoutLeader: INTEGERS, withoutSpace: INTEGERS });
+const SHARDS = { type: 'array', items: { ...object({ shard: INTEGER, leader: INTEGER }), additionalProperties: true } };
 
-const operation = (summary: string, parameters: object[], responses: object, requestBody?: object) => ({
+const content = (description: string, type: string, schema: object) => ({
+  description,
+  content: { [type]: { schema } },
+});
+const json = (description: string, schema: object) => content(description, 'application/json', schema);
+const failure = (description: string) => json(description, { $ref: '#/components/schemas/Error' });
+const bytes = (description: string) => content(description, 'application/octet-stream', BINARY);
+const GONE = failure('The session was closed or has expired. Unanswered commands may have been applied.');
+const NOT_FOUND = failure('The key does not exist.');
+const PRECONDITION = failure('If-Match or If-None-Match does not hold.');
+const etag = { headers: { ETag: { description: 'The revision, in quotes.', schema: STRING } } };
+const BODY = { required: true, content: { 'application/octet-stream': { schema: BINARY } } };
+const FAILED = { default: failure('Nothing was done, unless the code is ERR_SYNOD_OUTCOME_UNKNOWN.') };
+
+const operation = (operationId: string, summary: string, parameters: object[], responses: object) => ({
+  operationId,
   summary,
   parameters,
   responses: { ...responses, ...FAILED },
-  ...(requestBody === undefined ? {} : { requestBody }),
 });
-const read = (summary: string, description: string, type?: string) => ({
-  get: operation(summary, [], { 200: answer(description, type) }),
-});
+type Operation = Parameters<typeof operation>;
+const get = (...described: Operation) => ({ get: operation(...described) });
+const post = (...described: Operation) => ({ post: { ...operation(...described), requestBody: BODY } });
+const CONDITIONS = [MATCH, NONE_MATCH];
 
 export const OPENAPI = {
   openapi: '3.1.0',
   info: { title: 'Synod client endpoint', version: '1' },
+  // A relative URL also works behind a proxy with a path prefix.
+  servers: [{ url: '.' }],
+  security: [{ token: [] }, { certificate: [] }, {}],
+  components: {
+    schemas: { Error: ERROR },
+    securitySchemes: { token: { type: 'http', scheme: 'bearer' }, certificate: { type: 'mutualTLS' } },
+  },
   paths: {
     '/kv/{key}': {
-      get: operation('The value of a key', [KEY, CONSISTENCY, TIMEOUT], {
-        200: { ...bytes('The value as it was put.'), ...etag },
-        404: answer('There is no such key.'),
+      ...get('getKey', 'Read a key', [KEY, CONSISTENCY, TIMEOUT, ...CONDITIONS], {
+        200: { ...bytes('The value.'), ...etag },
+        304: { description: 'The key has a revision listed in If-None-Match.', ...etag },
+        404: NOT_FOUND,
+        412: PRECONDITION,
       }),
-      put: operation(
-        'Sets a key',
-        [
-          KEY,
-          number('ttlMs', 'Milliseconds until it is gone; never where nothing is said.'),
-          TIMEOUT,
-          MATCH,
-          header('If-None-Match', '*: only a new key.'),
-          REPEATED,
-        ],
-        { 200: { ...answer('Written.'), ...etag }, 412: answer('The key is not as it was expected.') },
-        VALUE,
-      ),
-      delete: operation('Removes a key', [KEY, TIMEOUT, MATCH, REPEATED], {
-        200: answer('It is gone.'),
-        404: answer('There is no such key.'),
-        412: answer('The key is not as it was expected.'),
+      put: post(
+        'putKey',
+        'Write a key',
+        [KEY, number('ttlMs', 'Milliseconds until the key expires.'), TIMEOUT, ...CONDITIONS, REPEATED],
+        { 200: { ...json('The key was written.', object({ revision: INTEGER })), ...etag }, 412: PRECONDITION },
+      ).post,
+      delete: operation('deleteKey', 'Delete a key', [KEY, TIMEOUT, ...CONDITIONS, REPEATED], {
+        200: json('The key was deleted.', object({ deleted: BOOLEAN })),
+        404: NOT_FOUND,
+        412: PRECONDITION,
       }),
     },
-    '/watch': {
-      get: operation(
-        'Changes of keys, as they happen',
-        [
-          text('prefix', 'Of the keys; all where nothing is said.'),
-          text('cursor', 'The id of the last event that was seen; Last-Event-ID says the same.'),
-          { ...text('initial', 'Begins with what stands there.'), schema: { type: 'boolean' } },
-        ],
-        { 200: answer('Events put, delete, reset, ready and error.', 'text/event-stream') },
-      ),
-    },
-    '/news': {
-      get: operation(
-        'Waits until a shard has changed',
-        [{ ...text('after', 'Revisions that are known, by shard.', true), example: '0:0,1:0' }, TIMEOUT],
-        { 200: answer('The newest revision by shard; nothing when the time is over.') },
-      ),
-    },
-    '/healthz': read('Whether the process runs', 'It does.'),
-    '/readyz': {
-      get: operation('Whether every shard has a leader', [], { 200: answer('Yes.'), 503: answer('Not all.') }),
-    },
-    '/status': read('The state of shards and replicas', 'As status() tells it.'),
-    '/overview': {
-      get: operation('What the dashboard shows', [], {
-        200: answer('Its sentence, troubles and figures.'),
-        404: answer('There is no monitor.'),
+    '/watch': get(
+      'watch',
+      'Stream changes as server-sent events',
+      [
+        text('prefix', 'Watch only keys with this prefix.'),
+        text('cursor', 'The id of the last event received. Last-Event-ID takes precedence.'),
+        { ...text('initial', 'Send the current keys first.'), schema: BOOLEAN },
+      ],
+      {
+        200: content('The events put, delete, reset, ready, cursor, failure and error.', 'text/event-stream', STRING),
+        410: failure('The changes after the cursor are no longer available.'),
+      },
+    ),
+    '/news': get(
+      'waitForChange',
+      'Wait until a shard changes',
+      [{ ...text('after', 'The known revision of each shard.', true), example: '0:0,1:0' }, TIMEOUT],
+      {
+        200: json('New revisions by shard; empty after the timeout.', {
+          type: 'object',
+          additionalProperties: INTEGER,
+        }),
+      },
+    ),
+    '/healthz': get('getHealth', 'Liveness probe', [], { 200: json('The process runs.', object({ ok: BOOLEAN })) }),
+    '/readyz': get('getReadiness', 'Readiness probe', [], {
+      200: json('The node is ready.', READINESS),
+      503: json('The node is not ready.', READINESS),
+    }),
+    '/status': get('getStatus', 'Read the state of shards and replicas', [], {
+      200: json('The result of status().', {
+        ...object({ shards: SHARDS }, { id: INTEGER }),
+        additionalProperties: true,
       }),
-    },
-    '/metrics': read('The same for Prometheus', 'Samples.', 'text/plain'),
-    '/routing': read('What decides on the shard of a key', 'Number of shards, and the rule.'),
-    '/openapi.json': read('This description', 'It.'),
-    '/propose': {
-      post: operation('A command of the machine', [ROUTED, TIMEOUT], { 200: bytes('Its reply.') }, BODY),
-    },
-    '/session': {
-      post: operation(
-        'Opens a session for numbered commands, or tells where one stands',
-        [
-          { ...text('key', 'A new session goes to its shard; needed where there is no token.'), example: 'bank' },
-          text('token', 'Of an earlier session.'),
-          TIMEOUT,
-        ],
-        { 200: answer('Its token and lastApplied.'), 410: GONE },
-        BODY,
-      ),
-    },
-    '/session/propose': {
-      post: operation(
-        'A command that is applied once, at whichever nodes it is repeated',
-        [
-          TOKEN,
-          {
-            ...text('number', 'Without gaps; the same for a repeated command.', true),
-            schema: { type: 'integer', minimum: 1 },
-          },
-          TIMEOUT,
-        ],
-        { 200: bytes('Its reply.'), 409: answer('It was applied, and this node does not have its reply.'), 410: GONE },
-        BODY,
-      ),
-    },
-    '/session/close': {
-      post: operation('Ends a session', [TOKEN, TIMEOUT], { 202: answer('Asked for, or gone already.') }, BODY),
-    },
-    '/read': {
-      post: operation('A query of the machine', [ROUTED, CONSISTENCY, TIMEOUT], { 200: bytes('Its answer.') }, BODY),
-    },
-    '/transfer': {
-      post: operation(
-        'Hands the leadership of a shard over',
-        [number('shard', 'From 0.', true), number('to', 'A replica, or the id of a node.', true)],
-        { 202: answer('Asked for.') },
-        BODY,
-      ),
-    },
-    '/snapshot': {
-      post: operation(
-        'Takes a snapshot',
-        [number('shard', 'All where none is named.')],
-        { 202: answer('Asked for.') },
-        BODY,
-      ),
-    },
-    '/backup': {
-      post: operation('All shards, for synod restore', [TIMEOUT], { 200: bytes('The backup.') }, BODY),
-    },
-    '/members': {
-      post: operation(
-        'Changes the members',
-        [
-          text('members', 'All that shall be members, as id@host:port with commas.', true),
-          text('standbys', 'Ids of those that do not vote.'),
-          number('epoch', 'Refuse where the members are of another epoch than this.'),
-          TIMEOUT,
-        ],
-        { 200: answer('Every shard has them.') },
-        BODY,
-      ),
-    },
+    }),
+    '/overview': get('getOverview', 'Read what the dashboard shows', [], {
+      200: json('Health, problems and figures.', ANY_OBJECT),
+      404: failure('monitorListen is not set.'),
+    }),
+    '/metrics': get('getMetrics', 'Read the metrics', [], { 200: content('Prometheus text.', 'text/plain', STRING) }),
+    '/routing': get('getRouting', 'Read how keys map to shards', [], {
+      200: json('The routing.', object({ shards: INTEGER, byTag: BOOLEAN }, { isKvBeside: BOOLEAN })),
+    }),
+    '/openapi.json': get('getOpenApi', 'Read this description', [], { 200: json('The description.', ANY_OBJECT) }),
+    '/propose': post('propose', 'Apply a command', [ROUTED, TIMEOUT], { 200: bytes("The machine's reply.") }),
+    '/session': post(
+      'openSession',
+      'Open or resume a session for numbered commands',
+      [
+        { ...text('key', 'Selects the shard of a new session. Required without a token.'), example: 'bank' },
+        text('token', 'The token of the session to resume.'),
+        TIMEOUT,
+      ],
+      { 200: json('The session.', object({ token: STRING, lastApplied: INTEGER })), 410: GONE },
+    ),
+    '/session/propose': post(
+      'proposeInSession',
+      'Apply a command once, at whichever nodes it is repeated',
+      [
+        TOKEN,
+        {
+          ...text('number', 'Counts without gaps. A repeat uses the same number.', true),
+          schema: { ...INTEGER, minimum: 1 },
+        },
+        TIMEOUT,
+      ],
+      { 200: bytes("The machine's reply."), 409: failure('It was applied, but this node lacks the reply.'), 410: GONE },
+    ),
+    '/session/close': post('closeSession', 'Close a session', [TOKEN, TIMEOUT], {
+      202: json('The session is closing or already closed.', object({ closing: BOOLEAN })),
+    }),
+    '/read': post('read', 'Run a query', [ROUTED, CONSISTENCY, TIMEOUT], { 200: bytes("The machine's reply.") }),
+    '/transfer': post(
+      'transferLeadership',
+      'Transfer the leadership of a shard',
+      [number('shard', 'Counted from 0.', true), number('to', 'A replica index or a node id.', true)],
+      { 202: json('The transfer was requested.', object({ shard: INTEGER, to: INTEGER })) },
+    ),
+    '/snapshot': post('snapshot', 'Take a snapshot', [number('shard', 'By default, all shards.')], {
+      202: json('The snapshots were requested.', object({ shards: INTEGERS })),
+    }),
+    '/backup': post('backup', 'Back up all shards', [TIMEOUT], { 200: bytes('The input of synod restore.') }),
+    '/members': post(
+      'changeMembers',
+      'Change the members',
+      [
+        text('members', 'All new members, as id@host:port, separated by commas.', true),
+        text('standbys', 'The ids of the non-voting members.'),
+        number('epoch', 'Reject the change unless this is the current epoch.'),
+        TIMEOUT,
+      ],
+      { 200: json('Every shard has the new members.', object({ done: BOOLEAN })) },
+    ),
   },
 } as const;

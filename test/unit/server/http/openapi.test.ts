@@ -51,4 +51,18 @@ test('the server answers each described operation with a status and a type that 
   }
 });
 
+test('every operation has its own id, and every body a schema', () => {
+  const operations = Object.values(OPENAPI.paths).flatMap((item) => Object.values(item));
+  assert.is(new Set(operations.map(({ operationId }) => operationId)).size, operations.length);
+  for (const { operationId, responses } of operations) {
+    const bodies = Object.values(responses as Record<string, { content?: object }>).flatMap(({ content = {} }) =>
+      Object.values(content),
+    );
+    assert.ok(
+      bodies.every((body) => 'schema' in body),
+      operationId,
+    );
+  }
+});
+
 test.run();
