@@ -77,7 +77,7 @@ export interface WorkerStatus {
   recoveredBytes: number;
   /** 'full': no space for commands; 'slow': much slower than those of other replicas; 'failed': takes nothing until this process is restarted. */
   log: 'sound' | 'full' | 'slow' | 'failed';
-  /** How long the flush sampled last took, to a tick. */
+  /** Milliseconds from submitting the most recently timed WAL write until the worker saw it durable. */
   flushMs: number;
   /** Log submissions and bytes since the worker started. */
   flushes: number;

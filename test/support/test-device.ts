@@ -44,6 +44,10 @@ export class TestMedium implements SegmentReader {
 
   close(): void {}
 
+  trim(base: number, size: number): void {
+    this.segments.set(base, this.#segment(base).slice(0, size));
+  }
+
   write(position: number, bytes: Uint8Array): void {
     const offset = position % LOG_SEGMENT_BYTES;
     const base = position - offset;

@@ -25,6 +25,9 @@ constexpr int64_t kGiveWayNs = 2 * 1000000ll;
 constexpr int64_t kLookNs = 50 * 1000ll;
 // The rest after a piece, in times of what it took.
 constexpr int64_t kRestTimes = 2;
+// The snapshot stops yielding once the logs have written this many bytes per snapshot byte. Otherwise busy logs would
+// grow faster than snapshots can truncate them.
+constexpr int64_t kLogBytesPerImageByte = 2;
 
 class File {
  public:
@@ -77,9 +80,12 @@ int beginImage(const char* path, int64_t from, int64_t end) {
 int flushImage(const char* path, int64_t from, int64_t end, bool isUrgent) {
   const File file(path);
   if (file.fd() < 0) return errno;
+  const int64_t logBytesBefore = LogTraffic::instance().bytes();
   int error = 0;
   for (int64_t at = from; error == 0 && at < end;) {
-    const bool isFast = isUrgent || areLogsQuiet();
+    const int64_t logBytes = LogTraffic::instance().bytes() - logBytesBefore;
+    const bool isBehind = logBytes > kLogBytesPerImageByte * (at - from + kPieceBytes);
+    const bool isFast = isUrgent || isBehind || areLogsQuiet();
     const int64_t next = std::min(end, at + (isFast ? kQuietPieceBytes : kPieceBytes));
     if (isFast) {
       error = begin(file.fd(), at, std::min(end, next + kQuietPieceBytes));

@@ -147,7 +147,7 @@ int Log::submit(int chunk, int64_t offset, int64_t size, int64_t segment, bool i
     }
     submitted_ += 1;
     inFlight_ += 1;
-    LogTraffic::instance().submitted();
+    LogTraffic::instance().submitted(next->size);
     mustWake = !isOwn && isFlusherIdle_;
     if (mustWake) isFlusherIdle_ = false;
   }

@@ -13,12 +13,16 @@ class LogTraffic {
     return traffic;
   }
 
-  void submitted() {
+  void submitted(int64_t bytes) {
+    bytes_.fetch_add(bytes, std::memory_order_relaxed);
     inFlight_.fetch_add(1, std::memory_order_relaxed);
     lastNs_.store(nowNs(), std::memory_order_relaxed);
   }
 
   void completed(int count) { inFlight_.fetch_sub(count, std::memory_order_relaxed); }
+
+  // Total bytes that the logs have submitted.
+  int64_t bytes() const { return bytes_.load(std::memory_order_relaxed); }
 
   bool isInFlight() const { return inFlight_.load(std::memory_order_relaxed) > 0; }
 
@@ -33,6 +37,7 @@ class LogTraffic {
 
  private:
   std::atomic<int> inFlight_{0};
+  std::atomic<int64_t> bytes_{0};
   std::atomic<int64_t> lastNs_{INT64_MIN / 2};
 };
 

@@ -217,10 +217,13 @@ void SegmentPool::putAway(std::unique_lock<std::mutex>* lock) {
   lock->unlock();
   const std::string path = segmentPath(directory_, oldest.base);
   const std::string spare = pathOf(kSparePrefix + path.substr(path.size() - kNameDigits - 4, kNameDigits) + ".tmp");
-  const bool isGone = (hasRoom ? rename(path.c_str(), spare.c_str()) : unlink(path.c_str())) == 0;
+  // A segment that was trimmed at a restart no longer has its space reserved, so it cannot be recycled.
+  struct stat file {};
+  const bool isKept = hasRoom && stat(path.c_str(), &file) == 0 && file.st_size == kSegmentBytes;
+  const bool isGone = (isKept ? rename(path.c_str(), spare.c_str()) : unlink(path.c_str())) == 0;
   const bool wasGone = !isGone && errno == ENOENT;
   const bool isSafe = (isGone || wasGone) && syncDirectory(directory_) == 0;
-  const bool isSpare = isGone && hasRoom;
+  const bool isSpare = isGone && isKept;
   if (isSafe && !isSpare) closeSegmentFile(oldest.file);
   lock->lock();
   isStuck_ = !isSafe;

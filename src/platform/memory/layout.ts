@@ -212,7 +212,7 @@ export const SNAPSHOT_TURN_BYTES = 8;
  *   17 FLUSHES (2)          log submissions of the group's log, as LOG_BYTES and LOG_KEPT in its first group alone
  *   19 LOG_BYTES (2)        bytes appended to it, padding included
  *   22 LOG_STATE            LOG_* of the worker's log (same in each of its groups)
- *   23 FLUSH_MS             how long its last sampled flush took
+ *   23 FLUSH_US             how long its last sampled flush took
  *   21 CHANGE               odd while APPLIED and STATE_DIGEST are being written (seqlock), even when they agree
  *   24 LOG_KEPT (2)         bytes of the worker's log that are not given back yet
  *
@@ -236,7 +236,7 @@ export const STATUS_FLUSHES_WORD = 17;
 export const STATUS_LOG_BYTES_WORD = 19;
 export const STATUS_CHANGE_WORD = 21;
 export const STATUS_LOG_STATE_WORD = 22;
-export const STATUS_FLUSH_MS_WORD = 23;
+export const STATUS_FLUSH_US_WORD = 23;
 export const STATUS_LOG_KEPT_WORD = 24;
 export const STATUS_CROWDED_WORD = 26;
 /** 1 while a watch waits for the next applied slot. Watches set it; the worker clears it and notifies. */

@@ -26,7 +26,7 @@ import {
   STATUS_ERROR_WORD,
   STATUS_FAILURE_BYTES,
   STATUS_FAILURE_WORD,
-  STATUS_FLUSH_MS_WORD,
+  STATUS_FLUSH_US_WORD,
   STATUS_FLUSHES_WORD,
   STATUS_LEADER_HINT_WORD,
   STATUS_LEADERSHIP_WORD,
@@ -130,8 +130,8 @@ export class StatusWriter {
     return Atomics.exchange(this.words, STATUS_CROWDED_WORD, word) !== word;
   }
 
-  setFlushMs(ms: number): void {
-    Atomics.store(this.words, STATUS_FLUSH_MS_WORD, ms);
+  setFlushUs(us: number): void {
+    Atomics.store(this.words, STATUS_FLUSH_US_WORD, us);
   }
 
   /** Bytes of the log that are not given back yet. */
@@ -251,7 +251,7 @@ export class StatusReader {
   }
 
   get flushMs(): number {
-    return Atomics.load(this.words, STATUS_FLUSH_MS_WORD);
+    return Atomics.load(this.words, STATUS_FLUSH_US_WORD) / 1000;
   }
 
   get logKept(): number {

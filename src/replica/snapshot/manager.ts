@@ -6,7 +6,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
-import { LOG_SEGMENT_BYTES, MEMBERS_MAX } from '../../base/limits.ts';
+import { LOG_SEGMENT_BYTES, MEMBERS_MAX, SNAPSHOT_BLOCK_BYTES } from '../../base/limits.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { LogPosition, MemberIndex, Slot } from '../../base/types.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
@@ -96,6 +96,7 @@ export class SnapshotManager {
   #isAsked = false;
   #awaitsTurn = false;
   #begunAtMs = 0;
+  #begunAtPosition: LogPosition = 0;
   /** Log position at which what is releasable was first held back for a member that lags; -1 while nothing is. */
   #heldFrom: LogPosition = -1;
   #failuresTold = 0;
@@ -221,7 +222,8 @@ export class SnapshotManager {
     this.#maybeBegin(first, position);
     if (this.driver.replica.state.lacksImage) this.#seek();
     if (this.taker.isTaking) this.#options.turn.use();
-    const work = this.taker.work() + this.receiver.work() + this.#send();
+    const logBlocks = this.taker.isTaking ? Math.floor((position - this.#begunAtPosition) / SNAPSHOT_BLOCK_BYTES) : 0;
+    const work = this.taker.work(logBlocks) + this.receiver.work() + this.#send();
     if (this.taker.releasable > this.driver.replica.state.truncationPoint) this.#release(position, first);
     if (work > 0) this.#look();
     return work;
@@ -255,13 +257,21 @@ export class SnapshotManager {
     const isBehind = appliedWatermark < replica.commitWatermark && appliedWatermark <= replica.state.snapshotWatermark;
     const isPatient = !isDue && replica.isLeader && replica.state.configuration.peers > 0;
     const isNew = appliedWatermark > replica.state.snapshotWatermark;
-    this.#awaitsTurn = isNew && !turn.take(groupId, isPatient);
+    this.#awaitsTurn =
+      isNew && !(this.#isOverdue(position) ? turn.takeOverdue(groupId) : turn.take(groupId, isPatient));
     if (isBehind || this.#awaitsTurn) return;
     this.#isAsked = false;
     this.#begunAtMs = turn.nowMs;
+    this.#begunAtPosition = position;
     this.#schedule.begun(position, turn.nowMs);
     if (!this.taker.begin()) turn.release(groupId);
     if (this.taker.failed > this.#failuresTold) this.#look();
+  }
+
+  /** True if the group has waited so long for other workers' snapshots that its WAL would exceed the documented size. */
+  #isOverdue(position: LogPosition): boolean {
+    const allowed = Math.max(this.#schedule.everyBytes / 4, LOG_SEGMENT_BYTES) + this.#options.turn.stateBytes;
+    return this.#schedule.overdueBytes(position) > allowed;
   }
 
   /**
@@ -321,6 +331,7 @@ export class SnapshotManager {
     const { snapshotWatermark, snapshotBytes } = this.driver.replica.state;
     this.#schedule.everyBytes = intervalOf(this.#options);
     this.figures[SNAPSHOT_WATERMARK] = snapshotWatermark;
+    this.#options.turn.stateBytes += snapshotBytes - this.figures[SNAPSHOT_BYTES];
     this.figures[SNAPSHOT_BYTES] = snapshotBytes;
     this.figures[SNAPSHOT_PUBLISHED_COUNT] = this.taker.published;
     this.figures[SNAPSHOT_INSTALLED_COUNT] = this.receiver.installed;

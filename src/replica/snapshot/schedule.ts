@@ -57,6 +57,11 @@ export class SnapshotSchedule {
     return everyMs > 0 && nowMs - this.#atMs >= everyMs * patience;
   }
 
+  /** Returns how many bytes the WAL has grown since the snapshot became due, or 0 if it is not due by size. */
+  overdueBytes(position: LogPosition): number {
+    return this.#duePosition < 0 ? 0 : position - this.#duePosition;
+  }
+
   /** One was begun, or there was nothing to take. What it waited for its turn is taken off the next interval, but for one interval at most. */
   begun(position: LogPosition, nowMs: number): void {
     const due = this.#duePosition < 0 ? position : this.#duePosition;

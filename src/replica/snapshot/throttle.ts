@@ -28,6 +28,8 @@ export interface SharedTurn {
 }
 
 export class SnapshotThrottle {
+  /** Total size of the newest snapshots of this worker's groups. Each group adds its own. */
+  stateBytes = 0;
   #holder: GroupId = NOBODY;
   readonly #clockMs: Float64Array;
   /** Bytes per millisecond; 0 = as many as there is room for. */
@@ -79,6 +81,12 @@ export class SnapshotThrottle {
     return true;
   }
 
+  /** Like `take`, but does not wait for other workers. For a group whose WAL has grown too far while it waited. */
+  takeOverdue(group: GroupId): boolean {
+    if (this.#holder === NOBODY) this.#holder = group;
+    return this.#holder === group;
+  }
+
   #hasBeenFree(): boolean {
     if (this.#freeSinceMs < 0) this.#freeSinceMs = this.nowMs;
     return this.nowMs - this.#freeSinceMs >= PATIENCE_MS;
@@ -96,6 +104,7 @@ export class SnapshotThrottle {
 
   /** The group that has the turn still uses it. */
   use(): void {
+    if (Atomics.load(this.#words, SNAPSHOT_TURN_HOLDER_WORD) !== this.#self) return;
     Atomics.add(this.#words, SNAPSHOT_TURN_BEAT_WORD, 1);
   }
 

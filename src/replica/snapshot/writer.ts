@@ -24,12 +24,17 @@ const KEPT_BYTES_PER_BLOCK = 1 << 20;
 /** Beyond it the medium's flushes are not waited for: the page cache can give memory back, the machine cannot. */
 const KEPT_BYTES_MAX = 64 << 20;
 
+/** The image advances at least this many bytes per byte appended to the WAL, so the WAL cannot outrun it. */
+const IMAGE_BYTES_PER_LOG_BYTE = 2;
+
 interface Taking {
   target: SnapshotTarget;
   encoder: SnapshotEncoder;
   image: Iterator<Uint8Array>;
   chunk: Uint8Array | undefined;
   from: number;
+  /** Blocks written so far. */
+  blocks: number;
 }
 
 export class SnapshotWriter {
@@ -84,7 +89,7 @@ export class SnapshotWriter {
       const append = target.append.bind(target);
       const name = { clusterId: this.#clusterId, group: this.#driver.groupId, watermark };
       const encoder = new SnapshotEncoder(name, this.#crc, append, this.#driver.border.applied);
-      this.#taking = { target, encoder, image: this.#driver.applier.image(), chunk: undefined, from: 0 };
+      this.#taking = { target, encoder, image: this.#driver.applier.image(), chunk: undefined, from: 0, blocks: 0 };
     } catch (error) {
       giveUp(target);
       this.#fail(error);
@@ -92,8 +97,12 @@ export class SnapshotWriter {
     return this.isBusy;
   }
 
-  /** Some slices; returns 1 where there was something to do. */
-  work(): number {
+  /**
+   * Writes some blocks, and returns 1 if there was something to do.
+   *
+   * @param logBlocks How far the WAL has grown since the snapshot began, in units of SNAPSHOT_BLOCK_BYTES.
+   */
+  work(logBlocks = 0): number {
     const taking = this.#taking;
     if (taking === undefined) return this.#publishing === undefined ? 0 : this.#settle(this.#publishing);
     const kept = this.#driver.applier.imageBytesKept();
@@ -101,7 +110,8 @@ export class SnapshotWriter {
     try {
       if (taking.target.state() === SNAPSHOT_FAILED) throw new Error(taking.target.failure);
       if (!taking.target.mayAppend && kept < KEPT_BYTES_MAX) return 0;
-      const blocks = Math.min(BLOCKS_PER_TURN_MAX, 1 + Math.floor(kept / KEPT_BYTES_PER_BLOCK));
+      const owed = IMAGE_BYTES_PER_LOG_BYTE * logBlocks - taking.blocks;
+      const blocks = Math.min(BLOCKS_PER_TURN_MAX, Math.max(owed, 1 + Math.floor(kept / KEPT_BYTES_PER_BLOCK)));
       for (let i = 0; i < blocks && this.#taking !== undefined; i++) this.#slice(taking);
     } catch (error) {
       this.#end(taking);
@@ -137,6 +147,7 @@ export class SnapshotWriter {
       taking.chunk = value;
       taking.from = 0;
     }
+    taking.blocks += 1;
     taking.from = taking.encoder.put(taking.chunk, taking.from);
     if (taking.from >= taking.chunk.length) taking.chunk = undefined;
   }

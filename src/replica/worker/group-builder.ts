@@ -302,10 +302,10 @@ export class GroupBuilder {
   }
 
   makeLogReporter({ log, groups }: HostedLog): LogReporter {
-    const { memberIndex, tuning } = this.#data;
+    const { memberIndex } = this.#data;
     const name = `replica ${memberIndex} (${log.directory === '' ? 'in memory' : log.directory})`;
     const statuses = groups.map(({ groupId }) => this.#status.get(groupId) as StatusWriter);
-    return new LogReporter(statuses, name, tuning.tickMs, (message) => this.#post({ kind: 'warning', message }));
+    return new LogReporter(statuses, name, this.#clock, (message) => this.#post({ kind: 'warning', message }));
   }
 
   /** For the status blocks, once per tick. */

@@ -158,10 +158,10 @@ export class GroupScheduler implements Scheduler {
     work += this.#eachGroup(order);
     this.#transport.flush();
     // Peers and disk work while this thread applies. A write of its own would hold the answers up.
-    if (!this.#isAlone) work += log.submit(false);
+    if (!this.#isAlone) work += this.#submit(false);
     work += this.#eachGroup(execute);
     this.#transport.flush();
-    work += log.submit(this.#isAlone) + this.#takeDurable();
+    work += this.#submit(this.#isAlone) + this.#takeDurable();
     work += this.#truncator.work(attended);
     if (log.device.error() !== 0 && !this.#logFailed) this.#failLog();
     return work;
@@ -172,9 +172,15 @@ export class GroupScheduler implements Scheduler {
     return this.log.appendedPosition - this.#turnPosition[0] <= ALONE_BYTES;
   }
 
+  #submit(isAlone: boolean): number {
+    this.#watch.beforeSubmit();
+    return this.log.submit(isAlone);
+  }
+
   /** Votes that have become durable count, and the answers that waited for them leave. */
   #takeDurable(): number {
     if (!this.log.poll()) return 0;
+    this.#watch.onDurable();
     const work = this.#eachGroup(countDurable);
     this.#transport.flush();
     return work;

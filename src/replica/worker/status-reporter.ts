@@ -11,7 +11,7 @@ import { CANDIDATE, LEADER } from '../../paxos/replica-state.ts';
 import { LOG_FAILED, LOG_FULL, LOG_SLOW } from '../../platform/memory/layout.ts';
 import type { StatusWriter } from '../../platform/memory/status-block.ts';
 import { startsAnew } from '../../storage/wal/device-errors.ts';
-import type { GroupObserver } from '../group/ports.ts';
+import type { DriverClock, GroupObserver } from '../group/ports.ts';
 import type { WorkerMessage } from './protocol.ts';
 import type { LogObserver } from './wal-health.ts';
 
@@ -111,15 +111,16 @@ export class StatusObserver implements GroupObserver {
 export class LogReporter implements LogObserver {
   readonly #statuses: readonly StatusWriter[];
   readonly #name: string;
-  readonly #tickMs: number;
+  readonly #clock: DriverClock;
+  /** When the timed flush began. */
+  readonly #flushStartMs = new Float64Array(1);
   readonly #warn: (text: string) => void;
 
   /** `name` completes "the log of …". */
-  constructor(statuses: readonly StatusWriter[], name: string, tickMs: number, warn: (text: string) => void) {
-    assert(tickMs > 0, 'time passes');
+  constructor(statuses: readonly StatusWriter[], name: string, clock: DriverClock, warn: (text: string) => void) {
     this.#statuses = statuses;
     this.#name = name;
-    this.#tickMs = tickMs;
+    this.#clock = clock;
     this.#warn = warn;
   }
 
@@ -128,11 +129,20 @@ export class LogReporter implements LogObserver {
     this.#warn(`the log of ${this.#name} ${textOf(state, device)}`);
   }
 
-  onFlush(ticks: number): void {
-    assert(ticks >= 0, 'a flush ends after it began');
-    for (let i = 0; i < this.#statuses.length; i++) this.#statuses[i].setFlushMs(ticks * this.#tickMs);
+  onFlushStart(): void {
+    this.#clock.read();
+    this.#flushStartMs[0] = this.#clock.ms[0];
+  }
+
+  onFlush(): void {
+    this.#clock.read();
+    const us = Math.min(FLUSH_US_MAX, Math.round((this.#clock.ms[0] - this.#flushStartMs[0]) * 1000)) | 0;
+    for (let i = 0; i < this.#statuses.length; i++) this.#statuses[i].setFlushUs(us);
   }
 }
+
+/** The status word has 32 bits. */
+const FLUSH_US_MAX = 2 ** 30 - 1;
 
 function textOf(state: number, device: string): string {
   if (state === LOG_FULL)

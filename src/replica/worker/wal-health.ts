@@ -23,7 +23,10 @@ import type { GroupRunner } from './group-runner.ts';
 export interface LogObserver {
   /** `state` is a LOG_*, `device` the name of the log's. */
   onState(state: number, device: string): void;
-  onFlush(ticks: number): void;
+  /** A timed flush is about to be submitted. */
+  onFlushStart?(): void;
+  /** The timed flush is durable. */
+  onFlush(): void;
 }
 
 /** Several heartbeats. */
@@ -64,6 +67,10 @@ export class WalHealthMonitor {
   #pauses = 0;
   #haltingUntil = -1;
   #isBurdened = false;
+  /** At most one flush per tick is timed. `#timedEnd[0]` is the position at which it ends. */
+  #mayTime = true;
+  #isTiming = false;
+  readonly #timedEnd = new Float64Array(1);
   /** When to hand over next: a while after the state changed, so that the burdens of others are known; again, because a TRANSFER may be lost. */
   #handOverTick = 0;
 
@@ -86,12 +93,29 @@ export class WalHealthMonitor {
   tick(): void {
     assert(this.#state !== LOG_FAILED || this.#log.device.error() !== 0, 'only a latched device has failed');
     this.#tick += 1;
+    this.#mayTime = true;
     this.#takeSample();
     if (this.#state === LOG_FAILED) return;
     const isSlow = this.#tick <= this.#slowUntil;
     this.#become(this.#log.isFull ? LOG_FULL : isSlow ? LOG_SLOW : LOG_SOUND);
     this.#bear(this.#state !== LOG_SOUND || this.#tick <= this.#haltingUntil);
     if (this.#isBurdened && this.#tick >= this.#handOverTick) this.handOver();
+  }
+
+  /** Called before the WAL is submitted. Starts timing the flush if one is due. */
+  beforeSubmit(): void {
+    if (!this.#mayTime || this.#isTiming || this.#log.durablePosition >= this.#log.appendedPosition) return;
+    this.#mayTime = false;
+    this.#isTiming = true;
+    this.#timedEnd[0] = this.#log.appendedPosition;
+    this.#observer.onFlushStart?.();
+  }
+
+  /** Called when the WAL's durable position has moved. */
+  onDurable(): void {
+    if (!this.#isTiming || this.#log.durablePosition < this.#timedEnd[0]) return;
+    this.#isTiming = false;
+    this.#observer.onFlush();
   }
 
   /** The thread stood still for half an election timeout or longer: a little more, and others lead. */
@@ -118,7 +142,6 @@ export class WalHealthMonitor {
     if (this.#sampleTick < 0) {
       if (log.durablePosition < log.appendedPosition) this.#beginSample();
     } else if (log.durablePosition >= this.#sample[0]) {
-      this.#observer.onFlush(this.#tick - this.#sampleTick);
       this.#sampleTick = -1;
     } else if (this.#tick - this.#sampleTick >= SLOW_LOG_TICKS && this.#isOutrun()) {
       this.#slowUntil = this.#tick + SLOW_LOG_PAUSE_TICKS;

@@ -63,6 +63,8 @@ export function openWal(options: OpenLogOptions): OpenedLog {
     isForgotten,
   });
   log.open();
+  // The cut is durable now, so no recovery will read past it. Without this, every restart would cost a whole segment.
+  if (!isForgotten) for (const { base, usedBytes } of recovery.unusedTails) reader.trim?.(base, usedBytes);
   return { log, recovery };
 }
 

@@ -51,6 +51,14 @@ export interface RecoveryReport {
   isTorn: boolean;
   /** Records before the damage were visited; the log must not go on. */
   damage: LogDamage | undefined;
+  /** Segments that extend past a cut. Their tails can be released once the next incarnation is durable. */
+  unusedTails: UnusedTail[];
+}
+
+/** A segment whose bytes from `usedBytes` on are void. */
+export interface UnusedTail {
+  base: LogPosition;
+  usedBytes: number;
 }
 
 interface Segment {
@@ -130,6 +138,7 @@ class Recovery {
       lastGeneration: 0,
       isTorn: false,
       damage: undefined,
+      unusedTails: [],
     };
   }
 
@@ -150,10 +159,29 @@ class Recovery {
       report.nextBase = segments[segments.length - 1].base + LOG_SEGMENT_BYTES;
     }
     report.firstBase = segments[0]?.base ?? report.nextBase;
+    if (report.damage === undefined) report.unusedTails = this.#findUnusedTails(segments);
     this.#scan.close();
     this.#reader.close();
     assert(report.endPosition <= report.nextBase, 'the cut lies before the next segment');
     return report;
+  }
+
+  /** Stops at an incarnation that lost records: the segments before it may hold the evidence of the damage. */
+  #findUnusedTails(segments: readonly Segment[]): UnusedTail[] {
+    const tails: UnusedTail[] = [];
+    let limit = this.#report.endPosition;
+    let newer: SegmentHeader | undefined;
+    for (const { base, header } of segments.toReversed()) {
+      if (header === undefined) continue;
+      if (newer !== undefined && newer.incarnation > header.incarnation) {
+        if (newer.isForgotten) break;
+        limit = Math.min(limit, newer.cut);
+      }
+      newer = header;
+      const usedBytes = Math.max(LOG_BLOCK_BYTES, limit - base);
+      if (usedBytes < LOG_SEGMENT_BYTES && usedBytes < this.#reader.sizeOf(base)) tails.push({ base, usedBytes });
+    }
+    return tails;
   }
 
   #readHeaders(): Segment[] {

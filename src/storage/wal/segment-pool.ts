@@ -69,10 +69,12 @@ export class SegmentPool {
     const name = segmentFileName(base);
     const path = join(this.#directory, name);
     const spare = join(this.#directory, `spare-${name.slice(0, -'.seg'.length)}.tmp`);
-    const hasRoom = this.#paths.length < LOG_SPARE_SEGMENTS_MAX;
-    const isGone = this.#remove(() => (hasRoom ? this.#fs.renameSync(path, spare) : this.#fs.unlinkSync(path)));
+    // A segment that was trimmed at a restart no longer has its space reserved, so it cannot be recycled.
+    const isWhole = this.#fs.statSync(path, { throwIfNoEntry: false })?.size === LOG_SEGMENT_BYTES;
+    const isKept = isWhole && this.#paths.length < LOG_SPARE_SEGMENTS_MAX;
+    const isGone = this.#remove(() => (isKept ? this.#fs.renameSync(path, spare) : this.#fs.unlinkSync(path)));
     syncDirectory(this.#directory, this.#fs);
-    if (isGone && hasRoom) this.#paths.push(spare);
+    if (isGone && isKept) this.#paths.push(spare);
   }
 
   /** False where the file was gone before. */

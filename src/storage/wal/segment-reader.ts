@@ -4,7 +4,7 @@
  *
  *   <directory>/<16 hex digits of base / LOG_SEGMENT_BYTES>.seg
  */
-import { readdirSync } from 'node:fs';
+import { readdirSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -27,6 +27,8 @@ export interface SegmentReader {
   nameOf(base: LogPosition): string;
   /** Lets go of open files; further calls open them again. Idempotent. */
   close(): void;
+  /** Shortens a segment to `size` bytes to release its unused space. Only `openWal` calls it. It never throws. */
+  trim?(base: LogPosition, size: number): void;
 }
 
 /** File name of the segment that begins at `base`. */
@@ -79,6 +81,14 @@ export class FileSegmentReader implements SegmentReader {
     this.#file?.close();
     this.#file = undefined;
     this.#openBase = -1;
+  }
+
+  trim(base: LogPosition, size: number): void {
+    try {
+      truncateSync(this.nameOf(base), size);
+    } catch {
+      // reason: the segment is valid at either length, and the next start tries again.
+    }
   }
 
   #open(base: LogPosition): SegmentFile {

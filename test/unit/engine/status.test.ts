@@ -61,7 +61,7 @@ test('workers: whether they are up, what they recovered and run on, and their lo
   FakeCluster.run(async ({ cluster, groups, slots }) => {
     groups[0].replicas[1].status.setLog(12, 4096);
     groups[0].replicas[1].status.setLogState(LOG_SLOW);
-    groups[0].replicas[1].status.setFlushMs(70);
+    groups[0].replicas[1].status.setFlushUs(70_000);
     groups[0].replicas[1].status.setLogKept(512);
     slots[1].restarts = 2;
     slots[1].ready = {

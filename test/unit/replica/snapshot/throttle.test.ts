@@ -88,4 +88,13 @@ test('without a rate everything may go', () => {
   for (let i = 0; i < 9; i++) assert.ok(turn.spend(1 << 20));
 });
 
+test('an overdue group does not wait for another worker, and leaves its permit alone', () => {
+  const [one, other, third] = workers(3).map(({ turn }) => turn);
+  assert.ok(one.take(0));
+  assert.ok(other.takeOverdue(1));
+  assert.not(other.takeOverdue(2), 'a worker still writes one snapshot at a time');
+  other.release(1);
+  assert.not(third.take(3));
+});
+
 test.run();

@@ -76,18 +76,21 @@ test('agreement blames nobody', () => {
 test('every state stands in the status of each group, and is told once, with the log it is about', () => {
   const blocks = [createStatusBlock(), createStatusBlock()];
   const said: string[] = [];
+  const times = [100, 100.59];
+  const clock = { ms: new Float64Array(1), read: () => void clock.ms.fill(times.shift() ?? 0) };
   const reporter = new LogReporter(
     blocks.map((block) => new StatusWriter(block)),
     'replica 1 (/data/log-0)',
-    10,
+    clock,
     (text) => said.push(text),
   );
   for (const state of [LOG_FULL, LOG_SLOW, LOG_FAILED, LOG_SOUND]) {
     reporter.onState(state, 'buffered');
     for (const block of blocks) assert.is(new StatusReader(block).logState, state);
   }
-  reporter.onFlush(7);
-  for (const block of blocks) assert.is(new StatusReader(block).flushMs, 70);
+  reporter.onFlushStart();
+  reporter.onFlush();
+  for (const block of blocks) assert.is(new StatusReader(block).flushMs, 0.59);
   assert.is(said.length, 4);
   for (const text of said) assert.match(text, 'replica 1 (/data/log-0)');
   for (const [index, word] of ['no space', 'slower', 'failed', 'sound again'].entries())
@@ -135,7 +138,9 @@ test('more than there is cannot be read', () => {
 
 test('of a log that failed it says who must act', () => {
   const said: string[] = [];
-  const reporter = new LogReporter([], 'replica 1', 10, (text) => said.push(text));
+  const reporter = new LogReporter([], 'replica 1', { ms: new Float64Array(1), read: () => {} }, (text) =>
+    said.push(text),
+  );
   for (const device of ['direct', 'buffered']) reporter.onState(LOG_FAILED, device);
   assert.match(said[0], /starts anew.*by itself/);
   assert.match(said[1], /restart this process/);

@@ -20,10 +20,11 @@ function make() {
     return { isRunning: true, transfers, driver: { replica, transfer: (to: number) => transfers.push(to) } };
   });
   const states: number[] = [];
-  const flushes: number[] = [];
+  const flushes: string[] = [];
   const watch = new WalHealthMonitor(log as unknown as Wal, groups as unknown as GroupRunner[], {
     onState: (state) => states.push(state),
-    onFlush: (ticks) => flushes.push(ticks),
+    onFlushStart: () => flushes.push('start'),
+    onFlush: () => flushes.push('end'),
   });
   const ticks = (count: number): void => {
     for (let n = 0; n < count; n++) watch.tick();
@@ -96,13 +97,28 @@ test('where nobody is fit, and for a group that stopped, nothing moves', () => {
 });
 
 test('a slow flush alone moves nothing: the others may be as slow', () => {
-  const { log, led, states, flushes, ticks } = make();
+  const { log, led, states, ticks } = make();
   log.appendedPosition = 200;
   ticks(4 * SLOW_LOG_TICKS);
-  assert.equal([states, led.transfers, flushes], [[], [], []]);
+  assert.equal([states, led.transfers], [[], []]);
+});
+
+test('a flush is timed from its submission until it is durable, once per tick at most', () => {
+  const { log, flushes, watch, ticks } = make();
+  watch.beforeSubmit();
+  assert.equal(flushes, [], 'nothing was appended');
+  log.appendedPosition = 200;
+  watch.beforeSubmit();
+  Object.assign(log, { appendedPosition: 300, durablePosition: 150 });
+  watch.onDurable();
+  assert.equal(flushes, ['start']);
   log.durablePosition = 200;
+  watch.onDurable();
+  watch.beforeSubmit();
+  assert.equal(flushes, ['start', 'end']);
   ticks(1);
-  assert.equal(flushes, [4 * SLOW_LOG_TICKS]);
+  watch.beforeSubmit();
+  assert.equal(flushes, ['start', 'end', 'start']);
 });
 
 test('a leader whose log is outrun by the others for too long is slow, and stays so for a while', () => {

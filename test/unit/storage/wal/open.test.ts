@@ -70,4 +70,35 @@ test('damage is explained with file, offset and what to do', () => {
     assert.match(error.message, part);
 });
 
+test('a start trims every earlier incarnation to its cut, and all records survive', () => {
+  const medium = new TestMedium();
+  const cuts: number[] = [];
+  for (const slot of [0, 1, 2]) {
+    const life = open(medium);
+    appendDurably(life, slot, `value ${slot}`);
+    cuts.push(life.log.durablePosition % LOG_SEGMENT_BYTES);
+  }
+  // Earlier versions left every segment at its full size.
+  for (const base of medium.list()) medium.write(base + LOG_SEGMENT_BYTES - 1, new Uint8Array(1));
+  open(medium);
+  assert.equal(
+    medium.list().map((base) => medium.sizeOf(base)),
+    [...cuts, LOG_BLOCK_BYTES],
+  );
+  assert.equal(
+    open(medium).records.map(({ value }) => value),
+    ['value 0', 'value 1', 'value 2'],
+  );
+});
+
+test('a damaged segment is never trimmed', () => {
+  const first = open(new TestMedium());
+  for (const slot of [0, 1, 2, 3]) appendDurably(first, slot, 'value');
+  first.medium.flip(2 * LOG_BLOCK_BYTES + 70);
+  const size = first.medium.sizeOf(0);
+  assert.ok(open(first.medium, true).report.damage);
+  open(first.medium, true);
+  assert.is(first.medium.sizeOf(0), size);
+});
+
 test.run();

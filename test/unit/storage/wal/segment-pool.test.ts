@@ -93,4 +93,11 @@ test('a directory that cannot be synced says so', ({ directory }) => {
   assert.throws(() => syncDirectory(join(directory, 'missing'), nodeFs), /ENOENT/);
 });
 
+test('a trimmed segment is deleted instead of recycled', ({ directory }) => {
+  make(directory, 1);
+  truncateSync(pathOf(directory, 0), 8192);
+  new SegmentPool(directory, nodeFs).retire(0);
+  assert.equal(readdirSync(directory), []);
+});
+
 test.run();
