@@ -113,7 +113,13 @@ function podOf(deployment: Deployment): PodSpec {
   const items = tlsFilesOf(deployment).map((key) => ({ key, path: key }));
   return {
     terminationGracePeriodSeconds: 30,
-    securityContext: { runAsNonRoot: true, runAsUser: NOBODY, runAsGroup: NOBODY, fsGroup: NOBODY },
+    securityContext: {
+      runAsNonRoot: true,
+      runAsUser: NOBODY,
+      runAsGroup: NOBODY,
+      fsGroup: NOBODY,
+      seccompProfile: { type: 'RuntimeDefault' },
+    },
     affinity: {
       podAntiAffinity: {
         preferredDuringSchedulingIgnoredDuringExecution: [
@@ -146,6 +152,7 @@ function containerOf(deployment: Deployment): Container {
   return {
     name: 'synod',
     image,
+    imagePullPolicy: 'IfNotPresent',
     // The pod's number is the node's, counted from 1.
     command: ['sh', '-c'],
     args: [

@@ -47,6 +47,8 @@ export interface TargetStatus {
   shards: readonly {
     shard: number;
     leader: number;
+    /** This node's role in the shard. Absent for an in-process cluster. */
+    role?: string;
     error: string | undefined;
     /** Why no commands are taken for now. */
     refusal?: string | undefined;

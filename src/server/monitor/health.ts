@@ -19,7 +19,7 @@ export interface HealthInput {
 export function assessHealth(cluster: HealthInput): Verdict {
   const { nodes, kind, leaderless, shards, at } = cluster;
   const voting = nodes.filter(isVoting).length;
-  const needed = Math.floor(nodes.length / 2) + 1;
+  const needed = majorityOf(nodes);
   const problems = [...nodes.flatMap(problemsOf), ...apartOf(nodes), ...nodes.flatMap((node) => endingOf(node, at))];
   problems.sort((left, right) => right.since - left.since);
   const say = (level: Verdict['level'], title: string, text: string): Verdict => ({
@@ -78,8 +78,12 @@ const LOG_WORDS: Readonly<Record<LogState, string>> = {
 };
 
 /** A member that can help to make a majority for a write. */
-function isVoting({ state, log, votes }: MemberOverview): boolean {
-  return state === 'up' && votes && log !== 'full' && log !== 'failed';
+function isVoting({ state, log, votes, isNonVoting }: MemberOverview): boolean {
+  return isNonVoting !== true && state === 'up' && votes && log !== 'full' && log !== 'failed';
+}
+
+function majorityOf(nodes: readonly MemberOverview[]): number {
+  return Math.floor(nodes.filter(({ isNonVoting }) => isNonVoting !== true).length / 2) + 1;
 }
 
 function withoutQuorum({ kind }: HealthInput, missing: number): string {
@@ -88,16 +92,17 @@ function withoutQuorum({ kind }: HealthInput, missing: number): string {
 }
 
 function spareSentence(kind: string, spare: number, nodes: readonly MemberOverview[]): string {
-  if (spare === 0) return `No other ${kind} may fail now.`;
+  const voter = nodes.some(({ isNonVoting }) => isNonVoting) ? `voting ${kind}` : kind;
+  if (spare === 0) return `No other ${voter} may fail now.`;
   const bridges = bridgesOf(nodes);
   if (bridges.length > 0) return `Commands wait if ${bridges.join(' or ')} fails.`;
   // Where links are missing, which two may fail depends on which two.
-  return spare === 1 || apartOf(nodes).length > 0 ? `Any one ${kind} may fail.` : `Any ${spare} ${kind}s may fail.`;
+  return spare === 1 || apartOf(nodes).length > 0 ? `Any one ${voter} may fail.` : `Any ${spare} ${voter}s may fail.`;
 }
 
 /** Members that hold the others together: without one of them nobody has links to a majority. */
 function bridgesOf(nodes: readonly MemberOverview[]): string[] {
-  const needed = Math.floor(nodes.length / 2) + 1;
+  const needed = majorityOf(nodes);
   const voting = nodes.filter(isVoting);
   const reaches = (one: MemberOverview, other: MemberOverview): boolean =>
     !one.unlinked.includes(nodes.indexOf(other)) && !other.unlinked.includes(nodes.indexOf(one));

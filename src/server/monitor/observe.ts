@@ -69,12 +69,21 @@ export function observeNode(
   const placesOf = (nodes: readonly number[]): number[] =>
     nodes.map((node) => ids.indexOf(node)).filter((at) => at >= 0);
   const nodes = ids.map((id, index): Member => {
-    const name = `node ${id}`;
+    // A learner has `votes` set already, but counts only once it has caught up.
+    const entry = status.members?.find((member) => member.id === id);
+    const isNonVoting = entry?.votes === false || entry?.isLearning === true;
+    const identity = { name: `node ${id}`, ...(isNonVoting && { isNonVoting }) };
     if (id === status.id)
-      return { ...describeMember(status.workers, status.shards), free, ...own, name, unlinked: placesOf(away) };
+      return { ...describeMember(status.workers, status.shards), free, ...own, ...identity, unlinked: placesOf(away) };
     const { member = {}, unlinked = [] } = told[index] ?? {};
     const isUp = !away.includes(id) || isSeen(id);
-    return { ...SILENT, ...member, name, unlinked: placesOf(unlinked), state: isUp ? (member.state ?? 'up') : 'down' };
+    return {
+      ...SILENT,
+      ...member,
+      ...identity,
+      unlinked: placesOf(unlinked),
+      state: isUp ? (member.state ?? 'up') : 'down',
+    };
   });
   const commands = status.shards.reduce((sum, part) => sum + part.commands, 0);
   const leaders = lettersOf(status.shards.map(({ leader }) => ids.indexOf(leader)));

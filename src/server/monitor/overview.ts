@@ -22,6 +22,8 @@ export interface MemberOverview {
   log: LogState;
   /** False where it may have forgotten votes and learns first. */
   votes: boolean;
+  /** True for a standby or a learner. It counts in no quorum figure. */
+  isNonVoting?: boolean;
   flushMs: number | null;
   /** Slots that it has not applied yet, over all shards; null where it did not say. */
   behind: number | null;

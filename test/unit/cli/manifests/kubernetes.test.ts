@@ -45,4 +45,10 @@ test('the key of the authority is neither put into the secret nor taken out of i
   );
 });
 
+test('pods have a seccomp profile and use a locally built image', () => {
+  const file = kubernetesFile({ name: 'orders', nodes: 3, shards: 8, image: 'synod', storage: '1Gi' });
+  assert.match(file, /seccompProfile:\s+type: RuntimeDefault/);
+  assert.match(file, 'imagePullPolicy: IfNotPresent');
+});
+
 test.run();

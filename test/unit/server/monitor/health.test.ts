@@ -117,4 +117,18 @@ test('problems come newest first', () => {
   );
 });
 
+test('standbys count in no quorum figure', () => {
+  const withDown = (...down: number[]) => {
+    const nodes = [1, 2, 3, 4, 5].map((id) =>
+      member(id, { isNonVoting: id > 3, state: down.includes(id) ? 'down' : 'up' }),
+    );
+    return assessHealth(cluster({ nodes }));
+  };
+  assert.equal([withDown().voting, withDown().needed], [3, 2]);
+  assert.match(withDown().text, 'Any one voting node may fail.');
+  assert.match(withDown(4, 5).text, 'Any one voting node may fail.');
+  assert.match(withDown(1).text, 'No other voting node may fail now.');
+  assert.equal([withDown(1, 2).level, withDown(1, 2).voting], ['bad', 1]);
+});
+
 test.run();
