@@ -1,6 +1,6 @@
 /**
- * Thread entry of a group worker: opens its log, recovers its groups, runs the duty cycle until STOP.
- * Runs as one long piscina task; a throw ends the task, and the supervisor starts a replacement.
+ * The entry point of a group worker. It opens its WALs, recovers its groups and runs the event loop until it is told to
+ * stop. This is one long piscina task. If it throws, the supervisor starts a replacement.
  */
 import { receiveMessageOnPort } from 'node:worker_threads';
 import { SynodError } from '../src/base/errors.ts';

@@ -1,8 +1,8 @@
 /**
- * Short task of its own thread: makes a written snapshot durable, reads it back, and gives it its name. Blocks for as long as the
- * disk takes, which is why no group worker does it.
+ * The entry point of the snapshot worker. It syncs a snapshot file, reads it back to verify it, and renames it to its
+ * final name. These steps block on the disk, so they do not run in a group worker.
  *
- *   flush: begin to write ─▶ verify what was flushed before ─▶ wait      …      publish: flush all ─▶ verify the rest ─▶ rename
+ *   flush: start writeback ─▶ verify the previous part ─▶ wait      …      publish: sync ─▶ verify the rest ─▶ rename
  */
 import { closeSync, fdatasyncSync, fsyncSync, openSync } from 'node:fs';
 import { constants, setPriority } from 'node:os';
@@ -15,27 +15,33 @@ import { openSnapshotFile, type PublishTask } from '../src/storage/snapshot/file
 import { type Crc, SnapshotVerifier, snapshotChecksum } from '../src/storage/snapshot/format.ts';
 import type { OpenSnapshot } from '../src/storage/snapshot/store.ts';
 
-/** Reading a snapshot back takes a core for as long: whoever has commands to apply goes first. Other systems than Linux would slow the whole process down. */
+/**
+ * Verification keeps a core busy, so threads that apply commands get priority. Only on Linux does the priority apply to
+ * this thread alone.
+ */
 if (!isMainThread && process.platform === 'linux') lowerPriority();
 
 function lowerPriority(): void {
   try {
     setPriority(constants.priority.PRIORITY_BELOW_NORMAL);
   } catch {
-    // Not allowed here: it is as urgent as everybody else.
+    // If the change is not permitted, the thread keeps its normal priority.
   }
 }
 
 type Task = PublishTask & { native: 'auto' | 'required' | 'off' };
 
-/** The piscina task. Throws where the snapshot is not what it should be or the disk refuses. */
+/** The piscina task. It throws if the snapshot is corrupt or the disk reports an error. */
 export function publish(task: Task): void {
   if (task.step === 'flush') flushPart(task);
   else if (task.step === 'verify') verifyRest(task);
   else name(task);
 }
 
-/** A file that is read back part by part; open only meanwhile, so that one which is given up gives its room back. */
+/**
+ * Verifies a file part by part. The file is open only during each step, so that deleting an abandoned snapshot frees
+ * its space.
+ */
 class ReadBack {
   readonly #verifier: SnapshotVerifier;
   readonly #file: string;
@@ -70,11 +76,14 @@ class ReadBack {
   }
 }
 
-/** Files that are being written; those that were given up go as others come. */
+/**
+ * The verification state of files that are still being written. The oldest entries are evicted, which removes abandoned
+ * ones.
+ */
 const growing = new Map<string, ReadBack>();
 const GROWING_MAX = 8;
 
-/** What was flushed before is read back while the disk is busy with this part. */
+/** Verifies the previous part while the disk writes this one. */
 function flushPart(task: Task): void {
   const binding = linuxPart(loadNative(task.native).binding);
   if (binding === undefined) {
@@ -110,7 +119,7 @@ function name(task: Task): void {
   flush(task.file, fsyncSync);
   verifyRest(task);
   renameOver(task.file, task.final);
-  // Its own directory may be new, and the one above: a name is durable once every directory on the way is.
+  // The two directories above may be new as well. A name is durable only when every directory on its path is.
   flush(task.directory, fsyncSync, DIRECTORY_FLUSH_FLAGS);
   flush(dirname(task.directory), fsyncSync, DIRECTORY_FLUSH_FLAGS);
   flush(dirname(dirname(task.directory)), fsyncSync, DIRECTORY_FLUSH_FLAGS);
@@ -123,7 +132,7 @@ function checksumOf(native: Task['native']): Crc {
   return checksum;
 }
 
-/** Windows flushes only what may be written. */
+/** The default is to open for writing, because Windows cannot sync a read-only handle. */
 function flush(path: string, sync: (file: number) => void, flags = 'r+'): void {
   const file = openSync(path, flags);
   try {
@@ -133,7 +142,7 @@ function flush(path: string, sync: (file: number) => void, flags = 'r+'): void {
   }
 }
 
-/** Whatever of it was not read yet. */
+/** Verifies the part of the file that has not been read back yet. */
 function verifyRest(task: Task): void {
   const readBack = growing.get(task.file) ?? new ReadBack(task);
   growing.delete(task.file);

@@ -1,7 +1,7 @@
 /**
- * Thread entry of a node's transport worker: carries frames between the rings of the group workers and the peers' nodes until STOP.
- * Runs as one long piscina task with an event loop; a throw ends the task, and whoever supervises it starts a replacement: the rings
- * outlive it.
+ * The entry point of a node's transport worker. It moves frames between the group workers' rings and the other nodes
+ * until it is told to stop. This is one long piscina task. If it throws, the supervisor starts a replacement on the
+ * same rings.
  */
 import { setDefaultAutoSelectFamilyAttemptTimeout } from 'node:net';
 import { receiveMessageOnPort } from 'node:worker_threads';
@@ -11,7 +11,7 @@ import { beginTask, noteLoaded } from '../src/platform/memory/task-startup.ts';
 import type { TransportControl, TransportData, TransportMessage } from '../src/transport/link/worker-protocol.ts';
 import { buildTransport } from '../src/transport/worker/build.ts';
 
-/** For one address of a host that has several: the default of 250 ms ends before a far answer comes. */
+/** The connect timeout for each address of a host. Node's default of 250 ms is too short for distant hosts. */
 const ADDRESS_MS_MAX = 1500;
 
 /** The piscina task. */
@@ -26,7 +26,7 @@ export async function run(data: TransportData): Promise<void> {
     Atomics.store(words, WORKER_READY_WORD, 1);
     post(transport.ready);
     await transport.agent.run();
-    // What was said before the end is still done: the last stamp is for the peers.
+    // Handle the remaining control messages, because the peers must still receive the last generation stamp.
     for (let next = receiveMessageOnPort(data.control); next !== undefined; next = receiveMessageOnPort(data.control))
       transport.control(next.message as TransportControl);
     transport.close();

@@ -1,6 +1,4 @@
-/**
- * A cluster in one process: every replica of every group lives here. The user's handle, made by `openCluster`.
- */
+/** The handle that `openCluster` returns. All replicas of all shards run in this process. */
 
 import type { ClusterStatus } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
@@ -28,14 +26,18 @@ export class Cluster extends Engine {
     return describeCluster({ durability, topology, router, slots: workers.slots }, shards);
   }
 
-  /** `status()` as Prometheus text. */
+  /** Returns `status()` in the Prometheus text format. */
   metrics(): string {
     return renderMetrics(samplesOf(this.status()));
   }
 
   /**
-   * Asks the leader of a shard to hand over to `replica`. `last` is a command that only the leaving leader can add: it takes effect behind everything of its
-   * time, or not at all.
+   * Asks the leader of a shard to transfer leadership. The call returns at once, and a `leader` event follows.
+   *
+   * @param replica The new leader's index, from 0.
+   * @param last A command that is applied after all other commands of the old leader, or not at all.
+   * @throws {SynodError} `ERR_SYNOD_CONFIG` if there is no such shard or replica.
+   * @throws {SynodError} `ERR_SYNOD_NO_LEADER` if the shard has no leader.
    */
   transferLeadership(shard: number, replica: number, last?: Uint8Array): void {
     if (!this.#exists(shard, replica)) throw noSuch(shard, replica);
@@ -45,42 +47,50 @@ export class Cluster extends Engine {
     this.slot(leader, shard).post({ kind: 'transfer', groupId: shard, memberIndex: replica, last });
   }
 
-  /** Every replica of the shard takes a snapshot as soon as it can; older log is given back once two stand. */
+  /**
+   * Asks every replica of the shard to take a snapshot, without waiting for it. The log is kept back to the oldest of
+   * the last `snapshotsKept` snapshots.
+   *
+   * @throws {SynodError} `ERR_SYNOD_CONFIG` if there is no such shard.
+   */
   snapshot(shard: number): void {
     if (!this.#exists(shard, 0)) throw noSuch(shard, 0);
     this.snapshotLocal(shard);
   }
 
-  /** Ends a worker's thread as a crash would: for drills. Supervision brings it back. */
+  /** Kills a worker thread, to test how a program handles a crash. The worker is restarted automatically. */
   terminateWorker(replica: number, worker: number): void {
     this.terminateLocal(replica, worker);
   }
 
-  /** Cuts the link between two replicas, or joins it again: for drills. */
+  /** Cuts or restores the link between two replicas, to test how a program handles a partition. */
   setLink(replica: number, other: number, isUp: boolean): void {
     this.#links.set(replica, other, isUp);
   }
 
-  /** Replicas that this one has no link to. */
+  /** Returns the replicas from which `setLink` has cut this one off. */
   unlinkedOf(replica: number): number[] {
     return this.#links.cutFrom(replica);
   }
 
-  /** Asks one replica's own machine, whatever it has applied: for audits. */
+  /** Queries one replica's state machine directly, whatever it has applied so far. Use it to compare replicas. */
   inspect(shard: number, replica: number, query: Uint8Array): Promise<Inspection> {
     if (this.isClosing) return Promise.reject(closed());
     if (!this.#exists(shard, replica)) return Promise.reject(noSuch(shard, replica));
     return this.inspectLocal(shard, replica, query);
   }
 
-  /** Lets log time of a shard pass at once, so that times to live run out; only where everything is forgotten at exit. For `synod/testing`. */
+  /**
+   * Advances a shard's log time at once, so that keys expire. It requires durability `'memory'`. `synod/testing` uses
+   * it.
+   */
   async advanceLogTime(shard: number, ms: number): Promise<void> {
     if (this.#config.durability !== 'memory' || !Number.isSafeInteger(ms) || ms < 0)
       throw new SynodError('ERR_SYNOD_CONFIG', "Log time moves by whole milliseconds, with durability 'memory' only.");
     const leader = this.router.leaderOf(shard);
     if (!this.#exists(shard, 0) || leader < 0) throw noSuch(shard, leader);
     this.slot(leader, shard).post({ kind: 'advance', groupId: shard, ms });
-    // Messages are handled in order: whoever answers this question has moved its time, also where the machine cannot read it.
+    // A worker handles messages in order, so any answer to this query, even an error, shows that the time has advanced.
     await this.inspectLocal(shard, leader, new Uint8Array(8)).catch((error: SynodError) => {
       if (error.code !== 'ERR_SYNOD_MACHINE_FAILED') throw error;
     });

@@ -1,6 +1,6 @@
 /**
- * What the handles of a cluster in one process (cluster.ts) and of one node of several (node.ts) have in common beyond their calls (handle.ts):
- * the workers of the process, what these report, and the application's other threads.
+ * The base class of `Cluster` and `Node`. It adds to the calls of `Handle` (calls/handle.ts) the workers of this
+ * process, their reports, backups, and ports for the application's other threads.
  */
 
 import type { Writable } from 'node:stream';
@@ -31,9 +31,9 @@ import type { Topology } from './workers/topology.ts';
 
 const MONITOR_CLOSE_MS = 500;
 
-/** The parameter means nothing: programs of the first release write one. */
+/** The type parameter is unused. It remains because programs written for the first release pass one. */
 export class Engine<_Router = unknown> extends Handle {
-  /** The dashboard, probes and metrics, where `monitorListen` asks for them. */
+  /** The server for the dashboard, probes and metrics, if `monitorListen` is set. */
   monitor: MonitorHandle | undefined;
   protected readonly workers: Supervisor;
   readonly #parts: EngineParts;
@@ -60,7 +60,12 @@ export class Engine<_Router = unknown> extends Handle {
     });
   }
 
-  /** Called once: starts the workers. `settle` hears when all their logs are open, and of which replicas one ends too early. */
+  /**
+   * Starts the workers. `settle` is called once all WALs are open, with the replicas whose WAL is shorter than
+   * recorded.
+   *
+   * @internal
+   */
   async begin(settle: (short: readonly number[]) => void = () => {}): Promise<void> {
     await this.workers.start();
     this.#parts.machine?.record();
@@ -74,7 +79,7 @@ export class Engine<_Router = unknown> extends Handle {
     return this.workers.slots[replica * this.topology.workers + this.workerOf(group)];
   }
 
-  /** The workers that host a group, by replica. */
+  /** Returns the workers that host a group, indexed by replica. */
   protected slotsOf(group: GroupId): WorkerSlot[] {
     return this.topology.hosted.map((_, replica) => this.slot(replica, group));
   }
@@ -82,8 +87,10 @@ export class Engine<_Router = unknown> extends Handle {
   // --- lanes, of this thread and of others --------------------------------------------------------------------------
 
   /**
-   * The way to this handle for another thread of the application: post it there, and `openPort` makes a handle of it that has lanes of its own.
-   * Each serves one thread.
+   * Returns a port through which one other thread can use this handle. Transfer it to that thread and pass it to
+   * `openPort`, which creates a handle with its own lanes.
+   *
+   * @throws {SynodError} `ERR_SYNOD_CLOSED` if this handle is closing.
    */
   port(): MessagePort {
     if (this.isClosing) throw closed();
@@ -110,7 +117,7 @@ export class Engine<_Router = unknown> extends Handle {
     this.#announce(this.topology.hosted.map((_, replica) => lane.dataFor(replica)));
   }
 
-  /** `lanes`: the same one, as each replica here gets it. */
+  /** `lanes` describes one lane, with an entry for each replica in this process. */
   #announce(lanes: readonly LaneData[]): void {
     for (const [replica, lane] of lanes.entries()) this.slot(replica, lane.groupId).post({ kind: 'lane', lane });
   }
@@ -120,13 +127,18 @@ export class Engine<_Router = unknown> extends Handle {
     for (const slot of this.slotsOf(group)) slot.post({ kind: 'closeLane', laneId });
   }
 
-  /** Lanes of a group as the worker of `replica` gets them at birth. */
+  /**
+   * Returns the open lanes of a group, for the startup data of a worker of `replica`.
+   *
+   * @internal
+   */
   lanesOf(replica: number, group: GroupId): LaneData[] {
     return [...this.lanes.of(replica, group), ...this.#threads.lanesOf(replica, group)];
   }
 
   // --- what the supervisor reports ----------------------------------------------------------------------------------
 
+  /** @internal */
   onWorkerMessage(slot: WorkerSlot, message: WorkerMessage): void {
     if (message.kind === 'inspected') this.#inspections.settle(message);
     else if (message.kind === 'warning') this.warn(message.message);
@@ -141,7 +153,10 @@ export class Engine<_Router = unknown> extends Handle {
     this.tell('progress', { replica, worker, what, bytes, total });
   }
 
-  /** The replies of a member differ from those of most others: here it is told to stop its part, elsewhere an operator must. */
+  /**
+   * A member's replies differ from the majority's. A replica in this process is told to stop the shard. For a remote
+   * one, the operator is warned.
+   */
   #onDeviates({ groupId, memberIndex, slot }: Extract<WorkerMessage, { kind: 'deviates' }>): void {
     const replica = this.topology.hosted.indexOf(memberIndex);
     if (replica >= 0) this.slot(replica, groupId).post({ kind: 'deviates', groupId, slot });
@@ -151,6 +166,7 @@ export class Engine<_Router = unknown> extends Handle {
       );
   }
 
+  /** @internal */
   onWorkerDown(slot: WorkerSlot, error: unknown): void {
     this.tell('down', { replica: slot.replica, worker: slot.worker, error });
     this.#inspections.fail(slot);
@@ -158,7 +174,7 @@ export class Engine<_Router = unknown> extends Handle {
     this.router.check();
   }
 
-  /** The worker leads nothing any more: the other replicas need not wait for its silence. */
+  /** Tells the other replicas that this worker is down, so that they need not wait for the election timeout. */
   #suspect(slot: WorkerSlot): void {
     const memberIndex = this.topology.hosted[slot.replica];
     for (const other of this.workers.slots) {
@@ -166,6 +182,7 @@ export class Engine<_Router = unknown> extends Handle {
     }
   }
 
+  /** @internal */
   onWorkerUp(slot: WorkerSlot): void {
     if (slot.restarts === 0) return;
     const { replica, worker } = slot;
@@ -173,17 +190,18 @@ export class Engine<_Router = unknown> extends Handle {
     this.#threads.tell({ kind: 'restart', replica, worker });
   }
 
+  /** @internal */
   warn(text: string): void {
     this.#log('warn', {}, text);
     this.tell('warning', text);
   }
 
-  /** A logger whose reader went away may throw: what it was told of goes on. */
+  /** A logger may throw, for example after its pipe has closed. That must not affect the engine. */
   #log(level: 'info' | 'warn' | 'error', fields: object, text: string): void {
     try {
       this.#config.logger?.[level](fields, text);
     } catch {
-      // reason: there is nobody left to tell.
+      // reason: there is nowhere else to report the error.
     }
   }
 
@@ -195,42 +213,49 @@ export class Engine<_Router = unknown> extends Handle {
 
   // --- operations ---------------------------------------------------------------------------------------------------
 
-  /** Asks the machine of one replica in this process, whatever it has applied. */
+  /** Queries the state machine of a replica in this process, whatever it has applied so far. */
   protected inspectLocal(shard: number, replica: number, query: Uint8Array): Promise<Inspection> {
     if (this.isClosing) return Promise.reject(closed());
     const slot = this.slot(replica, shard);
     return this.#inspections.ask(slot, (requestId) => slot.post({ kind: 'inspect', requestId, groupId: shard, query }));
   }
 
-  /** Every replica of the shard in this process takes a snapshot as soon as it can. */
+  /** Asks every replica of the shard in this process to take a snapshot. */
   protected snapshotLocal(shard: number): void {
     for (const slot of this.slotsOf(shard)) slot.post({ kind: 'snapshot', groupId: shard });
   }
 
-  /** Ends a worker's thread as a crash would: for drills. Supervision brings it back. */
+  /** Kills a worker thread as a crash would. The supervisor restarts it. */
   protected terminateLocal(replica: number, worker: number): void {
     void this.workers.slot(replica, worker).terminate();
   }
 
-  /** Starts or ends the measurement of bytes allocated inside the workers; the end resolves with one figure per worker. */
+  /** Starts or stops measuring the bytes that the workers allocate. Stopping resolves with one result per worker. */
   measureAllocation(phase: 'start' | 'stop'): Promise<WorkerAllocation[]> {
     const slots = this.workers.slots.filter((slot) => slot.isUp);
     return this.#allocations.measure(slots, phase, (slot) => slot.post({ kind: 'allocation', phase }));
   }
 
-  /** Writes all shards, each as of one moment after the call, to a file or a stream; resolves to the bytes. `restore` makes a new cluster of them. */
+  /**
+   * Writes a backup of all shards to a file or a stream. Each shard includes everything acknowledged before the call,
+   * but different shards are captured at different moments. `restore` creates a new cluster from the backup.
+   *
+   * @returns The number of bytes written.
+   */
   backup(target: string | Writable, options?: BackupOptions): Promise<number> {
     return writeBackup(this.backupParts(options), target);
   }
 
-  /** The same, piece by piece. */
+  /** Like `backup`, but yields the backup's bytes in chunks. */
   backupParts(options?: BackupOptions): AsyncGenerator<Uint8Array> {
     return takeBackup(liveBackupSource(this.#backupPort()), options);
   }
 
   /**
-   * Attaches a whole number to all votes of this process from now on. Whoever leads a shard sees the last one of each node in `votePayloads`, within a heartbeat, or once a
-   * resting shard is used again.
+   * Attaches an integer from 0 to 2^30 - 1 to all further votes of this process. A shard's leader sees it in
+   * `votePayloads` within a heartbeat, or, if the shard is quiesced, once it is used again.
+   *
+   * @throws {SynodError} `ERR_SYNOD_CONFIG` if the payload is out of range.
    */
   setVotePayload(payload: number): void {
     if (!Number.isInteger(payload) || payload < 0 || payload > VOTE_PAYLOAD_MAX)
@@ -239,7 +264,10 @@ export class Engine<_Router = unknown> extends Handle {
     for (const slot of this.workers.slots) slot.post({ kind: 'payload', payload });
   }
 
-  /** What the other nodes attached to their votes for a shard, by id; empty where no replica here leads it. */
+  /**
+   * Returns the vote payloads of the other nodes for a shard, by node id. The map is empty unless a replica in this
+   * process leads the shard.
+   */
   votePayloads(shard: number): Map<number, number> {
     const leader = this.topology.hosted.indexOf(this.router.leaderOf(shard));
     if (leader < 0) return new Map();
@@ -264,7 +292,7 @@ export class Engine<_Router = unknown> extends Handle {
     };
   }
 
-  /** What the monitor saw last; undefined where there is none. */
+  /** The monitor's latest overview of the cluster, or undefined if there is no monitor. */
   get overview(): object | undefined {
     return this.monitor?.overview;
   }
@@ -304,14 +332,14 @@ export interface EngineParts {
   topology: Topology;
   routing: Routing;
   memory: Pick<SharedMemory, 'status' | 'clientDoorbell' | 'innerLinks'>;
-  /** Makes the workers of this process, which report to the handle; they are started later. */
+  /** Creates the workers of this process without starting them. */
   makeWorkers(engine: Engine): Supervisor;
   clusterId: number;
   machine?: MachineDeployment | undefined;
-  /** What workers learn of leading at their births. */
+  /** The current vote payload, which restarted workers receive in their startup data. */
   leading: { payload: number };
-  /** Where a replica here keeps the images of a group. */
+  /** Returns a reader for the snapshots of a group on a replica in this process. */
   images(replica: number, group: GroupId): SnapshotReader;
-  /** The last step of closing. */
+  /** Releases the data directory. It is the last step of closing. */
   release(): void;
 }

@@ -1,6 +1,6 @@
 /**
- * What a frame from another node must look like before it enters a ring: nothing in it may make a reader index, allocate or
- * believe too much. A certificate says who is talking, not that what is said is well formed.
+ * Validates a frame from another node before it enters a ring, so that no field can make a reader index out of bounds.
+ * A certificate proves who sent a frame, not that the frame is well formed.
  * @hot
  */
 import { assert } from '../base/assert.ts';
@@ -19,10 +19,10 @@ import {
   isFrame,
 } from './frame.ts';
 
-/** High words of numbers below 2^53. */
+/** The high word of a number below 2^53 is less than this. */
 const HIGH_WORD_END = 2 ** 21;
 
-/** True for a frame of `size` bytes that member `from` may send: its own, of a group below `groups`, every number below 2^53. */
+/** Returns true if the frame's sender is `from`, its group is below `groups`, and all its numbers are below 2^53. */
 export function isValidFrame(words: Int32Array, word: number, size: number, from: number, groups: number): boolean {
   assert(groups > 0 && groups <= GROUPS_MAX, 'a cluster has groups');
   if (size > FRAME_BYTES_MAX || !isFrame(words, word, size)) return false;
@@ -34,12 +34,12 @@ export function isValidFrame(words: Int32Array, word: number, size: number, from
   return areNumbersSound(words, word);
 }
 
-/** Kinds that speak of the value of a slot. */
+/** Only messages that describe a slot's value may carry the stop-sign flag. */
 function mayStop(kind: number): boolean {
   return kind === ACCEPT || kind === LEARNED || kind === VOTE_VALUE || kind === PROMISE_VOTE;
 }
 
-/** Ballot, slot and watermark count up from 0; the other two may also be -1 for nothing. */
+/** Ballot, slot and watermark must not be negative. The two AUX fields may also be -1, which means absent. */
 function areNumbersSound(words: Int32Array, word: number): boolean {
   if (words[word + FRAME_BALLOT_WORD + 1] >>> 0 >= HIGH_WORD_END) return false;
   if (words[word + FRAME_SLOT_WORD + 1] >>> 0 >= HIGH_WORD_END) return false;

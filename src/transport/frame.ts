@@ -1,15 +1,15 @@
 /**
- * Frame = one protocol message between two replicas: a 64-byte header, then the value for kinds that carry one.
- * In peer rings a frame is one record (alignment 64, so that value and log payload agree modulo 64).
+ * A frame is one protocol message between two replicas: a 64-byte header, followed by the value if its kind has one. In
+ * a peer ring, a frame is one record. Records are aligned to 64 bytes, so a value has the same alignment there as in
+ * the WAL.
  *
  *   0   SIZE           header + value                 (owned by the ring)
  *   4   TYPE           TYPE_FRAME << 24 | KIND << 8 | FROM
  *   8   GROUP          12  EPOCH
  *   16  BALLOT (2)     24  SLOT (2)
  *   32  COMMIT (2)     40  AUX (2)
- *   48  VALUE_LENGTH   52  VALUE_CRC           (STOP_SIGN is added to the length of one)
+ *   48  VALUE_LENGTH   52  VALUE_CRC           (STOP_SIGN is added to the length of a stop-sign)
  *   56  AUX2 (2)
- *
  * @hot
  */
 import { fromWords, highWord } from '../base/bits.ts';
@@ -43,7 +43,7 @@ export const FRAME_VALUE_CRC_WORD = 13;
 export const FRAME_AUX2_WORD = 14;
 export const FRAME_HEADER_BYTES = 64;
 
-/** Writes a message's fields behind the size and type words that the ring has written; `word` is the header's first word. */
+/** Writes a message into the frame header that starts at `word`. The ring has already written the size. */
 export function encodeFrame(words: Int32Array, word: number, group: GroupId, message: Float64Array): void {
   words[word + FRAME_TYPE_WORD] = (TYPE_FRAME << RECORD_TYPE_SHIFT) | (message[M_KIND] << 8) | message[M_FROM];
   words[word + FRAME_GROUP_WORD] = group;
@@ -57,7 +57,7 @@ export function encodeFrame(words: Int32Array, word: number, group: GroupId, mes
   writeField(words, word + FRAME_AUX2_WORD, message, M_AUX2);
 }
 
-/** Reads a frame header into a message, for the member `to`. */
+/** Reads a frame header into `message`, and sets its receiver to `to`. */
 export function decodeFrame(words: Int32Array, word: number, to: MemberIndex, message: Float64Array): void {
   const type = words[word + FRAME_TYPE_WORD];
   message[M_KIND] = (type >>> 8) & 0xff;
@@ -73,7 +73,7 @@ export function decodeFrame(words: Int32Array, word: number, to: MemberIndex, me
   readField(words, word + FRAME_AUX2_WORD, message, M_AUX2);
 }
 
-/** True where the header can be a frame: its type is right and its value fits its size. */
+/** Returns true if the record has the frame type and its value length matches its size. */
 export function isFrame(words: Int32Array, word: number, size: number): boolean {
   if (size < FRAME_HEADER_BYTES) return false;
   if (words[word + FRAME_TYPE_WORD] >>> RECORD_TYPE_SHIFT !== TYPE_FRAME) return false;

@@ -1,8 +1,9 @@
 /**
- * The link status block: what the transport worker says about its links, without messages. Layout: LINK_* in platform/memory/layout.
+ * The link status block is shared memory in which the transport worker publishes the state of its links, one cache line
+ * per member. The layout is LINK_* in platform/memory/layout.
  *
- *   transport worker ─ LinkStatusWriter ─▶ line per member ─ LinkStatusReader ─▶ coordinator, status page
- *                                                          └ state word ─▶ transport/ring-transport of the group workers
+ *   transport worker ─ LinkStatusWriter ─▶ line per member ─ readLinkStatus ─▶ application thread
+ *                                                          └ state word ─▶ the group workers' RingTransport
  */
 
 import { REASONS, type Reason, reasonOf } from '../api/link-reasons.ts';
@@ -41,7 +42,7 @@ import {
   LINK_UP,
 } from '../platform/memory/layout.ts';
 
-/** The line of peers that did not prove to be a member. */
+/** The line that counts connections from peers that did not authenticate as a member. */
 export const STRANGERS_LINE = MEMBERS_MAX;
 const LINES = MEMBERS_MAX + 1;
 
@@ -58,7 +59,7 @@ export function createLinkStatus(): SharedArrayBuffer {
   return new SharedArrayBuffer(LINES * LINE_BYTES);
 }
 
-/** Says of a line without a transport worker whether frames go there. */
+/** Sets the state of a link that has no transport worker, that is, one between replicas in one process. */
 export function setLinkUp(block: SharedArrayBuffer, line: number, isUp: boolean): void {
   Atomics.store(new Int32Array(block), line * LINE_WORDS + LINK_STATE_WORD, isUp ? LINK_UP : LINK_DOWN);
 }
@@ -67,7 +68,7 @@ export function isLinkUp(block: SharedArrayBuffer, line: number): boolean {
   return Atomics.load(new Int32Array(block), line * LINE_WORDS + LINK_STATE_WORD) === LINK_UP;
 }
 
-/** The transport worker's side of one line. A new one on a used block goes on at the counts there and says that the link is down. */
+/** Writes one line of the block. After a worker restart it keeps the existing counters and marks the link as down. */
 export class LinkStatusWriter {
   readonly #words: Int32Array;
   readonly #line: number;
@@ -93,7 +94,7 @@ export class LinkStatusWriter {
     this.#store(LINK_STATE_WORD, LINK_CONNECTING);
   }
 
-  /** The state is stored last: whoever sees it up sees the rest. */
+  /** The state is stored last, so a reader that sees the link as up also sees the other fields. */
   setUp(kind: ChannelKind, linkNumber: number): void {
     this.#store(LINK_NUMBER_WORD, linkNumber);
     this.setKind(kind);
@@ -101,7 +102,7 @@ export class LinkStatusWriter {
     this.#store(LINK_STATE_WORD, LINK_UP);
   }
 
-  /** Frames go another way, the link stays up. */
+  /** Records that the link has switched to another kind of channel. */
   setKind(kind: ChannelKind, provider = ''): void {
     this.#store(LINK_PROVIDER_WORD, Math.max(LINK_PROVIDERS.indexOf(provider), 0));
     this.#store(LINK_KIND_WORD, KIND_CODES[kind]);
@@ -151,7 +152,7 @@ export class LinkStatusWriter {
   }
 }
 
-/** Line `line` of a block: a member index, or STRANGERS_LINE. */
+/** Reads one line. `line` is a member index or STRANGERS_LINE. */
 export function readLinkStatus(block: SharedArrayBuffer, line: number): LinkSnapshot {
   assert(line >= 0 && line < LINES, 'no such line');
   const words = new Int32Array(block, line * LINE_BYTES, LINE_WORDS);

@@ -1,15 +1,13 @@
 /**
- * A group worker's end of its links: rings. Between replicas in one process an outbound ring of one worker *is* the inbound ring
- * of its peer; between nodes the rings end at this node's transport worker.
+ * The transport of a group worker, which consists of rings. Within one process, a worker's outbound ring is its peer's
+ * inbound ring. Between nodes, the rings end at this node's transport worker.
  *
  *   this worker ─ outboundBulk, outboundControl ─▶ peer's worker, or transport worker ══ socket ══ …
  *               ◀─ inboundBulk, inboundControl ───
  *
- * A link to another node may be down (LINK_* in platform/memory/layout): frames to it are then dropped and counted here, so that
- * nothing old waits for its return (S24).
- *
- * Two lanes per direction, so that heartbeats never queue behind values (S24). Rings are aligned to 64 bytes, which keeps a
- * value behind its 64-byte frame header congruent with the log's memory. Peers are woken once per flush, not per frame.
+ * While a link is down, frames for it are dropped and counted, so that no stale frames are sent when it returns (S24).
+ * Each direction has two streams, so that heartbeats never queue behind values. Peers are woken once per flush, not
+ * once per frame.
  * @hot
  */
 
@@ -22,10 +20,10 @@ import { RingConsumer, RingProducer } from '../platform/memory/ring.ts';
 import type { FrameHandler, Transport, WakeKind } from './transport.ts';
 
 const FRAME_ALIGNMENT = 64;
-/** The state of a link within one process. */
+/** The state word of a link that has no status block. */
 const ALWAYS_UP = new Int32Array([LINK_UP]);
 
-/** What one link needs; `PeerLinkData` of src/replica/worker/protocol has this form. */
+/** The memory of one link. `PeerLinkData` has this shape. */
 export interface MemoryLink {
   memberIndex: MemberIndex;
   outboundBulk: SharedArrayBuffer;
@@ -37,21 +35,24 @@ export interface MemoryLink {
   linkStatus?: SharedArrayBuffer;
 }
 
-/** The wait mechanism of a block whose owner waits in one way or the other. */
+/** Returns the mechanism that wakes the thread that owns `block`. */
 export type WakerOf = (block: SharedArrayBuffer, kind: WakeKind) => Waker;
 
-/** Both directions towards one member. */
+/** The inbound and outbound rings for one member. */
 class LinkEnds {
   readonly outBulk: RingProducer;
   readonly outControl: RingProducer;
   readonly inBulk: RingConsumer;
   readonly inControl: RingConsumer;
   readonly doorbell: Doorbell;
-  /** It ends at a replica's worker, which wakes with each tick; the transport worker does not. */
+  /**
+   * True if the link ends at a group worker, which wakes at every tick even without a doorbell. The transport worker
+   * does not.
+   */
   readonly isLocal: boolean;
   /** Frames were published since the last flush. */
   isRingDue = false;
-  /** Inbound control frames handed over in this poll. */
+  /** The number of inbound control frames delivered in the current poll. */
   controlCount = 0;
   private readonly status: Int32Array;
   private readonly stateWord: number;
@@ -68,7 +69,6 @@ class LinkEnds {
     assert(this.stateWord < this.status.length, 'the link has its line in the status block');
   }
 
-  /** True while frames can reach the member's node. */
   isUp(): boolean {
     return Atomics.load(this.status, this.stateWord) === LINK_UP;
   }
@@ -81,11 +81,10 @@ export class RingTransport implements Transport {
   private readonly linkOfMember = new Array<LinkEnds | undefined>(MEMBERS_MAX).fill(undefined);
   private readonly dropped = new Float64Array(MEMBERS_MAX);
   private readonly wakerOf: WakerOf;
-  /** Where the frames claimed since the last publish or abandon lie. */
+  /** The link and ring of the frames that are claimed but not yet published or abandoned. */
   private claimedLink: LinkEnds | undefined = undefined;
   private claimedRing: RingProducer | undefined = undefined;
 
-  /** `wakerOf` gives the wait mechanism of the block at the other end. */
   constructor(links: readonly MemoryLink[], wakerOf: WakerOf) {
     this.wakerOf = wakerOf;
     for (let i = 0; i < links.length; i++) this.add(links[i] as MemoryLink);
@@ -176,7 +175,7 @@ export class RingTransport implements Transport {
     }
   }
 
-  /** Frames towards `member` that found the link absent or down, or no room. */
+  /** Returns how many frames for `member` were dropped because its link was missing, down or full. */
   droppedFrames(member: MemberIndex): number {
     assert(member >= 0 && member < MEMBERS_MAX, 'no such member');
     return this.dropped[member];

@@ -1,44 +1,43 @@
 /**
- * Transport port: moves frames between the workers of different replicas. One implementation per worker.
+ * The interface through which a group worker exchanges frames with other replicas.
  *
- * A frame is a 64-byte header (transport/frame) and, for some kinds, the bytes of a value right behind it. Frames of one lane
- * towards one member arrive in order or not at all; the two lanes overtake each other (S24).
+ * A frame is a 64-byte header (transport/frame), followed by a value for some kinds. Within one stream to one member,
+ * frames arrive in order or not at all. The bulk and control streams may overtake each other (S24).
  */
 import type { MemberIndex } from '../base/types.ts';
 
-/** Receives one inbound frame: header at byte `offset` of `bytes` (word offset / 4 of `words`), `size` bytes in all. */
+/** Handles one inbound frame of `size` bytes at byte `offset`. `words` and `bytes` are views of the same memory. */
 export type FrameHandler = (words: Int32Array, bytes: Uint8Array, offset: number, size: number) => void;
 
 export interface Transport {
   /**
-   * Reserves a frame of `size` bytes towards `member`; returns the byte offset of its header in `outBytes`, or -1 when
-   * the link is down or its ring is full (counted; the core treats it as loss and sends again).
-   * The ring owns words 0 and 1 of the header (size and record type); the caller fills the rest, then publishes.
+   * Reserves a frame of `size` bytes for `member` and returns its offset in `outBytes`. Returns -1 if the link is down
+   * or its ring is full, which the core treats like any lost message. The ring writes the size and record type. The
+   * caller fills in the rest and then calls `publish`.
    */
   claim(member: MemberIndex, size: number, bulk: boolean): number;
   readonly outBytes: Uint8Array;
   readonly outWords: Int32Array;
-  /** `mayWait`: a worker of this process need not be woken for it. */
+  /** Makes the claimed frames visible. With `mayWait`, a worker in this process is not woken for them. */
   publish(mayWait?: boolean): void;
   abandon(): void;
-  /** True when a frame of `size` bytes towards `member` would find room on the bulk lane now. */
+  /** Returns true if the bulk stream to `member` has space for a frame of `size` bytes. */
   hasRoom(member: MemberIndex, size: number): boolean;
-  /** Hands over at most `limit` inbound frames per link, control lanes first; returns how many. */
+  /** Delivers at most `limit` inbound frames per link, control frames first, and returns their number. */
   poll(handler: FrameHandler, limit: number): number;
-  /** True when an inbound frame waits. */
   hasInbound(): boolean;
-  /** Rings the doorbells of the members that got frames since the last call. */
+  /** Wakes the members for which frames were published since the last call. */
   flush(): void;
 }
 
-/** Index of a lane, also on the wire. */
+/** The index of each stream. These numbers also appear on the wire. */
 export const STREAM_BULK = 0;
 export const STREAM_CONTROL = 1;
 export const STREAMS = 2;
 
 /**
- * A link of this worker. Its rings end at the worker of another replica that hosts the same groups (replicas in one process), or at
- * the transport worker of this node, which carries frames to and from the peer's node.
+ * One link of a group worker. Its rings end at another replica's worker in the same process, or at this node's
+ * transport worker.
  */
 export interface PeerLinkData {
   memberIndex: number;
@@ -46,13 +45,19 @@ export interface PeerLinkData {
   outboundControl: SharedArrayBuffer;
   inboundBulk: SharedArrayBuffer;
   inboundControl: SharedArrayBuffer;
-  /** Worker block of whoever reads the outbound rings: its doorbell is rung after a burst. */
+  /** The worker block of the thread that reads the outbound rings. It contains that thread's doorbell. */
   peerBlock: SharedArrayBuffer;
-  /** How that doorbell wakes: the transport worker has an event loop. Default 'thread'. */
+  /** How that thread waits. The default is 'thread'; the transport worker uses 'eventLoop'. */
   wakeKind?: WakeKind;
-  /** The node's link status block; frames are taken only while its line for `memberIndex` says LINK_UP. Absent: always up. */
+  /**
+   * The node's link status block. Frames are accepted only while it shows the link as up. Without it, the link is
+   * always up.
+   */
   linkStatus?: SharedArrayBuffer;
 }
 
-/** 'thread': parks natively where the addon is loaded. 'eventLoop': waits with `Atomics.waitAsync`. The kinds do not wake each other. */
+/**
+ * A 'thread' sleeps in the addon if that is loaded, and an 'eventLoop' waits with `Atomics.waitAsync`. Each needs its
+ * own kind of wake-up.
+ */
 export type WakeKind = 'thread' | 'eventLoop';

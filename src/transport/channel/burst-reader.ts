@@ -1,9 +1,9 @@
 /**
- * Takes a stream of bytes apart into bursts, one at a time, in memory made once.
+ * Splits a byte stream into bursts, one at a time, using a buffer that is allocated once.
  *
- *   chunk ─▶ header (32 bytes) ─ judged ─▶ body ─▶ assembly, shared memory of the largest burst ─ checksum ─▶ isComplete
+ *   chunk ─▶ header (32 bytes) ─ validated ─▶ body ─▶ shared buffer ─ checksum ─▶ isComplete
  *
- * The body is checked where it lies after it was copied out of the socket's memory (S24), and handed on from there.
+ * The checksum is verified after the body has been copied out of the socket's memory (S24).
  */
 
 import type { Reason } from '../../api/link-reasons.ts';
@@ -15,13 +15,13 @@ import { countShared } from '../../platform/memory/gc-pressure.ts';
 import { BURST_HEADER_BYTES, BurstValidator, burstBytesMax } from './burst.ts';
 
 export class BurstReader {
-  /** Header of the burst at hand: meaningful while `isComplete`. */
+  /** The header of the current burst. It is valid while `isComplete` is true. */
   readonly header: BurstValidator;
-  /** Its body, from 0. */
+  /** The body of the current burst, starting at offset 0. */
   readonly body: Uint8Array;
   readonly bodyWords: Int32Array;
   isComplete = false;
-  /** Why nothing of this stream is believed any more. */
+  /** Set once the stream has violated the protocol. No more bytes are read after that. */
   violation: Reason | undefined = undefined;
   readonly #bulk: BulkCopy;
   #headerFilled = 0;
@@ -36,10 +36,7 @@ export class BurstReader {
     this.#bulk = bulk;
   }
 
-  /**
-   * Takes bytes of `chunk` from `offset` on, until one burst is complete or the chunk is used up; returns where it stopped. After a
-   * violation it takes no more.
-   */
+  /** Consumes `chunk` from `offset` until a burst is complete or the chunk ends, and returns the new offset. */
   take(chunk: Uint8Array, offset: number): number {
     assert(!this.isComplete, 'a burst is used before the next is read');
     assert(offset >= 0 && offset <= chunk.length, 'the offset lies in the chunk');
@@ -49,7 +46,7 @@ export class BurstReader {
     return at;
   }
 
-  /** The burst at hand was used. */
+  /** Discards the current burst, so that the next one can be read. */
   next(): void {
     assert(this.isComplete, 'only a whole burst can be used');
     this.isComplete = false;

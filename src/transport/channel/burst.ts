@@ -1,16 +1,16 @@
 /**
- * Burst = what one connection carries at a time: a 32-byte header, then a body.
+ * A burst is the unit of transfer on a connection: a 32-byte header and a body.
  *
  *   0   MAGIC
- *   4   VERSION << 24 | KIND << 16 | LANE << 8
- *   8   LENGTH        bytes of the body: DATA whole frames as they lie in a ring, NOTE anything, others 0
- *   12  LINK          link number of the connection: a burst of another one is refused (S24)
- *   16  SEQUENCE      counts the bursts of this lane and direction from 0, wrapping
+ *   4   VERSION << 24 | KIND << 16 | STREAM << 8
+ *   8   LENGTH        bytes of the body: whole frames for DATA, any bytes for NOTE, otherwise 0
+ *   12  LINK          the connection's link number; a burst from another connection is rejected (S24)
+ *   16  SEQUENCE      counts the bursts of this stream and direction from 0, and wraps
  *   20  BODY_CRC      crc32c of the body
- *   24  STAMP         PING, PONG: the pinger's clock; GOODBYE: a reason's code
+ *   24  STAMP         the sender's clock in PING (echoed in PONG), or a reason code in GOODBYE
  *   28  HEADER_CRC    crc32c of the 28 bytes before it
  *
- * A header is judged whole before a byte of its body is read, and a body is never longer than the buffer that waits for it.
+ * The whole header is validated before any of the body is read, so a body never overflows its buffer.
  * @hot
  */
 
@@ -35,7 +35,7 @@ export const BURST_DATA = 1;
 export const BURST_PING = 2;
 export const BURST_PONG = 3;
 export const BURST_NOTE = 4;
-/** The last burst: the sender closes, and says why. */
+/** The last burst of a connection. It carries the sender's reason for closing. */
 export const BURST_GOODBYE = 5;
 
 const FORM_WORD = 1;
@@ -47,12 +47,14 @@ const STAMP_WORD = 6;
 const HEADER_CRC_WORD = 7;
 const CHECKED_BYTES = HEADER_CRC_WORD * 4;
 
-/** Body of a DATA burst at most, by lane. */
+/** Returns the largest body of a DATA burst on this stream. */
 export function burstBytesMax(lane: number): number {
   return lane === STREAM_CONTROL ? CONTROL_BURST_BYTES_MAX : BURST_BYTES_MAX;
 }
 
-/** Writes headers into memory that stays while the system reads it; one per lane and direction. */
+/**
+ * Writes the headers of one stream and direction into a circular buffer, which stays valid while the socket reads it.
+ */
 export class BurstHeaders {
   readonly bytes: Uint8Array;
   private readonly words: Int32Array;
@@ -61,7 +63,7 @@ export class BurstHeaders {
   private readonly lane: number;
   private sequence = 0;
 
-  /** Room for `count` headers at a time. */
+  /** `count` is the number of headers that can be in flight. */
   constructor(count: number, link: number, lane: number) {
     assert(count > 0, 'there is room for a header');
     this.words = new Int32Array(count * BURST_HEADER_WORDS);
@@ -71,7 +73,7 @@ export class BurstHeaders {
     this.lane = lane;
   }
 
-  /** Writes the next header; returns its byte offset in `bytes`. It is overwritten `count` headers later. */
+  /** Writes the next header and returns its offset in `bytes`. It is overwritten `count` headers later. */
   write(kind: number, length: number, bodyCrc: number, stamp: number): number {
     const slot = (this.sequence >>> 0) % this.count;
     const word = slot * BURST_HEADER_WORDS;
@@ -89,7 +91,7 @@ export class BurstHeaders {
   }
 }
 
-/** Judges the headers of one lane and direction. The caller fills `bytes`, then asks. */
+/** Validates the headers of one stream and direction. Copy a header into `bytes`, then call `violation`. */
 export class BurstValidator {
   readonly bytes: Uint8Array;
   private readonly words: Int32Array;
@@ -104,7 +106,10 @@ export class BurstValidator {
     this.lane = lane;
   }
 
-  /** What is wrong with the header in `bytes`, or undefined; then the next one is expected. */
+  /**
+   * Returns why the header in `bytes` is invalid. If it is valid, returns undefined and advances the expected sequence
+   * number.
+   */
   violation(): Reason | undefined {
     const words = this.words;
     if (words[0] !== BURST_MAGIC) return 'notSynod';
@@ -141,7 +146,7 @@ export class BurstValidator {
     return (this.words[FORM_WORD] >>> 16) & 0xff;
   }
 
-  /** Unsigned, so that no length is small by being negative. */
+  /** The length is read as unsigned, so that a negative one cannot pass the limit check. */
   get length(): number {
     return this.words[LENGTH_WORD] >>> 0;
   }

@@ -1,101 +1,101 @@
 /**
- * Channel port: one lane of one established link to a peer's node, carrying ranges of ring bytes in order.
+ * A channel is one stream of an established link to another node. It carries ranges of ring bytes in order.
  *
- *   outbound rings ─ transport/ring-pump ─ send(range) ─▶ Channel ─▶ … ─▶ Channel ─ onRecords(range) ─▶ inbound rings
- *                                   ◀─ onReleased(bytes) ─┘
+ *   outbound rings ─ StreamSender ─ send(range) ─▶ Channel ─▶ … ─▶ Channel ─ onRecords(range) ─▶ inbound rings
+ *                             ◀─ onReleased(bytes) ─┘
  *
- * A link has two channels, bulk and control, that overtake each other (S24). A range is what a ring holds: whole frames, each
- * aligned to 64 bytes, without padding records, nothing that wraps. Implementations: sockets (tcp, tls: transport/channel/socket-channel),
- * memory of one host (shm), libfabric (rdma). The sockets of a link stay open below the others: they carry the handshake, the
- * notes by which a faster pair of channels is agreed upon, and frames again when that pair fails.
+ * A link has a bulk and a control channel, which may overtake each other (S24). A range consists of whole frames, each
+ * aligned to 64 bytes. It contains no padding records and does not wrap around the ring.
  *
- * Everything here runs on the transport worker's event loop; no call blocks.
+ * Channels use sockets (tcp, tls), shared memory (shm) or libfabric (rdma). A link's sockets always stay open. They
+ * carry the handshake, the notes that negotiate a faster pair of channels, and the frames if that pair fails.
+ *
+ * All of this runs on the transport worker's event loop, and no call blocks.
  */
 
 import type { Reason } from '../../api/link-reasons.ts';
 import type { ChannelKind } from '../../api/status.ts';
 
-/** What a channel tells its owner. Nothing is called from within `send`. */
+/** The callbacks of a channel's owner. None is called from within `send`. */
 export interface ChannelEvents {
   /**
-   * Whole records at [offset, offset + size) of `bytes` (words: the same memory), checked after they were copied out of the peer's
-   * reach. Returns how many bytes were taken, from the front, whole records; when fewer than `size`, the channel keeps the rest,
-   * reads no more, and offers the rest again after `resume`. The memory belongs to the channel again after the call.
+   * Delivers whole, checksummed records at [offset, offset + size), and returns how many of those bytes the owner took.
+   * If it takes fewer than `size`, the channel stops reading and offers the rest again after `resume`. The memory is
+   * valid only during the call.
    */
   onRecords(words: Int32Array, bytes: Uint8Array, offset: number, size: number): number;
-  /** The next `size` bytes handed to `send`, in order, may be overwritten. */
+  /** Reports that the next `size` bytes that were passed to `send` may be overwritten. */
   onReleased(size: number): void;
-  /** The end: once, whoever caused it. Bytes not yet released are released by it. */
+  /** Called once when the channel ends, for any reason. It also releases all bytes that are still in flight. */
   onClosed(reason: Reason, detail: string): void;
 }
 
 export interface Channel {
   readonly kind: ChannelKind;
-  /** Of libfabric, where frames go over it. */
+  /** The libfabric provider, if the channel uses one. */
   readonly provider?: string;
-  /** New for every connection (S24). */
+  /** A number that is unique to this connection (S24). */
   readonly linkNumber: number;
-  /** Bytes that `send` takes now; 0 while too much is in flight. */
+  /** Returns how many bytes `send` accepts now. It is 0 while too much is in flight. */
   room(): number;
   /**
-   * Sends the range [offset, offset + size) of `bytes`, a view of a whole SharedArrayBuffer that stays the same object for the
-   * life of the ring. At most `room()`; the bytes must stay as they are until released.
+   * Sends [offset, offset + size) of `bytes`, which must be the ring's one view of its whole SharedArrayBuffer. `size`
+   * must not exceed `room()`, and the bytes must not change until they are released.
    */
   send(bytes: Uint8Array, offset: number, size: number): void;
-  /** Everything sent in this turn goes out now: one system call for many ranges. */
+  /** Transmits everything sent since the last flush, with one system call for many ranges. */
   flush(): void;
-  /** The receiver has room again. */
+  /** Tells the channel that the receiver has space again. */
   resume(): void;
-  /** Ends the channel; the peer is told the reason where it still can be. Idempotent. */
+  /** Closes the channel, and sends the reason to the peer if that is still possible. Idempotent. */
   close(reason: Reason, detail: string): void;
 }
 
-/** Both lanes of one link, indexed by lane. */
+/** Both channels of a link, indexed by stream. */
 export type ChannelPair = readonly [bulk: Channel, control: Channel];
 
-/** What an upgrader sees of an established link. */
+/** An established link, as a `ChannelUpgrader` sees it. */
 export interface UpgradeLink {
   readonly memberIndex: number;
-  /** Of the sockets below. */
+  /** The link number of the underlying sockets. */
   readonly linkNumber: number;
-  /** True at the end that dialled: it makes the offer. */
+  /** True at the end that dialed. That end offers the upgrade. */
   readonly isDialer: boolean;
-  /** True where the peer proved its identity by certificate. */
+  /** True if the peer has authenticated with a certificate. */
   readonly isAuthenticated: boolean;
-  /** Address of the peer's end of the sockets. */
   readonly remoteAddress: string;
-  /** A link number that no other connection has or had. */
+  /** Returns a link number that no connection has used. */
   nextLinkNumber(): number;
-  /** Sends up to NOTE_BYTES_MAX bytes to the peer's upgrader, in order, on the control socket. */
+  /** Sends up to NOTE_BYTES_MAX bytes to the peer's upgrader over the control socket. Notes arrive in order. */
   sendNote(bytes: Uint8Array): void;
-  /** Events for a lane of the new pair, for the channel that `channelOf` returns once it is made. */
+  /** Returns the callbacks for one stream of the new pair. `channelOf` must return the channel once it exists. */
   eventsOf(lane: number, channelOf: () => Channel): ChannelEvents;
-  /** Asks for a turn of the event loop's owner, which polls: there is something to look at. */
+  /** Asks the transport worker to poll soon. */
   wake(): void;
   /**
-   * From now on frames are sent on this pair; frames may arrive on it as soon as its events exist. When one of its channels closes,
-   * frames go over the sockets again and the upgrader is told by `onDowngraded`.
+   * Switches sending to this pair. Frames may already arrive on it once its callbacks exist. If one of its channels
+   * closes, frames go over the sockets again and `onDowngraded` is called.
    */
   adopt(pair: ChannelPair): void;
 }
 
-/** Makes faster channels for established links: same-host memory, libfabric. One per transport worker and mechanism. */
+/** Creates faster channels for established links. Each transport worker has one upgrader per mechanism. */
 export interface ChannelUpgrader {
   readonly kind: ChannelKind;
-  /** A link came up; both ends are called. Returns what the link feeds while it lasts, or undefined where this mechanism has nothing to offer. */
+  /** Called at both ends when a link comes up. Returns undefined if this mechanism cannot serve the link. */
   begin(link: UpgradeLink): UpgradeSession | undefined;
   close(): void;
 }
 
 export interface UpgradeSession {
-  /** A note of the peer's upgrader of the same kind. */
+  /** Receives a note from the peer's upgrader of the same kind. */
   onNote(bytes: Uint8Array): void;
-  /** Every turn: looks for arrivals and completions of channels without events of their own; returns the work done. */
+  /** Called on every iteration to poll the channels for arrivals and completions. Returns the amount of work done. */
   poll(): number;
-  /** The adopted pair failed; offer again when the fabric is back. */
+  /** Reports that the adopted pair has failed. The session may offer a new one later. */
   onDowngraded(reason: Reason, detail: string): void;
-  /** Every HOUSEKEEPING_MS: retries and deadlines. */
+  /** Called every HOUSEKEEPING_MS to handle retries and deadlines. */
   onTick(nowMs: number): void;
-  /** The sockets are gone; close the channels made for this link. */
+  /** Called when the sockets have closed. It must close the channels that were created for this link. */
   close(): void;
 }

@@ -1,11 +1,11 @@
 /**
- * Channel over a link of the addon, whatever carries it: shared memory of one host, or libfabric.
+ * A channel over one of the addon's mailbox links, which use shared memory or libfabric.
  *
- *   send ─▶ linkSend ─▶ peer's mailbox          (from the ring itself; taken later when the provider's queue is full)
+ *   send ─▶ linkSend ─▶ peer's mailbox          (directly from the ring; retried if the provider's queue is full)
  *   poll ─▶ linkReleased ─▶ onReleased
- *        ─▶ linkPoll ─▶ own memory, checked ─▶ onRecords; taken in part: keep the rest, take no more ─ resume ─▶ on with it
+ *        ─▶ linkPoll ─▶ private copy, checksummed ─▶ onRecords; if it takes only a part: stall until resume
  *
- * Some providers say nothing when a peer is gone, so a channel on which nothing arrives for FABRIC_SILENT_MS_MAX ends itself.
+ * Some providers never report that a peer is gone, so the channel closes if no send completes for FABRIC_SILENT_MS_MAX.
  * @hot
  */
 import { constants } from 'node:os';
@@ -25,7 +25,7 @@ import { burstBytesMax } from './burst.ts';
 import type { Channel, ChannelEvents } from './channel.ts';
 
 const { EBADMSG, EPROTO } = constants.errno;
-/** Length of a burst, in front of it in the memory that `linkPoll` fills; its payload begins 64 bytes behind. */
+/** `linkPoll` puts a header of this size before each burst. Its first word is the burst's length. */
 const ENTRY_HEADER_BYTES = 64;
 
 export interface MailboxBinding
@@ -40,19 +40,19 @@ export interface MailboxBinding
 export interface MailboxChannelOptions {
   binding: MailboxBinding;
   kind: 'shm' | 'rdma';
-  /** Of libfabric, for status pages. */
+  /** The libfabric provider's name, for status output. */
   provider: string;
-  /** Handle of the link; the channel closes it. */
+  /** The addon's handle of the link. The channel closes it. */
   link: number;
   linkNumber: number;
   lane: number;
-  /** Ids of the rings that bursts are sent from, kept for the whole life of the worker. */
+  /** The addon's ids of the rings that bursts are sent from. They stay valid for the life of the worker. */
   regions: RegionIds;
   events: ChannelEvents;
   now(): number;
 }
 
-/** Attached memory by its view: rings are attached once per thread. */
+/** Attaches each ring to the addon once per thread, and caches its id. */
 export class RegionIds {
   readonly #ids = new Map<Uint8Array, number>();
   readonly #binding: MailboxBinding;
@@ -75,7 +75,7 @@ export class MailboxChannel implements Channel {
   readonly kind: 'shm' | 'rdma';
   readonly provider: string;
   readonly linkNumber: number;
-  /** The receiver had no room: nothing is taken. */
+  /** True while polling is paused because the receiver has no space. */
   isStalled = false;
   readonly #binding: MailboxBinding;
   readonly #link: number;
@@ -84,19 +84,22 @@ export class MailboxChannel implements Channel {
   readonly #events: ChannelEvents;
   readonly #now: () => number;
   readonly #burstMax: number;
-  /** What was taken: entries up to `filled`, used up to `at`, and of the entry there `taken` bytes. */
+  /**
+   * The received bursts fill this buffer up to `#filled`. `#at` is the current one, of which `#taken` bytes are
+   * delivered.
+   */
   readonly #bytes: Uint8Array;
   readonly #words: Int32Array;
   readonly #takeId: number;
   #filled = 0;
   #at = 0;
   #taken = 0;
-  /** Sizes of the bursts in flight; counts wrap through the array. */
+  /** The sizes of the bursts in flight, as a circular buffer indexed by `#sent` and `#released`. */
   readonly #sizes = new Int32Array(MAILBOX_BURSTS_MAX);
   #sent = 0;
   #released = 0;
   #movedMs = 0;
-  /** A burst that the provider did not take at once; size 0 = none. */
+  /** A burst that the provider has not accepted yet. Its size is 0 if there is none. */
   #waitingBytes: Uint8Array | undefined = undefined;
   #waitingOffset = 0;
   #waitingSize = 0;
@@ -147,7 +150,9 @@ export class MailboxChannel implements Channel {
     this.#push();
   }
 
-  /** Mailboxes of this host have copied the bytes by now; a network card tells later. */
+  /**
+   * Over shared memory the bytes have been copied by now and can be released. A network card reports completion later.
+   */
   flush(): void {
     if (this.kind === 'shm') this.#settle();
   }
@@ -158,7 +163,7 @@ export class MailboxChannel implements Channel {
     this.#use();
   }
 
-  /** One turn: what can be done now. Returns the work done, above 0 while the waker will not call. */
+  /** Does all pending work. Returns 0 only if the caller may sleep, because the addon will wake it for new work. */
   poll(): number {
     if (this.#isClosed) return 0;
     if (this.#waitingSize > 0) this.#push();
@@ -170,7 +175,7 @@ export class MailboxChannel implements Channel {
     return this.#binding.linkArm(this.#link) ? 0 : 1;
   }
 
-  /** Ends a channel on which nothing arrives any more. */
+  /** Closes the channel if its sends have stopped completing. */
   check(nowMs: number): void {
     if (this.#isClosed || this.#sent === this.#released) return;
     if (nowMs - this.#movedMs > FABRIC_SILENT_MS_MAX) this.close('silent', 'nothing that was sent arrives');
@@ -191,7 +196,7 @@ export class MailboxChannel implements Channel {
     if (taken !== 0) this.#waitingSize = 0;
   }
 
-  /** Lets go of what was sent. */
+  /** Releases the bursts whose transfer has completed. */
   #settle(): number {
     if (this.#sent === this.#released) return 0;
     const released = this.#binding.linkReleased(this.#link);
@@ -219,7 +224,7 @@ export class MailboxChannel implements Channel {
     return 1;
   }
 
-  /** Hands over what was taken, as far as the receiver has room. */
+  /** Delivers the received bursts until the receiver runs out of space. */
   #use(): void {
     while (this.#at < this.#filled && !this.#isClosed) {
       const length = this.#words[this.#at >> 2];

@@ -1,15 +1,15 @@
 /**
- * How both ends of an established link agree on a pair of mailbox links, by notes over the authenticated sockets:
+ * Negotiates a pair of mailbox links between the two ends of a link, by notes over the authenticated sockets.
  *
- *   dialler                                      acceptor
- *   open two links ── OFFER ─────────────────▶   same host, same provider? open two, meet the dialler's
- *   meet the acceptor's ◀──────────── ANSWER ──  (or REFUSAL: why not)
+ *   dialer                                       acceptor
+ *   open two links ── OFFER ─────────────────▶   same host or provider? open two, connect to the dialer's
+ *   connect to the acceptor's ◀────── ANSWER ──  (or REFUSAL)
  *   both up: adopt ── READY ─────────────────▶   both up: adopt
  *
- * Each attempt has a number, links of its own with fresh memory, and a deadline. When the pair fails, frames go over the sockets at
- * once, and the dialler offers again, later and later while it fails.
+ * Each attempt has a number, a deadline and new links with fresh memory. If the pair fails, frames go over the sockets
+ * at once, and the dialer offers again with exponential backoff.
  *
- * Note:  0 KIND   4 ATTEMPT   8 LINK of bulk   12 LINK of control   16 context, CONTEXT_BYTES   48 offer of bulk, offer of control
+ *   Note:  0 KIND   4 ATTEMPT   8 bulk LINK   12 control LINK   16 context   48 bulk offer, control offer
  */
 
 import type { Reason } from '../../api/link-reasons.ts';
@@ -20,23 +20,23 @@ import { STREAM_BULK, STREAM_CONTROL, STREAMS } from '../transport.ts';
 import type { Channel, ChannelPair, UpgradeLink, UpgradeSession } from './channel.ts';
 import { MailboxChannel, type MailboxChannelOptions } from './mailbox-channel.ts';
 
-/** What carries the mailboxes. */
+/** The mechanism that carries the mailboxes: shared memory or libfabric. */
 export interface Mechanism {
   readonly kind: 'shm' | 'rdma';
-  /** What both ends must have in common, CONTEXT_BYTES bytes. */
+  /** Returns CONTEXT_BYTES bytes that must be equal at both ends, such as a digest of the host's boot id. */
   context(): Uint8Array;
   readonly offerBytes: number;
-  /** May be tried now. */
+  /** Returns true if an attempt can be made now. */
   isReady(): boolean;
-  /** Of libfabric; '' where there is none. */
+  /** Returns the libfabric provider's name, or ''. */
   provider(): string;
-  /** A fresh link of a lane: its handle, or -errno. */
+  /** Opens a link for one stream. Returns its handle, or a negative errno. */
   open(lane: number, onWake: () => void): number;
   offerOf(link: number): Uint8Array;
   meet(link: number, offer: Uint8Array, isDialer: boolean, onWake: () => void): number;
   stateOf(link: number): number;
   abandon(link: number): void;
-  /** An attempt failed, or came up. */
+  /** Reports whether an attempt succeeded. */
   onOutcome(isUp: boolean): void;
 }
 
@@ -101,14 +101,14 @@ export class MailboxSession implements UpgradeSession {
     for (let lane = STREAM_CONTROL; lane >= STREAM_BULK && this.#attempt === attempt; lane--) {
       work += (attempt.channels[lane] as MailboxChannel).poll();
     }
-    // Before it was adopted, nobody else hears of a channel's end.
+    // Until the pair is adopted, only this session notices that one of its channels has closed.
     if (this.#attempt === attempt && attempt.channels.some((channel) => channel.isClosed))
       this.#giveUp('closed', 'lost');
     return work;
   }
 
   onDowngraded(_reason: Reason, _detail: string): void {
-    // Of whichever upgrader: only what this session made concerns it.
+    // Every upgrader gets this call, so check that the failed channel belongs to this session.
     if (this.#attempt?.channels?.some((channel) => channel.isClosed) === true) this.#giveUp('closed', 'downgraded');
   }
 
@@ -140,7 +140,7 @@ export class MailboxSession implements UpgradeSession {
   }
 
   #onOffer(number: number, words: Int32Array, bytes: Uint8Array): void {
-    // A new offer means that the dialler has given up what was there.
+    // A new offer means that the dialer has abandoned the previous attempt.
     this.#drop('replaced', 'by a new offer');
     const attempt = this.#isAcceptable(bytes) ? this.#open(number, [words[2] >>> 0, words[3] >>> 0]) : undefined;
     if (attempt === undefined || !this.#meet(attempt, bytes, false)) {
@@ -196,7 +196,7 @@ export class MailboxSession implements UpgradeSession {
     });
   }
 
-  /** The dialler adopts when both links are up, and says so; the acceptor when it has heard that too. */
+  /** The dialer adopts the pair once both links are up, and sends READY. The acceptor also waits for that READY. */
   #maybeAdopt(attempt: Attempt): void {
     if (attempt.isAdopted || !attempt.hasMet) return;
     const states = attempt.links.map((link) => this.#mechanism.stateOf(link));
@@ -213,7 +213,10 @@ export class MailboxSession implements UpgradeSession {
     this.#link.adopt(attempt.channels as unknown as ChannelPair);
   }
 
-  /** The acceptor listens before it speaks: the dialler's frames may come with its READY. */
+  /**
+   * The acceptor creates its channels before it adopts them, because the dialer's frames may arrive together with
+   * READY.
+   */
   #makeChannels(attempt: Attempt): void {
     if (attempt.channels !== undefined) return;
     const make = (lane: number): MailboxChannel => {

@@ -1,9 +1,10 @@
 /**
- * Upgrades links to libfabric: the peer writes straight into this node's registered mailboxes, see native/src/fabric.
+ * Upgrades links to libfabric, so that the peer writes directly into this node's registered mailboxes. See
+ * native/src/fabric.
  *
- * The provider is opened when the first link that may use it comes up, and opened anew when attempts fail again and again with no
- * link left on it: a card that went away may have come back. Addresses, keys and tokens travel over the sockets, so the fabric is
- * as authentic as these: plain text between machines is not enough, unless the user said that the network is theirs alone.
+ * The provider is opened when the first eligible link comes up. It is reopened after repeated failures if no link uses
+ * it, because a network card may have been reset. Addresses, keys and tokens are exchanged over the sockets, so the
+ * upgrade requires TLS, loopback or the `insecure` setting.
  */
 import { createHash } from 'node:crypto';
 import { CONTROL_MAILBOX_BYTES, MAILBOX_BYTES, UPGRADE_RETRY_MS_MAX } from '../../base/limits.ts';
@@ -21,20 +22,20 @@ import { MailboxSession, type Mechanism } from './mailbox-session.ts';
 import { isThisHost } from './shm-upgrader.ts';
 
 const OFFER_BYTES = 208;
-/** Failed attempts in a row after which the provider is opened anew. */
+/** The provider is reopened after this many consecutive failed attempts. */
 const FAILURES_MAX = 3;
 
 export interface RdmaUpgraderOptions {
   binding: NativeBinding | undefined;
   isEnabled: boolean;
   provider: 'auto' | 'verbs' | 'efa' | 'tcp' | 'shm';
-  /** Numeric address of this node to open the provider at; '' lets the provider choose. */
+  /** The local IP address on which to open the provider. With '', the provider chooses. */
   address: string;
-  /** Peers on this host too; otherwise they are left to shared memory. */
+  /** Also upgrades links to peers on this host, which otherwise use shared memory. */
   isForSameHost: boolean;
-  /** The user said that plain text between machines is safe here. */
+  /** The `insecure` setting: upgrades may be negotiated over unencrypted connections. */
   isInsecureAllowed: boolean;
-  /** Told when the provider became ready or failed. */
+  /** Called when the provider becomes ready or fails. */
   onStatus(status: FabricStatus): void;
   now(): number;
 }
@@ -46,7 +47,7 @@ export class RdmaUpgrader implements ChannelUpgrader {
   #domain = 0;
   #status: FabricStatus = { state: 'opening', why: '' };
   #openedMs = 0;
-  /** Attempts that failed in a row. */
+  /** The number of consecutive failed attempts. */
   #failures = 0;
   readonly #links = new Set<number>();
 
@@ -55,7 +56,7 @@ export class RdmaUpgrader implements ChannelUpgrader {
     this.#regions = options.binding === undefined ? undefined : new RegionIds(options.binding);
   }
 
-  /** Why links are not upgraded, or what they are upgraded to. */
+  /** The provider in use, or the reason why there is none. */
   get status(): FabricStatus {
     return this.#status;
   }
@@ -87,7 +88,7 @@ export class RdmaUpgrader implements ChannelUpgrader {
     this.#domain = domain;
   }
 
-  /** Ready to be used; opened anew where that may help. */
+  /** Returns true if the provider is ready. Reopens it first if it has been failing. */
   #isReady(binding: NativeBinding): boolean {
     const isStale = this.#status.state === 'failed' || (this.#failures >= FAILURES_MAX && !this.#hasLinkUp(binding));
     if (this.#domain !== 0 && isStale && this.#options.now() - this.#openedMs > UPGRADE_RETRY_MS_MAX) {
@@ -128,7 +129,7 @@ export class RdmaUpgrader implements ChannelUpgrader {
   }
 }
 
-/** Both ends use the same provider. */
+/** Both ends must use the same provider. */
 function providerContext(provider: string): Uint8Array {
   return createHash('sha256').update(`synod fabric 1 ${provider}`).digest();
 }

@@ -1,8 +1,8 @@
 /**
- * Upgrades links between processes of one host to shared memory: mailboxes that the other end maps, see native/src/shm.
+ * Upgrades links between processes on one host to mailboxes in shared memory. See native/src/shm.
  *
- * The peer is on this host when it is reached at an address of this host and both read the same boot id; whether its memory can be
- * mapped (same user, same pid namespace) shows when it is tried, and the sockets carry the frames where not.
+ * A peer is on this host if it has one of this host's addresses and the same boot id. Mapping its memory also requires
+ * the same user and PID namespace. If that fails, the link stays on its sockets.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -15,14 +15,14 @@ import type { ChannelUpgrader, UpgradeLink, UpgradeSession } from './channel.ts'
 import { RegionIds } from './mailbox-channel.ts';
 import { MailboxSession, type Mechanism } from './mailbox-session.ts';
 
-/** pid, fd, capacity (words), nonce. */
+/** An offer holds pid, fd and capacity as 32-bit words, followed by a nonce. */
 const OFFER_BYTES = 28;
 const NONCE_BYTES = 16;
 
 export interface ShmUpgraderOptions {
   binding: NativeBinding | undefined;
   isEnabled: boolean;
-  /** How long a waiting thread looks before it sleeps, ns: only where there are cores to spare. */
+  /** How long a waiting thread polls before it sleeps. It should be 0 unless there are spare cores. */
   spinNs: number;
   now(): number;
 }
@@ -84,7 +84,7 @@ export function decodeOffer(bytes: Uint8Array): SharedMailbox {
   };
 }
 
-/** Names this boot of this host to whoever runs on it too; undefined where the system does not say. */
+/** Returns a digest of this host's boot id, or undefined if the system has none. */
 function hostContext(): Uint8Array | undefined {
   try {
     return createHash('sha256').update(readFileSync('/proc/sys/kernel/random/boot_id')).digest();
@@ -93,7 +93,7 @@ function hostContext(): Uint8Array | undefined {
   }
 }
 
-/** True for an address that belongs to this host. */
+/** Returns true if the address belongs to this host. */
 export function isThisHost(address: string): boolean {
   if (isLoopback(address)) return true;
   const plain = address.replace(/^::ffff:/, '');

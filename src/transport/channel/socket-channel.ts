@@ -1,12 +1,11 @@
 /**
- * Channel over a socket (or any duplex stream): bursts out, bursts in. See transport/channel/burst for their form.
+ * A channel over a socket or any other duplex stream. The format of its bursts is in transport/channel/burst.
  *
- *   send ─▶ crc over the ring bytes ─▶ header + the ring bytes themselves ─ corked ─ flush ─▶ one writev
- *                                                                     write callback ─▶ onReleased
- *   data ─▶ BurstReader ─▶ onRecords; taken in part: pause, keep the rest ─ resume ─▶ on with it
+ *   send ─▶ checksum ─▶ header + the ring's own bytes ─ corked ─ flush ─▶ one writev ─ callback ─▶ onReleased
+ *   data ─▶ BurstReader ─▶ onRecords; if it takes only a part: pause, keep the rest, continue on resume
  *
- * The stream reads ring bytes until its write callback: only then may the ring reuse them. A PING is answered at once; what was
- * heard last is what tells a half-open connection.
+ * The stream reads directly from the ring, so the ring may reuse those bytes only after the write callback. A PING is
+ * answered at once, and the time since the last received byte detects a half-open connection.
  */
 import type { Duplex } from 'node:stream';
 import { REASONS, type Reason, reasonOf } from '../../api/link-reasons.ts';
@@ -27,17 +26,17 @@ import {
 import { BurstReader } from './burst-reader.ts';
 import type { Channel, ChannelEvents } from './channel.ts';
 
-/** Bursts handed to the stream at most; data leaves some for pings, pongs and notes. */
+/** The most bursts in flight. The limit for data is lower, to leave space for pings, pongs and notes. */
 const BURSTS_MAX = 128;
 const DATA_BURSTS_MAX = 112;
-/** A goodbye that the peer does not read is not waited for. */
+/** The socket is destroyed if the peer has not read the goodbye after this long. */
 const FAREWELL_MS = 200;
 const PINGS_SPARED_MAX = 9;
 
 export interface SocketEvents extends ChannelEvents {
   onNote(bytes: Uint8Array): void;
   onRoundTrip(microseconds: number): void;
-  /** `send` would take something again. */
+  /** Called when `send` accepts data again. */
   onRoom(): void;
 }
 
@@ -48,14 +47,14 @@ export interface SocketChannelOptions {
   lane: number;
   bulk: BulkCopy;
   events: SocketEvents;
-  /** Monotonic milliseconds. */
+  /** Returns monotonic milliseconds. */
   now(): number;
 }
 
 export class SocketChannel implements Channel {
   readonly kind: 'tcp' | 'tls';
   readonly linkNumber: number;
-  /** True while the receiver had no room: nothing is read. */
+  /** True while reading is paused because the receiver has no space. */
   isStalled = false;
   readonly #stream: Duplex;
   readonly #lane: number;
@@ -64,21 +63,21 @@ export class SocketChannel implements Channel {
   readonly #now: () => number;
   readonly #headers: BurstHeaders;
   readonly #reader: BurstReader;
-  /** Sizes of the bursts in the stream, oldest first: body bytes of the ring, 0 for bursts without. */
+  /** The ring bytes of each burst in flight, oldest first. Bursts without ring bytes have 0. */
   readonly #written: number[] = [];
   #bytesInFlight = 0;
   #isFull = false;
   #isCorked = false;
   #isClosed = false;
-  /** Of the burst at hand: bytes that the receiver has taken. */
+  /** How many bytes of the current burst the receiver has taken. */
   #taken = 0;
-  /** What was read behind a burst that waits. */
+  /** The bytes that were received after the burst that is stalled. */
   #rest: Uint8Array | undefined = undefined;
   #heardMs: number;
   #wasPinged = false;
   #pingsSpared = PINGS_SPARED_MAX;
 
-  /** Reads at once: the owner is ready for events. */
+  /** Starts reading at once, so the owner must be ready for callbacks. */
   constructor(options: SocketChannelOptions) {
     const { stream, kind, linkNumber, lane, bulk, events, now } = options;
     this.kind = kind;
@@ -119,24 +118,27 @@ export class SocketChannel implements Channel {
     this.#stream.uncork();
   }
 
-  /** Where the peer has just pinged, both ends have heard each other: then only some pings are sent, which measure the round trip. */
+  /**
+   * Sends a ping, unless the peer's own ping has just shown that the link is alive. Every tenth ping is sent anyway, to
+   * measure the round-trip time.
+   */
   ping(): void {
     this.#pingsSpared = this.#wasPinged && this.#pingsSpared < PINGS_SPARED_MAX ? this.#pingsSpared + 1 : 0;
     this.#wasPinged = false;
     if (this.#pingsSpared === 0 && this.#hasBurstRoom()) this.#writeSmall(BURST_PING, clockStamp(this.#now()));
   }
 
-  /** Milliseconds since anything was heard, 0 while it is us who do not listen. */
+  /** Returns the milliseconds since the last received byte, or 0 while this end has paused reading. */
   silentMs(nowMs: number): number {
     return this.isStalled ? 0 : nowMs - this.#heardMs;
   }
 
-  /** Counts silence from now on. */
+  /** Restarts the silence timer. */
   forgive(): void {
     this.#heardMs = this.#now();
   }
 
-  /** Notes are few; one that finds no room is lost, and the upgrade that waits for it tries again. */
+  /** If there is no space, the note is dropped. The upgrade that waits for it times out and retries. */
   sendNote(bytes: Uint8Array): void {
     assert(bytes.length > 0 && bytes.length <= NOTE_BYTES_MAX, 'a note has its limits');
     if (this.#isClosed || !this.#hasBurstRoom()) return;
@@ -160,7 +162,8 @@ export class SocketChannel implements Channel {
 
   close(reason: Reason, detail: string): void {
     if (this.#isClosed) return;
-    // Ring bytes in the stream are released by the end: a farewell behind them would send what stands there by then.
+    // Closing releases the ring bytes in flight. Waiting to send a goodbye after them would transmit whatever
+    // overwrites them.
     if (this.#bytesInFlight === 0 && this.#stream.writable && this.#hasBurstRoom()) this.#sayGoodbye(reason);
     else this.#stream.destroy();
     this.#end(reason, detail);
@@ -194,7 +197,7 @@ export class SocketChannel implements Channel {
     this.flush();
   }
 
-  /** A header; its own callback stands for the burst where no body follows. */
+  /** Writes a burst header. If no body follows, the header's write callback completes the burst. */
   #writeHeader(kind: number, length: number, crc: number, stamp: number): void {
     if (!this.#isCorked) {
       this.#isCorked = true;
@@ -223,7 +226,7 @@ export class SocketChannel implements Channel {
     if (this.#isClosed) return;
     this.#heardMs = this.#now();
     if (this.#rest !== undefined) {
-      // The stream had this chunk under way when it was paused.
+      // The stream had already read this chunk when it was paused.
       this.#rest = Buffer.concat([this.#rest, chunk]);
       return;
     }
@@ -246,7 +249,7 @@ export class SocketChannel implements Channel {
     }
   }
 
-  /** Uses the burst at hand; false when the receiver has not taken all of it. */
+  /** Handles the current burst. Returns false if the receiver took only part of it. */
   #use(): boolean {
     const { header, body, bodyWords } = this.#reader;
     switch (header.kind) {
@@ -274,7 +277,7 @@ export class SocketChannel implements Channel {
   }
 }
 
-/** Microseconds, wrapping at 32 bits. */
+/** Converts a time to microseconds that wrap at 32 bits. */
 function clockStamp(nowMs: number): number {
   return Math.floor((nowMs * 1000) % 2 ** 32) | 0;
 }

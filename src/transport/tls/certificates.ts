@@ -1,8 +1,6 @@
 /**
- * The certificates of a node, read from files at start and again whenever a file changes: rotation and revocation need no restart.
- *
- *   files ─ read, tried ─▶ SecureContext ─▶ the listener, every later dial
- *             └ not usable: a warning, and the last usable ones stay
+ * A node's certificates. They are read at startup and again whenever a file changes, so rotation and revocation need no
+ * restart. If the new files are invalid, the last valid ones stay in use.
  */
 import { readFile, stat } from 'node:fs/promises';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
@@ -21,21 +19,21 @@ export class TlsCertificates {
     this.clusterName = files.clusterName;
   }
 
-  /** Rejects with ERR_SYNOD_TLS when a file cannot be read or the files do not fit together. */
+  /** Rejects with ERR_SYNOD_TLS if a file cannot be read or the files do not match each other. */
   static async load(files: TlsFiles): Promise<TlsCertificates> {
     const material = new TlsCertificates(files);
     await material.reload();
     return material;
   }
 
-  /** What servers and clients of this node are made with: both prove themselves, nothing below TLS 1.3. */
+  /** The TLS options for this node's servers and clients. They require TLS 1.3. */
   get options(): SecureContextOptions {
     return this.#options;
   }
 
-  /** Reads the files again. Rejects with ERR_SYNOD_TLS, and keeps what it had, when they are not usable. */
+  /** Reads the files again. If they are invalid, it rejects with ERR_SYNOD_TLS and keeps the previous certificates. */
   async reload(): Promise<void> {
-    // Files that are not usable are not tried again before one of them changes.
+    // Recording the version first keeps invalid files from being retried until one of them changes.
     this.#version = await this.#fileVersion();
     const { ca, certificate, key, revoked, nodeId } = this.#files;
     const contents = { ca: await read(ca), certificate: await read(certificate), key: await read(key) };
@@ -61,7 +59,7 @@ export class TlsCertificates {
     this.#options = options;
   }
 
-  /** True when a file is another than at the last `reload`. */
+  /** Returns true if any file has changed since the last `reload`. */
   async hasChanged(): Promise<boolean> {
     return (await this.#fileVersion()) !== this.#version;
   }
@@ -73,7 +71,7 @@ export class TlsCertificates {
   }
 }
 
-/** Changes when a file is written, replaced, or reached through another link. */
+/** Returns a string that changes when the file is written or replaced, or when a symlink to it is retargeted. */
 export async function versionOf(path: string): Promise<string> {
   if (path === '') return '';
   try {

@@ -1,6 +1,7 @@
 /**
- * What a node's certificate files cannot do, seen before anybody is asked to trust them: else the only sign would be a cluster
- * without a leader. Messages name the file and the command that mends it. Time is left out: the clock may be what is wrong.
+ * Finds mistakes in a node's certificate files at startup. Otherwise their only symptom would be a cluster without a
+ * leader. Each error names the file and the fix. Validity dates are not checked here, because the clock may be what is
+ * wrong.
  */
 import { X509Certificate } from 'node:crypto';
 import { SynodError } from '../../base/errors.ts';
@@ -14,15 +15,15 @@ export interface TlsContents {
 
 const CERTIFICATE = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----.*?-----END (?:TRUSTED |X509 )?CERTIFICATE-----/gs;
 const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----/;
-/** A key that wants a passphrase, in either of its forms. */
+/** Matches a key that needs a passphrase, in PKCS#8 or the traditional format. */
 const ENCRYPTED = /-----BEGIN ENCRYPTED PRIVATE KEY-----|Proc-Type: 4,ENCRYPTED/;
 const SERVER_USE = '1.3.6.1.5.5.7.3.1';
 const CLIENT_USE = '1.3.6.1.5.5.7.3.2';
-/** DER begins with a sequence. */
+/** A DER file starts with the ASN.1 tag of a sequence. */
 const DER_BYTE = 0x30;
 const CHAIN_LENGTH_MAX = 16;
 
-/** Throws ERR_SYNOD_TLS for files that nobody could use, whoever they are for. */
+/** Throws ERR_SYNOD_TLS if a file has the wrong format or lacks the expected contents. */
 export function checkForms(files: TlsFiles, contents: TlsContents): void {
   const key = textOf(files.key, contents.key, 'pkey');
   if (ENCRYPTED.test(key)) {
@@ -37,7 +38,7 @@ export function checkForms(files: TlsFiles, contents: TlsContents): void {
   }
 }
 
-/** Throws ERR_SYNOD_TLS for a certificate that no other node would take from this one. */
+/** Throws ERR_SYNOD_TLS if other nodes would reject this certificate for `nodeId`. */
 export function checkNode(files: TlsFiles, contents: TlsContents, nodeId: number): void {
   const [own, ...chain] = certificatesOf(files.certificate, contents.certificate) as [X509Certificate];
   const wanted = nodeName(nodeId, files.clusterName);
@@ -57,7 +58,7 @@ export function checkNode(files: TlsFiles, contents: TlsContents, nodeId: number
   }
 }
 
-/** Whether one of the authorities stands above the certificate, at once or through the chain beside it. */
+/** Returns true if one of the authorities signed the certificate, directly or through the intermediates in `chain`. */
 function isSigned(
   own: X509Certificate,
   chain: readonly X509Certificate[],
@@ -96,15 +97,15 @@ function fail(path: string, problem: string, remedy: string): never {
   throw new SynodError('ERR_SYNOD_TLS', `The file ${path} ${problem}: ${remedy}.`);
 }
 
-/** Certificates as files, so that they can be replaced while the node runs. */
+/** The paths of the certificate files, which may be replaced while the node runs. */
 export interface TlsFiles {
-  /** Authorities that sign the certificates of this cluster's nodes, and of nobody else. */
+  /** The authorities that sign this cluster's node certificates. They should sign no others. */
   ca: string;
   certificate: string;
   key: string;
-  /** Revoked certificates; '' = none. */
+  /** The certificate revocation list, or '' if there is none. */
   revoked: string;
-  /** The node that the certificate must prove; unlooked at where absent. */
+  /** The node that the certificate must name. If it is absent, the name is not checked. */
   nodeId?: number;
   /** With a name, a node's certificate says `synod-node-<id>.<name>`; with '', `synod-node-<id>`. */
   clusterName: string;

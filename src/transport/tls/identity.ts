@@ -1,16 +1,16 @@
 /**
- * Who a certificate names. A node's certificate carries the DNS name `synod-node-<id>`, or `synod-node-<id>.<cluster name>`, as a
- * subject alternative name: the id is bound to the key by an authority that signs for this cluster alone. Host names are not looked
- * at: nodes move, identities do not.
+ * Node identities in certificates. A node's certificate has the subject alternative name `synod-node-<id>` or
+ * `synod-node-<id>.<cluster name>`, which binds its id to its key. Host names are not checked, because a node may move
+ * to another host.
  */
 import type { PeerCertificate } from 'node:tls';
 
-/** The name that the certificate of a node carries. */
+/** Returns the DNS name that a node's certificate must contain. */
 export function nodeName(nodeId: number, clusterName: string): string {
   return clusterName === '' ? `synod-node-${nodeId}` : `synod-node-${nodeId}.${clusterName}`;
 }
 
-/** True for a certificate that names the node and is valid at `nowMs`, a wall clock's time. */
+/** Returns true if the certificate names the node and is valid at the wall-clock time `nowMs`. */
 export function namesNode(
   certificate: Pick<PeerCertificate, 'subjectaltname' | 'valid_from' | 'valid_to'> | undefined,
   nodeId: number,
@@ -22,12 +22,15 @@ export function namesNode(
   return saysName(certificate.subjectaltname, nodeName(nodeId, clusterName));
 }
 
-/** Whether the printed subject alternative names have this DNS name; capitals make no difference in one. */
+/** Returns true if `subjectAltName`, as Node.js prints it, contains this DNS name. Case is ignored. */
 export function saysName(subjectAltName: string | undefined, name: string): boolean {
   return dnsNamesOf(subjectAltName).includes(name.toLowerCase());
 }
 
-/** The DNS names among printed subject alternative names, in lower case. One with a comma or a quote stays quoted, so that nothing inside it counts. */
+/**
+ * Returns the DNS names in `subjectAltName`, in lower case. A name that contains a comma or a quote stays quoted, so
+ * that it cannot smuggle in another name.
+ */
 export function dnsNamesOf(subjectAltName = ''): string[] {
   const entries = subjectAltName.match(/(?:"(?:\\.|[^"\\])*"|[^,"])+/g) ?? [];
   const names = entries.map((entry) => entry.trim()).filter((entry) => entry.startsWith('DNS:'));
