@@ -2,7 +2,9 @@
 #include <cerrno>
 #include <cstring>
 #include <limits>
+#include <map>
 #include <napi.h>
+#include <random>
 #include <string>
 #if !defined(_WIN32)
 #include <dlfcn.h>
@@ -11,6 +13,7 @@
 #include "exports.h"
 #include "kv/kv_machine.h"
 #include "query_runs.h"
+#include "read_window.h"
 #include "record_runs.h"
 #include "synod_machine.h"
 
@@ -22,7 +25,10 @@ struct Machine {
   Machine(const synod_machine* calls, void* state) : calls(calls), state(state) {}
   Machine(const Machine&) = delete;
   Machine& operator=(const Machine&) = delete;
-  ~Machine() { calls->close(state); }
+  ~Machine() {
+    window.hide();
+    calls->close(state);
+  }
 
   const synod_machine* calls;
   void* state;
@@ -32,6 +38,7 @@ struct Machine {
   // and runs of commands, and which part of its memory the ready-made kv machine uses.
   double* numbers = nullptr;
   RecordRuns runs;
+  WindowOwner window;
 
   void report() {
     numbers[3] = due();
@@ -59,6 +66,43 @@ Machine& machineAt(const Napi::CallbackInfo& info) {
   napi_get_value_external(info.Env(), info[0], &machine);
   return *static_cast<Machine*>(machine);
 }
+
+// For a call that changes the state: readers stay out until the next machinePublish.
+Machine& hiddenMachineAt(const Napi::CallbackInfo& info) {
+  Machine& machine = machineAt(info);
+  machine.window.hide();
+  return machine;
+}
+
+// Finds or creates the window whose id is stored at `id`, in a status block. Ids are random, so that a second copy of the
+// addon in this process cannot mistake one for its own.
+std::shared_ptr<ReadWindow> windowOf(void* id) {
+  // Never freed: worker threads may outlive static destructors.
+  static auto* mutex = new std::mutex;
+  static auto* windows = new std::map<uint64_t, std::weak_ptr<ReadWindow>>;
+  static auto* random = new std::mt19937_64(std::random_device()());
+  std::lock_guard<std::mutex> lock(*mutex);
+  uint64_t key = 0;
+  const uint64_t fresh = (*random)() | 1;
+  if (static_cast<std::atomic<uint64_t>*>(id)->compare_exchange_strong(key, fresh)) key = fresh;
+  std::shared_ptr<ReadWindow> window = (*windows)[key].lock();
+  if (window) return window;
+  window.reset(new ReadWindow, [key](ReadWindow* unused) {
+    delete unused;
+    std::lock_guard<std::mutex> lock(*mutex);
+    const auto entry = windows->find(key);
+    if (entry != windows->end() && entry->second.expired()) windows->erase(entry);
+  });
+  (*windows)[key] = window;
+  return window;
+}
+
+struct Reader {
+  View memory;
+  int32_t answerAt;
+  double* seen;
+  ShardReader shard;
+};
 
 const synod_machine* callsOf(const std::string& name, std::string* reason) {
   if (name == "kv") return kvMachine();
@@ -104,7 +148,7 @@ void MachineBind(const Napi::CallbackInfo& info) {
 
 // machineApply(machine, memory of the commands, count, offset of the first reply): replies written
 Napi::Value MachineApply(const Napi::CallbackInfo& info) {
-  Machine& machine = machineAt(info);
+  Machine& machine = hiddenMachineAt(info);
   machine.commands.bytes = viewAt(info, 1).bytes;
   machine.commands.count = intAt(info, 2);
   machine.commands.log_time_ms = machine.numbers[0];
@@ -127,7 +171,7 @@ void MachineBindSessions(const Napi::CallbackInfo& info) {
 
 // machineApplyRuns(machine, memory of a value, first record, end): the record that was not applied
 Napi::Value MachineApplyRuns(const Napi::CallbackInfo& info) {
-  Machine& machine = machineAt(info);
+  Machine& machine = hiddenMachineAt(info);
   double* numbers = machine.numbers;
   synod_replies replies{machine.replies + layout::REPLY_HEADER_BYTES, 0};
   int32_t digest = static_cast<int32_t>(numbers[4]);
@@ -140,7 +184,8 @@ Napi::Value MachineApplyRuns(const Napi::CallbackInfo& info) {
 
 // machineQuery(machine, memory of the query, offset, length, log time, memory of the answer, capacity): its length
 Napi::Value MachineQuery(const Napi::CallbackInfo& info) {
-  const Machine& machine = machineAt(info);
+  Machine& machine = machineAt(info);
+  const WindowOwner::Pause pause(&machine.window);
   const uint8_t* query = viewAt(info, 1).bytes + intAt(info, 2);
   const int64_t length =
       machine.calls->query(machine.state, query, intAt(info, 3), numberAt(info, 4), viewAt(info, 5).bytes, intAt(info, 6));
@@ -149,26 +194,30 @@ Napi::Value MachineQuery(const Napi::CallbackInfo& info) {
 
 // machineQueryRun(machine, memory of the queries, of the replies, of one answer, places, log time): queries answered
 Napi::Value MachineQueryRun(const Napi::CallbackInfo& info) {
-  const Machine& machine = machineAt(info);
+  Machine& machine = machineAt(info);
+  const WindowOwner::Pause pause(&machine.window);
   QueryRun run{viewAt(info, 1).bytes, viewAt(info, 2).bytes, viewAt(info, 3).bytes, reinterpret_cast<QueryPlaces*>(viewAt(info, 4).bytes)};
   return number(info, run.run(*machine.calls, machine.state, numberAt(info, 5)));
 }
 
 Napi::Value MachineFreeze(const Napi::CallbackInfo& info) {
-  const Machine& machine = machineAt(info);
+  Machine& machine = machineAt(info);
+  const WindowOwner::Pause pause(&machine.window);
   return number(info, machine.calls->freeze(machine.state));
 }
 
 // machineRead(machine, chunk): bytes written into it, 0 at the end
 Napi::Value MachineRead(const Napi::CallbackInfo& info) {
-  const Machine& machine = machineAt(info);
+  Machine& machine = machineAt(info);
+  const WindowOwner::Pause pause(&machine.window);
   const View chunk = viewAt(info, 1);
   if (chunk.size < SYNOD_CHUNK_BYTES_MAX) return number(info, -EINVAL);
   return number(info, static_cast<double>(machine.calls->read(machine.state, chunk.bytes)));
 }
 
 void MachineThaw(const Napi::CallbackInfo& info) {
-  const Machine& machine = machineAt(info);
+  Machine& machine = machineAt(info);
+  const WindowOwner::Pause pause(&machine.window);
   machine.calls->thaw(machine.state);
 }
 
@@ -179,7 +228,7 @@ Napi::Value MachineKept(const Napi::CallbackInfo& info) {
 
 // machineRestore(machine, chunk?): without a chunk an image begins
 Napi::Value MachineRestore(const Napi::CallbackInfo& info) {
-  const Machine& machine = machineAt(info);
+  const Machine& machine = hiddenMachineAt(info);
   if (info.Length() < 2) return number(info, machine.calls->restore(machine.state, nullptr, 0));
   const View chunk = viewAt(info, 1);
   // An empty view may have no address, and null would begin another image.
@@ -190,14 +239,51 @@ Napi::Value MachineRestore(const Napi::CallbackInfo& info) {
 
 // machineElapse(machine, log time): when it is due next
 Napi::Value MachineElapse(const Napi::CallbackInfo& info) {
-  const Machine& machine = machineAt(info);
+  const Machine& machine = hiddenMachineAt(info);
   if (machine.calls->elapse != nullptr) machine.calls->elapse(machine.state, numberAt(info, 1));
   return number(info, machine.due());
+}
+
+// machineShare(machine, window id)
+void MachineShare(const Napi::CallbackInfo& info) {
+  Machine& machine = hiddenMachineAt(info);
+  if (machine.calls == kvMachine()) machine.window.attach(windowOf(viewAt(info, 1).bytes), machine.state);
+}
+
+// machinePublish(machine, position, log time)
+void MachinePublish(const Napi::CallbackInfo& info) { machineAt(info).window.publish(static_cast<int64_t>(numberAt(info, 1)), numberAt(info, 2)); }
+
+// readerOpen(memory, offset of the answer, highest position seen, window ids)
+Napi::Value ReaderOpen(const Napi::CallbackInfo& info) {
+  auto* reader = new Reader{viewAt(info, 0), intAt(info, 1), reinterpret_cast<double*>(viewAt(info, 2).bytes), {}};
+  const auto ids = info[3].As<Napi::Array>();
+  for (uint32_t i = 0; i < ids.Length(); i++) {
+    void* id = nullptr;
+    napi_get_typedarray_info(info.Env(), ids.Get(i), nullptr, nullptr, &id, nullptr, nullptr);
+    reader->shard.windows.push_back(windowOf(id));
+  }
+  return Napi::External<Reader>::New(info.Env(), reader, [](Napi::Env, Reader* reader) { delete reader; });
+}
+
+// readerQuery(reader, length of the query): length of the answer, or -1
+Napi::Value ReaderQuery(const Napi::CallbackInfo& info) {
+  void* external = nullptr;
+  napi_get_value_external(info.Env(), info[0], &external);
+  const auto& [memory, answerAt, seen, shard] = *static_cast<Reader*>(external);
+  auto position = static_cast<int64_t>(*seen);
+  const int64_t capacity = static_cast<int64_t>(memory.size) - answerAt;
+  const int64_t length = shard.query(*kvMachine(), memory.bytes, intAt(info, 1), memory.bytes + answerAt, capacity, &position);
+  *seen = static_cast<double>(position);
+  return number(info, static_cast<double>(length));
 }
 
 }  // namespace
 
 void exportMachines(Napi::Env env, Napi::Object exports) {
+  exports.Set("machineShare", Napi::Function::New(env, MachineShare));
+  exports.Set("machinePublish", Napi::Function::New(env, MachinePublish));
+  exports.Set("readerOpen", Napi::Function::New(env, ReaderOpen));
+  exports.Set("readerQuery", Napi::Function::New(env, ReaderQuery));
   exports.Set("machineOpen", Napi::Function::New(env, MachineOpen));
   exports.Set("machineBind", Napi::Function::New(env, MachineBind));
   exports.Set("machineApply", Napi::Function::New(env, MachineApply));

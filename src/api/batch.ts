@@ -169,12 +169,12 @@ export function proposeMany<Command = Uint8Array, Reply = Uint8Array>(
   sender: Pick<Sender, 'sendCommand'>,
   entries: Iterable<readonly [key: string, command: Command]>,
   options?: ProposeOptions,
-  encode = (command: Command) => command as Uint8Array,
+  encode = (_key: string, command: Command) => command as Uint8Array,
   decode = copyBytes as (bytes: Uint8Array, offset: number, length: number) => Reply,
 ): Promise<Reply[]> {
   const send: BatchSteps<readonly [string, Command], Reply, ProposeOptions>['send'] = (entry, to, index, given) => {
     checkPair(entry);
-    sender.sendCommand(entry[0], encode(entry[1]), to, index, given);
+    sender.sendCommand(entry[0], encode(entry[0], entry[1]), to, index, given);
   };
   return runBatch(entries, { send, decode }, options);
 }

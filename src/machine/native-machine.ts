@@ -64,6 +64,16 @@ export class NativeMachine implements StateMachine {
     return this.#numbers[SHARE];
   }
 
+  /** Lets application threads read the states that `publish` announces; see engine/calls/local-reads. */
+  share(windowId: Int32Array): void {
+    this.#addon.machineShare(this.#state, windowId);
+  }
+
+  /** Must be called after each slot, before any of its replies leaves the worker. */
+  publish(appliedSlots: number, logTimeMs: number): void {
+    this.#addon.machinePublish(this.#state, appliedSlots, logTimeMs);
+  }
+
   dueMs(): number {
     return this.#numbers[DUE];
   }

@@ -27,6 +27,11 @@ test('both sides are typed, the kv machine stands beside it, and both survive a 
     await using bank = await open();
     assert.is((await bank.read('bank', 'ann')).balance, 50);
     assert.is((await kv(bank).get('audit'))?.value, 'running');
+    const transfers = [10, 20].map((amount) => ['bank', { from: 'ann', to: 'cash', amount }] as const);
+    assert.equal(
+      (await bank.proposeMany(transfers)).map(({ balance }) => balance),
+      [40, 20],
+    );
     // @ts-expect-error reason: a query of this machine is a name
     assert.is((await bank.read('bank', 5)).ok, false);
   } finally {

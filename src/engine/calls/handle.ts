@@ -15,11 +15,12 @@ import type { GroupId } from '../../base/types.ts';
 import { watchOf } from '../../client/store/open.ts';
 import type { Store } from '../../client/store/types.ts';
 import type { EngineConfig } from '../../config/types.ts';
+import { loadNative } from '../../platform/addon/binding.ts';
 import { AtomicsWaker, type Doorbell, Sleeper } from '../../platform/memory/doorbell.ts';
 import { LANE_READS_STALE, LANE_WRITES } from '../../platform/memory/layout.ts';
 import { GroupDoorbell } from '../../platform/memory/wakeup-bitmap.ts';
 import { mintId } from '../../storage/datadir/files.ts';
-import { type Topology, workerOfGroup } from '../workers/topology.ts';
+import { isWhole, type Topology, workerOfGroup } from '../workers/topology.ts';
 import { ApplySignals } from './apply-signals.ts';
 import { CompletionLoop } from './completion-loop.ts';
 import { closed, publishedBefore, unknown } from './errors.ts';
@@ -27,6 +28,7 @@ import { Lane, type LaneHost } from './lane.ts';
 import type { LaneClient } from './lane-client.ts';
 import { LaneRegistry } from './lane-registry.ts';
 import { publishLifecycle } from './lifecycle-events.ts';
+import { LocalReads } from './local-reads.ts';
 import { Proposals } from './proposals.ts';
 import { Router } from './router.ts';
 import { parseToken, Session, type SessionHost, sessionToken } from './session.ts';
@@ -75,6 +77,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   /** The active lanes that are in use. Idle ones are not polled, because there may be thousands. */
   readonly #polled = new Set<Proposals>();
   readonly #calls: CallTracer;
+  readonly #localReads: LocalReads | undefined;
   #closing: Promise<void> | undefined;
 
   constructor({ config, topology, routing, status, news, clientDoorbell, laneCounts }: HandleParts) {
@@ -84,6 +87,8 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     this.#routing = routing;
     this.#calls = new CallTracer(routing.isKvBeside);
     this.applySignals = new ApplySignals(status);
+    const { binding } = loadNative(config.machine === 'kv' && !routing.isKvBeside ? config.native : 'off');
+    this.#localReads = binding && new LocalReads(binding, status, isWhole(topology));
     this.router = new Router(
       { status, clientDoorbell: news },
       {
@@ -215,7 +220,8 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     }
     const proposals = this.#proposalsOf(kind, key, command);
     if (!(proposals instanceof Proposals)) to.fail(context, proposals);
-    else this.#calls.send(kind === LANE_WRITES ? 'propose' : 'read', proposals, bytes, to, context, options);
+    else if (kind === LANE_WRITES) this.#calls.send('propose', proposals, bytes, to, context, options);
+    else this.#calls.send('read', this.#localReads?.calleeFor(proposals) ?? proposals, bytes, to, context, options);
   }
 
   #sendAfter<C>(

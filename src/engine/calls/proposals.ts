@@ -35,6 +35,8 @@ export class Proposals {
   keepsNumbers = false;
   /** True while the lane needs no polling. The next call resets it and calls `onUse`. */
   isIdle = false;
+  /** True once the shard has answered a call of this lane. */
+  hasAnswered = false;
   onUse: () => void = () => {};
   readonly #pending = new PendingCalls();
   /** Calls that wait for capacity, oldest first. An abortable call is its own key, so that an abort finds it. */
@@ -47,6 +49,7 @@ export class Proposals {
   readonly #refusal: () => SynodError | undefined;
   readonly #flush = (): void => this.#publish();
   readonly #onCompleted = (number: number, status: number, bytes: Uint8Array, offset: number, length: number): void => {
+    this.hasAnswered ||= status === REPLY_OK;
     if (status === REPLY_OK) this.#pending.reply(number, bytes, offset, length);
     else failAll([this.#pending.remove(number)], replyError(status, this.lane.isReads, bytes, offset, length));
   };

@@ -3,6 +3,8 @@
  * for endpoints, stores and recipes, which speak in bytes.
  */
 
+import { proposeMany } from '../../api/batch.ts';
+import { callCommand, callQuery, copyBytes, PromiseReceiver, senderOf } from '../../api/calls.ts';
 import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../api/typed-protocol.ts';
 import type { Machine } from '../../machine/define-machine.ts';
@@ -17,6 +19,10 @@ export type TypedCalls<M> = M extends { default: infer Default }
     M extends Machine<infer Command, infer Query, infer Reply, any>
     ? {
         propose(key: string, command: Command, options?: ProposeOptions): Promise<Reply>;
+        proposeMany(
+          entries: Iterable<readonly [key: string, command: Command]>,
+          options?: ProposeOptions,
+        ): Promise<Reply[]>;
         tryPropose(key: string, command: Command): Promise<Reply> | undefined;
         read(key: string, query: Query, options?: ReadOptions): Promise<Reply>;
       }
@@ -24,7 +30,7 @@ export type TypedCalls<M> = M extends { default: infer Default }
 
 /** `Handle` as it is; for a machine of one's own, with its commands and replies instead of bytes. */
 export type Opened<Handle, M> = M extends AnyMachine | { default: AnyMachine }
-  ? Omit<Handle, 'propose' | 'tryPropose' | 'read'> & TypedCalls<M> & { readonly inBytes: Handle }
+  ? Omit<Handle, 'propose' | 'proposeMany' | 'tryPropose' | 'read'> & TypedCalls<M> & { readonly inBytes: Handle }
   : Handle;
 
 interface ByteCalls {
@@ -52,12 +58,26 @@ export function typedHandle<Handle extends ByteCalls>(handle: Handle, definition
 
 function callsOf(handle: ByteCalls, protocol: TypedProtocol): Record<string, unknown> {
   const { encodeCommand, encodeQuery, decodeReply } = protocol;
+  const sender = senderOf(handle);
+  const receiver = new PromiseReceiver((bytes, offset, length) => decodeReply(copyBytes(bytes, offset, length)));
   return {
-    propose: async (key: string, command: unknown, options?: ProposeOptions) =>
-      decodeReply(await handle.propose(key, encodeCommand(key, command), options)),
+    propose(key: string, command: unknown, options?: ProposeOptions) {
+      try {
+        return callCommand(sender, key, encodeCommand(key, command), receiver, options);
+      } catch (error) {
+        return Promise.reject(error);
+      }
+    },
+    proposeMany: (entries: Iterable<readonly [string, unknown]>, options?: ProposeOptions) =>
+      proposeMany(sender, entries, options, encodeCommand, receiver.decode),
     tryPropose: (key: string, command: unknown) =>
       handle.tryPropose(key, encodeCommand(key, command))?.then(decodeReply),
-    read: async (key: string, query: unknown, options?: ReadOptions) =>
-      decodeReply(await handle.read(key, encodeQuery(key, query), options)),
+    read(key: string, query: unknown, options?: ReadOptions) {
+      try {
+        return callQuery(sender, key, encodeQuery(key, query), receiver, options);
+      } catch (error) {
+        return Promise.reject(error);
+      }
+    },
   };
 }

@@ -34,7 +34,7 @@ import { packageRoot } from '../module-url.ts';
 import { ADDON_NAME } from '../os.ts';
 
 /** Changes with the functions that the addon exports. */
-const ABI = 12;
+const ABI = 13;
 
 /** Constants that the addon is compiled with: native/generate-layout writes them into its header. */
 export const NATIVE_LAYOUT: Readonly<Record<string, number>> = {
@@ -137,6 +137,11 @@ export interface NativeMachineState {
   readonly native: 'machine';
 }
 
+/** Queries the kv machines of one shard from an application thread. */
+export interface NativeReader {
+  readonly native: 'reader';
+}
+
 /** State machines in native code; see native/include/synod_machine.h. Results are what the machine returned. */
 export interface MachineBinding {
   /** A ready-made one by name, or that of a shared library by its path; a text says why there is none. */
@@ -190,6 +195,14 @@ export interface MachineBinding {
     places: Int32Array,
     logTimeMs: number,
   ): number;
+  /** Attaches the built-in kv machine to the read window of its replica. Other machines are never shared. */
+  machineShare(machine: NativeMachineState, windowId: Int32Array): void;
+  /** Shows the state after `position` slots to readers, until the machine next changes. */
+  machinePublish(machine: NativeMachineState, position: number, logTimeMs: number): void;
+  /** Queries are read from the start of `memory`. The caller keeps `memory` and `seen` alive while it uses the reader. */
+  readerOpen(memory: Uint8Array, answerAt: number, seen: Float64Array, windowIds: readonly Int32Array[]): NativeReader;
+  /** Runs a get at or after position `seen[0]`, which it raises. Returns the answer's length, or -1 to use the lane. */
+  readerQuery(reader: NativeReader, queryBytes: number): number;
   machineFreeze(machine: NativeMachineState): number;
   machineRead(machine: NativeMachineState, chunk: Uint8Array): number;
   machineThaw(machine: NativeMachineState): void;

@@ -263,7 +263,9 @@ export const STATUS_REASON_BYTES = 4 * 3 * LINE_WORDS;
 export const STATUS_FAILURE_WORD = STATUS_REASON_WORD + STATUS_REASON_BYTES / 4;
 export const STATUS_FAILURE_BYTES = 8 * LINE_BYTES;
 export const STATUS_PAYLOADS_WORD = STATUS_FAILURE_WORD + STATUS_FAILURE_BYTES / 4;
-export const STATUS_WORDS = STATUS_PAYLOADS_WORD + LINE_WORDS;
+/** Two words that the addon sets once: the id of the replica's read window (native/src/read_window.h). */
+export const STATUS_WINDOW_WORD = STATUS_PAYLOADS_WORD + LINE_WORDS;
+export const STATUS_WORDS = STATUS_WINDOW_WORD + LINE_WORDS;
 export const ROLE_STARTING = 0;
 export const ROLE_FOLLOWER = 1;
 export const ROLE_CANDIDATE = 2;

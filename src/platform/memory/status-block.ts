@@ -39,6 +39,7 @@ import {
   STATUS_ROLE_WORD,
   STATUS_SNAPSHOT_WORD,
   STATUS_WATCHED_WORD,
+  STATUS_WINDOW_WORD,
   STATUS_WORDS,
 } from './layout.ts';
 
@@ -295,4 +296,9 @@ export class StatusReader {
   get errorMember(): number {
     return Atomics.load(this.words, STATUS_ERROR_MEMBER_WORD);
   }
+}
+
+/** Returns the words by which the addon finds the read window of the block's replica. */
+export function windowIdOf(block: SharedArrayBuffer): Int32Array {
+  return new Int32Array(block, 4 * STATUS_WINDOW_WORD, 2);
 }

@@ -150,6 +150,7 @@ export class Applier {
       }
     }
     this.#digests.note(slot + 1, this.digest);
+    if (this.#machine instanceof NativeMachine) this.#machine.publish(slot + 1, this.#logTime[0]);
   }
 
   #elapse(): void {

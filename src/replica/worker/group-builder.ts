@@ -10,7 +10,7 @@ import { Prng } from '../../base/prng.ts';
 import type { GroupId } from '../../base/types.ts';
 import { makeReplyMemory, type ReplyMemory } from '../../machine/command-batch.ts';
 import type { MachineFactory } from '../../machine/load.ts';
-import { nativeOpener } from '../../machine/native-machine.ts';
+import { NativeMachine, nativeOpener } from '../../machine/native-machine.ts';
 import { Configuration } from '../../paxos/configuration.ts';
 import type { MachineBinding } from '../../platform/addon/binding.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
@@ -26,7 +26,7 @@ import {
   ROLE_REMOVED,
 } from '../../platform/memory/layout.ts';
 import { StageTimes } from '../../platform/memory/stage-times.ts';
-import { StatusReader, StatusWriter } from '../../platform/memory/status-block.ts';
+import { StatusReader, StatusWriter, windowIdOf } from '../../platform/memory/status-block.ts';
 import { FileSnapshotStore } from '../../storage/snapshot/file-store.ts';
 import type { Crc } from '../../storage/snapshot/format.ts';
 import { MemorySnapshotStore, volatileInterval } from '../../storage/snapshot/memory-store.ts';
@@ -143,6 +143,7 @@ export class GroupBuilder {
     const openNative = nativeOpener(this.#addon, groupId, data.memberIndex);
     const machine = this.#createMachine({ groupId, replicaIndex: data.memberIndex, openNative });
     this.#machines.set(groupId, machine);
+    if (machine instanceof NativeMachine) machine.share(windowIdOf(group.status));
     const { heartbeatTicks, electionTimeoutTicks, electionJitterTicks, windowSlotsMax } = data.tuning;
     const { leaseMs, clockDriftPpm: driftPpm } = data.tuning;
     const driver = new GroupDriver({

@@ -1,0 +1,139 @@
+// Lets application threads query a replica's machine between two log slots, without a message to its worker.
+//
+//   worker   close ─▶ apply a slot ─▶ open(position) ─▶ replies leave
+//   reader   floor = highest position of all replicas ─▶ enter a window that is open at the floor ─▶ query ─▶ leave
+//
+// W1  A machine changes only while its window is closed and no reader is inside.
+// W2  An open window shows the state after exactly `position` slots of the log.
+// W3  `highest` never decreases, even if the worker dies. It is raised before any reply of that position leaves.
+// W4  A reader never waits. The worker waits only for readers that are inside, and each of them runs one query.
+//
+// This is a try-lock and not a seqlock, because a machine unmaps memory when it grows or restores.
+#pragma once
+#include <algorithm>
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <thread>
+#include <vector>
+
+#include "synod_machine.h"
+
+namespace synod {
+
+class alignas(64) ReadWindow {
+ public:
+  // Shows `state` to readers. The machine of a restarted worker replaces its predecessor this way.
+  void open(void* state, int64_t position, double logTimeMs) {
+    std::lock_guard<std::mutex> lock(workers_);
+    drain();
+    state_ = state;
+    position_ = position;
+    logTimeMs_ = logTimeMs;
+    if (position > highest_.load()) highest_.store(position);
+    readers_.fetch_and(~kClosed);
+  }
+
+  // On return, no reader uses `state`.
+  void close(const void* state) {
+    std::lock_guard<std::mutex> lock(workers_);
+    if (state_ == state) drain();
+  }
+
+  int64_t highest() const { return highest_.load(); }
+
+  // Calls `read(state, position, logTimeMs)` and returns true if the window is open at `floor` or later.
+  template <typename Read>
+  bool tryRead(int64_t floor, Read read) {
+    // Checking first keeps a stream of readers from starving `drain`.
+    if (highest_.load() < floor || (readers_.load() & kClosed) != 0) return false;
+    const bool isUsable = (readers_.fetch_add(1) & kClosed) == 0 && position_ >= floor;
+    if (isUsable) read(state_, position_, logTimeMs_);
+    readers_.fetch_sub(1);
+    return isUsable;
+  }
+
+ private:
+  static constexpr int32_t kClosed = 1 << 30;
+
+  void drain() {
+    readers_.fetch_or(kClosed);
+    while (readers_.load() != kClosed) std::this_thread::yield();
+  }
+
+  // The number of readers inside, and kClosed.
+  std::atomic<int32_t> readers_{kClosed};
+  std::atomic<int64_t> highest_{0};
+  // A terminated worker may still be freeing its machine while its replacement runs.
+  std::mutex workers_;
+  void* state_ = nullptr;
+  int64_t position_ = 0;
+  double logTimeMs_ = 0;
+};
+
+// The worker's side of a window. Without `attach`, every method does nothing.
+class WindowOwner {
+ public:
+  void attach(std::shared_ptr<ReadWindow> window, void* state) {
+    window_ = std::move(window);
+    state_ = state;
+  }
+
+  // The machine has applied `position` slots.
+  void publish(int64_t position, double logTimeMs) {
+    if (!window_) return;
+    position_ = position;
+    logTimeMs_ = logTimeMs;
+    isOpen_ = true;
+    window_->open(state_, position, logTimeMs);
+  }
+
+  // The machine is about to change, or to be freed. It stays hidden until the next `publish`.
+  void hide() {
+    if (isOpen_) window_->close(state_);
+    isOpen_ = false;
+  }
+
+  // Keeps readers out during a call that leaves the logical state alone but may reorganize memory.
+  class Pause {
+   public:
+    explicit Pause(WindowOwner* owner) : owner_(owner), wasOpen_(owner->isOpen_) { owner->hide(); }
+    ~Pause() {
+      if (wasOpen_) owner_->publish(owner_->position_, owner_->logTimeMs_);
+    }
+
+   private:
+    WindowOwner* owner_;
+    bool wasOpen_;
+  };
+
+ private:
+  std::shared_ptr<ReadWindow> window_;
+  void* state_ = nullptr;
+  int64_t position_ = 0;
+  double logTimeMs_ = 0;
+  bool isOpen_ = false;
+};
+
+// Queries the most advanced of the local replicas of one shard.
+struct ShardReader {
+  std::vector<std::shared_ptr<ReadWindow>> windows;
+
+  // Reads at or after `*position`, and raises it to the position that was read. Returns the answer's length, or -1 if no
+  // replica is available or the answer does not fit. The query must be one that writes nothing to the machine.
+  int64_t query(const synod_machine& calls, const uint8_t* bytes, int32_t length, uint8_t* answer, int64_t capacity, int64_t* position) const {
+    int64_t floor = *position;
+    for (const auto& window : windows) floor = std::max(floor, window->highest());
+    int64_t size = -1;
+    const auto read = [&](void* state, int64_t at, double logTimeMs) {
+      size = calls.query(state, bytes, length, logTimeMs, answer, capacity);
+      *position = at;
+    };
+    for (const auto& window : windows)
+      if (window->tryRead(floor, read)) break;
+    return size <= capacity ? size : -1;
+  }
+};
+
+}  // namespace synod
