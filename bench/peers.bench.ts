@@ -13,6 +13,7 @@ import { buildRaft, type PeerLoad, type PeerRun, runRaft } from './peers/c-raft.
 import { missingRedis, runRedis } from './peers/redis.ts';
 import { callAlone } from './promise-load.ts';
 import { median } from './repeat.ts';
+import { respCases } from './resp.bench.ts';
 import type { Figures } from './row.ts';
 import { warmUp } from './thread-time.ts';
 
@@ -35,6 +36,7 @@ export function peersCases({ shards, inFlight }: Settings): BenchCase[] {
     caseOf('one-group', one),
     caseOf('all-shards', { shards, inFlight, peerInFlight: GROUP_IN_FLIGHT }),
     caseOf('lone', { shards: 1, inFlight: 1, peerInFlight: 1 }),
+    ...respCases(),
   ];
 }
 

@@ -24,7 +24,12 @@ export function missingRedis(): string | undefined {
 }
 
 /** One run of SET over an empty log in `directory`. */
-export async function runRedis(directory: string, { payloadBytes, inFlight, seconds }: PeerLoad): Promise<PeerRun> {
+export function runRedis(directory: string, load: PeerLoad): Promise<PeerRun> {
+  return withRedis(directory, (port) => runBenchmark(port, 'set', load));
+}
+
+/** Runs `use` while a durable server listens on the port that it is given. */
+export async function withRedis<T>(directory: string, use: (port: string) => Promise<T>): Promise<T> {
   mkdirSync(directory, { recursive: true });
   const [port] = (await freePorts(1)).map(String) as [string];
   const durable = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
@@ -33,18 +38,27 @@ export async function runRedis(directory: string, { payloadBytes, inFlight, seco
   const ended = once(server, 'exit');
   try {
     await ready(server.stdout);
-    const connections = Math.min(CONNECTIONS, inFlight);
-    const pipeline = Math.ceil(inFlight / connections);
-    const load = ['-p', port, '-t', 'set', '-d', payloadBytes, '-c', connections, '-P', pipeline, '-r', KEYS, '--csv'];
-    const set = async (count: number): Promise<PeerRun> => {
-      const args = [...load, '-n', Math.max(inFlight, Math.round(count))].map(String);
-      return parse((await promisify(execFile)(CLIENT, args)).stdout);
-    };
-    return await set((await set(inFlight === 1 ? TRIAL / 20 : TRIAL)).opsPerSecond * seconds);
+    return await use(port);
   } finally {
     server.kill();
     await ended;
   }
+}
+
+/** Runs `redis-benchmark` for about `seconds`, after a trial that also warms the server up. */
+export async function runBenchmark(
+  port: string,
+  test: 'set' | 'get',
+  { payloadBytes, inFlight, seconds }: PeerLoad,
+): Promise<PeerRun> {
+  const connections = Math.min(CONNECTIONS, inFlight);
+  const pipeline = Math.ceil(inFlight / connections);
+  const load = ['-p', port, '-t', test, '-d', payloadBytes, '-c', connections, '-P', pipeline, '-r', KEYS, '--csv'];
+  const run = async (count: number): Promise<PeerRun> => {
+    const args = [...load, '-n', Math.max(inFlight, Math.round(count))].map(String);
+    return parse((await promisify(execFile)(CLIENT, args)).stdout);
+  };
+  return await run((await run(inFlight === 1 ? TRIAL / 20 : TRIAL)).opsPerSecond * seconds);
 }
 
 async function ready(output: NodeJS.ReadableStream): Promise<void> {
@@ -56,7 +70,7 @@ async function ready(output: NodeJS.ReadableStream): Promise<void> {
 
 /** "test","rps","avg_latency_ms","min_latency_ms","p50_latency_ms","p95_latency_ms","p99_latency_ms","max_latency_ms" */
 function parse(csv: string): PeerRun {
-  const row = csv.split('\n').find((line) => line.startsWith('"SET"')) ?? '';
+  const row = csv.split('\n').find((line) => /^"[SG]ET"/.test(line)) ?? '';
   const [rate = Number.NaN, , , p50 = Number.NaN, , p99 = Number.NaN] = [...row.matchAll(/"([\d.]+)"/g)].map(
     ([, value]) => Number(value),
   );

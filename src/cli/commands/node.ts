@@ -68,6 +68,7 @@ function openedJson(node: Node): object {
     pid: process.pid,
     listen: listen ?? null,
     client: node.clientUrl ?? null,
+    resp: node.respUrl ?? null,
     monitor: node.monitor?.url ?? null,
     durability,
     device: worker?.device ?? null,
@@ -80,8 +81,9 @@ function openedLine(node: Node): string {
   const [worker] = workers;
   const device = `${worker?.device ?? '?'}${worker?.durable === true ? '' : ', not durable'}`;
   const client = node.clientUrl === undefined ? 'no client endpoint' : `clients at ${node.clientUrl}`;
+  const redis = node.respUrl === undefined ? '' : `, Redis clients at ${node.respUrl}`;
   const dashboard = node.monitor === undefined ? '' : `, dashboard at ${node.monitor.url}`;
-  return `node ${node.id} is open: nodes at ${listen?.host}:${listen?.port}, ${client}${dashboard}, log device ${device}`;
+  return `node ${node.id} is open: nodes at ${listen?.host}:${listen?.port}, ${client}${redis}${dashboard}, log device ${device}`;
 }
 
 /** Diagnostics to the error stream, a line each. */

@@ -7,11 +7,15 @@ import { STRING_COMMANDS } from './string-commands.ts';
 
 /** Libraries choose their commands by this version. */
 const REDIS_VERSION = '7.0.0';
-const INFO = [
-  `# Server\r\nredis_version:${REDIS_VERSION}\r\nredis_mode:standalone\r\nserver_name:synod\r\n`,
-  '# Persistence\r\nloading:0\r\n',
-  '# Replication\r\nrole:master\r\n',
-].join('\r\n');
+/** ioredis holds its commands back while `loading` is 1. */
+const info = (_args: Buffer[], { isLoading }: Client): string =>
+  bulk(
+    [
+      `# Server\r\nredis_version:${REDIS_VERSION}\r\nredis_mode:standalone\r\nserver_name:synod\r\n`,
+      `# Persistence\r\nloading:${Number(isLoading)}\r\n`,
+      '# Replication\r\nrole:master\r\n',
+    ].join('\r\n'),
+  );
 
 /** The password is a token from `synod token`. It identifies the client, so the user name is ignored. */
 function auth(args: Buffer[], client: Client): string {
@@ -85,7 +89,7 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(
     ping: command('read', 0, 1, ([message]) => (message === undefined ? '+PONG\r\n' : bulk(latin1(message)))),
     echo: command('read', 1, 1, ([message]) => bulk(latin1(message))),
     select: command('read', 1, 1, ([index]) => (int64(index) === 0n ? OK : reject('ERR DB index is out of range'))),
-    info: command('read', 0, MANY, () => bulk(INFO)),
+    info: command('read', 0, MANY, info),
     client: command('read', 1, MANY, clientCommand),
     command: command('read', 0, MANY, describeCommands),
     function: command('read', 1, MANY, ([action]) =>

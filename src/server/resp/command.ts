@@ -30,6 +30,8 @@ export interface Client {
   readonly nil: string;
   readonly payloadBytesMax: number;
   readonly isAuthenticated: boolean;
+  /** True while a new node has not met its peers. */
+  readonly isLoading: boolean;
   authenticate(token: string): void;
 }
 

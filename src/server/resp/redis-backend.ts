@@ -16,7 +16,7 @@ import { checkKey, type Plan } from './command.ts';
 import type { RespContext } from './context.ts';
 import { shardOfBytes } from './key-routing.ts';
 import { Keyspace } from './keyspace.ts';
-import { reject } from './replies.ts';
+import { LOADING, reject } from './replies.ts';
 
 /** One transaction of a plan. `indexes` are the places of its results among those of a plan that was split. */
 export interface Part {
@@ -55,7 +55,7 @@ export class RedisBackend {
   get routing(): Routing {
     if (this.#routing !== undefined) return this.#routing;
     const { routing } = this.#context.target;
-    if (routing instanceof Promise) reject('LOADING this new node has not met its peers yet');
+    if (routing instanceof Promise) reject(LOADING);
     this.#routes = keysOfShards(routing);
     this.#markBytes = routing.isKvBeside === true ? BESIDE_MARK_BYTES : 0;
     this.#routing = routing;
@@ -81,6 +81,7 @@ export class RedisBackend {
 
   /** The node refuses the upgrade until every member has said that it supports it, which takes a moment at startup. */
   async #proposeUpgrade(route: string): Promise<void> {
+    if (await this.#calls.isCurrent(route)) return;
     for (const deadline = performance.now() + RETRY_MS; ; await delay(UPGRADE_POLL_MS)) {
       try {
         if ((await this.#calls.propose(route, encodeUpgrade(KV_VERSION_NEEDED)))[0] === KV_OK) return;

@@ -23,7 +23,7 @@ import type { RespContext } from './context.ts';
 import { shardOfBytes } from './key-routing.ts';
 import type { RequestParser } from './parser.ts';
 import type { Part, RedisBackend } from './redis-backend.ts';
-import { CommandError, errorLine, errorReply, OK, reject } from './replies.ts';
+import { CommandError, errorLine, errorReply, LOADING, OK, reject } from './replies.ts';
 import { Transaction } from './transaction.ts';
 
 /** Unanswered commands per connection. With the default `payloadBytesMax`, their replies fit `connectionBytesMax`. */
@@ -71,6 +71,10 @@ export class RedisConnection extends Connection implements Client {
 
   get isAuthenticated(): boolean {
     return this.identity !== undefined;
+  }
+
+  get isLoading(): boolean {
+    return this.context.target.routing instanceof Promise;
   }
 
   protected get isIdle(): boolean {
@@ -219,7 +223,7 @@ export class RedisConnection extends Connection implements Client {
 
   #runSteps(steps: Steps, isWrite: boolean, size: number): boolean {
     if (this.#logged + this.#queries > 0) return false;
-    void this.#backend.routing;
+    if (this.isLoading) reject(LOADING);
     const slot = this.#reserve(size);
     const reply = steps(this.#backend.keyspace).catch((error) => errorReply(error, isWrite));
     this.#holdUntil(reply.then((text) => this.#fill(slot, text, isWrite)));

@@ -1,7 +1,9 @@
 /** Redis clients against the server: a seeded comparison with redis-server, real libraries, access and limits. */
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
+import type { SecureContextOptions } from 'node:tls';
 import { promisify } from 'node:util';
 import { createKeyv } from '@keyv/redis';
 import { RedisStore } from 'connect-redis';
@@ -14,6 +16,7 @@ import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
 import { RedisListener } from '../../../../src/server/resp/listener.ts';
 import { ProtocolError, RequestParser } from '../../../../src/server/resp/parser.ts';
 import { RespServer, type RespServerOptions } from '../../../../src/server/resp/server.ts';
+import { TestCertificates } from '../../../support/certificates.ts';
 import { effort } from '../../../support/effort.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { freePorts } from '../../../support/node-process.ts';
@@ -22,11 +25,17 @@ import { until } from '../../../support/until.ts';
 const test = suite('server/resp/redis-connection');
 const withRedis = spawnSync('redis-server', ['--version']).status === 0 ? test : test.skip;
 const host = '127.0.0.1';
+const listeners: RedisListener[] = [];
 
-async function serve(shards = 1, options: Partial<RespServerOptions> = {}) {
+test.after.each(async () => {
+  await Promise.all(listeners.splice(0).map((listener) => listener.close(100)));
+});
+
+async function serve(shards = 1, options: Partial<RespServerOptions> = {}, tls?: SecureContextOptions) {
   const target = Object.assign(new KvCluster(shards).process(), { status: () => ({ shards: [] }) });
   const server = new RespServer({ target, payloadBytesMax: 1 << 16, timeoutMs: 1000, ...options });
-  const listener = await RedisListener.open(server, { host, port: 0 });
+  const listener = await RedisListener.open(server, { host, port: 0 }, tls);
+  listeners.push(listener);
   return { target, server, url: listener.url, port: listener.address.port, close: () => listener.close(100) };
 }
 
@@ -125,6 +134,27 @@ test('ioredis, node-redis, connect-redis and @keyv/redis work', async () => {
   await close();
 });
 
+test('conditional deletes, absolute expiry, reserved keys and large key lists', async () => {
+  const { url, close } = await serve(2);
+  const io = new Redis(url);
+  const call = (line: string) =>
+    io.call(line.split(' ')[0], ...line.split(' ').slice(1)).catch((error) => error.message);
+  const at = Math.floor(Date.now() / 1000) + 100_000;
+  const script = `SET a 1|SET a 2 IFEQ 0|SET a 2 IFEQ 1|DELEX a IFEQ 1|TTL a|EXPIREAT a ${at}|DELIFEQ b 1|TTL b`;
+  assert.equal(await Promise.all(script.split('|').map(call)), ['OK', null, 'OK', 0, -1, 1, 0, -2]);
+  assert.ok(Math.abs((await io.expiretime('a')) - at) < 60);
+  assert.is(await call('DELEX a IFEQ 2'), 1);
+  assert.match(String(await call('SCAN 12345')), 'invalid cursor');
+  assert.match(String(await call(`SET a ${'x'.repeat(70_000)}`)), 'payloadBytesMax');
+  assert.match(String(await io.set(Buffer.from('\xffsynod\0x', 'latin1'), '1').catch(String)), 'reserved');
+  const keys = Array.from({ length: 3000 }, (_, i) => `${i}`.padStart(60, 'k'));
+  await Promise.all(keys.map((key) => io.set(key, '1')));
+  assert.is((await io.keys('k*')).length, keys.length);
+  assert.is(await io.del(keys), keys.length);
+  await io.quit();
+  await close();
+});
+
 test('a lost answer is reported as unknown, and the connection stays open', async () => {
   const { port, target, close } = await serve();
   await exchange(port, pipeline('SET n 1'));
@@ -156,6 +186,62 @@ test('a POST, an oversized length and an unfinished request end the connection',
   assert.is(await exchange(port, pipeline('GET a')), '$-1\r\n+OK\r\n');
   await until(() => server.heldBytes === 0);
   await close();
+});
+
+test('TLS requires a certificate, unless there is an access file and the client has a token', async () => {
+  const certificates = await TestCertificates.make();
+  const files = await certificates.node(1);
+  const [ca, cert, key] = [files.ca, files.certificate, files.key].map((path) => readFileSync(path));
+  certificates.remove();
+  const ping = async (port: number, identity: object, password = ''): Promise<string> => {
+    const tls = { ca, checkServerIdentity: () => undefined, ...identity };
+    const client = new Redis({ host, port, tls, password, retryStrategy: null }).on('error', () => {});
+    return client
+      .ping()
+      .catch(() => 'refused')
+      .finally(() => client.disconnect());
+  };
+  const mutual = await serve(1, {}, { ca, cert, key });
+  assert.equal([await ping(mutual.port, { cert, key }), await ping(mutual.port, {})], ['PONG', 'refused']);
+  const access = new Authorizer([{ name: 'app', role: 'read', token: digestOf('secret') }], '');
+  const guarded = await serve(1, { access }, { ca, cert, key });
+  const attempts = [ping(guarded.port, {}, 'secret'), ping(guarded.port, { cert, key }), ping(guarded.port, {})];
+  assert.equal(await Promise.all(attempts), ['PONG', 'PONG', 'refused']);
+  await Promise.all([mutual.close(), guarded.close()]);
+});
+
+test('a client that does not read costs bounded memory and is disconnected', async () => {
+  const limits = { connectionBytesMax: 1 << 22, sweepMs: 10, stallMs: 300 };
+  const { port, server, close } = await serve(1, { limits });
+  await exchange(port, pipeline(`SET big ${'x'.repeat(60_000)}`));
+  const socket = connect(port, host).on('error', () => {});
+  socket.write(encode(['GET', 'big']).repeat(100_000));
+  let peak = 0;
+  await until(() => {
+    peak = Math.max(peak, server.heldBytes);
+    return server.samples().some(({ labels }) => labels['reason'] === 'stalled');
+  });
+  assert.ok(peak > 0 && peak < 2 * limits.connectionBytesMax, `${peak}`);
+  await until(() => server.heldBytes === 0);
+  socket.destroy();
+  await close();
+});
+
+test('many clients are served up to the connection limit, and a silent one must authenticate in time', async () => {
+  const connectionsMax = effort(100, 1000);
+  const { port, close } = await serve(1, { limits: { connectionsMax } });
+  const sockets = Array.from({ length: connectionsMax }, () => connect(port, host).setEncoding('latin1'));
+  const replies = sockets.map(async (socket) => {
+    socket.write(encode(['INCR', 'n']));
+    return (await once(socket, 'data'))[0];
+  });
+  assert.is(new Set(await Promise.all(replies)).size, connectionsMax);
+  assert.is(await exchange(port, ''), '-ERR max number of clients reached\r\n');
+  for (const socket of sockets) socket.destroy();
+  await close();
+  const guarded = await serve(1, { access: new Authorizer([], ''), limits: { sweepMs: 10, authMs: 50 } });
+  assert.match(await exchange(guarded.port, ''), /^-NOAUTH/);
+  await guarded.close();
 });
 
 test('the parser gives the same result for any chunking of valid or damaged input', () => {

@@ -1,0 +1,86 @@
+/** Redis clients against real nodes. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Redis } from 'ioredis';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { kv, type NodeOptions, openNode } from '../../src/index.ts';
+import { digestOf } from '../../src/server/http/auth.ts';
+import { freePorts } from '../support/node-process.ts';
+import { until } from '../support/until.ts';
+
+const test = suite('integration/redis');
+
+async function openNodes(count: number, options: (directory: string) => NodeOptions = () => ({})) {
+  const directory = mkdtempSync(join(tmpdir(), 'synod-redis-'));
+  const members = (await freePorts(count)).map((port, i) => `${i + 1}@127.0.0.1:${port}`);
+  const common = { members, shards: 2, workers: 1, bootstrap: true, resp: { listen: 0 }, ...options(directory) };
+  const nodes = await Promise.all(
+    members.map((_, i) => openNode({ ...common, id: i + 1, directory: join(directory, `${i}`) })),
+  );
+  await Promise.all(nodes.map((node) => node.ready()));
+  const clients = nodes.map((node) => new Redis(node.respUrl as string, { lazyConnect: true, retryStrategy: null }));
+  const close = async (): Promise<void> => {
+    for (const client of clients) client.disconnect();
+    await Promise.all(nodes.map((node) => node.close()));
+    rmSync(directory, { recursive: true, force: true });
+  };
+  return { nodes, clients, directory, close };
+}
+
+test('pipelines keep their order on every node, share keys with the store, and survive a shutdown', async () => {
+  const { nodes, clients, close } = await openNodes(3);
+  try {
+    await Promise.all(
+      clients.map(async (client, n) => {
+        const replies: Promise<unknown>[] = [];
+        const expected: unknown[] = [];
+        for (let i = 1; i <= 100; i++) {
+          replies.push(client.get(`own${n}`), client.set(`own${n}`, i), client.mget(`own${n}`, 'missing'));
+          expected.push(i === 1 ? null : `${i - 1}`, 'OK', [`${i}`, null]);
+        }
+        assert.equal(await Promise.all(replies), expected);
+        await Promise.all(Array.from({ length: 2000 }, () => client.incr('counter')));
+      }),
+    );
+    assert.is((await kv(nodes[0]).get('counter'))?.value, '6000');
+    await kv(nodes[1]).put('{é}ü', 'from the store');
+    assert.is(await clients[2].get('{é}ü'), 'from the store');
+    await clients[0].set('brief', '1', 'PX', 50);
+    await until(async () => (await clients[1].exists('brief')) === 0);
+
+    // Every increment that the closing node applies must be acknowledged, or be reported as unknown.
+    const calls = Array.from({ length: 5000 }, () => clients[0].incr('closing').then(() => 'OK', String));
+    await calls[0];
+    await nodes[0].close();
+    const outcomes = await Promise.all(calls);
+    const applied = Number(await clients[1].get('closing'));
+    const acknowledged = outcomes.filter((outcome) => outcome === 'OK').length;
+    const unknown = outcomes.filter((outcome) => outcome.includes('UNKNOWN')).length;
+    assert.ok(acknowledged <= applied && applied <= acknowledged + unknown, `${acknowledged} ${unknown} ${applied}`);
+  } finally {
+    await close();
+  }
+});
+
+test("the commands work beside a user's machine, and a token that leaves the access file is cut off", async () => {
+  const entry = (token: string): string => `app: { role: write, token: 'sha256:${digestOf(token)}' }`;
+  const { clients, directory, close } = await openNodes(1, (place) => {
+    writeFileSync(join(place, 'access.yaml'), entry('secret'));
+    return { machine: 'counter', client: { access: join(place, 'access.yaml') } };
+  });
+  const [client] = clients;
+  try {
+    client.options.password = 'secret';
+    client.on('error', () => {});
+    assert.equal([await client.set('a', '1'), await client.append('a', '2'), await client.get('a')], ['OK', 2, '12']);
+    assert.equal(await client.keys('*'), ['a']);
+    writeFileSync(join(directory, 'access.yaml'), `${entry('another')}\n`);
+    await until(() => client.status === 'end');
+  } finally {
+    await close();
+  }
+});
+
+test.run();
