@@ -16,6 +16,7 @@ export type {
 export type {
   ClusterStatus,
   LinkStatus,
+  MachineStatus,
   MemberStatus,
   NodeShardStatus,
   NodeStatus,
@@ -62,6 +63,7 @@ export {
   type ApplyContext,
   defineMachine,
   type Machine,
+  type MachineContext,
   type MachineDefinition,
   type StoreMachineDefinition,
 } from './machine/define-machine.ts';

@@ -23,6 +23,8 @@ export interface Command {
   slot: number;
   /** @internal The leader's calendar time in milliseconds; 0 or absent if the batch has none. */
   calendarMs?: number;
+  /** The shard's active machine version; 0 until the first switch. The engine always sets it. */
+  version?: number;
 }
 
 /** Room for the answer, in place: write at most `capacity` bytes at `offset` and set `length`. */
@@ -60,6 +62,7 @@ export interface CommandBatch {
   /** As in a `Command`; the same for all of them. */
   logTimeMs: number;
   slot: number;
+  version?: number;
 }
 
 /** Room for the answers to a batch: write one at `offset`, end it, and `offset` is where the next one goes. */
@@ -79,6 +82,13 @@ export interface Replies {
 }
 
 export interface StateMachine {
+  /** @internal The name and version that the machine's module declares. */
+  readonly declared?: { name?: string | undefined; version: number } | undefined;
+  /**
+   * Optional, for modules that export a `version`: converts the state when the shard switches versions. It runs at the
+   * same log position on every replica. `isUnused` is true if the machine has not applied a command yet.
+   */
+  migrate?(fromVersion: number, toVersion: number, isUnused: boolean): void;
   /** @internal The leader logs its calendar time with each batch. */
   readonly usesCalendar?: boolean;
   /** @internal The command that made `apply` throw, as text. */
@@ -125,12 +135,14 @@ export interface StateMachine {
    * Replaces the state by an image, whose chunks come one by one as `snapshot` gave them. What it returns, as a generator method does, is
    * driven to its end in steps, between other work: yield after each chunk, so that nobody waits for gigabytes. Nothing is applied or asked until then.
    */
-  restore(chunks: Iterable<Uint8Array>): void | Iterable<unknown>;
+  restore(chunks: Iterable<Uint8Array>, version?: number): void | Iterable<unknown>;
 }
 
 export interface MachineOptions {
   groupId: number;
   replicaIndex: number;
+  /** The setting `machineOptions`, if there is one. */
+  machineOptions?: unknown;
   /** Opens a machine in native code: a ready-made one by name, or a shared library by its path. A text says why there is none. */
   openNative?(name: string): StateMachine | string;
 }

@@ -100,7 +100,20 @@ export interface StageStatus {
   duration: StageHistogram;
 }
 
+/** The versions of a user machine. */
+export interface MachineStatus {
+  name: string | null;
+  /** The version of the code in this process. */
+  version: number;
+  /** The lowest version that a shard here has switched to. Commands that this version introduced are safe to send. */
+  activeVersion: number;
+  /** The version that each other node announced; null if it has announced none. */
+  members: { id: number; version: number | null }[];
+}
+
 export interface ClusterStatus {
+  /** Absent for the kv machine. */
+  machine?: MachineStatus;
   durability: string;
   shards: ShardStatus[];
   workers: WorkerStatus[];
@@ -124,6 +137,8 @@ export interface LinkStatus extends LinkSnapshot {
 }
 
 export interface NodeStatus {
+  /** Absent for the kv machine. */
+  machine?: MachineStatus;
   id: number;
   durability: string;
   /** Where the others reach this node. */

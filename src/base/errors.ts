@@ -78,6 +78,8 @@ export const ERROR_CODES = {
   ERR_SYNOD_NOT_FOUND: { retryable: false },
   /** Over HTTP: `If-Match` or `If-None-Match` does not hold. Nothing was changed. */
   ERR_SYNOD_PRECONDITION: { retryable: false },
+  /** After a crash, the machine answers logged commands differently than the code that acknowledged them. */
+  ERR_SYNOD_REPLAY_DIFFERS: { retryable: false },
   /** The requested membership change is invalid. Nothing was changed. */
   ERR_SYNOD_MEMBERS: { retryable: false },
   /** Another membership change is in progress, or some shards have not completed the last one. */

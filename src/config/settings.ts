@@ -31,6 +31,7 @@ import { address, members } from './addresses.ts';
 import {
   aFunction,
   integer,
+  jsonObject,
   listOf,
   multiple,
   odd,
@@ -119,6 +120,13 @@ export const SETTINGS: readonly Setting[] = [
     'worker threads per replica; auto is 1 in a cluster, and one per core (at most shards) in a node',
   ),
   both('machine', 'kv', textOrUrl("'kv', 'counter', 'audit', or the path or URL of a module"), 'the state machine'),
+  both('machineOptions', undefined, jsonObject(), 'plain data for a user machine; must be equal on all nodes'),
+  both(
+    'acceptChangedReplies',
+    false,
+    yesOrNo(),
+    'start even if the machine answers logged commands differently than before; this changes acknowledged outcomes',
+  ),
   both(
     'durability',
     'auto',

@@ -30,6 +30,8 @@ export interface CommonConfig {
   workers: number | 'per-group';
   /** The state machine: 'kv', 'counter', 'audit', or the path or URL of a module. Default: `'kv'`. */
   machine: string;
+  machineOptions: object | undefined;
+  acceptChangedReplies: boolean;
   /** How the log is written; auto picks the fastest durable mode that works on the directory. Default: `'auto'`. */
   durability: Durability;
   /** Maximum size of a command or query. Default: 64 KiB. */

@@ -5,6 +5,7 @@
  *   value from code or a file ──────▶ read ─▶ normalized value, or undefined if it is invalid
  *   text of a flag or variable ─▶ parse ─┘
  */
+import { isDeepStrictEqual } from 'node:util';
 
 export interface Range {
   /** A description of the allowed values, for help and error messages. */
@@ -82,6 +83,20 @@ export function text(allowed: string): Range {
 export function textOrUrl(allowed: string): Range {
   const read = (value: unknown): unknown => (value instanceof URL ? value.href : isText(value) ? value : undefined);
   return { allowed, read, parse: (words) => words };
+}
+
+/** Accepts an object that JSON keeps exactly, or the JSON text of one. */
+export function jsonObject(): Range {
+  const read = (value: unknown): unknown => {
+    try {
+      const copy: unknown = JSON.parse(typeof value === 'string' ? value : JSON.stringify(value));
+      const isExact = typeof value === 'string' || isDeepStrictEqual(copy, structuredClone(value));
+      return isExact && typeof copy === 'object' && copy !== null && !Array.isArray(copy) ? copy : undefined;
+    } catch {
+      return undefined;
+    }
+  };
+  return { allowed: 'an object of JSON values', read, parse: (words) => words };
 }
 
 export function yesOrNo(): Range {

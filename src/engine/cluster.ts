@@ -23,7 +23,10 @@ export class Cluster extends Engine {
   status(): ClusterStatus {
     const { durability, shards } = this.#config;
     const { topology, router, workers } = this;
-    return describeCluster({ durability, topology, router, slots: workers.slots }, shards);
+    return {
+      ...describeCluster({ durability, topology, router, slots: workers.slots }, shards),
+      ...this.rollout?.status,
+    };
   }
 
   /** Returns `status()` in the Prometheus text format. */

@@ -24,6 +24,7 @@ import type { LaneClient } from './calls/lane-client.ts';
 import { publishHandle } from './calls/lifecycle-events.ts';
 import { type ThreadInit, ThreadPorts } from './calls/thread-ports.ts';
 import { type MachineDeployment, snapshotBeforeClose } from './machine-deployment.ts';
+import { MachineRollout } from './machine-rollout.ts';
 import { Allocations, type Inspection, Inspections } from './workers/inspections.ts';
 import type { SharedMemory } from './workers/shared-memory.ts';
 import type { Supervisor, WorkerSlot } from './workers/supervisor.ts';
@@ -36,6 +37,8 @@ export class Engine<_Router = unknown> extends Handle {
   /** The server for the dashboard, probes and metrics, if `monitorListen` is set. */
   monitor: MonitorHandle | undefined;
   protected readonly workers: Supervisor;
+  /** @internal */
+  readonly rollout: MachineRollout | undefined;
   readonly #parts: EngineParts;
   readonly #config: EngineConfig;
   readonly #memory: EngineParts['memory'];
@@ -53,6 +56,17 @@ export class Engine<_Router = unknown> extends Handle {
     this.#memory = memory;
     this.#release = release;
     this.workers = makeWorkers(this);
+    this.rollout =
+      parts.machine &&
+      new MachineRollout(parts.machine, {
+        shards: config.shards,
+        others: () => this.otherMembers(),
+        send: (nodeId, bytes) => this.sendNews(topology.nodeIds.indexOf(nodeId), bytes),
+        tellWorkers: (isAgreed) => {
+          for (const slot of this.workers.slots) slot.post({ kind: 'machineAgreed', isAgreed });
+        },
+        warn: (text) => this.warn(text),
+      });
     this.#threads = new ThreadPorts({
       announce: (lanes) => this.#announce(lanes),
       withdraw: (laneId, group) => this.withdrawLane(laneId, group),
@@ -74,6 +88,13 @@ export class Engine<_Router = unknown> extends Handle {
     this.pump.start();
     publishHandle('opened', this.topology);
   }
+
+  /** The ids of the members in other processes. */
+  protected otherMembers(): number[] {
+    return [];
+  }
+
+  protected sendNews(_memberIndex: number, _bytes: Uint8Array): void {}
 
   protected slot(replica: number, group: GroupId): WorkerSlot {
     return this.workers.slots[replica * this.topology.workers + this.workerOf(group)];
@@ -141,6 +162,7 @@ export class Engine<_Router = unknown> extends Handle {
   /** @internal */
   onWorkerMessage(slot: WorkerSlot, message: WorkerMessage): void {
     if (message.kind === 'inspected') this.#inspections.settle(message);
+    else if (message.kind === 'machineVersion') this.rollout?.onActive(message.groupId, message.version);
     else if (message.kind === 'warning') this.warn(message.message);
     else if (message.kind === 'progress') this.#onProgress(slot, message);
     else if (message.kind === 'deviates') this.#onDeviates(message);
@@ -185,6 +207,7 @@ export class Engine<_Router = unknown> extends Handle {
   /** @internal */
   onWorkerUp(slot: WorkerSlot): void {
     if (slot.restarts === 0) return;
+    slot.post({ kind: 'machineAgreed', isAgreed: this.#parts.machine?.isAgreed === true });
     const { replica, worker } = slot;
     this.onRestart(replica, worker);
     this.#threads.tell({ kind: 'restart', replica, worker });

@@ -3,60 +3,110 @@
  *
  *   check (reads only) ─▶ the workers start ─▶ record in <directory>/machine.json ─▶ … ─▶ snapshot at close
  */
+import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { BUILTIN_MACHINES } from '../api/state-machine.ts';
 import { SynodError } from '../base/errors.ts';
 import type { CommonConfig } from '../config/index.ts';
-import { describeMachine, type MachineDescription, type MachineIdentity } from '../machine/load.ts';
+import {
+  describeMachine,
+  type HostingOptions,
+  type MachineDescription,
+  type MachineIdentity,
+} from '../machine/load.ts';
 import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../platform/memory/layout.ts';
 import type { StatusReader } from '../platform/memory/status-block.ts';
+import type { MachineSetup } from '../replica/worker/protocol.ts';
 import { mismatch, readJson, writeDurably } from '../storage/datadir/files.ts';
 import { detectMachine } from './backup/detect-machine.ts';
 
-interface MachineFile extends MachineIdentity {
-  /** The log and the snapshots may contain unmarked kv commands and images from before the machine was added. */
-  beganAsKv?: boolean;
-}
+/** `version` is the highest one that a shard has switched to. */
+interface MachineFile extends MachineIdentity, Pick<MachineSetup, 'beganAsKv' | 'beganVersioned' | 'machineOptions'> {}
 
 export interface MachineDeployment {
-  beganAsKv: boolean;
-  warnings: string[];
-  snapshotsAtClose: boolean;
+  /** What members compare before they switch versions. */
+  readonly announced: MachineIdentity & { optionsHash: string };
+  readonly setup: MachineSetup;
+  /** Every member has announced the same as this process. */
+  isAgreed: boolean;
+  readonly warnings: string[];
+  readonly snapshotsAtClose: boolean;
   /** Call it once the workers have restored their snapshots, before any command is accepted. */
   record(): void;
+  /** A shard has switched to `version`, so older code must be refused from now on. */
+  noteActive(version: number): void;
 }
 
 /** Loads the machine and checks it against the directory. Rejects with ERR_SYNOD_DIRECTORY_MISMATCH. */
 export async function prepareMachine(config: CommonConfig, isNode: boolean): Promise<MachineDeployment> {
-  const machine = await describeMachine(config.machine);
-  const warnings = machine.stateProblem === undefined ? [] : [`Snapshots will fail: ${machine.stateProblem}.`];
-  if (config.directory === undefined || config.durability === 'memory')
-    return { beganAsKv: false, warnings, snapshotsAtClose: false, record: () => {} };
-  const directory = resolve(config.directory);
+  const { machineOptions, acceptChangedReplies } = config;
+  const machine = await describeMachine(config.machine, machineOptions);
+  const { identity } = machine;
+  const directory = config.directory === undefined || config.durability === 'memory' ? '' : resolve(config.directory);
   const path = join(directory, 'machine.json');
-  const recorded = existsSync(path) ? readJson<MachineFile>(path) : undefined;
-  // A directory that was only ever opened as kv, and never used, is free to take any machine.
-  const isUnused = recorded?.kind === 'kv' && machine.identity.kind !== 'kv' && detectMachine(directory) === 'nothing';
-  const stored = isUnused ? undefined : (recorded ?? inferIdentity(directory, machine));
-  const remedy = stored === undefined ? undefined : conflict(stored, machine, isNode);
-  if (stored !== undefined && remedy !== undefined) {
-    throw mismatch(
-      `${directory} holds the data of ${label(stored)} and cannot be opened with ${label(machine.identity)}. ${remedy}`,
-    );
-  }
-  const beganAsKv = stored?.beganAsKv === true || (stored?.kind === 'kv' && machine.identity.kind !== 'kv');
-  const file: MachineFile = { ...machine.identity, ...(beganAsKv && { beganAsKv }) };
-  const record = (): void => {
-    if (JSON.stringify(file) !== JSON.stringify(recorded)) writeDurably(directory, path, file);
+  let recorded = directory !== '' && existsSync(path) ? readJson<MachineFile>(path) : undefined;
+  const stored = directory === '' ? undefined : checkDirectory(directory, recorded, machine, isNode);
+  const isFirstUse = stored === undefined || stored.kind === 'kv';
+  const origin = {
+    ...((stored?.beganAsKv === true || (stored?.kind === 'kv' && identity.kind !== 'kv')) && { beganAsKv: true }),
+    ...((stored?.beganVersioned === true || (isFirstUse && identity.version > 0)) && { beganVersioned: true }),
+    machineOptions,
   };
-  return { beganAsKv, warnings, snapshotsAtClose: machine.isTyped, record };
+  let active = stored?.version ?? 0;
+  let isStarted = false;
+  const record = (): void => {
+    isStarted = true;
+    // Until the switch, the previous code may return, even if it had no name.
+    const name = isFirstUse || active === identity.version ? identity.name : stored.name;
+    const file: MachineFile = { kind: identity.kind, ...(name !== undefined && { name }), version: active, ...origin };
+    if (directory !== '' && JSON.stringify(file) !== JSON.stringify(recorded)) writeDurably(directory, path, file);
+    recorded = file;
+  };
+  const checksReplay = directory !== '' && !Object.hasOwn(BUILTIN_MACHINES, config.machine);
+  return {
+    announced: { ...identity, optionsHash: hashOptions(machineOptions) },
+    setup: { ...origin, checksReplay, acceptChangedReplies },
+    isAgreed: !isNode,
+    warnings: machine.stateProblem === undefined ? [] : [`Snapshots will fail: ${machine.stateProblem}.`],
+    snapshotsAtClose: directory !== '' && (machine.isTyped || identity.version > 0),
+    record,
+    noteActive(version) {
+      if (version <= active) return;
+      active = version;
+      if (isStarted) record();
+    },
+  };
 }
 
-/** True if a machine was added to the kv data in `home`, which is a data directory or a replica's folder in one. */
-export function beganAsKv(home: string): boolean {
+const hashOptions = (options: unknown): string =>
+  createHash('sha256')
+    .update(JSON.stringify(options ?? null))
+    .digest('base64');
+
+/** Returns the machine that the directory belongs to, if any. Throws if `machine` must not open it. */
+function checkDirectory(
+  directory: string,
+  recorded: MachineFile | undefined,
+  machine: MachineDescription,
+  isNode: boolean,
+): MachineFile | undefined {
+  // A directory that was only ever opened as kv, and never used, is free to take any machine.
+  if (recorded?.kind === 'kv' && machine.identity.kind !== 'kv' && detectMachine(directory) === 'nothing')
+    return undefined;
+  const stored = recorded ?? inferIdentity(directory, machine);
+  const remedy = stored === undefined ? undefined : conflict(stored, machine, isNode);
+  if (stored === undefined || remedy === undefined) return stored;
+  throw mismatch(
+    `${directory} holds the data of ${machineLabel(stored)} and cannot be opened with ${machineLabel(machine.identity)}. ${remedy}`,
+  );
+}
+
+/** What is needed to replay `home`, which is a data directory or a replica's folder in one. */
+export function hostingOptionsOf(home: string): HostingOptions {
   const path = [home, dirname(resolve(home))].map((folder) => join(folder, 'machine.json')).find(existsSync);
-  return path !== undefined && readJson<MachineFile>(path).beganAsKv === true;
+  return path === undefined ? {} : readJson<MachineFile>(path);
 }
 
 /** Returns undefined if the directory is empty or the evidence is ambiguous; it then adopts the machine. */
@@ -89,7 +139,7 @@ function conflict(stored: MachineIdentity, machine: MachineDescription, isNode: 
   return version < stored.version ? `Deploy version ${stored.version} or a later one.` : undefined;
 }
 
-function label({ kind, name, version }: MachineIdentity): string {
+export function machineLabel({ kind, name, version }: MachineIdentity): string {
   if (kind === 'kv') return 'the kv machine';
   const what = kind === 'store' ? 'store-backed machine' : 'user machine';
   return `${name === undefined ? `an unnamed ${what}` : `the ${what} '${name}'`} (version ${version})`;

@@ -84,6 +84,7 @@ export class Node extends Engine {
   /** Called once by `openNode`, when the workers run: listens to the other nodes, and to clients where an endpoint is configured. */
   async join(): Promise<void> {
     await this.#transport.start();
+    this.rollout?.update();
     this.#endpoint = await openNodeEndpoint(this, this.#config, (text) => this.warn(text));
   }
 
@@ -163,7 +164,7 @@ export class Node extends Engine {
     const parts = { durability: this.#config.durability, topology, router, slots: workers.slots };
     const { epoch, isChanging, members, removed } = this.#members;
     const status = describeNode(parts, this.#config, this.#transport.address);
-    return { ...status, links: this.links, epoch, isChanging, members, removed };
+    return { ...status, ...this.rollout?.status, links: this.links, epoch, isChanging, members, removed };
   }
 
   /** To the other members: whoever left may still have a link, which is nobody's concern. */
@@ -238,6 +239,7 @@ export class Node extends Engine {
   override onWorkerMessage(slot: WorkerSlot, message: WorkerMessage): void {
     if (message.kind === 'members') this.#members.onGroup(message);
     else super.onWorkerMessage(slot, message);
+    if (message.kind === 'members') this.rollout?.update();
   }
 
   /** What the transport worker reports. */
@@ -246,7 +248,15 @@ export class Node extends Engine {
     else if (message.kind === 'refused') this.warn(message.message);
     else if (message.kind === 'link') this.#onLink(message);
     else if (message.kind === 'told') this.#onTold(message);
-    else if (message.kind === 'news') this.onNews?.(message.memberIndex, message.bytes);
+    else if (message.kind === 'news') this.#onNews(message.memberIndex, message.bytes);
+  }
+
+  #onNews(member: number, bytes: Uint8Array): void {
+    if (this.rollout?.onNews(this.topology.nodeIds[member] ?? 0, bytes) !== true) this.onNews?.(member, bytes);
+  }
+
+  protected override otherMembers(): number[] {
+    return this.#members.members.map(({ id }) => id).filter((id) => id !== this.id);
   }
 
   #onTold(message: Extract<TransportMessage, { kind: 'told' }>): void {
@@ -256,13 +266,14 @@ export class Node extends Engine {
   }
 
   /** Says something to another node's handle; lost where the link is down. */
-  sendNews(memberIndex: number, bytes: Uint8Array): void {
+  override sendNews(memberIndex: number, bytes: Uint8Array): void {
     this.#transport.post({ kind: 'news', memberIndex, bytes });
   }
 
   /** A peer whose process is gone is suspected at once: its groups need no time-out to elect another leader. */
   #onLink({ memberIndex, isUp, transport, reason }: Extract<TransportMessage, { kind: 'link' }>): void {
     this.tell('link', { node: this.topology.nodeIds[memberIndex] ?? 0, isUp, transport, reason });
+    if (isUp) this.rollout?.onLinkUp(this.topology.nodeIds[memberIndex] ?? 0);
     if (isUp) return;
     for (const slot of this.workers.slots) slot.post({ kind: 'suspect', memberIndex });
   }

@@ -36,6 +36,7 @@ export class GatheredCommands implements CommandBatch {
   readonly numbers = new Float64Array(BATCH_COMMANDS_MAX);
   logTimeMs = 0;
   slot = 0;
+  version = 0;
   /** Where each command's session stands in the session table. */
   readonly places = new Int32Array(BATCH_COMMANDS_MAX);
 
@@ -168,6 +169,7 @@ export function emptyCommand(): Command {
     logTimeMs: 0,
     slot: 0,
     calendarMs: 0,
+    version: 0,
   };
 }
 

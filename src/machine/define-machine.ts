@@ -6,7 +6,7 @@
 
 import { inspect, types } from 'node:util';
 import { type Codec, json, type Schema } from '../api/codecs.ts';
-import type { Command, MachineModule, Reply, StateMachine } from '../api/state-machine.ts';
+import type { Command, MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
 import {
   KEYED,
   KEYED_HEADER_BYTES,
@@ -24,7 +24,7 @@ import { type StoreState, StoreTransaction, type StoreView } from './store-trans
 interface CommonDefinition<Command> {
   /** Recorded in the data directory. A machine with another name cannot open it. */
   name?: string;
-  /** A whole number, 0 by default. A machine with a lower version cannot open the data directory. */
+  /** A whole number, 0 by default. Each shard switches to it at one log position, once every member runs it. */
   version?: number;
   /** Encodes commands, queries, replies and stored values. The default is `json`. */
   // biome-ignore lint/suspicious/noExplicitAny: reason: one codec for values of several types
@@ -35,11 +35,14 @@ interface CommonDefinition<Command> {
 
 /** A machine whose state is a JavaScript value in the worker's heap. */
 export interface MachineDefinition<Command, Query, Reply, State> extends CommonDefinition<Command> {
-  init(): State;
+  init(context: MachineContext): State;
+  /** Returns the state for `context.version`. It runs once per shard, at the switch; a throw stops the shard. */
+  // biome-ignore lint/suspicious/noExplicitAny: reason: the old state has the type of an earlier version
+  migrate?(state: any, fromVersion: number, context: MachineContext): NoInfer<State>;
   /** Changes the state and returns the reply. A throw stops the shard, because a partial change cannot be undone. */
   apply(state: State, command: Command, context: ApplyContext): Reply;
   /** Must not change the state. A throw fails this query alone. */
-  query(state: State, query: Query, context: Pick<ApplyContext, 'logTimeMs'>): Reply;
+  query(state: State, query: Query, context: QueryContext): Reply;
 }
 
 /** A machine whose state is the kv keys `{routing key}name`. */
@@ -47,11 +50,23 @@ export interface StoreMachineDefinition<Command, Query, Reply> extends CommonDef
   state: 'store';
   /** A throw discards the writes and rejects this call alone with `ERR_SYNOD_REJECTED`. */
   apply(state: StoreState, command: Command, context: ApplyContext): Reply;
-  query(state: StoreView, query: Query, context: Pick<ApplyContext, 'logTimeMs'>): Reply;
+  query(state: StoreView, query: Query, context: QueryContext): Reply;
+  /** Runs at a version switch for each routing key that has data. A throw stops the shard. */
+  migrate?(state: StoreState, fromVersion: number, context: MachineContext & { key: string }): void;
 }
 
+export interface MachineContext {
+  /** The shard's active version. It is lower than the machine's `version` until every member runs the new code. */
+  readonly version: number;
+  /** The setting `machineOptions`. */
+  // biome-ignore lint/suspicious/noExplicitAny: reason: its type is the user's
+  readonly options: any;
+}
+
+export type QueryContext = MachineContext & Pick<ApplyContext, 'logTimeMs'>;
+
 /** Equal on every replica. */
-export interface ApplyContext {
+export interface ApplyContext extends MachineContext {
   /** Milliseconds of log time, which never goes backwards and is not calendar time. */
   readonly logTimeMs: number;
   /** Returns a number in [0, 1). */
@@ -89,14 +104,20 @@ export function defineMachine<Command, Query, Reply>(
 export function defineMachine<Command, Query, Reply, State = any>(
   definition: MachineDefinition<Command, Query, Reply, State>,
 ): Machine<Command, Query, Reply, State>;
-export function defineMachine(given: object): MachineModule & { definition: unknown; stateProblem?(): unknown } {
+export function defineMachine(
+  given: object,
+): MachineModule & { definition: unknown; stateProblem?(options: unknown): unknown } {
   const definition = given as AnyDefinition;
   checkDefinition(definition);
   const isStore = definition.state === 'store';
   return {
     definition,
-    createMachine: () => (isStore ? new StoreMachine(definition) : new TypedMachine(definition)),
-    stateProblem: () => (isStore ? undefined : stateProblem(definition.init(), definition.codec ?? json)),
+    createMachine: ({ machineOptions }: Partial<MachineOptions> = {}) =>
+      isStore ? new StoreMachine(definition, machineOptions) : new TypedMachine(definition, machineOptions),
+    stateProblem: (options) =>
+      isStore
+        ? undefined
+        : stateProblem(definition.init({ version: definition.version ?? 0, options }), definition.codec ?? json),
   };
 }
 
@@ -105,7 +126,8 @@ function checkDefinition(definition: AnyDefinition): void {
     throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `defineMachine: ${text}.`);
   };
   const { name, version = 0, state, command } = definition;
-  const methods = state === 'store' ? (['apply', 'query'] as const) : (['init', 'apply', 'query'] as const);
+  const methods =
+    state === 'store' ? (['apply', 'query', 'migrate'] as const) : (['init', 'apply', 'query', 'migrate'] as const);
   for (const method of methods)
     if (types.isAsyncFunction(definition[method])) fail(`${method} is async, but a machine must be synchronous`);
   if (typeof definition.apply !== 'function') fail('apply must be a function');
@@ -130,7 +152,10 @@ abstract class ValueMachine {
   /** No command of this machine begins with a kv opcode, so it can be added to a cluster that has kv data. */
   readonly isDistinctFromKv: boolean;
 
-  constructor(definition: AnyDefinition) {
+  protected readonly options: unknown;
+
+  constructor(definition: AnyDefinition, options?: unknown) {
+    this.options = options;
     this.definition = definition;
     this.codec = definition.codec ?? json;
     this.isDistinctFromKv = definition.state === 'store' || isBuiltinCodec(this.codec);
@@ -145,11 +170,20 @@ abstract class ValueMachine {
     sources.nowMs = command.calendarMs ?? 0;
     sources.random = this.#mathRandom.next;
     try {
-      return this.definition.apply(state, value, { logTimeMs, random: this.#contextRandom.next });
+      return this.definition.apply(state, value, {
+        logTimeMs,
+        random: this.#contextRandom.next,
+        version: command.version ?? 0,
+        options: this.options,
+      });
     } finally {
       sources.nowMs = 0;
       sources.random = undefined;
     }
+  }
+
+  protected queryContext({ logTimeMs, version = 0 }: Command): QueryContext {
+    return { logTimeMs, version, options: this.options };
   }
 
   protected decode({ bytes, offset, length }: Command, skipped = 0): unknown {
@@ -167,7 +201,17 @@ abstract class ValueMachine {
 }
 
 export class TypedMachine extends ValueMachine implements StateMachine {
-  state: unknown = this.definition.init();
+  state: unknown = this.definition.init({ version: 0, options: this.options });
+
+  migrate(fromVersion: number, version: number, isUnused: boolean): void {
+    const { definition, options } = this;
+    if (isUnused) this.state = definition.init({ version, options });
+    else if (definition.migrate !== undefined) {
+      const state = definition.migrate(this.state, fromVersion, { version, options });
+      if (state === undefined) throw new TypeError('migrate returned undefined. It must return the new state.');
+      this.state = state;
+    }
+  }
 
   apply(command: Command, reply: Reply): void {
     let value: unknown;
@@ -189,7 +233,7 @@ export class TypedMachine extends ValueMachine implements StateMachine {
   failedCommand: string | undefined;
 
   query(query: Command, reply: Reply): void {
-    this.answer(reply, this.definition.query(this.state, this.decode(query), { logTimeMs: query.logTimeMs }));
+    this.answer(reply, this.definition.query(this.state, this.decode(query), this.queryContext(query)));
   }
 
   snapshot(): Iterable<Uint8Array> {
@@ -227,7 +271,23 @@ class StoreMachine extends ValueMachine implements StateMachine {
 
   query(query: Command, reply: Reply): void {
     const value = this.#begin(query, false);
-    this.answer(reply, this.definition.query(this.#transaction, value, { logTimeMs: query.logTimeMs }));
+    this.answer(reply, this.definition.query(this.#transaction, value, this.queryContext(query)));
+  }
+
+  migrate(fromVersion: number, version: number, isUnused: boolean): void {
+    const { definition, options } = this;
+    if (isUnused || definition.migrate === undefined) return;
+    this.#transaction.forEachKey((key) => {
+      const context = { version, options, key };
+      definition.migrate?.(this.#transaction, fromVersion, context);
+    }, this.#logTimeMs);
+  }
+
+  readonly contract = 2;
+  #logTimeMs = 0;
+
+  elapse(logTimeMs: number): void {
+    this.#logTimeMs = logTimeMs;
   }
 
   /** Starts a transaction on the command's routing key and returns the decoded command. */

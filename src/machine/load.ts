@@ -20,13 +20,30 @@ export type MachineFactory = MachineModule['createMachine'];
 /** A raw module declares its identity by exporting `name` and `version`. */
 type Declared = { name?: unknown; version?: unknown; state?: unknown };
 type LoadedModule = Partial<MachineModule> &
-  Declared & { default?: Partial<MachineModule> & { definition?: Declared; stateProblem?(): string | undefined } };
+  Declared & {
+    default?: Partial<MachineModule> & { definition?: Declared; stateProblem?(options: unknown): string | undefined };
+  };
 
 /** What a data directory records about its machine. */
 export interface MachineIdentity {
   kind: 'kv' | 'user' | 'store';
   name?: string;
   version: number;
+}
+
+export interface HostingOptions {
+  /** The machine was added to a cluster that had kv data. */
+  beganAsKv?: boolean | undefined;
+  machineOptions?: unknown;
+}
+
+/** Exports of these names that have another type belong to the module, and are ignored. */
+function declaredBy(module: LoadedModule): { name?: string; version: number } {
+  const { name, version } = module.default?.definition ?? module;
+  return {
+    ...(typeof name === 'string' && { name }),
+    version: Number.isSafeInteger(version) ? Math.max(0, version as number) : 0,
+  };
 }
 
 export interface MachineDescription {
@@ -40,21 +57,19 @@ export interface MachineDescription {
 }
 
 /** Loads a machine and reports what the engine checks before it opens a directory. */
-export async function describeMachine(path: string): Promise<MachineDescription> {
+export async function describeMachine(path: string, machineOptions?: unknown): Promise<MachineDescription> {
   const create = await loadMachine(path);
   const module = await importModule(path);
-  const { name, version, state } = module.default?.definition ?? module;
+  const state = module.default?.definition?.state;
   const isTyped = module.default?.stateProblem !== undefined;
   const kind = KV_MACHINES.includes(path) ? 'kv' : isTyped && state === 'store' ? 'store' : 'user';
-  const identity: MachineIdentity = {
-    kind,
-    ...(typeof name === 'string' && { name }),
-    version: Number.isSafeInteger(version) ? (version as number) : 0,
-  };
+  const identity: MachineIdentity = { kind, ...declaredBy(module) };
   if (!isTyped) return { identity, isTyped, isDistinctFromKv: false, stateProblem: undefined };
   try {
-    const { isDistinctFromKv = false } = create({ groupId: 0, replicaIndex: 0 }) as { isDistinctFromKv?: boolean };
-    return { identity, isTyped, isDistinctFromKv, stateProblem: module.default?.stateProblem?.() };
+    const { isDistinctFromKv = false } = create({ groupId: 0, replicaIndex: 0, machineOptions }) as {
+      isDistinctFromKv?: boolean;
+    };
+    return { identity, isTyped, isDistinctFromKv, stateProblem: module.default?.stateProblem?.(machineOptions) };
   } catch (cause) {
     throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `init() of ${path} threw: ${String(cause)}`, { cause });
   }
@@ -84,11 +99,17 @@ export async function loadMachine(name: string): Promise<MachineFactory> {
 }
 
 /** As a replica runs it: beside a machine that takes no kv commands stands one that does. */
-export async function loadHostedMachine(name: string, beganAsKv = false): Promise<MachineFactory> {
+export async function loadHostedMachine(
+  name: string,
+  { beganAsKv = false, machineOptions }: HostingOptions = {},
+): Promise<MachineFactory> {
   const create = await loadMachine(name);
   if (KV_MACHINES.includes(name)) return create;
   const { withKvSidecar } = (await import(moduleUrl('src/machine/kv/sidecar').href)) as Beside;
-  return withKvSidecar(create, beganAsKv);
+  const host = withKvSidecar(create, beganAsKv);
+  const declared = declaredBy(await importModule(name));
+  return (options) =>
+    Object.assign(host(machineOptions === undefined ? options : { ...options, machineOptions }), { declared });
 }
 
 /** What `defineMachine` was given, where the module's default export is a machine that it made. */

@@ -36,6 +36,8 @@ export interface StoreState extends StoreView {
 
 /** Limits the writes of one command, so that every value also fits the reply to a read. */
 const WRITE_BYTES_MAX = PAYLOAD_BYTES_MAX - 4 * KEY_BYTES_MAX;
+const OPENING_BRACE = 0x7b;
+const CLOSING_BRACE = 0x7d;
 const TTL_MS_MAX = 2 ** 40;
 /** The kv version that has ranges and atomic commands. It is fixed, because replaying must give the same state. */
 const UPGRADE = new Uint8Array([KV_UPGRADE, KV_UPGRADE_KEY.length, 0, 0, 2, 0, 0, 0, ...encodeUtf8(KV_UPGRADE_KEY)]);
@@ -56,6 +58,7 @@ export class StoreTransaction implements StoreState {
   readonly #writes = new Map<string, Item>();
   #prefix = '';
   #isWritable = false;
+  #writesAtOnce = false;
   /** Reset when the kv machine is restored, because the image may predate the upgrade. */
   isUpgraded = false;
 
@@ -136,6 +139,33 @@ export class StoreTransaction implements StoreState {
   #write(name: string, write: Item): void {
     if (!this.#isWritable) throw new Error('The state can only be changed inside apply.');
     this.#writes.set(name, write);
+    if (!this.#writesAtOnce) return;
+    this.commit(this.prepare() as Uint8Array);
+    this.#writes.clear();
+    this.#isWritable = true;
+  }
+
+  /** Runs `visit` in a transaction on each routing key that has data. Its writes apply at once, and have no total limit. */
+  forEachKey(visit: (key: string) => void, logTimeMs: number): void {
+    const { words, bytes } = this.#buffers.reply;
+    const keyAt = PAGE_HEADER_BYTES + ENTRY_HEADER_BYTES;
+    this.begin('', logTimeMs, true);
+    this.#writesAtOnce = true;
+    for (let from = Uint8Array.of(OPENING_BRACE), flags = 0; ; ) {
+      this.#call('query', encodeRange(from, Uint8Array.of(OPENING_BRACE + 1), 1, flags));
+      if (words[0] !== KV_OK || words[1] === 0) break;
+      from = bytes.slice(keyAt, keyAt + words[PAGE_HEADER_BYTES >> 2]);
+      const end = from.indexOf(CLOSING_BRACE);
+      flags = end > 1 ? 0 : RANGE_AFTER;
+      if (end <= 1) continue;
+      const key = decoder.decode(from.subarray(1, end));
+      this.begin(key, logTimeMs, true);
+      visit(key);
+      from = from.slice(0, end + 1);
+      from[end] += 1;
+    }
+    this.#writesAtOnce = false;
+    this.#isWritable = false;
   }
 
   /** Encodes the pending writes; undefined if there are none. Throws if they are too large, with nothing written. */

@@ -1,10 +1,12 @@
 /** A user's machine across restarts, changed code, mistakes and data of release 8113388. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type ClusterOptions, json, kv, type Machine, openCluster, type SynodError } from '../../src/index.ts';
+import { ENTRY_HEADER_BYTES, ENTRY_SLOT_WORD, KIND_FLOOR } from '../../src/storage/wal/format.ts';
+import { segmentFileName } from '../../src/storage/wal/segment-reader.ts';
 import { unpackFixture } from '../support/stored-directory.ts';
 import { until } from '../support/until.ts';
 
@@ -151,6 +153,85 @@ test('Date and Math.random are equal on all replicas, and the time is calendar t
         String(json.decode((await cluster.inspect(0, replica, json.encode(0))).reply.slice(1))) === String(seen),
     );
 });
+
+test('a store-backed machine migrates each routing key once, and a new shard not at all', async () => {
+  const rest =
+    "name: 'm', state: 'store', apply: (s, c) => s.put('n', c), query: (s, _, { version }) => [s.get('n'), version]";
+  const migrate = "migrate(s, from, { key }) { s.put('n', [key, from, s.get('n')].join()); }";
+  await using(define(`version: 1, ${rest}, migrate() { throw new Error('nothing to migrate'); }`), async (c) => {
+    for (const key of ['a', 'a~', 'b']) await c.propose(key, 5);
+    await kv(c).put('{unclosed', 'x');
+  });
+  for (let start = 0; start < 2; start++) {
+    await using cluster = await open(define(`version: 3, ${rest}, ${migrate}`));
+    assert.equal(cluster.status().machine, { name: 'm', version: 3, activeVersion: 3, members: [] });
+    for (const key of ['a', 'a~', 'b']) assert.equal(await cluster.read(key, 0), [`${key},1,5`, 3]);
+  }
+});
+
+test('a raw machine migrates, sees the version and receives machineOptions', async () => {
+  const raw = (version: number): string => {
+    const file = join(root, `raw-${version}.mjs`);
+    writeFileSync(
+      file,
+      `export const name = 'raw', version = ${version};
+      export function createMachine({ machineOptions }) {
+        let sum = 0;
+        const query = (q, r) => { r.bytes.set([sum, q.version], r.offset); r.length = 2; };
+        return { query, apply(c, r) { sum += machineOptions.step; query(c, r); }, migrate(from, to) { sum *= 10; },
+          snapshot: () => [Uint8Array.of(sum)], restore(chunks) { [[sum]] = chunks; } };
+      }`,
+    );
+    return file;
+  };
+  for (const [version, expected] of [
+    [1, [2, 1]],
+    [2, [22, 2]],
+  ] as const) {
+    await using cluster = await openCluster({
+      directory: data(),
+      shards: 1,
+      replicas: 1,
+      machine: raw(version),
+      machineOptions: { step: 2 },
+    });
+    assert.equal([...(await cluster.propose('k', Uint8Array.of(0)))], [...expected]);
+  }
+});
+
+test('after a crash, code that answers differently is refused, unless that is accepted', async () => {
+  const withFee = (fee: number) =>
+    define(`init: () => ({ sum: 100 }), query: (s) => s.sum, apply: (s, c) => (s.sum -= c + ${fee})`);
+  const directory = join(root, 'crashed');
+  {
+    await using cluster = await open(withFee(0));
+    await cluster.propose('k', 100);
+    const { appliedWatermark } = cluster.status().shards[0].replicas[0];
+    await until(() => {
+      rmSync(directory, { recursive: true, force: true });
+      cpSync(data(), directory, { recursive: true, filter: (path) => !/(lock|\.next|\.tmp|spare.*)$/.test(path) });
+      return lastCheckpoint(join(directory, 'replica-0', 'log-0')) >= appliedWatermark;
+    });
+  }
+  const error = await failure(open(withFee(1), { directory }));
+  assert.is(error.code, 'ERR_SYNOD_REPLAY_DIFFERS');
+  assert.match(error.message, /previous code.*acceptChangedReplies/);
+  cpSync(directory, join(root, 'accepted'), { recursive: true });
+  await using previous = await open(withFee(0), { directory });
+  assert.is(await previous.read('k', 0), 0);
+  await using accepted = await open(withFee(1), { directory: join(root, 'accepted'), acceptChangedReplies: true });
+  assert.is(await accepted.read('k', 0), -1);
+});
+
+/** The watermark of the last reply checkpoint at the start of a log. */
+function lastCheckpoint(log: string): number {
+  const words = new Int32Array(readFileSync(join(log, segmentFileName(0))).buffer, 0, 1 << 16);
+  let watermark = 0;
+  for (let at = 0; at < words.length; at += ENTRY_HEADER_BYTES / 4)
+    if (words[at] === ENTRY_HEADER_BYTES && words[at + 1] === KIND_FLOOR)
+      watermark = Math.max(watermark, words[at + ENTRY_SLOT_WORD]);
+  return watermark;
+}
 
 test('mistakes are explained: an async apply, a command against the schema, a throw', async () => {
   assert.match((await failure(open(define('init: () => 0, async apply() {}, query() {}')))).message, /apply is async/);

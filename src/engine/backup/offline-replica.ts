@@ -27,7 +27,7 @@ import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../storage
 import { type Crc, readSnapshot, snapshotChecksum } from '../../storage/snapshot/format.ts';
 import { damageText, recoverWal } from '../../storage/wal/recovery.ts';
 import { FileSegmentReader } from '../../storage/wal/segment-reader.ts';
-import { beganAsKv } from '../machine-deployment.ts';
+import { hostingOptionsOf } from '../machine-deployment.ts';
 import { machineInHead } from './format.ts';
 import { ValueReader } from './value-reader.ts';
 
@@ -88,7 +88,7 @@ export class OfflineReplica {
   /** Reads its logs. `machine`: the state machine that it ran, instead of what the directory says. */
   static async open(home: OfflineDirectory, machine = home.machine): Promise<OfflineReplica> {
     if (machine !== undefined)
-      return new OfflineReplica(home, machine, await loadHostedMachine(machine, beganAsKv(home.directory)));
+      return new OfflineReplica(home, machine, await loadHostedMachine(machine, hostingOptionsOf(home.directory)));
     const { directory } = home;
     throw new SynodError(
       'ERR_SYNOD_CONFIG',

@@ -78,7 +78,7 @@ export class WorkerDataFactory {
       lock: this.homes.lock,
       votePayload: this.leading.payload,
       machine: config.machine,
-      beganAsKv: this.machine?.beganAsKv === true,
+      machineSetup: this.machine && { ...this.machine.setup, isAgreed: this.machine.isAgreed },
       seed: config.seed,
       native: config.native,
       tuning: {

@@ -24,6 +24,7 @@ export class KvSidecar implements StateMachine {
   readonly own: StateMachine;
   readonly mark = new Uint8Array(MARK.buffer);
   readonly usesCalendar: boolean;
+  declared: StateMachine['declared'];
   #kv: StateMachine | undefined;
   /** The kv machine of a store-backed machine, which lasts across restores. */
   readonly #store: StateMachine | undefined;
@@ -49,6 +50,10 @@ export class KvSidecar implements StateMachine {
     if (own.prefetch !== undefined) this.prefetch = (words, payloads, count) => this.#announce(words, payloads, count);
   }
 
+  migrate(fromVersion: number, toVersion: number, isUnused: boolean): void {
+    this.own.migrate?.(fromVersion, toVersion, isUnused);
+  }
+
   get failedCommand(): string | undefined {
     return this.own.failedCommand;
   }
@@ -69,7 +74,7 @@ export class KvSidecar implements StateMachine {
 
   /** As one batch where all commands are the user's machine's, else one by one, which must come to the same. */
   #applyBatch(batch: CommandBatch, replies: Replies): void {
-    const { bytes, words, count, offsets, lengths, sessions, numbers, logTimeMs, slot } = batch;
+    const { bytes, words, count, offsets, lengths, sessions, numbers, logTimeMs, slot, version = 0 } = batch;
     let isOwn = true;
     for (let i = 0; i < count && isOwn; i++) isOwn = !isMarked(words, offsets[i] >> 2, lengths[i]);
     if (isOwn) {
@@ -85,7 +90,7 @@ export class KvSidecar implements StateMachine {
         capacity: replies.capacity,
         length: 0,
       };
-      this.apply({ bytes, words, offset, length, session, number, logTimeMs, slot }, reply);
+      this.apply({ bytes, words, offset, length, session, number, logTimeMs, slot, version }, reply);
       replies.end(reply.length);
     }
   }
@@ -124,11 +129,16 @@ export class KvSidecar implements StateMachine {
     return this.#kv === undefined ? this.own.snapshot() : bothImages(this.#kv, this.own);
   }
 
+  /** A machine without a version may have given the second parameter a meaning of its own. */
+  #restoreOwn(chunks: Iterable<Uint8Array>, version: number): ReturnType<StateMachine['restore']> {
+    return (this.declared?.version ?? 0) > 0 ? this.own.restore(chunks, version) : this.own.restore(chunks);
+  }
+
   snapshotBytesKept(): number {
     return (this.own.snapshotBytesKept?.() ?? 0) + (this.#kv?.snapshotBytesKept?.() ?? 0);
   }
 
-  *restore(chunks: Iterable<Uint8Array>): Generator<unknown> {
+  *restore(chunks: Iterable<Uint8Array>, version = 0): Generator<unknown> {
     const image = chunks[Symbol.iterator]();
     const first = image.next();
     const hasMark = first.done !== true && isMark(first.value);
@@ -140,12 +150,12 @@ export class KvSidecar implements StateMachine {
       return;
     }
     if (this.#kv === undefined) {
-      yield* stepsOf(this.own.restore(withFirst(first, image)));
+      yield* stepsOf(this.#restoreOwn(withFirst(first, image), version));
       return;
     }
     const rest = { [Symbol.iterator]: () => ({ next: () => image.next() }) }; // reason: snapshots are not on the hot path
     yield* stepsOf(this.#kv.restore(rest));
-    yield* stepsOf(this.own.restore(rest));
+    yield* stepsOf(this.#restoreOwn(rest, version));
   }
 }
 

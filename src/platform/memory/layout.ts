@@ -42,6 +42,8 @@ export const TYPE_REPLIES = 6;
 export const TYPE_FRAME = 7;
 export const TYPE_ROUTE = 8;
 export const TYPE_RESUME_SESSION = 9;
+/** Switches the version of a user machine (replica/apply/machine-version). */
+export const TYPE_SWITCH = 16;
 
 /*
  * Command record: the same bytes in the request ring, in the log, on the wire and under `apply`.

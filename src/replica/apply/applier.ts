@@ -47,10 +47,12 @@ import {
   TYPE_OPEN_SESSION,
   TYPE_PADDING,
   TYPE_RESUME_SESSION,
+  TYPE_SWITCH,
 } from '../../platform/memory/layout.ts';
 import { readStamp } from './calendar-stamp.ts';
 import { DigestHistory } from './digest-history.ts';
 import { chainParts, stepsOf } from './image-chain.ts';
+import { IMAGE_HEAD_BYTES, MachineVersion } from './machine-version.ts';
 import { NativeBatch } from './native-batch.ts';
 import { encodeMessage, messageOf } from './query-error.ts';
 import { FRESH, type SessionTable } from './session-table.ts';
@@ -99,6 +101,7 @@ export class Applier {
   isRestoring = false;
   /** The leader stamps each batch with its calendar time. */
   readonly usesCalendar: boolean;
+  readonly version: MachineVersion;
   queryLength = 0;
   queryStatus = REPLY_OK;
 
@@ -106,6 +109,7 @@ export class Applier {
     this.#machine = machine;
     this.#sessions = sessions;
     this.#memory = memory;
+    this.version = new MachineVersion(machine);
     this.usesCalendar = machine.usesCalendar === true;
     this.#command = emptyCommand();
     this.#reply = emptyReply(memory.reply);
@@ -167,11 +171,13 @@ export class Applier {
     command.bytes = bytes;
     command.words = words;
     command.slot = slot;
+    command.version = this.version.active;
     command.logTimeMs = logTimeMs;
     const batch = this.#batch;
     batch.bytes = bytes;
     batch.words = words;
     batch.slot = slot;
+    batch.version = this.version.active;
     batch.logTimeMs = logTimeMs;
     batch.count = 0;
   }
@@ -314,6 +320,15 @@ export class Applier {
     );
   }
 
+  /** A switch record is alone in its batch, so no command of the batch sees the old version. */
+  #switch(record: Uint8Array): void {
+    try {
+      this.version.apply(record, this.commands === 0);
+    } catch (cause) {
+      throw new MachineFailure(cause, `the version switch ${new TextDecoder().decode(record)}`);
+    }
+  }
+
   #applyControl(words: Int32Array, word: number, type: number, size: number): void {
     this.#applyGathered();
     assert(size >= COMMAND_HEADER_BYTES, 'a session record has a whole header');
@@ -327,6 +342,8 @@ export class Applier {
       const at = word + COMMAND_HEADER_BYTES / 4;
       const id = this.#sessions.resume(words[at], words[at + 1], words[at + 2], words[at + 3], this.#logTime[0]);
       this.digest = Math.imul(this.digest ^ id, 0x9e3779b1);
+    } else if (type === TYPE_SWITCH) {
+      this.#switch(this.#batch.bytes.slice(4 * word + RECORD_HEADER_BYTES, 4 * word + size));
     } else if (type === TYPE_CLOSE_SESSION) {
       this.#sessions.close(words[word + COMMAND_SESSION_WORD]);
     } else {
@@ -350,7 +367,7 @@ export class Applier {
       { first: sessions.next(), rest: sessions },
       { first: machine.next(), rest: machine },
     ];
-    return chainParts(new Uint8Array(head.buffer), parts); // reason: snapshots are not on the hot path
+    return chainParts(this.version.extendHead(new Uint8Array(head.buffer)), parts); // reason: snapshots are not on the hot path
   }
 
   /** Bytes kept aside for the image that is being drained. */
@@ -367,9 +384,10 @@ export class Applier {
     this.#digests.clear();
     const { value, done } = image.next();
     assert(done !== true, 'an image has a head');
-    const head = new Float64Array((value as Uint8Array).slice().buffer);
+    const head = new Float64Array((value as Uint8Array).slice(0, IMAGE_HEAD_BYTES).buffer);
+    this.version.restore(value as Uint8Array);
     yield* this.#sessions.restore(image);
-    yield* stepsOf(this.#machine.restore({ [Symbol.iterator]: () => image }));
+    yield* stepsOf(this.#machine.restore({ [Symbol.iterator]: () => image }, this.version.active));
     this.#logTime[0] = head[0];
     this.digest = head[1];
     this.commands = head[2];
@@ -403,6 +421,7 @@ export class Applier {
     query.words = words;
     query.offset = offset;
     query.length = length;
+    query.version = this.version.active;
     query.logTimeMs = this.#logTime[0];
     const reply = this.#queryReply;
     reply.capacity = room < reply.bytes.length ? room : reply.bytes.length;

@@ -90,6 +90,8 @@ export class GroupDriver {
   readonly #observer: GroupObserver;
   readonly #self: MemberIndex;
   readonly index = new SlotIndex();
+  /** The reply checkpoints that recovery found, until the replay has been verified (replica/worker/replay-check). */
+  readonly checkpoints: { watermark: Slot; digest: number }[] = [];
   readonly #held = new PendingSends(HELD_SENDS_MAX);
   readonly #sender: FrameSender;
   #ledger = new PersistTracker(LEDGER_CAPACITY, 0);

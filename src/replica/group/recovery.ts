@@ -33,12 +33,19 @@ export interface Recovering {
   readonly index: { cut(from: Slot): void };
   /** Hears where stop-signs stand; absent where nobody asks who the members are. */
   readonly border?: { note(slot: Slot): void };
+  readonly checkpoints?: { watermark: Slot; digest: number }[];
   recoverIndex(slot: Slot, position: LogPosition): void;
 }
 
 export function recoverRecord(driver: Recovering, record: RecoveredRecord): void {
   const state = driver.replica.state;
   assert(record.group === driver.groupId, 'a record is given to its own group');
+  if (record.kind === KIND_FLOOR && record.slot > 0) {
+    // A reply checkpoint: this replica had applied its slots, so they are chosen.
+    if (record.epoch === state.configuration.epoch) recoverCommit(state, record.commitWatermark);
+    driver.checkpoints?.push({ watermark: record.slot, digest: record.valueCrc });
+    return;
+  }
   if (record.epoch > state.configuration.epoch) beginEpoch(driver, record);
   switch (record.kind) {
     case KIND_PROMISE:

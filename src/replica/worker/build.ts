@@ -37,7 +37,7 @@ export interface BuiltWorker {
 
 /** `onLoaded` is told once all modules and the addon are loaded and nothing is opened; it may throw. */
 export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): void => {}): Promise<BuiltWorker> {
-  const createMachine = await loadHostedMachine(data.machine, data.beganAsKv);
+  const createMachine = await loadHostedMachine(data.machine, data.machineSetup);
   const binding = loadNative(data.native).binding;
   onLoaded();
   const bulk = binding === undefined ? makePortableBulk(crc32c) : makeNativeBulk(binding);

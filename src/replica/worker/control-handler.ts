@@ -62,6 +62,9 @@ export class ControlHandler {
           host.group(group.groupId)?.leave();
         }
         break;
+      case 'machineAgreed':
+        for (const group of host.groups) if (group.agreeOnMachine(message.isAgreed)) host.group(group.groupId);
+        break;
       case 'change':
         host.group(message.groupId)?.change?.want(message.set, message.isAsking);
         break;

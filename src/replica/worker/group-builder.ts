@@ -43,9 +43,11 @@ import { type GroupSnapshotsOptions, SnapshotManager } from '../snapshot/manager
 import { SnapshotThrottle } from '../snapshot/throttle.ts';
 import { GroupRunner } from './group-runner.ts';
 import type { GroupData, HostedLog, LaneData, LogData, WorkerData, WorkerMessage } from './protocol.ts';
+import { CheckpointWriter, verifyReplay } from './replay-check.ts';
 import { DivergenceError, type GroupScheduler, LogFailure } from './scheduler.ts';
 import { StageTimer } from './stage-timer.ts';
 import { LogReporter, type StartProgress, StatusObserver } from './status-reporter.ts';
+import { VersionSwitcher } from './version-switcher.ts';
 export interface WorkerClock extends DriverClock {
   /** False for a clock that stands still with the machine: no lease may rest on it (S21). */
   countsSuspend: boolean;
@@ -112,6 +114,7 @@ export class GroupBuilder {
   readonly #stages: StageTimer | undefined;
   #publishIds = 0;
   readonly #status = new Map<GroupId, StatusWriter>();
+  readonly #versions = new Map<GroupId, number>();
   readonly #sessions = new Map<GroupId, SessionTable>();
   readonly #machines = new Map<GroupId, StateMachine>();
   /** Epoch of each group that was told as founded; absent while nothing was told of it. */
@@ -186,7 +189,11 @@ export class GroupBuilder {
     driver.finishRecovery(serial);
     const snapshots = this.#makeSnapshots(group, driver, logData);
     snapshots?.start();
+    const setup = this.#data.machineSetup ?? {};
+    const replayFailure = this.#replay(driver, snapshots);
     const host = new GroupRunner({
+      switcher: driver.applier.version.code.version > 0 ? new VersionSwitcher(driver, log, setup) : undefined,
+      checkpoints: setup.checksReplay === true ? new CheckpointWriter(driver, log) : undefined,
       driver,
       sessions: this.#sessions.get(group.groupId) as SessionTable,
       log,
@@ -200,8 +207,34 @@ export class GroupBuilder {
       desk: this.#data.forwards ? this.#makeDesk(driver) : undefined,
       change: this.#data.forwards ? new ReconfigurationRequest(driver, this.#transport) : undefined,
     });
+    host.replayFailure = replayFailure;
+    this.#reportVersion(host);
     for (const lane of group.lanes) host.addLane(makeTap(lane, this.#data.forwards));
     return host;
+  }
+
+  /** Verifies the replay against the log's checkpoints. Returns what the machine threw, which stops this group alone. */
+  #replay(driver: GroupDriver, snapshots: SnapshotManager | undefined): MachineFailure | undefined {
+    try {
+      // After a snapshot, the next start no longer meets the checkpoints that were overruled.
+      if (this.#data.machineSetup?.acceptChangedReplies === true) snapshots?.ask();
+      else verifyReplay(driver, () => this.progress.goOn());
+      return undefined;
+    } catch (error) {
+      if (error instanceof MachineFailure) return error;
+      throw error;
+    } finally {
+      driver.checkpoints.length = 0;
+    }
+  }
+
+  /** Reports a new active version. A snapshot follows a switch, so that later code need not repeat `init` or `migrate`. */
+  #reportVersion({ groupId, driver, snapshots }: GroupRunner): void {
+    const { active, switches } = driver.applier.version;
+    if (active === 0 || active === this.#versions.get(groupId)) return;
+    this.#versions.set(groupId, active);
+    if (switches > 0) snapshots?.ask();
+    this.#post({ kind: 'machineVersion', groupId, version: active });
   }
 
   #makeDesk(driver: GroupDriver): Forwarding {
@@ -320,7 +353,13 @@ export class GroupBuilder {
     const first = this.#status.get((groups[0] as GroupRunner).groupId) as StatusWriter;
     first.setLog(log.submissions, log.appendedPosition);
     first.setLogKept(log.appendedPosition - log.firstPosition);
-    for (let i = 0; i < attended.length; i++) this.#reportGroup(attended[i] as GroupRunner);
+    for (let i = 0; i < attended.length; i++) {
+      const group = attended[i] as GroupRunner;
+      this.#reportGroup(group);
+      if (!group.isRunning) continue;
+      this.#reportVersion(group);
+      group.checkpoints?.write(this.#clock.ms);
+    }
   }
 
   #reportGroup({ groupId, driver, snapshots, isRunning }: GroupRunner): void {

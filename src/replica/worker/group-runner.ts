@@ -21,7 +21,9 @@ import type { Forwarding } from '../requests/forwarding.ts';
 import type { LaneServer } from '../requests/lane-server.ts';
 import { ReadQueue } from '../requests/read-queue.ts';
 import type { SnapshotManager } from '../snapshot/manager.ts';
+import type { CheckpointWriter } from './replay-check.ts';
 import type { StageTimer } from './stage-timer.ts';
+import type { VersionSwitcher } from './version-switcher.ts';
 
 /** Slots proposed and applied per duty cycle at most: no source starves the others. */
 const PROPOSALS_PER_CYCLE = 4;
@@ -51,6 +53,9 @@ export interface GroupHostOptions {
   stages?: StageTimer | undefined;
   /** Undefined where the members are fixed. */
   change?: ReconfigurationRequest | undefined;
+  /** Undefined unless the machine declares a version. */
+  switcher?: VersionSwitcher | undefined;
+  checkpoints?: CheckpointWriter | undefined;
 }
 
 /** What a leader does before it hands over to `member`, or where that is -1 to whoever has everything first. */
@@ -71,6 +76,10 @@ export class GroupRunner {
   completed = 0;
   readonly snapshots: SnapshotManager | undefined;
   readonly change: ReconfigurationRequest | undefined;
+  readonly checkpoints: CheckpointWriter | undefined;
+  /** What the machine threw during the replay at the start. It stops the group in its first turn. */
+  replayFailure: Error | undefined;
+  readonly #switcher: VersionSwitcher | undefined;
   readonly #log: Wal;
   readonly #sessions: SessionTable;
   readonly #batch: BatchBuilder;
@@ -102,6 +111,8 @@ export class GroupRunner {
     this.groupId = options.driver.groupId;
     this.snapshots = options.snapshots;
     this.change = options.change;
+    this.checkpoints = options.checkpoints;
+    this.#switcher = options.switcher;
     this.#log = options.log;
     this.#sessions = options.sessions;
     this.#bulk = options.bulk;
@@ -115,6 +126,14 @@ export class GroupRunner {
     if (this.#desk === undefined) return;
     this.#sources.push(...this.#desk.sources);
     this.#desk.onSource = (runs) => void this.#sources.push(runs);
+  }
+
+  /** Returns true if a version switch is due now, for which the group must be awake. */
+  agreeOnMachine(isAgreed: boolean): boolean {
+    if (this.#switcher === undefined) return false;
+    this.#switcher.isAgreed = isAgreed;
+    if (this.#switcher.isDue) this.driver.replica.rest.recordActivity();
+    return this.#switcher.isDue;
   }
 
   addLane(tap: LaneServer): void {
@@ -148,6 +167,7 @@ export class GroupRunner {
     const { isQuiesced, persistedSequence, lastSequence, commitWatermark } = driver.replica.state;
     if (!isQuiesced || persistedSequence !== lastSequence || driver.appliedWatermark !== commitWatermark) return false;
     if (driver.replica.isLeader && driver.applier.dueMs !== Number.POSITIVE_INFINITY) return false;
+    if (this.replayFailure !== undefined || (driver.replica.isLeader && this.#switcher?.isDue === true)) return false;
     if (change?.isWaiting === true || snapshots?.isBusy === true) return false;
     for (let i = 0; i < this.#taps.length; i++)
       if (!hearsLanes || (this.#taps[i] as LaneServer).isBusy(this.#sessions)) return false;
@@ -158,6 +178,7 @@ export class GroupRunner {
   /** First half of a turn: commands of the lanes are proposed, or forwarded. Returns the work done. */
   order(): number {
     if (!this.isRunning) return 0;
+    if (this.replayFailure !== undefined) throw this.replayFailure;
     this.#stages?.look(this.driver, false);
     this.#desk?.attend(this.#writers);
     if (this.driver.replica.isLeader) return this.#lead();
@@ -184,6 +205,7 @@ export class GroupRunner {
     const driver = this.driver;
     this.#followRoutes();
     if (this.#farewell !== undefined) return this.#leave(this.#farewell);
+    if (this.#switcher?.admitsCommands() === false) return 0;
     let proposed = 0;
     while (proposed < PROPOSALS_PER_CYCLE && this.#mayPropose()) {
       this.#updateLogTime();

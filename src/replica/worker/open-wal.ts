@@ -174,7 +174,7 @@ export interface LogListener {
 /** Opens a log: volatile in the coordinator's memory, or durable on the device that the path allows; tells `listener` what it finds. */
 export function openWorkerLog(options: WorkerLogOptions, listener: LogListener): WorkerLog {
   const visitor = (record: RecoveredRecord): void => {
-    if (record.kind === KIND_FLOOR) return;
+    if (record.kind === KIND_FLOOR && record.slot === 0) return;
     if (!options.groupIds.has(record.group)) throw foreignGroup(options, record.group);
     listener.onRecord(record);
   };

@@ -83,6 +83,20 @@ export interface Standing {
   isHeld: boolean;
 }
 
+/** What a worker needs to know about the deployment of a user machine. */
+export interface MachineSetup {
+  /** The machine was added to a cluster that had kv data. */
+  beganAsKv?: boolean | undefined;
+  /** The machine already had a version when this directory first used it. */
+  beganVersioned?: boolean | undefined;
+  machineOptions?: unknown;
+  /** Every member runs the same machine, version and options. */
+  isAgreed?: boolean;
+  /** Write reply checkpoints, and compare them at the start unless `acceptChangedReplies` is set. */
+  checksReplay?: boolean;
+  acceptChangedReplies?: boolean;
+}
+
 export interface WorkerData {
   /** Grows with each task that owned this worker's rings. */
   ownerEpoch: number;
@@ -110,8 +124,7 @@ export interface WorkerData {
   votePayload: number;
   /** Module URL or ready-made name, and what createMachine gets. */
   machine: string;
-  /** The machine was added to a cluster that had kv data. */
-  beganAsKv?: boolean;
+  machineSetup?: MachineSetup | undefined;
   seed: number;
   native: 'auto' | 'required' | 'off';
   tuning: Tuning;
@@ -149,6 +162,8 @@ export type ControlMessage =
   | { kind: 'payload'; payload: number }
   /** This replica is about to stop: others should lead. */
   | { kind: 'handOver' }
+  /** Whether every member runs the same machine, so that leaders may switch to its version. */
+  | { kind: 'machineAgreed'; isAgreed: boolean }
   /** The group's present epoch shall end, and `set` be the next; `isAsking`: its leader is told of it, wherever that is. */
   | { kind: 'change'; groupId: number; set: MemberSet; isAsking: boolean }
   | { kind: 'standing'; standing: Standing }
@@ -187,6 +202,8 @@ export type WorkerMessage =
   | { kind: 'members'; groupId: number; set: MemberSet; isFounded: boolean }
   /** None of the worker's groups is in doubt any more, durably. */
   | { kind: 'sure' }
+  /** The group's active machine version has changed on this replica. */
+  | { kind: 'machineVersion'; groupId: number; version: number }
   /** The worker is recovering: bytes of `what` read so far, of `total` at most. */
   | { kind: 'progress'; what: 'log' | 'snapshot'; bytes: number; total: number }
   /** A written snapshot is to be flushed, verified and named by somebody who may block. */

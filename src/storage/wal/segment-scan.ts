@@ -133,14 +133,15 @@ export class SegmentScan {
     return view;
   }
 
-  /** Shows the records of a whole submission, floor records excepted. */
+  /** Shows the records of a whole submission, except floor records that carry no reply checkpoint. */
   visit(view: SubmissionView, visitor: RecordVisitor): void {
     assert(view.isWhole, 'only whole submissions are shown');
     let at = view.offset + layout.SUBMISSION_HEADER_BYTES;
     for (let left = view.records; left > 0; left--) {
       readRecordHeader(this.#words, at >> 2, this.base + at, this.#record);
       const size = this.#words[(at >> 2) + layout.ENTRY_SIZE_WORD];
-      if (this.#record.kind !== layout.KIND_FLOOR) visitor(this.#record, this.#bytes, this.#words, at);
+      if (this.#record.kind !== layout.KIND_FLOOR || this.#record.slot > 0)
+        visitor(this.#record, this.#bytes, this.#words, at);
       at += align(size, layout.ENTRY_ALIGNMENT);
     }
   }
