@@ -28,7 +28,10 @@ const SUITE_CASES: Readonly<Record<string, (settings: Settings) => Promise<Bench
   nodes: async () => (await import('./nodes.bench.ts')).nodesCases(),
   store: async () => (await import('./store.bench.ts')).storeCases(),
   model: async (settings) => (await import('./model.bench.ts')).modelCases(settings),
-  peers: async (settings) => (await import('./peers.bench.ts')).peersCases(settings),
+  peers: async (settings) => [
+    ...(await import('./peers.bench.ts')).peersCases(settings),
+    ...(await import('./client.bench.ts')).clientCases(),
+  ],
   limits: async () => (await import('./limits.bench.ts')).limitsCases(),
 };
 

@@ -2,7 +2,7 @@
 
 import { shardOf } from '../../src/api/routing.ts';
 import type { ClientTarget } from '../../src/server/http/context.ts';
-import { HttpServer } from '../../src/server/http/server.ts';
+import { type ClientEndpointOptions, HttpServer } from '../../src/server/http/server.ts';
 import { KvCluster, KvProcess } from './kv-cluster.ts';
 
 class Target extends KvProcess implements ClientTarget {
@@ -24,9 +24,9 @@ class Target extends KvProcess implements ClientTarget {
   }
 }
 
-export async function serve(cluster = new KvCluster(2)) {
+export async function serve(cluster = new KvCluster(2), options: Partial<ClientEndpointOptions> = {}) {
   const target = new Target(cluster);
   const listen = { host: '127.0.0.1', port: 0 };
-  const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 1 << 16, timeoutMs: 1000 });
+  const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 1 << 16, timeoutMs: 1000, ...options });
   return { cluster, target, endpoint, url: endpoint.url };
 }

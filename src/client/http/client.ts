@@ -1,14 +1,32 @@
 /**
  * A handle on a cluster that runs in other processes. It uses the nodes' client endpoints and does not load the engine.
- * Each kv command carries an id, so it can be repeated at another node; the machine answers a repeat from its record.
+ *
+ *   call ─▶ Batcher ─▶ RunWriter (kv commands) ─▶ Transport ─▶ NodePool ─▶ pipelined protocol, or HTTP
+ *
+ * While some nodes are too old for runs, each kv command carries an id instead, so that it can still be repeated.
  */
 import { randomBytes } from 'node:crypto';
+import { types } from 'node:util';
+import { BYTES_RECEIVER, callCommand, callQuery, forward, type Receiver } from '../../api/calls.ts';
 import type { ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
-import type { Routing } from '../../api/routing.ts';
+import { RUN_MODES } from '../../api/resp-runs.ts';
+import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
+import { PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
 import { encodeOnce, encodeUpgrade } from '../../machine/kv/protocol/encode.ts';
-import { BESIDE_MARK_BYTES, besideMark, KV_ONCE, ONCE_ID_BYTES } from '../../machine/kv/protocol/layout.ts';
-import { KV_MALFORMED } from '../../machine/kv/protocol/single-key.ts';
+import {
+  BESIDE_MARK_BYTES,
+  besideMark,
+  KV_IDEMPOTENT,
+  KV_ONCE,
+  KV_RUN,
+  KV_UPGRADE,
+  ONCE_ID_BYTES,
+} from '../../machine/kv/protocol/layout.ts';
+import { KV_MALFORMED, keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
+import { type Batch, Batcher } from '../resp/batcher.ts';
+import { RunWriter, withMark } from '../resp/run-writer.ts';
+import { type Limits, type Result, remaining, type Target, Transport } from '../resp/transport.ts';
 import type { ByteHost } from '../store/kv-calls.ts';
 import { watchOf } from '../store/open.ts';
 import type { Store } from '../store/types.ts';
@@ -39,19 +57,16 @@ const MARK = besideMark();
 
 const parse = <T>(bytes: Uint8Array): T => JSON.parse(new TextDecoder().decode(bytes)) as T;
 
-/** The limits of one call, shared by all the requests that it makes. */
-interface Limits {
-  deadline: number;
-  signal: AbortSignal | undefined;
-}
-
 export class Client implements ByteHost, AsyncDisposable {
   readonly #http: HttpClient;
   readonly #timeoutMs: number;
   /** Random. A command's id is this value with the command's number in the first 8 bytes. */
   readonly #id = randomBytes(ONCE_ID_BYTES);
   #commands = 0;
-  #routing: Routing | undefined;
+  readonly #transport: Transport;
+  readonly #batcher = new Batcher((batch) => void this.#sendBatch(batch));
+  readonly #targets: Target[] = [];
+  readonly #writers = new WeakMap<Target, RunWriter>();
   #routingRequest: Promise<Routing> | undefined;
   readonly #news = new WatchPoller((after, signal) => this.#poll(after, signal));
 
@@ -61,49 +76,141 @@ export class Client implements ByteHost, AsyncDisposable {
     const urls = texts.map((text) => parseUrl(String(text).trim()));
     this.#timeoutMs = checkTimeout(timeout);
     this.#http = new HttpClient({ urls, timeoutMs: timeout, tls, token: checkToken(token), connections: CONNECTIONS });
+    this.#transport = new Transport(this.#http);
   }
 
   /** How keys map to shards. It is a promise until a node has answered. */
   get routing(): Routing | Promise<Routing> {
-    if (this.#routing !== undefined) return this.#routing;
-    this.#routingRequest ??= this.#fetchRouting(this.#limits({})).finally(() => {
+    if (this.#transport.routing !== undefined) return this.#transport.routing;
+    this.#routingRequest ??= this.#fetchRouting(this.#limits()).finally(() => {
       this.#routingRequest = undefined;
     });
     return this.#routingRequest;
   }
 
   async #fetchRouting(limits: Limits): Promise<Routing> {
-    const answer = await this.#http.send({ method: 'GET', kind: 'read', path: '/routing', ...remaining(limits) });
-    this.#routing ??= parse<Routing>(answer);
-    return this.#routing;
+    return (await this.#transport.connect(limits)).routing;
   }
 
   /**
    * Replicates a command in the shard of `key` and resolves with the machine's reply. A kv command is repeated at other
-   * nodes under one id. A command for your own machine is not repeated; use `machineSession` for that.
+   * nodes and applied once. A command for your own machine is not repeated; use `machineSession` for that.
    *
    * @throws {SynodError} `ERR_SYNOD_OUTCOME_UNKNOWN`: the command may have been applied, or may be applied later.
    */
-  async propose(key: string, command: Uint8Array, options: ProposeOptions = {}): Promise<Uint8Array> {
+  async propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
+    checkPayload(command);
     const limits = this.#limits(options);
-    const { isKvBeside = false } = this.#routing ?? (await this.#fetchRouting(limits));
-    const send = (kind: 'write' | 'idempotent', body: Uint8Array) =>
-      this.#post(kind, '/propose', { key }, body, limits);
-    if (isKvBeside && Buffer.compare(command.subarray(0, BESIDE_MARK_BYTES), MARK) !== 0) return send('write', command);
-    const marked = (one: Uint8Array): Uint8Array => (isKvBeside ? Buffer.concat([MARK, one]) : one);
-    const inner = isKvBeside ? command.subarray(BESIDE_MARK_BYTES) : command;
-    const once = inner[0] === KV_ONCE ? inner : this.#withId(inner, limits);
-    const reply = await send('idempotent', marked(once));
-    if (reply[0] !== KV_MALFORMED || once === inner) return reply;
+    const known = this.#transport.routing;
+    const routing = known ?? (await this.#fetchRouting(limits));
+    // Inside a run, the node does not check this. The command would be applied where no reader looks for its key.
+    const named = routing.isKvBeside === true ? undefined : keyOfKvCommand(command);
+    if (named !== undefined && shardOf(named, routing) !== shardOf(key, routing)) {
+      const keys = `${JSON.stringify(named)}, which is not in the shard of ${JSON.stringify(key)}`;
+      throw new SynodError('ERR_SYNOD_KEY', `The command names the key ${keys}. Pass the same key to both.`);
+    }
+    return callCommand(this, key, command, BYTES_RECEIVER, known === undefined ? optionsWithin(limits) : options);
+  }
+
+  /** @internal `propose` without a promise; see `Sender`. */
+  sendCommand<C>(key: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: ProposeOptions): void {
+    this.#enqueue(key, command, true, receiver, context, options);
+  }
+
+  /** @internal `read` without a promise; see `Sender`. */
+  sendQuery<C>(key: string, query: Uint8Array, receiver: Receiver<C>, context: C, options?: ReadOptions): void {
+    this.#enqueue(key, query, false, receiver, context, options);
+  }
+
+  #enqueue<C>(
+    key: string,
+    bytes: Uint8Array,
+    isWrite: boolean,
+    to: Receiver<C>,
+    context: C,
+    options?: ReadOptions,
+  ): void {
+    try {
+      checkPayload(bytes);
+      const { routing } = this.#transport;
+      if (routing === undefined) {
+        const [copy, limits] = [new Uint8Array(bytes), this.#limits(options)];
+        const resend = () => this.#enqueue(key, copy, isWrite, to, context, { ...options, ...optionsWithin(limits) });
+        this.#fetchRouting(limits).then(resend, (error) => to.fail(context, error));
+        return;
+      }
+      const target = this.#targetOf(key, routing);
+      const isMarked = isWrite && routing.isKvBeside === true;
+      if (isMarked && !hasMark(bytes)) {
+        forward(this.#transport.write(target, new Uint8Array(bytes), 'write', this.#limits(options)), to, context);
+        return;
+      }
+      const payload = isMarked ? bytes.subarray(BESIDE_MARK_BYTES) : bytes;
+      const mode = isWrite ? 'write' : this.#readMode(options?.consistency);
+      const timeoutMs = checkTimeout(options?.timeout ?? this.#timeoutMs);
+      this.#batcher.batchFor(target, mode, payload, timeoutMs, checkSignal(options?.signal)).add(payload, to, context);
+    } catch (error) {
+      to.fail(context, error);
+    }
+  }
+
+  #targetOf(key: string, routing: Routing): Target {
+    const shard = shardOf(key, routing);
+    if (this.#targets[shard]?.routing !== routing)
+      this.#targets[shard] = { routing, shard, key: keysOfShards(routing)[shard] };
+    return this.#targets[shard];
+  }
+
+  #readMode(consistency: ReadOptions['consistency'] = 'linearizable'): NonNullable<ReadOptions['consistency']> {
+    if (RUN_MODES.indexOf(consistency) < 1) {
+      const message = `Invalid consistency: expected one of ${RUN_MODES.slice(1).join(', ')}, got ${String(consistency)}.`;
+      throw new SynodError('ERR_SYNOD_CONFIG', message);
+    }
+    return consistency === 'session' && this.#http.pool.nodes.length > 1 ? 'linearizable' : consistency;
+  }
+
+  async #sendBatch(batch: Batch): Promise<void> {
+    const { target, mode, payloads } = batch;
+    const sent =
+      mode === 'write' ? this.#write(target, payloads, batch) : this.#transport.read(target, mode, payloads, batch);
+    const results = await sent.catch((error: SynodError) => payloads.map(() => error));
+    for (let i = 0; i < payloads.length; i++) batch.settle(i, results[i]);
+  }
+
+  async #write(target: Target, commands: readonly Uint8Array[], limits: Limits): Promise<Result[]> {
+    const each = (send: (command: Uint8Array) => Promise<Result>): Promise<Result[]> =>
+      Promise.all(commands.map((command) => send(command).catch((error: SynodError) => error)));
+    const writer = this.#writers.get(target) ?? new RunWriter(this.#transport, target);
+    this.#writers.set(target, writer);
+    try {
+      const isAllowedInRun = commands[0][0] !== KV_UPGRADE && commands[0][0] !== KV_RUN;
+      const results = isAllowedInRun ? await writer.write(commands, limits) : undefined;
+      if (results !== undefined) return results;
+    } catch (error) {
+      // These reject the run as a whole and apply nothing, although some of its commands may be acceptable.
+      const { code } = error as SynodError;
+      if (code !== 'ERR_SYNOD_PAYLOAD_TOO_LARGE' && code !== 'ERR_SYNOD_STATE_FULL') throw error;
+      if (commands.length > 1) return each(async (command) => (await this.#write(target, [command], limits))[0]);
+    }
+    return each((command) => this.#writeWithId(target, command, limits));
+  }
+
+  async #writeWithId(target: Target, command: Uint8Array, limits: Limits): Promise<Uint8Array> {
+    const send = (kind: 'read' | 'idempotent' | 'write', bytes: Uint8Array): Promise<Uint8Array> =>
+      this.#transport.write(target, withMark(target, bytes), kind, limits);
+    const isRepeatable = [KV_ONCE, KV_IDEMPOTENT, KV_RUN, KV_UPGRADE].includes(command[0]);
+    const once = isRepeatable ? command : this.#withId(command, limits);
+    const reply = await send('idempotent', once);
+    if (reply[0] !== KV_MALFORMED || isRepeatable) return reply;
     // A machine that has not been upgraded knows no ids and has done nothing. Repeating the upgrade is harmless.
     try {
-      await this.#post('read', '/propose', { key }, marked(encodeUpgrade()), limits);
+      await send('read', encodeUpgrade());
     } catch (error) {
-      // While some nodes run an earlier version, commands go without an id.
+      // While some nodes run the first release, commands go without an id.
       if ((error as SynodError).code === 'ERR_SYNOD_UPGRADING') return send('write', command);
       throw error;
     }
-    return send('idempotent', marked(once));
+    return send('idempotent', once);
   }
 
   #withId(command: Uint8Array, { deadline }: Limits): Uint8Array {
@@ -114,8 +221,8 @@ export class Client implements ByteHost, AsyncDisposable {
   }
 
   /** Used by watches. Resolves when the shard's revision may be above `after`, or when `signal` is aborted. */
-  moved(shard: number, after: number, signal: AbortSignal): Promise<void> {
-    return this.#news.wait(shard, after, signal);
+  async moved(shard: number, after: number, signal: AbortSignal): Promise<void> {
+    if (!(await this.#transport.watch(shard, after, signal))) await this.#news.wait(shard, after, signal);
   }
 
   async #poll(after: string, signal: AbortSignal): Promise<Record<string, number>> {
@@ -140,35 +247,34 @@ export class Client implements ByteHost, AsyncDisposable {
 
   /** Opens a session for numbered commands of any machine. Each number takes effect once, at whichever node. */
   machineSession(options?: SessionOptions): Promise<MachineSession> {
-    const post: Post = async (path, parameters, body, calling = {}) =>
-      this.#post('idempotent', path, parameters, body, this.#limits(calling));
+    const post: Post = async (path, parameters, body, calling) => {
+      const limits = remaining(this.#limits(calling));
+      return this.#http.send({
+        method: 'POST',
+        kind: 'idempotent',
+        path,
+        parameters,
+        body,
+        passesTimeout: true,
+        ...limits,
+      });
+    };
     return openMachineSession(post, options);
   }
 
   /** Runs a query in the shard of `key`. With several URLs, a `session` read is linearizable, because a node may lag. */
-  async read(key: string, query: Uint8Array, options: ReadOptions = {}): Promise<Uint8Array> {
-    const mayLag = options.consistency === 'session' && this.#http.pool.nodes.length > 1;
-    const consistency = mayLag ? 'linearizable' : options.consistency;
-    return this.#post('read', '/read', { key, consistency }, query, this.#limits(options));
+  read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
+    return callQuery(this, key, query, BYTES_RECEIVER, options);
   }
 
-  #post(
-    kind: 'read' | 'idempotent' | 'write',
-    path: string,
-    parameters: Record<string, string | number | undefined>,
-    body: Uint8Array,
-    limits: Limits,
-  ): Promise<Uint8Array> {
-    return this.#http.send({ method: 'POST', kind, path, parameters, body, passesTimeout: true, ...remaining(limits) });
-  }
-
-  #limits({ timeout, signal }: ProposeOptions): Limits {
-    return { deadline: performance.now() + checkTimeout(timeout ?? this.#timeoutMs), signal };
+  #limits(options?: ProposeOptions): Limits {
+    const timeoutMs = checkTimeout(options?.timeout ?? this.#timeoutMs);
+    return { deadline: performance.now() + timeoutMs, signal: checkSignal(options?.signal) };
   }
 
   /** Ends all calls, watches and connections. A write that was already sent rejects with an unknown outcome. */
   async close(): Promise<void> {
-    this.#http.close();
+    this.#transport.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -176,7 +282,16 @@ export class Client implements ByteHost, AsyncDisposable {
   }
 }
 
-const remaining = ({ deadline, signal }: Limits) => ({ timeoutMs: Math.ceil(deadline - performance.now()), signal });
+function checkPayload(bytes: Uint8Array): void {
+  if (!types.isUint8Array(bytes)) throw new SynodError('ERR_SYNOD_CONFIG', 'A command or query must be a Uint8Array.');
+  if (bytes.length <= PAYLOAD_BYTES_MAX) return;
+  throw new SynodError('ERR_SYNOD_PAYLOAD_TOO_LARGE', `${bytes.length} bytes exceed payloadBytesMax. Send less.`);
+}
+
+function hasMark(command: Uint8Array): boolean {
+  for (let i = 0; i < BESIDE_MARK_BYTES; i++) if (command[i] !== MARK[i]) return false;
+  return true;
+}
 
 /** As for an embedded handle, 0 means no deadline. */
 function checkTimeout(timeout: number): number {
@@ -185,6 +300,16 @@ function checkTimeout(timeout: number): number {
     'ERR_SYNOD_CONFIG',
     `Invalid timeout: expected a number of milliseconds, got ${String(timeout)}.`,
   );
+}
+
+function checkSignal(signal: AbortSignal | null | undefined): AbortSignal | undefined {
+  if (signal === undefined || signal === null || typeof signal.addEventListener === 'function')
+    return signal ?? undefined;
+  throw new SynodError('ERR_SYNOD_CONFIG', 'Invalid signal: expected an AbortSignal.');
+}
+
+function optionsWithin({ deadline, signal }: Limits): ProposeOptions {
+  return { timeout: Math.max(1, deadline - performance.now()), ...(signal && { signal }) };
 }
 
 function checkToken(token: string | undefined): string | undefined {

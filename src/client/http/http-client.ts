@@ -5,6 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { type IncomingMessage, Agent as PlainAgent, request as plainRequest } from 'node:http';
 import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
+import type { Socket } from 'node:net';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { ERROR_CODES, type ErrorCode, SynodError } from '../../base/errors.ts';
 import { NodePool, type PoolRequest } from './node-pool.ts';
@@ -38,13 +39,15 @@ export interface HttpRequest extends Omit<PoolRequest<unknown>, 'send'> {
   body?: Uint8Array;
   /** Tell the node how much time remains, in the `timeout` parameter. */
   passesTimeout?: boolean;
+  /** Offers to switch the connection to this protocol. */
+  upgrade?: { protocol: string; onSocket(socket: Socket): void };
 }
 
 const BINARY = 'application/octet-stream';
 /** Time for the node's own timeout error to arrive. Unlike silence, that error can say that nothing was done. */
 const GRACE_MS = 1000;
 /** For the same reason, a node that is told the remaining time gets this share of it. */
-const NODE_SHARE = 0.9;
+export const NODE_SHARE = 0.9;
 const ANSWER_BYTES_MAX = 1 << 26;
 
 export class HttpClient {
@@ -108,6 +111,19 @@ export class HttpClient {
     });
   }
 
+  /** Makes one attempt at one node, for a caller that runs the retry loop itself. */
+  attempt(url: URL, request: HttpRequest, signal: AbortSignal): Promise<Uint8Array> {
+    return this.#exchange(url, request, signal, request.timeoutMs, collect);
+  }
+
+  /** Resolves with the socket if the node switches to `protocol`, and otherwise with the body of its response. */
+  upgrade(url: URL, path: string, protocol: string, signal: AbortSignal): Promise<Socket | Uint8Array> {
+    return new Promise((resolve, reject) => {
+      const upgrade = { protocol, onSocket: resolve };
+      this.attempt(url, { method: 'GET', kind: 'read', path, timeoutMs: 0, upgrade }, signal).then(resolve, reject);
+    });
+  }
+
   #singlePass(): { timeoutMs: number; isSinglePass: true } {
     return { timeoutMs: this.timeoutMs + GRACE_MS, isSinglePass: true };
   }
@@ -125,7 +141,7 @@ export class HttpClient {
 
   #exchange<T>(
     base: URL,
-    { method, kind, path, parameters = {}, body, passesTimeout }: HttpRequest,
+    { method, kind, path, parameters = {}, body, passesTimeout, upgrade }: HttpRequest,
     signal: AbortSignal,
     remainingMs: number,
     take: (response: IncomingMessage) => Promise<T>,
@@ -138,11 +154,18 @@ export class HttpClient {
       const headers = {
         ...(method === 'POST' ? { 'content-type': BINARY, 'content-length': body?.length ?? 0 } : {}),
         ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
+        ...(upgrade && { connection: 'upgrade', upgrade: upgrade.protocol }),
       };
       const request = (isTls ? tlsRequest : plainRequest)(url, { method, headers, agent: this.#agent(isTls) });
       signal.addEventListener('abort', () => request.destroy(), { once: true });
       let isConnected = false;
+      request.once('upgrade', (_response, socket: Socket, head: Buffer) => {
+        if (head.length > 0) socket.unshift(head);
+        upgrade?.onSocket(socket);
+      });
       request.once('socket', (socket) => {
+        // A handshake outlives the call that began it, and must not keep the process alive.
+        if (upgrade !== undefined) socket.unref();
         isConnected = request.reusedSocket || (!isTls && !socket.connecting) || socket.bytesRead > 0;
         if (isConnected) return;
         socket.once(isTls ? 'secureConnect' : 'connect', () => {

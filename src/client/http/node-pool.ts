@@ -12,7 +12,7 @@ import { SynodError } from '../../base/errors.ts';
 /** The health record of one address. */
 export interface PoolNode {
   readonly url: URL;
-  /** Rises with each failure in the pool; 0 if the node never failed. The node with the lowest value is preferred. */
+  /** The node with the lowest value is preferred. A failure gives a node the highest value. */
   failure: number;
 }
 
@@ -69,6 +69,10 @@ export class NodePool {
   demote(node: PoolNode): void {
     this.#failures += 1;
     node.failure = this.#failures;
+  }
+
+  promote(node: PoolNode): void {
+    node.failure = Math.min(...this.nodes.map(({ failure }) => failure)) - 1;
   }
 
   recordLatency(ms: number): void {

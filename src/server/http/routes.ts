@@ -124,6 +124,7 @@ async function propose(exchange: HttpExchange, context: RouteContext): Promise<v
   const timeout = exchange.timeout(context.timeoutMs);
   const command = await exchange.body(context.payloadBytesMax);
   checkKey(context, key, command);
+  checkShards(exchange, context);
   exchange.answer(200, BINARY, await context.target.propose(key, command, { timeout, signal: exchange.signal }));
 }
 
@@ -133,6 +134,7 @@ async function read(exchange: HttpExchange, context: RouteContext): Promise<void
   const consistency = exchange.word('consistency', CONSISTENCIES);
   const query = await exchange.body(context.payloadBytesMax);
   checkKey(context, key, query);
+  checkShards(exchange, context);
   const options = { consistency, timeout, signal: exchange.signal } as ReadOptions;
   exchange.answer(200, BINARY, await KvCalls.of(context.target).readFor(key, query, options).catch(withoutDoubt));
 }
@@ -143,6 +145,14 @@ function checkKey({ target, keyOfCommand }: RouteContext, key: string, command: 
   if (named === undefined || target.shardOf(named) === target.shardOf(key)) return;
   const [wanted, given] = [named, key].map((text) => JSON.stringify(text.slice(0, KEY_SHOWN_MAX)));
   throw new SynodError('ERR_SYNOD_KEY', `The body names the key ${wanted}, ?key= names ${given}, of another shard.`);
+}
+
+/** `synod/client` groups keys by shard, and says which shard count it assumed. */
+function checkShards({ parameters }: HttpExchange, { target }: RouteContext): void {
+  const assumed = parameters.get('shards');
+  if (assumed === null || assumed === `${knownRouting(target).shards}`) return;
+  const message = `The cluster now has ${knownRouting(target).shards} shards. Nothing was done; call again.`;
+  throw new SynodError('ERR_SYNOD_CROSS_SHARD', message);
 }
 
 /** A query changes nothing: there is no outcome to be in doubt about. */

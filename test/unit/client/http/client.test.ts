@@ -117,18 +117,18 @@ test('an abort ends a call at once, also one that nobody answers', async () => {
   const { target, endpoint, url } = await serve();
   try {
     await using client = openClient({ url, timeout: 60_000 });
-    await client.routing;
-    target.isCut = true;
+    await kv(client).put('a', 'x');
+    const arrived = new Set<string>();
+    for (const method of ['propose', 'read'] as const) target[method] = () => new Promise(() => arrived.add(method));
     const controller = new AbortController();
     const { signal } = controller;
     const calls = [client.propose('a', kv.put('a', 'x'), { signal }), client.read('a', kv.get('a'), { signal })];
     const codes = Promise.all(calls.map(codeOf));
-    await until(() => target.travelling === 2);
+    await until(() => arrived.size === 2);
     controller.abort();
     assert.equal(await codes, ['ERR_SYNOD_OUTCOME_UNKNOWN', 'ERR_SYNOD_ABORTED']);
     assert.is(await codeOf(client.propose('a', kv.put('a', 'x'), { signal })), 'ERR_SYNOD_ABORTED');
   } finally {
-    target.isCut = false;
     await endpoint.close(10);
   }
 });

@@ -52,8 +52,9 @@ test('calls leave a node that is closing or out of disk space', async () => {
 
 test('close() ends a waiting watch', async () => {
   const { first, client, store } = await twoNodes();
+  const { queries } = first.cluster;
   const ended = codeOf(store.watch('quiet')[Symbol.asyncIterator]().next());
-  await until(() => first.cluster.queries > 4);
+  await until(() => first.cluster.queries > queries + 4);
   await client.close();
   assert.is(await ended, 'ERR_SYNOD_CLOSED');
 });
@@ -66,11 +67,14 @@ test("a proxy's 5xx is a broken connection", async () => {
 });
 
 test('the path prefix of a URL is kept, and a token is trimmed', async () => {
-  const url = await proxy((request, response) => response.end(`${request.url} ${request.headers.authorization}`));
+  const url = await proxy((request, response) => {
+    const echo = `${request.url} ${request.headers.authorization}`;
+    response.end(request.url === '/staging/routing' ? '{"shards":1}' : echo);
+  });
   for (const prefix of ['/staging', '/staging/']) {
     await using client = openClient({ url: url + prefix, token: 'secret\n' });
     const echo = Buffer.from(await client.read('k', new Uint8Array(1))).toString();
-    assert.match(echo, /^\/staging\/read\?key=k&timeout=\d+ Bearer secret$/);
+    assert.match(echo, /^\/staging\/read\?key=0&.*timeout=\d+ Bearer secret$/);
   }
 });
 

@@ -1,0 +1,113 @@
+/**
+ * Groups the calls of one event loop iteration by shard and mode. A batch is one request with one deadline, so calls
+ * share a batch only if they have the same timeout and signal.
+ */
+import type { Receiver } from '../../api/calls.ts';
+import { RUN_MODES, RUN_RECORDS_MAX, type RunMode } from '../../api/resp-runs.ts';
+import { wordAt } from '../../base/bits.ts';
+import {
+  ATOMIC_HEADER_BYTES,
+  ITEM_DELETE,
+  ITEM_HEADER_BYTES,
+  ITEM_INCREMENT,
+  ITEM_PUT,
+  ITEM_TAKE,
+  ITEM_TOUCH,
+  KV_ATOMIC,
+} from '../../machine/kv/protocol/layout.ts';
+import { KV_GET, KV_INCREMENT, KV_PUT } from '../../machine/kv/protocol/single-key.ts';
+import type { Limits, Result, Target } from './transport.ts';
+
+/** Half of the default `payloadBytesMax`, which a run must not exceed. */
+const BATCH_BYTES_MAX = 1 << 15;
+const SHORT_RESULTS = [ITEM_PUT, ITEM_DELETE, ITEM_INCREMENT, ITEM_TOUCH, ITEM_TAKE];
+
+export class Batch implements Limits {
+  readonly target: Target;
+  readonly mode: RunMode;
+  readonly timeoutMs: number;
+  readonly deadline: number;
+  readonly signal: AbortSignal | undefined;
+  readonly payloads: Uint8Array[] = [];
+  readonly receivers: Receiver<unknown>[] = [];
+  readonly contexts: unknown[] = [];
+  bytes = 0;
+
+  constructor(target: Target, mode: RunMode, timeoutMs: number, signal: AbortSignal | undefined) {
+    this.target = target;
+    this.mode = mode;
+    this.timeoutMs = timeoutMs;
+    this.deadline = performance.now() + timeoutMs;
+    this.signal = signal;
+  }
+
+  /** Copies the payload, because the caller may reuse it. */
+  add<C>(payload: Uint8Array, receiver: Receiver<C>, context: C): void {
+    const copy = Buffer.allocUnsafe(payload.length);
+    copy.set(payload);
+    this.payloads.push(copy);
+    this.receivers.push(receiver);
+    this.contexts.push(context);
+    this.bytes += payload.length;
+  }
+
+  settle(index: number, result: Result): void {
+    if (result instanceof Uint8Array) this.receivers[index].reply(this.contexts[index], result, 0, result.length);
+    else this.receivers[index].fail(this.contexts[index], result);
+  }
+}
+
+export class Batcher {
+  readonly #send: (batch: Batch) => void;
+  readonly #open = new Map<number, Batch>();
+  #isScheduled = false;
+
+  constructor(send: (batch: Batch) => void) {
+    this.#send = send;
+  }
+
+  /** Returns the batch to which `payload` must be added. A batch that cannot take it is sent first, to keep the order. */
+  batchFor(
+    target: Target,
+    mode: RunMode,
+    payload: Uint8Array,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+  ): Batch {
+    const name = target.shard * RUN_MODES.length + RUN_MODES.indexOf(mode);
+    // The replies of a run share one size limit, so a command that may return values travels alone.
+    const isAlone = mode === 'write' && !hasShortReply(payload);
+    const open = this.#open.get(name);
+    if (open !== undefined) {
+      const hasRoom = open.payloads.length < RUN_RECORDS_MAX && open.bytes + payload.length <= BATCH_BYTES_MAX;
+      if (!isAlone && hasRoom && open.timeoutMs === timeoutMs && open.signal === signal && open.target === target)
+        return open;
+      this.#send(open);
+    }
+    const batch = new Batch(target, mode, timeoutMs, signal);
+    if (isAlone) batch.bytes = BATCH_BYTES_MAX;
+    this.#open.set(name, batch);
+    if (!this.#isScheduled) setImmediate(this.#flush);
+    this.#isScheduled = true;
+    return batch;
+  }
+
+  readonly #flush = (): void => {
+    const batches = [...this.#open.values()];
+    this.#open.clear();
+    this.#isScheduled = false;
+    for (const batch of batches) this.#send(batch);
+  };
+}
+
+function hasShortReply(command: Uint8Array): boolean {
+  const op = command[0];
+  if (op !== KV_ATOMIC) return op >= KV_PUT && op <= KV_INCREMENT && op !== KV_GET;
+  let checks = wordAt(command, 4);
+  for (let at = ATOMIC_HEADER_BYTES; at < command.length; checks--) {
+    if (checks <= 0 && !SHORT_RESULTS.includes(command[at])) return false;
+    const padded = (length: number): number => 4 * Math.ceil(length / 4);
+    at += ITEM_HEADER_BYTES + padded(wordAt(command, at) >>> 8) + padded(wordAt(command, at + 4) >>> 0);
+  }
+  return true;
+}

@@ -1,0 +1,142 @@
+/** One upgraded connection to a node. It matches pushes to requests by their tags; see api/resp-runs.ts. */
+import type { Socket } from 'node:net';
+import {
+  encodeHello,
+  encodeRunRequest,
+  encodeUnwatch,
+  encodeWatch,
+  type NodeHello,
+  type PushKind,
+  PushReader,
+  type RunMode,
+  readError,
+  readRunReplies,
+} from '../../api/resp-runs.ts';
+import { SynodError } from '../../base/errors.ts';
+
+/** While watches wait, the node is pinged at this interval. They fail if it sends nothing until the next ping. */
+const PING_MS = 500;
+/** A connection that has owed a response for this long without sending anything is closed when a caller gives up. */
+const SILENCE_MS_MAX = 5000;
+
+interface Pending {
+  kind: 'read' | 'write' | 'watch';
+  resolve(body: Buffer): void;
+  reject(error: SynodError): void;
+}
+
+export class RespLink {
+  /** False once the node has announced its shutdown or the connection has closed. */
+  isUsable = true;
+  readonly #socket: Socket;
+  readonly #origin: string;
+  readonly #pending = new Map<number, Pending>();
+  #tag = 0;
+  #watches = 0;
+  #pinger: NodeJS.Timeout | undefined;
+  /** When the first request after the last received byte was sent. */
+  #silentSince: number | undefined;
+
+  constructor(socket: Socket, origin: string) {
+    this.#socket = socket;
+    this.#origin = origin;
+    const reader = new PushReader((kind, tag, body) => this.#onPush(kind, tag, body));
+    // The timers of pending calls keep the process alive. An idle client does not.
+    socket.unref().setNoDelay(true).setTimeout(0);
+    socket.on('data', (chunk: Buffer) => {
+      this.#silentSince = undefined;
+      try {
+        reader.read(chunk);
+      } catch {
+        this.close();
+      }
+    });
+    socket.on('error', () => {});
+    socket.on('end', () => this.close()).on('close', () => this.close());
+  }
+
+  async hello(signal?: AbortSignal): Promise<NodeHello> {
+    return JSON.parse((await this.#request('read', encodeHello, signal)).toString()) as NodeHello;
+  }
+
+  /** Resolves with a reply or an error for each payload. */
+  async run(shard: number, mode: RunMode, timeoutMs: number, payloads: readonly Uint8Array[], signal: AbortSignal) {
+    const encode = (tag: number): Buffer => encodeRunRequest(tag, shard, mode, timeoutMs, payloads);
+    return readRunReplies(await this.#request(mode === 'write' ? 'write' : 'read', encode, signal));
+  }
+
+  /** Resolves when the shard's revision passes `after`. Rejects if the node falls silent or has no leader. */
+  async watch(shard: number, after: number, signal: AbortSignal): Promise<void> {
+    this.#watches += 1;
+    this.#pinger ??= setInterval(() => this.#ping(), PING_MS);
+    this.#pinger.ref();
+    try {
+      await this.#request('watch', (tag) => encodeWatch(tag, shard, after), signal);
+    } finally {
+      this.#watches -= 1;
+      if (this.#watches === 0) this.#pinger?.unref();
+    }
+  }
+
+  close(): void {
+    this.isUsable = false;
+    this.#socket.destroy();
+    this.#stopPinging();
+    for (const { kind, reject } of [...this.#pending.values()]) reject(this.#lost(kind === 'write'));
+  }
+
+  #ping(): void {
+    if (this.#watches === 0) this.#stopPinging();
+    else if (this.#silentSince === undefined) this.hello().catch(() => {});
+    else if (performance.now() - this.#silentSince >= PING_MS / 2) {
+      for (const { kind, reject } of [...this.#pending.values()]) if (kind === 'watch') reject(this.#lost(false));
+    }
+  }
+
+  #stopPinging(): void {
+    clearInterval(this.#pinger);
+    this.#pinger = undefined;
+  }
+
+  #request(kind: Pending['kind'], encode: (tag: number) => Buffer | string, signal?: AbortSignal): Promise<Buffer> {
+    if (!this.isUsable || signal?.aborted) return Promise.reject(this.#lost(false));
+    this.#tag += 1;
+    const tag = this.#tag;
+    return new Promise((resolve, reject) => {
+      const onAbort = (): void => pending.reject(this.#lost(kind === 'write'));
+      const pending: Pending = {
+        kind,
+        resolve: (body) => {
+          this.#pending.delete(tag);
+          signal?.removeEventListener('abort', onAbort);
+          resolve(body);
+        },
+        reject: (error) => {
+          this.#pending.delete(tag);
+          signal?.removeEventListener('abort', onAbort);
+          reject(error);
+          if (!this.isUsable) return;
+          if (kind === 'watch') this.#socket.write(encodeUnwatch(tag));
+          if (performance.now() - (this.#silentSince ?? Number.POSITIVE_INFINITY) > SILENCE_MS_MAX) this.close();
+        },
+      };
+      this.#pending.set(tag, pending);
+      signal?.addEventListener('abort', onAbort);
+      if (kind !== 'watch') this.#silentSince ??= performance.now();
+      this.#socket.write(encode(tag));
+    });
+  }
+
+  #onPush(kind: PushKind, tag: number, body: Buffer): void {
+    // Tag 0 announces a shutdown or a revoked token. The node then closes the connection.
+    if (tag === 0) this.isUsable = false;
+    else if (kind === 'error') this.#pending.get(tag)?.reject(readError(body));
+    else this.#pending.get(tag)?.resolve(body);
+  }
+
+  #lost(isWrite: boolean): SynodError {
+    const what = `The connection to ${this.#origin} was closed or is silent.`;
+    if (isWrite) return new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', `${what} The command may or may not take effect.`);
+    return new SynodError('ERR_SYNOD_UNREACHABLE', `${what} Try again.`);
+  }
+}

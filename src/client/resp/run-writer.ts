@@ -1,0 +1,135 @@
+/**
+ * Applies kv commands to one shard exactly once. A run carries the client's id, a slot, a number and a deadline in log
+ * time. The machine keeps one record per slot until that deadline, so a copy that arrives late, even by days, finds
+ * either the record or its deadline passed. A wrong estimate of the log time can make a run expire, but never repeat.
+ */
+import { randomBytes } from 'node:crypto';
+import { SynodError } from '../../base/errors.ts';
+import { readInfo } from '../../machine/kv/protocol/decode.ts';
+import { encodeInfo } from '../../machine/kv/protocol/encode.ts';
+import { besideMark, KV_EXPIRED, KV_REPLY_EVICTED } from '../../machine/kv/protocol/layout.ts';
+import { encodeRun, readRun } from '../../machine/kv/protocol/run.ts';
+import { KV_MALFORMED, KV_OK } from '../../machine/kv/protocol/single-key.ts';
+import type { Limits, Result, Target, Transport } from './transport.ts';
+import { waitWithin } from './wait-within.ts';
+
+const RUN_VERSION = 3;
+const SLOTS = 256;
+/** Added to a run's deadline, for the error of the estimate. */
+const MARGIN_MS = 10_000;
+/** Bounds how long a client without a timeout leaves its records behind. */
+const LIFETIME_MS_MAX = 3_600_000;
+/** While some nodes are too old for runs, the shard's version is checked again at this interval. */
+const VERSION_CHECK_MS = 1000;
+const PROBE_MS = 10_000;
+const MARK = besideMark();
+
+export const withMark = ({ routing }: Target, bytes: Uint8Array): Uint8Array =>
+  routing.isKvBeside === true ? Buffer.concat([MARK, bytes]) : bytes;
+
+export class RunWriter {
+  readonly #transport: Transport;
+  readonly #target: Target;
+  readonly #client = randomBytes(16);
+  /** Free slots are reused before new ones, so the number of records follows the concurrency. */
+  readonly #freeSlots: number[] = [];
+  #usedSlots = 0;
+  readonly #waiters = new Set<(slot: number) => void>();
+  #number = 0;
+  /** Log time less `performance.now()`; undefined until the shard is known to take runs. */
+  #clockOffset: number | undefined;
+  #probe: Promise<void> | undefined;
+  #probeAt = 0;
+
+  constructor(transport: Transport, target: Target) {
+    this.#transport = transport;
+    this.#target = target;
+  }
+
+  /** Resolves with a result per command, or with undefined if the shard does not take runs and nothing was done. */
+  async write(commands: readonly Uint8Array[], limits: Limits): Promise<Result[] | undefined> {
+    if (this.#clockOffset === undefined && performance.now() >= this.#probeAt) {
+      this.#probe ??= this.#learnLogTime(limits.deadline).finally(() => {
+        this.#probe = undefined;
+      });
+      // Only the first check delays a write.
+      if (this.#probeAt === 0) await waitWithin(this.#probe, limits);
+      else this.#probe.catch(() => {});
+    }
+    if (this.#clockOffset === undefined) return undefined;
+    const slot = this.#freeSlots.pop() ?? (this.#usedSlots < SLOTS ? this.#usedSlots++ : await this.#awaitSlot(limits));
+    try {
+      return await this.#run(slot, commands, limits);
+    } finally {
+      const [waiter] = this.#waiters;
+      if (this.#waiters.delete(waiter)) waiter(slot);
+      else this.#freeSlots.push(slot);
+    }
+  }
+
+  #awaitSlot(limits: Limits): Promise<number> {
+    let waiter: (slot: number) => void;
+    const slot = new Promise<number>((resolve) => {
+      waiter = resolve;
+      this.#waiters.add(resolve);
+    });
+    return waitWithin(slot, limits, () => this.#waiters.delete(waiter));
+  }
+
+  /** The query makes a node upgrade the shard if it may. A run with deadline 0 only reports the log time. */
+  async #learnLogTime(deadline: number): Promise<void> {
+    const target = this.#target;
+    const limits = { deadline: Math.max(deadline, performance.now() + PROBE_MS), signal: undefined };
+    const [info] = await this.#transport.read(target, 'linearizable', [withMark(target, encodeInfo())], limits);
+    if (!(info instanceof Uint8Array)) throw info;
+    if (readInfo(info).version >= RUN_VERSION) {
+      const probe = encodeRun({ client: this.#client, slot: 0, number: 1, deadlineMs: 0 }, []);
+      const reply = await this.#transport.write(target, withMark(target, probe), 'read', limits).catch(withoutOutcome);
+      const { status, logTimeMs } = readRun(reply);
+      if (status === KV_EXPIRED) this.#clockOffset = logTimeMs - performance.now();
+    }
+    this.#probeAt = performance.now() + VERSION_CHECK_MS;
+  }
+
+  async #run(slot: number, commands: readonly Uint8Array[], limits: Limits): Promise<Result[] | undefined> {
+    while (this.#clockOffset !== undefined) {
+      this.#number += 1;
+      const until = Math.min(limits.deadline, performance.now() + LIFETIME_MS_MAX);
+      const deadlineMs = Math.ceil(this.#clockOffset + until + MARGIN_MS);
+      const run = encodeRun({ client: this.#client, slot, number: this.#number, deadlineMs }, commands);
+      let copies = 0;
+      const reply = await this.#transport.write(
+        this.#target,
+        withMark(this.#target, run),
+        'idempotent',
+        limits,
+        () => copies++,
+      );
+      const { status, logTimeMs, replies } = readRun(reply);
+      this.#clockOffset = status === KV_MALFORMED ? undefined : logTimeMs - performance.now();
+      if (status === KV_OK) return replies.map((one) => one ?? replyEvicted());
+      if (status === KV_REPLY_EVICTED) throw replyEvicted();
+      // This copy did nothing. Another one may have been applied before its record expired.
+      if (copies > 1) throw repeatExpired();
+    }
+    return undefined;
+  }
+}
+
+/** The probe changes nothing, so the caller's command was certainly not applied. */
+function withoutOutcome(error: SynodError): never {
+  if (error.code !== 'ERR_SYNOD_OUTCOME_UNKNOWN') throw error;
+  throw new SynodError('ERR_SYNOD_TIMEOUT', 'The shard did not answer in time. Nothing was done.', { cause: error });
+}
+
+const replyEvicted = (): SynodError =>
+  new SynodError(
+    'ERR_SYNOD_REPLY_EVICTED',
+    'The command was applied, but its reply was too long to keep. Read the state.',
+  );
+
+const repeatExpired = (): SynodError =>
+  new SynodError(
+    'ERR_SYNOD_OUTCOME_UNKNOWN',
+    'The command expired while it was being repeated. It may have been applied.',
+  );

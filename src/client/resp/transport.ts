@@ -1,0 +1,250 @@
+/**
+ * Carries payloads to a shard over the best protocol that each node offers: the pipelined one after an HTTP Upgrade,
+ * or plain HTTP for older nodes and for proxies that drop the Upgrade. It also learns the routing.
+ */
+import { setMaxListeners } from 'node:events';
+import { setTimeout as pause } from 'node:timers/promises';
+import { type RunMode, UPGRADE_PROTOCOL } from '../../api/resp-runs.ts';
+import type { Routing } from '../../api/routing.ts';
+import { SynodError } from '../../base/errors.ts';
+import { type HttpClient, NODE_SHARE } from '../http/http-client.ts';
+import type { PoolNode, PoolRequest } from '../http/node-pool.ts';
+import { RespLink } from './link.ts';
+
+/** The deadline and signal of one call, shared by all the requests that it makes. */
+export interface Limits {
+  deadline: number;
+  signal: AbortSignal | undefined;
+}
+
+/** A shard under the routing that selected it. `key` is any key of the shard. */
+export interface Target {
+  routing: Routing;
+  shard: number;
+  key: string;
+}
+
+/** The way to one node. Without a link, it is HTTP. */
+interface Route {
+  node: PoolNode;
+  link: RespLink | undefined;
+  routing: Routing;
+  /** The node's limit, if it has told it. */
+  payloadBytesMax: number;
+  openedAt: number;
+}
+
+export type Result = Uint8Array | SynodError;
+
+const CONNECT_MS = 10_000;
+/** A node that refused the Upgrade is asked again after this time, because it may have been updated. */
+const HTTP_ROUTE_MS = 30_000;
+const LEADER_CHECK_MS = 10_000;
+const WATCH_RETRY_MS = 50;
+
+export const remaining = ({ deadline, signal }: Limits) => ({
+  timeoutMs: Math.ceil(deadline - performance.now()),
+  signal,
+});
+
+export class Transport {
+  /** The routing that a node last reported. A change replaces the object. */
+  routing: Routing | undefined;
+  readonly #http: HttpClient;
+  readonly #routes = new Map<PoolNode, Route>();
+  readonly #opening = new Map<PoolNode, Promise<Route>>();
+  #leaderCheckAt = 0;
+
+  constructor(http: HttpClient) {
+    this.#http = http;
+  }
+
+  /** Resolves once the preferred node has completed a handshake. */
+  connect(limits: Limits): Promise<Route> {
+    return this.#http.pool.run({ kind: 'read', ...remaining(limits), send: async (node) => this.#route(node) });
+  }
+
+  /** Sends one command. `onAttempt` is called whenever a copy is about to leave. */
+  async write(
+    target: Target,
+    command: Uint8Array,
+    kind: PoolRequest<unknown>['kind'],
+    limits: Limits,
+    onAttempt?: () => void,
+  ) {
+    // A command that cannot be repeated must not wait for the handshake of a paused node.
+    if (kind === 'write') await this.connect(limits);
+    const send: PoolRequest<Uint8Array>['send'] = async (node, signal, remainingMs) => {
+      const route = await this.#route(node);
+      onAttempt?.();
+      const [result] = await this.#send(route, target, 'write', [command], signal, remainingMs);
+      if (result instanceof Uint8Array) return result;
+      throw result;
+    };
+    return this.#http.pool.run({ kind, ...remaining(limits), send });
+  }
+
+  /** Sends queries, and repeats those that failed because of their node. */
+  read(target: Target, mode: RunMode, queries: readonly Uint8Array[], limits: Limits): Promise<Result[]> {
+    const results: Result[] = new Array(queries.length);
+    const send: PoolRequest<Result[]>['send'] = async (node, signal, remainingMs) => {
+      const route = await this.#route(node);
+      const open: number[] = [];
+      for (let i = 0; i < queries.length; i++) if (results[i] === undefined) open.push(i);
+      if (open.length === 0) return results;
+      const payloads = open.map((index) => queries[index]);
+      let failure: SynodError | undefined;
+      (await this.#send(route, target, mode, payloads, signal, remainingMs)).forEach((result, i) => {
+        if (result instanceof Uint8Array || !result.retryable) results[open[i]] = result;
+        else failure = result;
+      });
+      if (failure !== undefined) throw failure;
+      return results;
+    };
+    return this.#http.pool.run({ kind: 'read', ...remaining(limits), send });
+  }
+
+  /** Waits until the shard may have changed. Resolves with false at once if the node cannot push. */
+  async watch(shard: number, after: number, signal: AbortSignal): Promise<boolean> {
+    let route: Route | undefined;
+    try {
+      route = await this.connect({ deadline: performance.now() + CONNECT_MS, signal });
+      if (route.link === undefined) return false;
+      await route.link.watch(shard, after, signal);
+    } catch {
+      // The watch now reads the shard's history at the next node, which reports any lasting error.
+      if (signal.aborted) return true;
+      if (route !== undefined) this.#http.pool.demote(route.node);
+      await pause(WATCH_RETRY_MS);
+    }
+    return true;
+  }
+
+  close(): void {
+    this.#http.close();
+    for (const { link } of this.#routes.values()) link?.close();
+  }
+
+  async #send(
+    route: Route,
+    target: Target,
+    mode: RunMode,
+    payloads: Uint8Array[],
+    signal: AbortSignal,
+    remainingMs: number,
+  ) {
+    if (signal.aborted) throw signal.reason;
+    if (route.routing.shards !== target.routing.shards) throw reshardedError(route.routing);
+    if (mode === 'write' && payloads[0].length > route.payloadBytesMax) {
+      const message = `${payloads[0].length} bytes exceed payloadBytesMax (${route.payloadBytesMax}). Send less or raise it.`;
+      throw new SynodError('ERR_SYNOD_PAYLOAD_TOO_LARGE', message);
+    }
+    if (route.link === undefined) return this.#sendOverHttp(route, target, mode, payloads, signal, remainingMs);
+    if (performance.now() > this.#leaderCheckAt) this.#preferLeader(route).catch(() => {});
+    const timeoutMs = mode === 'write' ? Math.max(1, Math.floor(NODE_SHARE * remainingMs)) : 0;
+    const results = await route.link.run(target.shard, mode, timeoutMs, payloads, signal).catch(throwAsNodeFailure);
+    return results.map((result) => (result instanceof Uint8Array ? result : asNodeFailure(result)));
+  }
+
+  #sendOverHttp(
+    route: Route,
+    target: Target,
+    mode: RunMode,
+    payloads: Uint8Array[],
+    signal: AbortSignal,
+    timeoutMs: number,
+  ) {
+    setMaxListeners(0, signal);
+    const isWrite = mode === 'write';
+    const parameters = { key: target.key, shards: target.routing.shards, consistency: isWrite ? undefined : mode };
+    const request = { method: 'POST', kind: isWrite ? 'write' : 'read', path: isWrite ? '/propose' : '/read' } as const;
+    const send = (body: Uint8Array): Promise<Result> =>
+      this.#http
+        .attempt(route.node.url, { ...request, parameters, body, timeoutMs, passesTimeout: true }, signal)
+        .catch((error: SynodError) => {
+          if (error.code === 'ERR_SYNOD_CROSS_SHARD') this.#forgetRouting(route);
+          return error;
+        });
+    return Promise.all(payloads.map(send));
+  }
+
+  #forgetRouting(route: Route): void {
+    this.routing = undefined;
+    if (this.#routes.get(route.node) === route) this.#routes.delete(route.node);
+  }
+
+  /** Moves to the node that leads most shards if this one leads less than its share. That saves a forwarding hop. */
+  async #preferLeader({ node: current, link, routing }: Route): Promise<void> {
+    const { pool } = this.#http;
+    this.#leaderCheckAt = performance.now() + LEADER_CHECK_MS;
+    if (pool.nodes.length === 1 || link === undefined) return;
+    let { leads } = await link.hello();
+    if (leads * pool.nodes.length >= routing.shards) return;
+    const ask = async (node: PoolNode): Promise<void> => {
+      const hello = await (await this.#route(node)).link?.hello(AbortSignal.timeout(pool.stallMs));
+      if (hello === undefined || hello.leads <= leads || hello.unavailable.length + hello.full.length > 0) return;
+      leads = hello.leads;
+      pool.promote(node);
+    };
+    await Promise.all(pool.nodes.filter((node) => node !== current).map(ask));
+  }
+
+  #route(node: PoolNode): Route | Promise<Route> {
+    const route = this.#routes.get(node);
+    if (route !== undefined && (route.link?.isUsable ?? performance.now() - route.openedAt < HTTP_ROUTE_MS)) {
+      this.routing ??= route.routing;
+      return route;
+    }
+    const opening = this.#opening.get(node) ?? this.#open(node).finally(() => this.#opening.delete(node));
+    this.#opening.set(node, opening);
+    return opening;
+  }
+
+  async #open(node: PoolNode): Promise<Route> {
+    const controller = new AbortController();
+    const timer = setTimeout(() => controller.abort(), CONNECT_MS).unref();
+    let link: RespLink | undefined;
+    try {
+      const answer = await this.#http.upgrade(node.url, '/routing', UPGRADE_PROTOCOL, controller.signal);
+      let routing: Routing | null;
+      let payloadBytesMax = Number.POSITIVE_INFINITY;
+      if (answer instanceof Uint8Array) routing = parseRouting(answer, node.url);
+      else {
+        link = new RespLink(answer, node.url.origin);
+        ({ routing, payloadBytesMax } = await link.hello(controller.signal).catch(throwAsNodeFailure));
+      }
+      if (routing === null || this.#http.pool.isClosed)
+        throw new SynodError('ERR_SYNOD_NO_LEADER', `${node.url.origin} has not met its peers yet. Try again.`);
+      if (JSON.stringify(routing) !== JSON.stringify(this.routing)) this.routing = routing;
+      const route = { node, link, routing, payloadBytesMax, openedAt: performance.now() };
+      this.#routes.set(node, route);
+      return route;
+    } catch (error) {
+      link?.close();
+      throw error;
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+}
+
+function parseRouting(body: Uint8Array, url: URL): Routing {
+  try {
+    const routing = JSON.parse(Buffer.from(body).toString()) as Routing;
+    if (routing.shards >= 1) return routing;
+  } catch {}
+  throw new SynodError('ERR_SYNOD_CONFIG', `${url.href} is not a Synod endpoint. Use the client.listen of a node.`);
+}
+
+/** To a caller, ERR_SYNOD_CLOSED means that its own handle is closed. */
+function asNodeFailure(error: SynodError): SynodError {
+  return error.code === 'ERR_SYNOD_CLOSED' ? new SynodError('ERR_SYNOD_UNREACHABLE', error.message) : error;
+}
+
+function throwAsNodeFailure(error: SynodError): never {
+  throw asNodeFailure(error);
+}
+
+function reshardedError({ shards }: Routing): SynodError {
+  return new SynodError('ERR_SYNOD_CROSS_SHARD', `The cluster now has ${shards} shards. Nothing was done; call again.`);
+}

@@ -1,0 +1,23 @@
+/** Applies the deadline and signal of one call to work that it shares with other calls. */
+import { SynodError } from '../../base/errors.ts';
+import type { Limits } from './transport.ts';
+
+/** Settles like `work`, or calls `onGiveUp` and rejects with an error that says that nothing was done. */
+export function waitWithin<T>(work: Promise<T>, { deadline, signal }: Limits, onGiveUp?: () => void): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const stop = (): void => {
+      clearTimeout(timer);
+      signal?.removeEventListener('abort', giveUp);
+    };
+    const giveUp = (): void => {
+      stop();
+      onGiveUp?.();
+      if (signal?.aborted) reject(new SynodError('ERR_SYNOD_ABORTED', 'The call was aborted. Nothing was done.'));
+      else reject(new SynodError('ERR_SYNOD_TIMEOUT', 'The command could not be sent in time. Nothing was done.'));
+    };
+    const timer = setTimeout(giveUp, Math.max(1, deadline - performance.now()));
+    signal?.addEventListener('abort', giveUp);
+    work.then(resolve, reject).finally(stop);
+    if (signal?.aborted) giveUp();
+  });
+}

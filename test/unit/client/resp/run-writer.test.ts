@@ -1,0 +1,139 @@
+/** Exactly-once runs against real kv machines, over the pipelined protocol and over plain HTTP. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { SynodError } from '../../../../src/base/errors.ts';
+import { openClient } from '../../../../src/client/http/client.ts';
+import { keysOfShards } from '../../../../src/client/store/kv-calls.ts';
+import { kv } from '../../../../src/client/store/open.ts';
+import { encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
+import { KV_RUN } from '../../../../src/machine/kv/protocol/layout.ts';
+import { HttpServer } from '../../../../src/server/http/server.ts';
+import { codeOf } from '../../../support/code-of.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
+import { serve } from '../../../support/kv-endpoint.ts';
+
+const DAY_MS = 86_400_000;
+const range = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
+
+function upgraded(shards: number): KvCluster {
+  const cluster = new KvCluster(shards);
+  for (const key of keysOfShards(cluster.routing)) cluster.apply(key, encodeUpgrade(3));
+  return cluster;
+}
+
+for (const [protocol, options] of [
+  ['pipelined', {}],
+  ['HTTP', { upgrade: false }],
+] as const) {
+  const test = suite(`client/resp/run-writer, ${protocol}`);
+  const cleanups: (() => unknown)[] = [];
+  test.after.each(async () => {
+    for (const cleanup of cleanups.splice(0)) await cleanup();
+  });
+
+  async function open(payloadBytesMax = 1 << 16) {
+    const cluster = upgraded(1);
+    const nodes = [
+      await serve(cluster, { ...options, payloadBytesMax }),
+      await serve(cluster, { ...options, payloadBytesMax }),
+    ];
+    const client = openClient({ url: nodes.map(({ url }) => url), timeout: 60_000 });
+    cleanups.push(() => Promise.all([client.close(), ...nodes.map(({ endpoint }) => endpoint.close(10))]));
+    const store = kv(client);
+    await store.increment('warm');
+    const intercept = (propose: (key: string, command: Uint8Array) => Promise<Uint8Array>): void => {
+      for (const { target } of nodes) target.propose = propose;
+    };
+    return { cluster, client, store, intercept };
+  }
+
+  test('concurrent writes share runs, and each gets its own revision and reply', async () => {
+    const { cluster, store } = await open();
+    const before = cluster.commands;
+    const revisions = await Promise.all(range(600).map((i) => store.put(`k${i}`, `${i}`)));
+    assert.is(new Set(revisions).size, 600);
+    assert.ok(cluster.commands - before < 30);
+    assert.is(cluster.lastCommand[0], KV_RUN);
+    const entries = await Promise.all(range(300).map((i) => store.get(`k${i}`)));
+    assert.equal(
+      entries,
+      range(300).map((i) => ({ value: `${i}`, revision: revisions[i] })),
+    );
+  });
+
+  test('a copy that a node forwards at once, or days later, is not applied again', async () => {
+    const { cluster, store, intercept } = await open();
+    let held: [string, Uint8Array] | undefined;
+    intercept(async (key, command) => {
+      if (held !== undefined) return cluster.apply(key, command);
+      held = [key, command];
+      return new Promise(() => {});
+    });
+    assert.is(await store.increment('n'), 1);
+    for (const delayMs of [0, 80_000, 3 * DAY_MS]) {
+      cluster.advance(delayMs);
+      cluster.apply(...(held as [string, Uint8Array]));
+      assert.is((await store.get('n'))?.value, '1');
+    }
+    assert.is(await store.increment('n'), 2, 'a run that expired because of a stale estimate is repeated');
+  });
+
+  test('a lost reply is recovered, unless the record has expired meanwhile', async () => {
+    const { cluster, store, intercept } = await open();
+    let delayMs: number | undefined = 0;
+    intercept(async (key, command) => {
+      const reply = cluster.apply(key, command);
+      if (delayMs === undefined) return reply;
+      cluster.advance(delayMs);
+      delayMs = undefined;
+      throw new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', 'The reply was lost.');
+    });
+    assert.is(await store.increment('n'), 1);
+    delayMs = DAY_MS;
+    assert.is(await codeOf(store.increment('n')), 'ERR_SYNOD_OUTCOME_UNKNOWN');
+    assert.is((await store.get('n'))?.value, '2');
+  });
+
+  test('more batches than slots wait for their turn', async () => {
+    const { store } = await open();
+    const sums = await Promise.all(range(300).map((i) => store.increment('n', 1, { timeout: 60_000 + i })));
+    assert.is(Math.max(...sums), 300);
+  });
+
+  test('a run above payloadBytesMax is split, and only an oversized command fails', async () => {
+    const { store } = await open(256);
+    const puts = [store.put('a', 'x'.repeat(210)), store.put('b', 'y'), store.put('c', 'z'.repeat(300))];
+    const outcomes = await Promise.all(
+      puts.map((put) =>
+        put.then(
+          () => 'ok',
+          ({ code }) => code,
+        ),
+      ),
+    );
+    assert.equal(outcomes, ['ok', 'ok', 'ERR_SYNOD_PAYLOAD_TOO_LARGE']);
+  });
+
+  test('after a change of the shard count, no key is written to the wrong shard', async () => {
+    const old = await serve(upgraded(1), options);
+    await using client = openClient({ url: old.url });
+    const store = kv(client);
+    await store.put('a', 'x');
+    const listen = old.endpoint.address;
+    await old.endpoint.close(10);
+    const next = await serve(upgraded(4), options);
+    const endpoint = await HttpServer.open({
+      ...options,
+      target: next.target,
+      listen,
+      payloadBytesMax: 1 << 16,
+      timeoutMs: 1000,
+    });
+    cleanups.push(() => Promise.all([endpoint.close(10), next.endpoint.close(10)]));
+    assert.is(await codeOf(store.get('a')), 'ERR_SYNOD_CROSS_SHARD');
+    await Promise.all(range(20).map((i) => store.put(`k${i}`, 'v')));
+    for (const i of range(20)) assert.is((await kv(next.cluster.process()).get(`k${i}`))?.value, 'v');
+  });
+
+  test.run();
+}
