@@ -70,13 +70,14 @@ class Replica {
 class Pair {
   readonly portable = new Replica(new KvMachine());
   readonly native = new Replica(makeNative());
+  readonly #room = new Uint8Array(new SharedArrayBuffer(ROOM));
   #number = 1;
   #nowMs = 1;
 
   apply(commands: readonly Uint8Array[], elapsedMs: number): void {
     this.#nowMs += elapsedMs;
     const value = new BatchWriter();
-    value.bytes = new Uint8Array(new SharedArrayBuffer(ROOM));
+    value.bytes = this.#room;
     value.words = new Int32Array(value.bytes.buffer);
     value.begin(this.#nowMs);
     const session = this.native.sessions.findByNonce(1, 0);
@@ -285,6 +286,29 @@ if (binding === undefined) {
       else pair.apply(commands, 1);
     }
     pair.compare(['key-7', 'key-14']);
+  });
+
+  test('memory follows the live state when value sizes change, and the values stay intact', () => {
+    const pair = new Pair();
+    pair.apply([encodeUpgrade()], 1);
+    const shares = [1000, 100, 4000, 9000, 300, 20_000, 45_000, 600].map((size, round) => {
+      const names = Array.from({ length: Math.floor(4e6 / (size + 40)) }, (_, i) => `${round}-${i}`);
+      const write = (make: (name: string, i: number) => Uint8Array) => {
+        for (let at = 0; at < names.length; at += 16)
+          pair.apply(
+            names.slice(at, at + 16).map((name, i) => make(name, at + i)),
+            0,
+          );
+      };
+      write((name, i) => kv.put(name, new Uint8Array(size).fill(i), i % 2 === 0 ? 9 : 0));
+      const calls = new MachineCalls(pair.portable.machine);
+      for (let i = 0; i < names.length; i += 7)
+        assert.is(Buffer.compare(calls.query(kv.get(names[i])).subarray(16), new Uint8Array(size).fill(i)), 0);
+      assert.is(Buffer.compare(pair.native.image(), pair.portable.image()), 0);
+      write((name) => (size > 5000 ? kv.put(name, 'shrunk', 9) : kv.delete(name)));
+      return [pair.portable, pair.native].map(({ machine }) => machine.memoryShare?.() as number);
+    });
+    for (const side of [0, 1]) assert.ok((shares.at(-1)?.[side] as number) < 1.5 * shares[0][side], `${shares}`);
   });
 
   test('an answer whose length needs more than 32 bits is too long for either', () => {

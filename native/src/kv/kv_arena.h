@@ -2,6 +2,7 @@
 #pragma once
 #include <cstdint>
 #include <memory>
+#include <vector>
 
 #include "frozen_words.h"
 #include "kv_block.h"
@@ -16,6 +17,8 @@ class KvArena {
     frozen_.reset();
     end_ = kFirstBlock;
     for (int32_t& block : free_) block = 0;
+    for (int32_t& extent : extents_) extent = 0;
+    idle_ = top_ = 0;
     return memory_.reserve(kWordsMax, ReservedWords::kLargePage);
   }
 
@@ -24,14 +27,20 @@ class KvArena {
   double share() const { return static_cast<double>(end_) / kWordsMax; }
   const int32_t* freeBlocks() const { return free_; }
 
-  // A block of this size class; 0 where all of the arena is used.
-  int32_t allocate(int32_t sizeClass) {
+  // A block of this size class, or 0 if the arena is full. `mayMerge` must be false while images of version 2 are written.
+  int32_t allocate(int32_t sizeClass, bool mayMerge) {
     const int64_t size = classWords(sizeClass);
     const int32_t released = free_[sizeClass];
     if (released != 0) {
       keep(released, size);
       free_[sizeClass] = at(released)[1];
+      idle_ = std::max<int64_t>(0, idle_ - size);
       return released;
+    }
+    const int32_t reused = mayMerge ? reuse(static_cast<int32_t>(size)) : 0;
+    if (reused != 0) {
+      keep(reused, size);
+      return reused;
     }
     if ((end_ & (kPageWords - 1)) + size > kPageWords) closePage();
     if (end_ + size > kWordsMax) return 0;
@@ -45,6 +54,7 @@ class KvArena {
     keep(block, kFirstBlock);
     at(block)[1] = free_[sizeClass];
     free_[sizeClass] = block;
+    idle_ += classWords(sizeClass);
   }
 
   // `count` words from `block` on are about to change.
@@ -72,6 +82,67 @@ class KvArena {
   // A machine that holds less has small pages: there may be thousands of them.
   static constexpr int64_t kSmallWords = 1 << 17;
 
+  // Free blocks are merged once they hold this many words and an eighth of the arena.
+  static constexpr int64_t kIdleWordsMin = 1 << 16;
+
+  // Extents work as in src/machine/kv/free-extents: word 0 is the size and word 1 the next extent of the list.
+  static int32_t listOf(int32_t size) {
+    const int32_t power = 31 - __builtin_clz(static_cast<uint32_t>(size));
+    return 4 * power + ((size >> (power - 2)) & 3);
+  }
+
+  void addExtent(int32_t address, int32_t size) {
+    const int32_t list = listOf(size);
+    keep(address, 2);
+    at(address)[0] = size;
+    at(address)[1] = extents_[list];
+    extents_[list] = address;
+    top_ = std::max(top_, list);
+  }
+
+  // Cuts a block from one of the smallest extents that fit. Returns 0 if none does.
+  int32_t takeExtent(int32_t size) {
+    for (int32_t list = listOf(size); list <= top_; list++) {
+      const int32_t address = extents_[list];
+      if (address == 0) continue;
+      const int32_t rest = at(address)[0] - size;
+      extents_[list] = at(address)[1];
+      if (rest > 0) addExtent(address + size, rest);
+      return address;
+    }
+    top_ = std::min(top_, listOf(size) - 1);
+    return 0;
+  }
+
+  // A block from the extents, after merging if that is worth a pass over all free blocks; otherwise 0.
+  int32_t reuse(int32_t size) {
+    const int32_t block = takeExtent(size);
+    if (block != 0 || idle_ < kIdleWordsMin || idle_ < end_ / 8) return block;
+    merge();
+    return takeExtent(size);
+  }
+
+  // Turns all free blocks and extents into extents that are as long as possible within a page.
+  void merge() {
+    std::vector<bool> isFree(static_cast<size_t>(end_ / kLineWords));
+    const auto mark = [&isFree](int32_t address, int32_t size) {
+      std::fill_n(isFree.begin() + address / kLineWords, size / kLineWords, true);
+    };
+    for (int32_t list = 0; list < kFineClasses; list++) {
+      for (int32_t block = free_[list]; block != 0; block = at(block)[1]) mark(block, classWords(list));
+      for (int32_t extent = extents_[list]; extent != 0; extent = at(extent)[1]) mark(extent, at(extent)[0]);
+      free_[list] = extents_[list] = 0;
+    }
+    idle_ = top_ = 0;
+    for (size_t line = 0; line < isFree.size();) {
+      const size_t start = line;
+      const size_t end = std::min<size_t>((start | (kPageWords / kLineWords - 1)) + 1, isFree.size());
+      while (line < end && isFree[line]) line++;
+      if (line == start) line++;
+      else addExtent(static_cast<int32_t>(start) * kLineWords, static_cast<int32_t>(line - start) * kLineWords);
+    }
+  }
+
   // The rest of the last page becomes free blocks: the next block does not fit it.
   void closePage() {
     const int64_t pageEnd = (end_ | (kPageWords - 1)) + 1;
@@ -86,6 +157,11 @@ class KvArena {
   int64_t end_ = kFirstBlock;
   // First free block of each size; word 1 of a free block names the next.
   int32_t free_[kFineClasses] = {};
+  // Words in those lists, without the ones that came with an image.
+  int64_t idle_ = 0;
+  // First extent of each list. No list above `top_` has one.
+  int32_t extents_[kFineClasses] = {};
+  int32_t top_ = 0;
   std::unique_ptr<FrozenWords> frozen_;
 };
 

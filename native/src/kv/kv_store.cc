@@ -59,7 +59,7 @@ int32_t KvStore::setExpiry(int32_t block, int32_t hash, double timeMs) {
   return room;
 }
 
-int32_t KvStore::enlarge(int32_t block, int32_t hash, int32_t valueLength, int32_t extraWords) {
+int32_t KvStore::relocate(int32_t block, int32_t hash, int32_t valueLength, int32_t extraWords) {
   const int32_t sizes = at(block)[kSizesWord];
   const Text key = this->key(block);
   const double expires = expiry(block);
@@ -69,7 +69,7 @@ int32_t KvStore::enlarge(int32_t block, int32_t hash, int32_t valueLength, int32
   const int32_t kept = blockWords(key.length, std::min(valueLength, value(block).length));
   const int32_t* from = at(block);
   int32_t* to = at(moved);
-  for (int32_t i = kValueLengthWord; i < kept; i++) to[i] = from[i];
+  for (int32_t i = kRevisionWord; i < kept; i++) to[i] = from[i];
   setSlot(slotOf(hash, block), hash, moved);
   seekKey(key);
   keys.replace(moved);
@@ -128,7 +128,7 @@ bool KvStore::rehash() {
 
 int32_t KvStore::allocate(int32_t keyLength, int32_t valueLength, int32_t extraWords) {
   const int32_t sizeClass = classOf(blockWords(keyLength, valueLength) + extraWords, isFine);
-  const int32_t block = arena_.allocate(sizeClass);
+  const int32_t block = arena_.allocate(sizeClass, isFine);
   if (block == 0) return 0;
   at(block)[kSizesWord] = sizeClass | (keyLength << 8);
   at(block)[kValueLengthWord] = valueLength;

@@ -134,6 +134,8 @@ class KvStore {
 
  private:
   static constexpr int32_t kFetchedWordsMax = 16 * kLineWords;
+  // Blocks up to this size do not shrink with their value.
+  static constexpr int32_t kSmallWords = 64;
   static constexpr uint32_t kTableMin = 1 << 12;
   // Slots of a filled table whose blocks are put in order at once: some milliseconds.
   static constexpr int64_t kSortedWords = 2 << 14;
@@ -159,12 +161,14 @@ class KvStore {
   void link(int32_t hash, int32_t block);
   bool rehash();
   int32_t allocate(int32_t keyLength, int32_t valueLength, int32_t extraWords);
-  // The block, or a larger one with the same contents.
+  // The block, or one with the same contents if it is too small or, since the upgrade, less than half used.
   int32_t withRoom(int32_t block, int32_t hash, int32_t valueLength, int32_t extraWords) {
-    const bool fits = blockWords(key(block).length, valueLength) + extraWords <= wordsIn(at(block)[kSizesWord]);
-    return fits ? block : enlarge(block, hash, valueLength, extraWords);
+    const int32_t need = blockWords(key(block).length, valueLength) + extraWords;
+    const int32_t size = wordsIn(at(block)[kSizesWord]);
+    const bool fits = need <= size && (size <= kSmallWords || 2 * need >= size || !isFine);
+    return fits ? block : relocate(block, hash, valueLength, extraWords);
   }
-  int32_t enlarge(int32_t block, int32_t hash, int32_t valueLength, int32_t extraWords);
+  int32_t relocate(int32_t block, int32_t hash, int32_t valueLength, int32_t extraWords);
   void keepWhole(int32_t block) { arena_.keep(block, wordsIn(at(block)[kSizesWord])); }
   KvOrder& indexFor(double timeMs) { return timeMs > 0 ? expiries : bound; }
   bool seekExpiry(int32_t block, double timeMs);

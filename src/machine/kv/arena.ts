@@ -2,13 +2,16 @@
  * The memory of the kv store's blocks: pages of words that are added one by one and never move, so that growing copies nothing. Blocks
  * have the sizes of their classes and lie within one page; released ones are used again.
  *
+ * When much memory is idle in other size classes, adjacent free blocks are merged into extents before the arena grows.
+ *
  *   address = page << ARENA_PAGE_BITS | word in the page; the first line stays unused, so that address 0 can mean none
  *
  * @hot
  */
 import { assert } from '../../base/assert.ts';
-import { CLASS_MIN, CLASSES, classWords, FINE_CLASSES } from './block.ts';
+import { BLOCK_ALIGNMENT, CLASS_MIN, CLASSES, classWords, FINE_CLASSES } from './block.ts';
 import { CopyOnWriteView } from './copy-on-write.ts';
+import { type ExtentMemory, FreeExtents, markFree } from './free-extents.ts';
 
 /** 2 MiB: the block of a largest key and value. */
 export const ARENA_PAGE_BITS = 19;
@@ -19,12 +22,17 @@ const FIRST_WORDS_MIN = 1 << 14;
 /** A block's address is a positive word: 8 GiB. */
 const PAGES_MAX = 1 << (31 - ARENA_PAGE_BITS);
 const FIRST_BLOCK = 1 << CLASS_MIN;
+/** Free blocks are merged once they hold this many words and an eighth of the arena. */
+const IDLE_WORDS_MIN = 1 << 16;
 
-export class KvArena {
+export class KvArena implements ExtentMemory {
   readonly pages: Int32Array[] = [new Int32Array(FIRST_WORDS_MIN)];
   end = FIRST_BLOCK;
   /** First free block of each size; word 1 of a free block names the next. */
   readonly #free = new Int32Array(FINE_CLASSES);
+  /** Words in the lists of `#free`, without those that came with an image. */
+  #idle = 0;
+  readonly #extents = new FreeExtents(this);
   /** The view that is being read. */
   #frozen: CopyOnWriteView | undefined;
 
@@ -33,8 +41,8 @@ export class KvArena {
     return this.end / (PAGES_MAX * ARENA_PAGE_WORDS);
   }
 
-  /** A block of this size class. */
-  allocate(sizeClass: number): number {
+  /** A block of this size class. `mayMerge` must be false while images of version 2 are written: they have no extents. */
+  allocate(sizeClass: number, mayMerge = false): number {
     const size = classWords(sizeClass);
     assert(size >= FIRST_BLOCK && size <= ARENA_PAGE_WORDS, 'a block has a size class');
     const released = this.#free[sizeClass];
@@ -42,13 +50,44 @@ export class KvArena {
       this.keep(released, size);
       const page = this.pages[released >>> ARENA_PAGE_BITS] as Int32Array;
       this.#free[sizeClass] = page[(released & ARENA_PAGE_MASK) + 1];
+      this.#idle = this.#idle > size ? this.#idle - size : 0;
       return released;
+    }
+    const reused = mayMerge ? this.#reuse(size) : 0;
+    if (reused !== 0) {
+      this.keep(reused, size);
+      return reused;
     }
     if ((this.end & ARENA_PAGE_MASK) + size > ARENA_PAGE_WORDS) this.#closePage();
     const block = this.end;
     this.end += size;
     this.#reach(this.end);
     return block;
+  }
+
+  /** A block from the extents, after merging if that is worth a pass over all free blocks; otherwise 0. */
+  #reuse(size: number): number {
+    const block = this.#extents.take(size);
+    if (block !== 0 || this.#idle < IDLE_WORDS_MIN || this.#idle < this.end / 8) return block;
+    const free = new Int32Array(Math.ceil(this.end / BLOCK_ALIGNMENT / 32)); // reason: once per eighth of the arena freed
+    for (let sizeClass = CLASS_MIN; sizeClass < FINE_CLASSES; sizeClass++) {
+      for (let at = this.#free[sizeClass]; at !== 0; at = this.read(at + 1)) markFree(free, at, classWords(sizeClass));
+    }
+    this.#free.fill(0);
+    this.#idle = 0;
+    this.#extents.merge(free, ARENA_PAGE_WORDS);
+    return this.#extents.take(size);
+  }
+
+  read(address: number): number {
+    return (this.pages[address >>> ARENA_PAGE_BITS] as Int32Array)[address & ARENA_PAGE_MASK];
+  }
+
+  link(address: number, size: number, next: number): void {
+    this.keep(address, 2);
+    const page = this.pages[address >>> ARENA_PAGE_BITS] as Int32Array;
+    page[address & ARENA_PAGE_MASK] = size;
+    page[(address & ARENA_PAGE_MASK) + 1] = next;
   }
 
   /** The rest of the last page becomes free blocks: the next block does not fit it. */
@@ -87,6 +126,7 @@ export class KvArena {
     this.keep(block, FIRST_BLOCK);
     (this.pages[block >>> ARENA_PAGE_BITS] as Int32Array)[(block & ARENA_PAGE_MASK) + 1] = this.#free[sizeClass];
     this.#free[sizeClass] = block;
+    this.#idle += classWords(sizeClass);
   }
 
   /** `count` words from `block` on are about to change. */
@@ -121,6 +161,8 @@ export class KvArena {
     this.#frozen = undefined;
     this.#free.fill(0);
     this.#free.set(free);
+    this.#idle = 0;
+    this.#extents.clear();
     this.end = 0;
   }
 

@@ -37,6 +37,8 @@ const TABLE_MIN = 1 << 12;
 const TABLE_PAGE_BITS = 31;
 /** Words of a processor's cache line. */
 const LINE_WORDS = 16;
+/** Blocks up to this size do not shrink with their value. */
+const SMALL_WORDS = 64;
 const FREE = 0;
 const REMOVED = -1;
 
@@ -240,11 +242,13 @@ export class KvHashTable {
     this.#arena.keep(block, classWords(this.#word(block, SIZES_WORD) & CLASS_MASK));
   }
 
-  /** The block, or a larger one with the same contents. */
+  /** The block, or one with the same contents if it is too small or, since the upgrade, less than half used. */
   #withRoom(block: number, hash: number, valueLength: number, extraWords: number): number {
     const sizes = this.#word(block, SIZES_WORD);
     const keyLength = (sizes >>> KEY_SHIFT) & KEY_MASK;
-    if (blockWords(keyLength, valueLength) + extraWords <= classWords(sizes & CLASS_MASK)) return block;
+    const need = blockWords(keyLength, valueLength) + extraWords;
+    const size = classWords(sizes & CLASS_MASK);
+    if (need <= size && (size <= SMALL_WORDS || 2 * need >= size || !this.isFine)) return block;
     const expiry = this.expiry(block);
     if (expiry !== 0) this.#dropExpiry(block, expiry);
     const moved = this.#allocate(keyLength, valueLength, extraWords);
@@ -253,7 +257,7 @@ export class KvHashTable {
     const to = this.page(moved);
     const start = block & ARENA_PAGE_MASK;
     const target = moved & ARENA_PAGE_MASK;
-    for (let i = VALUE_LENGTH_WORD; i < kept; i++) to[target + i] = from[start + i];
+    for (let i = REVISION_WORD; i < kept; i++) to[target + i] = from[start + i];
     this.#setSlot(this.#slotOf(hash, block), hash, moved);
     const isFound = this.keys.seek(this.#sought.block(moved));
     assert(isFound, 'a block stands in the order of keys');
@@ -308,7 +312,7 @@ export class KvHashTable {
   #allocate(keyLength: number, valueLength: number, extraWords: number): number {
     const need = blockWords(keyLength, valueLength) + extraWords;
     const sizeClass = classOf(need, this.isFine);
-    const block = this.#arena.allocate(sizeClass);
+    const block = this.#arena.allocate(sizeClass, this.isFine);
     const own = this.page(block);
     const start = block & ARENA_PAGE_MASK;
     own[start + SIZES_WORD] = sizeClass | (keyLength << KEY_SHIFT);

@@ -1,0 +1,86 @@
+/**
+ * Free stretches of the kv arena, from which blocks of any size class are cut. An extent stores its size in word 0 and
+ * the next extent of its list in word 1. There are four lists per power of two, like the size classes.
+ *
+ * @hot
+ */
+import { BLOCK_ALIGNMENT } from './block.ts';
+
+/** The memory that extents lie in. */
+export interface ExtentMemory {
+  read(address: number): number;
+  /** Writes the first two words of an extent. */
+  link(address: number, size: number, next: number): void;
+}
+
+/** The list for a size. A size class is the smallest size of its list. */
+function listOf(size: number): number {
+  const power = 31 - Math.clz32(size);
+  return 4 * power + ((size >>> (power - 2)) & 3);
+}
+
+export class FreeExtents {
+  readonly #memory: ExtentMemory;
+  readonly #heads = new Int32Array(128);
+  /** No list above this one has an extent. */
+  #top = 0;
+
+  constructor(memory: ExtentMemory) {
+    this.#memory = memory;
+  }
+
+  clear(): void {
+    this.#heads.fill(0);
+    this.#top = 0;
+  }
+
+  add(address: number, size: number): void {
+    const list = listOf(size);
+    this.#memory.link(address, size, this.#heads[list]);
+    this.#heads[list] = address;
+    if (list > this.#top) this.#top = list;
+  }
+
+  /** Cuts a block from one of the smallest extents that fit. Returns 0 if none does. */
+  take(size: number): number {
+    const first = listOf(size);
+    for (let list = first; list <= this.#top; list++) {
+      const address = this.#heads[list];
+      if (address === 0) continue;
+      const rest = this.#memory.read(address) - size;
+      this.#heads[list] = this.#memory.read(address + 1);
+      if (rest > 0) this.add(address + size, rest);
+      return address;
+    }
+    if (this.#top >= first) this.#top = first - 1;
+    return 0;
+  }
+
+  /** Rebuilds the lists from their extents and those marked in `free`, merging neighbours within a page. */
+  merge(free: Int32Array, pageWords: number): void {
+    for (let list = 0; list <= this.#top; list++) {
+      for (let at = this.#heads[list]; at !== 0; at = this.#memory.read(at + 1))
+        markFree(free, at, this.#memory.read(at));
+    }
+    this.clear();
+    const page = pageWords / BLOCK_ALIGNMENT;
+    for (let unit = 0; unit < 32 * free.length; ) {
+      const start = unit;
+      const end = Math.min(start - (start % page) + page, 32 * free.length);
+      while (unit < end && ((free[unit >> 5] >>> unit) & 1) !== 0)
+        unit += (unit & 31) === 0 && free[unit >> 5] === -1 ? 32 : 1;
+      if (unit > start) this.add(start * BLOCK_ALIGNMENT, (unit - start) * BLOCK_ALIGNMENT);
+      else unit = free[unit >> 5] === 0 ? (unit | 31) + 1 : unit + 1;
+    }
+  }
+}
+
+/** Marks words in a bitmap that has one bit per BLOCK_ALIGNMENT words. */
+export function markFree(free: Int32Array, address: number, size: number): void {
+  const end = (address + size) / BLOCK_ALIGNMENT;
+  for (let unit = address / BLOCK_ALIGNMENT; unit < end; ) {
+    const isWhole = (unit & 31) === 0 && unit + 32 <= end;
+    free[unit >> 5] = isWhole ? -1 : free[unit >> 5] | (1 << unit);
+    unit += isWhole ? 32 : 1;
+  }
+}
