@@ -91,6 +91,8 @@ export interface StateMachine {
   migrate?(fromVersion: number, toVersion: number, isUnused: boolean): void;
   /** @internal The leader logs its calendar time with each batch. */
   readonly usesCalendar?: boolean;
+  /** @internal Receives the leader's calendar time from each batch without commands. */
+  setCalendar?(unixMs: number, logTimeMs: number): void;
   /** @internal The command that made `apply` throw, as text. */
   readonly failedCommand?: string | undefined;
   /** Says that `applyBatch`, `dueMs` and `elapse` are those of this page: machines of the first release may have methods of these names that mean something else. */

@@ -8,7 +8,7 @@ import { lock, queue } from '../../src/client/recipes/index.ts';
 import { type ByteHost, KvCalls } from '../../src/client/store/kv-calls.ts';
 import { kv, openCluster } from '../../src/index.ts';
 import { readInfo } from '../../src/machine/kv/protocol/decode.ts';
-import { encodeInfo } from '../../src/machine/kv/protocol/encode.ts';
+import { calendar, encodeInfo, item } from '../../src/machine/kv/protocol/encode.ts';
 import { unpackFixture } from '../support/stored-directory.ts';
 
 const test = suite('kv version 3: stored data');
@@ -50,6 +50,24 @@ test('a remote client never proposes the upgrade; a node does when the client as
       [calls.knownCurrent('any'), await calls.isCurrent('any'), calls.knownCurrent('any')],
       [false, true, true],
     );
+  } finally {
+    await cluster.close();
+    rmSync(directory, { recursive: true, force: true });
+  }
+});
+
+test('a date that passed expires its key without any clock from the caller, and a later one does not', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'synod-kv3-'));
+  const cluster = await openCluster({ directory, shards: 1, replicas: 3 });
+  try {
+    const [calls, store] = [KvCalls.of(cluster), kv(cluster)];
+    await calls.isCurrent('any');
+    const put = (key: string, inMs: number) =>
+      item.put(Buffer.from(key), Buffer.from('v'), calendar(Date.now() + inMs));
+    const changes = store.watch('');
+    await calls.atomic('any', { operations: [put('past', -1), put('future', 3_600_000)] });
+    for await (const change of changes) if (change.type === 'delete') break;
+    assert.equal([await store.get('past'), (await store.get('future'))?.value], [undefined, 'v']);
   } finally {
     await cluster.close();
     rmSync(directory, { recursive: true, force: true });

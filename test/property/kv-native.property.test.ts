@@ -88,6 +88,10 @@ class Pair {
     assert.is(this.native.machine.dueMs?.(), this.portable.machine.dueMs?.());
   }
 
+  setCalendar(unixMs: number): void {
+    for (const { machine } of [this.portable, this.native]) machine.setCalendar?.(unixMs, this.#nowMs);
+  }
+
   compare(keys: readonly string[]): void {
     assert.ok(Buffer.compare(this.native.image(), this.portable.image()) === 0, 'images are equal');
     const [one, other] = [new MachineCalls(this.native.machine), new MachineCalls(this.portable.machine)];
@@ -251,6 +255,7 @@ if (binding === undefined) {
         for (const [i, commands] of batches.entries()) {
           if (i < 2) pair.apply([encodeUpgrade(2 + i)], 0);
           if (i === 4) pair.exchange(commands);
+          pair.setCalendar(13 * i + 1);
           pair.apply(commands, 3 * i);
         }
         pair.compare(['key-1', 'key-2']);

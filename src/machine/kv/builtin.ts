@@ -3,9 +3,31 @@
  * by byte, so replicas of either kind go together.
  */
 import type { MachineOptions, StateMachine } from '../../api/state-machine.ts';
+import { emptyCommand, emptyReply } from '../command-batch.ts';
 import { KvMachine } from './machine.ts';
+import { readInfo } from './protocol/decode.ts';
+import { encodeAtomic, encodeInfo, item } from './protocol/encode.ts';
+import { KV_VERSION_LATEST } from './protocol/layout.ts';
+
+/** Enough for the replies to INFO and to one operation without a value. */
+const REPLY_BYTES = 32;
 
 export function createMachine(options: MachineOptions): StateMachine {
   const native = options.openNative?.('kv') ?? '';
-  return typeof native === 'string' ? new KvMachine() : native;
+  if (typeof native === 'string') return new KvMachine();
+  native.setCalendar = (unixMs, logTimeMs) => {
+    // Before version 3 even a malformed command would expire keys that older replicas keep until their next batch.
+    if (readInfo(call(native, 'query', encodeInfo(), logTimeMs)).version < KV_VERSION_LATEST) return;
+    call(native, 'apply', encodeAtomic([], [item.clock(unixMs)]), logTimeMs);
+  };
+  return native;
+}
+
+function call(machine: StateMachine, method: 'apply' | 'query', bytes: Uint8Array, logTimeMs: number): Uint8Array {
+  const reply = emptyReply(new Uint8Array(REPLY_BYTES));
+  machine[method](
+    { ...emptyCommand(), bytes, words: new Int32Array(bytes.buffer), length: bytes.length, logTimeMs },
+    reply,
+  );
+  return reply.bytes;
 }

@@ -184,6 +184,13 @@ export class KvMachine implements StateMachine {
     this.#records.elapse(logTimeMs);
   }
 
+  /** Has the effect of a command with `item.clock`, which is how the native machine gets the calendar. */
+  setCalendar(unixMs: number, logTimeMs: number): void {
+    if (!this.#records.isLatest) return;
+    this.#records.elapse(logTimeMs);
+    this.#records.calendarOffset = unixMs - logTimeMs;
+  }
+
   prefetch(words: Int32Array, payloads: Int32Array, count: number): void {
     this.prefetchBehind(0, words, payloads, count);
   }

@@ -125,6 +125,10 @@ export class KvSidecar implements StateMachine {
     this.#kv?.elapse?.(logTimeMs);
   }
 
+  setCalendar(unixMs: number, logTimeMs: number): void {
+    this.#kv?.setCalendar?.(unixMs, logTimeMs);
+  }
+
   snapshot(): Iterable<Uint8Array> {
     return this.#kv === undefined ? this.own.snapshot() : bothImages(this.#kv, this.own);
   }

@@ -148,6 +148,8 @@ export class Applier {
       if (this.usesCalendar) this.#command.calendarMs = readStamp(words, offset, length);
       try {
         this.#elapse();
+        const unixMs = length === BATCH_HEADER_BYTES + RECORD_HEADER_BYTES ? readStamp(words, offset, length) : 0;
+        if (unixMs !== 0) this.#machine.setCalendar?.(unixMs, this.#logTime[0]);
         this.#applyRecords(words, offset + BATCH_HEADER_BYTES, offset + length);
       } catch (cause) {
         throw cause instanceof SynodError || cause instanceof MachineFailure ? cause : new MachineFailure(cause);

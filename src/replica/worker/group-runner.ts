@@ -31,7 +31,7 @@ const APPLIES_PER_CYCLE = 32;
 /** A machine may need several batches for what is due at one moment. One that is told so often and still waits for the same moment hears once a second. */
 const TELLINGS_MAX = 64;
 const TELLING_PAUSE_MS = 1000;
-/** While anything waits to expire, log time is recorded this often. A leader change or restart loses no more. */
+/** While anything waits to expire, log time and the calendar are recorded this often. A leader change or restart loses no more. */
 const TIME_CHECKPOINT_MS = 1000;
 
 export interface GroupHostOptions {
@@ -294,12 +294,12 @@ export class GroupRunner {
     if (due === Number.POSITIVE_INFINITY || !driver.canPropose(this.#batchBytes)) return 0;
     this.#updateLogTime();
     if (due !== this.#toldDue) this.#tellings = 0;
-    const wanted = Math.min(due, driver.applier.logTimeMs + TIME_CHECKPOINT_MS);
+    const wanted = Math.min(due, this.#toldMs + TIME_CHECKPOINT_MS);
     const next = this.#toldMs + (this.#tellings < TELLINGS_MAX ? 1 : TELLING_PAUSE_MS);
     if (this.#logTime[0] < wanted || this.#logTime[0] < next || driver.applier.logTimeMs < this.#toldMs) return 0;
     const length = this.#batch.buildEmpty(this.#logTime);
     if (length === 0) return 0;
-    driver.propose(this.#batch.offset, length);
+    driver.propose(this.#batch.offset, stampBatch(this.#log.stagedWords, this.#batch.offset, length, Date.now()));
     this.#toldMs = this.#logTime[0];
     this.#toldDue = due;
     if (this.#logTime[0] >= due) this.#tellings += 1;

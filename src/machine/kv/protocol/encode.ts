@@ -119,7 +119,7 @@ export const item = {
   /** With TTL_KEPT the destination gets the expiry of the source. */
   copy: (from: Uint8Array, to: Uint8Array, ttl = TTL_KEPT): Item => ({ kind: ITEM_COPY, key: from, value: to, ttl }),
   move: (from: Uint8Array, to: Uint8Array, ttl = TTL_KEPT): Item => ({ kind: ITEM_MOVE, key: from, value: to, ttl }),
-  /** Sets the shard's calendar, which then advances with log time. Calendar expiries are compared with it. */
+  /** Sets the shard's calendar, which then advances with log time. The leader does so every second while keys can expire. */
   clock: (unixMs: number): Item => ({ kind: ITEM_CLOCK, key: new Uint8Array(), operand: unixMs }),
 };
 
