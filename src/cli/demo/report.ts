@@ -105,6 +105,7 @@ export function summaryTable(result: DemoResult): string {
       `${result.seconds.toFixed(1)} s, ${result.payloadBytes} bytes per command, ${count(result.keys)} keys, ${count(result.inFlight)} in flight`,
     ],
     ['throughput', `${count(result.opsPerSecond)} commands/s`],
+    ['', 'this includes warm-up, any fail-over and an audit of every command; `npm run bench` measures without them'],
     [
       'latency',
       `p50 ${micros(latency.p50)}  p99 ${micros(latency.p99)}  p99.9 ${micros(latency.p999)}  max ${micros(latency.max)}`,
