@@ -180,6 +180,12 @@ export class Engine<_Router = unknown> extends Handle {
    * one, the operator is warned.
    */
   #onDeviates({ groupId, memberIndex, slot }: Extract<WorkerMessage, { kind: 'deviates' }>): void {
+    if (memberIndex < 0) {
+      const text = `The replicas of shard ${groupId} have different states at or below slot ${slot}, and too few members are up to tell which is right. Start the other members.`;
+      this.#log('error', { shard: groupId, code: 'ERR_SYNOD_NONDETERMINISTIC' }, text);
+      this.tell('warning', text);
+      return;
+    }
     const replica = this.topology.hosted.indexOf(memberIndex);
     if (replica >= 0) this.slot(replica, groupId).post({ kind: 'deviates', groupId, slot });
     else

@@ -1,5 +1,5 @@
 /** Nodes with outdated directories, in processes of their own: none forks the data, and a live majority serves. */
-import { cpSync, renameSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -70,6 +70,42 @@ test('an old copy of the first node of a grown cluster catches up and votes agai
   await cluster.kill(1);
   await put(1, 'again');
   assert.is(await get(3), 'again');
+});
+
+test('an old copy of the first node that has served alone stops when the other members reach it', async () => {
+  await bootstrap([1]);
+  await copyFirstNode([1]);
+  await put(1, 'old');
+  await change([1, 2, 3], [2, 3]);
+  await put(2, 'new');
+  await Promise.all([cluster.kill(1), cluster.kill(2), rollBackFirstNode()]);
+  const { warnings } = await start(1, [1]);
+  await put(1, 'forked');
+  await cluster.ready();
+  await Promise.all([start(2, [1, 2, 3]), start(3, [1, 2, 3])]);
+  await until(() => warnings.join().includes('This node has stopped serving'));
+  assert.is(await get(2), 'new');
+  await cluster.kill(0);
+  assert.match(await start(1, [1, 2, 3]).then(() => 'it opens', String), 'went on without this node');
+});
+
+test('a former sole voter rejoins with an empty directory, and writes nothing before a member answers', async () => {
+  const all = [1, 2, 3];
+  await bootstrap([1]);
+  await change(all, [2, 3], [2, 3]);
+  for (let n = 0; n < 50; n++) await put(1, `value ${n}`);
+  await change(all, []);
+  await put(2, 'new');
+  await Promise.all(all.map((id) => cluster.kill(id - 1)));
+  rmSync(home(1), { recursive: true });
+  const early = start(1, all, { lostReplicas: 'rejoin', startTimeoutMs: 500 });
+  assert.match(await early.then(() => 'it opens', String), 'ERR_SYNOD_UNREACHABLE');
+  assert.not(existsSync(home(1)));
+  await Promise.all([start(1, all, { lostReplicas: 'rejoin' }), start(2, all), start(3, all)]);
+  assert.is(await get(1), 'new');
+  await cluster.ready();
+  await cluster.kill(1);
+  await put(1, 'again');
 });
 
 test('the only voter serves while its standby is down', async () => {

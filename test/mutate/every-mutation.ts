@@ -5,6 +5,7 @@ import { EPOCH_MUTATIONS } from './epoch-mutations.ts';
 import { LINK_MUTATIONS } from './link-mutations.ts';
 import type { Mutation } from './mutation.ts';
 import { MUTATIONS } from './mutations.ts';
+import { OUTDATED_MUTATIONS } from './outdated-mutations.ts';
 import { REST_MUTATIONS } from './rest-mutations.ts';
 import { TRANSPORT_MUTATIONS } from './transport-mutations.ts';
 
@@ -16,4 +17,5 @@ export const EVERY_MUTATION: readonly Mutation[] = [
   ...LINK_MUTATIONS,
   ...DISTANCE_MUTATIONS,
   ...REST_MUTATIONS,
+  ...OUTDATED_MUTATIONS,
 ];

@@ -71,6 +71,7 @@ export class SimMember {
   #doubt: 'copy' | 'refuted' | undefined;
   /** It may have forgotten votes, and is not through its way back. */
   isForgetful = false;
+  #announcedEpoch = 0;
   /** Position that must be durable before it is through. */
   #rejoinedAt = -1;
   /** Groups that ended their last life on their way back: nothing can have ended it since. */
@@ -170,7 +171,7 @@ export class SimMember {
       onForgotten: () => {
         for (const { driver } of groups) recoverLoss(driver);
       },
-      mayRejoin: this.#memberCount > 2,
+      mayRejoin: this.#memberCount > 2 || this.seat.epoch > 1,
       isForgotten: this.isWiped,
       aheadOffset: LOG_BLOCK_BYTES,
     });
@@ -261,6 +262,7 @@ export class SimMember {
       applier: new Applier(machine, sessions, replyMemory),
       observer,
     });
+    driver.replica.state.announcedEpoch = this.#announcedEpoch;
     return driver;
   }
 
@@ -332,6 +334,8 @@ export class SimMember {
     this.disk.putBack(copy.segments);
     this.snapshots.putBack(copy.shelves);
     this.doubt(isRefuted);
+    // The probes of the other members arrive while the node is still held (T19).
+    this.#announcedEpoch = this.seat.epoch;
   }
 
   /** The directory is a copy: nobody knows yet of what age. */

@@ -130,7 +130,7 @@ export class StampExchange {
     this.#keep('that this directory is outdated', () => this.#absentees?.shutOut(by));
     this.#node.tellTransport({ kind: 'leave' });
     this.#node.warn(
-      `This node has stopped serving: it ran alone from an outdated directory, and node ${by} knows later members. Writes that it accepted since exist only here. Start it with an empty directory, the current members and lostReplicas: 'rejoin'.`,
+      `This node has stopped serving: it ran alone from an outdated directory, and node ${by} knows a later state. Writes that it accepted since exist only here. If three or more members vote, start it with an empty directory, the current members and lostReplicas: 'rejoin'. Otherwise choose the data to keep with synod recover.`,
     );
   }
 

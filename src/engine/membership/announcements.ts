@@ -21,7 +21,7 @@ const RESTART_ROUNDS = 7;
 
 export interface AnnouncementPorts {
   id: number;
-  directory: Pick<OpenedNodeDirectory, 'clusterId' | 'isInDoubt' | 'boots'>;
+  directory: Pick<OpenedNodeDirectory, 'clusterId' | 'isInDoubt' | 'boots' | 'hasLedUnconfirmed'>;
   /** Shared with the start data of the workers. */
   standing: Standing;
   set(): MemberSet;
@@ -31,7 +31,8 @@ export interface AnnouncementPorts {
   exclusions(): readonly Exclusion[];
   /** Node `by` of this cluster has described itself. */
   onDescription(by: number, about: AboutCluster): void;
-  adopt(set: MemberSet): void;
+  /** Node `by` has answered a probe. */
+  onAnswer(by: number, text: string): void;
   /** `standing` has changed. */
   publish(): void;
 }
@@ -53,7 +54,7 @@ export class Announcements {
   readonly #knownTo = new Map<number, string | undefined>();
   #timer: NodeJS.Timeout | undefined;
   #rounds = 0;
-  #isForked = false;
+  #isClosed = false;
 
   constructor(ports: AnnouncementPorts) {
     this.#ports = ports;
@@ -65,12 +66,12 @@ export class Announcements {
   }
 
   close(): void {
+    this.#isClosed = true;
     clearInterval(this.#timer);
   }
 
   /** The node has served from an outdated directory, and must never lead again. */
   holdForever(): void {
-    this.#isForked = true;
     this.#ports.standing.isHeld = true;
     this.#ports.publish();
     this.close();
@@ -80,7 +81,7 @@ export class Announcements {
   receive(by: number, text: string): AboutCluster | undefined {
     const about = parse(text);
     const known = this.#ports.set();
-    if (this.#isForked || about?.clusterId !== this.#ports.directory.clusterId || !isMemberSet(about.set))
+    if (this.#isClosed || about?.clusterId !== this.#ports.directory.clusterId || !isMemberSet(about.set))
       return undefined;
     this.#ports.onDescription(by, about);
     this.#knownTo.set(by, Array.isArray(about.exclusions) ? fingerprint(about.exclusions) : undefined);
@@ -91,18 +92,11 @@ export class Announcements {
   }
 
   #round(): void {
-    const { id, directory, standing, set, isUp, publish } = this.#ports;
+    const { id, set, isUp } = this.#ports;
     const { members, epoch, removed } = set();
     const unlinked = members.filter((member) => member.id !== id && !isUp(member.place));
     this.#rounds += 1;
-    const isConfirmed = !directory.isInDoubt && unlinked.length === 0;
-    if (
-      standing.isHeld &&
-      (isConfirmed || this.#rounds >= (directory.boots > 1 ? RESTART_ROUNDS : FIRST_START_ROUNDS))
-    ) {
-      standing.isHeld = false;
-      publish();
-    }
+    this.#review(unlinked.length);
     const own = fingerprint(this.#ports.exclusions());
     const announces = epoch > 1 || own !== '';
     if (removed.includes(id) || (!announces && this.#rounds % QUIET_ROUNDS !== 0)) return;
@@ -115,11 +109,28 @@ export class Announcements {
     }
   }
 
+  /** Ends the hold once all members are linked or the wait is over, and records whether a peer has confirmed the node. */
+  #review(unlinked: number): void {
+    const { directory, standing, set, publish } = this.#ports;
+    const isConfirmed = !directory.isInDoubt && unlinked === 0;
+    const isLate = this.#rounds >= (directory.boots > 1 ? RESTART_ROUNDS : FIRST_START_ROUNDS);
+    const isReleased = standing.isHeld && (isConfirmed || isLate);
+    try {
+      if (isConfirmed && set().members.length > 1) directory.hasLedUnconfirmed = false;
+      else if (isReleased && !directory.isInDoubt) directory.hasLedUnconfirmed = true;
+    } catch {
+      // reason: a full disk must not keep the node from serving, and the next write of the file includes the flag.
+    }
+    if (!isReleased) return;
+    standing.isHeld = false;
+    publish();
+  }
+
   async #probe(member: MemberEntry, announces: boolean): Promise<void> {
     this.#probing.add(member.id);
-    const about = this.receive(member.id, await this.#ports.probe(member, announces));
+    const text = await this.#ports.probe(member, announces);
     this.#probing.delete(member.id);
-    if (about !== undefined) this.#ports.adopt(about.set);
+    if (!this.#isClosed) this.#ports.onAnswer(member.id, text);
   }
 }
 

@@ -132,7 +132,7 @@ export class MembershipChanges {
       },
       exclusions: () => parts.exclusions?.exclusions ?? [],
       onDescription: (by, about) => this.#onDescription(by, about),
-      adopt: (set) => this.#adoptAnnounced(set),
+      onAnswer: (by, text) => this.onAnnouncement(by, text),
       publish: () => this.#publishStanding(),
     });
     this.#progress = new ChangeProgress({
@@ -155,7 +155,7 @@ export class MembershipChanges {
     this.#announcements.start();
   }
 
-  /** Node `by` sent its description with a probe. */
+  /** Node `by` sent its description with a probe, or in the answer to one. */
   onAnnouncement(by: number, text: string): void {
     const about = this.#announcements.receive(by, text);
     if (about === undefined) return;
@@ -174,7 +174,7 @@ export class MembershipChanges {
   get hasLedAlone(): boolean {
     const { id, directory } = this.#parts;
     const isSoleVoter = this.entries.every((member) => member.isVoter === (member.id === id));
-    return isSoleVoter && !directory.isInDoubt && !this.#standing.isHeld;
+    return isSoleVoter && !directory.isInDoubt && (!this.#standing.isHeld || directory.hasLedUnconfirmed === true);
   }
 
   /** This node never leads or probes again. */

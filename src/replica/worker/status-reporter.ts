@@ -15,6 +15,9 @@ import type { DriverClock, GroupObserver } from '../group/ports.ts';
 import type { WorkerMessage } from './protocol.ts';
 import type { LogObserver } from './wal-health.ts';
 
+/** Unresolved comparisons after which a mismatch is reported. A third opinion normally comes with the next heartbeat. */
+const DISPUTES_MAX = 8;
+
 export class StatusObserver implements GroupObserver {
   readonly #status: StatusWriter;
   /** Those that vote; and who follows without, a bit each. */
@@ -27,6 +30,7 @@ export class StatusObserver implements GroupObserver {
   readonly #deviatesAt = new Float64Array(MEMBERS_MAX);
   readonly #agreedAt = new Float64Array(MEMBERS_MAX);
   #blamed = 0;
+  #disputes = 0;
   #elections = 0;
 
   /** `onDeviates` is told of the member whose replies differ; of this one, when most others differ from it. */
@@ -61,6 +65,7 @@ export class StatusObserver implements GroupObserver {
     this.#deviatesAt.fill(0);
     this.#agreedAt.fill(0);
     this.#blamed = 0;
+    this.#disputes = 0;
     this.#ringClient();
   }
 
@@ -85,6 +90,10 @@ export class StatusObserver implements GroupObserver {
     for (let m = 0; m < MEMBERS_MAX; m++) if (this.#deviatesAt[m] > 0 && this.#votes(m)) deviating += 1;
     if (deviating * 2 >= this.#memberCount) this.#blame(this.#self, watermark);
     else for (let m = 0; m < MEMBERS_MAX; m++) this.#judge(m);
+    if (isEqual || ((this.#blamed >>> member) & 1) === 1) return;
+    this.#disputes += 1;
+    // Too few members answer to tell which side is wrong: -1 stands for neither.
+    if (this.#disputes === DISPUTES_MAX) this.#onDeviates(-1, this.#deviatesAt[member]);
   }
 
   #judge(member: MemberIndex): void {

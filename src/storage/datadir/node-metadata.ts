@@ -62,6 +62,8 @@ export interface NodeFile {
   place?: number;
   /** The newest epoch that was learned from another node instead of from the log (M26). */
   announcedEpoch?: number;
+  /** The sole voter has led without reaching a standby, so no peer has confirmed that its disk is current. */
+  hasLedUnconfirmed?: boolean;
   /** Made to join: the first epoch was not its own. */
   isJoined?: boolean;
 }
@@ -101,6 +103,8 @@ export interface OpenedNodeDirectory {
   readonly state: DirectoryState;
   /** The newest epoch that another node has announced. It is stored with the next member set. */
   announcedEpoch?: number;
+  /** See `NodeFile`. Setting it writes the file. */
+  hasLedUnconfirmed?: boolean;
   /** Of this node among the members; the last one where it is none any more. */
   readonly place: number;
   /** The newest members that are stored; undefined in the first epoch. */
@@ -241,6 +245,16 @@ export class NodeMetadata implements OpenedNodeDirectory {
 
   set announcedEpoch(epoch: number) {
     this.#file.announcedEpoch = epoch;
+  }
+
+  get hasLedUnconfirmed(): boolean {
+    return this.#file.hasLedUnconfirmed === true;
+  }
+
+  set hasLedUnconfirmed(value: boolean) {
+    if (value === this.hasLedUnconfirmed) return;
+    this.#file.hasLedUnconfirmed = value;
+    this.#write();
   }
 
   get place(): number {

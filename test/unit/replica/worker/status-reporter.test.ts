@@ -40,6 +40,12 @@ test('watermarks and commands are shown', () => {
   assert.equal([reader.sampleApplied(), reader.sampledDigest], [4, 99]);
 });
 
+test('a mismatch that no third member settles is reported once, without blaming a member', () => {
+  const { observer, blamed } = make();
+  for (let slot = 10; slot < 40; slot++) observer.onDigest(2, slot, false);
+  assert.equal(blamed, [[-1, 10]]);
+});
+
 test('one deviating member of three is blamed once another agrees behind that slot', () => {
   const { observer, blamed } = make();
   observer.onDigest(2, 10, false);
