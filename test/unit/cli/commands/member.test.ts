@@ -1,6 +1,7 @@
 /** Changes of members as an operator types them. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { SynodError } from '../../../../src/base/errors.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
@@ -87,6 +88,26 @@ test('a replacement that is repeated while the new node learns names it once', a
   target.members.push(learner);
   assert.is((await run('replace', '2', '5@127.0.0.1:7105')).code, 0);
   assert.equal(target.calls, ['1@127.0.0.1:7101,5@127.0.0.1:7105 standbys  epoch 3']);
+});
+
+test('removing one of two learners leaves the other one to become a voter', async () => {
+  for (const id of [4, 5]) {
+    const learner = { id, host: '127.0.0.1', port: 7100 + id, votes: false, isLearning: true };
+    target.members.push(learner);
+  }
+  assert.is((await run('remove', '5')).code, 0);
+  assert.equal(target.calls, ['1@127.0.0.1:7101,2@127.0.0.1:7102,4@127.0.0.1:7104 standbys  epoch 3']);
+});
+
+test('a change waits for a new node that does not listen yet, and says so', async () => {
+  const change = target.changeMembers;
+  target.changeMembers = async () => {
+    target.changeMembers = change;
+    throw new SynodError('ERR_SYNOD_MEMBERS', 'Node 4 at 127.0.0.1:7104 does not answer (unreachable): start it.');
+  };
+  const { code, stderr } = await run('add', '4@127.0.0.1:7104');
+  assert.equal([code, target.calls.length], [0, 1]);
+  assert.match(stderr, 'Node 4 at 127.0.0.1:7104 does not answer yet');
 });
 
 test('no node replaces itself, though it may move or be added again', async () => {
