@@ -10,7 +10,7 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
     'return behind > 0 &&',
     'return false &&',
     'outdated: an old copy votes in an epoch that is over (M26)',
-    SIM,
+    ['unit/paxos/rejoin'],
   ),
   m(
     'paxos/rejoin',

@@ -241,6 +241,24 @@ test('what was recovered from a copy is true: votes stay; a log that says that i
   assert.equal([state.window.voteBallot[0], state.isRejoining, state.isUnverified], [OLD, true, true]);
 });
 
+test('a sole voter does not lead while it is held, or in an epoch that is announced to be over (M26)', () => {
+  const leads = (isCopy: boolean, announcedEpoch: number, isHeld = false): boolean => {
+    const configuration = new Configuration(1, [1], 0);
+    const replica = new Replica({ configuration, timing: TIMING, prng: new Prng(1), sameValue: () => true });
+    Object.assign(replica.state, { announcedEpoch, isHeld });
+    if (isCopy) recoverUnverified(replica.state);
+    for (let n = 0; n < 3 * TIMING.electionTimeoutTicks; n++) {
+      replica.tick();
+      drain(replica.outbox);
+      replica.persisted(replica.state.lastSequence);
+      drain(replica.outbox);
+    }
+    return replica.isLeader;
+  };
+  assert.equal([leads(true, 0), leads(true, 0, true), leads(true, 2)], [true, false, false]);
+  assert.equal([leads(false, 2), leads(false, 3)], [true, false], 'a verified shard may lag by one epoch');
+});
+
 test('a member alone has nobody to ask: its doubt ends when it leads', () => {
   const replica = new Replica({
     configuration: new Configuration(1, [1], 0),
