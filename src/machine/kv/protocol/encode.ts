@@ -1,6 +1,6 @@
 /** Encoders of the commands and queries that an upgraded kv machine takes (machine/kv/protocol/layout); their answers are read in machine/kv/protocol/decode. */
 import { createHash } from 'node:crypto';
-import { highWord } from '../../../base/bits.ts';
+import { highWord, wordAt } from '../../../base/bits.ts';
 import {
   ATOMIC_HEADER_BYTES,
   BESIDE_MARK_BYTES,
@@ -41,12 +41,14 @@ import {
   KV_INFO,
   KV_ONCE,
   KV_RANGE,
+  KV_RUN,
   KV_UPGRADE,
   KV_UPGRADE_KEY,
   KV_VERSION,
   KV_VERSION_LATEST,
   ONCE_HEADER_BYTES,
   RANGE_KEYS,
+  RUN_HEADER_BYTES,
   SPLICE_BYTES_MAX,
   TTL_KEPT,
 } from './layout.ts';
@@ -259,6 +261,7 @@ export function mayGrow(command: Uint8Array): boolean {
   if (op === KV_GET || op === KV_DELETE) return false;
   if (op === KV_ONCE) return mayGrow(command.subarray(ONCE_HEADER_BYTES));
   if (op === KV_IDEMPOTENT) return mayGrow(command.subarray(IDEMPOTENT_HEADER_BYTES));
+  if (op === KV_RUN) return mayRunGrow(command);
   if (op !== KV_ATOMIC || command.length < ATOMIC_HEADER_BYTES) return true;
   const words = new DataView(command.buffer, command.byteOffset, command.length);
   const checks = words.getInt32(4, true);
@@ -270,6 +273,16 @@ export function mayGrow(command: Uint8Array): boolean {
     const kind = sizes & 0xff;
     if (i >= checks && !isReadingKind(kind) && kind !== ITEM_DELETE && kind !== ITEM_CLEAR) return true;
     at += ITEM_HEADER_BYTES + padded(sizes >>> 8) + padded(words.getUint32(at + 4, true));
+  }
+  return false;
+}
+
+function mayRunGrow(run: Uint8Array): boolean {
+  for (let at = RUN_HEADER_BYTES; at < run.length; ) {
+    const length = wordAt(run, at);
+    if (length <= 0 || length > run.length || run[at + 4] === KV_RUN) return true;
+    if (mayGrow(run.subarray(at + 4, at + 4 + length))) return true;
+    at += 4 + padded(length);
   }
   return false;
 }

@@ -4,6 +4,7 @@ import {
   ATOMIC_HEADER_BYTES,
   BESIDE_MARK_BYTES,
   besideMark,
+  IDEMPOTENT_HEADER_BYTES,
   ITEM_CLEAR,
   ITEM_DELETE,
   ITEM_GET,
@@ -13,7 +14,9 @@ import {
   ITEM_TAKE,
   ITEM_TOUCH,
   KV_ATOMIC,
+  KV_CHANGES,
   KV_HISTORY,
+  KV_IDEMPOTENT,
   KV_ONCE,
   KV_RANGE,
   KV_UPGRADE,
@@ -30,6 +33,7 @@ const NAMES = new Map([
   [KV_UPGRADE, 'upgrade'],
   [KV_RANGE, 'list'],
   [KV_HISTORY, 'watch'],
+  [KV_CHANGES, 'watch'],
 ]);
 const ITEM_NAMES = new Map([
   [ITEM_PUT, 'put'],
@@ -51,6 +55,7 @@ export function nameOfKvCall(payload: Uint8Array, isBeside: boolean): string | u
 function nameOf(payload: Uint8Array): string | undefined {
   const op = payload[0] ?? 0;
   if (op === KV_ONCE) return nameOf(payload.subarray(ONCE_HEADER_BYTES));
+  if (op === KV_IDEMPOTENT) return nameOf(payload.subarray(IDEMPOTENT_HEADER_BYTES));
   return op === KV_ATOMIC && payload.length >= ATOMIC_HEADER_BYTES ? nameOfAtomic(payload) : NAMES.get(op);
 }
 

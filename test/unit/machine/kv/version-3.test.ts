@@ -24,6 +24,7 @@ import {
   type Item,
   item,
   leased,
+  mayGrow,
 } from '../../../../src/machine/kv/protocol/encode.ts';
 import {
   KV_EXPIRED,
@@ -37,6 +38,7 @@ import {
 import { leaseKey, parkedKey } from '../../../../src/machine/kv/protocol/reserved-keys.ts';
 import { encodeRun, readRun } from '../../../../src/machine/kv/protocol/run.ts';
 import { KV_CONFLICT, KV_MALFORMED, KV_NOT_FOUND, KV_OK, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { nameOfKvCall } from '../../../../src/machine/kv/protocol/trace-names.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -152,6 +154,14 @@ test('a run is applied once, however late a copy arrives', () => {
   assert.equal(send(1, 0).replies, send(1, 5).replies);
   assert.equal([send(2, 6).status, send(1, 7).status, send(2, 50).status], [KV_OK, KV_CONFLICT, KV_EXPIRED]);
   assert.is(kv.decodeReply(calls.apply(kv.get('n'), 50)).number, 2);
+});
+
+test('a full shard still accepts a run of deletions, and traces see through an id', () => {
+  const header = { client: ID, slot: 0, number: 1, deadlineMs: 1 };
+  const deletion = encodeIdempotent(ID, new Uint8Array(8), 1, kv.delete('a'));
+  assert.not.ok(mayGrow(encodeRun(header, [kv.get('abc'), deletion])));
+  assert.ok(mayGrow(encodeRun(header, [deletion, kv.put('a', 'b')])));
+  assert.is(nameOfKvCall(deletion, false), 'delete');
 });
 
 test.run();
