@@ -29,6 +29,7 @@ export const SUITES: readonly string[] = [
     'shards',
     'snapshots',
     'store',
+    'machines',
     'model',
     'peers',
   ],

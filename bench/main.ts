@@ -27,6 +27,7 @@ const SUITE_CASES: Readonly<Record<string, (settings: Settings) => Promise<Bench
   transport: async () => (await import('./transport.bench.ts')).transportCases(),
   nodes: async () => (await import('./nodes.bench.ts')).nodesCases(),
   store: async () => (await import('./store.bench.ts')).storeCases(),
+  machines: async () => (await import('./machines.bench.ts')).machinesCases(),
   model: async (settings) => (await import('./model.bench.ts')).modelCases(settings),
   peers: async (settings) => [
     ...(await import('./peers.bench.ts')).peersCases(settings),

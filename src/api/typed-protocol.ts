@@ -7,6 +7,7 @@
  */
 import { SynodError } from '../base/errors.ts';
 import { encodeUtf8 } from '../base/utf8.ts';
+import { copyBytes, readUtf8 } from './calls.ts';
 import { type Codec, json, type Schema } from './codecs.ts';
 import { tagOf } from './routing.ts';
 
@@ -29,10 +30,20 @@ export interface TypedProtocol {
   encodeCommand(key: string, command: unknown): Uint8Array;
   encodeQuery(key: string, query: unknown): Uint8Array;
   /** @throws {SynodError} `ERR_SYNOD_REJECTED` if a store-backed machine threw. */
-  decodeReply(reply: Uint8Array): unknown;
+  decodeReply(bytes: Uint8Array, offset?: number, length?: number): unknown;
 }
 
-const decoder = new TextDecoder();
+/** Decodes a value in place. JSON skips the copy unless it is invalid or begins with a byte order mark. */
+export function decodeAt(codec: Codec<unknown>, bytes: Uint8Array, from: number, to: number): unknown {
+  if (codec === json) {
+    try {
+      return JSON.parse(readUtf8(bytes, from, to));
+    } catch {
+      // The codec accepts the mark, or throws its typed error.
+    }
+  }
+  return codec.decode(copyBytes(bytes, from, to - from));
+}
 
 export function typedProtocol({ codec = json, command: schema, state }: CallerDefinition): TypedProtocol {
   const encodeQuery = (key: string, value: unknown): Uint8Array =>
@@ -40,11 +51,12 @@ export function typedProtocol({ codec = json, command: schema, state }: CallerDe
   return {
     encodeQuery,
     encodeCommand: schema === undefined ? encodeQuery : (key, command) => encodeQuery(key, validate(schema, command)),
-    decodeReply(reply) {
-      if (reply[0] === TYPED_OK) return codec.decode(reply.slice(1));
-      if (reply[0] === TYPED_UNDEFINED) return undefined;
-      const code = reply[0] === TYPED_REJECTED ? 'ERR_SYNOD_REJECTED' : 'ERR_SYNOD_VALUE';
-      throw new SynodError(code, decoder.decode(reply.subarray(1)));
+    decodeReply(bytes, offset = 0, length = bytes.length) {
+      const status = bytes[offset];
+      if (status === TYPED_OK) return decodeAt(codec, bytes, offset + 1, offset + length);
+      if (status === TYPED_UNDEFINED) return undefined;
+      const code = status === TYPED_REJECTED ? 'ERR_SYNOD_REJECTED' : 'ERR_SYNOD_VALUE';
+      throw new SynodError(code, readUtf8(bytes, offset + 1, offset + length));
     },
   };
 }

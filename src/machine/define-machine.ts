@@ -5,9 +5,11 @@
  */
 
 import { inspect, types } from 'node:util';
+import { readUtf8 } from '../api/calls.ts';
 import { type Codec, json, type Schema } from '../api/codecs.ts';
 import type { Command, MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
 import {
+  decodeAt,
   KEYED,
   KEYED_HEADER_BYTES,
   TYPED_OK,
@@ -16,7 +18,7 @@ import {
   TYPED_UNDEFINED,
 } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
-import { encodeUtf8 } from '../base/utf8.ts';
+import { encodeUtf8, SHORT_LENGTH } from '../base/utf8.ts';
 import { CommandRandom, deterministicSources } from './determinism.ts';
 import { decodeState, encodeState, isBuiltinCodec, stateProblem } from './state-image.ts';
 import { type StoreState, StoreTransaction, type StoreView } from './store-transaction.ts';
@@ -83,7 +85,6 @@ type AnyDefinition = MachineDefinition<unknown, unknown, unknown, unknown> & { s
 const UNREADABLE = encodeUtf8('The codec of the machine cannot read this command: write it with the same one.');
 const NOTHING = new Uint8Array(0);
 const REJECTION_LENGTH_MAX = 4096;
-const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /**
  * Defines a deterministic state machine. Make it the default export of its module. Inside `apply`, `Date.now()`,
@@ -187,7 +188,7 @@ abstract class ValueMachine {
   }
 
   protected decode({ bytes, offset, length }: Command, skipped = 0): unknown {
-    return this.codec.decode(bytes.slice(offset + skipped, offset + length));
+    return decodeAt(this.codec, bytes, offset + skipped, offset + length);
   }
 
   protected answer(reply: Reply, value: unknown): void {
@@ -249,6 +250,11 @@ export class TypedMachine extends ValueMachine implements StateMachine {
 class StoreMachine extends ValueMachine implements StateMachine {
   #transaction = undefined as unknown as StoreTransaction;
 
+  /** A read-only view of the last command's routing key, for the invariants of `simulate`. */
+  get state(): StoreView {
+    return this.#transaction.view();
+  }
+
   attachStore(kv: StateMachine): void {
     this.#transaction = new StoreTransaction(kv, this.codec);
   }
@@ -296,7 +302,7 @@ class StoreMachine extends ValueMachine implements StateMachine {
     const end = KEYED_HEADER_BYTES + (bytes[offset + 1] | (bytes[offset + 2] << 8));
     if (bytes[offset] !== KEYED || !(end <= length))
       throw new Error('The call has no routing key. Send it through a typed handle.');
-    const key = decoder.decode(bytes.slice(offset + KEYED_HEADER_BYTES, offset + end));
+    const key = readUtf8(bytes, offset + KEYED_HEADER_BYTES, offset + end);
     this.#transaction.begin(key, command.logTimeMs, isWritable);
     return this.decode(command, end);
   }
@@ -314,5 +320,6 @@ function writeReply(reply: Reply, status: number, value: Uint8Array): void {
   reply.length = 1 + value.length;
   if (reply.length > reply.capacity) return;
   reply.bytes[reply.offset] = status;
-  reply.bytes.set(value, reply.offset + 1);
+  if (value.length > SHORT_LENGTH) reply.bytes.set(value, reply.offset + 1);
+  else for (let i = 0; i < value.length; i++) reply.bytes[reply.offset + 1 + i] = value[i];
 }

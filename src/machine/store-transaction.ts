@@ -5,6 +5,7 @@
  */
 import type { Codec } from '../api/codecs.ts';
 import type { StateMachine } from '../api/state-machine.ts';
+import { decodeAt } from '../api/typed-protocol.ts';
 import { KEY_BYTES_MAX, PAYLOAD_BYTES_MAX } from '../base/limits.ts';
 import { encodeUtf8 } from '../base/utf8.ts';
 import { emptyCommand, emptyReply, mixReply } from './command-batch.ts';
@@ -47,7 +48,7 @@ const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 function makeBuffers() {
   const bytes = new Uint8Array(2 * PAYLOAD_BYTES_MAX);
   const request = { ...emptyCommand(), bytes, words: new Int32Array(bytes.buffer) };
-  return { request, reply: emptyReply(new Uint8Array(PAYLOAD_BYTES_MAX)) };
+  return { request, reply: emptyReply(new Uint8Array(new SharedArrayBuffer(PAYLOAD_BYTES_MAX))) };
 }
 let buffers: ReturnType<typeof makeBuffers> | undefined;
 
@@ -77,6 +78,13 @@ export class StoreTransaction implements StoreState {
     this.isUpgraded = true;
   }
 
+  /** Drops the pending writes, which are either committed or rejected by now. */
+  view(): StoreView {
+    this.#writes.clear();
+    this.#isWritable = false;
+    return this;
+  }
+
   get<Value>(name: string): Value | undefined {
     const pending = this.#writes.get(name);
     if (pending !== undefined) return this.#decode(pending.value as Uint8Array | undefined);
@@ -89,7 +97,9 @@ export class StoreTransaction implements StoreState {
     request.offset = 0;
     request.length = end;
     this.#kv.query(request, reply);
-    return reply.words[0] === KV_OK ? this.#decode(reply.bytes.slice(KV_REPLY_BYTES, reply.length)) : undefined;
+    return reply.words[0] === KV_OK
+      ? (decodeAt(this.#codec, reply.bytes, KV_REPLY_BYTES, reply.length) as Value)
+      : undefined;
   }
 
   list<Value>(prefix = '', { limit = Number.POSITIVE_INFINITY } = {}): { key: string; value: Value }[] {

@@ -3,10 +3,10 @@
  * silent, are cut off; frames get lost, clocks jump. Every replica must answer each command alike, and all must end in one state.
  */
 
-import { json } from '../api/codecs.ts';
+import { typedProtocol } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
 import { Prng } from '../base/prng.ts';
-import type { Machine, MachineDefinition } from '../machine/define-machine.ts';
+import type { Machine } from '../machine/define-machine.ts';
 import { SimulatedCluster, SimulatedMemory } from './simulated-cluster.ts';
 import { type Failure, WatchedMachines } from './watched-machine.ts';
 
@@ -31,6 +31,8 @@ export interface SimulateOptions<Command, State> {
   replicas?: number;
   /** All where nothing is said. */
   faults?: readonly Fault[];
+  /** The previous version. Replicas start with it and are upgraded one at a time, so `command` must suit both. */
+  upgradeFrom?: AnyMachine;
 }
 
 /** Shows that the run was not idle. */
@@ -40,6 +42,7 @@ export interface SimulateReport {
   faults: Record<Fault, number>;
 }
 
+const ROUTING_KEY = 'key';
 const SEEDS = 100;
 const REPLICAS = 3;
 const COMMANDS_MAX = 60;
@@ -62,8 +65,11 @@ export async function simulate<M extends AnyMachine>(
   // biome-ignore lint/suspicious/noExplicitAny: reason: queries and replies do not matter here
   options: M extends Machine<infer Command, any, any, infer State> ? SimulateOptions<Command, State> : never,
 ): Promise<SimulateReport> {
-  if ('state' in machine.definition && machine.definition.state === 'store')
-    throw new SynodError('ERR_SYNOD_CONFIG', 'simulate does not support store-backed machines. Use openTestCluster.');
+  if (
+    options.upgradeFrom !== undefined &&
+    (options.upgradeFrom.definition.version ?? 0) >= (machine.definition.version ?? 0)
+  )
+    throw new SynodError('ERR_SYNOD_CONFIG', 'upgradeFrom must have a lower version than the machine.');
   const { seed, seeds = SEEDS, command } = options;
   const report: SimulateReport = { seeds: 0, commands: 0, faults: emptyCounts() };
   const tried = { machine, options, memory: new SimulatedMemory(options.replicas ?? REPLICAS) };
@@ -91,7 +97,7 @@ const randomOf = (prng: Prng): Random => ({
 
 interface Tried {
   machine: AnyMachine;
-  options: Pick<SimulateOptions<unknown, unknown>, 'invariant' | 'faults'>;
+  options: Pick<SimulateOptions<unknown, unknown>, 'invariant' | 'faults' | 'upgradeFrom'>;
   memory: SimulatedMemory;
 }
 
@@ -120,15 +126,18 @@ class World {
   #present: { until: number; end(): void }[] = [];
 
   constructor({ machine, options, memory }: Tried, seed: number, commands: readonly unknown[], report: SimulateReport) {
-    const { codec = json } = machine.definition as MachineDefinition<unknown, unknown, unknown, unknown>;
+    const { encodeCommand } = typedProtocol(machine.definition);
     this.#random = new Prng(seed).fork('faults');
-    this.#commands = commands.map((command) => codec.encode(command));
+    this.#commands = commands.map((command) => encodeCommand(ROUTING_KEY, command));
     this.#faults = options.faults ?? FAULTS;
     this.#replicas = memory.config.replicas;
     this.#report = report;
     this.#machines = new WatchedMachines(machine, options.invariant);
-    const createMachine = this.#machines.create;
-    this.#cluster = new SimulatedCluster(memory, { seed, createMachine, loses: () => this.#losesFrame() });
+    const { create: createMachine, previous } = this.#machines;
+    for (let replica = 0; options.upgradeFrom !== undefined && replica < this.#replicas; replica++)
+      previous.set(replica, options.upgradeFrom);
+    const maySwitch = (replica: number): boolean => previous.has(replica) || previous.size === 0;
+    this.#cluster = new SimulatedCluster(memory, { seed, createMachine, maySwitch, loses: () => this.#losesFrame() });
   }
 
   run(): void {
@@ -137,6 +146,7 @@ class World {
       this.#send();
       this.#pass();
       answered += this.#cluster.lane.poll(() => {}, this.#commands.length);
+      this.#upgrade(answered);
     }
     this.#report.commands += this.#commands.length;
     this.#heal();
@@ -153,6 +163,18 @@ class World {
     const failure = this.#machines.failure ?? this.#cluster.failure;
     if (failure !== undefined) throw failure.cause;
     if (this.#tick > TICKS_MAX) throw new Error('the simulated cluster stands still');
+  }
+
+  /** Restarts the replicas with the new version, evenly spread over the commands. */
+  #upgrade(answered: number): void {
+    const { previous } = this.#machines;
+    for (const replica of previous.keys()) {
+      if (answered * (this.#replicas + 1) < (replica + 1) * this.#commands.length) return;
+      previous.delete(replica);
+      if (!this.#cluster.isUp(replica)) continue;
+      this.#cluster.crash(replica);
+      this.#cluster.start(replica);
+    }
   }
 
   #heal(): void {

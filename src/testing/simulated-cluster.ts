@@ -58,6 +58,8 @@ export interface SimulatedWorld {
   createMachine: MachineFactory;
   /** Whether the next frame gets lost. */
   loses?: () => boolean;
+  /** Whether a replica may switch to the version of its code. The default is true. */
+  maySwitch?: (replica: number) => boolean;
 }
 
 /** All that outlives the workers. It serves one world after the other: making it takes longer than most worlds. */
@@ -104,14 +106,6 @@ export class SimulatedMemory {
     for (const memory of [snapshotTurn, ...status.flat(), ...workers.flat().map(({ block }) => block)]) clear(memory);
     this.#forgotten.clear();
   }
-}
-
-/** What the replicas of a world run, and what their links do. */
-export interface SimulatedWorld {
-  seed: number;
-  createMachine: MachineFactory;
-  /** Whether the next frame gets lost. */
-  loses?: () => boolean;
 }
 
 export class SimulatedCluster {
@@ -173,7 +167,12 @@ export class SimulatedCluster {
   start(replica: number): void {
     this.#lives[replica] += 1;
     const birth = this.#memory.births.of(replica, 0, () => [this.lane.dataFor(replica)]);
-    const data = { ...birth, seed: this.#world.seed, ownerEpoch: this.#lives[replica] } as WorkerData;
+    const data = {
+      ...birth,
+      seed: this.#world.seed,
+      ownerEpoch: this.#lives[replica],
+      machineSetup: { beganVersioned: true },
+    } as WorkerData;
     const transport = new LossyTransport(data, this.#world.loses);
     const post = (): void => {};
     const builder = new GroupBuilder({
@@ -228,6 +227,8 @@ export class SimulatedCluster {
     const hosts = this.#hosts.filter(
       (host, replica) => host !== undefined && !this.silent.has(replica),
     ) as GroupScheduler[];
+    for (const [replica, host] of this.#hosts.entries())
+      if (host !== undefined) groupOf(host).agreeOnMachine(this.#world.maySwitch?.(replica) ?? true);
     for (const host of hosts) host.tick();
     for (let turn = 0; turn < TURNS_MAX; turn++) {
       this.#router.check();
@@ -241,7 +242,10 @@ export class SimulatedCluster {
   get isSettled(): boolean {
     const drivers = this.#hosts.map((host) => host && groupOf(host).driver);
     const chosen = Math.max(...drivers.map((driver) => driver?.replica.commitWatermark ?? 0));
-    return this.isWhole && drivers.every((driver) => driver?.appliedWatermark === chosen);
+    const hasSwitched = drivers.every(
+      (driver) => driver?.applier.version.active === driver?.applier.version.code.version,
+    );
+    return this.isWhole && hasSwitched && drivers.every((driver) => driver?.appliedWatermark === chosen);
   }
 }
 

@@ -6,6 +6,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
 import type { TypedMachine } from '../machine/define-machine.ts';
+import { KvSidecar } from '../machine/kv/sidecar.ts';
 import type { MachineFactory } from '../machine/load.ts';
 
 /** Whatever was thrown. */
@@ -19,7 +20,9 @@ export class WatchedMachines {
   /** By number of the command. */
   readonly #replies = new Map<number, Uint8Array>();
   /** Of the present life of each replica. */
-  readonly #machines: TypedMachine[] = [];
+  readonly #machines: { machine: StateMachine; own: TypedMachine }[] = [];
+  /** The replicas that still start with the previous version of the machine. */
+  readonly previous = new Map<number, MachineModule>();
   /** The first thing that went wrong. */
   failure: Failure | undefined;
 
@@ -29,20 +32,26 @@ export class WatchedMachines {
   }
 
   readonly create: MachineFactory = (options: MachineOptions): StateMachine => {
-    const machine = this.#module.createMachine(options) as TypedMachine;
-    this.#machines[options.replicaIndex] = machine;
+    const module = this.previous.get(options.replicaIndex) ?? this.#module;
+    const own = module.createMachine(options) as TypedMachine;
+    const machine = 'attachStore' in own ? new KvSidecar(own as StateMachine, options) : (own as StateMachine);
+    this.#machines[options.replicaIndex] = { machine, own };
     return {
-      // A throw would stop the shard; here it ends the world.
+      // A throw would stop the shard; here it ends the run.
       apply: (command, reply) =>
         this.#watch(() => {
           machine.apply(command, reply);
           this.#compare(command.number, reply);
-          this.#invariant?.(machine.state);
+          // The invariant is written for the state of the new version.
+          if ((command.version ?? 0) === declaredBy(this.#module).version) this.#invariant?.(own.state);
         }),
-      usesCalendar: machine.usesCalendar,
+      declared: declaredBy(module),
+      usesCalendar: own.usesCalendar,
+      migrate: (...versions) => this.#watch(() => machine.migrate?.(...versions)),
+      elapse: (logTimeMs) => machine.elapse?.(logTimeMs),
       query: (query, reply) => machine.query(query, reply),
       snapshot: () => machine.snapshot(),
-      restore: (chunks) => this.#watch(() => machine.restore(chunks)),
+      restore: (chunks) => this.#watch(() => void [...(machine.restore(chunks) ?? [])]),
     };
   };
 
@@ -63,12 +72,20 @@ export class WatchedMachines {
 
   /** Throws where two replicas that applied the same commands are not in the same state. */
   compareStates(): void {
-    const [first, ...others] = this.#machines.map((machine) => Buffer.concat([...machine.snapshot()]));
-    // V8 may serialize equal values differently, so unequal images alone prove nothing.
-    const isEqual = (i: number): boolean =>
-      isDeepStrictEqual(this.#machines[0].state, this.#machines[i + 1].state) && this.#machines[0].state !== undefined;
-    if (others.some((other, i) => first?.equals(other) === false && !isEqual(i))) throw differs('the state at the end');
+    const [first, ...others] = this.#machines.map(({ machine, own }) => ({
+      image: Buffer.concat(Array.from(machine.snapshot(), (chunk) => chunk.slice())),
+      state: machine === own ? own.state : undefined,
+    }));
+    for (const { image, state } of others) {
+      // V8 may serialize equal values differently, so unequal images alone prove nothing.
+      const isEqual = first.image.equals(image) || (state !== undefined && isDeepStrictEqual(first.state, state));
+      if (!isEqual) throw differs('the state at the end');
+    }
   }
+}
+
+function declaredBy(module: MachineModule & { definition?: { name?: string; version?: number } }) {
+  return { name: module.definition?.name, version: module.definition?.version ?? 0 };
 }
 
 const differs = (what: string): Error =>

@@ -4,7 +4,7 @@
  */
 
 import { proposeMany } from '../../api/batch.ts';
-import { callCommand, callQuery, copyBytes, PromiseReceiver, senderOf } from '../../api/calls.ts';
+import { callCommand, callQuery, PromiseReceiver, senderOf } from '../../api/calls.ts';
 import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../api/typed-protocol.ts';
 import type { Machine } from '../../machine/define-machine.ts';
@@ -59,7 +59,7 @@ export function typedHandle<Handle extends ByteCalls>(handle: Handle, definition
 function callsOf(handle: ByteCalls, protocol: TypedProtocol): Record<string, unknown> {
   const { encodeCommand, encodeQuery, decodeReply } = protocol;
   const sender = senderOf(handle);
-  const receiver = new PromiseReceiver((bytes, offset, length) => decodeReply(copyBytes(bytes, offset, length)));
+  const receiver = new PromiseReceiver((bytes, offset, length) => decodeReply(bytes, offset, length));
   return {
     propose(key: string, command: unknown, options?: ProposeOptions) {
       try {

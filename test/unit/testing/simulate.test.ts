@@ -73,4 +73,52 @@ test('a broken invariant comes with the few commands that it takes, and its seed
   assert.is(await messageOf(simulate(machine, { ...options, seed })), message);
 });
 
+test('an upgrade passes if it keeps the old rules until the switch, and fails if it does not', async () => {
+  const till = (version: number, fee: (active: number) => number) =>
+    defineMachine<number, null, number, { sum: number }>({
+      version,
+      init: () => ({ sum: 0 }),
+      migrate: ({ sum }) => ({ sum: 2 * sum }),
+      apply: (state, amount, context) => (state.sum += amount - fee(context.version)),
+      query: ({ sum }) => sum,
+    });
+  const options = { command: () => 10, seeds: 6, upgradeFrom: till(1, () => 0) };
+  let checked = 0;
+  await simulate(
+    till(2, (active) => active - 1),
+    { ...options, invariant: () => void checked++ },
+  );
+  assert.ok(checked > 0, 'some commands ran under the new version');
+  assert.match(
+    await messageOf(
+      simulate(
+        till(2, () => 1),
+        options,
+      ),
+    ),
+    /differs between replicas/,
+  );
+});
+
+test('a store-backed machine is simulated, and a rejected command leaves no trace', async () => {
+  const machine = defineMachine({
+    state: 'store',
+    apply(state, amount: number) {
+      state.put('sum', (state.get('sum') ?? 0) + amount);
+      if (amount % 2 === 1) throw new Error('odd');
+    },
+    query: () => undefined,
+  });
+  let highest = 0;
+  await simulate(machine, {
+    seeds: 4,
+    command: ({ integer }) => integer(1, 9),
+    invariant(state) {
+      highest = Math.max(highest, state.get('sum') ?? 0);
+      assert.is(highest % 2, 0);
+    },
+  });
+  assert.ok(highest > 0);
+});
+
 test.run();
