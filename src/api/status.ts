@@ -114,6 +114,7 @@ export interface MachineStatus {
 export interface ClusterStatus {
   /** Absent for the kv machine. */
   machine?: MachineStatus;
+  calls?: CallStatus;
   durability: string;
   shards: ShardStatus[];
   workers: WorkerStatus[];
@@ -153,7 +154,16 @@ export interface NodeStatus {
   members: MemberStatus[];
   /** Ids of former members: none of them comes back. Nodes of earlier versions do not tell them. */
   removed?: number[];
+  /** Shards in which this node should vote but does not yet. The node is not ready until there are none. */
+  withoutVote?: number[];
+  calls?: CallStatus;
 }
+
+export interface CallStatus {
+  /** The durations of a sample of this handle's calls since it was opened, including failed ones. */
+  duration: StageHistogram;
+}
+
 export const STAGE_NAMES = ['ring', 'log', 'quorum', 'apply', 'reply'] as const;
 export const ROLES = [
   'starting',

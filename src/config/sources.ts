@@ -9,7 +9,7 @@ import { flagOf, SETTINGS, type Setting, variableOf } from './settings.ts';
 
 const PREFIX = 'SYNOD_';
 /** Synod's own variables that are not settings. */
-const OTHER_VARIABLES = ['SYNOD_CONFIG', 'SYNOD_CONTRACTS', 'SYNOD_TOKEN', 'SYNOD_URL'];
+const OTHER_VARIABLES = ['SYNOD_CONFIG', 'SYNOD_CONTRACTS', 'SYNOD_THREAD_OPTIONS', 'SYNOD_TOKEN', 'SYNOD_URL'];
 
 /**
  * Kubernetes injects variables for every service into every container. A service named synod-tls yields

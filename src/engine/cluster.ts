@@ -26,6 +26,7 @@ export class Cluster extends Engine {
     return {
       ...describeCluster({ durability, topology, router, slots: workers.slots }, shards),
       ...this.rollout?.status,
+      calls: this.callStatus,
     };
   }
 

@@ -5,18 +5,19 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ProposeOptions } from '../api/options.ts';
 import type { Routing } from '../api/routing.ts';
-import type { LinkStatus, NodeStatus } from '../api/status.ts';
+import { type LinkStatus, type NodeStatus, ROLES } from '../api/status.ts';
 import { SynodError } from '../base/errors.ts';
 import { HAND_OVER_MS } from '../base/limits.ts';
 import type { NodeConfig } from '../config/index.ts';
 import type { MemberEntry } from '../paxos/member-set.ts';
-import { ROLE_LEADER, ROLE_REJOINING } from '../platform/memory/layout.ts';
+import { ROLE_LEADER } from '../platform/memory/layout.ts';
 import type { StatusReader } from '../platform/memory/status-block.ts';
 import type { WorkerMessage } from '../replica/worker/protocol.ts';
 import { type NodeEndpoint, openNodeEndpoint } from '../server/http/open.ts';
 import { renderMetrics, samplesOf } from '../server/metrics/prometheus.ts';
 import type { TransportControl, TransportMessage } from '../transport/link/worker-protocol.ts';
 import { readLinkStatus } from '../transport/link-status.ts';
+import { AvailabilityLog, describeLostMajority, listOf, type MemberView, shardsWithoutVote } from './availability.ts';
 import { closed } from './calls/errors.ts';
 import { checkBytes } from './calls/validate.ts';
 import { Engine, type EngineParts } from './engine.ts';
@@ -51,6 +52,7 @@ export class Node extends Engine {
   readonly #accord: FeatureNegotiation;
   readonly #closeStamps: () => Promise<void>;
   readonly #members: MembershipChanges;
+  readonly #availability: AvailabilityLog;
   #endpoint: NodeEndpoint | undefined;
   /** Hears what the other nodes say of themselves. */
   onNews: ((member: number, bytes: Uint8Array) => void) | undefined;
@@ -58,6 +60,8 @@ export class Node extends Engine {
   constructor(parts: NodeParts) {
     super(parts);
     this.#config = parts.config;
+    this.#availability = new AvailabilityLog(parts.config.logger, () => this.#memberView());
+    this.on('leader', (change) => this.#availability.onLeader(change));
     this.#accord = parts.accord;
     this.#linkStatus = parts.memory.linkStatus;
     this.#transport = parts.makeTransport(this);
@@ -139,9 +143,11 @@ export class Node extends Engine {
   }
 
   /**
-   * Resolves when every shard has a leader that this node knows of; rejects with ERR_SYNOD_NO_LEADER after `timeoutMs`. Calls need not
-   * wait for it: they are answered once there is one. A node that is new, or lost its votes, learns from the leaders first, within `timeoutMs`: until then
-   * the cluster cannot do without any other member.
+   * Resolves when this node knows a leader of every shard and, unless it is a standby, votes in every shard. Only then
+   * is it safe to stop another member. Calls need not wait for it.
+   *
+   * @param timeoutMs How long to wait, in milliseconds. The default is the `startTimeoutMs` setting.
+   * @throws {SynodError} `ERR_SYNOD_NO_LEADER`: in time, a shard had no leader or this node had not caught up.
    */
   async ready(timeoutMs = this.#config.startTimeoutMs): Promise<void> {
     const deadline = performance.now() + timeoutMs;
@@ -154,9 +160,11 @@ export class Node extends Engine {
       if (performance.now() > deadline) throw noLeader(shard);
       await this.nextWake();
     }
-    const statuses = this.#statuses();
-    const isBack = (): boolean => !this.#isInDoubt() && statuses.every(({ role }) => role !== ROLE_REJOINING);
-    while (!isBack() && performance.now() < deadline) await delay(1);
+    for (let shards = this.#withoutVote(); shards.length > 0; shards = this.#withoutVote()) {
+      if (this.isClosing) throw closed();
+      if (performance.now() > deadline) throw noVote(this.id, shards);
+      await delay(5);
+    }
   }
 
   status(): NodeStatus {
@@ -164,7 +172,21 @@ export class Node extends Engine {
     const parts = { durability: this.#config.durability, topology, router, slots: workers.slots };
     const { epoch, isChanging, members, removed } = this.#members;
     const status = describeNode(parts, this.#config, this.#transport.address);
-    return { ...status, ...this.rollout?.status, links: this.links, epoch, isChanging, members, removed };
+    const own = { links: this.links, withoutVote: this.#withoutVote(), calls: this.callStatus };
+    return { ...status, ...this.rollout?.status, ...own, epoch, isChanging, members, removed };
+  }
+
+  #withoutVote(): number[] {
+    const roles = this.#statuses().map(({ role }) => ROLES[role] ?? 'starting');
+    return shardsWithoutVote({ id: this.id, members: this.#members.members }, roles, this.#isInDoubt());
+  }
+
+  #memberView(): MemberView {
+    return { id: this.id, members: this.#members.members, links: this.links };
+  }
+
+  protected override timeoutCause(shard: number): string | undefined {
+    return describeLostMajority(this.#memberView()) ?? super.timeoutCause(shard);
   }
 
   /** To the other members: whoever left may still have a link, which is nobody's concern. */
@@ -272,14 +294,17 @@ export class Node extends Engine {
 
   /** A peer whose process is gone is suspected at once: its groups need no time-out to elect another leader. */
   #onLink({ memberIndex, isUp, transport, reason }: Extract<TransportMessage, { kind: 'link' }>): void {
-    this.tell('link', { node: this.topology.nodeIds[memberIndex] ?? 0, isUp, transport, reason });
-    if (isUp) this.rollout?.onLinkUp(this.topology.nodeIds[memberIndex] ?? 0);
+    const change = { node: this.topology.nodeIds[memberIndex] ?? 0, isUp, transport, reason };
+    this.tell('link', change);
+    this.#availability.onLink(change);
+    if (isUp) this.rollout?.onLinkUp(change.node);
     if (isUp) return;
     for (const slot of this.workers.slots) slot.post({ kind: 'suspect', memberIndex });
   }
 
   /** As that of a cluster; what the client endpoint has taken is answered meanwhile. */
   override async close(): Promise<void> {
+    this.#availability.close();
     this.#members.close(closed());
     await Promise.all([super.close(), this.#endpoint?.close(this.#config.closeTimeoutMs)]);
   }
@@ -325,6 +350,13 @@ function noLeader(shard: number): SynodError {
   return new SynodError(
     'ERR_SYNOD_NO_LEADER',
     `Shard ${shard} has no leader that this node knows of: are a majority of the members up and reachable?`,
+  );
+}
+
+function noVote(id: number, shards: readonly number[]): SynodError {
+  return new SynodError(
+    'ERR_SYNOD_NO_LEADER',
+    `Node ${id} does not vote in ${listOf('shard', shards)} yet. Keep the other members running, and wait again.`,
   );
 }
 

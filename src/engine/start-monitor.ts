@@ -2,10 +2,12 @@
 
 import { MEMBERS_MAX } from '../base/limits.ts';
 import { type Address, type Config, formatAddress, isLoopback, type NodeConfig } from '../config/index.ts';
-import type { MonitorSource } from '../server/monitor/monitor.ts';
+import { healthSamples } from '../server/metrics/prom-client.ts';
+import type { Sample } from '../server/metrics/prometheus.ts';
+import { Monitor, type MonitorSource } from '../server/monitor/monitor.ts';
 import { certificateEndOf, type Extras, observeCluster, observeNode } from '../server/monitor/observe.ts';
 import { PeerStatusExchange } from '../server/monitor/peer-status.ts';
-import { MonitorServer, type MonitorServerOptions, watchFreeSpace } from '../server/monitor/server.ts';
+import { MonitorServer, type MonitorServerOptions, overviewSamples, watchFreeSpace } from '../server/monitor/server.ts';
 import type { Cluster } from './cluster.ts';
 import type { Node } from './node.ts';
 
@@ -84,10 +86,22 @@ export async function watch(
   source: MonitorSource,
   more: Pick<MonitorServerOptions, 'obey' | 'ownMetrics'> = {},
 ): Promise<void> {
+  // Without a server, the health is assessed only when a registry is scraped.
+  const onDemand = new Monitor(source);
+  healthSamples.set(handle, () => [
+    ...overviewSamples(handle.monitor?.overview ?? onDemand.look(Date.now())),
+    ...refusalSamples(more.ownMetrics?.() ?? ''),
+  ]);
   if (listen === 'off') return;
   const server = await MonitorServer.open({ source, target: handle, listen, ...more });
   handle.monitor = server;
   for (const event of ['leader', 'down', 'restart', 'stopped'] as const) handle.on(event, () => server.hurry());
+}
+
+/** Reads the refusal counters from the Prometheus text of the client endpoint. */
+function refusalSamples(text: string): Sample[] {
+  const lines = text.matchAll(/^(synod_endpoint_refusals_total)\{reason="(\w+)"\} (\d+)$/gm);
+  return Array.from(lines, ([, name, reason, value]) => ({ name, labels: { reason }, value: Number(value) }));
 }
 
 function extrasOf(handle: Cluster | Node, directory: string | undefined): () => Extras {

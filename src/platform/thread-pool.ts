@@ -9,5 +9,8 @@ export type ThreadPool = Piscina;
 
 export function makeThreadPool(options: ConstructorParameters<typeof Piscina>[0]): ThreadPool {
   const library = createRequire(import.meta.url)('piscina') as typeof import('piscina');
-  return new library.Piscina(options);
+  // This variable keeps the application's preloads, from its command line or NODE_OPTIONS, out of the threads.
+  const threadOptions = process.env['SYNOD_THREAD_OPTIONS'];
+  if (threadOptions === undefined) return new library.Piscina(options);
+  return new library.Piscina({ ...options, execArgv: [], env: { ...process.env, NODE_OPTIONS: threadOptions } });
 }

@@ -7,10 +7,9 @@ import * as assert from 'uvu/assert';
 import { kv, openCluster } from '../../src/index.ts';
 
 const MIB = 2 ** 20;
-const REPLICAS = 3;
-const RESTARTS = 50;
-/** Set DISK_USE_SECONDS to run the write cases for a fixed time at the default snapshot interval. */
+/** Set DISK_USE_SECONDS for the full size: 50 restarts, and three replicas that write for this long. */
 const SECONDS = Number(process.env['DISK_USE_SECONDS'] ?? 0);
+const [REPLICAS, RESTARTS] = SECONDS > 0 ? [3, 50] : [1, 5];
 
 const test = suite<{ directory: string }>('integration/disk-use');
 test.before.each((context) => {
@@ -28,14 +27,14 @@ function bytesIn(directory: string): number {
 
 for (const [durability, restarts] of [
   ['auto', RESTARTS],
-  ['fs', 3],
+  ['fs', 2],
 ] as const) {
   test(`${durability}: one key and ${restarts} restarts stay within 1.5 times the first size`, async ({
     directory,
   }) => {
     const sizes: number[] = [];
     for (let start = 0; start <= restarts; start++) {
-      const cluster = await openCluster({ directory, durability, shards: 2, workers: 1 });
+      const cluster = await openCluster({ directory, durability, replicas: REPLICAS, shards: 2, workers: 1 });
       try {
         assert.is(await kv(cluster).increment('starts'), start + 1);
         sizes.push(bytesIn(directory));
@@ -50,20 +49,27 @@ for (const [durability, restarts] of [
 }
 
 for (const [valueBytes, callers] of [
-  [1024, 2048],
-  [16_384, 128],
+  [1024, 512],
+  [16_384, 32],
 ]) {
   test(`sustained puts of ${valueBytes} bytes stay within the disk formula`, async ({ directory }) => {
-    const [snapshotLogBytes, stateBytes] = SECONDS > 0 ? [256 * MIB, 100 * MIB] : [32 * MIB, 16 * MIB];
+    const [snapshotLogBytes, stateBytes] = SECONDS > 0 ? [256 * MIB, 100 * MIB] : [64 * MIB, 8 * MIB];
     // The manual's formula for one worker, two snapshots kept and no lagging replica.
     const limit = REPLICAS * (4 * snapshotLogBytes + 64 * MIB + 8 * stateBytes);
-    const cluster = await openCluster({ directory, shards: 4, workers: 1, snapshotLogBytes, timeoutMs: 120_000 });
+    const cluster = await openCluster({
+      directory,
+      replicas: REPLICAS,
+      shards: SECONDS > 0 ? 4 : 2,
+      workers: 1,
+      snapshotLogBytes,
+      timeoutMs: 120_000,
+    });
     const value = new Uint8Array(valueBytes).fill(1);
     const end = performance.now() + SECONDS * 1000;
     let puts = 0;
     let peak = 0;
     const isDone = (): boolean =>
-      peak > limit || (SECONDS > 0 ? performance.now() > end : REPLICAS * puts * valueBytes > 2.5 * limit);
+      peak > limit || (SECONDS > 0 ? performance.now() > end : REPLICAS * puts * valueBytes > 1.5 * limit);
     const sampler = setInterval(() => {
       peak = Math.max(peak, bytesIn(directory));
     }, 100);

@@ -52,7 +52,7 @@ test('news tell commands, a worker that ended, and that it serves again', async 
     assert.equal([calm.title, calm.kind, calm.nodes.length, calm.durable], ['Serving', 'replica', 3, false]);
     assert.is(calm.stages?.length, 5);
     const restarted = newsUntil(url, ({ events }) =>
-      events.some(({ text }) => /replica 2: a worker was started/.test(text)),
+      events.some(({ text }) => /replica 1: a worker was started/.test(text)),
     );
     cluster.terminateWorker(1, 0);
     assert.is((await restarted).nodes[1]?.restarts, 1);
@@ -69,7 +69,7 @@ test('a link that is cut is told, commands go on, and it is joined again', async
   try {
     cluster.setLink(0, 1, false);
     const cut = await newsUntil(url, ({ problems }) => problems.length > 0);
-    assert.is(cut.problems[0]?.what, 'replica 1 has no link to replica 2');
+    assert.is(cut.problems[0]?.what, 'replica 0 has no link to replica 1');
     for (let index = 0; index < 20; index += 1) await cluster.propose(`k${index}`, kv.put(`k${index}`, 'x'));
     cluster.setLink(0, 1, true);
     assert.is((await newsUntil(url, ({ level }) => level === 'ok')).title, 'Serving');

@@ -6,6 +6,7 @@
  *             └ node-<id>.pem   certificate of a node         └ node-<id>-key.pem  its key, for that node alone
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
 import { nodeName } from '../../transport/tls/identity.ts';
@@ -30,6 +31,8 @@ export interface CertificateFiles {
   ca: string;
   /** By node id, in the order asked for. */
   nodes: { nodeId: number; certificate: string; key: string }[];
+  /** Present if client certificates were requested. */
+  clients?: { name: string; certificate: string; key: string }[];
 }
 
 export interface CertificateOptions {
@@ -37,6 +40,10 @@ export interface CertificateOptions {
   clusterName?: string;
   /** Each node's files go into `node-<id>/`, with a copy of ca.pem: a folder that can be handed over whole. */
   hasFolders?: boolean;
+  /** Host names and IP addresses that are added to each node's certificate. */
+  hosts?: readonly string[];
+  /** DNS names of clients. Each gets `client-<name>.pem` and `client-<name>-key.pem`. */
+  clients?: readonly string[];
 }
 
 /**
@@ -46,7 +53,7 @@ export interface CertificateOptions {
 export async function makeCertificates(
   directory: string,
   nodeIds: readonly number[],
-  { clusterName = '', hasFolders = false }: CertificateOptions = {},
+  { clusterName = '', hasFolders = false, hosts = [], clients = [] }: CertificateOptions = {},
 ): Promise<CertificateFiles> {
   try {
     mkdirSync(directory, { recursive: true });
@@ -61,10 +68,17 @@ export async function makeCertificates(
       }
       const certificate = join(folder, `node-${nodeId}.pem`);
       const key = join(folder, `node-${nodeId}-key.pem`);
-      const signed = await signNode(authority, [nodeName(nodeId, clusterName)], validFor(NODE_DAYS));
+      const signed = await signNode(authority, [nodeName(nodeId, clusterName), ...hosts], validFor(NODE_DAYS));
       writeFileSync(certificate, signed.certificate);
       writeFileSync(key, signed.key, { mode: OWNER_ONLY });
       files.nodes.push({ nodeId, certificate, key });
+    }
+    for (const name of clients) {
+      const [certificate, key] = [join(directory, `client-${name}.pem`), join(directory, `client-${name}-key.pem`)];
+      const signed = await signNode(authority, [name], validFor(NODE_DAYS), false);
+      writeFileSync(certificate, signed.certificate);
+      writeFileSync(key, signed.key, { mode: OWNER_ONLY });
+      files.clients = [...(files.clients ?? []), { name, certificate, key }];
     }
     return files;
   } catch (cause) {
@@ -107,8 +121,13 @@ function asFiles(certificate: string, key: string): Signed {
   return { certificate: `${certificate.trimEnd()}\n`, key: `${key.trimEnd()}\n` };
 }
 
-/** A certificate for the DNS names, signed by the authority; usable at both ends of a connection. */
-export async function signNode(authority: Signed, names: readonly string[], validity: Validity): Promise<Signed> {
+/** Signs a certificate for DNS names and IP addresses. Unless `isServer`, only a client can use it. */
+export async function signNode(
+  authority: Signed,
+  names: readonly string[],
+  validity: Validity,
+  isServer = true,
+): Promise<Signed> {
   const generate = await loadGenerator();
   const { cert, private: key } = await generate([{ name: 'commonName', value: names[0] ?? 'nobody' }], {
     keyType: 'ec',
@@ -119,8 +138,13 @@ export async function signNode(authority: Signed, names: readonly string[], vali
     extensions: [
       { name: 'basicConstraints', cA: false, critical: true },
       { name: 'keyUsage', digitalSignature: true, critical: true },
-      { name: 'extKeyUsage', serverAuth: true, clientAuth: true },
-      { name: 'subjectAltName', altNames: names.map((value) => ({ type: 2 as const, value })) },
+      { name: 'extKeyUsage', serverAuth: isServer, clientAuth: true },
+      {
+        name: 'subjectAltName',
+        altNames: names.map((value) =>
+          isIP(value) === 0 ? { type: 2 as const, value } : { type: 7 as const, ip: value },
+        ),
+      },
     ],
   });
   return asFiles(cert, key);

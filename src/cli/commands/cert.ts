@@ -1,6 +1,7 @@
 /**
- * `synod cert`: development certificates for the nodes of a cluster and for its clients (cert.ts makes them).
+ * `synod cert`: development certificates for the nodes of a cluster and for its clients (cert-authority.ts makes them).
  */
+import { isIP } from 'node:net';
 import { NODE_ID_MAX } from '../../base/limits.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
@@ -14,9 +15,26 @@ const HELP: CommandHelp = {
     'An authority that is there already signs further nodes. Each node gets ca.pem, its own node-<id>.pem and node-<id>-key.pem;',
     'ca-key.pem stays with you: whoever has it can join. For trials; in production an authority of your own signs the same names.',
   ],
-  examples: ['synod cert certs --nodes 1,2,3 --cluster orders'],
+  examples: ['synod cert certs --nodes 1,2,3 --cluster orders', 'synod cert certs --client billing'],
   flags: [
-    { name: 'nodes', default: '1,2,3', ...anyText('ids, separated by commas'), doc: 'whom to make certificates for' },
+    {
+      name: 'nodes',
+      default: undefined,
+      ...anyText('ids, separated by commas; default 1,2,3, or none with --client'),
+      doc: 'nodes that get a certificate',
+    },
+    {
+      name: 'hosts',
+      default: undefined,
+      ...anyText('host names or IP addresses, separated by commas'),
+      doc: 'added to each node certificate, for clients that check the host name',
+    },
+    {
+      name: 'client',
+      default: undefined,
+      ...anyText('DNS names, separated by commas'),
+      doc: 'clients that get a certificate, client-<name>.pem',
+    },
     { name: 'cluster', default: 'synod', ...anyText('a name'), doc: 'as in the setting cluster of the nodes' },
     {
       name: 'folders',
@@ -36,25 +54,50 @@ export async function runCert(args: readonly string[]): Promise<number> {
     console.log(commandHelp(HELP));
     return EXIT_OK;
   }
-  const nodes = nodeIds(String(values['nodes']));
+  const clients = parseNames('--client', values['client']);
+  const hosts = parseNames('--hosts', values['hosts']);
+  const hasNodes = values['nodes'] !== undefined || clients.length === 0;
+  if (!hasNodes && hosts.length > 0) throw new FlagError('--hosts', 'applies to node certificates; add --nodes');
+  const nodes = hasNodes ? parseNodeIds('--nodes', String(values['nodes'] ?? '1,2,3')) : [];
   const files = await makeCertificates(words[0] as string, nodes, {
     clusterName: String(values['cluster']),
     hasFolders: values['folders'] === true,
+    hosts,
+    clients,
   });
   if (values['json'] === true) console.log(JSON.stringify(files));
   else
-    for (const path of [files.ca, ...files.nodes.flatMap(({ certificate, key }) => [certificate, key])])
+    for (const path of [
+      files.ca,
+      ...[...files.nodes, ...(files.clients ?? [])].flatMap(({ certificate, key }) => [certificate, key]),
+    ])
       console.log(path);
   return EXIT_OK;
 }
 
-function nodeIds(text: string): number[] {
+const DNS_NAME = /^(?=.{1,200}$)[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?(\.[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?)*$/i;
+
+function parseNames(flag: '--hosts' | '--client', text: unknown): string[] {
+  const names =
+    text === undefined
+      ? []
+      : String(text)
+          .split(',')
+          .map((name) => name.trim());
+  for (const name of names) {
+    // A certificate with such a name would be accepted as that node's.
+    if (/^synod-node-\d/i.test(name))
+      throw new FlagError(flag, `'${name}' is reserved for a node; choose another name`);
+    if (isIP(name) === 0 ? DNS_NAME.test(name) : flag === '--hosts') continue;
+    const expected = flag === '--hosts' ? 'a host name or an IP address' : 'a DNS name';
+    throw new FlagError(flag, `expected ${expected}, got '${name.slice(0, 100)}'`);
+  }
+  return names;
+}
+
+/** @throws {FlagError} Unless `text` is a comma-separated list of distinct node ids. */
+export function parseNodeIds(flag: string, text: string): number[] {
   const ids = text.split(',').map((word) => (/^\d{1,7}$/.test(word.trim()) ? Number(word) : 0));
-  const isGood = ids.every((id) => id >= 1 && id <= NODE_ID_MAX) && new Set(ids).size === ids.length;
-  if (!isGood)
-    throw new FlagError(
-      '--nodes',
-      `'${text.slice(0, 100)}' is not allowed; allowed are different ids, 1 to ${NODE_ID_MAX}`,
-    );
-  return ids;
+  if (ids.every((id) => id >= 1 && id <= NODE_ID_MAX) && new Set(ids).size === ids.length) return ids;
+  throw new FlagError(flag, `expected distinct ids from 1 to ${NODE_ID_MAX}, got '${text.slice(0, 100)}'`);
 }

@@ -35,7 +35,13 @@ const PUT: CommandHelp = {
   examples: ['synod put account-7 hello', 'synod put session-3 open --ttl 60000', 'synod put photo < photo.jpg'],
   flags: [
     HEX_FLAG,
-    { name: 'ttl', default: 0, ...integerIn(0, KV_TTL_MS_MAX), doc: 'milliseconds until it is removed; 0 = never' },
+    {
+      name: 'ttl',
+      default: 0,
+      ...integerIn(0, KV_TTL_MS_MAX),
+      allowed: `0 to ${KV_TTL_MS_MAX} milliseconds, such as 10000`,
+      doc: 'milliseconds until it is removed; 0 = never',
+    },
     {
       name: 'ifRevision',
       default: undefined,
@@ -159,7 +165,7 @@ function tell(call: Call, key: string, reply: KvReply): number {
 const REFUSALS: Readonly<Record<Exclude<KvReply['status'], 'ok'>, string>> = {
   notFound: 'no such key',
   conflict: 'has another revision',
-  notANumber: 'is no number, or the sum would be none',
+  notANumber: 'the value is not a number, or the result overflows',
   malformed: 'the machine did not understand the command',
 };
 

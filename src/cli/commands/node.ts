@@ -102,7 +102,7 @@ function help(): string {
     'synod node [--config file] [--bootstrap] [settings] [--json]',
     '',
     'Runs one node of a cluster until SIGTERM, SIGINT or the end of its terminal, then closes it in order; a second signal ends it at once.',
-    'The strongest says what holds: flags, then environment, then file, then default. --bootstrap belongs to the one start',
+    'Precedence: flags, then environment, then file, then default. --bootstrap belongs to the one start',
     'that makes a new cluster, at every member.',
     '',
     ...exampleLines([

@@ -21,9 +21,14 @@ const OWN_FLAGS: readonly FlagSetting[] = [
     name: 'wait',
     default: undefined,
     ...numberIn(0, WAIT_S_MAX),
-    doc: 'first wait until every shard has a leader, so many seconds at most',
+    doc: 'first wait up to this many seconds until the node is ready',
   },
-  { name: 'ready', default: false, allowed: '', doc: 'only say whether every shard has a leader' },
+  {
+    name: 'ready',
+    default: false,
+    allowed: '',
+    doc: 'only report whether the node is ready: every shard has a leader, and the node votes in each',
+  },
   { name: 'metrics', default: false, allowed: '', doc: 'Prometheus text instead' },
 ];
 

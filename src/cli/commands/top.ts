@@ -1,4 +1,5 @@
 /** `synod top`: the dashboard in a terminal. It asks a node once a second, and judges it as the dashboard does. */
+import { setTimeout as delay } from 'node:timers/promises';
 import type { Monitor } from '../../server/monitor/monitor.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_USAGE } from '../args/exit-codes.ts';
@@ -14,12 +15,17 @@ const ALTERNATE_ON = '\x1b[?1049h\x1b[?25l';
 const ALTERNATE_OFF = '\x1b[?25h\x1b[?1049l';
 
 const OWN_FLAGS: readonly FlagSetting[] = [
-  { name: 'once', default: false, allowed: '', doc: 'print one screen and end; so it is where no terminal reads' },
+  {
+    name: 'once',
+    default: false,
+    allowed: '',
+    doc: 'print one screen and exit; the default if the output is not a terminal',
+  },
 ];
 
 const HELP: CommandHelp = {
   usage: 'synod top [flags]',
-  summary: 'Shows a cluster live: does it serve, what may still fail, who leads what. Ctrl-C ends it.',
+  summary: 'Shows a cluster live: does it serve, what may still fail, who leads what. Press q or Ctrl-C to quit.',
   examples: ['synod top --url http://10.0.0.1:7201,http://10.0.0.2:7201'],
   flags: [...OWN_FLAGS, ...CLIENT_FLAGS],
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY],
@@ -50,19 +56,22 @@ async function live(monitor: Monitor, refresh: () => Promise<void>): Promise<voi
   const end = new AbortController();
   process.once('SIGINT', () => end.abort());
   process.once('SIGTERM', () => end.abort());
+  const stopReading = onQuitKey(() => end.abort());
   process.stdout.write(ALTERNATE_ON);
   try {
     while (!end.signal.aborted) {
       process.stdout.write(HOME + screen(monitor));
-      await pause(end.signal);
+      await delay(LOOK_MS, undefined, { signal: end.signal }).catch(() => undefined);
+      if (end.signal.aborted) break;
       const failure = await refresh().then(
         () => undefined,
         (error: unknown) => error,
       );
       if (failure === undefined) monitor.look(Date.now());
-      else process.stdout.write(`\nno news: ${String((failure as Error).message)}`);
+      else process.stdout.write(`\nupdate failed: ${String((failure as Error).message)}`);
     }
   } finally {
+    stopReading();
     process.stdout.write(ALTERNATE_OFF);
   }
 }
@@ -73,12 +82,15 @@ function screen(monitor: Monitor): string {
   return screenOf(monitor.overview, monitor.past, { width: columns, height: rows - 1, hasColour: isTTY === true });
 }
 
-function pause(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, LOOK_MS);
-    signal.addEventListener('abort', () => {
-      clearTimeout(timer);
-      resolve();
-    });
+/** Calls `quit` on q or Ctrl-C, which raises no signal in raw mode. Returns a function that restores the terminal. */
+function onQuitKey(quit: () => void): () => void {
+  const { stdin } = process;
+  if (!stdin.isTTY) return () => {};
+  stdin.setRawMode(true).on('data', (keys: Buffer) => {
+    if (!['q', 'Q', '\x03'].some((key) => keys.includes(key))) return;
+    // A refresh may still be waiting for a node. Leaving raw mode now lets another Ctrl-C interrupt it.
+    stdin.setRawMode(false);
+    quit();
   });
+  return () => stdin.setRawMode(false).pause();
 }

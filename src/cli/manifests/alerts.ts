@@ -1,19 +1,24 @@
 /** Alerts worth having, as rules for Prometheus. The manual's table is this one. */
 import { stringify } from 'yaml';
-import type { Deployment } from './deployment.ts';
+import { type Deployment, MONITOR_PORT } from './deployment.ts';
 
 export interface Alert {
   name: string;
   expression: string;
   /** How long it must hold. */
   for: string;
-  /** page: somebody gets up; ticket: tomorrow will do. */
+  /** A page needs attention at once; a ticket can wait a day. */
   severity: 'page' | 'ticket';
   meaning: string;
   command: string;
 }
 
 export const ALERTS: readonly Alert[] = [
+  {
+    name: 'SynodDown',
+    expression: 'absent(up == 1)',
+    ...{ for: '1m', severity: 'page', meaning: 'no node can be scraped', command: 'synod status' },
+  },
   {
     name: 'SynodNotServing',
     expression: 'max(synod_cluster_level) == 3',
@@ -37,7 +42,7 @@ export const ALERTS: readonly Alert[] = [
   {
     name: 'SynodDiskFills',
     expression: 'synod_node_disk_free_bytes < 5e9 or predict_linear(synod_node_disk_free_bytes[1h], 14400) < 0',
-    ...{ for: '10m', severity: 'ticket', meaning: 'the disk is full soon', command: 'df -h' },
+    ...{ for: '10m', severity: 'ticket', meaning: 'the disk will soon be full', command: 'df -h' },
   },
   {
     name: 'SynodNotDurable',
@@ -52,7 +57,7 @@ export const ALERTS: readonly Alert[] = [
   {
     name: 'SynodRestarts',
     expression: 'increase(synod_worker_restarts_total[10m]) > 2',
-    ...{ for: '0s', severity: 'ticket', meaning: 'threads end again and again', command: 'synod status' },
+    ...{ for: '0s', severity: 'ticket', meaning: 'worker threads keep crashing', command: 'synod status' },
   },
   {
     name: 'SynodElections',
@@ -60,19 +65,19 @@ export const ALERTS: readonly Alert[] = [
     ...{
       for: '0s',
       severity: 'ticket',
-      meaning: 'leaders do not stay: network, or no processor time',
+      meaning: 'leaders keep changing: packet loss or CPU starvation',
       command: 'synod top',
     },
   },
   {
     name: 'SynodSnapshotFails',
     expression: 'max by (instance) (synod_shard_snapshot_failed) == 1',
-    ...{ for: '15m', severity: 'ticket', meaning: 'the log cannot be given back', command: 'synod status --json' },
+    ...{ for: '15m', severity: 'ticket', meaning: 'snapshots fail, so the log grows', command: 'synod status --json' },
   },
   {
     name: 'SynodCertificateEnds',
     expression: 'synod_node_certificate_end_seconds - time() < 14 * 86400',
-    ...{ for: '0s', severity: 'ticket', meaning: 'nodes will refuse each other', command: 'synod top' },
+    ...{ for: '0s', severity: 'ticket', meaning: 'a node certificate expires within 14 days', command: 'synod top' },
   },
   {
     name: 'SynodRefusals',
@@ -80,24 +85,37 @@ export const ALERTS: readonly Alert[] = [
     ...{
       for: '0s',
       severity: 'ticket',
-      meaning: 'somebody tries, or a token ran out',
+      meaning: 'many requests fail authentication',
       command: 'synod status --metrics',
     },
   },
   {
     name: 'SynodSlow',
-    expression: 'synod_calls_p99_seconds > 0.25',
-    ...{ for: '5m', severity: 'ticket', meaning: 'callers wait', command: 'synod top' },
+    expression: 'histogram_quantile(0.99, rate(synod_calls_duration_seconds_bucket[5m])) > 0.25',
+    ...{ for: '5m', severity: 'ticket', meaning: 'calls are slow', command: 'synod top' },
   },
 ];
 
 export function alertsFile({ name }: Deployment): string {
   const rules = ALERTS.map(({ name: alert, expression, for: held, severity, meaning, command }) => ({
     alert,
-    expr: expression,
+    expr: selectCluster(expression, name),
     for: held,
     labels: { severity, cluster: name },
     annotations: { summary: meaning, description: `Begin with: ${command}` },
   }));
-  return `# Rules for Prometheus, which scrapes monitorListen of every node.\n${stringify({ groups: [{ name, rules }] }, { lineWidth: 0 })}`;
+  return `# Prometheus rules for the cluster "${name}". Give each of its scrape targets this label:
+#   static_configs:
+#     - targets: [host-1:${MONITOR_PORT}, host-2:${MONITOR_PORT}, host-3:${MONITOR_PORT}]
+#       labels: { cluster: ${name} }
+# SynodDown fires if no target has it.
+${stringify({ groups: [{ name, rules }] }, { lineWidth: 0 })}`;
+}
+
+/** Restricts every metric of an expression to the targets of one cluster. */
+function selectCluster(expression: string, cluster: string): string {
+  return expression.replace(
+    /\b(synod_\w+|up)\b(?:\{(.*?)\})?/g,
+    (_, metric: string, labels?: string) => `${metric}{cluster="${cluster}"${labels ? `,${labels}` : ''}}`,
+  );
 }

@@ -4,8 +4,10 @@ import { stringify } from 'yaml';
 import {
   CLIENT_PORT,
   certCommandOf,
+  connectionFlags,
   DATA_PATH,
   type Deployment,
+  FORMER_CLIENT_PORT,
   idsOf,
   MONITOR_PORT,
   membersOf,
@@ -29,9 +31,10 @@ export function composeFile(deployment: Deployment): string {
 const headOf = (
   deployment: Deployment,
 ): string => `# Certificates first. Each node sees only its own folder; certs/ca-key.pem stays with you.
-#   ${certCommandOf(deployment)} --folders
+#   ${certCommandOf(deployment)} --folders --client admin
 #   sudo chgrp -R ${NOBODY} certs/node-*/ && chmod -R g+rX certs/node-*/
-# The same commands renew them while the nodes run. The first start needs every node once.
+# The same commands renew them while the nodes run. The first start needs every node once. Then:
+#   synod status ${connectionFlags('certs', 'client-admin')}
 `;
 
 const FILES_MAX = 65_536;
@@ -65,7 +68,8 @@ function serviceOf(id: number, { image }: Deployment, environment: Record<string
       },
     ],
     ports: [
-      `127.0.0.1:${CLIENT_PORT + (id - 1)}:${CLIENT_PORT}`,
+      ...(id === 1 ? [`127.0.0.1:${CLIENT_PORT}:${CLIENT_PORT}`] : []),
+      `127.0.0.1:${FORMER_CLIENT_PORT + (id - 1)}:${CLIENT_PORT}`,
       `127.0.0.1:${MONITOR_PORT + (id - 1)}:${MONITOR_PORT}`,
     ],
     healthcheck: {

@@ -9,10 +9,17 @@ export interface Deployment {
   image: string;
   /** Size of each node's volume, as Kubernetes writes it. */
   storage: string;
+  /** Kubernetes: ids of the nodes that were added after the first start, in the order of their pods. */
+  join?: readonly number[] | undefined;
+  /** Kubernetes: the id of a node whose volume is being replaced. */
+  rejoin?: number | undefined;
 }
 
 export const PEER_PORT = 7101;
-export const CLIENT_PORT = 7201;
+/** The port that the command line connects to by default. */
+export const CLIENT_PORT = 7200;
+/** Earlier manifests served clients on this port, so it stays published. */
+export const FORMER_CLIENT_PORT = 7201;
 export const MONITOR_PORT = 7301;
 export const DATA_PATH = '/data';
 export const TLS_PATH = '/tls';
@@ -23,9 +30,21 @@ export function idsOf(nodes: number): number[] {
   return Array.from({ length: nodes }, (_, index) => index + 1);
 }
 
-/** Makes the certificates of a deployment in `certs`, and renews them. */
-export function certCommandOf({ name, nodes }: Deployment): string {
-  return `synod cert certs --nodes ${idsOf(nodes).join(',')} --cluster ${name}`;
+/** The ids of the founding nodes, then those of the nodes that joined. */
+export function allIdsOf({ nodes, join = [] }: Deployment): number[] {
+  return [...idsOf(nodes), ...join];
+}
+
+/** The command that creates or renews the certificates in `certs`. `hosts` are the names that clients connect to. */
+export function certCommandOf(deployment: Deployment, hosts: readonly string[] = []): string {
+  const names = [...hosts, 'localhost', '127.0.0.1'];
+  return `synod cert certs --nodes ${allIdsOf(deployment)} --cluster ${deployment.name} --hosts ${names}`;
+}
+
+/** Flags that connect a command to the local node over TLS. `stem` is the certificate's path without ".pem". */
+export function connectionFlags(directory: string, stem: string): string {
+  const files = `--tls-ca ${directory}/ca.pem --tls-cert ${directory}/${stem}.pem --tls-key ${directory}/${stem}-key.pem`;
+  return `--url https://127.0.0.1:${CLIENT_PORT} ${files}`;
 }
 
 /** `1@host:7101,2@host:7101,…` for the setting `members`. */

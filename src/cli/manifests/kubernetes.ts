@@ -7,11 +7,13 @@ import type { Container, PodSpec, Probe, Service } from 'kubernetes-types/core/v
 import type { PodDisruptionBudget } from 'kubernetes-types/policy/v1.d.ts';
 import { stringify } from 'yaml';
 import {
+  allIdsOf,
   CLIENT_PORT,
   certCommandOf,
+  connectionFlags,
   DATA_PATH,
   type Deployment,
-  idsOf,
+  FORMER_CLIENT_PORT,
   MONITOR_PORT,
   membersOf,
   NOBODY,
@@ -22,22 +24,39 @@ import {
 
 export function kubernetesFile(deployment: Deployment): string {
   const parts = [peersOf(deployment), clientsOf(deployment), budgetOf(deployment), setOf(deployment)];
-  return headOf(deployment) + parts.map((part) => stringify(part, { aliasDuplicateObjects: false })).join('---\n');
+  return (
+    headOf(deployment) +
+    parts.map((part) => stringify(part, { aliasDuplicateObjects: false, lineWidth: 0 })).join('---\n')
+  );
 }
 
 function headOf(deployment: Deployment): string {
   const files = tlsFilesOf(deployment).map((file) => `--from-file=certs/${file}`);
-  return `# Certificates first; certs/ca-key.pem stays with you.
-#   ${certCommandOf(deployment)}
-#   kubectl create secret generic ${deployment.name}-tls ${files.join(' ')}
-# To renew them while the pods run, repeat both, and end the second with: --dry-run=client -o yaml | kubectl replace -f -
-# The first start needs every pod once. A change of the image restarts one pod after the other.
+  const { name, nodes, image, join = [] } = deployment;
+  const ids = allIdsOf(deployment);
+  const next = Math.max(...ids) + 1;
+  return `# Build the image "${image}" (synod manifests container), and push or load it where the pods can get it.
+# Create the certificates. Keep certs/ca-key.pem to yourself.
+#   ${certCommandOf(deployment, [`${name}-client`])}
+#   kubectl create secret generic ${name}-tls ${files.join(' ')}
+# To renew them or add a node's, repeat both, and end the second with: --dry-run=client -o yaml | kubectl replace -f -
+# Apply this file. The first start needs every pod. A change to the file restarts one pod after the other. Then:
+#   kubectl exec ${name}-0 -- synod status ${connectionFlags(TLS_PATH, 'node-1')}
+# Run "synod member" in the same way. In the steps below, keep --nodes ${nodes} and all other flags as they are.
+#
+# Grow: generate this file with --join ${[...join, next]} (use a higher id if ${next} was ever a member). Update the certificates
+# as its header says, apply it, and run: synod member add ${next}@${name}-${ids.length}.${name}:${PEER_PORT}
+# Shrink: run "synod member remove <id>" for the last id of --join. Generate this file without that id, apply it, and
+# delete the claim of the pod that has gone: kubectl delete pvc data-${name}-<ordinal>
+# Replace a volume (needs three voters): generate this file with --rejoin <id> and apply it. Then run
+# "kubectl delete pvc data-${name}-<ordinal> --wait=false" and "kubectl delete pod ${name}-<ordinal>". When the new pod is
+# ready, apply the file without --rejoin. Node 1 has ordinal 0.
 `;
 }
 
 /** The pods of a set share one template, so each sees the files of all: a subPath of its own would never be renewed. */
-function tlsFilesOf({ nodes }: Deployment): string[] {
-  return ['ca.pem', ...idsOf(nodes).flatMap((id) => [`node-${id}.pem`, `node-${id}-key.pem`])];
+function tlsFilesOf(deployment: Deployment): string[] {
+  return ['ca.pem', ...allIdsOf(deployment).flatMap((id) => [`node-${id}.pem`, `node-${id}-key.pem`])];
 }
 
 const labelsOf = ({ name }: Deployment): Record<string, string> => ({
@@ -68,7 +87,8 @@ function clientsOf(deployment: Deployment): Service {
     spec: {
       selector: labelsOf(deployment),
       ports: [
-        { name: 'client', port: CLIENT_PORT },
+        { name: 'client', port: CLIENT_PORT, targetPort: 'client' },
+        { name: 'client-former', port: FORMER_CLIENT_PORT, targetPort: 'client' },
         { name: 'monitor', port: MONITOR_PORT },
       ],
     },
@@ -85,7 +105,7 @@ function budgetOf(deployment: Deployment): PodDisruptionBudget {
 }
 
 function setOf(deployment: Deployment): StatefulSet {
-  const { name, nodes, storage } = deployment;
+  const { name, storage } = deployment;
   const labels = labelsOf(deployment);
   return {
     apiVersion: 'apps/v1',
@@ -93,7 +113,7 @@ function setOf(deployment: Deployment): StatefulSet {
     metadata: { name, labels },
     spec: {
       serviceName: name,
-      replicas: nodes,
+      replicas: allIdsOf(deployment).length,
       // All at once: a cluster begins when every member is there.
       podManagementPolicy: 'Parallel',
       selector: { matchLabels: labels },
@@ -138,6 +158,27 @@ function podOf(deployment: Deployment): PodSpec {
   };
 }
 
+/**
+ * Starts the node that belongs to the pod's ordinal. SYNOD_MEMBERS always lists just the founders, because the cluster's
+ * identity is derived from them; a later node adds its own address.
+ */
+function startScriptOf(deployment: Deployment): string {
+  const { name, nodes, rejoin } = deployment;
+  const cases = allIdsOf(deployment).map((id, ordinal) => {
+    const isFounder = ordinal < nodes;
+    const usualMode = isFounder ? '--bootstrap' : '--join';
+    const members = isFounder ? '' : ` --members "$SYNOD_MEMBERS,${id}@${name}-${ordinal}.${name}:${PEER_PORT}"`;
+    return `  ${ordinal}) id=${id}; set -- ${id === rejoin ? '--lost-replicas rejoin' : usualMode}${members} ;;`;
+  });
+  return [
+    `case "\${HOSTNAME##*-}" in`,
+    ...cases,
+    '  *) echo "$HOSTNAME has no node id. Add pods with: synod manifests k8s --join <ids>" >&2; exit 2 ;;',
+    'esac',
+    `exec synod node --id "$id" "$@" --tls-cert "${TLS_PATH}/node-$id.pem" --tls-key "${TLS_PATH}/node-$id-key.pem"`,
+  ].join('\n');
+}
+
 function containerOf(deployment: Deployment): Container {
   const { name, nodes, image } = deployment;
   const settings = settingsOf(
@@ -153,11 +194,10 @@ function containerOf(deployment: Deployment): Container {
     name: 'synod',
     image,
     imagePullPolicy: 'IfNotPresent',
-    // The pod's number is the node's, counted from 1.
     command: ['sh', '-c'],
-    args: [
-      `id=$(( \${HOSTNAME##*-} + 1 )); exec synod node --id "$id" --bootstrap --tls-cert "${TLS_PATH}/node-$id.pem" --tls-key "${TLS_PATH}/node-$id-key.pem"`,
-    ],
+    args: [startScriptOf(deployment)],
+    // A starting point: `synod tune` measures what a node needs.
+    resources: { requests: { cpu: '1', memory: '1Gi' } },
     env: Object.entries(settings).map(([key, value]) => ({ name: key, value })),
     ports: [
       { name: 'peers', containerPort: PEER_PORT },

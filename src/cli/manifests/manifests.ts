@@ -1,11 +1,13 @@
 /** `synod manifests`: files that run a cluster under compose, Kubernetes or systemd, and the container that they need. */
+import { MEMBERS_MAX, NODE_ID_MAX } from '../../base/limits.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG } from '../args/client-flags.ts';
 import { EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
-import { FlagError, integerIn, oddIn, parseCall } from '../args/flags.ts';
+import { anyText, FlagError, type FlagValues, integerIn, oddIn, parseCall } from '../args/flags.ts';
+import { parseNodeIds } from '../commands/cert.ts';
 import { alertsFile } from './alerts.ts';
 import { composeFile } from './compose.ts';
 import type { Deployment } from './deployment.ts';
-import { CLIENT_PORT, MONITOR_PORT, NOBODY } from './deployment.ts';
+import { allIdsOf, CLIENT_PORT, MONITOR_PORT, NOBODY } from './deployment.ts';
 import { kubernetesFile } from './kubernetes.ts';
 
 const KINDS: Readonly<Record<string, (deployment: Deployment) => string>> = {
@@ -30,13 +32,18 @@ const HELP: CommandHelp = {
     {
       name: 'name',
       default: 'synod',
-      ...fitting(/^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$/, 'a DNS label'),
-      doc: 'of the cluster',
+      ...fitting(
+        /^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$/,
+        'a DNS label of at most 40 lowercase letters, digits and hyphens that starts with a letter',
+      ),
+      doc: 'name of the cluster',
     },
-    { name: 'nodes', default: 3, ...oddIn(1, 15), doc: 'voting nodes' },
+    { name: 'nodes', default: 3, ...oddIn(1, 15), doc: 'nodes at the first start' },
     { name: 'shards', default: 16, ...integerIn(1, SHARDS_MAX), doc: 'fixed once the cluster was started' },
     { name: 'image', default: 'synod', ...fitting(/^[\w./:@-]+$/, 'the name of an image'), doc: 'that the nodes run' },
     { name: 'storage', default: '20Gi', ...fitting(/^\d+[KMGT]i?$/, 'a size as 20Gi'), doc: 'volume of a node' },
+    { name: 'join', default: undefined, ...anyText('ids, separated by commas'), doc: 'k8s: nodes added later' },
+    { name: 'rejoin', default: undefined, ...integerIn(1, NODE_ID_MAX), doc: 'k8s: node whose volume is replaced' },
     HELP_FLAG,
   ],
   exits: [EXIT_OK, EXIT_USAGE],
@@ -52,8 +59,24 @@ export async function runManifests(args: readonly string[]): Promise<number> {
   if (!Object.hasOwn(KINDS, kind)) {
     throw new FlagError('<kind>', `'${kind.slice(0, 40)}' is unknown; known are ${Object.keys(KINDS).join(', ')}`);
   }
-  process.stdout.write(KINDS[kind]?.(values as unknown as Deployment) ?? '');
+  process.stdout.write(KINDS[kind]?.(parseDeployment(kind, values)) ?? '');
   return EXIT_OK;
+}
+
+function parseDeployment(kind: string, values: FlagValues): Deployment {
+  for (const flag of ['join', 'rejoin'])
+    if (kind !== 'k8s' && values[flag] !== undefined)
+      throw new FlagError(`--${flag}`, `applies to k8s, not to ${kind}`);
+  const join = values['join'] === undefined ? [] : parseNodeIds('--join', String(values['join']));
+  const deployment = { ...(values as unknown as Deployment), join };
+  const { nodes, rejoin } = deployment;
+  const ids = allIdsOf(deployment);
+  if (join.some((id) => id <= nodes)) throw new FlagError('--join', `expected ids above ${nodes}, got ${join}`);
+  if (ids.length > MEMBERS_MAX)
+    throw new FlagError('--join', `expected at most ${MEMBERS_MAX} nodes, got ${ids.length}`);
+  if (rejoin !== undefined && !ids.includes(rejoin))
+    throw new FlagError('--rejoin', `expected one of the nodes ${ids}, got ${rejoin}`);
+  return deployment;
 }
 
 /** Its image runs as nobody on a read-only root. */
@@ -77,14 +100,21 @@ export function systemdFile({ name }: Deployment): string {
 #   groupadd --system --force synod-tls
 #   install -D -g synod-tls -m 640 -t /etc/synod ca.pem node-1.pem node-1-key.pem
 #   systemctl enable --now synod@1
-# The same install command renews the certificates while the node runs.
+# The same install command renews the certificates while the node runs. Check the node with:
+#   synod status
+# Clients and Prometheus are served on loopback only. To serve other machines, put these in /etc/synod/synod.env:
+#   SYNOD_MONITOR_LISTEN=0.0.0.0:${MONITOR_PORT}
+#   SYNOD_CLIENT_LISTEN=0.0.0.0:${CLIENT_PORT}
+# Clients then need https:// and a certificate (synod cert --client). For RDMA, remove PrivateDevices.
 [Unit]
 Description=Synod node %i of ${name}
 After=network-online.target
 Wants=network-online.target
 
 [Service]
-ExecStart=/usr/bin/env synod node --config /etc/synod/synod.yaml --id %i --bootstrap --directory \${STATE_DIRECTORY} --client-listen ${CLIENT_PORT} --monitor-listen ${MONITOR_PORT} --tls-cert /etc/synod/node-%i.pem --tls-key /etc/synod/node-%i-key.pem
+Environment=SYNOD_CLIENT_LISTEN=${CLIENT_PORT} SYNOD_MONITOR_LISTEN=${MONITOR_PORT}
+EnvironmentFile=-/etc/synod/synod.env
+ExecStart=/usr/bin/env synod node --config /etc/synod/synod.yaml --id %i --bootstrap --directory \${STATE_DIRECTORY} --tls-cert /etc/synod/node-%i.pem --tls-key /etc/synod/node-%i-key.pem
 DynamicUser=yes
 SupplementaryGroups=synod-tls
 StateDirectory=synod-%i

@@ -19,7 +19,7 @@ export interface ShownStatus {
     durable: boolean;
     restarts: number;
   }[];
-  links?: readonly object[];
+  links?: readonly { node: number; state: string; transport?: string; rttUs?: number; reason?: string }[];
 }
 
 interface ShownReplica {
@@ -61,10 +61,14 @@ function workerRows(workers: NonNullable<ShownStatus['workers']>): string[][] {
   return [['replica', 'worker', 'thread', 'device', 'durable', 'restarts'], ...rows];
 }
 
-/** The words and numbers of the links, whatever they are. */
+/** `reason` describes the last closed connection, so it is shown only while the link is not up. */
 function linkRows(links: NonNullable<ShownStatus['links']>): string[][] {
-  const names = Object.entries(links[0] ?? {}).flatMap(([name, value]) => (typeof value === 'object' ? [] : [name]));
-  return [names, ...links.map((link) => names.map((name) => String((link as Record<string, unknown>)[name] ?? '-')))];
+  const rows = links.map(({ node, state, transport = '-', rttUs = 0, reason = '' }) =>
+    state === 'up'
+      ? [String(node), state, transport, `${(rttUs / 1000).toFixed(2)} ms`, '']
+      : [String(node), state, '-', '-', reason],
+  );
+  return [['node', 'link', 'transport', 'round trip', 'reason'], ...rows];
 }
 
 /** Columns as wide as their widest cell. */

@@ -10,6 +10,7 @@ import { BYTES_RECEIVER, callCommand, callQuery, type Receiver } from '../../api
 import type { EngineEvents } from '../../api/events.ts';
 import type { LaneOptions, ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
 import { type Routing, SESSION_KEY, shardOf } from '../../api/routing.ts';
+import type { CallStatus } from '../../api/status.ts';
 import type { SynodError } from '../../base/errors.ts';
 import type { GroupId } from '../../base/types.ts';
 import { watchOf } from '../../client/store/open.ts';
@@ -342,6 +343,7 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   #attach(lane: LaneClient): Proposals {
     const refusal = () => (lane.isReads ? undefined : this.router.refusalOf(lane.shard));
     const proposals = new Proposals(lane, this.#config.timeoutMs, this.#config.waitersMax, refusal);
+    proposals.timeoutCause = () => this.timeoutCause(lane.shard);
     proposals.onUse = () => {
       this.#polled.add(proposals);
       this.pump.hurry();
@@ -349,6 +351,16 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
     proposals.onUse();
     this.#active.add(proposals);
     return proposals;
+  }
+
+  /** Returns a sentence that explains why calls to `shard` time out, if the cause is known. */
+  protected timeoutCause(shard: number): string | undefined {
+    if (this.router.leaderOf(shard) >= 0) return undefined;
+    return 'The shard has no known leader: check that a majority of its replicas is running.';
+  }
+
+  protected get callStatus(): CallStatus {
+    return { duration: this.#calls.durations };
   }
 
   /** Closes a lane and ends its session. */

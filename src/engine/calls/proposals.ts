@@ -37,6 +37,8 @@ export class Proposals {
   isIdle = false;
   /** True once the shard has answered a call of this lane. */
   hasAnswered = false;
+  /** Returns a sentence that explains why calls time out, if the cause is known. */
+  timeoutCause: () => string | undefined = () => undefined;
   onUse: () => void = () => {};
   readonly #pending = new PendingCalls();
   /** Calls that wait for capacity, oldest first. An abortable call is its own key, so that an abort finds it. */
@@ -259,9 +261,11 @@ export class Proposals {
       else if (this.#queue.delete(key)) queued.push(call);
     }
     this.#nextDeadline = Math.max(next, earliest);
-    for (const call of published)
-      call.receiver.fail(call.context, this.lane.isReads ? unanswered() : unknown('timed out'));
-    for (const call of queued) call.receiver.fail(call.context, notTaken());
+    if (published.length + queued.length === 0) return;
+    const cause = this.timeoutCause();
+    const timedOut = this.lane.isReads ? unanswered : unconfirmed;
+    for (const call of published) call.receiver.fail(call.context, timedOut(this.shard, cause));
+    for (const call of queued) call.receiver.fail(call.context, notTaken(this.shard, cause));
   }
 
   /** The session has ended: the outcomes in flight are unknown, and no further call is accepted. */
@@ -299,15 +303,22 @@ function aborted(): SynodError {
   return new SynodError('ERR_SYNOD_ABORTED', 'The call was aborted and had no effect.');
 }
 
-function notTaken(): SynodError {
+const RETRY = 'Retry it or raise the timeout.';
+
+function notTaken(shard: number, cause = RETRY): SynodError {
   return new SynodError(
     'ERR_SYNOD_TIMEOUT',
-    'The call timed out before a replica took it, and had no effect. Retry it or raise the timeout.',
+    `The call to shard ${shard} timed out before a replica took it, and had no effect. ${cause}`,
   );
 }
 
-function unanswered(): SynodError {
-  return new SynodError('ERR_SYNOD_TIMEOUT', 'The read timed out. Retry it or raise the timeout.');
+function unanswered(shard: number, cause = RETRY): SynodError {
+  return new SynodError('ERR_SYNOD_TIMEOUT', `The read of shard ${shard} timed out. ${cause}`);
+}
+
+function unconfirmed(shard: number, cause: string | undefined): SynodError {
+  const { code, message } = unknown(`for shard ${shard} timed out`);
+  return new SynodError(code, cause === undefined ? message : `${message} ${cause}`);
 }
 
 function full(queueMax: number): SynodError {

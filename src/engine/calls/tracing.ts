@@ -13,7 +13,7 @@ import { types } from 'node:util';
 import type { Receiver } from '../../api/calls.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import type { SynodError } from '../../base/errors.ts';
-import { Histogram } from '../../base/histogram.ts';
+import { Histogram, type StageHistogram } from '../../base/histogram.ts';
 import { nameOfKvCall } from '../../machine/kv/protocol/trace-names.ts';
 
 /** Message of the tracing channels. Keys and values are not in it. */
@@ -43,9 +43,11 @@ const TRACES_PER_SECOND = 10_000;
 /** What was not used within a second is left for a burst. */
 const TRACES_KEPT = TRACES_PER_SECOND;
 const REFILL_MS = 10;
+const BOUNDS_MS = [0.25, 1, 2.5, 10, 25, 100, 250, 1000, 2500, 10_000];
 
 export class CallTracer {
   readonly #latency = new Histogram();
+  readonly #durations = { within: BOUNDS_MS.map(() => 0), count: 0, sumMs: 0 };
   readonly #isKvBeside: boolean;
   #calls = 0;
   /** Timed calls that are under way. */
@@ -88,12 +90,25 @@ export class CallTracer {
     return found;
   }
 
+  /** The cumulative histogram of all timed calls, including failed ones. */
+  get durations(): StageHistogram {
+    return { ...this.#durations, boundsMs: [...BOUNDS_MS], within: [...this.#durations.within] };
+  }
+
+  #record(ms: number, error: SynodError | undefined): void {
+    if (error === undefined) this.#latency.record(ms);
+    const durations = this.#durations;
+    durations.count += 1;
+    durations.sumMs += ms;
+    for (let i = BOUNDS_MS.length - 1; i >= 0 && ms <= BOUNDS_MS[i]; i--) durations.within[i] += 1;
+  }
+
   #time<C>(receiver: Receiver<C>): Receiver<C> {
     const start = performance.now();
     this.#timed += 1;
     return observe(receiver, (error) => {
       this.#timed -= 1;
-      if (error === undefined) this.#latency.record(performance.now() - start);
+      this.#record(performance.now() - start, error);
     });
   }
 
@@ -130,18 +145,19 @@ export class CallTracer {
     const from = performance.now();
     const settled = (error: SynodError | undefined): void => {
       trace.durationMs = performance.now() - from;
-      if (error === undefined) this.#latency.record(trace.durationMs);
-      else failed.publish(Object.assign(trace, { error }));
+      this.#record(trace.durationMs, error);
+      if (error !== undefined) failed.publish(Object.assign(trace, { error }));
       asyncStart.publish(trace);
       asyncEnd.publish(trace);
     };
     // The promise puts the final events after `end`, and into the async context of the caller.
-    const outcome = new Promise<SynodError | undefined>((resolve) => {
-      start.publish(trace);
-      to.send(bytes, observe(receiver, resolve), context, options);
-      end.publish(trace);
+    start.runStores(trace, () => {
+      const outcome = new Promise<SynodError | undefined>((resolve) => {
+        to.send(bytes, observe(receiver, resolve), context, options);
+        end.publish(trace);
+      });
+      void outcome.then(settled);
     });
-    void outcome.then(settled);
   }
 }
 

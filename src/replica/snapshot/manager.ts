@@ -257,8 +257,9 @@ export class SnapshotManager {
     const isBehind = appliedWatermark < replica.commitWatermark && appliedWatermark <= replica.state.snapshotWatermark;
     const isPatient = !isDue && replica.isLeader && replica.state.configuration.peers > 0;
     const isNew = appliedWatermark > replica.state.snapshotWatermark;
+    const isQueued = isNew && isDue && !turn.isNext(groupId, this.#begunAtPosition);
     this.#awaitsTurn =
-      isNew && !(this.#isOverdue(position) ? turn.takeOverdue(groupId) : turn.take(groupId, isPatient));
+      isQueued || (isNew && !(this.#isOverdue(position) ? turn.takeOverdue(groupId) : turn.take(groupId, isPatient)));
     if (isBehind || this.#awaitsTurn) return;
     this.#isAsked = false;
     this.#begunAtMs = turn.nowMs;

@@ -6,7 +6,7 @@
  */
 import { assert } from '../../base/assert.ts';
 import { SNAPSHOT_BLOCK_BYTES } from '../../base/limits.ts';
-import type { GroupId } from '../../base/types.ts';
+import type { GroupId, LogPosition } from '../../base/types.ts';
 import {
   SNAPSHOT_TURN_BEAT_WORD,
   SNAPSHOT_TURN_BYTES,
@@ -19,6 +19,8 @@ const SAVED_MS = 100;
 const PATIENCE_MS = 50;
 /** A turn that was not used for so long belongs to a worker that is gone. */
 const STALE_MS = 10_000;
+/** The first group in the queue loses its place if it has not asked again within this time. */
+const QUEUED_MS = 1000;
 const NOBODY = -1;
 
 /** The words that the workers of a process share, and which of them this one is. */
@@ -43,6 +45,9 @@ export class SnapshotThrottle {
   #beat = 0;
   #beatAtMs = 0;
   #freeSinceMs = -1;
+  /** The waiting group that goes next, where its last snapshot began, and when it last asked. */
+  #next: GroupId = NOBODY;
+  readonly #nextFigures = new Float64Array(2);
 
   /** `clockMs[0]` is the worker's monotonic clock; `partBytes` may always be saved up. */
   constructor(
@@ -63,6 +68,23 @@ export class SnapshotThrottle {
 
   get nowMs(): number {
     return this.#clockMs[0];
+  }
+
+  /**
+   * Queues a group whose snapshot is due, and returns true if no waiting group has an older snapshot. The oldest one
+   * decides how much WAL is kept, so it must not starve behind groups that are polled earlier.
+   *
+   * @param lastPosition The WAL position at which the group's last snapshot began.
+   */
+  isNext(group: GroupId, lastPosition: LogPosition): boolean {
+    if (this.#holder === group) return true;
+    const next = this.#nextFigures;
+    const isVacant = this.#next === NOBODY || this.#next === this.#holder || this.nowMs - next[1] >= QUEUED_MS;
+    if (!isVacant && this.#next !== group && next[0] <= lastPosition) return false;
+    this.#next = group;
+    next[0] = lastPosition;
+    next[1] = this.nowMs;
+    return true;
   }
 
   /** True where the group may begin one now. `isPatient`: others go first that want to. */
@@ -109,6 +131,7 @@ export class SnapshotThrottle {
   }
 
   release(group: GroupId): void {
+    if (this.#next === group) this.#next = NOBODY;
     if (this.#holder !== group) return;
     this.#holder = NOBODY;
     this.#giveBack();

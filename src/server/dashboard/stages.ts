@@ -1,4 +1,4 @@
-/** The way of a command: where its time goes while the leader has it. */
+/** Latency by stage: where a command spends its time at the leader. */
 import type { Overview } from '../monitor/overview.ts';
 import { byId, element } from './dom.ts';
 import { milliseconds } from './format.ts';

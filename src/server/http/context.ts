@@ -44,11 +44,11 @@ export interface ClientTarget {
 export interface TargetStatus {
   /** Of a node: its id. Nodes count from 1, so 0 means nobody; replicas of a cluster count from 0, so -1 does. */
   id?: number;
+  /** Shards in which a node should vote but does not yet. */
+  withoutVote?: readonly number[];
   shards: readonly {
     shard: number;
     leader: number;
-    /** This node's role in the shard. Absent for an in-process cluster. */
-    role?: string;
     error: string | undefined;
     /** Why no commands are taken for now. */
     refusal?: string | undefined;

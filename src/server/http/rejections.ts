@@ -7,7 +7,8 @@ import { HttpError } from './exchange.ts';
  * nobody: neither token nor certificate. token, certificate: not known. role: known, and may not do that. host: a web page with a name of its own for a
  * loopback address. handshake: no connection came about.
  */
-export type RefusalReason = 'nobody' | 'token' | 'certificate' | 'role' | 'host' | 'handshake';
+export type RefusalReason = (typeof REASONS)[number];
+const REASONS = ['nobody', 'token', 'certificate', 'role', 'host', 'handshake'] as const;
 
 export class AccessDenied extends HttpError {
   override readonly code = 'ERR_SYNOD_ACCESS';
@@ -21,7 +22,8 @@ export class AccessDenied extends HttpError {
 
 export class AccessRejections {
   readonly #warn: (text: string) => void;
-  readonly #counts = new Map<RefusalReason, number>();
+  /** Counters start at 0, so that Prometheus sees the first increase. */
+  readonly #counts = new Map<RefusalReason, number>(REASONS.map((reason) => [reason, 0]));
   readonly #recent = new LogThrottle(() => performance.now());
 
   constructor(warn: (text: string) => void) {

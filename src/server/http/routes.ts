@@ -50,7 +50,6 @@ const PROMETHEUS = 'text/plain; version=0.0.4; charset=utf-8';
 const CONSISTENCIES = ['linearizable', 'lease', 'session', 'stale'];
 const SHARD_MAX = GROUPS_MAX - 1;
 const NODE_MAX = 2 ** 20 - 1;
-const NOT_VOTING = ['starting', 'rejoining', 'joining', 'removed'];
 const KEY_SHOWN_MAX = 100;
 
 export const ROUTES: Routes = new Map([
@@ -104,7 +103,7 @@ function ready(exchange: HttpExchange, { target }: RouteContext): void {
   const status = target.status();
   const [withoutLeader, withoutSpace] = [unreadyShards(status), fullShards(status)];
   // Readiness permits an operator to stop the next node, so this one must be able to vote in every shard.
-  const withoutVote = status.shards.filter(({ role }) => NOT_VOTING.includes(role ?? '')).map(({ shard }) => shard);
+  const { withoutVote = [] } = status;
   const isReady = withoutLeader.length + withoutSpace.length + withoutVote.length === 0;
   const body = { ready: isReady, withoutLeader, withoutSpace, ...(withoutVote.length > 0 && { withoutVote }) };
   exchange.json(isReady ? 200 : 503, body);

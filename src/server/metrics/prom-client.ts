@@ -1,24 +1,33 @@
 /** The metrics of a handle in a registry of prom-client, for programs that have one already. The package itself is not needed here. */
-import { descriptionOf, familiesOf, type Sample, STAGE_METRICS, samplesOf } from './prometheus.ts';
+import { descriptionOf, familiesOf, LATE_METRICS, type Sample, samplesOf } from './prometheus.ts';
 
 /** The part of prom-client's `Registry` that is used. */
 export interface MetricsRegistry {
   registerMetric(metric: never): void;
 }
 
-/** Registers every metric of a cluster or node. Call it once the handle is open. */
+/** For each open handle, the samples that are not part of its status. */
+export const healthSamples = new WeakMap<object, () => Sample[]>();
+
+/**
+ * Registers the metrics of an open cluster or node, including all that the rules of `synod manifests alerts` use.
+ *
+ * @example
+ * import { register } from 'prom-client';
+ * registerMetrics(register, node);
+ */
 export function registerMetrics(registry: MetricsRegistry, handle: { status(): object }): void {
   let taken: Map<string, Sample[]> | undefined;
   // A registry asks for all its metrics in one turn: one status answers them.
   const samples = (): Map<string, Sample[]> => {
     if (taken !== undefined) return taken;
-    taken = familiesOf(samplesOf(handle.status()));
+    taken = familiesOf([...samplesOf(handle.status()), ...(healthSamples.get(handle)?.() ?? [])]);
     queueMicrotask(() => {
       taken = undefined;
     });
     return taken;
   };
-  for (const name of new Set([...samples().keys(), ...STAGE_METRICS])) {
+  for (const name of new Set([...samples().keys(), ...LATE_METRICS])) {
     const { type, help } = descriptionOf(name);
     const metric = {
       ...{ name, type, help },

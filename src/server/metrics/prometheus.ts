@@ -82,6 +82,7 @@ export const DESCRIPTIONS: Readonly<Record<string, Description>> = {
   'cluster.voting': { type: 'gauge', help: 'members that can make a majority for a write' },
   'cluster.needed': { type: 'gauge', help: 'members that a majority takes' },
   'calls.inFlight': { type: 'gauge', help: 'calls that wait for an answer' },
+  'calls.durationSeconds': { type: 'histogram', help: 'duration of a sample of calls, including failed ones' },
   'calls.p50Seconds': { type: 'gauge', help: 'median of the calls of the last second, in seconds' },
   'calls.p99Seconds': { type: 'gauge', help: 'p99 of the calls of the last second, in seconds' },
   'node.behindSlots': { type: 'gauge', help: 'slots that others know to be chosen and this node has not applied' },
@@ -267,8 +268,10 @@ const DESCRIBED = new Map<string, Description>([
   ['process_cpu_seconds_total', { type: 'counter', help: 'processor time of this process, in seconds' }],
 ]);
 
-/** A status has none of these before a command was timed. */
-export const STAGE_METRICS = [...DESCRIBED.keys()].filter((name) => name.startsWith('synod_stage_'));
+/** Metrics that may have no sample yet when a handle is opened. */
+export const LATE_METRICS = [...DESCRIBED.keys()].filter((name) =>
+  /^synod_(?:stage_|cluster_|calls_|node_|endpoint_refusals_)/.test(name),
+);
 
 function renderLabels(labels: Labels): string {
   const parts = Object.entries(labels).map(([name, value]) => `${name}="${escapeLabel(String(value))}"`);

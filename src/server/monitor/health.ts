@@ -71,7 +71,7 @@ function troubleOf(nodes: readonly MemberOverview[], at: number): [string, strin
 }
 
 const LOG_WORDS: Readonly<Record<LogState, string>> = {
-  sound: 'a sound disk',
+  sound: 'a healthy disk',
   full: 'a full disk',
   slow: 'a slow disk',
   failed: 'a failed disk',
@@ -120,12 +120,17 @@ function joined(names: readonly string[]): string {
 const whereOf = ({ address }: MemberOverview): string =>
   address === '' ? 'in this process' : `on ${address.replace(/:\d+$/, '')}`;
 
+/** A command that checks whether the member listens. How to start it is unknown: it may be part of an application. */
+function probeCommand({ address }: MemberOverview): string {
+  return address === '' ? 'synod status' : `nc -vz ${address.replace(/:(\d+)$/, ' $1')}`;
+}
+
 function problemsOf(member: MemberOverview): Problem[] {
   const { name, state, log, since } = member;
   const where = whereOf(member);
   if (state === 'down') {
     const why = 'No answer on any link. Start it again: it gets what it missed by itself.';
-    return [{ level: 'bad', since, what: `${name} is down`, why, where, command: 'synod node --config synod.yaml' }];
+    return [{ level: 'bad', since, what: `${name} is down`, why, where, command: probeCommand(member) }];
   }
   const advice = LOG_ADVICE[log];
   return advice === undefined ? [] : [{ ...advice, since, what: `${name}: disk ${log}`, where }];
@@ -169,7 +174,7 @@ function apartOf(nodes: readonly MemberOverview[]): Problem[] {
           what: `${node.name} has no link to ${other.name}`,
           why: 'Both are up, and the others carry what they have for each other. Look at the network between them.',
           where: whereOf(node),
-          command: other.address === '' ? 'synod status' : `nc -vz ${other.address.replace(/:(\d+)$/, ' $1')}`,
+          command: probeCommand(other),
         },
       ];
     }),

@@ -30,7 +30,7 @@ export function observeCluster(
       0,
     );
     const unlinked = unlinkedOf(replica);
-    return { ...describeMember(workers, parts), name: `replica ${replica + 1}`, behind, free, unlinked };
+    return { ...describeMember(workers, parts), name: `replica ${replica}`, behind, free, unlinked };
   });
   const commands = status.shards.reduce(
     (sum, { replicas }) => sum + Math.max(0, ...replicas.map((part) => part.commands)),
@@ -69,9 +69,8 @@ export function observeNode(
   const placesOf = (nodes: readonly number[]): number[] =>
     nodes.map((node) => ids.indexOf(node)).filter((at) => at >= 0);
   const nodes = ids.map((id, index): Member => {
-    // A learner has `votes` set already, but counts only once it has caught up.
     const entry = status.members?.find((member) => member.id === id);
-    const isNonVoting = entry?.votes === false || entry?.isLearning === true;
+    const isNonVoting = entry?.votes === false;
     const identity = { name: `node ${id}`, ...(isNonVoting && { isNonVoting }) };
     if (id === status.id)
       return { ...describeMember(status.workers, status.shards), free, ...own, ...identity, unlinked: placesOf(away) };

@@ -101,7 +101,8 @@ export class Handshake {
       if (chunk === null) return;
       this.#bytes.set(chunk, this.#filled);
       this.#filled += chunk.length;
-      if (!canBeHello(this.#bytes, this.#filled)) this.#refuse('notSynod', 'the first bytes are no hello');
+      if (!canBeHello(this.#bytes, this.#filled))
+        this.#refuse('notSynod', 'a client that is not a Synod node connected to the peer port');
       else if (this.#filled === HELLO_BYTES) this.#onHello();
     }
   };

@@ -1,5 +1,6 @@
 /** `synod cert` writes what nodes and clients need, and an endpoint with them lets in who has one. */
-import { existsSync, mkdtempSync, rmSync, statSync } from 'node:fs';
+import { X509Certificate } from 'node:crypto';
+import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -63,6 +64,29 @@ function openEndpoint(): Promise<NodeEndpoint | undefined> {
 }
 
 const CLIENT = ['--tls-ca', 'certs/ca.pem', '--tls-cert', 'certs/node-2.pem', '--tls-key', 'certs/node-2-key.pem'];
+
+test('--hosts names hosts and addresses, and --client makes only a client certificate, which connects', async () => {
+  await runCli(['cert', path(''), '--nodes', '1', '--hosts', 'synod-client,127.0.0.1,::1']);
+  const node = new X509Certificate(readFileSync(path('node-1.pem')));
+  assert.ok(node.checkHost('synod-client') && node.checkIP('127.0.0.1') && node.checkIP('::1'));
+  const made = JSON.parse((await runCli(['cert', path(''), '--client', 'billing', '--json'])).stdout);
+  assert.equal(made.nodes, []);
+  const [{ certificate, key }] = made.clients;
+  assert.is(statSync(key).mode & 0o777, 0o600);
+  assert.equal(new X509Certificate(readFileSync(certificate)).keyUsage, ['1.3.6.1.5.5.7.3.2']);
+  const endpoint = (await openEndpoint()) as NodeEndpoint;
+  const url = String(endpoint.url).replace('0.0.0.0', '127.0.0.1');
+  const tls = ['--tls-ca', path('ca.pem'), '--tls-cert', certificate, '--tls-key', key];
+  const { code, stderr } = await runCli(['status', '--json', '--url', url, ...tls]);
+  await endpoint.close(100);
+  assert.is(code, 0, stderr);
+});
+
+test('invalid and reserved names are rejected', async () => {
+  for (const flag of ['--client=../x', '--client=Synod-Node-1.synod', '--hosts=synod-node-2', '--hosts=a,,b'])
+    assert.is((await runCli(['cert', join(home, 'other'), flag])).code, 2, flag);
+  assert.not(existsSync(join(home, 'other')));
+});
 
 test('the command line talks to an endpoint whose authority it names, with a certificate of it', async () => {
   const endpoint = (await openEndpoint()) as NodeEndpoint;

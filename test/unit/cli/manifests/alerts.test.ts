@@ -17,7 +17,8 @@ const KNOWN = new Set(
 
 test('every metric of an alert is one that nodes tell', () => {
   for (const { name, expression } of ALERTS)
-    for (const metric of expression.match(/synod_\w+/g) ?? []) assert.ok(KNOWN.has(metric), `${name}: ${metric}`);
+    for (const metric of expression.match(/synod_\w+/g) ?? [])
+      assert.ok(KNOWN.has(metric.replace(/_bucket$/, '')), `${name}: ${metric}`);
 });
 
 test('the file has a rule for each', () => {

@@ -13,6 +13,9 @@ test('what no file can be made of is refused with what is known', async () => {
     [['swarm'], /known are compose, k8s, systemd, container, alerts/],
     [['k8s', '--nodes', '2'], /odd/],
     [['k8s', '--name', 'My Cluster'], /DNS label/],
+    [['k8s', '--join', '3'], /ids above 3/],
+    [['k8s', '--rejoin', '4'], /one of the nodes 1,2,3/],
+    [['compose', '--join', '4'], /applies to k8s/],
     [['compose', '--image', 'a b'], /name of an image/],
   ];
   for (const [args, message] of calls) {

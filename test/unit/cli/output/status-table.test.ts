@@ -13,7 +13,10 @@ test('a node shows its own part of each shard, its workers and its links', () =>
     durability: 'auto',
     shards: [{ shard: 0, leader: 3, error: undefined, ...STATE }],
     workers: [{ replica: 0, worker: 0, isUp: true, device: 'direct', durable: true, restarts: 2 }],
-    links: [{ node: 1, isUp: true, tls: { hidden: 1 } }],
+    links: [
+      { node: 1, state: 'up', transport: 'tcp', rttUs: 250, reason: 'unreachable' },
+      { node: 2, state: 'down', transport: 'none', rttUs: 0, reason: 'silent' },
+    ],
   });
   assert.is(
     text,
@@ -26,8 +29,9 @@ test('a node shows its own part of each shard, its workers and its links', () =>
       'replica  worker  thread  device  durable  restarts',
       '0        0       up      direct  yes      2',
       '',
-      'node  isUp',
-      '1     true',
+      'node  link  transport  round trip  reason',
+      '1     up    tcp        0.25 ms',
+      '2     down  -          -           silent',
     ].join('\n'),
   );
 });

@@ -29,7 +29,7 @@ test('the first line is the verdict, and every line fits the terminal', () => {
 });
 
 test('the command that helps has a line of its own', () => {
-  assert.ok(draw('node-down').includes('    on 10.0.0.3: synod node --config synod.yaml'));
+  assert.ok(draw('node-down').some((line) => /^ {4}on 10.0.0.3: nc -vz 10.0.0.3 \d+$/.test(line)));
 });
 
 test('latencies are those of callers and of each stage', () => {

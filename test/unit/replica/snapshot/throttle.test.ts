@@ -97,4 +97,23 @@ test('an overdue group does not wait for another worker, and leaves its permit a
   assert.not(third.take(3));
 });
 
+test('groups that are always due take turns, and a group that stops asking loses its place', () => {
+  const clock = new Float64Array([1]);
+  const throttle = new SnapshotThrottle(clock, 0);
+  const begunAt = [0, 0, 0, 0];
+  const order: number[] = [];
+  for (let round = 1; round <= 8; round++) {
+    const granted = [0, 1, 2, 3].filter((group) => throttle.isNext(group, begunAt[group]) && throttle.take(group));
+    order.push(...granted);
+    begunAt[granted[0]] = round;
+    // The others keep asking while the snapshot is written.
+    for (const group of [0, 1, 2, 3]) throttle.isNext(group, begunAt[group]);
+    throttle.release(granted[0]);
+  }
+  assert.equal(order, [0, 1, 2, 3, 0, 1, 2, 3]);
+  assert.not(throttle.isNext(3, begunAt[3]));
+  clock[0] += 1000;
+  assert.ok(throttle.isNext(3, begunAt[3]));
+});
+
 test.run();

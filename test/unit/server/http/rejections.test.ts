@@ -13,8 +13,12 @@ test('equal ones are counted, and told once', () => {
   assert.equal(
     refusals.samples().map(({ labels, value }) => [labels['reason'], value]),
     [
+      ['nobody', 0],
       ['token', 3],
+      ['certificate', 0],
       ['role', 1],
+      ['host', 0],
+      ['handshake', 0],
     ],
   );
   assert.equal(said, [

@@ -76,7 +76,7 @@ test('status, readiness, health and metrics', async () => {
   const metrics = await (await get('/metrics')).text();
   assert.match(metrics, /^synod_fake 1\n/);
   assert.match(metrics, /^synod_endpoint_requests_total\{path="\/readyz",status="503"\} 1$/m);
-  target.state = { id: 3, shards: [{ shard: 4, leader: 1, error: undefined, role: 'rejoining' }] };
+  target.state = { id: 3, shards: [{ shard: 4, leader: 1, error: undefined }], withoutVote: [4] };
   const rejoining = await get('/readyz');
   assert.is(rejoining.status, 503);
   assert.equal(await rejoining.json(), { ready: false, withoutLeader: [], withoutSpace: [], withoutVote: [4] });

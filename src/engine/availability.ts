@@ -1,0 +1,122 @@
+/** Whether a node votes and reaches a majority: for readiness, for the causes of timeouts, and for the log. */
+import type { EngineEvents } from '../api/events.ts';
+import type { LinkStatus, MemberStatus, ReplicaStatus } from '../api/status.ts';
+import type { Logger } from '../config/index.ts';
+
+const ROLES_WITHOUT_VOTE: readonly string[] = ['starting', 'rejoining', 'joining', 'removed'];
+const LISTED_MAX = 16;
+/** Leader changes within this time share a log line, because a failover can move thousands of shards. */
+const LEADER_BATCH_MS = 100;
+
+/** What a node knows about the other members. */
+export interface MemberView {
+  id: number;
+  members: readonly Pick<MemberStatus, 'id' | 'votes' | 'isLearning'>[];
+  links: readonly Pick<LinkStatus, 'node' | 'state'>[];
+}
+
+/**
+ * Returns the shards in which the node should vote but does not. A standby is not meant to vote, so it has none.
+ *
+ * @param roles The node's role in each shard.
+ * @param isUnverified True while the node's directory may be a stale copy.
+ */
+export function shardsWithoutVote(
+  { id, members }: Omit<MemberView, 'links'>,
+  roles: readonly ReplicaStatus['role'][],
+  isUnverified: boolean,
+): number[] {
+  const self = members.find((member) => member.id === id);
+  if (self?.votes === false && self.isLearning !== true) return [];
+  const hasNoVote = isUnverified || self?.votes !== true;
+  return roles.flatMap((role, shard) => (hasNoVote || ROLES_WITHOUT_VOTE.includes(role) ? [shard] : []));
+}
+
+/** Names the unreachable voters if the node has no links to a majority; otherwise returns undefined. */
+export function describeLostMajority({ id, members, links }: MemberView): string | undefined {
+  const voters = members.filter(({ votes }) => votes).map((member) => member.id);
+  const isLinked = (voter: number): boolean => links.some(({ node, state }) => node === voter && state === 'up');
+  const away = voters.filter((voter) => voter !== id && !isLinked(voter));
+  if (2 * (voters.length - away.length) > voters.length) return undefined;
+  return `Node ${id} cannot reach a majority: ${listOf('node', away)} ${away.length === 1 ? 'is' : 'are'} unreachable.`;
+}
+
+/** Formats numbers as "shard 1" or "shards 1, 2 and 5", and abbreviates a long list. */
+export function listOf(noun: string, numbers: readonly number[]): string {
+  if (numbers.length === 1) return `${noun} ${numbers[0]}`;
+  const shown = numbers.slice(0, Math.min(LISTED_MAX, numbers.length - 1));
+  const rest = numbers.length - shown.length;
+  return `${noun}s ${shown.join(', ')} and ${rest === 1 ? numbers.at(-1) : `${rest} more`}`;
+}
+
+/** Logs changes of a node's links, of its leaders, and of whether it reaches a majority. */
+export class AvailabilityLog {
+  readonly #logger: Logger | undefined;
+  readonly #view: () => MemberView;
+  readonly #linked = new Set<number>();
+  /** The new leader of each shard whose change has not been logged yet. */
+  readonly #leaders = new Map<number, number>();
+  #timer: NodeJS.Timeout | undefined;
+  #majority: 'not yet' | 'reached' | 'lost' = 'not yet';
+  #isClosed = false;
+
+  constructor(logger: Logger | undefined, view: () => MemberView) {
+    this.#logger = logger;
+    this.#view = view;
+  }
+
+  onLink({ node, isUp, transport, reason }: EngineEvents['link'][0]): void {
+    if (isUp !== this.#linked.has(node)) {
+      if (isUp) this.#linked.add(node);
+      else this.#linked.delete(node);
+      const fields = { event: 'link', node, isUp };
+      if (isUp) this.#log('info', fields, `The link to node ${node} is up (${transport}).`);
+      else this.#log('info', fields, `The link to node ${node} is down (${reason}).`);
+    }
+    this.#checkMajority();
+  }
+
+  onLeader({ shard, node }: EngineEvents['leader'][0]): void {
+    if (this.#logger === undefined) return;
+    this.#leaders.set(shard, node);
+    this.#timer ??= setTimeout(() => this.#logLeaders(), LEADER_BATCH_MS).unref();
+  }
+
+  /** Ends logging, because the links that a closing node drops are no outage. */
+  close(): void {
+    this.#isClosed = true;
+    clearTimeout(this.#timer);
+  }
+
+  #logLeaders(): void {
+    this.#timer = undefined;
+    for (const node of new Set(this.#leaders.values())) {
+      const shards = [...this.#leaders].flatMap(([shard, leader]) => (leader === node ? [shard] : []));
+      shards.sort((left, right) => left - right);
+      const text = `${node === 0 ? 'No known node' : `Node ${node}`} leads ${listOf('shard', shards)}.`;
+      this.#log('info', { event: 'leader', node, shardCount: shards.length }, text);
+    }
+    this.#leaders.clear();
+  }
+
+  #checkMajority(): void {
+    const view = this.#view();
+    const loss = describeLostMajority(view);
+    if (loss === undefined) {
+      if (this.#majority === 'lost')
+        this.#log('info', { event: 'majority', isReached: true }, `Node ${view.id} reaches a majority again.`);
+      this.#majority = 'reached';
+    } else if (this.#majority === 'reached') {
+      this.#majority = 'lost';
+      this.#log('error', { event: 'majority', isReached: false }, loss);
+    }
+  }
+
+  #log(level: 'info' | 'error', fields: object, text: string): void {
+    try {
+      if (!this.#isClosed) this.#logger?.[level](fields, text);
+    } catch {
+      // reason: a failing logger must not stop the node, and there is nowhere else to report it.
+    }
+  }
+}
