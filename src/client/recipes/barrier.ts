@@ -2,7 +2,7 @@
 import { SynodError } from '../../base/errors.ts';
 import { checkOptions } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
-import type { HoldOptions } from '../store/types.ts';
+import type { HoldOptions, Lock } from '../store/types.ts';
 import { aborted, type RecipeStore, recipeStore, ttlOf, withDeadline } from './namespace.ts';
 import { putHeldKey } from './wait-queue.ts';
 
@@ -32,7 +32,8 @@ async function waitForParties(
 ): Promise<void> {
   const { store } = line;
   while (!signal?.aborted) {
-    await using party = await putHeldKey(line, { key: `party/${crypto.randomUUID()}`, value: '' }, { ttlMs, signal });
+    const { hold } = await putHeldKey(line, { key: `party/${crypto.randomUUID()}`, value: '' }, { ttlMs, signal });
+    await using party = hold as Lock;
     const isOver = AbortSignal.any([party.signal, ...(signal === undefined ? [] : [signal])]);
     const present = new Set<string>();
     for await (const change of store.watch('', { initial: true, signal: isOver })) {

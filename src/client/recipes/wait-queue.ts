@@ -11,7 +11,8 @@
 
 import { json } from '../../api/codecs.ts';
 import { SynodError } from '../../base/errors.ts';
-import { item } from '../../machine/kv/protocol/encode.ts';
+import { type Item, item } from '../../machine/kv/protocol/encode.ts';
+import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { withRetries } from '../store/change-feed.ts';
 import { KeepAlive } from '../store/keep-alive.ts';
 import type { KvCalls } from '../store/kv-calls.ts';
@@ -129,10 +130,15 @@ export function enter(line: Line, ticket: QueueTicket, options: LineOptions): Pr
   return withDeadline(options, async (signal) => {
     for (;;) {
       if (signal?.aborted) throw aborted(signal);
-      // A try that is bound to fail puts no ticket, which could make another caller's try fail.
-      if (options.ifAvailable && (await isBlocked(line, ticket, Number.POSITIVE_INFINITY, signal))) return undefined;
+      const isCurrent = await line.calls.isCurrentWithin(line.name, signal && { signal });
+      // An older shard cannot decide in one command. There, a try that is bound to fail at least puts no ticket.
+      if (options.ifAvailable && !isCurrent && (await isBlocked(line, ticket, Number.POSITIVE_INFINITY, signal)))
+        return undefined;
       const key = crypto.randomUUID();
-      const hold = await putHeldKey(line, { key, value: ticket }, { ttlMs, signal });
+      const checks = isCurrent ? [isFreeFor(line, ticket)] : [];
+      const condition = { checks, isRequired: options.ifAvailable === true };
+      const { hold, isMet } = await putHeldKey(line, { key, value: ticket }, { ttlMs, signal }, condition);
+      if (hold === undefined || (isCurrent && isMet)) return hold;
       let isGranted = false;
       try {
         isGranted = options.ifAvailable
@@ -158,18 +164,27 @@ async function isBlocked(line: Line, { mode }: QueueTicket, token: number, signa
   return false;
 }
 
-/** Puts a key that exists for as long as this process renews it. */
+/** The check that no ticket excludes this one. No ticket is empty, so for an exclusive one there must be none. */
+function isFreeFor({ handle }: Line, { mode }: QueueTicket): Item {
+  return item.uniform(handle.keys.encode(''), mode === 'shared' ? json.encode({ mode }) : new Uint8Array());
+}
+
+/** Puts a key that exists for as long as this process renews it. If a required condition is not met, nothing is put. */
 export async function putHeldKey(
   { calls, handle, name }: Pick<RecipeStore<unknown>, 'calls' | 'handle' | 'name'>,
   entry: { key: string; value: unknown },
   { ttlMs, signal }: { ttlMs: number; signal: AbortSignal | undefined },
-): Promise<KeepAlive> {
+  { checks = [], isRequired = false }: { checks?: Item[]; isRequired?: boolean } = {},
+): Promise<{ hold: KeepAlive | undefined; isMet: boolean }> {
   const key = handle.keys.encode(entry.key);
   const since = performance.now();
   try {
     const operations = [item.put(key, json.encode(entry.value), ttlMs)];
-    const { revision } = await calls.atomic(name, { operations }, signal === undefined ? undefined : { signal });
-    return new KeepAlive(calls, name, { route: name, key, revision }, ttlMs, since);
+    const others = isRequired || checks.length === 0 ? [] : operations;
+    const { status, revision } = await calls.atomic(name, { checks, operations, others }, signal && { signal });
+    const isMet = status === KV_OK;
+    if (isRequired && !isMet) return { hold: undefined, isMet };
+    return { hold: new KeepAlive(calls, name, { route: name, key, revision }, ttlMs, since), isMet };
   } catch (error) {
     // The put may have been applied. Deleting the key spares the others the wait for its expiry.
     calls.atomic(name, { operations: [item.delete(key)] }).catch(() => {});

@@ -6,15 +6,14 @@ import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_OK } from '../../machine/kv/protocol/s
 import { checkOptions } from './check-options.ts';
 import type { StoreContext } from './context.ts';
 import type { AnyKey } from './keyspace.ts';
-import { attach, checkAddend, checkOf, checkTtl, decodeValue, notANumber, putOf, sameShard } from './operations.ts';
-import type { Expected, GuardOptions, Lease, Named, PutOptions } from './types.ts';
+import { checkAddend, checkOf, checkTtl, decodeValue, notANumber, putOf, sameShard } from './operations.ts';
+import type { Expected, GuardOptions, Named, PutOptions } from './types.ts';
 
 interface Operation {
   key: AnyKey;
   item: Item;
   /** What the operation gives to the results, where it gives something. */
   read?: (result: ItemResult) => unknown;
-  lease?: Lease | undefined;
 }
 
 const decoder = new TextDecoder();
@@ -43,7 +42,7 @@ export class AtomicBuilder {
 
   put(key: AnyKey, value: unknown, options: Pick<PutOptions, 'ttlMs' | 'lease'> = {}): this {
     checkOptions('atomic.put', options);
-    return this.#add({ key, item: putOf(this.#store, key, value, options), lease: options?.lease });
+    return this.#add({ key, item: putOf(this.#store, key, value, options) });
   }
 
   delete(key: AnyKey, options?: object): this {
@@ -107,8 +106,6 @@ export class AtomicBuilder {
           .join("', '"),
       );
     const done = status === KV_CONFLICT ? this.#others : this.#operations;
-    for (const { key, lease } of done)
-      attach(lease, { route: this.#store.keys.route(key), key: this.#store.keys.encode(key), revision });
     const values = done.flatMap(({ read }, i) => (read === undefined ? [] : [read(results[i] as ItemResult)]));
     if (status === KV_OK) return { ok: true, revision, results: values };
     return { ok: false, failed: failed.map((i) => this.#checks[i]?.key), results: values };

@@ -5,8 +5,10 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
-import type { HistoryAnswer } from '../../machine/kv/protocol/decode.ts';
-import { KV_NOT_FOUND, KV_OK } from '../../machine/kv/protocol/single-key.ts';
+import { type HistoryAnswer, readChanges } from '../../machine/kv/protocol/decode.ts';
+import { encodeChanges } from '../../machine/kv/protocol/encode.ts';
+import { KV_MALFORMED, KV_NOT_FOUND, KV_OK } from '../../machine/kv/protocol/single-key.ts';
+import type { KeyRange } from './keyspace.ts';
 import { type ByteHost, KvCalls } from './kv-calls.ts';
 
 /** Behind this revision, without the first `skip` changes of the next one. */
@@ -14,6 +16,20 @@ export interface FeedCursor {
   after: number;
   skip: number;
 }
+
+/** The key ranges of a watch. Watches with equal ranges have the same name and share their queries. */
+export interface Filter {
+  name: string;
+  ranges: readonly KeyRange[];
+}
+
+export function filterOf(ranges: readonly KeyRange[]): Filter {
+  const hex = (key: Uint8Array): string => Buffer.from(key).toString('hex');
+  return { name: ranges.map(({ from, to }) => `${hex(from)}-${hex(to)}`).join(), ranges };
+}
+
+/** Beyond this many different filters on a shard, one unfiltered query for the rest is cheaper than a query for each. */
+const FILTERS_MAX = 16;
 
 /** How an embedded handle wakes a watch; see engine/calls/apply-signals.ts. */
 interface ApplyWaiter {
@@ -87,6 +103,8 @@ export class ChangeFeeds {
   static readonly #all = new WeakMap<ByteHost, ChangeFeeds>();
   readonly #calls: KvCalls;
   readonly #questions = new Map<string, ChangePoll>();
+  /** The number of pending filtered polls by route. */
+  readonly #filterCounts = new Map<string, number>();
 
   private constructor(host: ByteHost) {
     this.#calls = KvCalls.of(host);
@@ -102,9 +120,31 @@ export class ChangeFeeds {
    * Answered when there are changes, when history there is gone, or when the shard has moved on without any change behind the place. Whoever listens no
    * longer leaves; nobody is asked for nobody.
    */
-  next(route: string, place: FeedCursor, listener: Listener): ChangePoll {
+  next(route: string, place: FeedCursor, listener: Listener, filter?: Filter): ChangePoll {
     const name = `${route}\0${place.after}\0${place.skip}`;
-    return this.#join(name, listener, (question) => this.#ask(route, place, question));
+    const filtered = `${name}\0${filter?.name}`;
+    const count = this.#filterCounts.get(route) ?? 0;
+    if (filter === undefined || (count >= FILTERS_MAX && !this.#questions.has(filtered)))
+      return this.#join(name, listener, (question) => this.#ask(route, place, question));
+    return this.#join(filtered, listener, (question) => {
+      this.#filterCounts.set(route, count + 1);
+      return this.#ask(route, place, question, filter).finally(() => {
+        const left = (this.#filterCounts.get(route) as number) - 1;
+        if (left === 0) this.#filterCounts.delete(route);
+        else this.#filterCounts.set(route, left);
+      });
+    });
+  }
+
+  /** Reads a page of changes. A node of an earlier release cannot filter, and sends the changes of all keys. */
+  async #read(route: string, { after, skip }: FeedCursor, filter: Filter | undefined): Promise<HistoryAnswer> {
+    // What a replica has applied is chosen. A replica that lags has nothing new, and is asked again.
+    const options = { consistency: 'stale', timeout: QUESTION_MS } as const;
+    if (filter !== undefined) {
+      const answer = readChanges(await this.#calls.read(route, encodeChanges(after, skip, filter.ranges), options));
+      if (answer.status !== KV_MALFORMED) return answer;
+    }
+    return this.#calls.history(route, after, skip, options);
   }
 
   /** Answered with where the shard stands now, which all that begin in the same moment ask together. */
@@ -135,16 +175,15 @@ export class ChangeFeeds {
     if (this.#questions.get(name) === question) this.#questions.delete(name);
   }
 
-  async #ask(route: string, { after, skip }: FeedCursor, question: ChangePoll): Promise<HistoryAnswer> {
+  async #ask(route: string, place: FeedCursor, question: ChangePoll, filter?: Filter): Promise<HistoryAnswer> {
+    const { after } = place;
     const isOver = (): boolean => question.isOver;
     const { host } = this.#calls;
     const { applySignals } = host as { applySignals?: ApplyWaiter };
     const shard = shardOf(route, await host.routing);
     for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
-      // What one replica has applied is chosen; one that is behind has nothing new, and is asked again.
-      const options = { consistency: 'stale', timeout: QUESTION_MS } as const;
       const mark = applySignals?.mark(shard) ?? 0;
-      const answer = await withRetries(() => this.#calls.history(route, after, skip, options), isOver);
+      const answer = await withRetries(() => this.#read(route, place, filter), isOver);
       if (answer.status !== KV_OK || answer.changes.length > 0 || answer.revision > after) return answer;
       if (answer.revision < after && (await this.#isAhead(route, after, isOver)))
         return { ...answer, status: KV_NOT_FOUND };

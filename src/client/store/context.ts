@@ -1,7 +1,7 @@
 /** What listings, watchers and transactions need from the store that created them. */
 import type { ReadOptions } from '../../api/options.ts';
 import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
-import type { Item } from '../../machine/kv/protocol/encode.ts';
+import type { Command } from './commit.ts';
 import type { AnyKey } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
 import type { Coding } from './operations.ts';
@@ -9,13 +9,10 @@ import type { Entry, GuardOptions, Named } from './types.ts';
 
 export interface StoreContext extends Coding {
   readonly calls: KvCalls;
+  readonly idsKeptMs: number | undefined;
   /** Adds the store's default consistency to `options`. */
   reading(options: ReadOptions | undefined): ReadOptions | undefined;
   get(key: AnyKey, options?: ReadOptions): Promise<Entry<unknown> | undefined>;
   /** Sends one transaction, fenced by the lock in `options.held` if there is one. */
-  guarded(
-    route: string,
-    items: { checks: readonly Item[]; operations: readonly Item[]; others?: readonly Item[] },
-    options: (GuardOptions & Named) | undefined,
-  ): Promise<AtomicAnswer>;
+  guarded(route: string, items: Command, options: (GuardOptions & Named) | undefined): Promise<AtomicAnswer>;
 }

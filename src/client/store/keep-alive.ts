@@ -9,6 +9,7 @@ import { shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
 import { ITEM_HEADER_BYTES } from '../../machine/kv/protocol/layout.ts';
+import { leaseKey, newLeaseId } from '../../machine/kv/protocol/reserved-keys.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import type { KvCalls } from './kv-calls.ts';
 import type { Lease, Lock } from './types.ts';
@@ -36,6 +37,9 @@ const ARRIVED_MS = 5;
 /** Of the time to live: the rest is for the drift of clocks, and for the holder to stop what it does. */
 const SHARE_SURE = 0.9;
 
+/** Only the holder writes the record of its lease, so it is renewed and deleted whatever its revision is. */
+const ANY_REVISION = 0;
+
 const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1');
 
 const leasesWithKeys = new WeakMap<KvCalls, Set<KeepAlive>>();
@@ -45,11 +49,13 @@ export class KeepAlive implements Lease, Lock {
   readonly ttlMs: number;
   readonly #calls: KvCalls;
   readonly #first: HeldKey;
-  readonly #keys = new Map<string, HeldKey>();
+  /** Single keys by their bytes, and the records of a lease by their shard. */
+  readonly #keys = new Map<string | number, HeldKey>();
   readonly #controller = new AbortController();
   #sureUntil: number;
   #timer: NodeJS.Timeout | undefined;
   #isOver = false;
+  #id: number | undefined;
 
   /** `since`: `performance.now()` before the first key was put. */
   constructor(calls: KvCalls, name: string, first: HeldKey, ttlMs: number, since: number) {
@@ -85,6 +91,17 @@ export class KeepAlive implements Lease, Lock {
     this.#keys.set(nameOf(key.key), key);
     if (key === this.#first || this.#isOver) return;
     leasesWithKeys.set(this.#calls, (leasesWithKeys.get(this.#calls) ?? new Set()).add(this));
+  }
+
+  /** The id by which machines know this lease. */
+  get id(): number {
+    this.#id ??= newLeaseId();
+    return this.#id;
+  }
+
+  /** Renews this lease's record in the route's shard from now on, and with it all keys that are bound to it there. */
+  addShard(route: string): void {
+    this.#keys.set(this.#calls.shardOf(route), { route, key: leaseKey(this.id), revision: ANY_REVISION });
   }
 
   static renewsKeys(calls: KvCalls): boolean {
@@ -147,7 +164,8 @@ export class KeepAlive implements Lease, Lock {
         if (results[i]?.status === KV_OK) continue;
         if (held === this.#first) isHeld = false;
         // A write by the holder may have been in flight, so the key is dropped only at its second miss.
-        if (held.hasMissed && this.#keys.get(nameOf(held.key)) === held) this.#keys.delete(nameOf(held.key));
+        const name = held.revision === ANY_REVISION ? this.#calls.shardOf(held.route) : nameOf(held.key);
+        if (held.hasMissed && this.#keys.get(name) === held) this.#keys.delete(name);
         held.hasMissed = true;
       }
     };
@@ -201,7 +219,9 @@ export class KeepAlive implements Lease, Lock {
 
   /** Deletes those of the keys that no other writer has replaced. */
   async #drop(keys: readonly HeldKey[], timeout: number): Promise<void> {
-    const checks = keys.map(({ key, revision }) => item.revision(key, revision));
+    const checks = keys.map(({ key, revision }) =>
+      revision === ANY_REVISION ? item.present(key) : item.revision(key, revision),
+    );
     const operations = keys.map(({ key }) => item.delete(key));
     const { failed } = await this.#calls.atomic(keys[0].route, { checks, operations }, { timeout });
     const rest = keys.filter((_, at) => !failed.includes(at));

@@ -194,7 +194,7 @@ export class KeyCalls {
 
   #sendOperation<C>(key: AnyKey, operation: InlineItem, to: Receiver<C>, context: C, options?: KeyWriteOptions): void {
     const check = options?.if === undefined ? undefined : checkOf(this.#store, key, options.if);
-    const named = options?.id === undefined ? options : naming(options);
+    const named = options?.id === undefined ? options : naming(options, this.#store.idsKeptMs);
     const command = commandWriter.conditional(check, operation);
     this.#store.calls.sendUpgraded(this.#routeOf(key, operation.key), command, to, context, named);
   }

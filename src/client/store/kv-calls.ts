@@ -2,7 +2,6 @@
  * What the typed store and the recipes ask of a handle, be it a cluster, a node or a client, and the calls of an upgraded kv machine on it. The
  * first command to a shard of a cluster that was made by this version upgrades it; elsewhere the first call that needs the upgrade proposes it.
  */
-import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import {
   BYTES_RECEIVER,
@@ -30,20 +29,15 @@ import {
   encodeAtomic,
   encodeHistory,
   encodeInfo,
-  encodeOnce,
   encodeRange,
   encodeUpgrade,
   type Item,
 } from '../../machine/kv/protocol/encode.ts';
-import {
-  BESIDE_MARK_BYTES,
-  besideMark,
-  KV_INFO,
-  KV_VERSION_LATEST,
-  ONCE_ID_BYTES,
-} from '../../machine/kv/protocol/layout.ts';
+import { BESIDE_MARK_BYTES, besideMark, KV_INFO, KV_VERSION_LATEST } from '../../machine/kv/protocol/layout.ts';
 import { KV_MALFORMED, KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { nameOfKvCall } from '../../machine/kv/protocol/trace-names.ts';
+import { checkingId, type NamedOptions, withId } from './idempotency.ts';
+import { type Hold, WriteBarrier } from './write-barrier.ts';
 
 export interface ByteHost {
   propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
@@ -52,11 +46,6 @@ export interface ByteHost {
   readonly routing: Routing | Promise<Routing>;
   /** Where each question is a request: resolves once a shard has moved on from a revision, or after a while. Who waits there need not ask again and again. */
   moved?(shard: number, after: number, signal: AbortSignal): Promise<void>;
-}
-
-/** Of a command that takes effect once, however often it is sent under its id. */
-export interface NamedOptions extends ProposeOptions {
-  id?: string;
 }
 
 export interface AskedRange {
@@ -69,16 +58,12 @@ export interface AskedRange {
 /** What stores and recipes work on: any handle, also one that speaks in the values of a machine of the user's own. */
 export type Host = ByteHost | { readonly inBytes: ByteHost };
 
-export { keysOfShards };
+export { keysOfShards, type NamedOptions };
 
-/** A watch that has not begun by then finds no leader. */
-const BEGIN_MS = 1000;
 const BESIDE_MARK = besideMark();
 const MEET_MS = 1000;
 const MEET_RETRY_MS = 50;
 const VERSION_RECHECK_MS = 1000;
-/** The reply to a command with an id is kept for a day. */
-const ID_KEPT_MS = 86_400_000;
 
 /** `route` is any key of the shard that is meant. One object serves a handle. */
 export class KvCalls {
@@ -91,8 +76,8 @@ export class KvCalls {
   /** Shards that are known to be at the latest kv version, and recent or pending checks of the others. */
   readonly #currentShards = new Set<number>();
   readonly #versionChecks = new Map<number, Promise<boolean>>();
-  /** Watches that are about to begin: what is written after their call comes after them. */
-  readonly #beginning = new Set<Promise<unknown>>();
+  readonly #versionHolds = new Set<number>();
+  readonly #barrier = new WriteBarrier();
 
   /** While it is asked how the cluster routes. */
   #opening: Promise<void> | undefined;
@@ -141,11 +126,9 @@ export class KvCalls {
     return calls;
   }
 
-  /** Writes of this handle wait until this is settled, for a moment at most: where nobody answers they have deadlines of their own. */
-  begins(watch: Promise<unknown>): void {
-    const settled: Promise<unknown> = Promise.race([watch.catch(() => {}), pause(BEGIN_MS, undefined, { ref: false })]);
-    this.#beginning.add(settled);
-    void settled.then(() => this.#beginning.delete(settled));
+  /** Writes of this handle wait until the watch has its position, or until `inShard` says so for their shard. */
+  begins(watch: Promise<unknown>, inShard: Hold = () => watch): void {
+    this.#barrier.add(watch, inShard);
   }
 
   propose(route: string, command: Uint8Array, options?: NamedOptions): Promise<Uint8Array> {
@@ -165,7 +148,8 @@ export class KvCalls {
       );
       return;
     }
-    if (this.#untouched === undefined && this.#beginning.size === 0) {
+    if (options?.id !== undefined && !this.knownCurrent(route)) this.#awaitVersion(route);
+    if (this.#untouched === undefined && this.#barrier.isOpen) {
       this.#send(route, command, receiver, context, options);
       return;
     }
@@ -185,10 +169,10 @@ export class KvCalls {
       to.fail(context, error);
       return;
     }
-    if (this.#beginning.size === 0) this.#send(route, command, to, context, options);
+    if (this.#barrier.isOpen) this.#send(route, command, to, context, options);
     else
-      sendAfter(Promise.all(this.#beginning), command, to, context, (copy) =>
-        this.#send(route, copy, to, context, options),
+      sendAfter(this.#barrier.pass(route, options), command, to, context, (copy, rest) =>
+        this.#send(route, copy, to, context, rest),
       );
   }
 
@@ -197,9 +181,33 @@ export class KvCalls {
       this.#sender.sendCommand(route, this.#marked(command), receiver, context, options);
       return;
     }
-    const { id, ...calling } = options;
-    const once = encodeOnce(idOf(route, id), ID_KEPT_MS, command);
-    this.#sender.sendCommand(route, this.#marked(once), receiver, context, calling);
+    const { id, idsKeptMs: _kept, request: _request, ...calling } = options;
+    const named = withId(route, command, options, this.knownCurrent(route));
+    this.#sender.sendCommand(route, this.#marked(named), checkingId(id, receiver), context, calling);
+  }
+
+  /** `isCurrent` within the deadline of a call. */
+  async isCurrentWithin(route: string, options: ProposeOptions | undefined): Promise<boolean> {
+    if (this.knownCurrent(route)) return true;
+    await this.#opened();
+    this.#awaitVersion(route);
+    await this.#barrier.pass(route, options);
+    return this.knownCurrent(route);
+  }
+
+  /** The shard of a route. Only after the routing is known, which any answered call implies. */
+  shardOf(route: string): number {
+    return shardOf(route, this.#routing as Routing);
+  }
+
+  /** Holds writes to the route's shard until its version is known, which decides how an id is sent. */
+  #awaitVersion(route: string): void {
+    const routing = this.#routing as Routing;
+    const shard = shardOf(route, routing);
+    if (this.#versionHolds.has(shard)) return;
+    this.#versionHolds.add(shard);
+    const check = this.isCurrent(route).finally(() => this.#versionHolds.delete(shard));
+    this.#barrier.add(check, (other) => (shardOf(other, routing) === shard ? check : undefined));
   }
 
   /**
@@ -356,19 +364,14 @@ export class KvCalls {
   }
 }
 
-/** Of the command on this key: the same text means another one elsewhere. */
-function idOf(route: string, id: string): Uint8Array {
-  return createHash('sha256').update(`${id}\0${route}`).digest().subarray(0, ONCE_ID_BYTES);
-}
-
 /** Copies the payload now, because the caller may reuse it, and sends the copy once `ready` resolves. */
-function sendAfter<C>(
-  ready: Promise<unknown>,
+function sendAfter<C, Ready>(
+  ready: Promise<Ready>,
   payload: Uint8Array,
   receiver: Receiver<C>,
   context: C,
-  send: (copy: Uint8Array) => void,
+  send: (copy: Uint8Array, ready: Ready) => void,
 ): void {
   const copy = new Uint8Array(payload);
-  ready.then(() => send(copy)).catch((error) => receiver.fail(context, error));
+  ready.then((value) => send(copy, value)).catch((error) => receiver.fail(context, error));
 }

@@ -9,7 +9,7 @@ import { text } from '../../api/codecs.ts';
 import type { ReadOptions } from '../../api/options.ts';
 import type { RangePage } from '../../machine/kv/protocol/decode.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
-import { RANGE_COUNT, RANGE_REVERSE } from '../../machine/kv/protocol/layout.ts';
+import { RANGE_COUNT, RANGE_KEYS, RANGE_REVERSE } from '../../machine/kv/protocol/layout.ts';
 import type { StoreContext } from './context.ts';
 import type { AnyKey, KeyRange } from './keyspace.ts';
 import { keysOfShards } from './kv-calls.ts';
@@ -95,7 +95,7 @@ class Pages {
     const asked = {
       ...(this.#ranges[0] as KeyRange),
       limit: Math.min(limit, LIMIT_MAX),
-      flags: reverse ? RANGE_REVERSE : 0,
+      flags: (reverse ? RANGE_REVERSE : 0) | (this.#options.keysOnly ? RANGE_KEYS : 0),
     };
     const page = await this.#store.calls.page(this.#route, asked, this.#store.reading(options));
     if (page.isAtEnd) this.#ranges = this.#ranges.slice(1);

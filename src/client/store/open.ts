@@ -6,6 +6,7 @@ import { kv as commands } from '../../machine/kv/protocol/single-key.ts';
 import { checkOptions, invalid } from './check-options.ts';
 import { type AnyKey, byteKeys, textKeys } from './keyspace.ts';
 import { type Host, KvCalls } from './kv-calls.ts';
+import { wholeMs } from './operations.ts';
 import { StoreHandle } from './store.ts';
 import type { ByteKeys, InputsOf, Store, TypesOf } from './types.ts';
 
@@ -17,6 +18,11 @@ export interface StoreOptions {
   prefix?: string;
   /** Of reads that name none; 'linearizable' where nothing is said. */
   consistency?: Consistency;
+  /**
+   * How long the `id` of a write is remembered, in milliseconds. Default: one day. Each id takes about 260 bytes of
+   * memory on every replica for this long.
+   */
+  idsKeptMs?: number;
 }
 
 export interface OpenStore {
@@ -48,10 +54,11 @@ function openStore(host: Host, options: AnyOptions = {}): unknown {
   const { prefix = '', consistency, keys: kind, codec = kind === 'bytes' ? bytes : text } = options;
   if (typeof prefix !== 'string') throw invalid('prefix', 'a string', prefix);
   if (kind !== undefined && kind !== 'bytes') throw invalid('keys', "'bytes'", kind);
+  if (options.idsKeptMs !== undefined) wholeMs('idsKeptMs', options.idsKeptMs);
   const find = codecByKey(codec as Codec<unknown>);
   const codecOf = (key: AnyKey): Codec<unknown> => find(typeof key === 'string' ? key : '');
   const keys = kind === 'bytes' ? byteKeys(prefix) : textKeys(prefix);
-  return new StoreHandle(KvCalls.of(host), keys, codecOf, consistency);
+  return new StoreHandle(KvCalls.of(host), keys, codecOf, consistency, options.idsKeptMs);
 }
 
 /** Builds commands (`kv.put(…)`), and opens a typed store on a handle: `kv(cluster)`. */

@@ -1,16 +1,22 @@
 /** Single operations of a typed store as checks and operations of the machine: what `put`, `atomic` and `transaction` share. */
 
+import { types } from 'node:util';
 import { type Codec, noValue } from '../../api/codecs.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import { type Routing, shardOf, tagOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
-import { type Item, item } from '../../machine/kv/protocol/encode.ts';
+import { calendar, type Item, item } from '../../machine/kv/protocol/encode.ts';
 import { TTL_KEPT } from '../../machine/kv/protocol/layout.ts';
 import { invalid, show } from './check-options.ts';
-import { type HeldKey, KeepAlive, lost } from './keep-alive.ts';
+import { KeepAlive, lost } from './keep-alive.ts';
 import type { AnyKey, Keyspace } from './keyspace.ts';
 import type { NamedOptions } from './kv-calls.ts';
 import type { Expected, GuardOptions, Lease, Named, PutOptions } from './types.ts';
+
+/** An operation of a command. A put with a lease names it, and the route of its key. */
+export interface Operation extends Item {
+  lease?: { hold: KeepAlive; route: string };
+}
 
 export interface Coding {
   readonly keys: Keyspace;
@@ -19,6 +25,8 @@ export interface Coding {
 
 /** What the machine takes: a thousand lives. */
 export const TTL_MS_MAX = 2 ** 52;
+
+const UNIX_MS_MIN = 1e11;
 
 /** Of a time that must be given. */
 export function wholeMs(name: string, ms: number | undefined): number {
@@ -51,16 +59,34 @@ function holdOf(lease: Lease): KeepAlive {
   return lease;
 }
 
-export function putOf(coding: Coding, key: AnyKey, value: unknown, options?: PutOptions): Item {
+export function putOf(coding: Coding, key: AnyKey, value: unknown, options?: PutOptions): Operation {
   return putBytes(coding, key, coding.codecOf(key).encode(value), options ?? {}, false);
 }
 
 /** With `keepsTtl`, a put that names no expiry leaves the key's expiry as it is. */
-export function putBytes(coding: Coding, key: AnyKey, value: Uint8Array, options: PutOptions, keepsTtl: boolean): Item {
-  if (options.lease !== undefined && options.ttlMs !== undefined)
-    throw new SynodError('ERR_SYNOD_CONFIG', 'A key expires either with its lease or after ttlMs. Pass only one.');
-  const ttl = options.lease === undefined ? checkTtl(options.ttlMs) : holdOf(options.lease).ttlMs;
-  return item.put(coding.keys.encode(key), value, ttl === 0 && keepsTtl ? TTL_KEPT : ttl);
+export function putBytes(
+  coding: Coding,
+  key: AnyKey,
+  value: Uint8Array,
+  options: PutOptions,
+  keepsTtl: boolean,
+): Operation {
+  const name = coding.keys.encode(key);
+  const expiry = expiryOf(options);
+  if (options.lease === undefined) return item.put(name, value, expiry || (keepsTtl ? TTL_KEPT : 0));
+  const hold = holdOf(options.lease);
+  return { ...item.put(name, value, hold.ttlMs), lease: { hold, route: coding.keys.route(key) } };
+}
+
+/** The machine's form of `ttlMs` or `expiresAt`; 0 if neither is given. */
+export function expiryOf({ ttlMs, expiresAt, lease }: PutOptions): number {
+  if ([ttlMs, expiresAt, lease].filter((given) => given !== undefined).length > 1)
+    throw new SynodError('ERR_SYNOD_CONFIG', 'A key has one expiry. Pass only one of ttlMs, expiresAt and lease.');
+  if (expiresAt === undefined) return checkTtl(ttlMs);
+  const unixMs = types.isDate(expiresAt) ? expiresAt.getTime() : expiresAt;
+  // A smaller number is most likely in seconds, or a duration, and would delete the key at once.
+  if (Number.isSafeInteger(unixMs) && (unixMs >= UNIX_MS_MIN || types.isDate(expiresAt))) return calendar(unixMs);
+  throw invalid('expiresAt', 'a Date or a Unix time in milliseconds', expiresAt);
 }
 
 export function checkAddend(by: number): number {
@@ -76,11 +102,6 @@ export function decodeValue({ codecOf }: Coding, key: AnyKey, value: Uint8Array)
   } catch (cause) {
     throw noValue(`Cannot decode the value of ${show(key)}. ${(cause as Error)?.message ?? cause}`, { cause });
   }
-}
-
-/** The key that was put with a lease is renewed with it from now on. Of a lease that was lost meanwhile it vanishes, and the write is done all the same. */
-export function attach(lease: Lease | undefined, key: HeldKey): void {
-  if (lease instanceof KeepAlive) lease.add(key);
 }
 
 /** The lock that a write is given: the check that it is held, and the shard in which it can be looked at. */
@@ -113,10 +134,10 @@ export function notANumber(key: AnyKey): SynodError {
 }
 
 /** What of the options is the call's own, with the id of a write of one command. */
-export function naming(options: (ProposeOptions & Named) | undefined): NamedOptions | undefined {
+export function naming(options: (ProposeOptions & Named) | undefined, idsKeptMs?: number): NamedOptions | undefined {
   const { id } = options ?? {};
   if (id === undefined) return calling(options);
-  if (typeof id === 'string' && id.length > 0) return { ...calling(options), id };
+  if (typeof id === 'string' && id.length > 0) return { ...calling(options), id, idsKeptMs };
   throw new SynodError('ERR_SYNOD_CONFIG', `id is a text that no other write has, not ${JSON.stringify(id)}.`);
 }
 

@@ -11,7 +11,6 @@ import { fromWords, wordAt } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
 import { item, type Item as MachineItem } from '../../machine/kv/protocol/encode.ts';
-import { ITEM_INCREMENT, TTL_KEPT } from '../../machine/kv/protocol/layout.ts';
 import {
   KV_CONFLICT,
   KV_NOT_A_NUMBER,
@@ -22,24 +21,22 @@ import {
 } from '../../machine/kv/protocol/single-key.ts';
 import { AtomicBuilder } from './atomic-builder.ts';
 import { checkFunction, checkInteger, checkOptions } from './check-options.ts';
+import { type Command, commit } from './commit.ts';
 import type { StoreContext } from './context.ts';
-import { KeepAlive, lost } from './keep-alive.ts';
+import { KeepAlive } from './keep-alive.ts';
 import { KeyCalls } from './key-calls.ts';
 import { type AnyKey, checkBounded, checkKeys, type Keyspace, recipeKeys } from './keyspace.ts';
 import type { KvCalls } from './kv-calls.ts';
 import { clearKeys, countKeys, MergedListing } from './listing.ts';
 import {
-  attach,
   calling,
   checkAddend,
   checkOf,
   checkTtl,
-  guardOf,
-  naming,
+  expiryOf,
   notANumber,
   putBytes,
   putOf,
-  sameShard,
   wholeMs,
 } from './operations.ts';
 import { type BufferedTransaction, CONFLICT, retryOnConflict, runTransaction } from './transaction.ts';
@@ -63,6 +60,7 @@ type Conditional = Named & { if?: Expected<unknown> };
 export class StoreHandle implements StoreContext {
   readonly calls: KvCalls;
   readonly keys: Keyspace;
+  readonly idsKeptMs: number | undefined;
   readonly codecOf: (key: AnyKey) => Codec<unknown>;
   readonly #keyCalls = new KeyCalls(this);
   readonly #consistency: ReadOptions['consistency'];
@@ -72,7 +70,9 @@ export class StoreHandle implements StoreContext {
     keys: Keyspace,
     codecOf: (key: AnyKey) => Codec<unknown>,
     consistency?: ReadOptions['consistency'],
+    idsKeptMs?: number,
   ) {
+    this.idsKeptMs = idsKeptMs;
     this.calls = calls;
     this.keys = keys;
     this.codecOf = codecOf;
@@ -118,7 +118,7 @@ export class StoreHandle implements StoreContext {
   put(key: AnyKey, value: unknown, options?: PutOptions & Conditional): Promise<number | undefined> {
     try {
       checkOptions('put', options);
-      if (options?.lease === undefined && options?.held === undefined)
+      if (options?.lease === undefined && options?.held === undefined && options?.expiresAt === undefined)
         return this.#keyCalls.put(key, value, options ?? undefined);
       return this.#putHeld(key, value, options);
     } catch (error) {
@@ -126,13 +126,10 @@ export class StoreHandle implements StoreContext {
     }
   }
 
-  /** A put that depends on a lease or a lock. */
+  /** A put that depends on a lease, a lock or the calendar. */
   async #putHeld(key: AnyKey, value: unknown, options: PutOptions & Conditional): Promise<number | undefined> {
-    const { lease, if: expected } = options;
-    const answer = await this.write(key, [putOf(this, key, value, options)], expected, options);
-    if (answer.status !== KV_OK) return undefined;
-    attach(lease, { route: this.keys.route(key), key: this.keys.encode(key), revision: answer.revision });
-    return answer.revision;
+    const { status, revision } = await this.write(key, [putOf(this, key, value, options)], options.if, options);
+    return status === KV_OK ? revision : undefined;
   }
 
   /** One command on a key, under what is expected of it and of a lock. */
@@ -146,39 +143,8 @@ export class StoreHandle implements StoreContext {
     return this.guarded(this.keys.route(key), { checks, operations }, options);
   }
 
-  /** Adds the check of a lock that the write is given; throws ERR_SYNOD_LOST where that fails. */
-  async guarded(
-    route: string,
-    items: { checks: readonly MachineItem[]; operations: readonly MachineItem[]; others?: readonly MachineItem[] },
-    options: (GuardOptions & Named) | undefined,
-  ): Promise<AtomicAnswer> {
-    const guard = guardOf(options ?? {});
-    if (guard === undefined) return this.#commit(route, items, options);
-    sameShard(await this.calls.host.routing, route, guard.route);
-    // The guard stands last, so that the places of the others stay what they are.
-    const checks = [...items.checks, guard.check];
-    const answer = await this.#commit(route, { ...items, checks }, options);
-    if (answer.failed.includes(items.checks.length)) throw lost(guard.name, 'somebody else has it, or had it since');
-    return answer;
-  }
-
-  /** Sends a command. A key that keeps its expiry stays with its lease, which must learn the key's new revision. */
-  #commit(
-    route: string,
-    items: Parameters<StoreContext['guarded']>[1],
-    options: (GuardOptions & Named) | undefined,
-  ): Promise<AtomicAnswer> {
-    const leased = items.operations
-      .filter(({ kind, ttl }) => kind === ITEM_INCREMENT || ttl === TTL_KEPT)
-      .flatMap(({ key }) => KeepAlive.renewing(this.calls, key).map((lease) => ({ key, lease })));
-    if (leased.length === 0) return this.calls.atomic(route, items, naming(options));
-    const operations = [...leased.map(({ key }) => item.get(key)), ...items.operations];
-    return this.calls.atomic(route, { ...items, operations }, naming(options)).then((answer) => {
-      if (answer.status !== KV_OK) return answer;
-      for (const [at, { key, lease }] of leased.entries())
-        lease.follow(key, answer.results[at].revision, answer.revision);
-      return { ...answer, results: answer.results.slice(-items.operations.length) };
-    });
+  guarded(route: string, command: Command, options: (GuardOptions & Named) | undefined): Promise<AtomicAnswer> {
+    return commit(this, route, command, options);
   }
 
   delete(key: AnyKey, options?: GuardOptions & Conditional): Promise<boolean> {
@@ -206,11 +172,12 @@ export class StoreHandle implements StoreContext {
     }
   }
 
-  touch(key: AnyKey, options: WriteOptions & Conditional): Promise<boolean> {
+  touch(key: AnyKey, options: PutOptions & Conditional): Promise<boolean> {
     try {
       checkOptions('touch', options);
-      const ttlMs = wholeMs('ttlMs', options?.ttlMs);
-      if (options.held === undefined) return this.#keyCalls.touch(key, ttlMs, options);
+      const ttlMs = options?.expiresAt === undefined ? wholeMs('ttlMs', options?.ttlMs) : expiryOf(options);
+      if (options.held === undefined && options.expiresAt === undefined)
+        return this.#keyCalls.touch(key, ttlMs, options);
       return this.write(key, [item.touch(this.keys.encode(key), ttlMs)], options.if, options).then(isDone);
     } catch (error) {
       return Promise.reject(error);
@@ -230,7 +197,6 @@ export class StoreHandle implements StoreContext {
       const expected = stored === undefined ? 'absent' : revisionIn(reply);
       const { status, revision } = await this.write(key, [operation], expected, { ...options, ...attempt });
       if (status !== KV_OK) return CONFLICT;
-      attach(options?.lease, { route, key: operation.key, revision });
       return { value: codec.decode(bytes), revision };
     });
   }

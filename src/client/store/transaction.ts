@@ -10,19 +10,19 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
-import { type Item, item } from '../../machine/kv/protocol/encode.ts';
-import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
+import { type AtomicAnswer, readAtomic } from '../../machine/kv/protocol/decode.ts';
+import { encodeAtomic, type Item, item } from '../../machine/kv/protocol/encode.ts';
+import { KV_MALFORMED, KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { checkOptions } from './check-options.ts';
 import type { StoreContext } from './context.ts';
 import type { AnyKey } from './keyspace.ts';
 import { behindKey } from './listing.ts';
-import { attach, decodeValue, putOf, sameShard } from './operations.ts';
-import type { Entry, GuardOptions, Lease, PutOptions } from './types.ts';
+import { decodeValue, putOf, sameShard } from './operations.ts';
+import type { Entry, GuardOptions, PutOptions } from './types.ts';
 
 interface Write {
   key: AnyKey;
   item: Item;
-  lease?: Lease | undefined;
 }
 
 type Stored = Entry<Uint8Array> | undefined;
@@ -92,8 +92,7 @@ export class BufferedTransaction {
     let first = Math.max(this.#snapshot.first, entry?.revision ?? readAt);
     let last = Math.min(this.#snapshot.last, readAt);
     if (first > last && !this.hasConflict) {
-      const items = { checks: this.#checks, operations: [item.get(key)] };
-      const { status, revision, results } = await this.#store.calls.atomic(route, items, this.#callOptions());
+      const { status, revision, results } = await this.#readChecked(route, key);
       this.hasConflict = status !== KV_OK;
       entry = results[0]?.status === KV_OK ? results[0] : undefined;
       first = last = revision;
@@ -106,6 +105,15 @@ export class BufferedTransaction {
     this.#snapshot = { first, last };
     this.#checks.push(item.revision(key, entry?.revision ?? 0));
     return entry;
+  }
+
+  /** Reads a key and checks the earlier reads in one step: by a query, or by a command if the node is too old for that. */
+  async #readChecked(route: string, key: Uint8Array): Promise<AtomicAnswer> {
+    const { calls } = this.#store;
+    const operations = [item.get(key)];
+    const answer = readAtomic(await calls.read(route, encodeAtomic(this.#checks, operations), this.#callOptions()));
+    if (answer.status !== KV_MALFORMED) return answer;
+    return calls.atomic(route, { checks: this.#checks, operations }, this.#callOptions());
   }
 
   #callOptions(): ProposeOptions {
@@ -123,7 +131,7 @@ export class BufferedTransaction {
 
   put(key: AnyKey, value: unknown, options?: PutOptions): void {
     checkOptions('tx.put', options);
-    this.#write({ key, item: putOf(this.#store, key, value, options), lease: options?.lease });
+    this.#write({ key, item: putOf(this.#store, key, value, options) });
   }
 
   delete(key: AnyKey, options?: object): void {
@@ -152,11 +160,7 @@ export class BufferedTransaction {
     for (const { key } of writes) await this.#routeOf(key);
     if (this.#route === undefined || (writes.length === 0 && this.#options.held === undefined)) return true;
     const items = { checks: this.#checks, operations: writes.map((write) => write.item) };
-    const { status, revision } = await this.#store.guarded(this.#route, items, this.#options);
-    if (status !== KV_OK) return false;
-    for (const { key, lease } of writes)
-      attach(lease, { route: this.#store.keys.route(key), key: this.#store.keys.encode(key), revision });
-    return true;
+    return (await this.#store.guarded(this.#route, items, this.#options)).status === KV_OK;
   }
 }
 

@@ -43,7 +43,9 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
   /** Gives a key a new time to live and leaves its value alone; false where there is no key. */
   touch<Key extends KeyOf<Types>>(
     key: Key,
-    options: GuardOptions & Named & { ttlMs: number; if?: Expected<ValueOf<Inputs, Key>> },
+    options: GuardOptions &
+      Named &
+      ({ ttlMs: number } | { expiresAt: Date | number }) & { if?: Expected<ValueOf<Inputs, Key>> },
   ): Promise<boolean>;
   /**
    * Reads, calls `change`, and writes if nobody wrote meanwhile; else from the beginning. The time to live is kept where none is given.
@@ -87,6 +89,7 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
    */
   deleteMany(keys: Iterable<KeyOf<Types>>, options?: ProposeOptions): Promise<boolean[]>;
 
+  /** Lists keys and their revisions, without reading or decoding values. */
   list(keys: Keys<KeyOf<Types>>, options: ListOptions<KeyOf<Types>> & { keysOnly: true }): KeyListing<KeyOf<Types>>;
   /** Entries in the order of their keys' bytes. Each page is one moment of a shard; keys that stand throughout are given once. */
   list<Where extends Keys<KeyOf<Types>>>(
@@ -144,7 +147,10 @@ export interface GuardOptions extends ProposeOptions {
 
 /** A write of one command that may be made again after an unknown outcome. */
 export interface Named {
-  /** A write whose id is known takes effect no second time, and gets the answer of the first: for a day, on this key. */
+  /**
+   * Makes the write idempotent. Repeated on the same key within the store's `idsKeptMs`, it changes nothing and returns
+   * the first result. Another write with the same id is rejected with `ERR_SYNOD_REJECTED`.
+   */
   id?: string;
 }
 
@@ -154,7 +160,12 @@ export interface WriteOptions extends GuardOptions {
 }
 
 export interface PutOptions extends WriteOptions {
-  /** The key vanishes with the lease. */
+  /**
+   * Expires the key at a moment of the calendar: a Date, or a Unix time in milliseconds. Unlike `ttlMs`, it also counts
+   * the time during which the cluster is down. It follows the clock of the shard's leader.
+   */
+  expiresAt?: Date | number;
+  /** The key is deleted when the lease ends, unless it has been put again without the lease. */
   lease?: Lease;
 }
 
@@ -230,7 +241,7 @@ export interface Atomic<
   put<Key extends KeyOf<Types>>(
     key: Key,
     value: ValueOf<Inputs, Key>,
-    options?: Pick<PutOptions, 'ttlMs' | 'lease'>,
+    options?: Pick<PutOptions, 'ttlMs' | 'expiresAt' | 'lease'>,
   ): Atomic<Types, Results, Else, Inputs>;
   delete(key: KeyOf<Types>): Atomic<Types, Results, Else, Inputs>;
   increment<Key extends KeyOf<Types>>(
@@ -258,7 +269,7 @@ export interface Transaction<Types extends object, Inputs extends object = Types
   put<Key extends KeyOf<Types>>(
     key: Key,
     value: ValueOf<Inputs, Key>,
-    options?: Pick<PutOptions, 'ttlMs' | 'lease'>,
+    options?: Pick<PutOptions, 'ttlMs' | 'expiresAt' | 'lease'>,
   ): void;
   delete(key: KeyOf<Types>): void;
 }

@@ -10,7 +10,7 @@
 
 import { shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
-import type { HistoryAnswer, HistoryChange, RangeAnswer } from '../../machine/kv/protocol/decode.ts';
+import type { FilteredChange, HistoryAnswer, HistoryChange, RangeAnswer } from '../../machine/kv/protocol/decode.ts';
 import { CHANGE_EXPIRY, CHANGE_PUT } from '../../machine/kv/protocol/layout.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import {
@@ -18,6 +18,8 @@ import {
   ChangeFeeds,
   type ChangePoll,
   type FeedCursor,
+  type Filter,
+  filterOf,
   type Listener,
   readCursor,
   withRetries,
@@ -61,9 +63,9 @@ class Shard implements Listener {
     this.#onPage = onPage;
   }
 
-  ask(): void {
+  ask(filter: Filter): void {
     this.page = undefined;
-    this.#question = this.#feeds.next(this.route, this.place, this);
+    this.#question = this.#feeds.next(this.route, this.place, this, filter);
   }
 
   hear(page: HistoryAnswer | undefined, error: unknown): void {
@@ -92,6 +94,9 @@ export class Watcher implements Watch<Event> {
   readonly #keys: Keys<AnyKey>;
   readonly #options: WatchOptions;
   readonly #ranges: readonly KeyRange[];
+  readonly #filter: Filter;
+  /** The query for the starting position in each shard, while the watch starts at the current state. */
+  readonly #positions = new Map<number, Promise<unknown>>();
   /** Where it begins, which is settled at the call: what is written after it is seen. */
   readonly #start: Promise<Shard[]>;
   #shards: Shard[] = [];
@@ -118,8 +123,11 @@ export class Watcher implements Watch<Event> {
     this.#keys = keys;
     this.#options = options;
     this.#ranges = store.keys.ranges(keys);
-    this.#start = this.#place();
-    store.calls.begins(this.#start);
+    this.#filter = filterOf(this.#ranges);
+    const shards = this.#findShards();
+    this.#start = shards.then((found) => this.#place(found));
+    // A write waits only for the position in its own shard, so a shard without a leader holds up no other.
+    store.calls.begins(this.#start, (route) => shards.then(() => this.#positions.get(store.calls.shardOf(route))));
     const { signal } = options;
     if (signal?.aborted) this.#end();
     else signal?.addEventListener('abort', this.#end, { once: true });
@@ -145,11 +153,14 @@ export class Watcher implements Watch<Event> {
     return this.#shards.length === 0 && typeof after === 'string' ? after : BEGIN;
   }
 
-  async #place(): Promise<Shard[]> {
+  async #findShards(): Promise<Shard[]> {
     const routing = await this.#store.calls.host.routing;
     const routes = await routesOf(this.#store, this.#keys);
     const feeds = ChangeFeeds.of(this.#store.calls.host);
-    const shards = routes.map((route) => new Shard(shardOf(route, routing), route, feeds, this.#hear));
+    return routes.map((route) => new Shard(shardOf(route, routing), route, feeds, this.#hear));
+  }
+
+  async #place(shards: Shard[]): Promise<Shard[]> {
     const { from, initial = false } = this.#options;
     // As a database says it that has no cursor yet.
     const after = this.#options.after ?? undefined;
@@ -173,6 +184,7 @@ export class Watcher implements Watch<Event> {
   async #joinNow(shards: readonly Shard[]): Promise<void> {
     const feeds = ChangeFeeds.of(this.#store.calls.host);
     this.#joins = shards.map(({ route }) => feeds.now(route, this.#joining));
+    for (const [i, { number }] of shards.entries()) this.#positions.set(number, this.#joins[i].answer);
     if (this.#isOver) this.#leaveAll();
     const answers = await Promise.all(this.#joins.map(({ answer }) => answer));
     for (const [i, { revision }] of answers.entries()) (shards[i] as Shard).place = { after: revision, skip: 0 };
@@ -266,7 +278,7 @@ export class Watcher implements Watch<Event> {
   /** Lists the keys first where it must. */
   #begin(): void {
     if (this.#begins) this.#listing = this.#list();
-    else for (const shard of this.#shards) shard.ask();
+    else for (const shard of this.#shards) shard.ask(this.#filter);
   }
 
   readonly #hear = (shard: Shard): void => {
@@ -292,7 +304,7 @@ export class Watcher implements Watch<Event> {
       const event = this.#readPage(shard, shard.page);
       if (event !== undefined) return event;
       this.#open(this.#waiting.shift());
-      shard.ask();
+      shard.ask(this.#filter);
     }
     return undefined;
   }
@@ -374,7 +386,10 @@ export class Watcher implements Watch<Event> {
 }
 
 /** The place behind a change: without those of its own revision that were given. */
-function behind({ after, skip }: FeedCursor, { revision }: HistoryChange): FeedCursor {
+function behind({ after, skip }: FeedCursor, change: HistoryChange | FilteredChange): FeedCursor {
+  const { revision } = change;
+  if ('index' in change)
+    return change.isLast ? { after: revision, skip: 0 } : { after: revision - 1, skip: change.index + 1 };
   return revision === after + 1 ? { after, skip: skip + 1 } : { after: revision - 1, skip: 1 };
 }
 

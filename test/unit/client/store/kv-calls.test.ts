@@ -66,4 +66,15 @@ test('what is written after a watch began comes after it', async () => {
   assert.equal(order, ['begun', 'written']);
 });
 
+test('a write waits for a starting watch in its own shard only, and keeps its deadline', async () => {
+  const cluster = new KvCluster(64);
+  const calls = KvCalls.of(cluster.process());
+  const never = new Promise<void>(() => {});
+  calls.begins(never, (route) => (route === 'a' ? never : undefined));
+  await calls.propose('b', bytes('x'));
+  const codeAt = (options: object) => calls.propose('a', bytes('x'), options).catch(({ code }) => code);
+  assert.is(await codeAt({ timeout: 10 }), 'ERR_SYNOD_TIMEOUT');
+  assert.is(await codeAt({ signal: AbortSignal.abort() }), 'ERR_SYNOD_ABORTED');
+});
+
 test.run();

@@ -153,7 +153,7 @@ test('a cursor moves on while nothing happens to the keys', async () => {
   for (let n = 0; n < 5; n++) await store.put('b', 'x');
   await store.put('a', 'x');
   await loop;
-  assert.is(changes.cursor, '0:5.1');
+  assert.is(changes.cursor, '0:6.0');
 });
 
 test.run();

@@ -1,0 +1,103 @@
+/**
+ * Sends a store's command, with what its lock, leases and id add to it.
+ *
+ * At kv version 3 the machine binds a key to its lease, and the holder renews one record per shard. Below that, during
+ * a rolling upgrade, each key has the lease's time to live, and the holder renews it by its revision.
+ */
+import { SynodError } from '../../base/errors.ts';
+import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
+import { encodeAtomic, type Item, item, leased } from '../../machine/kv/protocol/encode.ts';
+import { ITEM_INCREMENT, TTL_KEPT } from '../../machine/kv/protocol/layout.ts';
+import { leaseKey } from '../../machine/kv/protocol/reserved-keys.ts';
+import { KV_CONFLICT, KV_OK } from '../../machine/kv/protocol/single-key.ts';
+import { type NamedOptions, replyEvicted } from './idempotency.ts';
+import { KeepAlive, lost } from './keep-alive.ts';
+import type { KvCalls } from './kv-calls.ts';
+import { guardOf, naming, type Operation, sameShard } from './operations.ts';
+import type { GuardOptions, Named } from './types.ts';
+
+export interface Command {
+  checks: readonly Item[];
+  operations: readonly Operation[];
+  /** The else branch. */
+  others?: readonly Operation[];
+}
+
+const EMPTY = new Uint8Array();
+
+/** Throws ERR_SYNOD_LOST if the lock in `options.held` is not held any more. */
+export async function commit(
+  { calls, idsKeptMs }: { calls: KvCalls; idsKeptMs: number | undefined },
+  route: string,
+  command: Command,
+  options: (GuardOptions & Named) | undefined,
+): Promise<AtomicAnswer> {
+  const { checks, operations, others = [] } = command;
+  const guard = guardOf(options ?? {});
+  const named = naming(options, idsKeptMs);
+  // A repetition is the same request even if it is made under a new lock.
+  if (named?.id !== undefined) named.request = encodeAtomic(checks, operations, others);
+  if (guard !== undefined) sameShard(await calls.host.routing, route, guard.route);
+  // The guard is the last check, so that the caller's checks keep their positions.
+  const guarded = { checks: guard === undefined ? checks : [...checks, guard.check], operations, others };
+  const hasDate = operations.some(isDated) || others.some(isDated);
+  if (hasDate && !calls.knownCurrent(route) && !(await calls.isCurrentWithin(route, named)))
+    throw new SynodError('ERR_SYNOD_UPGRADING', 'expiresAt needs every node at this version. Nothing was written.');
+  const hasLease = operations.some(isLeased) || others.some(isLeased);
+  const isBound = hasLease && (calls.knownCurrent(route) || (await calls.isCurrentWithin(route, named)));
+  const answer = await (isBound ? sendBound : sendTracked)(calls, route, guarded, named);
+  if (guard !== undefined && answer.failed.includes(checks.length))
+    throw lost(guard.name, 'it expired or was released');
+  if (answer.status !== KV_OK && answer.status !== KV_CONFLICT) return answer;
+  const { length } = answer.status === KV_OK ? operations : others;
+  if (answer.results.length < length) throw replyEvicted(named?.id);
+  // The results of operations that were added in front are dropped.
+  return { ...answer, results: answer.results.slice(answer.results.length - length) };
+}
+
+/** Before leases are bound, only a calendar expiry is below TTL_KEPT. */
+const isDated = ({ ttl = 0 }: Operation): boolean => ttl < TTL_KEPT;
+const isLeased = ({ lease }: Operation): boolean => lease !== undefined;
+const leasesOf = (branch: readonly Operation[]): KeepAlive[] => [
+  ...new Set(branch.flatMap(({ lease }) => lease?.hold ?? [])),
+];
+
+/** Each branch first writes the records of its leases, so a shard needs no separate command to learn of a lease. */
+async function sendBound(
+  calls: KvCalls,
+  route: string,
+  command: Required<Command>,
+  options?: NamedOptions,
+): Promise<AtomicAnswer> {
+  const bind = (branch: readonly Operation[]): Item[] => [
+    ...leasesOf(branch).map(({ id, ttlMs }) => item.put(leaseKey(id), EMPTY, ttlMs)),
+    ...branch.map((one) => (one.lease === undefined ? one : { ...one, ttl: leased(one.lease.hold.id) })),
+  ];
+  const register = (): void => {
+    for (const lease of leasesOf([...command.operations, ...command.others])) lease.addShard(route);
+  };
+  // Before, for a release that overlaps the command; and after, since renewals forget a record that does not exist yet.
+  register();
+  const bound = { checks: command.checks, operations: bind(command.operations), others: bind(command.others) };
+  return calls.atomic(route, bound, options).finally(register);
+}
+
+/** Tells leases the new revisions of their keys. A write that keeps a key's expiry first reads the one it replaces. */
+async function sendTracked(
+  calls: KvCalls,
+  route: string,
+  command: Required<Command>,
+  options?: NamedOptions,
+): Promise<AtomicAnswer> {
+  const kept = command.operations
+    .filter(({ kind, ttl }) => kind === ITEM_INCREMENT || ttl === TTL_KEPT)
+    .flatMap(({ key }) => KeepAlive.renewing(calls, key).map((lease) => ({ key, lease })));
+  const operations = [...kept.map(({ key }) => item.get(key)), ...command.operations];
+  const answer = await calls.atomic(route, { ...command, operations }, options);
+  const { status, revision, results } = answer;
+  if (status === KV_OK)
+    for (const [at, { key, lease }] of kept.entries()) lease.follow(key, results[at]?.revision, revision);
+  for (const { key, lease } of status === KV_OK ? command.operations : status === KV_CONFLICT ? command.others : [])
+    lease?.hold.add({ route: lease.route, key, revision });
+  return answer;
+}

@@ -1,0 +1,54 @@
+/**
+ * Holds back a handle's writes to a shard until something has happened there: a watch has found its position, or the
+ * shard's version is known. Writes that wait for the same event keep their order, and each keeps its own deadline.
+ */
+import type { ProposeOptions } from '../../api/options.ts';
+import { SynodError } from '../../base/errors.ts';
+
+/** Returns what a write to the route's shard must wait for. */
+export type Hold = (route: string) => Promise<unknown> | undefined;
+
+/** The longest wait of a write that has no timeout of its own. */
+const WAIT_MS_DEFAULT = 30_000;
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
+export class WriteBarrier {
+  readonly #holds = new Set<Hold>();
+
+  get isOpen(): boolean {
+    return this.#holds.size === 0;
+  }
+
+  /** Applies `hold` until `done` is settled. */
+  add(done: Promise<unknown>, hold: Hold): void {
+    this.#holds.add(hold);
+    // The hold outlasts the current microtasks, so that a later write cannot overtake one that is being released.
+    const remove = (): void => void setImmediate(() => this.#holds.delete(hold));
+    done.then(remove, remove);
+  }
+
+  /** Resolves with the call's options, less the time that was spent waiting. */
+  pass<Options extends ProposeOptions>(route: string, options: Options | undefined): Promise<Options | undefined> {
+    const { timeout, signal } = options ?? {};
+    const since = performance.now();
+    return new Promise((resolve, reject) => {
+      const end = (error?: SynodError): void => {
+        clearTimeout(timer);
+        signal?.removeEventListener('abort', abort);
+        if (error !== undefined) reject(error);
+        else if (!timeout) resolve(options);
+        else
+          resolve({ ...(options as Options), timeout: Math.max(1, Math.ceil(timeout - (performance.now() - since))) });
+      };
+      const abort = (): void => end(new SynodError('ERR_SYNOD_ABORTED', 'Aborted before the write was sent.'));
+      const expire = (): void =>
+        end(
+          new SynodError('ERR_SYNOD_TIMEOUT', `The shard of '${route}' did not answer in time. Nothing was written.`),
+        );
+      const timer = setTimeout(expire, Math.min((timeout ?? WAIT_MS_DEFAULT) || TIMER_MS_MAX, TIMER_MS_MAX));
+      signal?.addEventListener('abort', abort);
+      if (signal?.aborted) abort();
+      void Promise.allSettled([...this.#holds].map((hold) => hold(route))).then(() => end());
+    });
+  }
+}
