@@ -3,7 +3,7 @@
 export { bytes, type Codec, json, type Schema, text } from '../api/codecs.ts';
 export { structured } from '../api/structured-codec.ts';
 export { SynodError } from '../base/errors.ts';
-export { Client, type ClientOptions, openClient } from './http/client.ts';
+export { Client, type ClientOptions, openClient, type TypedClient } from './http/client.ts';
 export type { ClientSession } from './http/kv-session.ts';
 export type { MachineSession } from './http/machine-session.ts';
 export { kv, type StoreOptions } from './store/open.ts';

@@ -34,6 +34,7 @@ import { type ClientTls, HttpClient } from './http-client.ts';
 import { type ClientSession, openClientSession } from './kv-session.ts';
 import { type MachineSession, openMachineSession, type Post } from './machine-session.ts';
 import { TIMEOUT_MS_MAX } from './node-pool.ts';
+import { type ClientMachine, typedClient } from './typed-client.ts';
 import { WatchPoller } from './watch-poller.ts';
 
 export interface ClientOptions {
@@ -330,14 +331,27 @@ function parseUrl(text: string): URL {
   );
 }
 
+export type TypedClient<Command, Query, Reply> = Omit<Client, 'propose' | 'read'> & {
+  propose(key: string, command: Command, options?: ProposeOptions): Promise<Reply>;
+  read(key: string, query: Query, options?: ReadOptions): Promise<Reply>;
+  /** The same client with commands and replies as bytes. */
+  readonly inBytes: Client;
+};
+
 /**
- * Opens a handle on a cluster that runs in other processes. It connects at the first call.
+ * Opens a handle on a cluster that runs in other processes. It connects at the first call. With `machine`, the result
+ * of `defineMachine` that the nodes run, `propose` and `read` work with that machine's values instead of bytes.
  *
  * @throws {SynodError} `ERR_SYNOD_CONFIG` if an option is invalid.
  * @example
  * await using client = openClient({ url: 'http://127.0.0.1:7201,http://127.0.0.1:7202' });
  * await kv(client).put('greeting', 'hello');
  */
-export function openClient(options: ClientOptions): Client {
-  return new Client(options);
+export function openClient<Command, Query, Reply>(
+  options: ClientOptions & { machine: ClientMachine<Command, Query, Reply> },
+): TypedClient<Command, Query, Reply>;
+export function openClient(options: ClientOptions): Client;
+export function openClient(options: ClientOptions & { machine?: { definition: object } }): unknown {
+  const client = new Client(options);
+  return options.machine === undefined ? client : typedClient(client, options.machine);
 }

@@ -39,6 +39,8 @@ export interface HttpRequest extends Omit<PoolRequest<unknown>, 'send'> {
   body?: Uint8Array;
   /** Tell the node how much time remains, in the `timeout` parameter. */
   passesTimeout?: boolean;
+  /** The request may outlive the call that began it, and must not keep the process alive. */
+  isBackground?: boolean;
   /** Offers to switch the connection to this protocol. */
   upgrade?: { protocol: string; onSocket(socket: Socket): void };
 }
@@ -120,7 +122,10 @@ export class HttpClient {
   upgrade(url: URL, path: string, protocol: string, signal: AbortSignal): Promise<Socket | Uint8Array> {
     return new Promise((resolve, reject) => {
       const upgrade = { protocol, onSocket: resolve };
-      this.attempt(url, { method: 'GET', kind: 'read', path, timeoutMs: 0, upgrade }, signal).then(resolve, reject);
+      this.attempt(url, { method: 'GET', kind: 'read', path, timeoutMs: 0, upgrade, isBackground: true }, signal).then(
+        resolve,
+        reject,
+      );
     });
   }
 
@@ -141,7 +146,7 @@ export class HttpClient {
 
   #exchange<T>(
     base: URL,
-    { method, kind, path, parameters = {}, body, passesTimeout, upgrade }: HttpRequest,
+    { method, kind, path, parameters = {}, body, passesTimeout, upgrade, isBackground }: HttpRequest,
     signal: AbortSignal,
     remainingMs: number,
     take: (response: IncomingMessage) => Promise<T>,
@@ -164,8 +169,7 @@ export class HttpClient {
         upgrade?.onSocket(socket);
       });
       request.once('socket', (socket) => {
-        // A handshake outlives the call that began it, and must not keep the process alive.
-        if (upgrade !== undefined) socket.unref();
+        if (isBackground) socket.unref();
         isConnected = request.reusedSocket || (!isTls && !socket.connecting) || socket.bytesRead > 0;
         if (isConnected) return;
         socket.once(isTls ? 'secureConnect' : 'connect', () => {

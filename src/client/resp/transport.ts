@@ -3,6 +3,7 @@
  * or plain HTTP for older nodes and for proxies that drop the Upgrade. It also learns the routing.
  */
 import { setMaxListeners } from 'node:events';
+import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type RunMode, UPGRADE_PROTOCOL } from '../../api/resp-runs.ts';
 import type { Routing } from '../../api/routing.ts';
@@ -39,6 +40,8 @@ export type Result = Uint8Array | SynodError;
 const CONNECT_MS = 10_000;
 /** A node that refused the Upgrade is asked again after this time, because it may have been updated. */
 const HTTP_ROUTE_MS = 30_000;
+/** If the Upgrade is not answered in this time, a plain request is tried as well. */
+const UPGRADE_MS = 1000;
 const LEADER_CHECK_MS = 10_000;
 const WATCH_RETRY_MS = 50;
 
@@ -200,12 +203,45 @@ export class Transport {
     return opening;
   }
 
+  /** Some proxies neither pass nor ignore an Upgrade: they reject it or never answer. A plain request gets through. */
+  #handshake(url: URL, signal: AbortSignal): Promise<Socket | Uint8Array> {
+    const [upgrading, plain] = [new AbortController(), new AbortController()];
+    return new Promise((resolve, reject) => {
+      let isAsked = false;
+      const stop = (): void => {
+        isAsked = true;
+        clearTimeout(timer);
+        plain.abort();
+      };
+      const askPlainly = (): void => {
+        if (isAsked) return;
+        isAsked = true;
+        const request = { method: 'GET', kind: 'read', path: '/routing', timeoutMs: 0, isBackground: true } as const;
+        this.#http
+          .attempt(url, request, plain.signal)
+          .then(resolve, reject)
+          .finally(() => plain.signal.aborted || upgrading.abort());
+      };
+      const timer = setTimeout(askPlainly, UPGRADE_MS).unref();
+      signal.addEventListener('abort', () => {
+        stop();
+        upgrading.abort();
+        reject(new SynodError('ERR_SYNOD_UNREACHABLE', `${url.origin} did not answer within ${CONNECT_MS} ms.`));
+      });
+      this.#http.upgrade(url, '/routing', UPGRADE_PROTOCOL, upgrading.signal).then((answer) => {
+        resolve(answer);
+        stop();
+        if (upgrading.signal.aborted && !(answer instanceof Uint8Array)) answer.destroy();
+      }, askPlainly);
+    });
+  }
+
   async #open(node: PoolNode): Promise<Route> {
     const controller = new AbortController();
     const timer = setTimeout(() => controller.abort(), CONNECT_MS).unref();
     let link: RespLink | undefined;
     try {
-      const answer = await this.#http.upgrade(node.url, '/routing', UPGRADE_PROTOCOL, controller.signal);
+      const answer = await this.#handshake(node.url, controller.signal);
       let routing: Routing | null;
       let payloadBytesMax = Number.POSITIVE_INFINITY;
       if (answer instanceof Uint8Array) routing = parseRouting(answer, node.url);

@@ -78,4 +78,15 @@ test('the path prefix of a URL is kept, and a token is trimmed', async () => {
   }
 });
 
+test('a proxy that rejects the Upgrade or never answers it is used over plain HTTP', async () => {
+  for (const isSilent of [false, true]) {
+    const url = await proxy((request, response) => {
+      if (request.headers.upgrade === undefined) response.end(request.url === '/routing' ? '{"shards":1}' : 'reply');
+      else if (!isSilent) response.writeHead(400).end();
+    });
+    await using client = openClient({ url, timeout: 60_000 });
+    assert.is(Buffer.from(await client.read('k', new Uint8Array(1))).toString(), 'reply');
+  }
+});
+
 test.run();
