@@ -1,15 +1,22 @@
-/** The typed store as programs see it; what it does stands in the files beside this one. */
+/** The public types of the key-value store. */
 
 import type { Codec } from '../../api/codecs.ts';
 import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 
-/** Keys and values of one cluster. The part of a key within `{…}` decides on its shard, or else the whole key. */
+/**
+ * The keys and values of one cluster. The `{tag}` of a key selects its shard; without one, the whole key does. A call
+ * rejects an option that it does not take with `ERR_SYNOD_CONFIG`.
+ */
 export interface Store<Types extends object = { [key: string]: string }, Inputs extends object = Types> {
-  /** Undefined for a key that does not exist. */
+  /** Reads a key. Resolves with undefined if it does not exist. */
   get<Key extends KeyOf<Types>>(key: Key, options?: ReadOptions): Promise<Entry<ValueOf<Types, Key>> | undefined>;
   /**
-   * Resolves with the new revision; undefined where `if` does not hold.
-   * A time to live ends with the value: without `ttlMs` the key stays.
+   * Writes a key and replaces its expiry: without `ttlMs`, `expiresAt` or `lease`, the key becomes permanent.
+   * @returns The new revision, or undefined if the condition in `if` fails.
+   * @throws {SynodError} `ERR_SYNOD_VALUE`: the codec rejects the value.
+   * @throws {SynodError} `ERR_SYNOD_OUTCOME_UNKNOWN`: the write may have been applied. Repeat it with the same `id`.
+   * @example
+   * await store.put('owner', 'ann', { if: 'absent', ttlMs: 60_000 });
    */
   put<Key extends KeyOf<Types>>(
     key: Key,
@@ -21,14 +28,16 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
     value: ValueOf<Inputs, Key>,
     options: PutOptions & Named & { if: Expected<ValueOf<Inputs, Key>> },
   ): Promise<number | undefined>;
-  /** False where there was nothing to delete, or `if` does not hold. */
+  /** Deletes a key. Resolves with false if it did not exist or the condition in `if` fails. */
   delete<Key extends KeyOf<Types>>(
     key: Key,
     options?: GuardOptions & Named & { if?: Expected<ValueOf<Inputs, Key>> },
   ): Promise<boolean>;
   /**
-   * Adds to a whole number, from 0 where there is none, and resolves with the sum. `ttlMs` counts from the first increment; later ones keep it.
-   * `get` tells it as `json` does: 5, or '5' where values are strings; and what was put so can be added to.
+   * Adds `by` (default 1) to an integer, starting from 0 for a missing key. `ttlMs` applies only if the key is new. The
+   * number is stored in decimal, so `get` returns 5 with the codec `json` and '5' with `text`.
+   * @returns The sum, or undefined if the condition in `if` fails.
+   * @throws {SynodError} `ERR_SYNOD_VALUE`: the stored value or the sum is not a safe integer.
    */
   increment<Key extends KeyOf<Types>>(
     key: Key & Countable<ValueOf<Types, Key>>,
@@ -40,7 +49,7 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
     by: number,
     options: WriteOptions & Named & { if: Expected<ValueOf<Inputs, Key>> },
   ): Promise<number | undefined>;
-  /** Gives a key a new time to live and leaves its value alone; false where there is no key. */
+  /** Gives a key a new expiry and keeps its value. Resolves with false if it does not exist or the condition fails. */
   touch<Key extends KeyOf<Types>>(
     key: Key,
     options: GuardOptions &
@@ -48,8 +57,11 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
       ({ ttlMs: number } | { expiresAt: Date | number }) & { if?: Expected<ValueOf<Inputs, Key>> },
   ): Promise<boolean>;
   /**
-   * Reads, calls `change`, and writes if nobody wrote meanwhile; else from the beginning. The time to live is kept where none is given.
-   * `change` may run several times: it does nothing but return the new value.
+   * Reads a key, calls `change`, and writes the result unless another writer came first, in which case it starts again.
+   * `change` may therefore run several times, and must have no side effects. The key keeps its expiry unless one is
+   * given.
+   * @example
+   * await carts.update(id, (cart = []) => [...cart, 'book']);
    */
   update<Key extends KeyOf<Types>>(
     key: Key,
@@ -91,27 +103,37 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
 
   /** Lists keys and their revisions, without reading or decoding values. */
   list(keys: Keys<KeyOf<Types>>, options: ListOptions<KeyOf<Types>> & { keysOnly: true }): KeyListing<KeyOf<Types>>;
-  /** Entries in the order of their keys' bytes. Each page is one moment of a shard; keys that stand throughout are given once. */
+  /**
+   * Lists entries in the byte order of their keys. Each page is a snapshot of one shard, but the whole list is not. A
+   * key that exists throughout is listed exactly once.
+   */
   list<Where extends Keys<KeyOf<Types>>>(
     keys: Where,
     options?: ListOptions<KeyOf<Types>>,
   ): Listing<Under<Types, Where>>;
   count(keys: Keys<KeyOf<Types>>, options?: ReadOptions): Promise<number>;
-  /** Deletes all of them and resolves with how many: 1,000 at once, so not in one moment. */
+  /**
+   * Deletes a range and resolves with the number of keys. It is not atomic: each command deletes up to 1,000 keys.
+   * @throws {SynodError} `ERR_SYNOD_KEY`: `keys` is not a prefix or a plain range object.
+   */
   clear(keys: Keys<KeyOf<Types>>, options?: GuardOptions): Promise<number>;
 
-  /** Every change, in order within a shard, without gaps or repeats, over fail-over and reconnects. There is no order between shards. */
+  /**
+   * Follows changes, without gaps or repeats, across failovers and reconnects. Changes of one shard arrive in order;
+   * there is no order between shards. A write through the same handle after this call is always delivered.
+   */
   watch<Where extends Keys<KeyOf<Types>>>(
     keys: Where,
     options: WatchOptions & { initial: true },
   ): Watch<Change<Under<Types, Where>> | Marker>;
   watch<Where extends Keys<KeyOf<Types>>>(keys: Where, options?: WatchOptions): Watch<Change<Under<Types, Where>>>;
 
-  /** Several operations as one command, under conditions that are known beforehand. All keys lie in one shard. */
+  /** Builds one command of several checks and operations. All keys must be in one shard. */
   atomic(): Atomic<Types, [], [], Inputs>;
   /**
-   * Reads, decides and writes as if alone; runs `work` again where somebody else wrote what it read, and writes nothing where `work` throws.
-   * All keys lie in one shard: ERR_SYNOD_CROSS_SHARD names the two that do not, before anything is written.
+   * Runs `work` as if no other writer existed. It sees only states that existed, and runs again if another writer
+   * changes a key that it read. If `work` throws, nothing is written.
+   * @throws {SynodError} `ERR_SYNOD_CROSS_SHARD`: two keys are in different shards. Nothing was written.
    */
   transaction<Result>(
     work: (tx: Transaction<Types, Inputs>) => Promise<Result> | Result,
@@ -119,17 +141,17 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
   ): Promise<Result>;
 
   /**
-   * A lease that is renewed while this process lives; keys that were put with it vanish with it.
-   * Each shard counts for itself, so keys of several do not vanish in one moment.
+   * Creates a lease, which this process renews until it is released. Keys that are put with it are deleted when it
+   * ends. Each shard expires its keys separately, so keys in several shards do not disappear at the same moment.
    */
   lease(options: HoldOptions): Promise<Lease>;
-  /** For those who place keys: operations and transactions need not know it. */
+  /** Returns the shard that stores a key. */
   shardOf(key: KeyOf<Types>): number;
 }
 
 export interface Entry<Value> {
   value: Value;
-  /** Rises with every change within the shard, past deletions too: also a fencing token, and the ETag over HTTP. */
+  /** Rises with every change in the shard, including deletions. It is also a fencing token, and the ETag over HTTP. */
   revision: number;
 }
 
@@ -137,15 +159,18 @@ export interface KeyedEntry<Key, Value> extends Entry<Value> {
   key: Key;
 }
 
-/** What must hold: this revision, no key, any value, or this value (compared as its codec writes it). */
+/** A condition on a key: it has this revision, does not exist, exists, or has this value (compared in encoded form). */
 export type Expected<Value> = number | 'absent' | 'present' | { value: Value };
 
 export interface GuardOptions extends ProposeOptions {
-  /** Writes only while this lock is held, else ERR_SYNOD_LOST. A lock lies in the shard of the key that has its name. */
+  /**
+   * Writes only while this lock is held, and otherwise rejects with `ERR_SYNOD_LOST`. The key must be in the shard of
+   * the lock's name.
+   */
   held?: Lock;
 }
 
-/** A write of one command that may be made again after an unknown outcome. */
+/** The option of a write that can be repeated safely after an unknown outcome. */
 export interface Named {
   /**
    * Makes the write idempotent. Repeated on the same key within the store's `idsKeptMs`, it changes nothing and returns
@@ -155,7 +180,9 @@ export interface Named {
 }
 
 export interface WriteOptions extends GuardOptions {
-  /** Log time until the key is gone: never early, and it passes where nothing is written. */
+  /**
+   * Milliseconds of log time until the key expires. It never expires early. Log time stops while the cluster is down.
+   */
   ttlMs?: number;
 }
 
@@ -169,13 +196,16 @@ export interface PutOptions extends WriteOptions {
   lease?: Lease;
 }
 
-/** A prefix ('' for all), one key, or a range. As a prefix 'user/1' means 'user/10' too. */
+/**
+ * A prefix ('' for all keys), one key, or a range that includes `from` and excludes `to`. The prefix 'user/1' also
+ * matches 'user/10'.
+ */
 export type Keys<Key = string> = (Key extends string ? string : Key) | { key: Key } | { from?: Key; to?: Key };
 
 export interface ListOptions<Key = string> extends ReadOptions {
-  /** Goes on behind this key: the last one of the page before. */
+  /** Continues after this key, usually the last one of the previous page. */
   after?: Key | undefined;
-  /** Entries in all; without it, as many as there are, fetched page by page as they are used. */
+  /** The maximum number of entries. Default: all, fetched page by page as they are consumed. */
   limit?: number;
   reverse?: boolean;
 }
@@ -190,15 +220,15 @@ export interface KeyListing<Key> extends AsyncIterable<{ key: Key; revision: num
 
 export interface WatchOptions {
   /**
-   * A revision to begin with; where nothing is said, what comes from now on. Each shard counts for itself:
-   * where the keys lie in several, only 1 is taken, the beginning, and ERR_SYNOD_CROSS_SHARD says to use a `cursor`.
+   * The first revision to deliver. Default: changes from now on. Each shard has its own revisions, so a watch of
+   * several shards accepts only 1, and otherwise rejects with `ERR_SYNOD_CROSS_SHARD`. Use a `cursor` there.
    */
   from?: number | undefined;
-  /** As `from`, without that revision itself; or a `cursor`, which covers all shards. */
+  /** Starts after this revision, or after a `cursor`, which covers all shards. It takes precedence over `from`. */
   after?: number | string | null | undefined;
   /**
-   * Where there is nothing to go on from, or its history is gone: `reset`, then all that stands there as `put`, then `ready`, then the changes.
-   * Nothing is missed in between, so a copy that is emptied at `reset` is never wrong for good.
+   * If there is no position to resume from, or its history is gone, delivers `reset`, each existing key as `put`,
+   * `ready`, and then the changes. Nothing is missed in between, so a copy that is emptied at `reset` converges.
    */
   initial?: boolean;
   /** Ends the loop, without an error. */
@@ -206,13 +236,13 @@ export interface WatchOptions {
 }
 
 /**
- * Read at the pace of the loop, in bounded memory.
- * Where the loop is slower than history is kept it rejects with ERR_SYNOD_REVISION_GONE, or begins again with `initial`.
+ * A stream of changes, read at the pace of the loop in bounded memory. If the loop falls behind the shard's history, it
+ * rejects with `ERR_SYNOD_REVISION_GONE`, or reloads if `initial` is set.
  */
 export interface Watch<Event = Change> extends AsyncIterable<Event>, AsyncDisposable {
   /**
-   * Stands behind the last event given, and moves on while nothing happens: save it, and `after` goes on there, in another process too.
-   * Between `reset` and `ready` it says to begin again.
+   * The position after the last delivered event. It also advances while only other keys change. Pass it as `after` to
+   * resume, in any process. Between `reset` and `ready` it means "reload".
    */
   readonly cursor: string;
 }
@@ -249,7 +279,7 @@ export interface Atomic<
     by?: number,
     options?: { ttlMs?: number },
   ): Atomic<Types, [...Results, number], Else, Inputs>;
-  /** What is done instead where a check does not hold. */
+  /** Adds the operations that run instead if a check fails. */
   else<Others extends readonly unknown[]>(
     branch: (
       operations: Omit<Atomic<Types, [], [], Inputs>, 'check' | 'else' | 'commit'>,
@@ -260,11 +290,11 @@ export interface Atomic<
 
 export type Committed<Types extends object, Results, Else> =
   | { ok: true; revision: number; results: Results }
-  /** `failed`: keys whose check did not hold. */
+  /** `failed` lists the keys whose checks failed. */
   | { ok: false; failed: KeyOf<Types>[]; results: Else };
 
 export interface Transaction<Types extends object, Inputs extends object = Types> {
-  /** What this transaction wrote itself is given back with revision 0. */
+  /** Reads a key. A value that this transaction wrote has revision 0. */
   get<Key extends KeyOf<Types>>(key: Key): Promise<Entry<ValueOf<Types, Key>> | undefined>;
   put<Key extends KeyOf<Types>>(
     key: Key,
@@ -274,23 +304,23 @@ export interface Transaction<Types extends object, Inputs extends object = Types
   delete(key: KeyOf<Types>): void;
 }
 
-/** The shape of all that is held for a while and renewed by itself: leases, locks, leadership. */
+/** A lease, lock or leadership, which this process renews in the background. */
 export interface Held extends AsyncDisposable {
   /**
-   * Aborted when it is lost, before anybody else can have it.
-   * A process that was paused meanwhile learns it late: what must not happen twice is protected by the `token` of a lock alone.
+   * Aborted when the hold is lost, before another process can acquire it. A paused process notices late, so protect
+   * work that must not happen twice with the lock's `token`.
    */
   readonly signal: AbortSignal;
-  /** Gives it back. Resolves at once where it was lost, and never later than it would have run out. */
+  /** Releases the hold. Resolves at once if it was lost, and no later than it would have expired. */
   release(): Promise<void>;
 }
 
 export interface HoldOptions {
-  /** How long it lasts after its holder fell silent. Recipes take 10,000 where nothing is said. */
+  /** Milliseconds for which the hold outlasts its last renewal. The default in recipes is 10,000. */
   ttlMs: number;
   /** The longest time to wait, in milliseconds. Locks, elections and barriers wait indefinitely by default. */
   timeout?: number;
-  /** Ends the waiting; what is held already stays held. */
+  /** Ends the wait. It does not release a hold that was acquired. */
   signal?: AbortSignal;
 }
 
@@ -301,13 +331,13 @@ export interface Lease extends Held {
 export interface Lock extends Held {
   readonly name: string;
   /**
-   * Higher for each holder, for ever. Send it with every write that the lock protects, and let the receiver refuse a lower one.
-   * The store itself does so where a write is given `{ held }`.
+   * The fencing token, which is higher for each new holder. Send it with every write that the lock protects, and have
+   * the receiver reject a lower one. The store does this for a write with `{ held }`.
    */
   readonly token: number;
 }
 
-/** What a prefix leaves of the types. */
+/** The key and value types that match a prefix. */
 export type Under<Types, Where> = Where extends string
   ? {
       [Key in keyof Types & string as Key extends `${Where}${string}`
