@@ -1,5 +1,5 @@
 /**
- * `npm run verify -- guest [-- rdma|dax]`: suites that need a kernel of their own, in an emulated machine: kernel verbs over soft-RoCE, and
+ * `npm run verify -- guest [rdma|dax]`: suites that need a kernel of their own, in an emulated machine: kernel verbs over soft-RoCE, and
  * persistent memory (an NVDIMM with MAP_SYNC). Apart from CI: it fetches a kernel package and takes minutes. As root it installs what
  * it needs; otherwise it says what is missing. The last line is `N passed, N failed`.
  */

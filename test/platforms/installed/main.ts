@@ -1,5 +1,5 @@
 /**
- * `npm run verify -- installed [-- 22 24]`: the packed package, installed by npm into an empty folder. Its size, what linters of packages say, how it runs on
+ * `npm run verify -- installed [22 24]`: the packed package, installed by npm into an empty folder. Its size, what linters of packages say, how it runs on
  * each release of Node.js (all, or those named), and what a bundler makes of it. Apart from CI: it fetches 50 MB per release.
  * `npm run binaries` comes first.
  */
