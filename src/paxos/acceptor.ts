@@ -1,6 +1,6 @@
 /**
- * The acceptor: promises and votes. Safety-critical; knows nothing of time.
- * Paxos Made Simple, section 2.2: phase 1 (b) and phase 2 (b).
+ * The acceptor, which makes promises and votes. It is safety-critical and does not depend on time. See phases 1b and 2b
+ * in Paxos Made Simple, section 2.2.
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
@@ -45,7 +45,7 @@ export class Acceptor {
   }
 
   /**
-   * Raises the promise to `ballot` and emits its record. Returns the persist sequence an answer must wait for.
+   * Raises the promise to `ballot` and emits its record. Returns the persist sequence that a response must wait for.
    *
    * requires A1: ballot >= promisedBallot (I1)
    * ensures  A2: promisedBallot = ballot
@@ -72,13 +72,13 @@ export class Acceptor {
   }
 
   /**
-   * Phase 1b. Returns true when the ballot is promised (the caller steps down if it led).
+   * Phase 1b. Returns true if the ballot was promised, in which case the caller must step down if it leads.
    *
    * requires A4: kind is PREPARE
-   * ensures  A5: a lower ballot than the promise changes nothing and is rejected
-   * ensures  A6: otherwise the promise equals the ballot, and every vote at or above the asked slot is reported
-   * ensures  A7: every answer waits for all that was persisted so far (I4)
-   * ensures  A17: an attempt is answered once, so that two answers can never be taken for one (I9)
+   * ensures  A5: a ballot below the promise is rejected and changes nothing
+   * ensures  A6: otherwise the promise equals the ballot, and every vote from the requested slot on is reported
+   * ensures  A7: every response waits until all earlier records are durable (I4)
+   * ensures  A17: each attempt is answered once, so that two responses cannot be mistaken for one (I9)
    */
   onPrepare(message: Float64Array): boolean {
     const state = this.#state;
@@ -104,7 +104,10 @@ export class Acceptor {
     return true;
   }
 
-  /** False for a duplicate. After a restart nobody knows which attempts of the promised ballot were answered: a fresh ballot is asked for. */
+  /**
+   * Returns false for a duplicate. After a restart the acceptor does not know which attempts of the promised ballot it
+   * has answered, so it rejects them and the candidate takes a new ballot.
+   */
   #isNewAttempt(message: Float64Array): boolean {
     const state = this.#state;
     const ballot = message[M_BALLOT] as Ballot;
@@ -119,7 +122,7 @@ export class Acceptor {
     return true;
   }
 
-  /** One PROMISE_VOTE per held value at or above `first`; COMMIT carries the candidate's attempt number. Returns how many. */
+  /** Sends one PROMISE_VOTE for each recorded value from slot `first` on, and returns their number. */
   #reportVotes(to: MemberIndex, first: Slot, attempt: number): number {
     const state = this.#state;
     const window = state.window;
@@ -141,15 +144,16 @@ export class Acceptor {
   }
 
   /**
-   * Phase 2b. Returns true when the message is of the leader of the promised ballot (so it counts as a sign of life).
+   * Phase 2b. Returns true unless the ballot is stale. The caller then treats the message as a sign that the leader is
+   * alive.
    *
    * requires A8: kind is ACCEPT
-   * ensures  A9: a lower ballot than the promise gets REJECT and no vote
-   * ensures  A10: no vote below the commit watermark or above the window; the sender learns our watermark instead
-   * ensures  A11: after a vote: voteBallot = ballot, the value is the message's, promisedBallot = ballot (I2)
-   * ensures  A12: same ballot, same slot, other value throws; never an overwrite (I3)
-   * ensures  A13: a slot known chosen is voted for only with the chosen value (I12)
-   * ensures  A14: ACCEPTED waits for the vote's own record, also for a duplicate (I4)
+   * ensures  A9: a ballot below the promise gets REJECT and no vote
+   * ensures  A10: there is no vote outside the window; below it, the sender is told this replica's commit watermark
+   * ensures  A11: after a vote, voteBallot = promisedBallot = ballot, and the value is the message's (I2)
+   * ensures  A12: a different value for the same ballot and slot throws instead of overwriting (I3)
+   * ensures  A13: a slot that is known to be chosen gets votes only for the chosen value (I12)
+   * ensures  A14: ACCEPTED waits until the vote's record is durable, even for a duplicate (I4)
    */
   onAccept(message: Float64Array): boolean {
     const state = this.#state;
@@ -180,7 +184,10 @@ export class Acceptor {
     return true;
   }
 
-  /** A vote implies the promise of its ballot: no record of its own, which would stand in the way of the staged value. */
+  /**
+   * A vote implies a promise of its ballot. A separate promise record would overwrite the value staged at the WAL's
+   * tail.
+   */
   #vote(slot: Slot, same: boolean, message: Float64Array): void {
     const state = this.#state;
     const length = message[M_VALUE_LENGTH];
@@ -194,8 +201,8 @@ export class Acceptor {
   /**
    * Records this replica's vote at the promised ballot and emits its record.
    *
-   * requires A15: no vote of this slot at this ballot exists (I3)
-   * ensures  A16: the vote's persist sequence is new
+   * requires A15: this replica has not yet voted for this slot at this ballot (I3)
+   * ensures  A16: the vote has a new persist sequence
    */
   recordVote(slot: Slot, length: number, crc: number, source: number): void {
     const state = this.#state;

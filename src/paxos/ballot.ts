@@ -1,15 +1,15 @@
 /**
- * Ballots: (round, node) pairs, totally ordered, packed in one number below 2^53: round * 2^20 + node.
- * Two nodes can never make the same ballot, because node ids are never reused (S25).
+ * A ballot is a (round, node) pair, packed into one number below 2^53 as round * 2^20 + node. Two nodes never create
+ * the same ballot, because node ids are never reused (S25).
  * @hot
  */
 import { assert } from '../base/assert.ts';
 import { BALLOT_ROUND_MAX, NODE_ID_BITS, NODE_ID_MAX } from '../base/limits.ts';
 import type { Ballot, NodeId } from '../base/types.ts';
 
-/** Below every ballot: nothing promised, nothing voted. */
+/** Lower than every real ballot. It means that there is no promise or vote. */
 export const BALLOT_NULL: Ballot = 0;
-/** Above every ballot: how a known-chosen value ranks among votes. Never promised, never sent as a ballot. */
+/** Higher than every real ballot, so that a chosen value outranks all votes in phase 1. It is never promised. */
 export const BALLOT_CHOSEN: Ballot = Number.MAX_SAFE_INTEGER;
 
 const ROUND_UNIT = 2 ** NODE_ID_BITS;
@@ -28,7 +28,7 @@ export function ballotNode(ballot: Ballot): NodeId {
   return ballot % ROUND_UNIT;
 }
 
-/** The least ballot of `node` above `ballot`'s round (I6). */
+/** Returns `node`'s ballot in the round after that of `ballot` (I6). */
 export function nextBallot(ballot: Ballot, node: NodeId): Ballot {
   assert(ballot >= BALLOT_NULL && ballot < BALLOT_CHOSEN, 'not a ballot');
   return makeBallot(ballotRound(ballot) + 1, node);

@@ -1,11 +1,11 @@
 /**
- * Fetching chosen values that this replica missed, and serving them to others: only below the own commit watermark (I14),
- * recorded as learned, never as a vote (S5).
+ * Fetches chosen values that this replica has missed, and serves them to others. A replica serves only slots below its
+ * commit watermark (I14). A fetched value is recorded as learned, never as a vote (S5).
  *
- *   own watermark            asked for up to here            what the member told
- *   ┄┄┄┄┄┄┼─────────── under way ──────────┼────── not yet ────────────┼┄┄┄▶ slots
+ *   own watermark            requested up to here           the peer's watermark
+ *   ┄┄┄┄┄┄┼─────────── in flight ──────────┼──── not yet requested ────┼┄┄┄▶ slots
  *
- * Several questions are under way, as many as `fetch-pace` allows; each answer makes room for the next question.
+ * `FetchWindow` limits the requests in flight, and each response makes space for another request.
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
@@ -39,14 +39,19 @@ export class CatchUp {
   readonly #heardTick = new Float64Array(MEMBERS_MAX).fill(-1);
   #progressTick: Tick = 0;
   #progressCommit: Slot = 0;
-  /** Who was asked last, and when the asking began; -1: nothing is asked for. */
+  /** The member that was asked last, and the tick at which fetching began (-1 while nothing is being fetched). */
   #asked: MemberIndex = 0;
   #askTick: Tick = -1;
-  /** Slots below it were asked for since the asking began, below it ever, and below it all are settled. */
+  /**
+   * Exclusive ends of the slots requested in this fetch, of the slots ever requested, and of the slots already learned.
+   */
   #askedEnd: Slot = 0;
   #askedMost: Slot = 0;
   #settledEnd: Slot = 0;
-  /** A slot, and when it was asked for first: its value tells how long the way is at most; -1: none. */
+  /**
+   * One slot (-1 if none) and the tick at which it was first requested. Its arrival gives an upper bound on the
+   * round-trip time.
+   */
   #timedSlot: Slot = -1;
   #timedTick: Tick = 0;
   readonly #pace = new FetchWindow();
@@ -55,20 +60,23 @@ export class CatchUp {
     this.#state = state;
   }
 
-  /** Other members may stand in the places of before: what was heard from them counts no more. */
+  /** Forgets what is known about peers, because a member index may belong to another node in the new epoch. */
   beginEpoch(): void {
     this.#peerCommit.fill(0);
     this.#heardTick.fill(-1);
     this.#askTick = -1;
   }
 
-  /** Commit watermark last heard from a member. */
+  /** Returns the highest commit watermark that a member has reported. */
   commitOf(member: MemberIndex): Slot {
     assert(member >= 0 && member < MEMBERS_MAX, 'a member index');
     return this.#peerCommit[member] as Slot;
   }
 
-  /** A candidate that must catch up with this replica first, and cannot: what it needs is missing here. Others may elect it. */
+  /**
+   * Returns true if the candidate would have to catch up from this replica, which has neither the log nor a snapshot
+   * for it. Other members may still elect it.
+   */
   cannotHelp(message: Float64Array): boolean {
     return this.#state.lacksImage && (message[M_SLOT] as Slot) < this.#state.truncationPoint;
   }
@@ -79,15 +87,16 @@ export class CatchUp {
     if (commit > (this.#peerCommit[from] as Slot)) this.#peerCommit[from] = commit;
   }
 
-  /** True for a member that was heard lately. */
+  /** Returns true if the member was heard within the last election timeout. */
   isAlive(member: MemberIndex): boolean {
     const { tick, timing } = this.#state;
     return this.#heardTick[member] !== -1 && tick - this.#heardTick[member] <= timing.electionTimeoutTicks;
   }
 
   /**
-   * First slot that a member lacks which was heard within `ticks` and can still be served from the log; the own next one where nobody does. Who is
-   * below the truncation point needs a snapshot, and who is not heard must not hold the log for ever.
+   * Returns the first slot that a lagging member still needs from the log, or this replica's watermark if there is
+   * none. It ignores members below the truncation point, which need a snapshot, and members not heard within `ticks`,
+   * which must not block truncation.
    */
   neededBy(ticks: number): Slot {
     const state = this.#state;
@@ -101,14 +110,14 @@ export class CatchUp {
   }
 
   /**
-   * The member that is furthest ahead of this replica, the leader where several are; -1 when none is. It may be gone for good: where a question was
-   * not answered the next member that is ahead gets the next one.
+   * Returns the member to fetch from, or -1 if none is ahead. It prefers the one furthest ahead, and the leader in a
+   * tie. That member may be dead, so a retry goes to the next member that is ahead.
    */
   #source(isRetry: boolean): MemberIndex {
     const state = this.#state;
     let best = -1;
     let bestCommit = state.commitWatermark;
-    // Members of later epochs have what this one lacks too.
+    // Members that are already in a later epoch can serve these slots too.
     for (let n = 1; n <= MEMBERS_MAX; n++) {
       const m = (this.#asked + n) % MEMBERS_MAX;
       const commit = this.#peerCommit[m] as Slot;
@@ -122,10 +131,11 @@ export class CatchUp {
   }
 
   /**
-   * Asks for what is missing where nothing has come for a while: for longer than the way there and back, where something is under way.
+   * Requests missing slots if the watermark has not moved for a while. With requests in flight, it waits for the retry
+   * timeout.
    *
-   * ensures K8: asked is only for slots between the own watermark and one that the member told, and for so many at once
-   * ensures K9: no member is asked again before every other one that is ahead was
+   * ensures K8: a request covers a bounded number of slots between this replica's watermark and the peer's
+   * ensures K9: no member is asked again before every other member that is ahead has been asked
    */
   onTick(): void {
     const state = this.#state;
@@ -133,7 +143,7 @@ export class CatchUp {
     if (state.commitWatermark !== this.#progressCommit) {
       this.#progressCommit = state.commitWatermark;
       this.#progressTick = state.tick;
-      // What a leader proposes now may have settled all that was asked for.
+      // The leader's ACCEPTs may already have filled all requested slots.
       if (state.commitWatermark >= this.#askedEnd) this.#askTick = -1;
       return;
     }
@@ -144,12 +154,12 @@ export class CatchUp {
     this.#begin(isAsking);
   }
 
-  /** A candidacy waits for what is missing here: it is asked for at once. */
+  /** Requests the missing slots at once, because a campaign is waiting for them. */
   hurry(): void {
     if (this.#askTick < 0) this.#begin(false);
   }
 
-  /** A chosen value came, and was taken: more may be asked for. */
+  /** Updates the fetch window after a chosen value has been learned, and requests more slots. */
   onLearned(message: Float64Array): void {
     const state = this.#state;
     const pace = this.#pace;
@@ -168,7 +178,7 @@ export class CatchUp {
     else this.#begin(false);
   }
 
-  /** Asks the member that is furthest ahead, from the own watermark on; nobody where none is. */
+  /** Starts fetching at this replica's watermark, if any member is ahead. */
   #begin(isRetry: boolean): void {
     const state = this.#state;
     const source = this.#source(isRetry);
@@ -183,7 +193,7 @@ export class CatchUp {
     this.#ask();
   }
 
-  /** Asks for as much as may be under way, in whole questions; for less only where nothing is. */
+  /** Sends full-sized requests until the window is full. A smaller one is sent only if nothing is in flight. */
   #ask(): void {
     const { window, commitWatermark } = this.#state;
     const told = this.#peerCommit[this.#asked] as Slot;
@@ -222,8 +232,8 @@ export class CatchUp {
   /**
    * Serves chosen values.
    *
-   * ensures K1: only slots in [truncationPoint, commitWatermark) leave (I14)
-   * ensures K3: where the first is truncated, the newest snapshot is offered instead
+   * ensures K1: only slots in [truncationPoint, commitWatermark) are sent (I14)
+   * ensures K3: if the first requested slot is truncated, the newest snapshot is offered instead
    */
   onFetch(message: Float64Array): void {
     const state = this.#state;
@@ -242,7 +252,7 @@ export class CatchUp {
 
   #offer(to: MemberIndex): void {
     const state = this.#state;
-    // The newest may have been found damaged: until there is another there is nothing to offer.
+    // If the newest snapshot was found to be damaged, there is nothing to offer until a new one is taken.
     if (state.snapshotWatermark < state.truncationPoint) return;
     const at = state.send(SNAPSHOT_OFFER, 1 << to, 0);
     const words = state.outbox.words;
@@ -264,9 +274,9 @@ export class CatchUp {
   }
 
   /**
-   * Serves the value of a vote to the leader whose phase 1 demands it.
+   * Serves the value of a vote to a leader that must propose it again after phase 1.
    *
-   * ensures K2: the value is that of the named vote, or a chosen one served as LEARNED
+   * ensures K2: the value is that of the requested vote, or else a chosen value, which is sent as LEARNED
    */
   onFetchVote(message: Float64Array): void {
     const state = this.#state;
@@ -292,9 +302,10 @@ export class CatchUp {
   }
 
   /**
-   * A snapshot of everything below `watermark` is published here; slots below `truncationPoint` are given up.
+   * Records that a snapshot of all slots below `watermark` is published, and that slots below `truncationPoint` may be
+   * deleted.
    *
-   * ensures K4: nothing is truncated that no snapshot holds, or that is not chosen (S16)
+   * ensures K4: only slots that are chosen and covered by a snapshot are truncated (S16)
    */
   published(watermark: Slot, bytes: number, truncationPoint: Slot): void {
     const state = this.#state;
@@ -307,9 +318,10 @@ export class CatchUp {
   }
 
   /**
-   * The newest snapshot here was found damaged and set aside: the one below `watermark` is the newest now; 0 where none is left.
+   * Records that the newest snapshot is damaged. `watermark` is that of the newest remaining one, or 0 if there is
+   * none.
    *
-   * ensures K7: nothing but what is offered to others changes: what was truncated stays so, and nothing more is
+   * ensures K7: only the snapshot offered to others changes; the truncation point stays where it is
    */
   withdrawn(watermark: Slot, bytes: number): void {
     const state = this.#state;
@@ -318,7 +330,10 @@ export class CatchUp {
     state.snapshotBytes = bytes;
   }
 
-  /** Appends promise, truncation point and watermark anew, so that older records may go (S14). Returns the persist sequence. */
+  /**
+   * Appends the promise, truncation point and watermark again, so that older records can be deleted (S14). Returns the
+   * persist sequence.
+   */
   mark(): Sequence {
     const state = this.#state;
     const at = state.outbox.begin(PERSIST_MARK, 0, 0);
@@ -331,10 +346,10 @@ export class CatchUp {
   }
 
   /**
-   * A peer's snapshot of everything below `watermark` was published here and restored.
+   * Records that a peer's snapshot of all slots below `watermark` has been installed.
    *
-   * requires K5: it brings this replica further
-   * ensures  K6: the promise and all votes at or above the watermark stay (S16)
+   * requires K5: the snapshot is ahead of this replica's watermark
+   * ensures  K6: the promise and all votes at or above the watermark are kept (S16)
    */
   install(watermark: Slot, bytes: number): void {
     const state = this.#state;

@@ -1,8 +1,8 @@
 /**
- * A configuration: the members of a group, their places (member index = bit number), its epoch and its quorums; and what this node is in it.
+ * A group's members, their indexes and quorums in one epoch, and this node's role among them.
  *
- *   member    it votes, or follows as a standby
- *   outsider  it is not yet a member, or was removed, or does not know who the members are: it learns and serves what is chosen, and has no voice
+ * A member is either a voter or a standby. A node is an outsider if it has not been added yet, was removed, or does not
+ * know the members. An outsider learns and serves chosen values, but neither votes nor campaigns.
  */
 import { assert } from '../base/assert.ts';
 import { MEMBERS_MAX, NODE_ID_MAX } from '../base/limits.ts';
@@ -11,11 +11,11 @@ import { Quorums } from './quorum.ts';
 
 export class Configuration {
   readonly epoch: Epoch;
-  /** By place; 0 = a free one. */
+  /** The node id at each member index, or 0 if the index is unused. */
   readonly nodeIds: readonly NodeId[];
   readonly self: MemberIndex;
   readonly quorums: Quorums;
-  /** Bit mask of all members but this one; of all places where the members are not known. */
+  /** The mask of all other members. If the members are unknown, it includes every other index. */
   readonly peers: number;
   readonly nodeId: NodeId;
 
@@ -45,7 +45,7 @@ export class Configuration {
     this.peers = (known.length === 0 ? (1 << MEMBERS_MAX) - 1 : others) & ~(1 << self);
   }
 
-  /** An epoch whose members this node does not know. */
+  /** Creates the configuration of an epoch whose members this node does not know. */
   static unknown(epoch: Epoch, self: MemberIndex, nodeId: NodeId): Configuration {
     const places = new Array<NodeId>(MEMBERS_MAX).fill(0);
     return new Configuration(epoch, places, self, new Quorums(MEMBERS_MAX), nodeId);
@@ -60,12 +60,12 @@ export class Configuration {
     return this.nodeIds.some((id) => id !== 0);
   }
 
-  /** False for a standby: it follows and never counts (M6). */
+  /** False for a standby, which follows the log but counts in no quorum (M6). */
   get isVoter(): boolean {
     return this.isMember && ((this.quorums.voters >>> this.self) & 1) === 1;
   }
 
-  /** The first voter from a place on, around; -1 for none where the place is none. */
+  /** Returns the first voter at or after a member index, wrapping around. Returns -1 for a negative index. */
   voterFrom(place: MemberIndex): MemberIndex {
     if (place < 0) return -1;
     let voter = place % this.nodeIds.length;
@@ -73,7 +73,7 @@ export class Configuration {
     return voter;
   }
 
-  /** Member index of a node, or -1. */
+  /** Returns a node's member index, or -1 if it is not a member. */
   indexOf(nodeId: NodeId): MemberIndex {
     return this.nodeIds.indexOf(nodeId);
   }

@@ -1,10 +1,10 @@
 /**
- * When to campaign: suspicion, the status round before a live leader is disturbed, randomized back-off, priority.
- * Liveness only; nothing here can hurt safety.
+ * Decides when to campaign. A pre-vote round keeps a replica from disturbing a live leader, and randomized timeouts
+ * favor the preferred member. This file affects only liveness, never safety.
  *
- *   deadline passed ──▶ STATUS_QUERY to all ──▶ a quorum hears no leader ──▶ (catch up first) ──▶ campaign
- *                                           └▶ somebody hears one: wait another timeout
- *   bound by a lease that it granted: campaign as soon as that is over (S21)
+ *   timeout ──▶ STATUS_QUERY to all ──▶ a quorum hears no leader ──▶ (catch up first) ──▶ campaign
+ *                                   └▶ some member hears a leader: wait for another timeout
+ *   bound by a lease that it granted: campaign as soon as the lease expires (S21)
  * @hot
  */
 import { assert, CONTRACTS, ensures } from '../base/assert.ts';
@@ -29,7 +29,10 @@ import {
 import type { Proposer } from './proposer.ts';
 import { CANDIDATE, FOLLOWER, LEADER, type ReplicaState } from './replica-state.ts';
 
-/** Answers that take up to so many election timeouts still elect a leader. */
+/**
+ * The largest factor by which a candidate stretches its timeouts. Responses that take this many election timeouts still
+ * elect a leader.
+ */
 const PATIENCE_MAX = 4;
 
 export class Election {
@@ -42,16 +45,16 @@ export class Election {
   #heardTick: Tick = -1;
   #heartbeatTick: Tick = 0;
   #queryTick: Tick = -1;
-  /** When the member that is asked in the leader's place is asked again; a campaign waits for the deadline all the same. */
+  /** The tick at which the relay member is polled again. A campaign still waits for `#deadline`. */
   #lookTick: Tick = 0;
   #leaderlessMembers = 0;
-  /** Highest watermark among the leaderless of this round. */
+  /** The highest watermark among the members that hear no leader in this pre-vote round. */
   #leaderlessCommit: Slot = 0;
-  /** Catch up to this watermark, then campaign; 0 = no such plan. */
+  /** The watermark that this replica must reach before it campaigns, or 0 if no campaign is planned. */
   campaignAt: Slot = 0;
-  /** This replica campaigned, and nobody leads since. */
+  /** True if this replica has campaigned and no leader has emerged since. */
   #isAgain = false;
-  /** A campaign is due when the lease that was granted is over. */
+  /** True if a campaign is waiting for a granted lease to expire. */
   #isDue = false;
 
   constructor(state: ReplicaState, proposer: Proposer, contact: LeaderHeartbeat, lease: LeaseGrant, prng: Prng) {
@@ -67,7 +70,10 @@ export class Election {
     return this.#state.preferred === this.#state.configuration.self;
   }
 
-  /** Priority: the preferred member waits the bare timeout, the others draw their jitter on top; who carries a burden waits twice as long. */
+  /**
+   * Returns a randomized election timeout. The preferred member gets a quarter of the jitter, and a member with a full
+   * or slow log waits twice as long.
+   */
   #timeout(): number {
     const timing = this.#state.timing;
     const jitter = this.#prng.range(0, timing.electionJitterTicks);
@@ -75,7 +81,10 @@ export class Election {
     return patience + timing.electionTimeoutTicks + (this.#isPreferred ? jitter >> 2 : jitter);
   }
 
-  /** A new epoch begins here: nobody leads in it. `isFirst`: all expect this replica to campaign, so it waits for nothing. */
+  /**
+   * Resets the election for a new epoch, which has no leader yet. With `isFirst`, this replica is the expected
+   * candidate and campaigns at once.
+   */
   beginEpoch(isFirst: boolean): void {
     this.#heardTick = -1;
     this.#queryTick = -1;
@@ -86,7 +95,7 @@ export class Election {
     this.#deadline = this.#state.tick + this.#timeout();
   }
 
-  /** A sign of life of the leader `member`. */
+  /** Records a message from the leader `member`, and restarts the election timeout. */
   hear(member: MemberIndex): void {
     const state = this.#state;
     assert(member !== state.configuration.self, 'a leader does not hear itself');
@@ -101,7 +110,10 @@ export class Election {
     this.#isAgain = false;
   }
 
-  /** A promise, or a leader's farewell, helps another member to lead: far from here it takes a while until that is heard, and a campaign meanwhile would undo it. */
+  /**
+   * Steps down and restarts the timeout, after promising to a candidate or seeing a leadership transfer. The new
+   * leader's first heartbeat may take a while to arrive, and a campaign in the meantime would depose it.
+   */
   promised(): void {
     const state = this.#state;
     this.#proposer.stepDown();
@@ -112,14 +124,14 @@ export class Election {
     this.#isDue = false;
   }
 
-  /** True while a leader was heard within an election timeout. */
+  /** Returns true if a leader was heard within the last election timeout. */
   hearsLeader(): boolean {
     const state = this.#state;
     if (state.role === LEADER) return this.#contact.hasQuorum();
     return this.#heardTick >= 0 && state.tick - this.#heardTick < state.timing.electionTimeoutTicks;
   }
 
-  /** The member is known to be down (its thread died): do not wait the whole timeout for it. */
+  /** Shortens the election timeout because `member` is known to be down, for example because its thread has died. */
   suspect(member: MemberIndex): void {
     const state = this.#state;
     if (state.role === LEADER || (state.leaderHint !== member && state.leaderHint !== -1)) return;
@@ -133,9 +145,11 @@ export class Election {
   }
 
   /**
-   * One tick: a leader shows that it lives, a follower that hears none asks the others.
+   * On each tick, a leader sends heartbeats when they are due, and a follower that hears no leader starts a pre-vote
+   * round.
    *
-   * ensures C4: by time alone nobody campaigns but the only voter, or who has caught up as it planned, or waited for a lease to end (S21)
+   * ensures C4: a tick starts a campaign only for a sole voter, or if one was deferred until catch-up or lease expiry
+   * (S21)
    */
   onTick(): void {
     const state = this.#state;
@@ -146,13 +160,13 @@ export class Election {
     if (CONTRACTS) ensures(wasCandidate || isPlanned || state.role !== CANDIDATE, 'C4: time alone elects nobody');
   }
 
-  /** A standby asks too: it may have slept through its removal, and nobody else would tell it (M20). */
+  /** A standby also queries the others. It may have missed its own removal, and would not find out otherwise (M20). */
   get #mayAsk(): boolean {
     const { hasState, isHeld, configuration, nextEpochSlot } = this.#state;
     return hasState && configuration.isMember && nextEpochSlot === 0 && !isHeld;
   }
 
-  /** Who has no state, no vote, or no open slot left in this epoch does not stand for leader. */
+  /** A replica may campaign only if it is a voter, has state, and its epoch has not ended. */
   get #mayStand(): boolean {
     return this.#mayAsk && this.#state.configuration.isVoter;
   }
@@ -206,9 +220,10 @@ export class Election {
   }
 
   /**
-   * Where a member that forgot asks for a ballot above all that it may have promised, the leader takes one (S12).
+   * Answers a status query. If a member that lost its state asks for a ballot above all its possible promises, the
+   * leader campaigns again (S12).
    *
-   * ensures C3: a question makes nobody promise anything but a leader that is asked to take another ballot
+   * ensures C3: a query changes no promise, except that of a leader that is asked for a new ballot
    */
   onStatusQuery(message: Float64Array): void {
     const state = this.#state;
@@ -221,23 +236,26 @@ export class Election {
     if (CONTRACTS) ensures(state.promisedBallot === promised || isAskedToElect, 'C3: a question promises nothing');
   }
 
-  /** The answer names the nonce of its question; a leader adds the end of what its phase 1 found (S12). */
+  /**
+   * The response repeats the query's nonce. A leader also reports the end of the slots that its phase 1 recovered
+   * (S12).
+   */
   answerStatus(message: Float64Array): void {
     const state = this.#state;
     const at = state.send(STATUS_REPLY, 1 << (message[M_FROM] as MemberIndex), state.promiseSequence);
     const words = state.outbox.words;
     const asked = message[M_COMMIT] as Slot;
     words[at + M_BALLOT] = state.promisedBallot;
-    // Nobody waits to catch up with a replica that lacks what it needs.
+    // Without a snapshot to serve, hide that this replica is ahead, or the sender would wait to catch up from it.
     words[at + M_COMMIT] = state.lacksImage && asked < state.commitWatermark ? asked : state.commitWatermark;
-    // A leader that asks is none any more: it began anew while others rested.
+    // If the leader itself is asking, it has restarted while the group was quiesced and no longer leads.
     words[at + STATUS_REPLY_HEARS] = this.hearsLeader() && state.leaderHint !== message[M_FROM] ? 1 : 0;
     words[at + STATUS_REPLY_LEADER] = state.leaderHint + 1;
     words[at + STATUS_REPLY_END] = state.role === LEADER ? this.#proposer.recoveryEnd : 0;
     words[at + STATUS_REPLY_NONCE] = message[STATUS_QUERY_NONCE];
   }
 
-  /** A leader goes through phase 1 again in a fresh ballot. */
+  /** Makes the leader repeat phase 1 with a new ballot. */
   #campaignAnew(): void {
     assert(this.#state.role === LEADER, 'only a leader is asked for another ballot');
     this.#proposer.stepDown();
@@ -245,9 +263,9 @@ export class Election {
   }
 
   /**
-   * May start a campaign, or plan one for when this replica has caught up.
+   * Counts a pre-vote. With a quorum, it starts a campaign or defers it until this replica has caught up.
    *
-   * ensures C1: who campaigns heard from a leader quorum, itself included, and from none of them that a leader lives
+   * ensures C1: a campaign starts only if a leader quorum, including this replica, hears no leader
    */
   onStatusReply(message: Float64Array): void {
     const state = this.#state;
@@ -273,7 +291,10 @@ export class Election {
     }
   }
 
-  /** The leader lives, and is not heard here: `member` passes on what is meant for it, and says often how far the others are. */
+  /**
+   * The leader is alive but unreachable from here. `member` relays messages to it, and is polled for the commit
+   * watermark.
+   */
   #reachThrough(member: MemberIndex): void {
     const state = this.#state;
     state.relay = member;
@@ -283,9 +304,9 @@ export class Election {
   }
 
   /**
-   * The leader asked this replica to take over, and has given up its lease.
+   * Campaigns at once, because the leader has asked this replica to take over and has given up its lease.
    *
-   * ensures C2: nobody campaigns for a leader below its own promise
+   * ensures C2: a request from a ballot below this replica's promise starts no campaign
    */
   onTransfer(message: Float64Array): void {
     const state = this.#state;
@@ -299,7 +320,7 @@ export class Election {
       ensures(state.promisedBallot === promised || message[M_BALLOT] >= promised, 'C2: a stale leader moves nobody');
   }
 
-  /** Every candidacy begins here. */
+  /** Starts a campaign, or defers it while a granted lease lasts. All campaigns go through here. */
   #campaign(isAppointed: boolean): void {
     const state = this.#state;
     assert(state.role !== LEADER, 'a leader does not campaign');
@@ -307,7 +328,7 @@ export class Election {
     this.#isDue = state.mayLead && !this.#lease.allowsCampaign(state.releasedBallot);
     if (this.#isDue || !state.mayLead) return;
     state.isAppointed = isAppointed;
-    // The candidacy before this one led nowhere: its answers may have come when nobody waited for them any more.
+    // The previous campaign failed, perhaps because its responses arrived after the timeout.
     if (this.#isAgain && state.timeoutFactor < PATIENCE_MAX) state.timeoutFactor *= 2;
     this.#isAgain = true;
     state.relay = -1;
@@ -316,7 +337,7 @@ export class Election {
     this.#proposer.campaign();
   }
 
-  /** A candidacy met a member that is ahead: catch up to `commit`, then try again. */
+  /** Abandons a campaign because a member is ahead. It is retried once this replica has reached `commit`. */
   postpone(commit: Slot): void {
     assert(this.#state.role === CANDIDATE, 'only a candidate postpones');
     this.#proposer.stepDown();

@@ -1,11 +1,10 @@
 /**
- * How much may be on its way to a replica that catches up, and how long an answer is awaited: as the way between the two allows. Slots are those
- * of values; to the sender of a snapshot each part is one.
+ * Flow control for catch-up, modeled on TCP's congestion window. It limits the slots in flight and sets the retry
+ * timeout. A snapshot sender uses it too, and counts each part as a slot.
  *
- *   slots under way:  doubled per round trip ──loss──▶ few again, doubled up to half of what was too much, then an eighth more per round trip
- *
- * What is under way is bounded by bytes too, so that neither the ring of the member that answers nor the link behind it overflows. A far member
- * may have more under way than a near one: the link holds it.
+ * The window doubles every round trip. After a loss it restarts small, doubles up to half its former size, and then
+ * grows by an eighth per round trip. It is also limited in bytes, so that the serving member's ring does not overflow.
+ * That limit rises with the round-trip time, because a longer link holds more data.
  * @hot
  */
 
@@ -13,38 +12,44 @@ import { assert } from '../base/assert.ts';
 import { PEER_RING_BYTES, VALUE_BYTES_MAX } from '../base/limits.ts';
 import { RetryTimeout } from '../base/retry-timeout.ts';
 
-/** Slots of one question: what a member serves at once. */
+/** The most slots that one request asks for and one response serves. */
 export const FETCH_SLOTS_MAX = 16;
-/** Slots under way at most for each tick of the way: the member that serves them may have to read each from its disk, and leads perhaps. */
+/**
+ * The most slots in flight per tick of round-trip time. The serving member may be the leader, and may have to read each
+ * slot from disk.
+ */
 export const FETCH_SLOTS_PER_TICK = 64;
-/** Ticks without progress after which a gap is taken for a loss: longer than a busy thread is kept from its turn. */
+/**
+ * A gap counts as a loss after this many ticks without progress. That is longer than a busy thread waits to be
+ * scheduled.
+ */
 export const STUCK_TICKS = 5;
-/** An answer is awaited for so long at most: twice the longest way there and back. */
+/** The longest retry timeout, which is twice the longest supported round trip. */
 const PATIENCE_TICKS_MAX = 128;
-/** Bytes that one question may bring, and that may be under way for each STUCK_TICKS of the way: parts of a peer ring. */
+/** The most bytes for one request, and the most bytes in flight per STUCK_TICKS of round-trip time. */
 const QUESTION_BYTES = PEER_RING_BYTES / 4;
 const WINDOW_BYTES = PEER_RING_BYTES / 2;
-/** The largest value of late counts for the next ones: it fades by a sixteenth per value. */
+/** The expected value size is the recent maximum, which decays by this fraction with each value. */
 const FADING = 1 / 16;
 
 export class FetchWindow {
-  /** Slots that may be under way now. */
+  /** The current window in slots. */
   #slots = FETCH_SLOTS_MAX;
-  /** Up to it `#slots` grows with every slot that comes. */
+  /** The slow-start threshold: below it, the window grows by one for each slot received. */
   #steepBelow = Number.POSITIVE_INFINITY;
   readonly #wait = new RetryTimeout(STUCK_TICKS, PATIENCE_TICKS_MAX);
-  /** Ticks of the fastest answer of this catch-up: it did not wait behind others. */
+  /** The shortest response time of this catch-up, which estimates the round trip without queueing. */
   #wayTicks = 0;
-  /** Bytes of a value, as to be expected. */
+  /** The expected size of a value. */
   #valueBytes = 0;
 
-  /** Slots that one question asks for. */
+  /** The number of slots to ask for in one request. */
   get question(): number {
     const fitting = Math.floor(QUESTION_BYTES / (this.#valueBytes + 1));
     return fitting < 1 ? 1 : fitting < FETCH_SLOTS_MAX ? fitting : FETCH_SLOTS_MAX;
   }
 
-  /** Slots that may be under way in all. */
+  /** The number of slots that may be in flight. */
   get window(): number {
     const ways = 1 + Math.floor(this.#wayTicks / STUCK_TICKS);
     const fitting = Math.floor((ways * WINDOW_BYTES) / (this.#valueBytes + 1));
@@ -52,12 +57,12 @@ export class FetchWindow {
     return slots < 1 ? 1 : slots;
   }
 
-  /** Ticks without progress after which what is under way counts as lost. */
+  /** The number of ticks without progress after which the requests in flight count as lost. */
   get patience(): number {
     return this.#wait.time;
   }
 
-  /** Another catch-up begins; the way is as long as it was. */
+  /** Resets the window for a new catch-up, and keeps the last response time. */
   begin(): void {
     this.#slots = FETCH_SLOTS_MAX;
     this.#steepBelow = Number.POSITIVE_INFINITY;
@@ -65,20 +70,20 @@ export class FetchWindow {
     this.#wayTicks = this.#wait.answerTime;
   }
 
-  /** An answer came `ticks` after its question. */
+  /** Records that a response arrived `ticks` after its request. */
   answered(ticks: number): void {
     this.#wait.answered(ticks);
     if (ticks < this.#wayTicks || this.#wayTicks === 0) this.#wayTicks = ticks;
   }
 
-  /** A value of `bytes` came. */
+  /** Records the size of a received value. */
   measure(bytes: number): void {
     assert(bytes <= VALUE_BYTES_MAX, 'no value is larger than the largest');
     const faded = this.#valueBytes * (1 - FADING);
     this.#valueBytes = bytes > faded ? bytes : faded;
   }
 
-  /** So many slots are settled that were missing: as many and more may follow. */
+  /** Grows the window after `slots` missing slots were learned. */
   progress(slots: number): void {
     assert(slots > 0, 'progress is forward');
     this.#slots += this.#slots < this.#steepBelow ? slots : slots / 8;
@@ -86,9 +91,9 @@ export class FetchWindow {
     if (this.#slots > most) this.#slots = most;
   }
 
-  /** What was under way did not come. */
+  /** Shrinks the window after a timeout. */
   lost(): void {
-    // So few were not too many: the way is longer than was thought, or nobody is there.
+    // A very small window cannot have caused the loss, so it does not lower the threshold.
     if (this.#slots >= 2 * FETCH_SLOTS_MAX) this.#steepBelow = this.#slots / 2;
     this.#slots = FETCH_SLOTS_MAX;
     this.#wait.lost();

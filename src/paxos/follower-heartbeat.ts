@@ -1,9 +1,9 @@
 /**
- * What a member answers to the leader's heartbeats: that it follows, at promise = ballot and once that is durable, and that it grants the lease.
+ * A follower's response to the leader's heartbeats. It confirms that the follower has promised the leader's ballot, and
+ * grants the lease.
  *
- *   HEARTBEAT ─▶ below the promise: REJECT
- *             └▶ promise = its ballot, lease granted ─▶ HEARTBEAT_REPLY, held until the promise is durable
- *
+ *   HEARTBEAT ─▶ ballot below the promise: REJECT
+ *             └▶ promise the ballot, grant the lease ─▶ HEARTBEAT_REPLY, held until the promise is durable
  * @hot
  */
 import { CONTRACTS, ensures, requires } from '../base/assert.ts';
@@ -53,12 +53,12 @@ export class FollowerHeartbeat {
   }
 
   /**
-   * A heartbeat at or above the promise, of the leader that this replica follows. The answer counts what the heartbeat says to be chosen: a leader that
-   * closes waits for that.
+   * Answers a heartbeat whose ballot is at or above the promise. The response's watermark already reflects the
+   * heartbeat's, because a closing leader waits for that.
    *
-   * requires H1: a heartbeat comes from a leader
-   * ensures  H3: no lease is granted by a member that voted for a stop-sign (S10)
-   * ensures  H2: it is answered only at promise = its ballot, once that promise is durable (S20)
+   * requires H1: the message is a HEARTBEAT
+   * ensures  H3: a member that has voted for a stop-sign grants no lease (S10)
+   * ensures  H2: the response is sent only once the promise of the heartbeat's ballot is durable (S20)
    */
   answer(message: Float64Array): void {
     const state = this.#state;
@@ -82,13 +82,13 @@ export class FollowerHeartbeat {
     if (CONTRACTS) ensures(state.promisedBallot === ballot, 'H2: answered at promise = ballot only');
   }
 
-  /** A leader hands over: its last watermark spares its successor a question. */
+  /** Learns the watermark from a leader's TRANSFER, which saves the successor a fetch. */
   hearLast(message: Float64Array): void {
     if (message[M_BALLOT] === this.#state.promisedBallot)
       this.#learner.hear(message[M_BALLOT] as Ballot, message[M_COMMIT] as Slot);
   }
 
-  /** A heartbeat of a leader that is none any more. */
+  /** Rejects a heartbeat from a deposed leader. */
   reject(to: MemberIndex, ballot: Ballot): void {
     const state = this.#state;
     const at = state.send(REJECT, 1 << to, state.promiseSequence);

@@ -1,7 +1,9 @@
 /**
- * The leader's heartbeat rounds: who still follows, and which rounds an accept quorum has answered.
- * A round confirms that no higher ballot had finished phase 1 when it was answered, so reads that arrived before it started are
- * linearizable at its read index (I19, S20); a leader that no quorum answers steps down (I18). Each round asks for the lease anew (lease.ts).
+ * The leader's heartbeat rounds. They track which members still follow, and which rounds an accept quorum has answered.
+ *
+ * An answered round proves that no higher ballot had finished phase 1, so reads that arrived before the round began are
+ * linearizable (I19, S20). A leader without answers from a quorum steps down (I18). Each round also renews the lease
+ * (lease.ts).
  * @hot
  */
 import { assert, CONTRACTS, ensures } from '../base/assert.ts';
@@ -26,22 +28,22 @@ import {
 } from './message.ts';
 import type { ReplicaState } from './replica-state.ts';
 
-/** Reads have no end in this epoch. A small number: Infinity would make a heap number of each round that is confirmed. */
+/** The value of `#readsEnd` while no stop-sign is proposed. Infinity would make V8 box each confirmed round number. */
 const NO_END = -1;
 
 export class LeaderHeartbeat {
   readonly #state: ReplicaState;
   readonly lease: Lease;
-  /** Serial of the last round begun; grows over all leaderships. */
+  /** The number of the last round that began. It keeps growing across leaderships. */
   roundSerial = 0;
-  /** Highest round that an accept quorum has answered in this leadership. */
+  /** The highest round that an accept quorum has answered in this leadership. */
   confirmedRound = 0;
-  /** Rounds above it confirm no read: a stop-sign was proposed before they began (M12). */
+  /** Later rounds confirm no reads, because they began after a stop-sign was proposed (M12). */
   #readsEnd = NO_END;
-  /** Rounds above it belong to this leadership. */
+  /** Only later rounds belong to this leadership. */
   #firstRound = 0;
   readonly #lastRound = new Float64Array(MEMBERS_MAX);
-  /** Members that said in their last answer that others should lead; a bit each. */
+  /** The mask of members whose last response said that they should not lead. */
   #burdened = 0;
   readonly #lastReplyTick = new Float64Array(MEMBERS_MAX);
 
@@ -50,7 +52,7 @@ export class LeaderHeartbeat {
     this.lease = lease;
   }
 
-  /** A leadership begins: earlier answers count no more, and everybody has one election timeout to answer. */
+  /** Starts a leadership. Earlier responses no longer count, and each member has one election timeout to respond. */
   reset(): void {
     this.confirmedRound = this.roundSerial;
     this.#firstRound = this.roundSerial;
@@ -62,9 +64,10 @@ export class LeaderHeartbeat {
   }
 
   /**
-   * Before a stop-sign is proposed: the members of the next epoch owe this leadership nothing.
+   * Ends lease and quorum reads before a stop-sign is proposed, because the next epoch's members are not bound by this
+   * leader.
    *
-   * ensures Q4: there is no lease any more, and no round begun from now on confirms a read (M11, M12)
+   * ensures Q4: the lease is revoked, and no round that begins from now on confirms a read (M11, M12)
    */
   endReads(): void {
     this.#readsEnd = this.roundSerial;
@@ -72,7 +75,7 @@ export class LeaderHeartbeat {
     if (CONTRACTS) ensures(this.lease.askedMs === 0, 'Q4: no lease is asked for in this epoch');
   }
 
-  /** Sends one HEARTBEAT to all; returns the round's serial. */
+  /** Sends a HEARTBEAT to all members and returns the round's number. */
   beginRound(ballot: Ballot): number {
     const state = this.#state;
     assert(ballot === state.promisedBallot, 'a leader stands by the ballot that it promised');
@@ -93,16 +96,16 @@ export class LeaderHeartbeat {
     return this.roundSerial;
   }
 
-  /** Any answer in the leader's ballot is a sign of life. */
+  /** Records that a member is alive. Any response in the leader's ballot counts. */
   onContact(from: MemberIndex): void {
     assert(from !== this.#state.configuration.self, 'contact is with others');
     this.#lastReplyTick[from] = this.#state.tick;
   }
 
   /**
-   * A member answered a round with its promise at the leader's ballot.
+   * Handles a HEARTBEAT_REPLY in the leader's ballot.
    *
-   * ensures Q5: what is known of a member's application is what its newest answer says
+   * ensures Q5: a member's vote payload is the one from its response to the newest round
    */
   onAnswer(message: Float64Array): void {
     const from = message[M_FROM] as MemberIndex;
@@ -117,11 +120,11 @@ export class LeaderHeartbeat {
   }
 
   /**
-   * `stamp` is not 0 where the lease was granted.
+   * Counts a member's response to `round`. `stamp` is nonzero if it granted the lease.
    *
-   * requires Q1: the round began here
-   * ensures  Q2: a round is confirmed by an accept quorum of answers to it or to later ones (I19), and never taken back
-   * ensures  Q3: whoever answered counts for the leader's quorum during an election timeout (I18)
+   * requires Q1: this leader began the round
+   * ensures  Q2: a round stays confirmed once an accept quorum has answered it or later ones (I19)
+   * ensures  Q3: the member counts toward the leader's quorum for one election timeout (I18)
    */
   onReply(from: MemberIndex, round: number, isBurdened: boolean, stamp = 0): void {
     assert(round <= this.roundSerial, 'Q1: a round is answered after it began');
@@ -133,7 +136,7 @@ export class LeaderHeartbeat {
     this.#confirm(round);
   }
 
-  /** `round` was answered: it, or a round before it that others are at, may have its quorum now. */
+  /** After a response to `round`, checks whether it or an earlier round now has a quorum. */
   #confirm(round: number): void {
     const { nodeIds, quorums } = this.#state.configuration;
     for (let m = 0; m < nodeIds.length; m++) {
@@ -146,7 +149,7 @@ export class LeaderHeartbeat {
     if (CONTRACTS) ensures(this.confirmedRound >= this.#firstRound, 'Q2: of this leadership');
   }
 
-  /** Members that answered `round` or a later one, a bit each. */
+  /** Returns the mask of members that have answered `round` or a later one. */
   #answeredBy(round: number): number {
     let members = 0;
     for (let m = 0; m < this.#state.configuration.nodeIds.length; m++)
@@ -154,18 +157,21 @@ export class LeaderHeartbeat {
     return members;
   }
 
-  /** True for a member that answered a round of this leadership lately: who has forgotten its votes answers none before it has them back. */
+  /**
+   * Returns true if the member has recently answered a round of this leadership. A member that lost its state answers
+   * none until it has rejoined.
+   */
   takesPart(member: MemberIndex): boolean {
     return this.#lastRound[member] > 0 && !this.isSilent(member);
   }
 
-  /** True for a member that has answered nothing for an election timeout of this leadership. */
+  /** Returns true if the member has not responded for an election timeout during this leadership. */
   isSilent(member: MemberIndex): boolean {
     const { timing, tick } = this.#state;
     return this.#lastReplyTick[member] < tick - timing.electionTimeoutTicks;
   }
 
-  /** True for another member that votes, answered lately and carries no burden. */
+  /** Returns true if the member is another voter that responded recently and is willing to lead. */
   isFit(member: MemberIndex): boolean {
     const { configuration, timing, tick } = this.#state;
     const fit = configuration.quorums.voters & ~this.#burdened;
@@ -173,7 +179,7 @@ export class LeaderHeartbeat {
     return isOther && this.#lastReplyTick[member] >= tick - 3 * timing.heartbeatTicks;
   }
 
-  /** Of the members that answered lately and carry no burden the one that knows most chosen; -1 where there is none. */
+  /** Returns the member with the highest watermark among those for which `isFit` holds, or -1. */
   successor(catchUp: CatchUp): MemberIndex {
     const { configuration } = this.#state;
     let best = -1;
@@ -184,7 +190,10 @@ export class LeaderHeartbeat {
     return best;
   }
 
-  /** Gives up the lease, then asks `member` to campaign: whoever granted the lease to `ballot` may promise to it (S21). */
+  /**
+   * Gives up the lease and asks `member` to campaign. Members that granted the lease to `ballot` may then promise to it
+   * (S21).
+   */
   transfer(ballot: Ballot, member: MemberIndex, isAppointed: boolean): void {
     const state = this.#state;
     if (member === state.configuration.self) return;
@@ -195,12 +204,12 @@ export class LeaderHeartbeat {
     state.outbox.words[at + TRANSFER_APPOINTS] = isAppointed ? 1 : 0;
   }
 
-  /** True where a quorum has answered the round before the last one already: answers take no longer than the timing allows for. */
+  /** True if a quorum has answered the previous round already, so responses are as fast as the timing assumes. */
   get isPrompt(): boolean {
     return this.confirmedRound > this.#firstRound && this.roundSerial - this.confirmedRound <= 1;
   }
 
-  /** True while enough members answered within an election timeout (I18). */
+  /** Returns true if a quorum has responded within the election timeout (I18). */
   hasQuorum(): boolean {
     const state = this.#state;
     const oldest = state.tick - state.timing.electionTimeoutTicks * state.timeoutFactor;

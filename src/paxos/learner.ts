@@ -1,7 +1,6 @@
 /**
- * The learner: which slots are chosen, and the contiguous commit watermark.
- * The leader learns from votes; everybody else from the leader's watermark (only where the local vote is of the leader's
- * ballot, S5) or from chosen values that a peer serves.
+ * The learner, which tracks chosen slots and the commit watermark. The leader learns from votes. A follower learns from
+ * the leader's watermark if its own vote has the leader's ballot (S5), and otherwise from values that a peer serves.
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
@@ -18,9 +17,9 @@ export class Learner {
   }
 
   /**
-   * A leader's watermark was heard.
+   * Records a leader's commit watermark.
    *
-   * ensures L1: heardBallot never decreases; the watermark of one ballot never decreases
+   * ensures L1: heardBallot never decreases, and neither does the watermark within one ballot
    */
   hear(ballot: Ballot, commit: Slot): void {
     const state = this.#state;
@@ -34,7 +33,7 @@ export class Learner {
     this.maybeAdvance();
   }
 
-  /** True where the slot's value held here is known chosen (I11). */
+  /** Returns true if the value that this replica holds for the slot is known to be chosen (I11). */
   isLearned(slot: Slot): boolean {
     const state = this.#state;
     const i = state.window.index(slot);
@@ -45,10 +44,10 @@ export class Learner {
   }
 
   /**
-   * Moves the commit watermark over every learned slot without a gap, and emits COMMIT once.
+   * Advances the commit watermark over consecutive learned slots, and emits one COMMIT.
    *
-   * ensures L2: the watermark never decreases and passes learned slots only (I13)
-   * ensures L7: it stops behind a stop-sign: what stands above in this epoch is void (I25, M1, M4)
+   * ensures L2: the watermark never decreases and passes only learned slots (I13)
+   * ensures L7: it stops after a stop-sign, because later slots of this epoch are void (I25, M1, M4)
    */
   maybeAdvance(): void {
     const state = this.#state;
@@ -69,9 +68,9 @@ export class Learner {
   }
 
   /**
-   * An accept quorum voted for the slot in this leader's ballot.
+   * Marks a slot as chosen because an accept quorum has voted for it in this leader's ballot.
    *
-   * requires L3: the value is recorded here
+   * requires L3: this replica has recorded the value
    */
   choose(slot: Slot): void {
     const window = this.#state.window;
@@ -81,10 +80,10 @@ export class Learner {
   }
 
   /**
-   * A chosen value served by a peer.
+   * Handles a chosen value that a peer has served.
    *
    * requires L4: kind is LEARNED
-   * ensures  L5: the slot is learned with the message's value, persisted unless the same value was recorded (I12)
+   * ensures  L5: the slot is learned with the message's value, which is persisted unless it was already recorded (I12)
    * ensures  L6: a learned slot never changes its value
    */
   onLearned(message: Float64Array): void {

@@ -1,13 +1,14 @@
 /**
- * The acceptor's end of a lease: for a while it answers no PREPARE but those of the leader that it granted the lease to (S21).
- * It counts from receipt by its own clock, the drift of both clocks added, so it lasts longer than the leader's lease in any case.
+ * The acceptor's side of a lease. While the grant lasts, the acceptor answers PREPARE only from the leaseholder (S21).
+ * It measures the grant from the heartbeat's arrival and adds the drift of both clocks, so the grant always outlasts
+ * the leader's lease.
  *
- *   free ── HEARTBEAT that asks, at promise = its ballot ──▶ bound to (leader, ballot) until a time
- *   restart ──▶ bound to nobody for one whole lease: it may have granted one before
- *   bound ── time is up, or the leader gave the lease up (transfer) ──▶ free
+ *   free ── HEARTBEAT that requests a lease ──▶ bound to (leader, ballot) until a deadline
+ *   restart ──▶ blocks all candidates for one lease, because it may have granted one before
+ *   bound ── the deadline passes, or the leader gives up the lease in a transfer ──▶ free
  *
- * Why a later leader's grant may replace one that still lasts here: that leader was elected, so among its prepare quorum, which met the
- * grants of the earlier lease, all were free of it before they promised.
+ * A later leader's grant may replace one that has not expired here. That leader's prepare quorum overlaps the members
+ * that granted the earlier lease, and they promised only after they were free of it.
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
@@ -15,17 +16,20 @@ import type { Ballot, MemberIndex } from '../base/types.ts';
 import type { LeaseTerms, ReplicaState } from './replica-state.ts';
 
 const MILLION = 1e6;
-/** Clocks are told in whole milliseconds. */
+/** Clock readings are sent as whole milliseconds. */
 const ROUNDING_MS = 1;
-/** A candidate waits a little longer than its own promise, so that those who heard the last heartbeat after it are free too. */
+/**
+ * A candidate waits this fraction of a lease beyond its own grant, so that members that received the last heartbeat
+ * later are free too.
+ */
 const CANDIDATE_MARGIN = 1 / 16;
 
 export class LeaseGrant {
   readonly #state: ReplicaState;
   readonly #terms: LeaseTerms;
-  /** How much longer than a lease its promise lasts. */
+  /** The factor by which a grant is longer than its lease. */
   readonly #stretch: number;
-  /** Member that holds the lease granted here last, -1 = nobody may pass. */
+  /** The member that holds the lease, or -1 if the grant blocks all candidates. */
   #holder: MemberIndex = -1;
   #ballot: Ballot = 0;
   readonly #untilMs = new Float64Array(1).fill(Number.NEGATIVE_INFINITY);
@@ -37,7 +41,7 @@ export class LeaseGrant {
     assert(this.#stretch >= 1, 'a promise lasts at least as long as its lease');
   }
 
-  /** A life begins with what was recovered: where something was promised before, a lease may have been granted too. */
+  /** Called after recovery. If this acceptor has ever promised, it may also have granted a lease that still lasts. */
   restart(): void {
     const state = this.#state;
     if (this.#terms.leaseMs === 0 || state.promisedBallot === 0 || state.configuration.peers === 0) return;
@@ -46,7 +50,7 @@ export class LeaseGrant {
     this.#untilMs[0] = state.clock[0] + this.#lengthOf(this.#terms.leaseMs);
   }
 
-  /** A new epoch begins here: nothing was granted in it (M22). */
+  /** Releases the grant at the start of a new epoch, in which nothing has been granted (M22). */
   release(): void {
     this.#holder = -1;
     this.#untilMs[0] = Number.NEGATIVE_INFINITY;
@@ -57,12 +61,12 @@ export class LeaseGrant {
   }
 
   /**
-   * A heartbeat in `ballot` of `from` asks for a lease of `askedMs`; the clock was read after it came. Returns the stamp to answer with: the
-   * clock in whole milliseconds plus 1, or 0 where nothing is granted.
+   * Grants the lease that a heartbeat requests. The clock must have been read after the heartbeat arrived. Returns the
+   * stamp for the response: the clock in whole milliseconds plus 1, or 0 if no lease is granted.
    *
-   * requires G1: `ballot` is promised here
-   * ensures  G2: a grant binds this acceptor for longer than the lease lasts, whatever both clocks do within the bound
-   * ensures  G3: nothing longer than this member's own terms is granted: a restart waits for those
+   * requires G1: this acceptor has promised `ballot`
+   * ensures  G2: the grant outlasts the lease for any clock drift within the bound
+   * ensures  G3: no lease longer than this member's own `leaseMs` is granted, since a restart waits only that long
    */
   grant(from: MemberIndex, ballot: Ballot, askedMs: number): number {
     const state = this.#state;
@@ -80,9 +84,11 @@ export class LeaseGrant {
   }
 
   /**
-   * True where a PREPARE of `from` may be answered; `released`: ballot whose leader gave its lease up for this candidate, 0 = none.
+   * Returns true if a PREPARE from `from` may be answered. `released` is the ballot whose leader gave up its lease for
+   * this candidate, or 0.
    *
-   * ensures G4: while bound, only the holder passes, or whom a leader of the granted or a later ballot made way for
+   * ensures G4: while bound, it admits only the holder, or the successor named by a leader of the granted or a later
+   * ballot
    */
   allows(from: MemberIndex, released: Ballot): boolean {
     const isOver = this.#state.clock[0] > this.#untilMs[0];
@@ -92,7 +98,7 @@ export class LeaseGrant {
     return allows;
   }
 
-  /** True where this member itself may campaign. */
+  /** Returns true if no grant keeps this member from campaigning. */
   allowsCampaign(released: Ballot): boolean {
     if (released > 0 && released >= this.#ballot) return true;
     const margin = this.#terms.leaseMs * CANDIDATE_MARGIN;

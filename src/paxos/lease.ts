@@ -1,11 +1,12 @@
 /**
- * The leader's lease: for how long it may answer reads from its own state without asking anybody (I22, S20, S21).
+ * The leader's lease: the time during which it may answer reads without contacting a quorum (I22, S20, S21).
  *
- *   leader    round r leaves at s ───────────────── may read until s + leaseMs, by its own clock ──┤
+ *   leader    round r is sent at s ──────────────── may read until s + leaseMs, by its own clock ──┤
  *   follower          receipt ── no PREPARE of others until receipt + leaseMs · (1 + drift) / (1 - drift) ──┤
  *
- * Members that granted meet every prepare quorum, so nobody is elected before the lease is over; what the grants are is `lease-promise.ts`.
- * A grant names the follower's clock: a clock that runs off from the leader's faster than the stated bound is found, and counts no more.
+ * The members that granted the lease overlap every prepare quorum, so no other leader is elected before it expires.
+ * lease-grant.ts has their side. Each grant carries the follower's clock, and the leader ignores followers whose clock
+ * drifts from its own by more than the bound.
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
@@ -15,25 +16,25 @@ import { LEADER, type LeaseTerms, type ReplicaState } from './replica-state.ts';
 
 export const NO_LEASE: LeaseTerms = { leaseMs: 0, driftPpm: 0, countsSuspend: false };
 
-/** Rounds whose time of sending is known; answers to older ones count for no lease. A power of two. */
+/** The number of rounds whose send time is kept, a power of two. Responses to older rounds do not extend the lease. */
 const ROUNDS_KEPT = 1024;
-/** A clock is compared with what it said so long ago at most. */
+/** A member's clock is compared with a reference reading that is at most this old. */
 const COMPARE_MS = 10_000;
 const MILLION = 1e6;
 
 export class Lease {
   readonly #state: ReplicaState;
   readonly #terms: LeaseTerms;
-  /** Time of sending by round, and which round that was. */
+  /** The send time and number of recent rounds, in circular buffers. */
   readonly #sentMs = new Float64Array(ROUNDS_KEPT);
   readonly #sentRound = new Float64Array(ROUNDS_KEPT);
-  /** By member: when the newest round that it granted was sent. */
+  /** For each member, the send time of the newest round in which it granted the lease. */
   readonly #grantedMs = new Float64Array(MEMBERS_MAX);
-  /** By member: bounds of its clock minus this one at a time, the reference of later comparisons. */
+  /** For each member, the bounds of its clock's offset from this one at the reference reading. */
   readonly #lowOffset = new Float64Array(MEMBERS_MAX);
   readonly #highOffset = new Float64Array(MEMBERS_MAX);
   readonly #comparedMs = new Float64Array(MEMBERS_MAX);
-  /** Members whose clock left the bound in this leadership. */
+  /** The mask of members whose clock has exceeded the drift bound during this leadership. */
   doubtedMembers = 0;
   #isRevoked = false;
 
@@ -44,12 +45,12 @@ export class Lease {
     this.#terms = terms;
   }
 
-  /** What a HEARTBEAT asks for. */
+  /** The lease length that heartbeats request, or 0 for none. */
   get askedMs(): number {
     return this.#terms.countsSuspend && !this.#isRevoked ? this.#terms.leaseMs : 0;
   }
 
-  /** A leadership begins: nobody has granted it anything. */
+  /** Starts a leadership without any grants. */
   begin(): void {
     this.#grantedMs.fill(Number.NEGATIVE_INFINITY);
     this.#comparedMs.fill(Number.NEGATIVE_INFINITY);
@@ -58,7 +59,7 @@ export class Lease {
     this.#isRevoked = false;
   }
 
-  /** A round leaves: the clock was read before, so the lease counts from no later than the sending. */
+  /** Records the start of a round. The clock was read before sending, so the lease never starts too late. */
   onRound(round: number): void {
     const i = round & (ROUNDS_KEPT - 1);
     this.#sentMs[i] = this.#state.clock[0];
@@ -66,8 +67,8 @@ export class Lease {
   }
 
   /**
-   * A member granted the lease in its answer to `round`; `stamp` is its clock in whole milliseconds, plus 1. The clock here was read after
-   * the answer came.
+   * Records a member's grant in its response to `round`. `stamp` is the member's clock in whole milliseconds plus 1.
+   * This replica's clock must have been read after the response arrived.
    *
    * requires B1: this replica leads
    * ensures  B2: the grant counts from the time at which its round was sent
@@ -82,7 +83,10 @@ export class Lease {
     if (CONTRACTS) ensures(this.#grantedMs[from] >= sentMs, 'B2: a grant counts from its sending');
   }
 
-  /** The member's clock stood between `theirMs` and `theirMs` + 1 at some time between sending and now. */
+  /**
+   * Checks a member's clock for drift. It read between `theirMs` and `theirMs` + 1 at some moment between `sentMs` and
+   * now.
+   */
   #compareClock(from: MemberIndex, sentMs: number, theirMs: number): void {
     const now = this.#state.clock[0];
     const low = theirMs - now;
@@ -94,7 +98,7 @@ export class Lease {
       this.#comparedMs[from] = sentMs;
       return;
     }
-    // An answer to an older round may come after the comparison with a newer one.
+    // A response to an older round may arrive after the reference was taken from a newer one.
     const apart = sentMs < this.#comparedMs[from] ? now - sentMs : since;
     const slack = (2 * this.#terms.driftPpm * apart) / MILLION;
     const isOff = low > this.#highOffset[from] + slack || high < this.#lowOffset[from] - slack;
@@ -102,9 +106,10 @@ export class Lease {
   }
 
   /**
-   * True while nobody else can have been elected, as of the clock that was read last: a reading taken after a query ran makes its answer good.
+   * Returns true if no other leader can have been elected as of the last clock reading. A query's result is valid if
+   * this holds for a reading taken after the query ran.
    *
-   * ensures B3: the members whose grants last meet every prepare quorum (S21)
+   * ensures B3: the members with unexpired grants overlap every prepare quorum (S21)
    */
   holds(): boolean {
     const state = this.#state;
@@ -118,7 +123,7 @@ export class Lease {
     return holds;
   }
 
-  /** Before leadership is handed over: no lease any more in this leadership (S21). */
+  /** Gives up the lease for the rest of this leadership, as is required before a transfer (S21). */
   revoke(): void {
     this.#isRevoked = true;
     assert(!this.holds(), 'a revoked lease is over');

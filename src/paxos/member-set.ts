@@ -1,23 +1,24 @@
 /**
- * Who the members of a cluster are in one epoch: what a stop-sign names, snapshots repeat, and a node keeps beside its log. Written as JSON.
+ * The members of a cluster in one epoch. This JSON object is the value of a stop-sign, and is also stored in snapshots
+ * and in a node's directory.
  *
- *   present ── one further voter is wanted ──▶ it follows as a standby ── it has caught up ──▶ all that are wanted vote, the others are gone
+ *   current set ── a new voter is requested ──▶ it follows as a standby ── it catches up ──▶ requested set
  *
- * A member keeps its place over all epochs: places are the bits of member sets and the ends of links. A new member gets one that is free, so no two
- * epochs that follow one another give a place to two nodes.
+ * A member keeps its index (`place`) in all epochs, because indexes identify the bits of member masks and the ends of
+ * links. A new member gets a free index, so two consecutive epochs never give one index to different nodes.
  */
 import { SynodError } from '../base/errors.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
 
 export interface MemberEntry {
   readonly id: number;
-  /** Its index among the members of every group. */
+  /** The member's index in every group. */
   readonly place: number;
-  /** Of the directory that was added; 0 for members of the first epoch, whose directories prove themselves. */
+  /** Identifies the data directory that was added. It is 0 for the members of the first epoch. */
   readonly incarnation: number;
   readonly host: string;
   readonly port: number;
-  /** False for a standby: it follows and never counts. */
+  /** False for a standby, which follows the log but counts in no quorum. */
   readonly isVoter: boolean;
 }
 
@@ -25,19 +26,22 @@ export type WantedMember = Omit<MemberEntry, 'place'>;
 
 export interface MemberSet {
   readonly epoch: number;
-  /** First slot of the epoch in the group that tells of it; absent in a stop-sign, which stands right before that. */
+  /**
+   * The epoch's first slot in the group that reports this set. A stop-sign omits it, because the epoch starts at the
+   * next slot.
+   */
   readonly since?: number;
-  /** In the order of their ids. */
+  /** Sorted by id. */
   readonly members: readonly MemberEntry[];
-  /** Ids of former members: none of them comes back. */
+  /** The ids of former members. They can never be used again. */
   readonly removed: readonly number[];
-  /** Who shall be a member, and vote, where this set is on the way there. */
+  /** The target of the change, if this set is an intermediate step. */
   readonly wanted?: readonly Pick<MemberEntry, 'id' | 'isVoter'>[];
 }
 
 export const FIRST_EPOCH = 1;
 
-/** The set of the first epoch: places in the order given. */
+/** Returns the member set of the first epoch, with indexes in the given order. */
 export function firstMembers(members: readonly { id: number; host: string; port: number }[]): MemberSet {
   const entries = members.map(({ id, host, port }, place) => ({
     id,
@@ -51,8 +55,8 @@ export function firstMembers(members: readonly { id: number; host: string; port:
 }
 
 /**
- * The next set on the way from `present` to exactly the wanted members: those that are to vote follow first. Undefined where nothing is left to do.
- * Throws ERR_SYNOD_MEMBERS where there are more than `places` members meanwhile.
+ * Returns the next step from `present` toward `wanted`, or undefined if they are equal. New voters first join as
+ * standbys. Throws ERR_SYNOD_MEMBERS if a step needs more than `places` members.
  */
 export function nextMembers(
   present: MemberSet,
@@ -80,7 +84,7 @@ export function nextMembers(
   return { epoch, members, removed: [...present.removed, ...gone] };
 }
 
-/** The set that ends the way on which `present` is; undefined where it is on none. */
+/** Returns the final set of the change that `present` is a step of, or undefined if no change is in progress. */
 export function goOn(present: MemberSet, places: number): MemberSet | undefined {
   const { wanted, members } = present;
   if (wanted === undefined) return undefined;
@@ -92,8 +96,8 @@ export function goOn(present: MemberSet, places: number): MemberSet | undefined 
 }
 
 /**
- * What the groups of a node are to be asked for, so that a change goes on: those that are behind `newest` follow it, and once all have arrived the first one takes the
- * next step. `epochs`: of each group here. Every node says the same, and the leaders act.
+ * Returns the reconfigurations that are due, given each group's epoch at this node. Groups that lag move to `newest`.
+ * Once all have it, group 0 takes the next step. Every node computes this, and the leaders act on it.
  */
 export function dueSteps(
   newest: MemberSet,
@@ -106,7 +110,7 @@ export function dueSteps(
   return next === undefined ? [] : [{ group: 0, set: next }];
 }
 
-/** What an even number of voters costs; undefined where the number is odd. */
+/** Returns a warning if the number of voters is even. */
 export function evenWarning(voters: number): string | undefined {
   if (voters % 2 === 1) return undefined;
   if (voters === 2)
@@ -118,13 +122,13 @@ export function encodeMembers(set: MemberSet): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(set));
 }
 
-/** Throws ERR_SYNOD_INVARIANT for bytes that no version of this library writes. */
+/** Throws ERR_SYNOD_INVARIANT if the bytes are not a valid member set. */
 export function decodeMembers(bytes: Uint8Array): MemberSet {
   let set: unknown;
   try {
     set = JSON.parse(new TextDecoder().decode(bytes));
   } catch {
-    // Judged below.
+    // The check below reports the error.
   }
   if (isMemberSet(set)) return set;
   throw new SynodError('ERR_SYNOD_INVARIANT', 'What names the members of an epoch makes no sense: report this.');

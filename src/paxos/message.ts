@@ -1,22 +1,22 @@
 /**
- * The protocol's vocabulary: kinds of messages, and the fields of a message.
+ * The kinds of messages, and their fields.
  *
  *   message | KIND | FROM | TO | EPOCH | BALLOT | SLOT | COMMIT | AUX | AUX2 | VALUE_LENGTH | VALUE_CRC |
  *
- * An action of the outbox (`outbox.ts`) begins with the same fields, and so does the header of a log record (`storage/wal/wal.ts`). Most
- * kinds use BALLOT, SLOT and COMMIT (the sender's commit watermark) as they are called; where a kind means something else by a
- * field, or uses AUX, it has names of its own: constants equal to an index.
+ * An outbox action (outbox.ts) and a WAL record's header (storage/wal/wal.ts) start with the same fields. COMMIT is the
+ * sender's commit watermark. If a kind uses a field for something else, a constant named after the kind aliases that
+ * field's index.
  *
- * A message is a Float64Array of MESSAGE_FIELDS numbers, reused: slots and ballots exceed 2^31, and a double that stays in a
- * typed array is never boxed. Values do not travel through the core: it knows a value by slot, length and checksum; the
- * driver stages the bytes of an inbound message before the step and keeps or abandons them after it.
+ * A message is a reused Float64Array of MESSAGE_FIELDS numbers, because slots and ballots exceed 2^31 and V8 does not
+ * box a double in a typed array. The core knows a value only by its slot, length and checksum. The driver stages the
+ * bytes of an inbound message before the step, and keeps or discards them afterwards.
  * @hot
  */
 
 export const M_KIND = 0;
-/** Member index of the sender. */
+/** The sender's member index. */
 export const M_FROM = 1;
-/** Member index of the receiver; in an action of the outbox all receivers, a bit each. */
+/** The receiver's member index. In an outbox action, it is the mask of all receivers. */
 export const M_TO = 2;
 export const M_EPOCH = 3;
 export const M_BALLOT = 4;
@@ -24,165 +24,190 @@ export const M_SLOT = 5;
 export const M_COMMIT = 6;
 export const M_AUX = 7;
 export const M_AUX2 = 8;
-/** Bytes of the value, and STOP_SIGN where it is one. */
+/** The value's length in bytes, plus STOP_SIGN if it is a stop-sign. */
 export const M_VALUE_LENGTH = 9;
 export const M_VALUE_CRC = 10;
 export const MESSAGE_FIELDS = 11;
-/** Behind the message in an action of the outbox, and in a log record: its persist sequence. */
+/** The persist sequence, which follows the message fields in an outbox action and in a WAL record. */
 export const M_SEQUENCE = MESSAGE_FIELDS;
 
-/** Phase 1a, from a candidate whose own promise for BALLOT is durable (S2). SLOT: first slot asked about. */
+/**
+ * Phase 1a. The candidate sends it once its own promise of BALLOT is durable (S2). SLOT is the first slot that it asks
+ * about.
+ */
 export const PREPARE = 1;
-/** Ballot whose leader gave up its lease for this candidate; 0 = none. */
+/** The ballot whose leader gave up its lease for this candidate, or 0. */
 export const PREPARE_RELEASED = M_AUX;
 export const PREPARE_ATTEMPT = M_AUX2;
-/** DOUBT: the candidate knows what that means in a PROMISE. */
+/** Set to DOUBT if the candidate understands PROMISE_UNVERIFIED. */
 export const PREPARE_UNVERIFIED = M_VALUE_LENGTH;
 export const DOUBT = 1;
 
-/** Part of phase 1b, one for each vote at or above the asked slot. SLOT and VALUE_*: what was voted for. */
+/** Part of phase 1b. One is sent for each vote from the requested slot on. SLOT and VALUE_* describe the vote. */
 export const PROMISE_VOTE = 2;
-/** Attempt of the PREPARE that is answered. */
+/** The attempt number of the PREPARE that this answers. */
 export const PROMISE_VOTE_ATTEMPT = M_COMMIT;
-/** Ballot of the vote; BALLOT_CHOSEN where the value is known to be chosen. */
+/** The vote's ballot, or BALLOT_CHOSEN if the value is known to be chosen. */
 export const PROMISE_VOTE_BALLOT = M_AUX;
 
-/** End of phase 1b. */
+/** The last message of a phase 1b response. */
 export const PROMISE = 3;
-/** Attempt of the PREPARE that is answered. */
+/** The attempt number of the PREPARE that this answers. */
 export const PROMISE_ATTEMPT = M_SLOT;
-/** How many PROMISE_VOTE frames belong to this answer. */
+/** The number of PROMISE_VOTE messages in this response. */
 export const PROMISE_VOTES = M_AUX;
 /** The acceptor's truncation point (S6). */
 export const PROMISE_TRUNCATION = M_AUX2;
-/** DOUBT where the acceptor may have forgotten votes. */
+/** Set to DOUBT if the acceptor's directory may be an old copy that lacks some votes. */
 export const PROMISE_UNVERIFIED = M_VALUE_LENGTH;
 
-/** What the application attached to the votes of this member (`ReplicaState.payload`). */
+/** The number that the application attached to this member's votes (`ReplicaState.payload`). */
 export const PROMISE_PAYLOAD = M_VALUE_CRC;
 
-/** Phase 2a, with value. */
+/** Phase 2a. It carries the value. */
 export const ACCEPT = 4;
 
-/** Phase 2b: votes at BALLOT for the slots from SLOT up to the end are durable. */
+/** Phase 2b. The sender's votes at BALLOT for the slots in [SLOT, ACCEPTED_END) are durable. */
 export const ACCEPTED = 5;
 export const ACCEPTED_END = M_AUX;
 
-/** Answer to a stale ballot: BALLOT is refused. */
+/** Rejects BALLOT. REJECT_PROMISED is the sender's promise. */
 export const REJECT = 6;
 export const REJECT_PROMISED = M_AUX;
 
-/** Leader to all: it lives, in BALLOT. */
+/** The leader of BALLOT tells all members that it is alive. */
 export const HEARTBEAT = 7;
-/** Serial of the round, answered by HEARTBEAT_REPLY: it also confirms reads (S20). */
+/** The round's number, which HEARTBEAT_REPLY repeats. An answered round also confirms reads (S20). */
 export const HEARTBEAT_ROUND = M_AUX;
-/** Length of the lease asked for; 0 = none (S21). */
+/** The requested lease length, or 0 for none (S21). */
 export const HEARTBEAT_LEASE_MS = M_AUX2;
-/** 1 where the leader wants the group to rest (`rest.ts`). */
+/** Set to 1 if the leader wants the group to quiesce (quiescence.ts). */
 export const HEARTBEAT_QUIESCE = M_VALUE_LENGTH;
-/** The driver adds how far the sender has applied, and the digest of its replies there; so it does to HEARTBEAT_REPLY. */
+/**
+ * The driver adds the sender's applied watermark and its reply digest at that slot, both here and in HEARTBEAT_REPLY.
+ */
 export const HEARTBEAT_APPLIED = M_SLOT;
 export const HEARTBEAT_DIGEST = M_VALUE_CRC;
 
-/** The sender has promised BALLOT, the leader's. It repeats HEARTBEAT_ROUND. */
+/** Confirms that the sender has promised BALLOT. It repeats HEARTBEAT_ROUND. */
 export const HEARTBEAT_REPLY = 8;
-/** As PROMISE_PAYLOAD. */
+/** The same as PROMISE_PAYLOAD. */
 export const HEARTBEAT_REPLY_PAYLOAD = M_VALUE_LENGTH;
-/** Two bits, and above them the sender's clock in whole milliseconds + 1 where it grants the lease. */
+/** Two flag bits. If the sender grants the lease, the higher bits hold its clock in whole milliseconds plus 1. */
 export const HEARTBEAT_REPLY_FLAGS = M_AUX2;
-/** The sender rests, as it was asked to. */
+/** The sender has quiesced as requested. */
 export const REPLY_QUIESCED = 1;
-/** The log of the sender is full or slow, or its application wants others to lead. */
+/** The sender should not lead, because its log is full or slow or its application forbids it. */
 export const REPLY_BURDENED = 2;
-/** Factor of the clock in HEARTBEAT_REPLY_FLAGS. */
+/** The factor by which the clock is multiplied in HEARTBEAT_REPLY_FLAGS. */
 export const REPLY_STAMP = 4;
 
-/** Before a live leader is disturbed: do you hear one? BALLOT: what the asker has promised; where it forgot, the highest promise that it was told. */
+/**
+ * A pre-vote: asks whether the receiver hears a leader. BALLOT is the sender's promise. If the sender lost its state,
+ * it is the highest promise that others have reported to it.
+ */
 export const STATUS_QUERY = 9;
-/** Names the life of an asker that forgot. */
+/** Identifies the current run of a sender that lost its state. */
 export const STATUS_QUERY_NONCE = M_AUX;
-/** 1 where all told an asker that forgot what they promised: the leader is asked for a ballot above that (S12). */
+/**
+ * Set to 1 once all members have reported their promises to a sender that lost its state. It asks the leader for a
+ * higher ballot (S12).
+ */
 export const STATUS_QUERY_ELECTS = M_AUX2;
 
-/** BALLOT: what the sender has promised. */
+/** Answers STATUS_QUERY. BALLOT is the sender's promise. */
 export const STATUS_REPLY = 10;
-/** 1 where the sender hears a live leader. */
+/** Set to 1 if the sender hears a live leader. */
 export const STATUS_REPLY_HEARS = M_AUX;
-/** Member index of that leader + 1; 0 = none is known. */
+/** That leader's member index plus 1, or 0 if no leader is known. */
 export const STATUS_REPLY_LEADER = M_AUX2;
-/** From a leader: end of what its phase 1 found. */
+/** A leader reports the end of the slots that its phase 1 recovered. */
 export const STATUS_REPLY_END = M_SLOT;
-/** STATUS_QUERY_NONCE of the question. */
+/** Repeats the query's STATUS_QUERY_NONCE. */
 export const STATUS_REPLY_NONCE = M_VALUE_CRC;
 
-/** Asks for the chosen values from SLOT up to the end. */
+/** Requests the chosen values of the slots in [SLOT, FETCH_END). */
 export const FETCH = 11;
 export const FETCH_END = M_AUX;
 
-/** A chosen value, with bytes: answers FETCH. */
+/** Answers FETCH with one chosen value. */
 export const LEARNED = 12;
 
-/** A leader asks for the value of the vote that it must propose in SLOT. */
+/** A leader requests the value of a vote that it must propose again in SLOT. */
 export const FETCH_VOTE = 13;
-/** Ballot of that vote. */
+/** The ballot of that vote. */
 export const FETCH_VOTE_BALLOT = M_AUX;
 
-/** The answer, with bytes. BALLOT: the leader's. */
+/** Answers FETCH_VOTE with the value. BALLOT is the leader's. */
 export const VOTE_VALUE = 14;
-/** Ballot of the vote. */
+/** The ballot of the vote. */
 export const VOTE_VALUE_BALLOT = M_AUX;
 
-/** Leader to the member that shall lead: campaign at once. The lease of BALLOT is given up. */
+/** The leader asks the receiver to campaign at once, and gives up the lease of BALLOT. */
 export const TRANSFER = 15;
-/** 1 where an operator wants that member to lead: it hands back to nobody. */
+/**
+ * Set to 1 if an operator requested the transfer. The new leader then does not return leadership to the preferred
+ * member.
+ */
 export const TRANSFER_APPOINTS = M_AUX;
 
-/** What was asked for is truncated here. SLOT: watermark of the newest snapshot. */
+/** The requested slots are truncated, so the sender offers a snapshot. SLOT is the snapshot's watermark. */
 export const SNAPSHOT_OFFER = 16;
 export const SNAPSHOT_OFFER_BYTES = M_AUX;
-/** Why it is offered: OFFER_* of `replica/snapshot/sender`. */
+/** The reason for the offer: OFFER_* in replica/snapshot/sender. */
 export const SNAPSHOT_OFFER_WHY = M_AUX2;
 
-/** Asks for a part of the snapshot at watermark SLOT; SLOT 0: for an offer of one whose watermark is the offset or above. */
+/**
+ * Requests a part of the snapshot with watermark SLOT. With SLOT 0, it requests an offer of a snapshot whose watermark
+ * is at least the offset field.
+ */
 export const SNAPSHOT_FETCH = 17;
-/** First byte wanted. */
+/** The offset of the first requested byte. */
 export const SNAPSHOT_FETCH_OFFSET = M_AUX;
-/** FETCH_* of `replica/snapshot/sender`. */
+/** The kind of request: FETCH_* in replica/snapshot/sender. */
 export const SNAPSHOT_FETCH_WISH = M_AUX2;
 
-/** Bytes of the snapshot at watermark SLOT. */
+/** Carries a part of the snapshot with watermark SLOT. */
 export const SNAPSHOT_PART = 18;
-/** Offset of the first byte. */
+/** The offset of the part's first byte. */
 export const SNAPSHOT_PART_OFFSET = M_AUX;
-/** Size of the whole snapshot. */
+/** The size of the whole snapshot. */
 export const SNAPSHOT_PART_TOTAL = M_AUX2;
 
-/** A run of command records of a client at another node, for the leader to propose; answered by applying. No part of Paxos: loss, duplicates and delay are the session's matter. */
+/**
+ * Carries a run of client commands from a follower to the leader. There is no response: the follower replies to its
+ * client when it applies them. This is outside Paxos, and sessions handle loss, duplication and delay.
+ */
 export const FORWARD = 19;
-/** 1 where a member between the sender and the leader passed it on. */
+/** Set to 1 if a third member relayed the message. */
 export const FORWARD_PASSED = M_AUX;
 
-/** Below which slot must everything be applied before the reads that wait here may run? */
+/**
+ * Requests a read index: the slot below which the sender must have applied everything before it runs its waiting reads.
+ */
 export const READ_INDEX = 20;
-/** READ_BY_* of `read-index`. */
+/** How the index must be confirmed: READ_BY_* in read-index.ts. */
 export const READ_INDEX_MODE = M_SLOT;
-/** Serial of the question. */
+/** The request's serial number. */
 export const READ_INDEX_SERIAL = M_AUX;
-/** Names the asker's life. */
+/** Identifies the sender's current run. */
 export const READ_INDEX_NONCE = M_AUX2;
 
-/** The answer repeats mode, serial and nonce. */
+/** Answers READ_INDEX, and repeats its mode, serial number and nonce. */
 export const READ_INDEX_REPLY = 21;
 export const READ_INDEX_ANSWER = M_COMMIT;
 
-/** A member asks the leader to end the epoch: the value is the stop-sign that it wants. No part of Paxos: it is asked again until the epoch is over. */
+/**
+ * Asks the leader to end the epoch with the stop-sign in the value. This is outside Paxos, and the sender repeats it
+ * until the epoch ends.
+ */
 export const CHANGE = 22;
 
 export const MESSAGE_KINDS = 23;
 
 /**
- * Added to the length of a value that is a stop-sign: the last value of its epoch, which names the next configuration. So the kind of a
- * value goes wherever its length goes, into votes, frames and records, and two values of different kinds are never equal.
+ * This is added to the length of a stop-sign, the last value of an epoch, which names the next members. The flag thus
+ * travels with the length into votes, frames and records, and a stop-sign never equals a batch of commands.
  */
 export const STOP_SIGN = 2 ** 30;
 
@@ -190,17 +215,17 @@ export function isStopSign(length: number): boolean {
   return length >= STOP_SIGN;
 }
 
-/** Bytes of a value of this length. */
+/** Returns a value's size in bytes, without the STOP_SIGN flag. */
 export function bytesOfValue(length: number): number {
   return length >= STOP_SIGN ? length - STOP_SIGN : length;
 }
 
-/** Bytes of commands in a value of this length: the state machine sees nothing of a stop-sign. */
+/** Returns the bytes of commands in a value. That is 0 for a stop-sign, which the state machine never sees. */
 export function commandBytes(length: number): number {
   return length >= STOP_SIGN ? 0 : length;
 }
 
-/** True for kinds whose frame carries the bytes of a value. */
+/** Returns true if frames of this kind carry a value. */
 export function hasValue(kind: number): boolean {
   if (kind === ACCEPT || kind === LEARNED || kind === VOTE_VALUE) return true;
   return kind === SNAPSHOT_PART || kind === FORWARD || kind === CHANGE;

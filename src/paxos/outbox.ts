@@ -1,11 +1,11 @@
 /**
- * The core's output: actions in the order in which they must be executed, as numbers in one preallocated array.
- * Only `replica/group/driver` reads it; it executes persist → send → commit in exactly this order.
+ * The core's output: a list of actions, stored as numbers in one preallocated array. Only replica/group/driver reads
+ * it, and executes the actions in order.
  *
  *   action  | the fields of a message | SEQUENCE | OP | FLAGS |
  *
- * A SEND is the message that leaves, TO naming all receivers. What other actions mean by a field stands with them.
- *
+ * A SEND action is the message itself, with the mask of its receivers in TO. The constants below describe the other
+ * actions.
  * @hot
  */
 import { assert } from '../base/assert.ts';
@@ -13,26 +13,31 @@ import { OUTBOX_ACTIONS_MAX } from '../base/limits.ts';
 import type { Epoch, MemberIndex } from '../base/types.ts';
 import { M_AUX, M_AUX2, M_EPOCH, M_FROM, M_KIND, M_SEQUENCE, M_TO } from './message.ts';
 
-/** Append a vote for SLOT at BALLOT; FLAGS says where the value is. SEQUENCE: its persist sequence. */
+/** Append a vote for SLOT at BALLOT, with persist sequence SEQUENCE. FLAGS says where the value is. */
 export const PERSIST_VOTE = 1;
 /** Append the promise of BALLOT. */
 export const PERSIST_PROMISE = 2;
-/** Append a chosen value fetched from a peer (the staged value). */
+/** Append the staged value as a chosen value that was fetched from a peer. */
 export const PERSIST_LEARNED = 3;
-/** Send a message of KIND to the members in TO, once SEQUENCE is durable (0: at once). */
+/** Send a message of KIND to the members in TO, once SEQUENCE is durable. With SEQUENCE 0, send it at once. */
 export const SEND = 4;
-/** All slots below COMMIT are learned: apply them in order, each once (I15), and each session's commands once (I17). */
+/**
+ * All slots below COMMIT are chosen. Apply each of them once and in order (I15), and each session's commands once
+ * (I17).
+ */
 export const COMMIT = 5;
-/** The role of this replica changed, in BALLOT. */
+/** This replica's role has changed. BALLOT is that of its last campaign. */
 export const ROLE = 6;
-/** The role now: ROLE_* of the status block. */
+/** The new role: ROLE_* of the status block. */
 export const ROLE_NOW = M_AUX;
-/** Serial of the last leadership won here. */
+/** The serial number of this replica's last leadership. */
 export const ROLE_SERIAL = M_AUX2;
 
-/** Append the hard state once more: BALLOT is promised, everything below SLOT is in a published snapshot (S14, S16). */
+/**
+ * Append the durable state again: BALLOT is promised, and all slots below SLOT are in a published snapshot (S14, S16).
+ */
 export const PERSIST_MARK = 7;
-/** Append the mark of a new epoch: it begins at SLOT, and BALLOT is promised in it (M14). */
+/** Append the start of a new epoch, which begins at SLOT with BALLOT promised (M14). */
 export const PERSIST_EPOCH = 8;
 
 /** PERSIST_VOTE: the value is the staged one. */
@@ -43,40 +48,40 @@ export const VALUE_RECORDED = 2;
 export const VALUE_NOOP = 3;
 
 export const A_OP = M_SEQUENCE + 1;
-/** VALUE_* of a PERSIST_VOTE. */
+/** The source of a PERSIST_VOTE's value: one of the VALUE_* constants. */
 export const A_FLAGS = M_SEQUENCE + 2;
 export const ACTION_FIELDS = M_SEQUENCE + 3;
 
 export class Outbox {
   readonly words: Float64Array;
-  /** Who speaks, and in which epoch: every action says so. */
+  /** The sender and epoch that `begin` writes into every action. */
   from: MemberIndex = 0;
   epoch: Epoch = 1;
   #count = 0;
 
-  /** `words`: of another outbox of the thread, each being drained before the next one is filled. */
+  /** Outboxes of one thread may share `words`, provided that each is drained before the next is filled. */
   constructor(words: Float64Array = new Float64Array(OUTBOX_ACTIONS_MAX * ACTION_FIELDS)) {
     assert(words.length === OUTBOX_ACTIONS_MAX * ACTION_FIELDS, 'an outbox holds what one step may emit');
     this.words = words;
   }
 
-  /** Actions waiting. */
+  /** The number of pending actions. */
   get count(): number {
     return this.#count;
   }
 
-  /** Index in `words` of action `index`. */
+  /** Returns the offset of an action in `words`. */
   at(index: number): number {
     assert(index >= 0 && index < this.#count, 'no such action');
     return index * ACTION_FIELDS;
   }
 
-  /** True while `actions` more fit. */
+  /** Returns true if this many more actions fit. */
   hasRoom(actions: number): boolean {
     return this.#count + actions <= OUTBOX_ACTIONS_MAX;
   }
 
-  /** Starts an action with all fields 0 but OP, KIND, TO, FROM and EPOCH; returns its index in `words` for the caller to fill. */
+  /** Appends an action and returns its offset in `words`. All fields except OP, KIND, TO, FROM and EPOCH are 0. */
   begin(op: number, kind: number, to: number): number {
     assert(this.#count < OUTBOX_ACTIONS_MAX, 'outbox overflow: one step emitted too many actions');
     const base = this.#count * ACTION_FIELDS;
@@ -91,7 +96,7 @@ export class Outbox {
     return base;
   }
 
-  /** Forgets all actions: they were executed. */
+  /** Removes all actions after they have been executed. */
   clear(): void {
     this.#count = 0;
   }

@@ -1,13 +1,11 @@
 /**
- * Where the leader of a group belongs: with the member that is preferred for it, so that the leaders of many groups are spread over the members.
- * After a fail-over or a restart another member stands in. It hands back once the preferred one has been fit for a while.
+ * Returns leadership to a group's preferred member, which keeps the leaders of many groups spread over the members.
+ * After a failover, the new leader transfers leadership back once the preferred member has been responsive, caught up
+ * and willing for 25 to 50 election timeouts. An idle group waits only 5 to 10, and quiesces afterwards.
  *
- *   stands in ── the preferred member answers, is caught up, carries no burden: for 25 to 50 election timeouts ──▶ TRANSFER
- *                nobody uses the group:         for 5 to 10, and only then does the group rest
- *
- * A preferred member that cannot lead, because others do not reach it, is asked ever more rarely. After three times in vain a group that nobody uses rests
- * where it is. A leader that somebody has asked for stays. One that the
- * application wants to lead no more hands on to whoever is fit. Liveness only; nothing here can hurt safety.
+ * If a transfer does not last, the wait doubles. After three failed transfers, an idle group quiesces with its current
+ * leader. A leader that an operator has chosen stays. A leader that the application forbids to lead transfers to any
+ * suitable member. This file affects only liveness, never safety.
  * @hot
  */
 import type { Prng } from '../base/prng.ts';
@@ -17,25 +15,25 @@ import type { LeaderHeartbeat } from './leader-heartbeat.ts';
 import type { ReplicaState } from './replica-state.ts';
 
 const PATIENCE_TIMEOUTS = 25;
-/** Moving a group that nobody uses holds nobody up: it waits so many times shorter. */
+/** An idle group waits this many times less, because moving it delays no calls. */
 const IDLE_HASTE = 5;
-/** Such a group rests once it would wait so many times longer than at first. */
+/** An idle group stops trying and quiesces once its wait has grown by this factor. */
 const IDLE_FACTOR_MAX = 8;
-/** How many times longer than at first it waits at most. */
+/** The largest factor by which the wait grows. */
 const PATIENCE_MOST = 32;
 
 export class PreferredLeader {
   readonly #state: ReplicaState;
   readonly #contact: LeaderHeartbeat;
   readonly #catchUp: CatchUp;
-  /** Drawn, so that the groups of a member that comes back do not return all at once. */
+  /** The wait in ticks. It is randomized, so that a restarted member does not get all its groups back at once. */
   readonly #patience: number;
-  /** How many times longer it waits now: twice as long as before the last hand-over, unless that held. */
+  /** The current backoff factor. It doubles with each transfer, and is reset if the transfer lasted. */
   #factor = 1;
   #handedTick: Tick = 0;
-  /** The preferred member is fit since then. */
+  /** The tick since which the preferred member has been able to lead. */
   #fitTick: Tick = 0;
-  /** Leadership that this is about. */
+  /** The serial number of the leadership that `#fitTick` belongs to. */
   #serial = -1;
 
   constructor(state: ReplicaState, contact: LeaderHeartbeat, catchUp: CatchUp, prng: Prng) {
@@ -46,7 +44,7 @@ export class PreferredLeader {
     this.#patience = patience + prng.range(0, patience);
   }
 
-  /** The member that this leader should hand over to now; -1 where it stays. Asked once per tick. */
+  /** Called on every tick of a leader. Returns the member to transfer leadership to now, or -1. */
   onTick(): MemberIndex {
     const state = this.#state;
     const { preferred } = state;
@@ -70,7 +68,7 @@ export class PreferredLeader {
     return preferred;
   }
 
-  /** True where the leader will hand over before long. */
+  /** True if this leader is going to transfer leadership soon. */
   get isMoving(): boolean {
     const { preferred, configuration, isAppointed, mayLead } = this.#state;
     if (!mayLead) return this.successor >= 0;
@@ -78,7 +76,10 @@ export class PreferredLeader {
     return !isHome && this.#factor < IDLE_FACTOR_MAX && this.isFit(preferred);
   }
 
-  /** Once per election timeout, because a TRANSFER may be lost. Where nobody else is fit it goes on. */
+  /**
+   * Returns a successor once per election timeout, because a TRANSFER may be lost. Without one, this replica keeps
+   * leading.
+   */
   #handOn(): MemberIndex {
     const { tick, timing } = this.#state;
     if (tick - this.#handedTick < timing.electionTimeoutTicks) return -1;
@@ -86,12 +87,12 @@ export class PreferredLeader {
     return this.successor;
   }
 
-  /** Whom this leader should hand over to; -1 where nobody is fit. */
+  /** The best member to transfer leadership to, or -1 if none is suitable. */
   get successor(): MemberIndex {
     return this.#contact.successor(this.#catchUp);
   }
 
-  /** True where `member` could lead at once, and has nothing against it. */
+  /** Returns true if `member` is caught up, responsive and willing to lead. */
   isFit(member: MemberIndex): boolean {
     const isCaughtUp =
       this.#catchUp.commitOf(member) + this.#state.timing.windowSlotsMax >= this.#state.commitWatermark;

@@ -1,6 +1,6 @@
 /**
- * What a candidate was told in phase 1: which members answered completely (I9), and per slot the reported vote of the highest
- * ballot with everybody who holds its value (I7).
+ * Collects a candidate's phase 1 responses. It tracks which responses are complete (I9) and, for each slot, the vote
+ * with the highest ballot and the members that hold its value (I7).
  * @hot
  */
 import { assert } from '../base/assert.ts';
@@ -12,17 +12,17 @@ import type { ReplicaState } from './replica-state.ts';
 
 export class PromiseTracker {
   readonly #state: ReplicaState;
-  /** Attempt that each member answered last, and votes counted of that answer. */
+  /** For each member, the last attempt that it answered and the number of votes received for that attempt. */
   readonly #attempts = new Float64Array(MEMBERS_MAX);
   readonly #reports = new Int32Array(MEMBERS_MAX);
-  /** One past the highest slot that anybody reported. */
+  /** One past the highest slot that any member has reported. */
   end: Slot = 0;
 
   constructor(state: ReplicaState) {
     this.#state = state;
   }
 
-  /** A candidacy begins with attempt `first`: nothing was told yet. */
+  /** Starts a campaign whose first attempt has the number `first`. */
   begin(first: number): void {
     this.#attempts.fill(first);
     this.#reports.fill(0);
@@ -30,13 +30,13 @@ export class PromiseTracker {
     this.end = this.#state.commitWatermark;
   }
 
-  /** Votes counted of a member's current answer. */
+  /** Returns the number of votes received in a member's current response. */
   reportsOf(member: MemberIndex): number {
     assert(member >= 0 && member < MEMBERS_MAX, 'a member index');
     return this.#reports[member];
   }
 
-  /** One reported vote, and the attempt that it answers. Duplicates count once. */
+  /** Records one reported vote. Duplicates count once. */
   onPromiseVote(message: Float64Array): void {
     const window = this.#state.window;
     const slot = message[M_SLOT] as Slot;
@@ -51,7 +51,7 @@ export class PromiseTracker {
     this.report(slot, bit, message[PROMISE_VOTE_BALLOT] as Ballot, message[M_VALUE_LENGTH], message[M_VALUE_CRC]);
   }
 
-  /** Keeps the report of the highest ballot per slot, and who holds its value (I7). */
+  /** Keeps the slot's report with the highest ballot, and the members that hold its value (I7). */
   report(slot: Slot, bit: number, ballot: Ballot, length: number, crc: number): void {
     const window = this.#state.window;
     const i = window.index(slot);
@@ -71,7 +71,7 @@ export class PromiseTracker {
     window.reportedHolders[i] = window.reportedHolders[i] | bit;
   }
 
-  /** This replica's own votes, when its own promise is durable. */
+  /** Reports this replica's own votes. Call it once its own promise is durable. */
   reportOwn(): void {
     const state = this.#state;
     const window = state.window;
@@ -83,7 +83,10 @@ export class PromiseTracker {
     }
   }
 
-  /** A new attempt of a member forgets what was counted of its older answers (I9). One that was not made answers an earlier life, now forgotten. */
+  /**
+   * Returns false for an outdated attempt, and for one that this run of the candidate has not made. A newer attempt
+   * discards what was counted for the member's older ones (I9).
+   */
   isCurrentAttempt(from: MemberIndex, attempt: number): boolean {
     const known = this.#attempts[from];
     if (attempt < known || attempt > this.#state.lastAttempt) return false;

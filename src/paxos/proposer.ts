@@ -1,10 +1,10 @@
 /**
- * The proposer: phase 1 once for the whole open suffix, then pipelined phase 2 (Paxos Made Simple, 2.2: 1 (a), 2 (a); 3: the distinguished proposer).
+ * The proposer. It runs phase 1 once for all open slots, and then pipelines phase 2. See Paxos Made Simple, sections
+ * 2.2 and 3.
  *
  *   follower ── campaign ──▶ candidate ── prepare quorum ──▶ leader (recovering ── all values in ──▶ open)
  *       ▲                       │ reject, or a peer is ahead       │ reject, higher ballot, no quorum
  *       └───────────────────────┴──────────────────────────────────┘
- *
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
@@ -47,22 +47,24 @@ export class Proposer {
   readonly #acceptor: Acceptor;
   readonly #learner: Learner;
 
-  /** Ballot of this candidacy or leadership. */
+  /** The ballot of the current campaign or leadership. */
   ballot: Ballot = 0;
-  /** Members whose PROMISE for `ballot` is complete (I9). */
+  /** The mask of members whose PROMISE for `ballot` is complete (I9). */
   promisedMembers = 0;
-  /** Those of them that may have forgotten votes. */
+  /** The promised members that are unverified and may have lost votes. */
   #doubtfulMembers = 0;
-  /** End of the suffix that phase 1 found; nothing new is proposed and no read confirmed below it (S20). */
+  /**
+   * The end of the slots that phase 1 recovered. No new value is proposed below it, and no read index is lower (S20).
+   */
   recoveryEnd: Slot = 0;
-  /** This leadership has proposed a stop-sign: nothing follows it (M2). */
+  /** True once this leader has proposed a stop-sign, after which it proposes nothing (M2). */
   hasProposedStop = false;
-  /** Values that phase 1 demands and that have not arrived. */
+  /** The number of values that must be proposed again but have not been fetched yet. */
   awaitedValues = 0;
-  /** First slot whose own vote is not counted yet. */
+  /** The first slot for which the leader's own vote has not been counted. */
   #ownVoteCursor: Slot = 0;
   #prepareTick = 0;
-  /** When this candidacy or leadership began, or a value came that it waited for. */
+  /** The tick of the last progress: the start of the campaign or leadership, or the arrival of an awaited value. */
   #movedTick = 0;
   readonly #ledger: PromiseTracker;
 
@@ -73,16 +75,19 @@ export class Proposer {
     this.#ledger = new PromiseTracker(state);
   }
 
-  /** True when new values may be proposed: phase 1 is done, all it demands is proposed, and neither a stop-sign nor a last value. */
+  /**
+   * True if new values may be proposed: all recovered values are proposed, and the leader is neither ending the epoch
+   * nor leaving.
+   */
   get isOpen(): boolean {
     return this.#state.role === LEADER && this.awaitedValues === 0 && !this.hasProposedStop && !this.#state.isLeaving;
   }
 
   /**
-   * Begins a candidacy in a ballot above everything seen.
+   * Starts a campaign with a ballot above all that this replica has seen.
    *
    * ensures P1: the ballot is above every promise and every ballot seen (I6)
-   * ensures P2: PREPARE waits for this replica's own promise (I5)
+   * ensures P2: PREPARE waits until this replica's own promise is durable (I5)
    */
   campaign(): void {
     const state = this.#state;
@@ -112,10 +117,10 @@ export class Proposer {
   }
 
   /**
-   * One reported vote.
+   * Handles one reported vote.
    *
-   * ensures P3: one value per ballot and slot: two reports of one ballot agree
-   * ensures P17: a member's vote for a slot counts once per answer (I9)
+   * ensures P3: two reports for the same ballot and slot have the same value
+   * ensures P17: a member's vote for a slot counts once per response (I9)
    */
   onPromiseVote(message: Float64Array): void {
     if (this.#state.role !== CANDIDATE || message[M_BALLOT] !== this.ballot) return;
@@ -123,9 +128,10 @@ export class Proposer {
   }
 
   /**
-   * End of a member's answer. Returns the commit watermark to catch up to first, or -1.
+   * Handles the end of a member's response. Returns the member's watermark if this replica must first catch up to it,
+   * else -1.
    *
-   * ensures P4: a member counts only when all votes of one answer arrived (I9)
+   * ensures P4: a member counts only when all votes of one response have arrived (I9)
    * ensures P5: nothing is proposed below the highest commit watermark of the quorum (I8)
    */
   onPromise(message: Float64Array): Slot {
@@ -147,13 +153,14 @@ export class Proposer {
   }
 
   /**
-   * With a prepare quorum of complete promises the candidate leads, and proposes what phase 1 demands.
+   * Becomes leader once a prepare quorum has promised, and proposes the recovered values again.
    *
-   * ensures P18: whoever may have forgotten votes counts only where all members promise (I24)
-   * ensures P6: each slot of the suffix gets the reported value of the highest ballot, or a no-op where none was reported (I7)
-   * ensures P19: the suffix ends with the first stop-sign in it: what stands above is void (M2)
+   * ensures P18: unverified members count only if all voters have promised (I24)
+   * ensures P6: each open slot gets the reported value with the highest ballot, or a no-op if none was reported (I7)
+   * ensures P19: recovery ends at the first stop-sign, because later slots are void (M2)
    *
-   * The first slot of an epoch is filled at once, be it by a no-op: those who left serve until it is chosen (M10).
+   * An epoch's first slot is filled at once, with a no-op if necessary, because removed members keep serving until it
+   * is chosen (M10).
    */
   #maybeLead(): void {
     const state = this.#state;
@@ -166,7 +173,7 @@ export class Proposer {
     this.#movedTick = state.tick;
     this.#ownVoteCursor = state.commitWatermark;
     this.#setRole(LEADER);
-    // A slot that an earlier leadership here awaited may lie above everything reported: it is open and needs a no-op.
+    // A slot that an earlier leadership of this replica awaited may lie above all reported slots. It needs a no-op too.
     const occupied = state.window.nextSlot;
     this.recoveryEnd = occupied > this.#ledger.end ? occupied : this.#ledger.end;
     if (this.recoveryEnd === state.firstSlot) this.recoveryEnd += 1;
@@ -184,7 +191,10 @@ export class Proposer {
     return quorums.isPrepareQuorum(sound) || (this.promisedMembers & quorums.voters) === quorums.voters;
   }
 
-  /** Proposes what phase 1 demands for one slot: a learned value, the reported one, or a no-op; fetches it if it is not here. */
+  /**
+   * Proposes the slot's learned value, its reported value or a no-op. If this replica lacks the value, it fetches it
+   * first.
+   */
   #recoverSlot(slot: Slot): void {
     const state = this.#state;
     const window = state.window;
@@ -207,9 +217,9 @@ export class Proposer {
   }
 
   /**
-   * A value that phase 1 demands arrived (staged).
+   * Handles a fetched value, which the driver has staged.
    *
-   * ensures P7: it is proposed only if slot, ballot, length and checksum are the demanded ones
+   * ensures P7: it is proposed only if its slot, ballot, length and checksum are the awaited ones
    */
   onVoteValue(message: Float64Array): void {
     const state = this.#state;
@@ -225,9 +235,9 @@ export class Proposer {
   }
 
   /**
-   * A slot is about to be learned from a peer: if its value was awaited, it no longer is.
+   * Called before a slot is learned from a peer. If the leader was waiting for that slot's value, it stops waiting.
    *
-   * ensures P12: a leadership ends before its watermark passes a slot whose chosen value it has not proposed (I11)
+   * ensures P12: a leader steps down before its watermark passes a slot whose chosen value it has not proposed (I11)
    */
   onLearnedElsewhere(message: Float64Array): void {
     const state = this.#state;
@@ -246,17 +256,17 @@ export class Proposer {
     assert(this.awaitedValues >= 0, 'awaited values are counted once');
   }
 
-  /** True when one more value fits the pipeline. */
+  /** True if the pipeline has space for one more value. */
   get canPropose(): boolean {
     const window = this.#state.window;
     return this.isOpen && window.nextSlot < window.base + this.#state.timing.windowSlotsMax;
   }
 
   /**
-   * Proposes the staged value in the next slot; returns the slot.
+   * Proposes the staged value in the next slot, and returns that slot.
    *
    * requires P8: canPropose
-   * ensures  P9: the slot lies above everything that phase 1 found and inside the window (I8, I16)
+   * ensures  P9: the slot is above all recovered slots and inside the window (I8, I16)
    */
   propose(length: number, crc: number): Slot {
     if (CONTRACTS) requires(this.canPropose, 'P8: nothing may be proposed now');
@@ -268,9 +278,10 @@ export class Proposer {
   }
 
   /**
-   * Proposes the staged value, `bytes` long, as the last one of this epoch; returns its slot. The caller has given up lease and reads (M11, M12).
+   * Proposes the staged value as the epoch's stop-sign, and returns its slot. The caller must have ended the lease and
+   * reads (M11, M12).
    *
-   * requires P20: canPropose, so it stands above everything that phase 1 found (M2)
+   * requires P20: canPropose, so the stop-sign is above all recovered slots (M2)
    */
   proposeStop(bytes: number, crc: number): Slot {
     if (CONTRACTS) requires(this.canPropose, 'P20: no stop-sign may be proposed now');
@@ -280,7 +291,9 @@ export class Proposer {
     return this.#state.window.nextSlot - 1;
   }
 
-  /** Emits the leader's own vote, then ACCEPT to everybody at once: it depends on nothing (S1). */
+  /**
+   * Emits the leader's own vote and sends ACCEPT to all members. ACCEPT does not wait for that vote to be durable (S1).
+   */
   #proposeAt(slot: Slot, length: number, crc: number, source: number): void {
     const state = this.#state;
     const window = state.window;
@@ -294,9 +307,9 @@ export class Proposer {
   }
 
   /**
-   * Durable votes of a member for slots [SLOT, AUX).
+   * Counts a member's durable votes for the slots in [SLOT, ACCEPTED_END).
    *
-   * ensures P10: only votes in this leadership's ballot count
+   * ensures P10: only votes in this leader's ballot count
    */
   onAccepted(message: Float64Array): void {
     const state = this.#state;
@@ -311,7 +324,7 @@ export class Proposer {
     this.#learner.maybeAdvance();
   }
 
-  /** P11: chosen exactly when an accept quorum has voted (I10). */
+  /** P11: a slot is chosen exactly when an accept quorum has voted for it (I10). */
   #count(slot: Slot, bit: number): void {
     const window = this.#state.window;
     const i = window.index(slot);
@@ -324,9 +337,9 @@ export class Proposer {
   }
 
   /**
-   * This replica's log is durable up to `state.persistedSequence`: its own promise and votes count now.
+   * Counts this replica's own promise and votes, now that its log is durable up to `state.persistedSequence`.
    *
-   * ensures P13: neither counts before it is durable (S1)
+   * ensures P13: neither a promise nor a vote counts before it is durable (S1)
    */
   onPersisted(): void {
     const state = this.#state;
@@ -353,9 +366,11 @@ export class Proposer {
   }
 
   /**
-   * A member has promised more; or, after a restart, it cannot answer this candidacy any more (A17).
+   * Handles a REJECT. The member has promised a higher ballot, or it has restarted and can no longer answer this one
+   * (A17).
    *
-   * ensures P14: only a refusal of the current ballot ends anything, and a higher promise ends a candidacy or leadership in it (I18)
+   * ensures P14: only a rejection of the current ballot has an effect; with a higher promise, this replica steps down
+   * (I18)
    */
   onReject(message: Float64Array): void {
     const state = this.#state;
@@ -367,9 +382,9 @@ export class Proposer {
   }
 
   /**
-   * Ends a candidacy or leadership; what was in flight is settled by the next leader.
+   * Ends the campaign or leadership. The next leader decides the slots that were in flight.
    *
-   * ensures P15: nothing can be proposed any more; the promise stays, and so do all votes
+   * ensures P15: nothing more can be proposed, and the promise and all votes are kept
    */
   stepDown(): void {
     const state = this.#state;
@@ -382,9 +397,9 @@ export class Proposer {
   }
 
   /**
-   * Sends again what was not answered; gives up a candidacy that lasts too long.
+   * Resends unanswered messages, and abandons a campaign or recovery that takes too long.
    *
-   * ensures P16: so many slots at most are sent again at once, and only to members whose vote is not counted
+   * ensures P16: at most RETRY_SLOTS slots are resent per tick, and only to members whose vote is missing
    */
   onTick(): void {
     const { tick, timing, role, timeoutFactor } = this.#state;
@@ -405,9 +420,9 @@ export class Proposer {
   }
 }
 
-const RETRY_SLOTS = 16; // per tick at most: a retry must not become a flood
+const RETRY_SLOTS = 16; // per tick, so that retries do not flood a peer
 
-/** Waits for the own promise (I5). */
+/** Sends PREPARE once this replica's own promise is durable (I5). */
 export function sendPrepare(state: ReplicaState, ballot: Ballot, attempt: number, to: number): void {
   const at = state.send(PREPARE, to, state.promiseSequence);
   const words = state.outbox.words;
@@ -419,7 +434,7 @@ export function sendPrepare(state: ReplicaState, ballot: Ballot, attempt: number
   words[at + PREPARE_UNVERIFIED] = DOUBT;
 }
 
-/** Asks everybody else who reported the value. */
+/** Requests a vote's value from all other members that reported it. */
 export function sendFetchVote(state: ReplicaState, ballot: Ballot, slot: Slot): void {
   const window = state.window;
   const i = window.index(slot);
@@ -433,7 +448,7 @@ export function sendFetchVote(state: ReplicaState, ballot: Ballot, slot: Slot): 
   words[at + FETCH_VOTE_BALLOT] = window.reportedBallot[i] as Ballot;
 }
 
-/** Depends on nothing that must be durable first (S1). */
+/** Sends ACCEPT at once. It does not have to wait for any record to be durable (S1). */
 export function sendAccept(state: ReplicaState, ballot: Ballot, slot: Slot, to: number): void {
   const window = state.window;
   const i = window.index(slot);
@@ -448,7 +463,7 @@ export function sendAccept(state: ReplicaState, ballot: Ballot, slot: Slot, to: 
   words[at + M_VALUE_CRC] = window.valueCrc[i];
 }
 
-/** What was not answered for a while: FETCH_VOTE for awaited values, ACCEPT to members whose vote is not counted. */
+/** Resends overdue requests: FETCH_VOTE for awaited values, and ACCEPT to members whose vote is missing. */
 export function sendAgain(state: ReplicaState, ballot: Ballot): void {
   const window = state.window;
   let sent = 0;

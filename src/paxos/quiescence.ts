@@ -1,14 +1,16 @@
 /**
- * Groups that nobody uses rest: their time passes QUIESCE_FACTOR times slower, at all members alike. So heartbeats, time-outs and retries keep their proportions and
- * cost next to nothing. Whatever comes in, but for the heartbeats of the rest itself, ends it at once.
+ * Quiesces idle groups. All members of a quiesced group tick QUIESCE_FACTOR times more slowly, so heartbeats, timeouts
+ * and retries keep their proportions and cost almost nothing. Any message other than a heartbeat or its response ends
+ * quiescence.
  *
- *   leader     nothing for `quiesceTicks` ─▶ HEARTBEAT "rest" ───────────────▶ all who live say that they rest ─▶ rests too
- *   follower                              has all that is chosen, waits for nothing ─▶ says that it rests
+ *   leader     idle for `quiesceTicks` ─▶ HEARTBEAT_QUIESCE ─▶ all live members have quiesced ─▶ quiesces too
+ *   follower   has all chosen values and waits for nothing ─▶ quiesces, and says so in its response
  *
- * An election is no use of the group: who is elected and finds nothing to do rests at once, so thousands of groups that begin cost little.
+ * An election does not count as activity, so a new leader with nothing to do quiesces at once. That keeps the startup
+ * of thousands of groups cheap.
  *
- * Who rests finds out late that a member is gone, so the driver's host tells it (`suspect`): links between nodes have heartbeats of their own, one for all
- * groups. Liveness only: ballots and votes know nothing of it, and leases go by the clock.
+ * A quiesced group would be slow to notice a dead member, so the worker calls `suspect` when a link's own pings fail.
+ * This file affects only liveness: ballots and votes ignore it, and leases use the clock.
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
@@ -43,11 +45,11 @@ export interface QuiescenceRoles {
 export class Quiescence {
   readonly #state: ReplicaState;
   readonly #roles: QuiescenceRoles;
-  /** Something came in then, or was wanted here. */
+  /** The tick of the last activity. */
   #stirredTick: Tick;
-  /** Members that said that they rest, a bit each. */
+  /** The mask of members that have reported that they are quiesced. */
   #resting = 0;
-  /** Told when a rest ends: the driver's host looked at this group rarely. */
+  /** Called when quiescence ends, so that the worker visits this group on every iteration again. */
   onUnquiesced: () => void = () => {};
 
   constructor(state: ReplicaState, roles: QuiescenceRoles) {
@@ -56,7 +58,7 @@ export class Quiescence {
     this.#stirredTick = state.tick - state.timing.quiesceTicks;
   }
 
-  /** A message of this kind came. */
+  /** Records the arrival of a message. Election messages wake the group without counting as activity. */
   hear(kind: number): void {
     switch (kind) {
       case HEARTBEAT:
@@ -75,16 +77,16 @@ export class Quiescence {
     }
   }
 
-  /** Something is to be done. */
+  /** Wakes the group and restarts its idle timer. */
   recordActivity(): void {
     this.wake();
     this.#stirredTick = this.#state.tick;
   }
 
   /**
-   * The members have to agree on who leads; nobody uses the group for that.
+   * Wakes the group without restarting its idle timer, for example for an election.
    *
-   * ensures Z1: this replica rests no more, nor does it ask others to
+   * ensures Z1: this replica is no longer quiesced, and no longer asks others to quiesce
    */
   wake(): void {
     const state = this.#state;
@@ -95,7 +97,10 @@ export class Quiescence {
     if (CONTRACTS) ensures(!state.isQuiesced && state.restRound === 0, 'Z1: whatever comes in ends the rest');
   }
 
-  /** Once per tick, before the others: a leader finds out whether there is nothing to do. `nextRound`: serial of the next heartbeat. */
+  /**
+   * Called first on every tick. An idle leader asks its followers to quiesce, starting with heartbeat round
+   * `nextRound`.
+   */
   onTick(nextRound: number): void {
     const state = this.#state;
     state.isIdle = state.role === LEADER && this.#isIdle;
@@ -107,7 +112,7 @@ export class Quiescence {
     }
   }
 
-  /** Nothing is open, nothing is awaited, and nothing has come for a while. */
+  /** True if no slot is open, all records are durable, and there has been no activity for `quiesceTicks`. */
   get #isIdle(): boolean {
     const { tick, timing, window, commitWatermark, nextEpochSlot, isUnverified, isRejoining } = this.#state;
     if (timing.quiesceTicks === 0 || tick - this.#stirredTick < timing.quiesceTicks) return false;
@@ -116,9 +121,9 @@ export class Quiescence {
   }
 
   /**
-   * A follower got a heartbeat of its leader; returns whether it says that it rests.
+   * Handles a leader's heartbeat at a follower, and returns whether the follower has quiesced.
    *
-   * ensures Z2: who rests was asked to, and has everything that the leader knows to be chosen
+   * ensures Z2: a follower quiesces only if it was asked to and has reached the leader's watermark
    */
   onHeartbeat(message: Float64Array): boolean {
     const state = this.#state;
@@ -132,10 +137,10 @@ export class Quiescence {
   }
 
   /**
-   * An answer to a heartbeat of this leader.
+   * Handles a response to this leader's heartbeat.
    *
    * requires Z3: this replica leads
-   * ensures  Z4: a leader rests only where all who were heard lately rest, and are enough to go on with
+   * ensures  Z4: a leader quiesces only if all live members have, and they form a quorum
    */
   onReply(message: Float64Array): void {
     const state = this.#state;

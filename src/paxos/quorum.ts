@@ -1,6 +1,6 @@
 /**
- * Quorums over member sets, which are bit masks of member indices.
- * Flexible quorums (Howard et al., 2016): a prepare quorum and an accept quorum need only meet each other.
+ * Quorum checks on bit masks of member indexes. Quorums are flexible (Howard et al., 2016): it is enough that every
+ * prepare quorum overlaps every accept quorum.
  * @hot
  */
 import { assert } from '../base/assert.ts';
@@ -8,15 +8,15 @@ import { popcount } from '../base/bits.ts';
 import { MEMBERS_MAX } from '../base/limits.ts';
 
 export class Quorums {
-  /** Places of members, those that only follow included. */
+  /** The number of member indexes, including standbys. */
   readonly memberCount: number;
-  /** Members whose answers count, a bit each (M6). */
+  /** The mask of members that count toward quorums (M6). */
   readonly voters: number;
   readonly prepareQuorum: number;
   readonly acceptQuorum: number;
   readonly #voterCount: number;
 
-  /** Sizes default to a majority of the voters, and all members vote where nothing is said. Ensures: every prepare quorum meets every accept quorum. */
+  /** By default all members vote, and both quorums are a majority of the voters. */
   constructor(memberCount: number, prepare?: number, accept?: number, voters = 2 ** memberCount - 1) {
     assert(memberCount >= 1 && memberCount <= MEMBERS_MAX, 'member count out of range');
     assert(voters > 0 && voters < 2 ** memberCount, 'voters are members');
@@ -41,12 +41,12 @@ export class Quorums {
     return popcount(members & this.voters) >= this.acceptQuorum;
   }
 
-  /** True where no prepare quorum can do without one of `members`. */
+  /** Returns true if every prepare quorum includes at least one of `members`. */
   meetsEveryPrepareQuorum(members: number): boolean {
     return popcount(members & this.voters) + this.prepareQuorum > this.#voterCount;
   }
 
-  /** Enough members to lead: both a new phase 1 and a phase 2 would succeed. */
+  /** Returns true if `members` form both a prepare quorum and an accept quorum. */
   isLeaderQuorum(members: number): boolean {
     return this.isPrepareQuorum(members) && this.isAcceptQuorum(members);
   }

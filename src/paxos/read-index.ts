@@ -1,15 +1,14 @@
 /**
- * Read indexes for members that do not lead: the follower asks, the leader answers with the slot below which everything must be applied
- * before the reads that wait may run (I23, S20). A batch of reads closes, then the question begins; what is not answered for a while is asked
- * again, as a new question. The way to a far leader takes longer than that, so the answer to each question counts, not to the newest alone.
+ * Read indexes for followers. A follower asks the leader for the slot below which it must have applied everything
+ * before it runs its waiting reads (I23, S20). An unanswered request is repeated with a new serial number. A distant
+ * leader may take longer than that to respond, so the response to any request counts, not only to the newest.
  *
  *   follower                                   leader
- *   batch closes                                 │
- *   ├── READ_INDEX serial ──────────────────────▶│ index = read index now
- *   │   (further batches wait for the next)      ├── HEARTBEAT round ──▶ accept quorum      (not while it holds a lease and that is enough)
+ *   a batch of reads closes                      │
+ *   ├── READ_INDEX serial ──────────────────────▶│ index = current read index
+ *   │   (later batches wait for the next)        ├── HEARTBEAT round ──▶ accept quorum   (skipped for lease reads)
  *   │◀─ READ_INDEX_REPLY serial, index ──────────┤ confirmed
  *   │ applied ≥ index: the queries run
- *
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
@@ -28,44 +27,50 @@ import {
 } from './message.ts';
 import { LEADER, type ReplicaState } from './replica-state.ts';
 
-/** What a question asks for: an index confirmed by a round, or by the leader's lease where it holds one. */
+/** The modes of a request: the index is confirmed by a heartbeat round, or by the leader's lease if it holds one. */
 export const READ_BY_ROUND = 0;
 export const READ_BY_LEASE = 1;
 const MODES = 2;
-/** Questions that a leader keeps of each member and mode: the oldest, which is answered next, and the newest. */
+/** A leader keeps two requests per member and mode: the oldest, which is answered next, and the newest. */
 const DEPTH = 2;
 const PLACES = MEMBERS_MAX * MODES * DEPTH;
 const NONCE_MAX = 2 ** 31 - 1;
-/** In the place of a leadership: what is kept waits for an answer to an own question. */
+/** The value of `#keptFor` if the stored requests are being relayed and wait for this replica's own request. */
 const PASSED_ON = -1;
 
-/** A question that comes late is asked again at most so many times later than a near one. */
+/** The retry interval grows with the response time, up to this many times `retryTicks`. */
 const PATIENCE_MAX = 8;
 
-/** Serials begin at the clock times this: those of an earlier life lie below, and no life asks so often. */
+/**
+ * Serial numbers start at the clock times this, so they exceed those of earlier runs. No run sends this many requests
+ * per millisecond.
+ */
 const SERIALS_PER_MS = 1024;
 
 export class ReadIndex {
   readonly #state: ReplicaState;
-  /** Names the questions of this life. */
+  /** Identifies the requests of this run. */
   readonly #nonce: number;
-  // Asking, by mode: serials of the newest question, of the last one that reads wait for, and of the last one answered.
+  // The follower's side, by mode: the serial numbers of the last request sent, needed and answered.
   readonly #asked = new Float64Array(MODES);
   readonly #wanted = new Float64Array(MODES);
   readonly #answered = new Float64Array(MODES);
   readonly #index = new Float64Array(MODES);
   readonly #askTick = new Float64Array(MODES);
-  /** When the question was first asked that reads wait for, and how long the last such took: a far leader that is asked again sooner answers later. */
+  /**
+   * When the awaited request was first sent, and how long the previous one took. Retrying a distant leader too early
+   * only delays the response.
+   */
   readonly #sinceTick = new Float64Array(MODES);
   readonly #tookTicks = new Float64Array(MODES);
   readonly #askedMember = new Int32Array(MODES);
-  // Answering, DEPTH places for each member and mode; round 0 = nothing to answer.
+  // The leader's side: DEPTH entries per member and mode. An entry with round 0 is free.
   readonly #round = new Float64Array(PLACES);
   readonly #roundIndex = new Float64Array(PLACES);
   readonly #theirSerial = new Float64Array(PLACES);
   readonly #theirNonce = new Float64Array(PLACES);
   #pending = 0;
-  /** Leadership that was asked what is kept, or PASSED_ON. */
+  /** The serial number of the leadership that the stored requests belong to, or PASSED_ON. */
   #keptFor = PASSED_ON;
 
   constructor(state: ReplicaState, prng: Prng) {
@@ -73,9 +78,9 @@ export class ReadIndex {
     this.#nonce = prng.range(1, NONCE_MAX);
   }
 
-  // --- the follower's end -------------------------------------------------------------------------------------------
+  // --- the follower's side ---
 
-  /** For reads that wait already: returns the serial of the question whose answer is good for them. */
+  /** Requests a read index for the reads that are waiting now. Returns the serial number whose response covers them. */
   ask(mode: number): number {
     assert(mode === READ_BY_ROUND || mode === READ_BY_LEASE, 'a read goes by a round or by a lease');
     if (this.#isAwaited(mode)) {
@@ -92,17 +97,17 @@ export class ReadIndex {
     return this.#wanted[mode] > this.#answered[mode];
   }
 
-  /** True while a question here has no answer. */
+  /** True while a request is unanswered. */
   get isAsking(): boolean {
     return this.#isAwaited(READ_BY_ROUND) || this.#isAwaited(READ_BY_LEASE);
   }
 
-  /** Highest serial that was answered. */
+  /** Returns the highest serial number that has been answered. */
   answered(mode: number): number {
     return this.#answered[mode];
   }
 
-  /** The index of that answer. */
+  /** Returns the read index from that response. */
   indexOf(mode: number): Slot {
     return this.#index[mode] as Slot;
   }
@@ -126,8 +131,10 @@ export class ReadIndex {
   }
 
   /**
-   * requires R1: an answer names what was asked
-   * ensures  R2: each question of this life is answered once, and its answer counts for no later one
+   * Handles the leader's response.
+   *
+   * requires R1: the response names a request that was sent
+   * ensures  R2: each request of this run is answered once, and its response does not count for a later request
    */
   onReply(message: Float64Array): void {
     const mode = message[READ_INDEX_MODE];
@@ -147,7 +154,7 @@ export class ReadIndex {
     if (CONTRACTS) ensures(this.#answered[mode] === serial, 'R2: no more is answered than was asked');
   }
 
-  /** Asks anew what was not answered in time, or by a member that leads no more. */
+  /** Repeats a request if it has timed out or the leader has changed. */
   onTick(): void {
     const state = this.#state;
     const { retryTicks } = state.timing;
@@ -160,13 +167,15 @@ export class ReadIndex {
     }
   }
 
-  // --- the leader's end ---------------------------------------------------------------------------------------------
+  // --- the leader's side ---
 
   /**
-   * A member asks; `round` began after the question came, or is 0 where the lease answers at once.
+   * Handles a follower's request. `round` is a heartbeat round that began after the request arrived, or 0 if the lease
+   * confirms the index.
    *
    * requires R3: this replica leads
-   * ensures  R4: the answer names an index taken after the question came, and leaves when a round begun after it is confirmed, or under a lease (S20)
+   * ensures  R4: the index is taken after the request arrived, and is sent under a lease or after a later round is
+   * confirmed (S20)
    */
   onQuestion(message: Float64Array, index: Slot, round: number): void {
     const state = this.#state;
@@ -181,7 +190,9 @@ export class ReadIndex {
     this.#keep(message, mode, round, index);
   }
 
-  /** Rounds and serials are different numbers: what was kept as a leader and what is passed on never stand side by side. */
+  /**
+   * Stores a request. A leader stores rounds and a relay stores serial numbers, so a change of role clears the table.
+   */
   #keep(message: Float64Array, mode: number, round: number, index: Slot): void {
     const keptFor = this.#state.role === LEADER ? this.#state.leadershipSerial : PASSED_ON;
     if (keptFor !== this.#keptFor) this.clear();
@@ -195,16 +206,18 @@ export class ReadIndex {
     this.#pending |= 1 << from;
   }
 
-  /** A free place, or that of the newer question: the older one is answered before, however often it is asked again. */
+  /**
+   * Returns a free entry, or else that of the newer request. The older one is kept, so that retries cannot starve it.
+   */
   #placeFor(first: number): number {
     if (this.#round[first] === 0) return first;
     return this.#round[first + 1] === 0 || this.#round[first + 1] > this.#round[first] ? first + 1 : first;
   }
 
   /**
-   * Rounds up to `confirmed` are answered by an accept quorum.
+   * Answers the requests whose round is at most `confirmed`.
    *
-   * ensures R5: each question whose round is among them is answered once, and no other (S20)
+   * ensures R5: each request with a confirmed round is answered once, and no other request is (S20)
    */
   onConfirmed(confirmed: number): void {
     if (this.#pending === 0) return;
@@ -234,12 +247,12 @@ export class ReadIndex {
     words[at + READ_INDEX_NONCE] = nonce;
   }
 
-  // --- between the two ----------------------------------------------------------------------------------------------
+  // --- relaying ---
 
   /**
-   * A member that does not hear the leader asks this one, which does and follows too: its next question is good for both.
+   * Relays the request of a member that cannot reach the leader. This follower's next request covers both.
    *
-   * ensures R6: the answer names an index taken after the question came (S20)
+   * ensures R6: the index is taken after the request arrived (S20)
    */
   passOn(message: Float64Array): void {
     assert(this.#state.role !== LEADER, 'a leader answers itself');
@@ -247,7 +260,7 @@ export class ReadIndex {
     this.#keep(message, mode, this.ask(mode), 0);
   }
 
-  /** In the place of a round stands the serial of the own question. */
+  /** For relayed requests, `#round` holds the serial number of this replica's own request. */
   #answerPassedOn(mode: number): void {
     for (let from = 0; from < MEMBERS_MAX; from++) {
       for (let place = (from * MODES + mode) * DEPTH, end = place + DEPTH; place < end; place++) {
@@ -259,7 +272,7 @@ export class ReadIndex {
     }
   }
 
-  /** Another leads: what was asked of an earlier leadership is asked again. */
+  /** Drops the stored requests after a change of leader. Their senders will repeat them. */
   clear(): void {
     this.#round.fill(0);
     this.#pending = 0;

@@ -1,10 +1,10 @@
 /**
- * The border between two epochs: the last slot of an epoch holds a stop-sign, the next epoch begins behind it with other members, an
- * empty window and a phase 1 of its own. Votes and promises belong to an epoch; chosen values pass between epochs.
+ * The transition between epochs. An epoch's last slot holds a stop-sign. The next epoch starts at the following slot,
+ * with the new members, an empty window and its own phase 1. Votes and promises belong to one epoch, while chosen
+ * values can be served across epochs.
  *
- *   leader ── give up lease and reads ──▶ propose the stop-sign ──▶ chosen, everything below learned: the border
- *   everybody at the border ── enter(next configuration) ──▶ mark of the epoch durable ──▶ first promise or vote in it
- *
+ *   leader ── end lease and reads ──▶ propose the stop-sign ──▶ it and all earlier slots are learned: the boundary
+ *   each replica at the boundary ── enter(next) ──▶ the epoch's record is durable ──▶ first promise or vote
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
@@ -39,7 +39,7 @@ import type { ReadIndex } from './read-index.ts';
 import type { Rejoin } from './rejoin.ts';
 import { LEADER, type ReplicaState } from './replica-state.ts';
 
-/** All places. */
+/** The mask of all member indexes. */
 const EVERYBODY = 2 ** MEMBERS_MAX - 1;
 
 export interface EpochRoles {
@@ -55,7 +55,7 @@ export interface EpochRoles {
 export class Reconfiguration {
   readonly #state: ReplicaState;
   readonly #roles: EpochRoles;
-  /** Border that this leadership has told the others. */
+  /** The last epoch boundary that `afterStep` has handled. */
   #toldBorder: Slot = 0;
   #askTick: Tick = 0;
 
@@ -65,9 +65,9 @@ export class Reconfiguration {
   }
 
   /**
-   * Proposes the staged value, `bytes` long, as the stop-sign of this epoch. Returns its slot. Only while the replica can propose.
+   * Proposes the staged value as this epoch's stop-sign, and returns its slot. The replica must be able to propose.
    *
-   * ensures M11: the lease was given up before, and none is taken after it in this epoch
+   * ensures M11: the lease is given up first, and no new one is taken in this epoch
    */
   proposeStop(bytes: number, crc: number): Slot {
     const { contact, proposer, replica } = this.#roles;
@@ -79,17 +79,23 @@ export class Reconfiguration {
     return slot;
   }
 
-  /** A member that may begin the next epoch: what it lacks now nobody may be able to give it there. */
+  /**
+   * Returns true if the member takes part in this epoch. One that is still rejoining might find no peer to help it in
+   * the next.
+   */
   isFit(member: MemberIndex): boolean {
     return member === this.#state.configuration.self || this.#roles.contact.takesPart(member);
   }
 
-  /** A member that is gone, as far as this leader can tell. */
+  /** Returns true if the member has not responded to this leader for an election timeout. */
   isGone(member: MemberIndex): boolean {
     return member !== this.#state.configuration.self && this.#roles.contact.isSilent(member);
   }
 
-  /** A step is over: a leader that finds itself at the border says so at once, because no later proposal would (M21). */
+  /**
+   * Called after every step. A leader that has reached the boundary announces it with a heartbeat, because no further
+   * proposal would (M21).
+   */
   afterStep(): void {
     const { role, nextEpochSlot } = this.#state;
     if (nextEpochSlot === 0 || nextEpochSlot === this.#toldBorder) return;
@@ -99,13 +105,14 @@ export class Reconfiguration {
   }
 
   /**
-   * Everything through the stop-sign is learned here, and `next` is the configuration that it names. Returns the persist sequence of the epoch's mark.
+   * Enters the epoch `next`, once the stop-sign that names it and all earlier slots are learned. Returns the persist
+   * sequence of the epoch's record.
    *
-   * requires M4: nothing below the border is missing, and epochs follow one another
-   * ensures  M5: no vote of the old epoch is left
-   * ensures  M7: nobody leads in the new epoch before its own phase 1
-   * ensures  M14: every answer in the new epoch waits for its mark
-   * ensures  M17: the promise stays
+   * requires M4: no slot below the boundary is missing, and `next` is the following epoch
+   * ensures  M5: no vote of the old epoch remains
+   * ensures  M7: the new epoch has no leader before its own phase 1
+   * ensures  M14: every response in the new epoch waits until the epoch's record is durable
+   * ensures  M17: the promise is kept
    */
   enter(next: Configuration): Sequence {
     const { nextEpochSlot, commitWatermark, configuration, outbox } = this.#state;
@@ -116,7 +123,8 @@ export class Reconfiguration {
   }
 
   /**
-   * A snapshot was installed that names a later epoch: what this replica voted for above it is of an earlier one, and void.
+   * Enters the later epoch that an installed snapshot names. This replica's votes above the snapshot belong to an
+   * earlier epoch and are void.
    *
    * requires M13: the epoch is a later one
    */
@@ -125,7 +133,7 @@ export class Reconfiguration {
     return this.#begin(next);
   }
 
-  /** Whoever led, or the next voter behind it, campaigns at once: nobody waits for a time-out. */
+  /** The previous leader, or else the next voter after it, campaigns at once instead of waiting for a timeout. */
   #begin(next: Configuration): Sequence {
     const state = this.#state;
     const { promisedBallot, commitWatermark: nextEpochSlot, leaderHint } = state;
@@ -151,7 +159,8 @@ export class Reconfiguration {
   }
 
   /**
-   * True where a slot of this epoch is known to be chosen: its voters hold everything before it (M8), so whoever left may go (M10). Also for members.
+   * True if a slot of this epoch is known to be chosen. Its voters then hold all earlier slots (M8), so removed members
+   * may stop (M10).
    */
   get isFounded(): boolean {
     const { firstSlot, commitWatermark, configuration } = this.#state;
@@ -160,11 +169,14 @@ export class Reconfiguration {
     return false;
   }
 
-  /** Whoever left asks how far the next epoch is, until it may go (M10). It asks whoever can be reached: the members that it knows may have left too. */
+  /**
+   * A removed member polls the new epoch's progress until it may stop (M10). It asks every member index, because the
+   * members that it knows may have been removed too.
+   */
   onTick(): void {
     const state = this.#state;
     const { configuration, tick, timing, nextEpochSlot } = state;
-    // A member that can only learn asks too: the other members of its epoch may be gone.
+    // A member that can only learn polls too, because the other members of its epoch may be gone.
     const isStranded = state.isSuperseded || (state.isRejoining && !state.isUnverified && state.isQuorumAlone);
     const isContent = configuration.isMember ? !isStranded : configuration.isKnown && this.isFounded;
     if (nextEpochSlot !== 0 || isContent) return;
@@ -176,10 +188,12 @@ export class Reconfiguration {
   }
 
   /**
-   * A message of another epoch, or to an outsider: chosen values pass, votes and promises do not. Returns true where it is to be handled like one of this
-   * epoch: it brings the value of the next slot.
+   * Handles a message from another epoch, or one sent to an outsider. Chosen values are accepted across epochs, but
+   * votes and promises are not. Returns true if the message carries the value of the next slot and should be dispatched
+   * normally.
    *
-   * ensures M19: nothing but chosen values and watermarks is taken from it, and a member of an earlier epoch hears that it is behind
+   * ensures M19: only chosen values and watermarks are taken from it, and a sender in an earlier epoch is told that it
+   * lags
    */
   admits(message: Float64Array): boolean {
     const state = this.#state;
@@ -196,11 +210,12 @@ export class Reconfiguration {
       if (isQuestion && !state.isRejoining) this.#roles.election.answerStatus(message);
       return false;
     }
-    // Above the next slot the border may lie, behind which a slot of this epoch says nothing.
+    // Accept only the next slot, because a later one may lie beyond this epoch's boundary.
     if (kind === LEARNED) return state.nextEpochSlot === 0 && message[M_SLOT] === state.commitWatermark;
     if (!isQuestion && kind !== ACCEPT && kind !== STATUS_REPLY) return false;
     this.#roles.replica.catchUp.note(from, message[M_COMMIT]);
-    // What was learned in an earlier life counts, and no leader of this epoch is left to say so.
+    // Slots learned before a restart must advance the watermark here, because this epoch has no leader left to trigger
+    // that.
     this.#roles.learner.maybeAdvance();
     return false;
   }

@@ -1,7 +1,9 @@
 /**
- * Rebuilds a replica's state from its log records, in log order, before its first step.
- * What is found is a prefix of what was appended, with all that was durable (I20). The last record of a slot wins: below the recovered commit watermark it is the chosen value, because a replica votes for
- * nothing else once it knows a slot chosen (A13) and its watermark passes only what it holds (L2).
+ * Rebuilds a replica's state from its WAL records, in order, before its first step. The records are a prefix of what
+ * was appended, and include everything that was durable (I20).
+ *
+ * The last record of a slot wins. Below the recovered commit watermark that is the chosen value, because a replica
+ * votes for no other value once it knows the chosen one (A13), and its watermark passes only values that it holds (L2).
  */
 
 import { assert, CONTRACTS, ensures } from '../base/assert.ts';
@@ -13,10 +15,10 @@ import { isStopSign } from './message.ts';
 import { ANSWERED_IN_EARLIER_LIFE, type ReplicaState } from './replica-state.ts';
 
 /**
- * The watermark of a record: everything below it was learned when it was written. What stands below the truncation point may be void all the same: a snapshot took this
- * replica further, whatever it had voted for (S16).
+ * Applies a record's commit watermark. Recorded values below the truncation point may be void, because an installed
+ * snapshot superseded them (S16).
  *
- * ensures W4: where a stop-sign stands below it, the epoch is known to be over (M4)
+ * ensures W4: if the last slot below the watermark holds a stop-sign, the epoch is known to have ended (M4)
  */
 export function recoverCommit(state: ReplicaState, commit: Slot, truncationPoint = state.truncationPoint): void {
   const { window } = state;
@@ -30,9 +32,10 @@ export function recoverCommit(state: ReplicaState, commit: Slot, truncationPoint
 }
 
 /**
- * The mark of an epoch: from here on records are of it. `ballot` is still promised; who forgot stays so (M16).
+ * Applies the record that starts an epoch. `ballot` stays promised, and a replica that lost its state keeps rejoining
+ * (M16).
  *
- * ensures W5: no vote of an earlier epoch is left, and the new one begins at `first` (M5, M13)
+ * ensures W5: no vote of an earlier epoch remains, and the new epoch starts at `first` (M5, M13)
  */
 export function recoverEpoch(
   state: ReplicaState,
@@ -49,7 +52,10 @@ export function recoverEpoch(
   if (CONTRACTS) ensures(state.window.base === first && state.window.nextSlot === first, 'W5: an epoch begins empty');
 }
 
-/** ensures W1: what is promised covers every promise and vote found so far, and no attempt of it is answered again (I1, I9) */
+/**
+ * ensures W1: the promise covers every promise and vote recovered so far, and none of its attempts is answered again
+ * (I1, I9)
+ */
 export function recoverPromise(state: ReplicaState, ballot: Ballot, sequence: Sequence): void {
   assert(ballot > 0 && ballot < BALLOT_CHOSEN, 'a promise names a ballot');
   if (ballot > state.promisedBallot) {
@@ -67,7 +73,10 @@ export function recoverPromise(state: ReplicaState, ballot: Ballot, sequence: Se
   }
 }
 
-/** The hard state again; `truncationPoint`: everything below is in a published snapshot. Not a promise made: who forgot stays so. */
+/**
+ * Applies a record that repeats the durable state. It is not a new promise, so a replica that lost its state keeps
+ * rejoining.
+ */
 export function recoverMark(state: ReplicaState, ballot: Ballot, truncationPoint: Slot, sequence: Sequence): void {
   const wasRejoining = state.isRejoining;
   if (ballot > 0) recoverPromise(state, ballot, sequence);
@@ -77,10 +86,10 @@ export function recoverMark(state: ReplicaState, ballot: Ballot, truncationPoint
 }
 
 /**
- * From here on records are missing: what was recovered so far is knowledge, not memory. A promise found behind it ends
- * this: while a replica rejoins it makes none.
+ * Records that the log has a gap here, so the replica must rejoin. Learned values are kept and votes are dropped. A
+ * later promise record ends this state, because a replica makes no promise while it rejoins.
  *
- * ensures W2: no vote is left, and nothing is recorded that was not learned (I21)
+ * ensures W2: no vote remains, and only learned values stay recorded (I21)
  */
 export function recoverLostState(state: ReplicaState): void {
   const window = state.window;
@@ -94,8 +103,9 @@ export function recoverLostState(state: ReplicaState): void {
 }
 
 /**
- * The directory may be an old copy: what was recovered is true, but may not be all. A log that says itself that it forgot is believed. `isRefuted`: others
- * know that something is missing, so this member takes part in no election by all (I24); its votes stay, since they are true.
+ * Marks the replica as unverified: its directory may be an old copy, so the recovered records are true but may be
+ * incomplete. A replica that is already known to have lost state stays so. With `isRefuted`, peers know that records
+ * are missing, so it does not even take part in a unanimous election (I24). Its votes are kept.
  */
 export function recoverUnverified(state: ReplicaState, isRefuted = false): void {
   if (state.isRejoining) return;
@@ -104,9 +114,9 @@ export function recoverUnverified(state: ReplicaState, isRefuted = false): void 
 }
 
 /**
- * A vote or, with ballot 0, a learned value.
+ * Applies a vote, or a learned value if `ballot` is 0.
  *
- * ensures W3: what stands in the window is this record, and a vote lies at or below the promise (I2, I20)
+ * ensures W3: the window holds this record, and a vote's ballot is at most the promise (I2, I20)
  */
 export function recoverValue(
   state: ReplicaState,
@@ -138,7 +148,7 @@ export function recoverValue(
   }
 }
 
-/** Everything recovered is durable. */
+/** Advances the persist sequence. Every recovered record is durable. */
 export function recoverSequence(state: ReplicaState, sequence: Sequence): void {
   if (sequence > state.lastSequence) state.lastSequence = sequence;
   state.persistedSequence = state.lastSequence;

@@ -1,19 +1,22 @@
 /**
- * The way back of a replica that may have forgotten promises and votes (S12). Either its log was damaged, lost or refuted by a peer: then it forgot.
- * Or its directory is a copy or was empty, and nobody knows better: then it is in doubt (I24).
+ * Lets a replica vote again after it may have lost promises and votes (S12). It has *lost state* if its log is damaged
+ * or missing, or if a peer has shown it to be outdated. It is *unverified* if its directory is a copy or was empty, and
+ * no peer knows more (I24).
  *
- *   forgot ── STATUS_QUERY to all ──▶ every other member answered: floor = highest promise among them
- *          ── STATUS_QUERY, elect ──▶ the leader takes a fresh ballot above the floor, by a quorum without this replica
- *          ── STATUS_REPLY of it ───▶ everything below its recovery end learned here? promise its ballot: a member again
+ *   lost state ── STATUS_QUERY to all ──▶ every other voter has answered: floor = their highest promise
+ *              ── STATUS_QUERY, elect ──▶ the leader takes a new ballot above the floor, without this replica
+ *              ── its STATUS_REPLY ─────▶ all slots below its recovery end are learned: promise, and vote again
  *
- * Who forgot answers no PREPARE, no ACCEPT and no heartbeat, and does not campaign; it only learns. Who is in doubt does all that once it has the floor,
- * above the floor; but its PROMISE says so, and counts only where all members promise. So where a whole cluster was put back or begins, all elect
- * together, and nothing that any disk holds is missed.
+ * A replica that lost state only learns: it answers no PREPARE, ACCEPT or heartbeat, and does not campaign. An
+ * unverified replica does all of these once it has the floor, but only above the floor, and its PROMISE counts only if
+ * all voters promise. So if a whole cluster is new or was restored, all members elect together, and no value on any
+ * disk is missed.
  *
- * Why it is enough. Every ballot in which this replica spoke belongs to a member that had promised it durably before (I5), so it lies at or below
- * the floor: above it no forgotten promise is broken, and no forgotten vote contradicted. The prepare quorum of a ballot above the floor promised after
- * it had answered here, so it meets every accept quorum even without this replica's vote: whatever was or will be chosen below that ballot lies below
- * the leader's recovery end, and is learned here.
+ * Why this is safe: every ballot in which this replica took part belongs to a member that had durably promised it first
+ * (I5), so it is at most the floor. Above the floor, no forgotten promise can be broken and no forgotten vote
+ * contradicted. The prepare quorum of a ballot above the floor promised after answering this replica, so it overlaps
+ * every accept quorum even without this replica's vote. Every value chosen at a lower ballot therefore lies below the
+ * leader's recovery end, and is learned here.
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';
 import type { Prng } from '../base/prng.ts';
@@ -40,7 +43,7 @@ const NONCE_MAX = 2 ** 31 - 1;
 export class Rejoin {
   readonly #state: ReplicaState;
   readonly #acceptor: Acceptor;
-  /** Names the questions of this life: answers to an earlier one do not count. */
+  /** Identifies this run's queries, so that responses to an earlier run are ignored. */
   readonly #nonce: number;
   #answeredMembers = 0;
   #floor: Ballot = 0;
@@ -52,47 +55,62 @@ export class Rejoin {
     this.#nonce = prng.range(1, NONCE_MAX);
   }
 
-  /** A new epoch begins here: this replica may have voted in it before the loss, so the members of this epoch are asked (M16). */
+  /**
+   * Starts over in a new epoch. This replica may have voted in it before the loss, so that epoch's members must be
+   * asked (M16).
+   */
   beginEpoch(): void {
     this.#answeredMembers = 0;
     if (this.#state.isUnverified) this.#state.isRejoining = true;
   }
 
-  /** Candidates are voters and promise first: no standby knows more. */
+  /** Only voters are asked. A candidate is a voter and promises first, so no standby knows a higher ballot. */
   get #asked(): number {
     const { peers, quorums } = this.#state.configuration;
     return peers & quorums.voters;
   }
 
-  /** True when every other voter has told its promise. */
+  /** True once every other voter has reported its promise. */
   get #hasFloor(): boolean {
     return (this.#answeredMembers & this.#asked) === this.#asked;
   }
 
-  /** Where a leader is there the doubt is over soon, and must be: until then the cluster cannot do without any member. */
+  /**
+   * An unverified replica that sees a leader polls faster, because the cluster cannot survive a failure until it is
+   * verified.
+   */
   get #pauseTicks(): Tick {
     const { isRejoining, leaderHint, timing } = this.#state;
     return isRejoining || leaderHint < 0 ? timing.retryTicks : timing.heartbeatTicks;
   }
 
-  /** Is the reply one to a question of this way back? Elections ask as well. */
+  /** Returns true if a STATUS_REPLY answers a rejoin query and not a pre-vote. */
   isAnswer(message: Float64Array): boolean {
     const state = this.#state;
     return state.isRejoining || (state.isUnverified && message[STATUS_REPLY_NONCE] !== 0);
   }
 
-  /** A leader from before the way back: it is asked for a fresh ballot, not refused. */
+  /**
+   * Returns true for the ballot of a leader that was elected before this rejoin. It is asked for a new ballot instead
+   * of being rejected.
+   */
   ignores(ballot: Ballot): boolean {
     return this.#state.isUnverified && ballot <= this.#floor;
   }
 
-  /** A candidate is not answered by who forgot; nor by who is in doubt where it would take a doubtful promise for a sound one. */
+  /**
+   * Returns true if a PREPARE must be ignored: this replica lost state, or it is unverified and the candidate is too
+   * old to understand that.
+   */
   isSilent(prepare: Float64Array): boolean {
     const state = this.#state;
     return state.isRejoining || (state.isUnverified && prepare[PREPARE_UNVERIFIED] !== DOUBT);
   }
 
-  /** True where a STATUS_QUERY is answered. Who is in doubt tells its promise: others on their way back need it, and may be up for the first time. */
+  /**
+   * Returns true if a STATUS_QUERY is to be answered. An unverified replica reports its promise, because others may be
+   * rejoining or starting for the first time.
+   */
   isToTell(question: Float64Array): boolean {
     const { isUnverified, isRejoining } = this.#state;
     const isNew = (this.#answeredMembers & (1 << (question[M_FROM] as MemberIndex))) === 0;
@@ -100,7 +118,10 @@ export class Rejoin {
     return isUnverified || !isRejoining;
   }
 
-  /** Asks until the way back is done. `recoveryEnd`: what this replica's own leadership found, -1 where it does not lead. */
+  /**
+   * Repeats the query until the rejoin is complete. `recoveryEnd` is that of this replica's own leadership, or -1 if it
+   * does not lead.
+   */
   onTick(recoveryEnd: Slot): void {
     const state = this.#state;
     if ((!state.isRejoining && !state.isUnverified) || !state.configuration.isMember) return;
@@ -121,11 +142,11 @@ export class Rejoin {
   }
 
   /**
-   * A member tells its durable promise; the leader also the end of what its phase 1 found (SLOT).
+   * Handles a member's report of its durable promise. A leader also reports its recovery end.
    *
-   * requires J1: this replica is on its way back
-   * ensures  J2: the floor is the highest promise of all other members, told in this life
-   * ensures  J3: it ends only above the floor, with everything below the leader's recovery end learned (S12)
+   * requires J1: this replica is rejoining or unverified
+   * ensures  J2: the floor is the highest promise that the other voters have reported to this run
+   * ensures  J3: the rejoin ends only above the floor, with all slots below the leader's recovery end learned (S12)
    */
   onStatusReply(message: Float64Array): void {
     const state = this.#state;
@@ -156,11 +177,10 @@ export class Rejoin {
   }
 
   /**
-   * Takes part again.
+   * Resumes taking part in the protocol. An earlier run may have campaigned unheard with a ballot that is now used
+   * again, so attempt numbers restart at a random value (I9).
    *
-   * ensures J4: who is in doubt has promised more than anything it may have forgotten (I24)
-   *
-   * A ballot in which an earlier life campaigned unheard may come again: answers to that one name other attempts (I9).
+   * ensures J4: an unverified replica has promised a ballot above all that it may have forgotten (I24)
    */
   #speak(): void {
     const state = this.#state;

@@ -1,6 +1,6 @@
 /**
- * What the roles of one replica share: configuration, window, outbox, promises, watermarks and persist sequences.
- * Each field has one role that changes it, named beside it.
+ * The state that a replica's roles share: configuration, window, outbox, promises, watermarks and persist sequences.
+ * Each field has one writer, which is named in brackets.
  * @hot
  */
 import { assert } from '../base/assert.ts';
@@ -12,25 +12,28 @@ import { isStopSign, M_SEQUENCE, M_SLOT, M_VALUE_CRC, M_VALUE_LENGTH } from './m
 import { Outbox, SEND } from './outbox.ts';
 import { SlotWindow } from './slot-window.ts';
 
-/** Answers whether the staged value (of the inbound message) has the same bytes as the one recorded for `slot`. */
+/** Returns true if the inbound message's staged value has the same bytes as the value recorded for `slot`. */
 export type SameValue = (slot: Slot) => boolean;
 
-/** Roles as the status block shows them (ROLE_* of platform/memory/layout). */
+/** The roles. Their numbers equal ROLE_* in platform/memory/layout. */
 export const FOLLOWER = 1;
 export const CANDIDATE = 2;
 export const LEADER = 3;
 
-/** Every attempt of the recovered promise may have been answered before the restart. */
+/**
+ * The value of `answeredAttempt` after a restart, when any attempt of the promised ballot may have been answered
+ * already.
+ */
 export const ANSWERED_IN_EARLIER_LIFE = Number.MAX_SAFE_INTEGER;
 
-/** Bounds of a replica's behaviour in ticks and slots. */
+/** A replica's timeouts in ticks, and its pipeline depth. */
 export interface Timing {
   heartbeatTicks: number;
   electionTimeoutTicks: number;
   electionJitterTicks: number;
   retryTicks: number;
   windowSlotsMax: number;
-  /** A group rests once nothing happened for so long; 0 = never. */
+  /** A group quiesces after this many idle ticks. With 0 it never does. */
   quiesceTicks: number;
 }
 
@@ -38,19 +41,19 @@ export interface ReplicaOptions {
   configuration: Configuration;
   timing: Timing;
   prng: Prng;
-  /** The member that should lead when all are healthy, and that leaders hand back to; all are alike where nothing is said. */
+  /** The member that should lead when all are healthy. By default no member is preferred. */
   preferred?: MemberIndex;
   sameValue: SameValue;
-  /** Memory of an earlier life of this member, used again. */
+  /** An outbox to reuse, from an earlier run of this member. */
   outbox?: Outbox;
-  /** Another replica of this thread: both use one outbox's memory, in turns. */
+  /** Another replica on this thread, whose outbox memory this one shares. */
   sibling?: { readonly outbox: Outbox } | undefined;
-  /** No leases where nothing is said. */
+  /** By default there are no leases. */
   lease?: LeaseTerms | undefined;
 }
 
 export class ReplicaState {
-  /** Of the present epoch; epoch change. */
+  /** The current epoch's configuration. [reconfiguration] */
   configuration: Configuration;
   readonly timing: Timing;
   readonly sameValue: SameValue;
@@ -58,89 +61,104 @@ export class ReplicaState {
   readonly outbox: Outbox;
   selfBit: number;
 
-  /** Logical time; replica. */
+  /** Logical time. [replica] */
   tick: Tick = 0;
-  /** Monotonic milliseconds as read last, for leases alone: ticks that a paused process missed are not made up for; driver. */
+  /**
+   * The last reading of the monotonic clock, in milliseconds. Only leases use it, because a paused process misses
+   * ticks. [driver]
+   */
   readonly clock = new Float64Array(1);
-  /** The group is quiet: the driver's host lets ticks pass QUIESCE_FACTOR times slower; rest. */
+  /** True while the worker ticks this group QUIESCE_FACTOR times more slowly. [quiescence] */
   isQuiesced = false;
-  /** Nothing was asked of this leader for a while; rest. */
+  /** True if this leader has had no work for a while. [quiescence] */
   isIdle = false;
-  /** First heartbeat of this leader that asks others to rest, 0 = none does; rest. */
+  /** The first heartbeat round in which this leader asked the others to quiesce, or 0. [quiescence] */
   restRound = 0;
-  /** FOLLOWER, CANDIDATE or LEADER; proposer. */
+  /** FOLLOWER, CANDIDATE or LEADER. [proposer] */
   role = FOLLOWER;
-  /** Grows with every leadership won; proposer. */
+  /** Incremented each time this replica becomes leader. [proposer] */
   leadershipSerial = 0;
-  /** An operator asked for this leadership; election. */
+  /** True if an operator requested this leadership. [election] */
   isAppointed = false;
-  /** How many times longer than its timing says this replica waits for answers to its own candidacy and leadership; election. */
+  /** The factor by which this replica stretches its timeouts as candidate and leader. [election] */
   timeoutFactor = 1;
-  /** Member believed to lead, or -1; election. */
+  /** The member that is believed to lead, or -1. [election] */
   leaderHint: MemberIndex = -1;
-  /** Member that hears the leader while this one does not, or -1; election. */
+  /** A member that can reach the leader while this replica cannot, or -1. [election] */
   relay: MemberIndex = -1;
 
-  /** Never vote below it (I1, I2); acceptor. */
+  /** This replica never votes in a lower ballot (I1, I2). [acceptor] */
   promisedBallot: Ballot = 0;
-  /** Persist sequence of the promise of `promisedBallot`; acceptor. */
+  /** The persist sequence of the promise of `promisedBallot`. [acceptor] */
   promiseSequence: Sequence = 0;
-  /** The PREPARE answered last: its ballot and attempt. Attempts of a ballot promised in an earlier life count as answered; acceptor (I9). */
+  /** The ballot and attempt of the last PREPARE that was answered (I9). [acceptor] */
   answeredBallot: Ballot = 0;
   answeredAttempt = 0;
-  /** The PREPARE sent last: attempts are counted over all candidacies of a life; proposer, and rejoin where an earlier life is forgotten (I9). */
+  /** The attempt number of the last PREPARE sent. It counts across all campaigns of a run (I9). [proposer, rejoin] */
   lastAttempt = 0;
-  /** Promises and votes may be forgotten: learn only, until S12 is fulfilled; recovery sets it, rejoin clears it. */
+  /**
+   * True while this replica may have lost promises and votes, and must only learn (S12). [set by recovery, cleared by
+   * rejoin]
+   */
   isRejoining = false;
   /**
-   * The log is whole, but it may be an old copy, or empty where there was one before (I24): this member votes only above what the others promised, and
-   * its PROMISE says so. Recovery sets it, rejoin clears it.
+   * True if the log is intact but may be an old copy, or may be empty in place of an earlier one (I24). This replica
+   * then votes only above the others' promises, and flags its PROMISE. [set by recovery, cleared by rejoin]
    */
   isUnverified = false;
   /** The newest epoch that another node has announced, or 0. The worker sets it. */
   announcedEpoch = 0;
   /** True while this replica must not lead, because its node may be outdated (T19). The worker sets it. */
   isHeld = false;
-  /** No snapshot stands before the log: chosen values are missing here. It votes, and does not lead; recovery sets it. */
+  /** True if the snapshot that precedes the log is missing. This replica then votes but does not lead. [recovery] */
   lacksImage = false;
-  /** This node was a member and is none any more: it serves what it has, and learns nothing further (M20); the driver sets it. */
+  /** True if this node has been removed. It serves the values that it has, and learns no more (M20). [driver] */
   hasLeft = false;
-  /** An image is being put in the place of the state machine's state; the driver sets it. */
+  /** True while a snapshot is being restored into the state machine. [driver] */
   isRestoring = false;
-  /** The log here is full or slow: others should lead. Hint only; the driver's host sets it. */
+  /** True if this replica's log is full or slow, so that another member should lead. It is only a hint. [worker] */
   isBurdened = false;
-  /** False where the application wants others to lead: this replica neither campaigns nor takes over, and hands on what it leads; the driver's host sets it. */
+  /**
+   * False if the application forbids this replica to lead. It then does not campaign, and transfers any leadership.
+   * [worker]
+   */
   mayLead = true;
-  /** Serial of the leadership here that has proposed its last value, and ends with the hand-over; the driver's host sets it. */
+  /** The serial number of the leadership that has proposed its last value before a transfer. [worker] */
   lastLeadership = -1;
-  /** The member that should lead when all are healthy, or -1; the driver's host sets it. */
+  /** The member that should lead when all are healthy, or -1. [worker] */
   preferred: MemberIndex = -1;
-  /** A number of the application that goes with this member's promises and answers to heartbeats; the driver's host sets it. */
+  /** The application's number, which is sent with this member's promises and heartbeat responses. [worker] */
   payload = 0;
-  /** What the others attached, as this candidate or leader heard it last; proposer and leader contact. */
+  /** The last payload received from each other member. [proposer, leader heartbeat] */
   readonly payloads = new Int32Array(MEMBERS_MAX);
-  /** Ballot of this epoch whose leader gave up its lease for this member's candidacies, 0 = none: it never has one again (S21); election. */
+  /** The ballot whose leader permanently gave up its lease for this member's campaigns, or 0 (S21). [election] */
   releasedBallot: Ballot = 0;
-  /** Highest ballot ever seen anywhere; the next candidacy starts above its round; all roles raise it. */
+  /** The highest ballot seen in any message. The next campaign uses a higher round. [all roles] */
   seenBallot: Ballot = 0;
 
-  /** Last persist sequence given out; acceptor and learner, through `nextSequence`. */
+  /** The last persist sequence that `nextSequence` has assigned. */
   lastSequence: Sequence = 0;
-  /** All persist sequences up to it are durable; replica. */
+  /** All records up to this persist sequence are durable. [replica] */
   persistedSequence: Sequence = 0;
 
-  /** Ballot of the leader last heard, and its commit watermark; learner (I11). */
+  /** The ballot and commit watermark of the last leader heard (I11). [learner] */
   heardBallot: Ballot = 0;
   heardCommit: Slot = 0;
-  /** First slot of the next epoch, once everything through the stop-sign of this one is learned (M4); 0 = it is not. Learner. */
+  /**
+   * The next epoch's first slot, once this epoch's stop-sign and all earlier slots are learned, and 0 until then (M4).
+   * [learner]
+   */
   nextEpochSlot: Slot = 0;
-  /** Where the present epoch began, -1 for the first one: its leader fills that slot at once, so that those who left hear of it (M10). Epoch change. */
+  /**
+   * The current epoch's first slot, or -1 in the first epoch. The leader fills it at once, so that removed members can
+   * stop (M10). [reconfiguration]
+   */
   firstSlot: Slot = -1;
-  /** Slot of the stop-sign that this replica voted for last, -1 = none; acceptor. */
+  /** The slot of the last stop-sign that this replica voted for, or -1. [acceptor] */
   stopSlot: Slot = -1;
-  /** First slot still kept by this replica; raised by snapshots. */
+  /** The first slot that this replica still stores. Snapshots raise it. */
   truncationPoint: Slot = 0;
-  /** Newest published snapshot here: all slots below are in it; and its size in bytes. 0 = none. */
+  /** The watermark and size of the newest published snapshot, or 0 if there is none. */
   snapshotWatermark: Slot = 0;
   snapshotBytes = 0;
 
@@ -155,7 +173,7 @@ export class ReplicaState {
     this.selfBit = 1 << configuration.self;
   }
 
-  /** What is chosen can be applied and asked for here: no image is lacking, and none is being put in place. */
+  /** True if the state machine is usable: no snapshot is missing or being restored. */
   get hasState(): boolean {
     return !this.lacksImage && !this.isRestoring;
   }
@@ -175,22 +193,22 @@ export class ReplicaState {
     return behind > 0 && (this.isRejoining || this.isUnverified || (behind > 1 && this.isQuorumAlone));
   }
 
-  /** Whom to ask for what only a leader can do: the leader, or who hears it while this replica does not; -1 = nobody. */
+  /** The member to send leader requests to: the relay if there is one, else the leader, else -1. */
   get wayToLeader(): MemberIndex {
     return this.relay >= 0 ? this.relay : this.leaderHint;
   }
 
-  /** This leadership proposes nothing more. */
+  /** True if this leader has proposed its last value before a transfer. */
   get isLeaving(): boolean {
     return this.lastLeadership === this.leadershipSerial;
   }
 
-  /** All slots below are learned here. */
+  /** All slots below the commit watermark are learned. */
   get commitWatermark(): Slot {
     return this.window.base;
   }
 
-  /** The present epoch is over: the window is empty above the border, and what was heard of leaders counts no more (M5). The promise stays (M17). */
+  /** Starts a new epoch. It clears the window and forgets the leader (M5), but keeps the promise (M17). */
   beginEpoch(configuration: Configuration): void {
     this.window.clear();
     this.adopt(configuration);
@@ -203,7 +221,7 @@ export class ReplicaState {
     this.leaderHint = -1;
   }
 
-  /** What is known of the members of the present epoch. */
+  /** Replaces the configuration without starting a new epoch. */
   adopt(configuration: Configuration): void {
     this.configuration = configuration;
     this.selfBit = 1 << configuration.self;
@@ -211,7 +229,7 @@ export class ReplicaState {
     this.outbox.epoch = configuration.epoch;
   }
 
-  /** This replica's vote may help to end the epoch: it grants no lease meanwhile (S10). */
+  /** True if this replica has voted for a stop-sign that is still open. It grants no lease meanwhile (S10). */
   get hasVotedForStop(): boolean {
     const { window, stopSlot } = this;
     return window.contains(stopSlot) && isStopSign(window.valueLength[window.index(stopSlot)]);
@@ -222,7 +240,7 @@ export class ReplicaState {
     return this.lastSequence;
   }
 
-  /** Starts a SEND; `sequence` is what it must wait for (I4). Returns its index in the outbox's words. */
+  /** Appends a SEND action that waits until `sequence` is durable (I4). Returns its offset in the outbox. */
   send(kind: number, to: number, sequence: Sequence): number {
     assert((to & this.selfBit) === 0, 'a replica sends nothing to itself');
     assert(sequence <= this.lastSequence, 'a send cannot depend on what was never persisted');
@@ -232,8 +250,8 @@ export class ReplicaState {
   }
 
   /**
-   * True where the value recorded for a slot of the window is the message's (whose bytes, if any, are staged).
-   * Equality is by length and checksum first, and where they match, by bytes (S3).
+   * Returns true if the slot's recorded value equals the message's. It compares length and checksum first, and then the
+   * bytes (S3).
    */
   holdsValueOf(slot: Slot, message: Float64Array): boolean {
     const window = this.window;
@@ -250,10 +268,13 @@ export class ReplicaState {
 }
 
 export interface LeaseTerms {
-  /** Length of a lease, 0 = none is asked for and none is granted. The same at every member. */
+  /** The length of a lease, which must be equal on all members. With 0, leases are neither requested nor granted. */
   leaseMs: number;
-  /** How far the rate of a member's clock may be from real time, in millionths. */
+  /** The largest rate error of any member's clock, in parts per million. */
   driftPpm: number;
-  /** The clock counts while the machine is suspended: without that a member grants leases and asks for none. */
+  /**
+   * True if the clock keeps counting while the machine is suspended. If not, this member grants leases but requests
+   * none.
+   */
   countsSuspend: boolean;
 }

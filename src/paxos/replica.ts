@@ -1,12 +1,11 @@
 /**
- * One member of one group: composes the roles and dispatches to them. Numbers in, outbox out; never re-entered.
+ * One member of one group. It creates the roles and dispatches inputs to them. It is not reentrant, and the driver must
+ * drain the outbox after every call.
  *
  *   step(message) ─┐
- *   tick()         ├─▶ acceptor · proposer · learner · election · contact · leases · read index · catch-up ─▶ outbox
+ *   tick()         ├─▶ acceptor · proposer · learner · election · heartbeats · leases · reads · catch-up ─▶ outbox
  *   propose(…)     │
  *   persisted(q)   ┘
- *
- * The driver drains the outbox after every call, in order.
  * @hot
  */
 
@@ -66,7 +65,7 @@ export class Replica {
   readonly #contact: LeaderHeartbeat;
   readonly #followerContact: FollowerHeartbeat;
   readonly leasePromise: LeaseGrant;
-  /** Read indexes asked of the leader, for members that do not lead. */
+  /** Requests read indexes as a follower, and answers them as the leader. */
   readonly reads: ReadIndex;
   readonly #election: Election;
   readonly catchUp: CatchUp;
@@ -110,7 +109,7 @@ export class Replica {
     return this.state.commitWatermark;
   }
 
-  /** Handles one message of another member; its value, if it has one, is staged. */
+  /** Handles one message from another member. If it has a value, the driver must have staged it. */
   step(message: Float64Array): void {
     const state = this.state;
     assert(this.outbox.count === 0, 'the outbox was drained');
@@ -230,7 +229,7 @@ export class Replica {
     this.#learner.hear(ballot, message[M_COMMIT] as Slot);
   }
 
-  /** A leader at or above our promise lives: whatever this replica was, it follows now. */
+  /** Follows a live leader whose ballot is at or above this replica's promise, stepping down if necessary. */
   #follow(leader: MemberIndex, ballot: Ballot): void {
     if (this.state.role !== FOLLOWER) {
       assert(ballot > this.#proposer.ballot, 'two members never lead in one ballot');
@@ -268,7 +267,7 @@ export class Replica {
     this.reads.onConfirmed(this.#contact.confirmedRound);
   }
 
-  /** A member that follows has reads that wait; where it does not hear the leader it asks one that does. */
+  /** A leader answers the request. A follower relays it, because the sender cannot reach the leader. */
   #onReadIndex(message: Float64Array): void {
     if (!this.isLeader && this.#election.hearsLeader()) this.reads.passOn(message);
     if (!this.isLeader) return;
@@ -283,7 +282,7 @@ export class Replica {
     this.catchUp.onLearned(message);
   }
 
-  /** A leadership that began in this step resets the leader's contacts and announces itself. */
+  /** If this replica has just become leader, resets its heartbeat state and sends the first heartbeat. */
   #afterStep(): void {
     const state = this.state;
     this.epochs.afterStep();
@@ -295,7 +294,7 @@ export class Replica {
     this.#election.heartbeat();
   }
 
-  /** One unit of logical time has passed. */
+  /** Advances logical time by one tick. */
   tick(): void {
     assert(this.outbox.count === 0, 'the outbox was drained');
     this.state.tick += 1;
@@ -306,25 +305,26 @@ export class Replica {
     if (isSuperseded || isHeld) this.#proposer.stepDown();
     if (!isSuperseded) this.#rejoin.onTick(this.isLeader ? this.#proposer.recoveryEnd : -1);
     if (!isSuperseded && !this.state.isRejoining) this.#election.onTick();
-    // Slots that were recovered as learned are fetched from nobody, and no leader is there to move the watermark over them.
+    // Slots that were recovered as learned will not be fetched, and there is no leader to advance the watermark over
+    // them.
     if (this.#election.campaignAt > 0) this.#learner.maybeAdvance();
     this.catchUp.onTick();
     this.reads.onTick();
     const home = this.isLeader ? this.place.onTick() : -1;
     if (home >= 0) this.#contact.transfer(this.#proposer.ballot, home, false);
     this.#afterStep();
-    // Whoever follows and has something to say hears no leader.
+    // A quiesced follower that sends anything has lost its leader, and must wake up.
     if (this.state.isQuiesced && !this.isLeader && this.outbox.count > 0) this.rest.wake();
   }
 
-  /** Proposes the staged value; returns its slot. Only while `canPropose`. */
+  /** Proposes the staged value and returns its slot. `canPropose` must be true. */
   propose(length: number, crc: number): Slot {
     assert(this.outbox.count === 0, 'the outbox was drained');
     this.rest.recordActivity();
     return this.#proposer.propose(length, crc);
   }
 
-  /** Everything up to persist sequence `sequence` is durable. */
+  /** Reports that all records up to `sequence` are durable. */
   persisted(sequence: Sequence): void {
     const state = this.state;
     assert(this.outbox.count === 0, 'the outbox was drained');
@@ -335,14 +335,17 @@ export class Replica {
     this.#afterStep();
   }
 
-  /** A snapshot of everything below `watermark` is published here; slots below `truncationPoint` are given up. */
+  /**
+   * Reports that a snapshot of all slots below `watermark` is published, and that slots below `truncationPoint` may be
+   * deleted.
+   */
   snapshotPublished(watermark: Slot, bytes: number, truncationPoint: Slot): void {
     this.catchUp.published(watermark, bytes, truncationPoint);
   }
 
   /**
-   * A peer's snapshot of everything below `watermark` was published here: go on behind it. A leader that needed one leads no longer: others are
-   * ahead of it, and what it proposed below is settled. `next` is the configuration that the snapshot names, where that is of a later epoch (M13).
+   * Continues after a peer's snapshot of all slots below `watermark`. A leader steps down, because others are ahead of
+   * it. `next` is the snapshot's configuration if that belongs to a later epoch (M13).
    */
   install(watermark: Slot, bytes: number, next?: Configuration): void {
     assert(this.outbox.count === 0, 'the outbox was drained');
@@ -352,41 +355,47 @@ export class Replica {
     else this.epochs.skipTo(next);
   }
 
-  /** True while reads may be answered without a round, as of the clock read last. */
+  /** True if reads may be answered without a heartbeat round, as of the last clock reading. */
   get holdsLease(): boolean {
     return this.#contact.lease.holds();
   }
 
-  /** Begins a round that confirms reads which arrived before this call; returns its serial (S20). Leader only. */
+  /**
+   * Starts a heartbeat round that confirms all earlier reads, and returns its number (S20). Only the leader may call
+   * it.
+   */
   beginReadRound(): number {
     assert(this.isLeader, 'only a leader confirms reads');
     this.rest.recordActivity();
     return this.#election.heartbeat();
   }
 
-  /** Rounds up to this serial are confirmed. */
+  /** All rounds up to this number are confirmed. */
   get confirmedRound(): number {
     return this.#contact.confirmedRound;
   }
 
-  /** End of what this leadership found in phase 1: whatever was ever acknowledged lies below it. */
+  /**
+   * The end of the slots that this leader recovered in phase 1. Every command acknowledged by an earlier leader lies
+   * below it.
+   */
   get recoveryEnd(): Slot {
     return this.#proposer.recoveryEnd;
   }
 
-  /** Reads of a round begun now must see all slots below it applied (S20). */
+  /** Reads confirmed by a round that starts now must wait until all slots below this are applied (S20). */
   get readIndex(): Slot {
     const end = this.#proposer.recoveryEnd;
     return this.state.commitWatermark > end ? this.state.commitWatermark : end;
   }
 
-  /** For reads that wait here; returns the serial of the question to the leader. */
+  /** Requests a read index from the leader for the reads that are waiting. Returns the request's serial number. */
   askReadIndex(mode: number): number {
     this.rest.recordActivity();
     return this.reads.ask(mode);
   }
 
-  /** Hands leadership to a member that is caught up; it campaigns at once. No lease is left to this leadership (S21). */
+  /** Gives up the lease (S21) and asks `member`, which should be caught up, to campaign at once. */
   transfer(member: MemberIndex, isAppointed = false): void {
     assert(this.outbox.count === 0, 'the outbox was drained');
     this.rest.recordActivity();
@@ -394,7 +403,10 @@ export class Replica {
     if (this.state.isLeaving) this.#election.promised();
   }
 
-  /** The member's thread or process is known to be gone. Who follows it and rests is woken by the driver's host. */
+  /**
+   * Reports that the member's thread or process is down. If a quiesced follower followed it, the worker wakes that
+   * group.
+   */
   suspect(member: MemberIndex): void {
     if (this.isLeader) this.rest.wake();
     this.#election.suspect(member);

@@ -1,23 +1,22 @@
 /**
- * State of the open slots, as a structure of arrays: slots [base, base + ACCEPTOR_WINDOW_SLOTS), base = commit watermark.
- * The only thing in Paxos that could grow is given a wall here (I16). Slot s lives at index s & MASK.
+ * The state of the open slots [base, base + ACCEPTOR_WINDOW_SLOTS), where base is the commit watermark. It is a
+ * structure of arrays indexed by slot & MASK. The fixed size bounds the only state in Paxos that could grow (I16).
  *
  *   acceptor   voteBallot, value (length, crc), voteSequence, learned
- *   proposer   proposal state, accepted members, tick of the last send; in phase 1 the best reported vote
- *
+ *   proposer   proposal state, accepted members, tick of the last send; in phase 1, the highest reported vote
  * @hot
  */
 import { assert } from '../base/assert.ts';
 import { ACCEPTOR_WINDOW_SLOTS } from '../base/limits.ts';
 import type { Slot } from '../base/types.ts';
 
-/** Nothing proposed by this leadership. */
+/** This leader has not proposed anything for the slot. */
 export const PROPOSAL_NONE = 0;
-/** Phase 1 demands a value that is still on its way (FETCH_VOTE). */
+/** The leader must propose a recovered value, and is still fetching it with FETCH_VOTE. */
 export const PROPOSAL_AWAITED = 1;
-/** ACCEPT was emitted in the leader's ballot. */
+/** The leader has sent ACCEPT and is waiting for votes. */
 export const PROPOSAL_OPEN = 2;
-/** An accept quorum voted for it. */
+/** An accept quorum has voted for the value. */
 export const PROPOSAL_CHOSEN = 3;
 
 const SLOTS = ACCEPTOR_WINDOW_SLOTS;
@@ -25,18 +24,18 @@ const MASK = SLOTS - 1;
 
 export class SlotWindow {
   #base: Slot = 0;
-  /** One past the highest slot voted in, learned or proposed here. */
+  /** One past the highest slot that this replica has voted in, learned or proposed. */
   #nextSlot: Slot = 0;
 
-  /** Ballot of this replica's vote; 0 = none. */
+  /** The ballot of this replica's vote, or 0. */
   readonly voteBallot = new Float64Array(SLOTS);
   readonly voteSequence = new Float64Array(SLOTS);
-  /** The value held: the vote's, or the learned one. */
+  /** The length and checksum of the value that this replica voted for or learned. */
   readonly valueLength = new Int32Array(SLOTS);
   readonly valueCrc = new Int32Array(SLOTS);
-  /** 1 where a value is recorded in this replica's log. */
+  /** 1 if the slot has a value in this replica's log. */
   readonly recorded = new Uint8Array(SLOTS);
-  /** 1 where the value held is known to be chosen. */
+  /** 1 if that value is known to be chosen. */
   readonly learned = new Uint8Array(SLOTS);
 
   readonly proposal = new Uint8Array(SLOTS);
@@ -46,9 +45,9 @@ export class SlotWindow {
   readonly reportedBallot = new Float64Array(SLOTS);
   readonly reportedLength = new Int32Array(SLOTS);
   readonly reportedCrc = new Int32Array(SLOTS);
-  /** Members that reported the vote of `reportedBallot`. */
+  /** The mask of members that reported the vote with `reportedBallot`. */
   readonly reportedHolders = new Int32Array(SLOTS);
-  /** Members whose report for the slot was counted in their current answer. */
+  /** The mask of members whose current response has been counted for the slot. */
   readonly reportedMembers = new Int32Array(SLOTS);
 
   get base(): Slot {
@@ -59,7 +58,7 @@ export class SlotWindow {
     return this.#nextSlot;
   }
 
-  /** One past the last slot that the window can hold. */
+  /** One past the last slot that fits the window. */
   get end(): Slot {
     return this.#base + SLOTS;
   }
@@ -68,20 +67,20 @@ export class SlotWindow {
     return slot >= this.#base && slot < this.#base + SLOTS;
   }
 
-  /** Index of a slot of the window in every array. */
+  /** Returns the slot's index in the arrays. */
   index(slot: Slot): number {
     assert(slot >= this.#base, 'slot lies below the window');
     assert(slot < this.#base + SLOTS, 'slot lies above the window');
     return slot & MASK;
   }
 
-  /** The slot now holds something: `nextSlot` lies behind it. */
+  /** Raises `nextSlot` past a slot that is now in use. */
   occupy(slot: Slot): void {
     assert(this.contains(slot), 'slot lies outside the window');
     if (slot >= this.#nextSlot) this.#nextSlot = slot + 1;
   }
 
-  /** Moves the window up to `base`; the slots left behind are forgotten. */
+  /** Moves the window up to `base`, and clears the slots below it. */
   advance(base: Slot): void {
     assert(base >= this.#base, 'the window never moves back');
     const stop = base - this.#base > SLOTS ? this.#base + SLOTS : base;
@@ -90,13 +89,13 @@ export class SlotWindow {
     if (this.#nextSlot < base) this.#nextSlot = base;
   }
 
-  /** Forgets what every open slot holds: it is of an epoch that is over. */
+  /** Clears all open slots, because their epoch has ended. */
   clear(): void {
     for (let slot = this.#base; slot < this.#nextSlot; slot++) this.#clear(slot & MASK);
     this.#nextSlot = this.#base;
   }
 
-  /** Forgets the proposer's part of every slot: a new candidacy begins. */
+  /** Clears the proposer's state of all slots for a new campaign. */
   clearProposals(): void {
     this.proposal.fill(PROPOSAL_NONE);
     this.acceptedMembers.fill(0);
@@ -105,7 +104,7 @@ export class SlotWindow {
     this.reportedMembers.fill(0);
   }
 
-  /** Forgets which reports of one member were counted: it answers again. */
+  /** Forgets which of a member's reports were counted, because it is answering a new attempt. */
   clearReportsOf(memberBit: number): void {
     const members = this.reportedMembers;
     for (let i = 0; i < SLOTS; i++) members[i] = members[i] & ~memberBit;

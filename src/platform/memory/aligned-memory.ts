@@ -1,17 +1,17 @@
 /**
- * Shared memory that begins at a page boundary: devices that read and write around the page cache need it, and a plain
- * SharedArrayBuffer does not promise it. A shared WebAssembly memory does, on every version of Node.
+ * Page-aligned shared memory, which direct I/O requires. A plain SharedArrayBuffer is not guaranteed to be aligned, but
+ * a shared WebAssembly memory is.
  */
 import { assert } from '../../base/assert.ts';
 
 const WASM_PAGE_BYTES = 65536;
 
-/** The part of the WebAssembly API used here; the compiler's library for Node has none. */
+/** The part of the WebAssembly API that is used here. TypeScript's library for Node.js does not declare it. */
 interface WebAssemblyApi {
   Memory: new (descriptor: { initial: number; maximum: number; shared: true }) => { buffer: SharedArrayBuffer };
 }
 
-/** Zero-filled memory of `bytes`, rounded up to whole WebAssembly pages; untouched pages cost nothing. */
+/** Returns zeroed memory, rounded up to whole WebAssembly pages. Pages use no RAM until they are touched. */
 export function alignedMemory(bytes: number): SharedArrayBuffer {
   assert(bytes > 0, 'memory has a size');
   const pages = Math.ceil(bytes / WASM_PAGE_BYTES);

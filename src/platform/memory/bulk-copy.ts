@@ -1,19 +1,21 @@
 /**
- * Copies and checksums of whole values between shared buffers. The native form costs one call (about 50 ns) and no garbage;
- * the portable form makes a view per copy and says so in `isNative`.
+ * Copies and checksums whole values between shared buffers. The native implementation takes about 50 ns per call and
+ * allocates nothing. The portable one allocates a view per copy.
  * @hot
  */
 
 export interface BulkCopy {
   readonly isNative: boolean;
   copy(source: Uint8Array, sourceOffset: number, target: Uint8Array, targetOffset: number, size: number): void;
-  /** CRC32C (Castagnoli) of a range, as a signed word. */
+  /** Returns the CRC-32C of a range, as a signed 32-bit integer. */
   crc32c(bytes: Uint8Array, offset: number, size: number): number;
-  /** True where two ranges hold the same bytes. */
   equal(left: Uint8Array, leftOffset: number, right: Uint8Array, rightOffset: number, size: number): boolean;
 }
 
-/** Byte comparison; rare (only behind equal length and checksum), so it needs no native form. */
+/**
+ * Compares two ranges byte by byte. It runs only if length and checksum already match, which is too rare to need native
+ * code.
+ */
 export function equalBytes(
   left: Uint8Array,
   leftOffset: number,
@@ -25,15 +27,15 @@ export function equalBytes(
   return true;
 }
 
-/** Checksum of a byte range, as `base/crc32c` computes it. */
+/** The signature of `crc32c` in base/crc32c. */
 export type RangeChecksum = (bytes: Uint8Array, offset: number, size: number, seed: number) => number;
 
-/** Without the addon: a view per copy (about 100 bytes of garbage), checksums by table. Used where no compiler was at hand. */
+/** The implementation without the addon. Each copy allocates a view of about 100 bytes. */
 export function makePortableBulk(crc32c: RangeChecksum): BulkCopy {
   return {
     isNative: false,
     copy(source, sourceOffset, target, targetOffset, size) {
-      // reason: the price of doing without the addon
+      // reason: without the addon, a copy needs a view
       target.set(source.subarray(sourceOffset, sourceOffset + size), targetOffset);
     },
     crc32c: (bytes, offset, size) => crc32c(bytes, offset, size, 0),

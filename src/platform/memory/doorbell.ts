@@ -1,29 +1,33 @@
 /**
- * Parks a thread until another one has something for it. The word (DOORBELL_* in platform/memory/layout) says whether the
- * sleeper sleeps, so that ringing an awake thread costs one load.
+ * Lets a thread sleep until another thread has work for it. A shared word (DOORBELL_* in platform/memory/layout) says
+ * whether it is asleep, so ringing a thread that is awake costs one load.
  *
  *   sleeper                         ringer
  *   word := ASLEEP                  publish (store TAIL)
- *   look at all sources again       load word: ASLEEP? swap for AWAKE, wake
+ *   check all sources again         load word; if ASLEEP, swap it for AWAKE and wake
  *   wait while word is ASLEEP
  *
- * Both first lines are sequentially consistent, so at least one side sees the other's (Dekker): no wake is lost. One word is
- * waited on by one mechanism, fixed at start: `Atomics.notify` does not wake a native park, nor the reverse.
+ * Both first steps are sequentially consistent, so at least one side sees the other's and no wake-up is lost (as in
+ * Dekker's algorithm). Each word uses one wait mechanism, because `Atomics.notify` does not wake a native wait, or vice
+ * versa.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
 import { IDLE_MS, PARK_US_MAX } from '../../base/limits.ts';
 import { DOORBELL_ASLEEP, DOORBELL_AWAKE } from './layout.ts';
 
-/** The wait mechanism of one memory block; `word` indexes its Int32Array. Implemented here and by the native addon. */
+/**
+ * The wait mechanism of one memory block, implemented here and by the addon. `word` is an index into the block's
+ * Int32Array.
+ */
 export interface Waker {
-  /** Blocks while the word holds `expected`, at most `timeoutUs`. May return early. */
+  /** Blocks for at most `timeoutUs` while the word equals `expected`. It may return early. */
   park(word: number, expected: number, timeoutUs: number): void;
-  /** Ends the waits on the word. */
+  /** Wakes all threads that wait on the word. */
   wake(word: number): void;
 }
 
-/** `Atomics.wait` and `Atomics.notify`: always there; its sleepers cannot be woken by native threads. */
+/** Uses `Atomics.wait` and `Atomics.notify`. It is always available, but native threads cannot wake its sleepers. */
 export class AtomicsWaker implements Waker {
   private readonly words: Int32Array;
 
@@ -35,13 +39,13 @@ export class AtomicsWaker implements Waker {
     Atomics.wait(this.words, word, expected, timeoutUs / 1000);
   }
 
-  /** Notifies all waiters: a `waitAsync` given up by its sleeper still stands in the queue and would swallow a single wake. */
+  /** Notifies all waiters, because an abandoned `waitAsync` stays queued and would consume a single notification. */
   wake(word: number): void {
     Atomics.notify(this.words, word);
   }
 }
 
-/** The ringer's side; any number of threads may hold one for the same word. */
+/** The ringing side. Any number of threads may ring the same word. */
 export class Doorbell {
   private readonly words: Int32Array;
   private readonly word: number;
@@ -54,7 +58,7 @@ export class Doorbell {
     this.waker = waker;
   }
 
-  /** Wakes the sleeper if it sleeps; called after publishing. Returns true when this call was the one that woke it. */
+  /** Call this after publishing. Returns true if this call woke the sleeper. */
   ring(): boolean {
     if (Atomics.load(this.words, this.word) !== DOORBELL_ASLEEP) return false;
     if (Atomics.compareExchange(this.words, this.word, DOORBELL_ASLEEP, DOORBELL_AWAKE) !== DOORBELL_ASLEEP)
@@ -64,7 +68,9 @@ export class Doorbell {
   }
 }
 
-/** The sleeper's side: prepare, look at all sources again, then park or cancel. One per word. */
+/**
+ * The sleeping side, of which each word has one. Call `prepare`, check all sources again, and then `park` or `cancel`.
+ */
 export class Sleeper {
   private readonly words: Int32Array;
   private readonly word: number;
@@ -77,21 +83,21 @@ export class Sleeper {
     this.waker = waker;
   }
 
-  /** Says that this thread is about to sleep. Every source must be looked at after this call. */
+  /** Announces that this thread is about to sleep. It must check every source for work after this call. */
   prepare(): void {
     Atomics.store(this.words, this.word, DOORBELL_ASLEEP);
   }
 
-  /** Stays awake after all, or again: something was found, or an asynchronous wait came back. */
+  /** Marks the thread as awake, because it found work or an asynchronous wait has ended. */
   cancel(): void {
     Atomics.store(this.words, this.word, DOORBELL_AWAKE);
   }
 
-  /** Sleeps until rung, at most `timeoutUs`. Returns true when it was rung. Only after `prepare`. */
+  /** Sleeps until the doorbell rings or `timeoutUs` passes, and returns true if it rang. Call `prepare` first. */
   park(timeoutUs: number): boolean {
     assert(timeoutUs > 0, 'a park has a time limit');
     assert(timeoutUs <= IDLE_MS * 1000, 'a thread shows in time that it lives');
-    // A thread can be ended only between two parks.
+    // Sleep in short steps, because a thread cannot be terminated during a native wait.
     let leftUs = timeoutUs;
     do {
       this.waker.park(this.word, DOORBELL_ASLEEP, leftUs < PARK_US_MAX ? leftUs : PARK_US_MAX);
@@ -100,7 +106,7 @@ export class Sleeper {
     return Atomics.exchange(this.words, this.word, DOORBELL_AWAKE) === DOORBELL_AWAKE;
   }
 
-  /** Ends an asynchronous wait, from the sleeper's own thread. */
+  /** Ends an asynchronous wait from the sleeper's own thread. */
   rouse(): void {
     if (Atomics.load(this.words, this.word) !== DOORBELL_ASLEEP) return;
     this.cancel();
@@ -108,9 +114,9 @@ export class Sleeper {
   }
 
   /**
-   * For a thread with an event loop, whose word is rung through an AtomicsWaker: a promise that resolves when rung or after
-   * `timeoutMs`, or undefined when it was rung already. Only after `prepare`; `cancel` follows when it resolves. A pending
-   * wait does not keep the event loop alive.
+   * Waits without blocking the event loop. The word must be rung through an AtomicsWaker. Returns a promise that
+   * resolves on a ring or after `timeoutMs`, or undefined if the doorbell has already rung. Call `prepare` before and
+   * `cancel` after. A pending wait does not keep the event loop alive.
    */
   asyncWait(timeoutMs: number): Promise<string> | undefined {
     assert(timeoutMs > 0, 'a wait has a time limit');

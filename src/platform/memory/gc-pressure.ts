@@ -1,21 +1,24 @@
 /**
- * V8 does not count shared memory: a thread that makes little other garbage would never look for buffers that nobody holds any more, and closed
- * lanes and connections would stay. A private buffer as large, dropped at once, stands for them in its books. That finds what lived shortly; for the
- * rest there is a whole collection now and then.
+ * Makes V8 collect unused shared memory. V8 does not count SharedArrayBuffers as memory pressure, so a thread with
+ * little other garbage would keep the memory of closed lanes and connections forever. Allocating and dropping a private
+ * buffer of the same size triggers the collection of short-lived ones. An occasional full collection frees the rest.
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { assert } from '../../base/assert.ts';
 
-/** So much may have been closed and still be there. */
+/** A full collection runs after this many bytes have been counted. */
 const COLLECT_BYTES = 1 << 26;
-/** A whole collection takes milliseconds up to here. Whoever has more makes enough garbage to need them anyway. */
+/**
+ * Up to this heap size, a full collection takes milliseconds. A program with a larger heap triggers enough of them
+ * itself.
+ */
 const SMALL_HEAP_BYTES = 1 << 26;
 
 let counted = 0;
 let collect: (() => void) | undefined;
 
-/** Called wherever a thread lets go of shared memory, or gets some that it will soon: what stays open costs no collection. */
+/** Call this when a thread drops shared memory, or allocates some that it will drop soon. */
 export function countShared(bytes: number): void {
   assert(bytes > 0, 'memory has a size');
   assert(counted < COLLECT_BYTES, 'what is counted is looked for in time');
@@ -28,7 +31,7 @@ export function countShared(bytes: number): void {
   collect();
 }
 
-/** The flag concerns contexts that are made while it stands. Runtimes that know no such thing go without. */
+/** The flag affects only contexts that are created while it is set. Runtimes without it get a no-op. */
 function findCollector(): () => void {
   try {
     setFlagsFromString('--expose-gc');

@@ -1,10 +1,10 @@
 /**
- * A worker's end of a lane (platform/memory/lane-writer says what keeps it from passing on overwritten bytes): takes runs of records as long as
- * the route names this worker, and can take again what it passed on and nobody completed.
+ * A worker's end of a lane. It reads runs of records while the lane is routed to this worker, and can read unanswered
+ * records again. lane-writer.ts explains why it never passes on overwritten bytes.
  *
  *        settled            cursor                 TAIL
  *   ┄┄┄┄┄┄┄┼───────────────────┼──────────────────────┼┄┄┄┄
- *          │ taken, under way  │ published, not taken │
+ *          │ taken, in flight  │ published, not taken │
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -44,7 +44,6 @@ import {
 import { dataCapacity } from './ring.ts';
 import { UNKNOWN_MS } from './stage-times.ts';
 
-/** A worker's end. It takes runs of records, copied by the caller, as long as the route names it. */
 export class LaneReader {
   readonly words: Int32Array;
   readonly bytes: Uint8Array;
@@ -53,20 +52,20 @@ export class LaneReader {
   readonly kind: number;
   /** True while the route adopted last names this worker. */
   active = false;
-  /** ROUTE_CHANGE of the route looked at last: names it among all routes of the lane. */
+  /** The ROUTE_CHANGE counter of the last adopted route, which identifies that route. */
   adoptedChange = 0;
-  /** What `take` found: byte offset in `bytes` and size, whole records with their alignment gaps. */
+  /** The offset and size of the run that `take` found. It consists of whole records, including their alignment. */
   runOffset = 0;
   runSize = 0;
-  /** Nothing is taken for now: the client has replies enough to fetch. */
+  /** While true, `take` finds nothing, because the client has too many replies left to fetch. */
   isPaused = false;
   private readonly mask: number;
   private readonly numbers = new Float64Array(1);
   private cursor = 0;
-  /** All records before it are completed; what lies between it and the cursor was taken and is under way. */
+  /** All records before this position are completed. Those between it and the cursor are in flight. */
   private settled = 0;
   private runEnd = 0;
-  /** LANE_WITHDRAWN when the run was looked for. */
+  /** The value of LANE_WITHDRAWN when `take` was called. */
   private withdrawn = 0;
   private serial = 0;
 
@@ -79,29 +78,29 @@ export class LaneReader {
     assert(this.kind >= LANE_WRITES && this.kind <= LANE_READS_STALE, 'a lane carries writes or reads');
   }
 
-  /** Request number of the first record of the adopted route. */
+  /** The request number of the adopted route's first record. */
   get routedNumber(): number {
     return this.numbers[0];
   }
 
-  /** The lowest number whose reply the client has not got, whoever serves it. */
+  /** The lowest request number whose reply the client has not received. */
   get oldestNumber(): number {
     return loadNumber(this.words, LANE_OLDEST_WORD);
   }
 
-  /** Slot below which everything must be applied before what was taken so far may be read. */
+  /** Reads from this lane must wait until all slots below this one are applied. */
   get floor(): number {
     return loadNumber(this.words, LANE_FLOOR_WORD);
   }
 
-  /** The session that the lane belongs to; 0 until it is open. */
+  /** The id of the lane's session, or 0 until it is open. */
   get session(): number {
     return Atomics.load(this.words, LANE_SESSION_WORD);
   }
 
   /**
-   * Looks at the route, once per duty cycle. A route to this replica in its current leadership is adopted: reading starts
-   * at the oldest record without completion. Returns whether the lane is this worker's to read.
+   * Checks the route, once per iteration. If it names this replica and its current leadership, reading starts at the
+   * oldest unanswered record. Returns true if this worker may read the lane.
    */
   refresh(replicaIndex: number, leadershipSerial: number): boolean {
     const words = this.words;
@@ -123,15 +122,16 @@ export class LaneReader {
     return this.active;
   }
 
-  /** Published bytes beyond the cursor, padding included; 0 while the lane is another's. */
+  /** Returns the published bytes after the cursor, including padding, or 0 if the lane is routed elsewhere. */
   available(): number {
     if (!this.active) return 0;
     return (Atomics.load(this.words, LANE_TAIL_WORD) - this.cursor) | 0;
   }
 
   /**
-   * Finds the longest contiguous run of whole records from the cursor on, at most `maxBytes` but at least one record, and
-   * shows it in `runOffset` and `runSize`. The caller copies it and then calls `confirm`. False when there is nothing.
+   * Finds the longest contiguous run of whole records at the cursor, and sets `runOffset` and `runSize`. The run has at
+   * most `maxBytes`, unless its only record is larger. The caller copies it and then calls `confirm`. Returns false if
+   * there is no run.
    */
   take(maxBytes: number): boolean {
     if (this.isPaused) return false;
@@ -150,7 +150,7 @@ export class LaneReader {
     const remaining = distance - padding;
     const place = start & this.mask;
     const toEnd = this.capacity - place;
-    // Without a wrap nothing but whole records stands up to TAIL, so sizes need not be looked at.
+    // Without a wrap, everything up to TAIL is whole records, so their sizes need not be read.
     const single = remaining <= maxBytes && remaining <= toEnd;
     const size = single ? remaining : this.walk(place, Math.min(remaining, toEnd), maxBytes);
     if (size <= 0) return this.refuse();
@@ -161,9 +161,9 @@ export class LaneReader {
   }
 
   /**
-   * Called after the run was copied: true when the route still stood then, so that the copy is whole, and the cursor moves
-   * behind the run; false when the copy may be torn and must be dropped. The same where the client took records back meanwhile: it says so and looks
-   * at TAKEN then, the reader in the opposite order, so that one of them knows of the other.
+   * Call this after copying the run. If the copy is intact, it advances the cursor and returns true. It returns false
+   * if the route changed or the client withdrew records in the meantime, and the copy must then be dropped. The client
+   * writes WITHDRAWN and then reads TAKEN, and the reader does the reverse, so at least one of them sees the other.
    */
   confirm(): boolean {
     this.announceTaken();
@@ -177,7 +177,7 @@ export class LaneReader {
     return true;
   }
 
-  /** Deposed readers may come late: it only ever goes ahead. */
+  /** Only ever raises TAKEN, because the reader of a deposed leader may arrive late. */
   private announceTaken(): void {
     const { words, runEnd } = this;
     let taken = Atomics.load(words, LANE_TAKEN_WORD);
@@ -188,12 +188,12 @@ export class LaneReader {
     }
   }
 
-  /** Asks the client to say when it publishes next. */
+  /** Asks the client to record the time of its next publish. */
   askStamp(): void {
     Atomics.store(this.words, LANE_STAMP_WORD, STAMP_ASKED);
   }
 
-  /** When the client published what it was asked for, as soon as that is taken; UNKNOWN_MS before. */
+  /** Returns that time once the records have been taken, and UNKNOWN_MS until then. */
   takeStamp(): number {
     const { words } = this;
     if (Atomics.load(words, LANE_STAMP_WORD) !== STAMP_GIVEN) return UNKNOWN_MS;
@@ -201,7 +201,10 @@ export class LaneReader {
     return new Float64Array(words.buffer, LANE_STAMP_MS_WORD * 4, 1)[0];
   }
 
-  /** Moves the cursor over records with numbers below `number`; see the second rule above. Not between take and confirm. */
+  /**
+   * Moves the cursor past records with numbers below `number` (the second rule in lane-writer.ts). Do not call it
+   * between `take` and `confirm`.
+   */
   skipBelow(number: number): void {
     while (this.find(1)) {
       const word = this.runOffset >> 2;
@@ -213,12 +216,15 @@ export class LaneReader {
     this.runSize = 0;
   }
 
-  /** Bytes taken and not settled. */
+  /** The bytes that were taken and are not completed yet. */
   get outstanding(): number {
     return (this.cursor - this.settled) | 0;
   }
 
-  /** Records with numbers below `number` are completed: `rewind` stays behind them. Called before the client hears of it. */
+  /**
+   * Marks records with numbers below `number` as completed, so that `rewind` skips them. Call it before the client gets
+   * their replies.
+   */
   settleBelow(number: number): void {
     while (this.settled !== this.cursor) {
       const padding = this.paddingAt(this.settled, this.outstanding);
@@ -232,19 +238,22 @@ export class LaneReader {
     }
   }
 
-  /** Takes everything that is not settled once more: whoever got it may have lost it. Not between take and confirm. */
+  /**
+   * Moves the cursor back to the first uncompleted record, whose forwarded copy may have been lost. Do not call it
+   * between `take` and `confirm`.
+   */
   rewind(): void {
     this.cursor = this.settled;
     this.runEnd = this.settled;
     this.runSize = 0;
   }
 
-  /** CLOSE has number 0 and is the last record of its lane: no completion of a command passes it. */
+  /** A CLOSE record has number 0 but is the lane's last, so no command's completion may skip it. */
   private isClose(word: number): boolean {
     return this.words[word + RECORD_TYPE_WORD] >>> RECORD_TYPE_SHIFT === TYPE_CLOSE_SESSION;
   }
 
-  /** Bytes of the padding record at `position`, 0 when a record stands there, -1 when neither can be. */
+  /** Returns the size of the padding at `position`: 0 if there is none, and -1 if the ring's contents are invalid. */
   private paddingAt(position: number, distance: number): number {
     if (distance < 0 || distance > this.capacity) return -1;
     const toEnd = this.capacity - (position & this.mask);
@@ -254,13 +263,17 @@ export class LaneReader {
     return this.words[word] === toEnd ? toEnd : -1;
   }
 
-  /** Bytes of the whole records in [place, place + limit), at most `maxBytes` unless the first is larger; below 1 = nonsense. */
+  /**
+   * Returns the size of the whole records in [place, place + limit), up to `maxBytes` unless the first is larger. A
+   * result below 1 means that the contents are invalid.
+   */
   private walk(place: number, limit: number, maxBytes: number): number {
     let run = 0;
     while (run < limit && run < maxBytes) {
       const word = (LANE_DATA_BYTES + place + run) >> 2;
       const size = this.words[word];
-      // Torn bytes may hold anything. What fits here fits aligned too: places and limits are aligned.
+      // Torn bytes may hold any size. A size that fits also fits after alignment, because `place` and `limit` are
+      // aligned.
       if (size < RECORD_HEADER_BYTES || size > limit - run) return -1;
       if (this.words[word + 1] >>> RECORD_TYPE_SHIFT === TYPE_PADDING) return run;
       if (size < COMMAND_HEADER_BYTES) return -1;
@@ -275,7 +288,10 @@ export class LaneReader {
     return Atomics.load(this.words, LANE_WITHDRAWN_WORD) !== this.withdrawn;
   }
 
-  /** Nonsense in the ring means that the bytes were reused: the route changed, or records were taken back. Else it is damage. */
+  /**
+   * Invalid contents are expected if the bytes were reused after a route change or a withdrawal. Otherwise the lane is
+   * corrupt.
+   */
   private refuse(): boolean {
     if (this.isWithdrawn()) return false;
     assert(!this.isRouteUnchanged(), 'a routed lane holds a record that cannot be');

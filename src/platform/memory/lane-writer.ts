@@ -1,24 +1,24 @@
 /**
- * Lane: how one session of one client reaches one group; the client's end of the block drawn as LANE_* in platform/memory/layout.
- * The workers' ends are in platform/memory/lane-reader.
+ * The client's end of a lane, which connects one session to one group. The layout is LANE_* in platform/memory/layout.
  *
- * The writer (client) is alone; readers are many: the group's worker of every replica has one, and the route names the one
- * that may consume. A record stays in the ring until its completion arrived, so that the next leader reads it again.
+ * A lane has one writer. Each replica's worker has a reader (lane-reader.ts), and the route names the one that may
+ * consume. A record stays in the ring until its completion arrives, so that a new leader can read it again.
  *
  *        oldest                    TAIL        cursor (claimed)
  *   ┄┄┄┄┄┄┼─────────────────────────┼────────────┼┄┄┄┄┄┄
- *         │ without completion  ▲   │              reader: its own cursor, from ROUTE_START on; it writes nothing shared
+ *         │ without completion  ▲   │              each reader has a private cursor, starting at ROUTE_START
  *   ┄┄┄┄┄┄┼─────────────────────┼───┼────────────┼┄┄┄┄┄┄
  *
- * Two rules keep a reader from passing on bytes of a record that was overwritten:
- * - A deposed reader may be overtaken at any time. It copies, then `confirm` looks whether the route changed; if so the copy
- *   is dropped. Both sides touch ROUTE_CHANGE by read-modify-write (the reader adds 0): either the reader's comes later
- *   and sees the change, or the writer's comes later and has acquired the reader's copy before it reuses any byte.
- * - The reader routed to is never overtaken: the writer frees a record only for a completion that came through the current
- *   route, and the worker calls `skipBelow` before it completes numbers that its reader has not passed (commands that an
- *   earlier leader took).
+ * Two rules keep a reader from passing on overwritten bytes:
  *
- * What no reader has passed on can be taken back. LANE_TAKEN names what may have been; a reader that is about to take more finds out by LANE_WITHDRAWN.
+ *  1. The writer may overwrite what a deposed reader is copying. After the copy, `confirm` checks the route and drops
+ *     the copy if it has changed. Both sides access ROUTE_CHANGE by read-modify-write (the reader adds 0). Either the
+ *     reader comes later and sees the change, or the writer comes later and reuses no byte before the copy is done.
+ *  2. The writer never overwrites what the current reader is copying. It frees a record only for a completion from the
+ *     current route, and the worker calls `skipBelow` before it completes commands that an earlier leader took.
+ *
+ * Records that no reader has taken can be withdrawn. LANE_TAKEN marks how far readers may have got, and LANE_WITHDRAWN
+ * warns a reader that is about to take more.
  * @hot
  */
 import { assert, CONTRACTS, ensures } from '../../base/assert.ts';
@@ -63,7 +63,7 @@ import { dataCapacity } from './ring.ts';
 
 const NONCE_BYTES = 8;
 
-/** Records of the session itself use up no request number. */
+/** Records that open, resume or close the session have no request number. */
 function isUnnumbered(type: number): boolean {
   return type === TYPE_OPEN_SESSION || type === TYPE_RESUME_SESSION || type === TYPE_CLOSE_SESSION;
 }
@@ -71,7 +71,10 @@ function isUnnumbered(type: number): boolean {
 const NEXT = 0;
 const OLDEST = 1;
 
-/** Memory for a lane with `capacity` data bytes, a power of two; `kind` is LANE_WRITES or one of LANE_READS_*. With an `attempt` it resumes the session. */
+/**
+ * Allocates a lane. `capacity` is a power of two, and `kind` is LANE_WRITES or one of LANE_READS_*. An `attempt` that
+ * differs from `nonce` resumes an earlier session.
+ */
 export function createLane(capacity: number, kind: number, nonce: number, attempt = nonce): SharedArrayBuffer {
   assertPowerOfTwo(capacity);
   assert(kind >= LANE_WRITES && kind <= LANE_READS_STALE, 'a lane carries writes or reads');
@@ -86,23 +89,26 @@ export function createLane(capacity: number, kind: number, nonce: number, attemp
   return lane;
 }
 
-/** The client's end. One per lane for its whole life: it alone knows which records have no completion. */
+/** A lane must keep the same writer for its whole life, because only the writer knows which records are unanswered. */
 export class LaneWriter {
   readonly words: Int32Array;
   readonly bytes: Uint8Array;
   readonly capacity: number;
   private readonly mask: number;
-  /** Numbers beyond 2^31 stay in a typed array, where they are not boxed. */
+  /** Request numbers may exceed 2^31. In a typed array, V8 does not box them. */
   private readonly numbers = new Float64Array(2);
   private tail: number;
   private cursor: number;
   private oldest: number;
-  /** Numbered records claimed since the last publish. */
+  /** The number of commands claimed since the last publish. */
   private claimed = 0;
   private session: number;
-  /** Position behind each numbered record in flight, by number: the records themselves have left the caches when they are freed. */
+  /**
+   * The end position of each command in flight, by request number. This avoids a cache miss on the record when it is
+   * freed.
+   */
   private readonly ends = new Int32Array(SESSION_INFLIGHT_MAX);
-  /** Records without a number that were claimed and not freed. */
+  /** The number of session records that are claimed and not freed. */
   private unnumbered = 0;
 
   constructor(lane: SharedArrayBuffer, firstNumber = 1) {
@@ -126,19 +132,19 @@ export class LaneWriter {
     return this.numbers[NEXT];
   }
 
-  /** The lowest number without completion; `nextNumber` when there is none. */
+  /** The lowest unanswered request number, or `nextNumber` if all are answered. */
   get oldestNumber(): number {
     return this.numbers[OLDEST];
   }
 
-  /** Published numbers without completion. */
+  /** The number of published commands that are unanswered. */
   get inFlight(): number {
     return this.numbers[NEXT] - this.numbers[OLDEST];
   }
 
   /**
-   * Reserves a record with `payloadBytes` and returns the byte offset of its payload in `bytes`; -1 when the ring is full or
-   * SESSION_INFLIGHT_MAX numbers have no completion. Its number is certain once published: numbers follow claim order.
+   * Reserves a record and returns the offset of its payload in `bytes`. Returns -1 if the ring is full or
+   * SESSION_INFLIGHT_MAX commands are unanswered. Records are numbered in the order of their claims.
    */
   claim(payloadBytes: number, type: number): number {
     assert(type > TYPE_PADDING && !isUnnumbered(type), 'sessions are opened and closed by claims of their own');
@@ -152,7 +158,7 @@ export class LaneWriter {
     return offset + COMMAND_HEADER_BYTES;
   }
 
-  /** Claims the record that opens the session, or resumes it. It carries the lane's nonce and number 0, and uses up no number. */
+  /** Claims the record that opens or resumes the session. It carries the lane's nonce and has no request number. */
   claimOpen(): number {
     const isResumed = this.isResumed;
     const size = COMMAND_HEADER_BYTES + (isResumed ? 2 * NONCE_BYTES : NONCE_BYTES);
@@ -168,7 +174,7 @@ export class LaneWriter {
     return offset + COMMAND_HEADER_BYTES;
   }
 
-  /** Claims the record that ends the session: nothing is published behind it. It uses up no number. */
+  /** Claims the record that ends the session. Nothing may be published after it. */
   claimClose(): number {
     assert(this.session !== 0, 'only an open session is closed');
     const offset = this.reserve(COMMAND_HEADER_BYTES);
@@ -178,14 +184,14 @@ export class LaneWriter {
     return offset + COMMAND_HEADER_BYTES;
   }
 
-  /** True where the lane goes on with a session of an earlier life. */
+  /** True if the lane resumes an earlier session. */
   get isResumed(): boolean {
     const words = this.words;
     const isSameLow = words[LANE_ATTEMPT_WORD] === words[LANE_NONCE_WORD];
     return !isSameLow || words[LANE_ATTEMPT_WORD + 1] !== words[LANE_NONCE_WORD + 1];
   }
 
-  /** Numbers go on at `number`: those below are settled. Before the first command. */
+  /** Continues numbering at `number`. Call it before the first command. */
   beginAt(number: number): void {
     assert(number >= 1 && this.inFlight === 0 && this.claimed === 0, 'numbering begins before the first command');
     this.numbers[NEXT] = number;
@@ -193,7 +199,9 @@ export class LaneWriter {
     storeNumber(this.words, LANE_OLDEST_WORD, number);
   }
 
-  /** Makes all claimed records visible; from here on their numbers are given, and taken back by `withdraw` alone (S18). */
+  /**
+   * Makes all claimed records visible. Their numbers are now assigned, and only `withdraw` can take them back (S18).
+   */
   publish(): void {
     if (this.cursor === this.tail) return;
     this.numbers[NEXT] = this.numbers[NEXT] + this.claimed;
@@ -203,7 +211,7 @@ export class LaneWriter {
     if (CONTRACTS) ensures(this.inFlight <= SESSION_INFLIGHT_MAX, 'S18: claim bounds the numbers in flight');
   }
 
-  /** A worker asked how long records wait for it: those that are published next are as old as this. */
+  /** Records the time of the next publish, for a worker that measures how long records wait in the ring. */
   stamp(ms: number): void {
     assert(ms >= 0, 'a clock goes on from zero');
     new Float64Array(this.words.buffer, LANE_STAMP_MS_WORD * 4, 1)[0] = ms;
@@ -211,31 +219,32 @@ export class LaneWriter {
     Atomics.store(this.words, LANE_STAMP_WORD, STAMP_GIVEN);
   }
 
-  /** True where a payload claimed since the last `publish` is as `test` says. */
+  /** Returns true if any payload claimed since the last `publish` passes `test`. */
   hasClaimed(test: (payload: Uint8Array) => boolean): boolean {
     for (let position = this.tail; position !== this.cursor; position = this.behind(position)) {
       const word = this.wordOf(this.pastPadding(position));
       const from = 4 * word + COMMAND_HEADER_BYTES;
-      const payload = this.bytes.subarray(from, 4 * word + this.words[word]); // reason: asked only where memory is nearly used up
+      // reason: this runs only when the machine's memory is nearly full
+      const payload = this.bytes.subarray(from, 4 * word + this.words[word]);
       if (test(payload)) return true;
     }
     return false;
   }
 
-  /** Gives up all claims since the last `publish`. */
+  /** Discards all claims since the last `publish`. */
   abandon(): void {
     this.cursor = this.tail;
     this.claimed = 0;
   }
 
-  /** True where something is published that no worker passed on so far. */
+  /** True if some published record has not been taken by any worker. */
   get hasUntaken(): boolean {
     return ((this.tail - Atomics.load(this.words, LANE_TAKEN_WORD)) | 0) > 0;
   }
 
   /**
-   * Takes back all published commands that no worker passed on, which surely have no effect: `onRecord` gets the payload of each, oldest first. Their
-   * numbers are given again. Nothing is claimed meanwhile.
+   * Withdraws all published commands that no worker has taken, so they are guaranteed to have no effect. `onRecord`
+   * receives each payload, oldest first, and their numbers are reused. There must be no open claims.
    */
   withdraw(onRecord: (offset: number, length: number) => void): void {
     const { words } = this;
@@ -243,7 +252,8 @@ export class LaneWriter {
     Atomics.add(words, LANE_WITHDRAWN_WORD, 1);
     const taken = Atomics.add(words, LANE_TAKEN_WORD, 0);
     const end = this.tail;
-    // A reader that came too late for an earlier withdrawal may have named a place inside of a record that was written since.
+    // Round up to a record boundary. A reader that lost the race with an earlier withdrawal may have set TAKEN inside a
+    // newer record.
     let first = this.oldest;
     while (first !== end && ((taken - first) | 0) > 0) first = this.behind(first);
     this.tail = first;
@@ -258,20 +268,20 @@ export class LaneWriter {
     Atomics.add(words, LANE_WITHDRAWN_WORD, 1);
   }
 
-  /** Position of the record that is published at `position`: padding belongs to the record behind it. */
+  /** Returns the position of the record at `position`, skipping any padding before it. */
   private pastPadding(position: number): number {
     const word = this.wordOf(position);
     const isPadding = this.words[word + 1] >>> RECORD_TYPE_SHIFT === TYPE_PADDING;
     return isPadding ? (position + this.words[word]) | 0 : position;
   }
 
-  /** Position behind that record. */
+  /** Returns the position after the record at `position`. */
   private behind(position: number): number {
     const record = this.pastPadding(position);
     return (record + align(this.words[this.wordOf(record)], RECORD_ALIGNMENT)) | 0;
   }
 
-  /** The oldest `count` published records got their completions through the current route: their bytes may be reused. */
+  /** Frees the oldest `count` records, whose completions have arrived through the current route. */
   free(count: number): void {
     assert(count >= 0, 'records freed are counted');
     let left = count;
@@ -290,12 +300,12 @@ export class LaneWriter {
     this.oldest = this.behind(this.oldest);
   }
 
-  /** Reads published from now on wait until everything below `slot` is applied where they run. */
+  /** Makes further reads wait until the replica that runs them has applied all slots below `slot`. */
   setFloor(slot: number): void {
     storeNumber(this.words, LANE_FLOOR_WORD, slot);
   }
 
-  /** Names the session in the block, in all records without completion and in those still to come. */
+  /** Writes the session id into the lane, all unanswered records and all future ones. */
   setSession(session: number): void {
     this.session = session;
     Atomics.store(this.words, LANE_SESSION_WORD, session);
@@ -312,8 +322,8 @@ export class LaneWriter {
   }
 
   /**
-   * Gives the lane to the worker of `replica` in its leadership `serial`, which starts at the oldest record without
-   * completion. Routing again to the same one makes it read those records again.
+   * Routes the lane to `replica` in its leadership `serial`. That worker starts at the oldest unanswered record, even
+   * if the lane was already routed to it.
    */
   route(replica: number, serial: number): void {
     const words = this.words;
@@ -327,7 +337,7 @@ export class LaneWriter {
     Atomics.add(words, LANE_ROUTE_CHANGE_WORD, 1);
   }
 
-  /** Takes the lane from whoever has it. */
+  /** Routes the lane to no worker. */
   unroute(): void {
     this.route(0, 0);
   }

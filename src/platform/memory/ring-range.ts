@@ -1,12 +1,13 @@
 /**
- * A third way to read a ring: ranges of whole records that are sent from where they lie, and released later, in order.
+ * A ring consumer that returns ranges of whole records, so that they can be sent without a copy and released later, in
+ * order.
  *
  *        HEAD                 cursor              TAIL
  *   ┄┄┄┄┄┄┼─────────┬───────────┼──────┬────────────┼┄┄┄┄┄┄
  *         │ range 1 │ range 2   │ next │            │        ranges before the cursor are in flight
  *   ┄┄┄┄┄┄┼─────────┴───────────┼──────┴────────────┼┄┄┄┄┄┄
  *
- * A range never wraps and holds no padding record: padding is stepped over, and released with the range in front of it.
+ * A range never wraps and contains no padding. Padding is skipped, and released with the range before it.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -22,9 +23,9 @@ import {
 import { dataCapacity, type RecordAlignment } from './ring.ts';
 
 export class RangeConsumer {
-  /** A view of the whole ring: ranges are offsets into it. */
+  /** A view of the whole ring. Ranges are offsets into it. */
   readonly bytes: Uint8Array;
-  /** Where the range that `next` found begins, and its records. */
+  /** The offset and the number of records of the range that `next` found. */
   offset = 0;
   records = 0;
   private readonly words: Int32Array;
@@ -34,7 +35,7 @@ export class RangeConsumer {
   private head: number;
   private cursor: number;
 
-  /** On a used ring it goes on at the published head: ranges that an earlier reader had in flight are read again. */
+  /** Starts at the published head, so ranges that an earlier consumer had in flight are read again. */
   constructor(ring: SharedArrayBuffer, alignment: RecordAlignment) {
     this.capacity = dataCapacity(ring, RING_DATA_BYTES);
     this.mask = this.capacity - 1;
@@ -47,8 +48,8 @@ export class RangeConsumer {
   }
 
   /**
-   * Moves over the next range: as many whole records as `target` bytes hold, at least one. Returns its size, 0 when nothing waits;
-   * `offset` and `records` describe it.
+   * Takes the next range: as many whole records as fit `target` bytes, but at least one. Returns its size, or 0 if the
+   * ring is empty.
    */
   next(target: number): number {
     assert(target > 0, 'a range has a size');
@@ -71,7 +72,7 @@ export class RangeConsumer {
     return size;
   }
 
-  /** The oldest `size` bytes in flight may be overwritten. */
+  /** Lets the producer overwrite the oldest `size` bytes in flight. */
   release(size: number): void {
     assert(size > 0, 'something is released');
     this.head = this.overPadding(this.head, this.cursor);
@@ -80,7 +81,7 @@ export class RangeConsumer {
     Atomics.store(this.words, RING_HEAD_WORD, this.head);
   }
 
-  /** Gives up everything published and everything in flight; returns how many records were never read. */
+  /** Drops all published records, including those in flight. Returns how many had not been read. */
   discard(): number {
     let discarded = 0;
     while (this.next(this.capacity) > 0) discarded += this.records;
@@ -95,7 +96,7 @@ export class RangeConsumer {
     return this.cursor === Atomics.load(this.words, RING_TAIL_WORD);
   }
 
-  /** Bytes read and not yet released, padding included. */
+  /** Returns the bytes that were read but not released, including padding. */
   inFlight(): number {
     return (this.cursor - this.head) | 0;
   }
@@ -105,7 +106,7 @@ export class RangeConsumer {
     assert(this.cursor !== tail, 'padding is published with the record behind it');
   }
 
-  /** The position behind a padding record at `position`, or `position`. */
+  /** Skips the padding record at `position`, if there is one. */
   private overPadding(position: number, end: number): number {
     if (position === end || this.typeAt(position) !== TYPE_PADDING) return position;
     const length = this.lengthAt(position, end);
@@ -117,7 +118,7 @@ export class RangeConsumer {
     return this.words[((RING_DATA_BYTES + (position & this.mask)) >> 2) + 1] >>> RECORD_TYPE_SHIFT;
   }
 
-  /** Bytes of the record at `position`, checked against the end of what is published. */
+  /** Returns the aligned size of the record at `position`, and checks that it ends before `end`. */
   private lengthAt(position: number, end: number): number {
     const available = (end - position) | 0;
     const size = this.words[(RING_DATA_BYTES + (position & this.mask)) >> 2];

@@ -1,8 +1,7 @@
 /**
- * SPSC record ring on one SharedArrayBuffer: what every two threads talk through.
- *
- * One thread holds the producer, one the consumer; the layout is RING_* in platform/memory/layout. Positions are wrapping
- * 32-bit byte counts, so a position's place in the data area is its low bits and differences never overflow.
+ * A single-producer, single-consumer ring of records in one SharedArrayBuffer. The layout is RING_* in
+ * platform/memory/layout. Positions are byte counts that wrap at 32 bits, so their low bits are the offset in the ring,
+ * and differences never overflow.
  *
  *        HEAD             TAIL          cursor
  *   ┄┄┄┄┄┄┼────────────────┼──────────────┼┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┐
@@ -10,8 +9,8 @@
  *         │ records        │ yet visible  │                 │ padding record that fills the rest
  *   ┄┄┄┄┄┄┼────────────────┼──────────────┼┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┄┘
  *
- * TAIL is stored by the producer alone, HEAD by the consumer alone; each side caches the other's word and loads it only
- * when the cached one does not suffice. A padding record is published together with the record behind it.
+ * Only the producer stores TAIL, and only the consumer stores HEAD. Each caches the other's word and reloads it only
+ * when the ring looks full or empty. A padding record is published together with the record after it.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -26,24 +25,27 @@ import {
   TYPE_PADDING,
 } from './layout.ts';
 
-/** Alignment of records: 8, or 64 where the payload must stay congruent with the log's entry ring. */
+/** Records are aligned to 8 bytes, or to 64 if their payload must have the same alignment as in the WAL. */
 export type RecordAlignment = 8 | 64;
 
-/** Receives one record: header at byte `offset` of `bytes` (word offset / 4 of `words`), `size` bytes with its header. */
+/**
+ * Handles one record at byte `offset`. `size` includes the header, and `words` and `bytes` are views of the same
+ * memory.
+ */
 export type RecordHandler = (words: Int32Array, bytes: Uint8Array, offset: number, size: number) => void;
 
 const CAPACITY_MIN = 128;
 const CAPACITY_MAX = 2 ** 30;
-/** What `step` returns for padding; -1 says that nothing waits. */
+/** `step` returns this for a padding record. */
 const PADDING_PASSED = -2;
 
-/** Memory for a ring with `capacity` data bytes, a power of two. */
+/** Allocates a ring. `capacity` must be a power of two. */
 export function createRing(capacity: number): SharedArrayBuffer {
   assertPowerOfTwo(capacity);
   return new SharedArrayBuffer(RING_DATA_BYTES + capacity);
 }
 
-/** Bytes behind the control block of a ring or lane, checked. */
+/** Returns the validated data capacity of a ring or lane. */
 export function dataCapacity(memory: SharedArrayBuffer, controlBytes: number): number {
   const capacity = memory.byteLength - controlBytes;
   assertPowerOfTwo(capacity);
@@ -52,7 +54,7 @@ export function dataCapacity(memory: SharedArrayBuffer, controlBytes: number): n
   return capacity;
 }
 
-/** The writing end. A new one on a used ring goes on at the published tail. */
+/** The writing end. On a ring that is in use, a new producer continues at the published tail. */
 export class RingProducer {
   readonly words: Int32Array;
   readonly bytes: Uint8Array;
@@ -77,8 +79,8 @@ export class RingProducer {
   }
 
   /**
-   * Reserves a record of `size` bytes, header included, and writes its SIZE and TYPE words. Returns the byte offset of
-   * its header in `bytes`, or -1 when the ring is full. Nothing is visible to the consumer before `publish`.
+   * Reserves a record of `size` bytes, including its header, and writes its size and type. Returns the header's offset
+   * in `bytes`, or -1 if the ring is full. The consumer sees it only after `publish`.
    */
   claim(size: number, type: number): number {
     assert(size >= RECORD_HEADER_BYTES, 'a record holds at least its header');
@@ -97,7 +99,7 @@ export class RingProducer {
     return offset;
   }
 
-  /** The record claimed last, at `offset`, ends after `size` bytes: the rest of its claim is given back. */
+  /** Shrinks the last claimed record, at `offset`, to `size` bytes. */
   trim(offset: number, size: number): void {
     const word = offset >> 2;
     const claimed = this.words[word];
@@ -110,7 +112,7 @@ export class RingProducer {
     this.cursor = (this.cursor - align(claimed, this.alignment) + align(size, this.alignment)) | 0;
   }
 
-  /** True when `claim(size)` would succeed now. */
+  /** Returns true if `claim(size)` would succeed now. */
   hasRoom(size: number): boolean {
     assert(size >= RECORD_HEADER_BYTES, 'a record holds at least its header');
     assert(size <= this.capacity >>> 1, 'a record is at most half its ring');
@@ -126,7 +128,7 @@ export class RingProducer {
     Atomics.store(this.words, RING_TAIL_WORD, this.tail);
   }
 
-  /** Gives up all claims since the last `publish`. */
+  /** Discards all claims since the last `publish`. */
   abandon(): void {
     this.cursor = this.tail;
   }
@@ -152,7 +154,10 @@ export class RingProducer {
   }
 }
 
-/** The reading end. A new one on a used ring goes on at the published head: what was not released is read again. */
+/**
+ * The reading end. On a ring that is in use, a new consumer starts at the published head, and so reads unreleased
+ * records again.
+ */
 export class RingConsumer {
   readonly words: Int32Array;
   readonly bytes: Uint8Array;
@@ -176,8 +181,8 @@ export class RingConsumer {
   }
 
   /**
-   * Hands over at most `limit` records and then publishes the head once. Records are valid during their call only. After a
-   * throwing handler nothing of this poll is released before the next `poll` or `release`.
+   * Passes at most `limit` records to `handler`, and then releases them all at once. A record is valid only during its
+   * call. If the handler throws, nothing is released until the next `poll` or `release`.
    */
   poll(handler: RecordHandler, limit: number): number {
     let count = 0;
@@ -191,10 +196,10 @@ export class RingConsumer {
     return count;
   }
 
-  /** Byte offset of the next record's header, or -1. Records stay in place until `release`. */
+  /** Returns the offset of the next record's header, or -1. The record stays valid until `release`. */
   next(): number {
     let record = this.step();
-    // Padding stands only at the end of the ring, so one step behind it is a record.
+    // Padding occurs only at the end of the ring, so a real record follows it.
     if (record === PADDING_PASSED) {
       record = this.step();
       assert(record !== PADDING_PASSED, 'two padding records in a row');
@@ -209,12 +214,12 @@ export class RingConsumer {
     Atomics.store(this.words, RING_HEAD_WORD, this.head);
   }
 
-  /** True when no published record waits beyond those already returned. */
+  /** Returns true if `next` would find no record. */
   isEmpty(): boolean {
     return this.cursor === this.tailSeen && this.cursor === Atomics.load(this.words, RING_TAIL_WORD);
   }
 
-  /** Moves over one record; its offset, -1 when there is none, PADDING_PASSED when it was padding. */
+  /** Advances over one record and returns its offset, PADDING_PASSED for padding, or -1 if there is none. */
   private step(): number {
     if (this.cursor === this.tailSeen) {
       this.tailSeen = Atomics.load(this.words, RING_TAIL_WORD);
@@ -226,7 +231,7 @@ export class RingConsumer {
     const offset = RING_DATA_BYTES + place;
     const size = this.words[offset >> 2];
     assert(size >= RECORD_HEADER_BYTES, 'a record is smaller than its header');
-    // Compared before it is aligned: a size near 2^31 would wrap.
+    // Check the size before aligning it, because a size near 2^31 would wrap.
     assert(size <= available, 'a record reaches beyond the published tail');
     const length = align(size, this.alignment);
     assert(length <= available, 'a record reaches beyond the published tail');

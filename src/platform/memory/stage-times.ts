@@ -1,25 +1,24 @@
 /**
- * How long the last commands stayed in each stage of a worker that leads: the worker writes, the coordinator reads. A row that is read while it is
- * written mixes two commands, which no figure over all rows shows.
+ * The time that sampled commands spent in each stage at a leader. The worker writes it and the application thread reads
+ * it. A row that is read during a write may mix two commands, which does not noticeably affect the quantiles.
  *
- *   Float64 index   0       1 …                                                                              then, per stage
- *                   COUNT   STAGE_ROWS rows of a millisecond figure per stage; the oldest is written over   a histogram of all: buckets, sum
+ *   Float64 layout   COUNT │ STAGE_ROWS rows of milliseconds per stage (circular) │ per stage: buckets, sum
  */
 import { hrtime } from 'node:process';
 import { assert } from '../../base/assert.ts';
 import type { StageHistogram } from '../../base/histogram.ts';
 import { STAGE_ROWS, STAGES, WORKER_STAGES_WORD, WORKER_STIRS_WORD } from './layout.ts';
 
-/** For a stage that nobody timed. */
+/** The value of a stage that was not timed. */
 export const UNKNOWN_MS = -1;
 
-/** Upper bounds of the buckets; one more takes what is longer. */
+/** The upper bounds of the buckets. One further bucket counts longer times. */
 const BOUNDS_MS = Float64Array.of(0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 1000);
 const SUM = BOUNDS_MS.length + 1;
 const HISTOGRAMS = 1 + STAGE_ROWS * STAGES;
 const FIGURES = HISTOGRAMS + STAGES * (SUM + 1);
 
-/** Milliseconds on a clock that all threads of the process share. */
+/** Returns milliseconds on a clock that all threads of the process share. */
 export function processMs(): number {
   const [seconds, nanoseconds] = hrtime();
   return seconds * 1e3 + nanoseconds / 1e6;
@@ -28,18 +27,18 @@ export function processMs(): number {
 export class StageTimes {
   readonly #figures: Float64Array;
 
-  /** `block`: of the worker (WORKER_*). */
+  /** `block` is the worker block (WORKER_* in platform/memory/layout). */
   constructor(block: SharedArrayBuffer) {
     assert(WORKER_STAGES_WORD + 2 * FIGURES <= WORKER_STIRS_WORD, 'the figures fit their part of the block');
     this.#figures = new Float64Array(block, WORKER_STAGES_WORD * 4, FIGURES);
   }
 
-  /** Commands written so far. */
+  /** The number of commands recorded so far. */
   get count(): number {
     return this.#figures[0];
   }
 
-  /** Milliseconds of each stage, from `from` on. */
+  /** Records one command, whose stage times are in `ms` starting at index `from`. */
   add(ms: Float64Array, from: number): void {
     assert(ms.length >= from + STAGES, 'a row has a figure for each stage');
     const figures = this.#figures;
@@ -69,7 +68,7 @@ export class StageTimes {
     return { boundsMs: [...BOUNDS_MS], within: within.slice(0, -1), count: within[SUM - 1], sumMs: own[SUM] };
   }
 
-  /** Of one stage, the shortest first; those that are known. */
+  /** Returns the recent times of one stage in ascending order, without unknown ones. */
   sorted(stage: number): Float64Array {
     assert(stage >= 0 && stage < STAGES, 'there is no such stage');
     const rows = Math.min(this.count, STAGE_ROWS);

@@ -1,21 +1,28 @@
 /**
- * How a long task begins, as its supervisor sees it in the worker block.
+ * The startup steps that a worker task reports to its supervisor through the worker block.
  *
- *   begin: nobody else owns the rings (S22) ─▶ modules and addon are loaded ─▶ still wanted? ─▶ LOADED: the thread may be ended from here on
+ *   check ownership of the rings (S22) ─▶ load modules and addon ─▶ check again ─▶ LOADED
  *
- * A thread that is ended while it loads modules or the addon takes the whole process with it.
+ * The supervisor must not terminate a thread before LOADED, because terminating it while it loads modules or the addon
+ * crashes the whole process.
  */
 import { threadId } from 'node:worker_threads';
 import { SynodError } from '../../base/errors.ts';
 import { WORKER_LOADED_WORD, WORKER_OWNER_WORD, WORKER_THREAD_ID_WORD } from './layout.ts';
 
-/** The owner word is an assertion: the supervisor wrote our epoch before it started us, and nobody else runs on these rings (S22). */
+/**
+ * Checks that this task owns the rings (S22). The supervisor writes the task's epoch into the owner word before it
+ * starts it.
+ */
 export function beginTask(words: Int32Array, epoch: number): void {
   checkOwner(words, epoch);
   Atomics.store(words, WORKER_THREAD_ID_WORD, threadId);
 }
 
-/** Everything is loaded. Throws where the task was given up meanwhile: before it opens anything. */
+/**
+ * Reports that loading is complete. If the supervisor has abandoned the task meanwhile, it throws before the task opens
+ * anything.
+ */
 export function noteLoaded(words: Int32Array, epoch: number): void {
   checkOwner(words, epoch);
   Atomics.store(words, WORKER_LOADED_WORD, 1);

@@ -1,31 +1,32 @@
 /**
- * Memory of a volatile log besides its chunks. The coordinator makes it, so that a replacement worker finds what its predecessor knew (S4).
+ * The control blocks and snapshot memory for durability 'memory'. The application thread allocates them, so that a
+ * restarted worker finds its predecessor's state (S4).
  *
- *   control of the log      Float64: | END | FIRST | chunk of segment n at n % chunks | … |      (storage/wal/memory-chunks)
- *   control of the images   Float64, per place: | SIZE | AT | WATERMARK |                        (storage/snapshot/memory-store)
- *   place of an image       addresses alone at first; memory comes as the image grows
+ *   log control        Float64: | END | FIRST | chunk of segment n at n % chunks | … |   (storage/wal/memory-chunks)
+ *   snapshot control   Float64, per buffer: | SIZE | AT | WATERMARK |                    (storage/snapshot/memory-store)
+ *   snapshot buffer    reserved address space, which is backed by memory as the snapshot grows
  */
 import { IMAGE_BYTES_MAX, IMAGE_PLACES, IMAGE_RESERVE_BYTES } from '../../base/limits.ts';
 
-/** Numbers before the table in the control block of a log. */
+/** The index at which the chunk table starts in a log's control block. */
 export const VOLATILE_TABLE = 2;
-/** Numbers per place in the control block of images. */
+/** The number of fields per buffer in a snapshot control block. */
 export const IMAGE_NUMBERS = 3;
 
 const RESERVE_BYTES_MIN = 1 << 24;
 
-/** The control block of a log of so many chunks. */
+/** Allocates the control block of a log with this many chunks. */
 export function makeVolatileControl(chunks: number): SharedArrayBuffer {
   return new SharedArrayBuffer((VOLATILE_TABLE + chunks) * Float64Array.BYTES_PER_ELEMENT);
 }
 
-/** Where the images of one group live. */
+/** The memory that holds the snapshots of one group. */
 export interface ImageMemory {
   control: SharedArrayBuffer;
   places: SharedArrayBuffer[];
 }
 
-/** For one of `groups` groups. */
+/** Allocates the snapshot memory of one group, with its share of the address space for `groups` groups. */
 export function makeImageMemory(groups: number): ImageMemory {
   const bytes = Math.min(IMAGE_BYTES_MAX, Math.floor(IMAGE_RESERVE_BYTES / (groups * IMAGE_PLACES)));
   return {
@@ -34,7 +35,7 @@ export function makeImageMemory(groups: number): ImageMemory {
   };
 }
 
-/** Where addresses are limited (`ulimit -v`) an image may not grow as far. */
+/** If address space is limited (`ulimit -v`), it reserves less, and snapshots cannot grow as large. */
 function reserve(bytes: number): SharedArrayBuffer {
   try {
     return new SharedArrayBuffer(0, { maxByteLength: bytes });

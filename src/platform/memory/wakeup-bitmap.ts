@@ -1,12 +1,12 @@
 /**
- * Groups that a worker does not look at, because nobody uses them: a bit each in the worker's block. Whoever writes into a lane looks at the bit, and says
- * where a group is wanted again; that costs one load while the group is in use.
+ * A bitmap of the idle groups whose lanes a worker does not poll. A client checks the bit after it publishes, and wakes
+ * the group if the bit is set. For an active group that costs one load.
  *
  *   worker                                client
  *   set the bit                           publish in the lane
- *   look at the group's lanes again       bit set? clear it, count, ring the doorbell
+ *   check the group's lanes again         bit set? clear it, count, ring the doorbell
  *
- * The first lines are sequentially consistent, as those of a doorbell: one side sees the other's.
+ * As with a doorbell, both first steps are sequentially consistent, so at least one side sees the other's.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -17,7 +17,7 @@ import { WORKER_QUIET_WORD, WORKER_STIRS_WORD } from './layout.ts';
 
 const WORDS = GROUPS_MAX / 32;
 
-/** Rings a worker for one of its groups. */
+/** Wakes a worker, and activates one of its groups. */
 export class GroupDoorbell {
   readonly #words: Int32Array;
   readonly #word: number;
@@ -32,7 +32,7 @@ export class GroupDoorbell {
     this.#doorbell = doorbell;
   }
 
-  /** Called after publishing. */
+  /** Call this after publishing. */
   ring(): void {
     if ((Atomics.load(this.#words, this.#word) & this.#bit) !== 0) {
       Atomics.and(this.#words, this.#word, ~this.#bit);
@@ -42,10 +42,10 @@ export class GroupDoorbell {
   }
 }
 
-/** The worker's side, one for each of its logs. */
+/** The worker's side. It has one for each of its WALs. */
 export class WakeupBitmap {
   readonly #words: Int32Array;
-  /** Those of this log. */
+  /** The bits that this instance has set. */
   readonly #own = new Int32Array(WORDS);
   #stirs: number;
 
@@ -54,7 +54,7 @@ export class WakeupBitmap {
     this.#stirs = Atomics.load(this.#words, WORKER_STIRS_WORD);
   }
 
-  /** The group's lanes must be looked at after this call. */
+  /** Marks a group as idle. The caller must check the group's lanes once more afterwards. */
   add(group: GroupId): void {
     assert(group >= 0 && group < GROUPS_MAX, 'the group has a bit');
     const bit = 1 << (group & 31);
@@ -69,7 +69,7 @@ export class WakeupBitmap {
     Atomics.and(this.#words, WORKER_QUIET_WORD + (group >> 5), ~bit);
   }
 
-  /** Tells of each group that a client wants again. */
+  /** Calls `onStirred` for each idle group that a client has woken. */
   poll(onStirred: (group: GroupId) => void): void {
     const stirs = Atomics.load(this.#words, WORKER_STIRS_WORD);
     if (stirs === this.#stirs) return;

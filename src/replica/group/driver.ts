@@ -1,12 +1,11 @@
 /**
- * The one place with effects: feeds the core of one group and executes its outbox, in order:
- * persist → send (once durable) → commit → apply → complete. Runs unchanged in production and in the simulator.
+ * The driver of one group. It feeds the Paxos core and executes its outbox in order, so all of the group's side effects
+ * happen here. The same code runs in production and in the simulator.
  *
- *   frames ─▶ stage value ─▶ replica.step ─┐            ┌─ PERSIST_* ─▶ log.append, persist ledger
+ *   frames ─▶ stage value ─▶ replica.step ─┐            ┌─ PERSIST_* ─▶ log.append, PersistTracker
  *   ticks  ─▶ replica.tick ────────────────┼▶ outbox ─▶ ├─ SEND ──────▶ held until durable ─▶ transport
  *   lanes  ─▶ batch ─▶ replica.propose ────┤            ├─ COMMIT ────▶ applier, in slot order
  *   durable ─▶ replica.persisted ──────────┘            └─ ROLE ──────▶ status block
- *
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -68,7 +67,10 @@ import { type DriverClock, type GroupObserver, isTimed, type SideFrameHandler, S
 import { SlotIndex } from './slot-index.ts';
 import { StagedValue } from './staged-value.ts';
 
-/** Records of one group that may be appended and not yet durable; a core call appends at most OUTBOX_ACTIONS_MAX. */
+/**
+ * The most records of one group that may be appended but not yet durable. One call of the core appends at most
+ * OUTBOX_ACTIONS_MAX.
+ */
 const LEDGER_CAPACITY = 4 * OUTBOX_ACTIONS_MAX;
 
 export interface GroupDriverOptions extends Omit<ReplicaOptions, 'sameValue'> {
@@ -77,7 +79,7 @@ export interface GroupDriverOptions extends Omit<ReplicaOptions, 'sameValue'> {
   bulk: BulkCopy;
   applier: Applier;
   observer: GroupObserver;
-  /** Stands still where nothing is said. */
+  /** The default clock does not advance. */
   clock?: DriverClock | undefined;
 }
 
@@ -100,7 +102,7 @@ export class GroupDriver {
   readonly #staged: StagedValue;
   readonly #clock: DriverClock;
   #appliedWatermark: Slot = 0;
-  /** Inbound frames dropped: no room in log, ledger or tail, or a value that does not match its checksum. */
+  /** The number of inbound frames that were dropped because the WAL had no space or the value's checksum was wrong. */
   dropped = 0;
 
   constructor(options: GroupDriverOptions) {
@@ -119,7 +121,7 @@ export class GroupDriver {
     return this.#appliedWatermark;
   }
 
-  /** The log that recovery opened; before it nothing is proposed, voted or applied. */
+  /** Attaches the WAL once recovery has opened it. Nothing may be proposed, voted for or applied before that. */
   attachLog(log: Wal): void {
     this.#log = log;
     this.#sender.attachLog(log);
@@ -127,12 +129,12 @@ export class GroupDriver {
     this.border.attachLog(log);
   }
 
-  /** The record at `position` holds the value of `slot` (recovery, in log order). */
+  /** Records that the value of `slot` is at `position`. Recovery calls it in WAL order. */
   recoverIndex(slot: Slot, position: LogPosition): void {
     this.index.set(slot, position);
   }
 
-  /** Recovery is over: what was found is durable, and slots below the commit watermark may be applied. */
+  /** Ends recovery. All recovered records are durable, and slots below the commit watermark may now be applied. */
   finishRecovery(leadershipSerial: number): void {
     const { state } = this.replica;
     state.persistedSequence = state.lastSequence;
@@ -144,7 +146,7 @@ export class GroupDriver {
     this.#observer.onCommit(state.commitWatermark, state.promisedBallot);
   }
 
-  /** One inbound frame; its header stands at byte `offset`. */
+  /** Handles the inbound frame at byte `offset`. */
   onFrame(words: Int32Array, bytes: Uint8Array, offset: number): void {
     const message = this.#inbound;
     decodeFrame(words, offset >> 2, this.#self, message);
@@ -171,7 +173,10 @@ export class GroupDriver {
     this.#staged.clear();
   }
 
-  /** A process may have been stopped since its clock was read: what counts from now on needs a reading of now (S21). */
+  /**
+   * Reads the clock again. The process may have been paused since the last reading, which would make a lease unsafe
+   * (S21).
+   */
   readClock(): void {
     this.#clock.read();
     this.replica.state.clock[0] = this.#clock.ms[0];
@@ -189,27 +194,30 @@ export class GroupDriver {
     this.#drain();
   }
 
-  /** For reads that wait here: asks the leader for their index; returns the serial of the question. */
+  /** Requests a read index from the leader for the waiting reads. Returns the request's serial number. */
   askReadIndex(mode: number): number {
     const serial = this.replica.askReadIndex(mode);
     this.#drain();
     return serial;
   }
 
-  /** True where what was read is good: this replica leads, and held its lease when the clock was read just now (S21). */
+  /** Returns true if this replica still holds its lease, so that the queries that have just run are valid (S21). */
   checkLease(): boolean {
     this.readClock();
     return this.replica.holdsLease;
   }
 
-  /** Begins a read round; returns its serial. Leader only. */
+  /** Starts a heartbeat round that confirms reads, and returns its number. Only the leader may call it. */
   beginReadRound(): number {
     const round = this.replica.beginReadRound();
     this.#drain();
     return round;
   }
 
-  /** The log's durable position moved: votes count, held sends leave. Returns sends made. */
+  /**
+   * Called when more of the WAL is durable. Counts this replica's votes and sends the messages that were waiting.
+   * Returns the number of sends.
+   */
   onDurable(): number {
     if (this.#ledger.advance(this.#log.durablePosition)) {
       this.replica.persisted(this.#ledger.durable);
@@ -218,7 +226,10 @@ export class GroupDriver {
     return this.#held.release(this.#sender, this.#ledger.durable);
   }
 
-  /** True when a value of `valueBytes` may be proposed now: leader, window, log and enough peers have room. */
+  /**
+   * Returns true if this replica leads, and the pipeline, the WAL and the rings to a quorum all have space for the
+   * value.
+   */
   canPropose(valueBytes: number): boolean {
     if (!this.replica.canPropose || !this.#ledger.hasRoom(OUTBOX_ACTIONS_MAX)) return false;
     const { configuration, selfBit } = this.replica.state;
@@ -226,7 +237,9 @@ export class GroupDriver {
     return configuration.quorums.isAcceptQuorum(ready | selfBit);
   }
 
-  /** Proposes `length` bytes that stand at `offset` of the log's staged chunk; as a stop-sign, nothing follows them in this epoch. Returns the slot. */
+  /**
+   * Proposes the `length` bytes at `offset` of the WAL's staging area, as a batch or as a stop-sign. Returns the slot.
+   */
   propose(offset: number, length: number, isStop = false): Slot {
     const crc = this.#staged.set(offset, length);
     const slot = isStop ? this.replica.epochs.proposeStop(length, crc) : this.replica.propose(length, crc);
@@ -235,7 +248,7 @@ export class GroupDriver {
     return slot;
   }
 
-  /** Applies up to `limit` chosen slots, in order; returns how many. */
+  /** Applies up to `limit` chosen slots in order, and returns their number. */
   applyChosen(limit: number): number {
     const stop = this.replica.state.hasState ? this.replica.commitWatermark : 0;
     let applied = 0;
@@ -259,20 +272,23 @@ export class GroupDriver {
     this.border.onApplied(slot, length);
   }
 
-  /** Gets frames of snapshots: offers, questions, parts. */
+  /** Receives snapshot offers, requests and parts. */
   onSnapshotFrame: SideFrameHandler = () => {};
-  /** Gets runs of commands that another node forwards. */
+  /** Receives commands that another node forwards. */
   onForward: SideFrameHandler = () => {};
-  /** Gets changes of members that another node asks for. */
+  /** Receives the membership changes that another node requests. */
   onChange: SideFrameHandler = () => {};
 
-  /** True where the values of all slots from `watermark` up to what the log knows to be chosen are here. */
+  /** Returns true if the WAL has the values of all slots from `watermark` up to the commit watermark. */
   continuesFrom(watermark: Slot): boolean {
     const { state } = this.replica;
     return watermark >= state.truncationPoint && this.index.holds(watermark, state.commitWatermark);
   }
 
-  /** No snapshot stands before the log: it votes, serves what it has, and waits for a peer's (S16). */
+  /**
+   * Records that the snapshot before the WAL's first slot is missing. The replica votes and serves what it has while it
+   * waits for a peer's snapshot (S16).
+   */
   lackImage(): void {
     const { state, commitWatermark, catchUp } = this.replica;
     state.lacksImage = true;
@@ -281,7 +297,10 @@ export class GroupDriver {
     state.truncationPoint = this.index.startOf(state.truncationPoint, commitWatermark);
   }
 
-  /** Recovery found a snapshot; `restored` follows. Below what the log itself knew to be chosen its records are good to serve; above they may be void. */
+  /**
+   * Continues from a snapshot that recovery found. `restored` must follow. Records below the WAL's own commit watermark
+   * can still be served, but those between it and the snapshot may be void.
+   */
   startFrom(watermark: Slot, bytes: number, members?: MemberSet): void {
     const { state, commitWatermark } = this.replica;
     const first = commitWatermark < watermark ? watermark : this.index.startOf(state.truncationPoint, watermark);
@@ -295,7 +314,10 @@ export class GroupDriver {
     this.#observer.onCommit(state.commitWatermark, state.promisedBallot);
   }
 
-  /** A peer's snapshot is published here. Votes below it may be void: a mark comes before any record of its watermark (S16). `restored` follows. */
+  /**
+   * Continues from a peer's snapshot. `restored` must follow. Votes below it may be void, so a mark is written before
+   * any record that carries its watermark (S16).
+   */
   install(watermark: Slot, bytes: number, members?: MemberSet): void {
     if (watermark > this.replica.commitWatermark) {
       this.replica.state.lacksImage = false;
@@ -307,7 +329,7 @@ export class GroupDriver {
     } else this.startFrom(watermark, bytes, members);
   }
 
-  /** The machine is what the snapshot says that `startFrom` or `install` told of. */
+  /** Reports that the state machine has been restored from the snapshot given to `startFrom` or `install`. */
   restored(watermark: Slot): void {
     assert(watermark > this.#appliedWatermark, 'a snapshot brings the machine further');
     assert(!this.applier.isRestoring, 'the image was put in place to its end');
@@ -324,7 +346,9 @@ export class GroupDriver {
     return sequence <= this.#ledger.durable;
   }
 
-  /** Appends the hard state anew, while `canMark`; it is durable once `isDurable` of the sequence returned. */
+  /**
+   * Appends the promise and truncation point again, and returns the record's persist sequence. `canMark` must be true.
+   */
   mark(): Sequence {
     assert(this.canMark, 'a mark needs room in the ledger');
     this.replica.catchUp.mark();
@@ -332,7 +356,7 @@ export class GroupDriver {
     return this.replica.state.lastSequence;
   }
 
-  /** Position of the oldest value record that must stay: of the slots from the truncation point on; Infinity where there is none. */
+  /** Returns the position of the oldest value record at or above the truncation point, or Infinity if there is none. */
   oldestNeeded(): LogPosition {
     const { truncationPoint, window } = this.replica.state;
     return this.index.oldest(truncationPoint, window.nextSlot);
@@ -378,7 +402,7 @@ export class GroupDriver {
     }
   }
 
-  /** Appends one record; its sequence is durable once the log is durable behind it. */
+  /** Appends one record, and notes the WAL position at which its persist sequence becomes durable. */
   #persist(words: Float64Array, at: number, kind: number): void {
     const header = this.#header;
     const length = bytesOfValue(words[at + M_VALUE_LENGTH]);
@@ -392,7 +416,7 @@ export class GroupDriver {
     if (kind === KIND_VOTE || kind === KIND_LEARNED) this.index.set(words[at + M_SLOT] as Slot, position);
   }
 
-  /** P: a send leaves only when its sequence is durable (S1). */
+  /** Sends a message now if its persist sequence is durable, and otherwise holds it until then (S1). */
   #send(words: Float64Array, at: number): void {
     if (words[at + M_SEQUENCE] <= this.#ledger.durable) this.#sender.transmit(words, at, this.#ledger.durable);
     else this.#held.push(words, at);

@@ -1,10 +1,9 @@
 /**
- * The epochs of one group on one replica: who the members are now, and who they were at the watermark that is applied.
+ * Tracks a group's members on one replica, both in the current epoch and at the applied watermark.
  *
- *   stop-sign chosen, everything below it learned ──▶ its value names the members ──▶ the core enters the next epoch
- *   start ──▶ records say which epoch it is; the newest stop-sign in the log, or the snapshot before it, says who its members are
- *
- * Nothing is known of an epoch whose members neither tells: then this replica is an outsider, which learns and has no voice.
+ * When a stop-sign and all earlier slots are learned, the core enters the epoch that it names. At startup, the records
+ * give the epoch's number, and the newest stop-sign or the snapshot gives its members. If neither does, this replica is
+ * an outsider, which learns but does not vote.
  */
 import { assert } from '../../base/assert.ts';
 import type { MemberIndex, NodeId, Slot } from '../../base/types.ts';
@@ -25,7 +24,7 @@ export interface EpochDriver {
   propose(offset: number, length: number, isStop?: boolean): Slot;
 }
 
-/** What a set of members means to node `nodeId` at place `self`. */
+/** Converts a member set into the configuration of node `nodeId`, whose member index is `self`. */
 export function configurationOf(set: MemberSet, self: MemberIndex, nodeId: NodeId): Configuration {
   const nodeIds = new Array<NodeId>(Math.max(self, ...set.members.map(({ place }) => place)) + 1).fill(0);
   let voters = 0;
@@ -36,7 +35,7 @@ export function configurationOf(set: MemberSet, self: MemberIndex, nodeId: NodeI
   return new Configuration(set.epoch, nodeIds, self, new Quorums(nodeIds.length, undefined, undefined, voters), nodeId);
 }
 
-/** Kind of the records that say the hard state again. */
+/** Returns the record kind with which this replica repeats its durable state. */
 export function markKind({ replica }: EpochDriver): number {
   return replica.state.configuration.epoch === 1 ? KIND_MARK : KIND_EPOCH_MARK;
 }
@@ -45,11 +44,11 @@ export class EpochTransition {
   readonly #driver: EpochDriver;
   readonly #onMembers: (set: MemberSet) => void;
   #log: Wal = undefined as unknown as Wal;
-  /** Undefined in the first epoch, whose members stand in no log. */
+  /** The current members. It is undefined in the first epoch, whose members are not in the log. */
   members: MemberSet | undefined;
-  /** Members in the epoch of the next slot that is applied: an image taken now names them (M13). */
+  /** The members at the applied watermark, which a snapshot taken now must name (M13). */
   applied: MemberSet | undefined;
-  /** Slots of which recovery found stop-signs. */
+  /** The slots in which recovery found stop-signs. */
   readonly #found: Slot[] = [];
 
   constructor(driver: EpochDriver, onMembers: (set: MemberSet) => void = () => {}) {
@@ -61,7 +60,10 @@ export class EpochTransition {
     this.#log = log;
   }
 
-  /** Everything through a stop-sign is learned: the next epoch begins. Its mark waits in the outbox. */
+  /**
+   * Enters the next epoch once its stop-sign and all earlier slots are learned. The epoch's record is left in the
+   * outbox.
+   */
   enter(): void {
     const { replica, index } = this.#driver;
     const { nextEpochSlot } = replica.state;
@@ -72,19 +74,20 @@ export class EpochTransition {
     this.#adopt(set);
   }
 
-  /** A slot is applied: behind a stop-sign the members are others. */
+  /** Updates `applied` if the applied slot was a stop-sign. */
   onApplied(slot: Slot, length: number): void {
     if (isStopSign(length)) this.applied = this.#read(slot);
   }
 
-  /** Recovery found a stop-sign, chosen or not. */
+  /** Notes a stop-sign that recovery found, whether chosen or not. */
   note(slot: Slot): void {
     this.#found.push(slot);
   }
 
   /**
-   * The state goes on from `from`, where an image that names `image` ends; or from what is left of the log. Whoever voted in this epoch is a member again as soon as
-   * its members are known. Where the image is of a later epoch, that begins: its mark waits in the outbox.
+   * Determines the members after recovery. `from` is the snapshot's watermark or the start of the log, and `image` is
+   * the snapshot's member set. If that set is from a later epoch, the replica enters it, and the epoch's record is left
+   * in the outbox.
    */
   goOn(from: Slot, image: MemberSet | undefined): void {
     const { replica, index } = this.#driver;
@@ -105,7 +108,7 @@ export class EpochTransition {
     this.#adopt(present);
   }
 
-  /** A peer's snapshot takes this replica further, perhaps into a later epoch: what was voted for above it is void then (M13). */
+  /** Installs a peer's snapshot. If it is from a later epoch, this replica's votes above it are void (M13). */
   install(watermark: Slot, bytes: number, image: MemberSet | undefined): void {
     const { index, replica } = this.#driver;
     const { state } = replica;
@@ -121,7 +124,7 @@ export class EpochTransition {
     }
   }
 
-  /** Proposes the members of the next epoch; false where nothing can be proposed now. */
+  /** Proposes an encoded member set as a stop-sign. Returns false if nothing can be proposed now. */
   propose(set: Uint8Array): boolean {
     const driver = this.#driver;
     const at = driver.canPropose(set.length) ? this.#log.stage(set.length) : -1;
@@ -134,7 +137,7 @@ export class EpochTransition {
   #adopt(set: MemberSet): void {
     const { state } = this.#driver.replica;
     this.members = set;
-    // Where records or an image led into the epoch, it may have begun before them.
+    // If a snapshot or truncated log led into this epoch, its real first slot is earlier.
     state.firstSlot = set.since ?? state.firstSlot;
     state.hasLeft = set.removed.includes(state.configuration.nodeId);
     this.#onMembers(set);
@@ -145,7 +148,7 @@ export class EpochTransition {
     return configurationOf(set, self, nodeId);
   }
 
-  /** What the stop-sign in a slot names; undefined where the slot holds something else now. */
+  /** Returns the member set of the stop-sign in `slot`, or undefined if the slot now holds another value. */
   #read(slot: Slot): MemberSet | undefined {
     const position = this.#driver.index.get(slot);
     if (position === 0) return undefined;

@@ -1,6 +1,6 @@
 /**
- * The sending half of the group driver: turns a SEND action into frames, one per member, with the value copied straight from
- * the log's in-memory tail into the peer ring.
+ * Turns the driver's SEND actions into one frame per receiver. Values are copied directly from the WAL's in-memory tail
+ * into the peer ring.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -34,7 +34,10 @@ import type { GroupObserver } from './ports.ts';
 import { QuorumWakeup, type QuorumWakeupState } from './quorum-wakeup.ts';
 import type { SlotIndex } from './slot-index.ts';
 
-/** How far the group is applied, for the digests that heartbeats carry, and how far it is chosen. */
+/**
+ * The part of the driver that the sender reads: the applied watermark and digest for heartbeats, and the replica's
+ * state.
+ */
 export interface Applied {
   readonly appliedWatermark: Slot;
   readonly applier: Applier;
@@ -50,7 +53,7 @@ export class FrameSender {
   readonly #outbound = new Float64Array(MESSAGE_FIELDS);
   readonly #thrift = new QuorumWakeup();
   #log: Wal = undefined as unknown as Wal;
-  /** Frames that found no room in a peer ring. */
+  /** The number of frames that were dropped because the link was down or its ring was full. */
   unsent = 0;
 
   constructor(groupId: GroupId, transport: Transport, bulk: BulkCopy, index: SlotIndex, applied: Applied) {
@@ -66,7 +69,7 @@ export class FrameSender {
   }
 
   /**
-   * Sends the action at `at` of `words` to its members.
+   * Sends the action at offset `at` of `words` to its receivers.
    *
    * requires D1: its persist sequence is durable (I4)
    */
@@ -82,7 +85,10 @@ export class FrameSender {
       if ((to & 1) === 1) this.#sendFrame(m, message, (spared & (1 << m)) !== 0);
   }
 
-  /** Finds the value of the message's slot; for LEARNED takes length and checksum from its record. False: it is not the named one any more. */
+  /**
+   * Locates the value of the message's slot, and fills in length and checksum for LEARNED. Returns false if the slot
+   * now holds a different value.
+   */
   #locateValue(message: Float64Array): boolean {
     const position = this.#index.get(message[M_SLOT] as Slot);
     if (position === 0 && message[M_VALUE_LENGTH] === 0) return true;
@@ -120,7 +126,7 @@ export class FrameSender {
     transport.publish(mayWait);
   }
 
-  /** Members that have room for `size` bytes, a bit each. */
+  /** Returns the mask of `members` whose ring has space for `size` bytes. */
   roomFor(size: number, members: number): number {
     let ready = 0;
     for (let m = 0, left = members; left !== 0; m++, left >>>= 1)
@@ -128,13 +134,13 @@ export class FrameSender {
     return ready;
   }
 
-  /** A message came to the leader, and the core has not seen it yet. */
+  /** Inspects a message to the leader before the core handles it. */
   hear(message: Float64Array, observer: GroupObserver): void {
     if (message[M_KIND] === ACCEPTED) this.#thrift.hear(message, this.#applied.replica.state);
     else if (message[M_KIND] === HEARTBEAT_REPLY) this.#compareDigest(message, observer);
   }
 
-  /** A leader compares the digest of a member's answer with its own at the same watermark. */
+  /** Compares a member's reply digest with the leader's own at the same watermark. */
   #compareDigest(message: Float64Array, observer: GroupObserver): void {
     const { applier } = this.#applied;
     const watermark = message[HEARTBEAT_APPLIED] as Slot;
@@ -143,7 +149,7 @@ export class FrameSender {
     observer.onDigest(message[M_FROM] as MemberIndex, watermark, isEqual);
   }
 
-  /** Heartbeats carry the sender's applied watermark and digest in fields that they do not use otherwise. */
+  /** Puts the applied watermark and digest into fields that heartbeats do not otherwise use. */
   #addDigest(message: Float64Array): void {
     message[HEARTBEAT_APPLIED] = this.#applied.appliedWatermark;
     message[HEARTBEAT_DIGEST] = this.#applied.applier.digest;

@@ -1,6 +1,6 @@
 /**
- * Sends that wait for their persist sequence, first in, first out: the executable form of "persist before send" (S1).
- * A full queue drops the newest, visibly: the core takes it for a lost message.
+ * A FIFO queue of messages that wait for their persist sequence to become durable. It enforces "persist before send"
+ * (S1). If it is full, it drops and counts the new message, which the core treats as lost.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -14,7 +14,7 @@ const CAPACITY_FIRST = 4;
 export class PendingSends {
   words: Float64Array;
   readonly #limit: number;
-  /** Sends that the memory holds: it doubles up to the limit, because most groups never hold many. */
+  /** The current capacity. It starts small and doubles up to the limit, because most groups hold few messages. */
   #capacity: number;
   #head = 0;
   #count = 0;
@@ -30,7 +30,7 @@ export class PendingSends {
     return this.#count === 0;
   }
 
-  /** Copies the action at `at` of `source`; false when the queue is full. */
+  /** Copies the action at offset `at` of `source`. Returns false if the queue is full. */
   push(source: Float64Array, at: number): boolean {
     if (this.#count === this.#limit) {
       this.dropped += 1;
@@ -43,7 +43,7 @@ export class PendingSends {
     return true;
   }
 
-  /** Lays the queue out anew, oldest first. */
+  /** Doubles the capacity, and moves the oldest entry to the front. */
   #grow(): void {
     const old = this.words;
     const capacity = Math.min(this.#limit, 2 * this.#capacity);
@@ -55,26 +55,29 @@ export class PendingSends {
     this.#head = 0;
   }
 
-  /** Forgets them all, as if they were lost on their way. */
+  /** Drops all messages, as if the network had lost them. */
   clear(): void {
     this.#count = 0;
   }
 
-  /** Index in `words` of the oldest send if `durable` covers its sequence, else -1. */
+  /** Returns the offset of the oldest message in `words` if its sequence is durable, else -1. */
   ready(durable: Sequence): number {
     if (this.#count === 0) return -1;
     const at = this.#head * ACTION_FIELDS;
     return this.words[at + M_SEQUENCE] <= durable ? at : -1;
   }
 
-  /** Forgets the oldest send: it left. */
+  /** Removes the oldest message. */
   pop(): void {
     assert(this.#count > 0, 'nothing is held');
     this.#head = (this.#head + 1) % this.#capacity;
     this.#count -= 1;
   }
 
-  /** True where the send at `next` is an ACCEPTED that prolongs the range of the one at `first`, which ends at `end` so far. */
+  /**
+   * Returns true if the message at `next` is an ACCEPTED that extends the slot range of the one at `first`, which ends
+   * at `end`.
+   */
   continues(first: number, next: number, end: Slot): boolean {
     const words = this.words;
     return (
@@ -87,7 +90,10 @@ export class PendingSends {
     );
   }
 
-  /** Sends everything that `durable` covers; consecutive ACCEPTED answers to one member leave as one range. Returns sends made. */
+  /**
+   * Sends all messages whose sequence is durable, and merges consecutive ACCEPTED messages to one member. Returns the
+   * number of sends.
+   */
   release(sender: FrameSender, durable: Sequence): number {
     const words = this.words;
     let sent = 0;

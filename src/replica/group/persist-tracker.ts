@@ -1,8 +1,8 @@
 /**
- * Which persist sequences of a group are durable: maps each to the log position behind its record.
+ * Tracks which of a group's persist sequences are durable, by mapping each to the WAL position at which its record
+ * ends.
  *
  *   sequences   … durable │ q+1 q+2 … last │      ends[q & mask] = position that must be durable for q
- *
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -18,7 +18,7 @@ export class PersistTracker {
   #durable: Sequence;
   #last: Sequence;
 
-  /** `first`: the last sequence that recovery found durable. `limit`: sequences not yet durable at most, a power of two. */
+  /** `limit` is the most sequences in flight, a power of two. `first` is the last sequence that recovery found. */
   constructor(limit: number, first: Sequence) {
     this.#limit = limit;
     this.#ends = new Float64Array(Math.min(limit, CAPACITY_FIRST));
@@ -31,12 +31,12 @@ export class PersistTracker {
     return this.#durable;
   }
 
-  /** True while `count` more sequences fit. */
+  /** Returns true if `count` more sequences fit. */
   hasRoom(count: number): boolean {
     return this.#last - this.#durable + count <= this.#limit;
   }
 
-  /** The record of `sequence` ends at `end`. Sequences come one by one. */
+  /** Notes that the record of `sequence` ends at `end`. Sequences must be consecutive. */
   record(sequence: Sequence, end: LogPosition): void {
     assert(sequence === this.#last + 1, 'persist sequences are recorded in order');
     assert(this.hasRoom(1), 'too many sequences are not durable yet');
@@ -52,7 +52,7 @@ export class PersistTracker {
     this.#mask = ends.length - 1;
   }
 
-  /** Everything below `position` is durable. Returns true when a sequence became durable. */
+  /** Reports that the WAL is durable below `position`. Returns true if another sequence has become durable. */
   advance(position: LogPosition): boolean {
     const before = this.#durable;
     let durable = before;

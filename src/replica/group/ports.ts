@@ -1,6 +1,5 @@
 /**
- * The clock of a group driver, for leases alone. The agent reads it once per duty cycle; a process may be stopped between that and what it does
- * next, so whatever a lease counts from or is judged by is read anew (S21).
+ * The interfaces between a group driver and its host: the clock for leases, and the observer of its progress.
  * @hot
  */
 
@@ -8,30 +7,38 @@ import type { MemberIndex, Slot } from '../../base/types.ts';
 import type { MemberSet } from '../../paxos/member-set.ts';
 import { HEARTBEAT, HEARTBEAT_REPLY, READ_INDEX } from '../../paxos/message.ts';
 
-/** Monotonic milliseconds: `read` puts them into `ms[0]`. */
+/** A monotonic clock. `read` stores the milliseconds in `ms[0]`, which avoids boxing a double. */
 export interface DriverClock {
   readonly ms: Float64Array;
   read(): void;
 }
 
-/** For groups without leases. */
+/** A clock that never advances, for groups without leases. */
 export const STILL_CLOCK: DriverClock = { ms: new Float64Array(1), read: () => {} };
 
-/** A lease is granted, and one is judged, by a clock that was read after the message came. */
+/**
+ * Returns true for messages that grant or rely on a lease. The clock must be read after they arrive, because the
+ * process may have been paused (S21).
+ */
 export function isTimed(kind: number): boolean {
   return kind === HEARTBEAT || kind === HEARTBEAT_REPLY || kind === READ_INDEX;
 }
 
-/** Gets frames that are no matter of the core: of snapshots, of forwarded commands. `offset`: where the bytes of the value begin. */
+/**
+ * Handles a frame that bypasses the core, such as a snapshot part or forwarded commands. `offset` is where its value
+ * starts.
+ */
 export type SideFrameHandler = (message: Float64Array, bytes: Uint8Array, offset: number) => void;
 
-/** What a driver reports upward: the status block in production, a recorder in the simulator. */
+/**
+ * Receives a driver's progress. In production it writes the status block, and in the simulator it feeds the checkers.
+ */
 export interface GroupObserver {
   onRole(role: number, leadershipSerial: number, leader: MemberIndex): void;
   onCommit(commitWatermark: Slot, ballot: number): void;
   onApplied(appliedWatermark: Slot, digest: number, commands: number): void;
-  /** The members of the present epoch are known; not told of the first epoch. */
+  /** Called when the current epoch's members become known, except in the first epoch. */
   onMembers?(set: MemberSet): void;
-  /** The replies of a member up to `watermark` equal this leader's, or not. */
+  /** Reports whether a member's replies up to `watermark` equal this leader's. */
   onDigest(member: MemberIndex, watermark: Slot, isEqual: boolean): void;
 }

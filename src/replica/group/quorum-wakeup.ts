@@ -1,35 +1,36 @@
 /**
- * Whom a leader need not wake for a lone command. Replicas of one process share processors and disk, so a vote that nobody waits for delays those that count.
- * All members get each ACCEPT; those that were not needed for the last slot find it when they wake next, and write several votes at once.
+ * Wakes only a quorum when a single command is in flight. Replicas in one process share CPUs and a disk, so a vote that
+ * is not needed delays those that are.
  *
- *   slot n: all are woken, B answers first     n + 1, n + 2, …: B is woken     next tick, or enough slots: all are woken, and the first answers count anew
- *
- * Where B stalls, C wakes at its own next tick, answers, and is the one that is needed from then on. Timing only: the core knows nothing of it.
+ * Every member still gets each ACCEPT, but only those that completed the last slot's quorum are woken. The others find
+ * several ACCEPTs when they next wake, and write the votes together. All members are woken again at each tick and after
+ * SPARED_SLOTS_MAX slots. If the chosen follower stalls, another one answers at its next tick and takes its place. This
+ * affects only timing.
  * @hot
  */
 import type { Tick } from '../../base/types.ts';
 import { ACCEPTED_END, bytesOfValue, M_FROM, M_SLOT, M_VALUE_LENGTH } from '../../paxos/message.ts';
 import type { ReplicaState } from '../../paxos/replica-state.ts';
 
-/** Together they bound what waits in the ring of a member that sleeps. */
+/** These two limits bound what can wait in the ring of a sleeping member. */
 export const SPARED_SLOTS_MAX = 15;
 export const SPARED_BYTES_MAX = 2048;
 
 export type QuorumWakeupState = Pick<ReplicaState, 'tick' | 'commitWatermark' | 'configuration' | 'selfBit'>;
 
 export class QuorumWakeup {
-  /** Members that answered for an open slot since the last ACCEPT, a bit each. */
+  /** The mask of members that have voted for an open slot since the last ACCEPT. */
   #needed = 0;
-  /** When all were woken last, and the slots since. */
+  /** The tick of the last ACCEPT, and the number of slots since all members were woken. */
   #tick: Tick = -1;
   #slots = 0;
 
-  /** An ACCEPTED, before the core has it. */
+  /** Inspects an ACCEPTED before the core handles it. */
   hear(accepted: Float64Array, state: QuorumWakeupState): void {
     if (accepted[ACCEPTED_END] > state.commitWatermark) this.#needed |= 1 << accepted[M_FROM];
   }
 
-  /** Members that this ACCEPT need not wake, a bit each. The others are a quorum. */
+  /** Returns the mask of members that need not be woken for this ACCEPT. The others form a quorum. */
   spare(accept: Float64Array, state: QuorumWakeupState): number {
     const { configuration, tick } = state;
     const needed = this.#needed;

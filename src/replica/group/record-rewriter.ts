@@ -1,10 +1,11 @@
 /**
- * Writes what a group that stands still needs of its log anew, behind everything else, so that the segments of other groups may go (S14). A start
- * then finds its promise, every vote and every value from the truncation point on, though the old records are gone.
+ * Copies the records that a stopped group still needs to the end of the WAL, so that old segments can be deleted (S14).
+ * Recovery then still finds its promise and all votes and values from the truncation point on.
  *
- *   promise, truncation point, watermark ─▶ MARK      slots from the truncation point on: chosen ─▶ LEARNED, open ─▶ VOTE in the ballot voted last
+ *   promise, truncation point, watermark ─▶ MARK      chosen slot ─▶ LEARNED      open slot ─▶ its last VOTE
  *
- * Each record says the last that is known, so the old records with any part of the new ones behind them mean what the old ones mean.
+ * Each new record repeats the latest state, so a crash at any point of the rewrite leaves the recovered state
+ * unchanged.
  */
 import { assert } from '../../base/assert.ts';
 import type { Slot } from '../../base/types.ts';
@@ -33,14 +34,17 @@ import { HEADER_FIELDS, HEADER_GROUP, type Wal } from '../../storage/wal/wal.ts'
 import type { GroupDriver } from './driver.ts';
 import { markKind } from './epoch-transition.ts';
 
-/** Records and bytes written in one turn at most: old records are read from the medium, while other groups wait. */
+/** The most records and bytes per iteration. Old records are read from disk, which blocks the other groups. */
 const RECORDS_PER_TURN = 32;
 const BYTES_PER_TURN = 1 << 18;
 
-/** The log has no room now. */
+/** `Wal.stage` returns this if it has no space. */
 const NO_ROOM = -1;
 
-/** True between two steps of the core of a group that has all that it needs: what it knows is what its records say. */
+/**
+ * Returns true if the group's records can be rewritten: its outbox is drained, and its in-memory state matches its
+ * records.
+ */
 export function isMovable({ replica }: GroupDriver): boolean {
   const { state, outbox } = replica;
   return (
@@ -54,9 +58,9 @@ export class RecordRewriter {
   readonly #header = new Float64Array(HEADER_FIELDS);
   #isMarked = false;
   #next: Slot = 0;
-  /** What is recorded from here on stands behind the mark already. */
+  /** Slots from this one on are recorded after the mark anyway. */
   readonly #stop: Slot;
-  /** Bytes written so far. */
+  /** The number of bytes written so far. */
   bytes = 0;
 
   constructor(driver: GroupDriver, log: Wal) {
@@ -65,7 +69,9 @@ export class RecordRewriter {
     this.#stop = driver.replica.state.window.nextSlot;
   }
 
-  /** One turn; true once everything is appended. While the log has no room it waits. */
+  /**
+   * Does one iteration's work. Returns true once all records are appended, and false if more remain or the WAL is full.
+   */
   work(): boolean {
     if (!this.#isMarked && !this.#mark()) return false;
     const limit = this.bytes + BYTES_PER_TURN;
@@ -77,7 +83,7 @@ export class RecordRewriter {
     return true;
   }
 
-  /** Comes first: a record that speaks of a watermark stands behind the mark of the snapshot that brought it (S16). */
+  /** The mark is written first, because a record with a snapshot's watermark must follow that snapshot's mark (S16). */
   #mark(): boolean {
     if (this.#log.stage(0) === NO_ROOM) return false;
     const { promisedBallot, truncationPoint } = this.#driver.replica.state;
@@ -105,7 +111,7 @@ export class RecordRewriter {
     const size = bytesOfValue(length);
     const at = log.stage(size);
     if (at === NO_ROOM) return false;
-    // Staging may have taken the memory in which the record was found.
+    // Locate the record again, because staging may have reused the memory that held it.
     log.locate(position);
     const from = log.readOffset + ENTRY_HEADER_BYTES;
     log.stagedBytes.set(log.readBytes.subarray(from, from + size), at);
@@ -114,7 +120,7 @@ export class RecordRewriter {
     return true;
   }
 
-  /** Ballot of the vote in a slot that is not known to be chosen; 0 for one that is. */
+  /** Returns the ballot of the slot's vote, or 0 if the slot is known to be chosen. */
   #openBallot(slot: Slot, length: number, crc: number): number {
     const { window } = this.#driver.replica.state;
     if (slot < window.base) return 0;

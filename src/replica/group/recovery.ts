@@ -1,6 +1,4 @@
-/**
- * Feeds recovered log records of one group to its core and driver, in log order, before the first step.
- */
+/** Feeds a group's recovered WAL records to its core and driver, in order, before the first step. */
 import { assert } from '../../base/assert.ts';
 import type { GroupId, LogPosition, Slot } from '../../base/types.ts';
 import { Configuration } from '../../paxos/configuration.ts';
@@ -26,12 +24,12 @@ import {
 } from '../../storage/wal/format.ts';
 import type { RecoveredRecord } from '../../storage/wal/wal.ts';
 
-/** Who is brought back: a driver, or somebody who only wants to know what it would hold. */
+/** The target of recovery: a driver, or an offline tool that inspects a replica's state. */
 export interface Recovering {
   readonly groupId: GroupId;
   readonly replica: { readonly state: ReplicaState };
   readonly index: { cut(from: Slot): void };
-  /** Hears where stop-signs stand; absent where nobody asks who the members are. */
+  /** Receives the slots of stop-signs. It may be absent if the members are of no interest. */
   readonly border?: { note(slot: Slot): void };
   readonly checkpoints?: { watermark: Slot; digest: number }[];
   recoverIndex(slot: Slot, position: LogPosition): void;
@@ -72,8 +70,8 @@ export function recoverRecord(driver: Recovering, record: RecoveredRecord): void
 }
 
 /**
- * The first record of an epoch that is left: its mark, or one behind it where that was truncated. What was voted for before lies in an earlier epoch, and is
- * void. Who the members are is known once the log is read to its end (epoch-border).
+ * Starts an epoch at its first remaining record, which is its mark unless that was truncated. Earlier votes belong to
+ * an earlier epoch and are void. The members are determined once the whole WAL has been read (epoch-transition.ts).
  */
 function beginEpoch(driver: Recovering, { epoch, commitWatermark, ballot, sequence }: RecoveredRecord): void {
   const { state } = driver.replica;
@@ -82,7 +80,7 @@ function beginEpoch(driver: Recovering, { epoch, commitWatermark, ballot, sequen
   driver.index.cut(commitWatermark);
 }
 
-/** Durable records are missing from here on: the group rejoins unless a promise stands behind this. */
+/** Records a gap in the WAL. The group must rejoin unless a promise follows the gap. */
 export function recoverLoss(driver: Recovering): void {
   recoverLostState(driver.replica.state);
 }

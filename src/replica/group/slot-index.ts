@@ -1,6 +1,6 @@
 /**
- * Where each slot's value stands in the log: 8 bytes per kept slot, in chunks that are made as the log grows and go from its begin (S23). Slots that
- * were never here, or were forgotten, take nothing: neither a year behind them nor the start after it.
+ * Maps each slot to the WAL position of its value. It takes 8 bytes per stored slot, in chunks that are added as the
+ * log grows and dropped as it is truncated (S23). Slots that were truncated or never stored take no memory.
  *
  *   slot ─▶ chunk number ── minus #first ─▶ #chunks ─▶ position
  * @hot
@@ -13,22 +13,22 @@ const CHUNK_SLOTS = 1 << CHUNK_BITS;
 
 export class SlotIndex {
   readonly #chunks: (Float64Array | undefined)[] = [];
-  /** Number of the first chunk there is room for. */
+  /** The number of the chunk at index 0. */
   #first = 0;
 
-  /** The slot's current value is the record at `position`. */
+  /** Records that the slot's current value is at `position`. */
   set(slot: Slot, position: LogPosition): void {
     assert(position > 0, 'a record never stands at position 0: a segment header does');
     this.#chunk(Math.floor(slot / CHUNK_SLOTS))[slot & (CHUNK_SLOTS - 1)] = position;
   }
 
-  /** Position of the slot's value record, or 0 when none is known. */
+  /** Returns the position of the slot's value, or 0 if it has none. */
   get(slot: Slot): LogPosition {
     const chunk = this.#chunks[Math.floor(slot / CHUNK_SLOTS) - this.#first];
     return chunk === undefined ? 0 : (chunk[slot & (CHUNK_SLOTS - 1)] as LogPosition);
   }
 
-  /** Slots below are truncated: whole chunks of them are given back. */
+  /** Frees the chunks that lie entirely below the slot `below`. */
   forget(below: Slot): void {
     const gone = Math.floor(below / CHUNK_SLOTS) - this.#first;
     if (gone <= 0) return;
@@ -36,7 +36,7 @@ export class SlotIndex {
     this.#first += gone;
   }
 
-  /** What stands at or above `from` counts no more. */
+  /** Removes the entries of all slots from `from` on. */
   cut(from: Slot): void {
     const number = Math.floor(from / CHUNK_SLOTS) - this.#first;
     if (number >= this.#chunks.length) return;
@@ -44,20 +44,20 @@ export class SlotIndex {
     this.#chunks[number]?.fill(0, from & (CHUNK_SLOTS - 1));
   }
 
-  /** True where every slot in [first, end) has a position. */
+  /** Returns true if every slot in [first, end) has a position. */
   holds(first: Slot, end: Slot): boolean {
     for (let slot = first; slot < end; slot++) if (this.get(slot) === 0) return false;
     return true;
   }
 
-  /** First slot of the run without a gap that ends before `end`, not below `first`. */
+  /** Returns the lowest slot, at least `first`, from which all slots up to `end` have a position. */
   startOf(first: Slot, end: Slot): Slot {
     let start = end;
     while (start > first && this.get(start - 1) > 0) start -= 1;
     return start;
   }
 
-  /** Lowest position of the slots in [first, end), and the end of all slots below; Infinity where none is known. */
+  /** Returns the lowest position of the slots in [first, end), or Infinity. It also frees the chunks below `first`. */
   oldest(first: Slot, end: Slot): LogPosition {
     this.forget(first);
     let oldest = Number.POSITIVE_INFINITY;

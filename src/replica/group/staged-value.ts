@@ -1,6 +1,6 @@
 /**
- * The value that stands behind the log's tail while the core decides about it: copied in from a frame and checked there (S24), or written
- * there by a batch. What the core does not persist is simply written over.
+ * The value that is staged at the end of the WAL while the core decides about it. It was either copied from a frame and
+ * checksummed there (S24), or built there as a batch. If the core does not persist it, the next value overwrites it.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -13,7 +13,7 @@ import type { Wal } from '../../storage/wal/wal.ts';
 export class StagedValue {
   readonly #bulk: BulkCopy;
   #log: Wal = undefined as unknown as Wal;
-  /** Byte offset in the log's staged chunk, -1 when nothing is staged. */
+  /** The offset in the WAL's staging area, or -1 if nothing is staged. */
   #offset = -1;
   #length = 0;
 
@@ -25,7 +25,7 @@ export class StagedValue {
     this.#log = log;
   }
 
-  /** `length` bytes stand at `offset` of the log's staged chunk. Returns their checksum. */
+  /** Stages the `length` bytes that are already at `offset`, and returns their checksum. */
   set(offset: number, length: number): number {
     assert(offset >= 0 && length > 0, 'a staged value has a place and bytes');
     this.#offset = offset;
@@ -37,12 +37,12 @@ export class StagedValue {
     this.#offset = -1;
   }
 
-  /** True where a value of `length` bytes is staged. */
+  /** Returns true if a value of `length` bytes is staged. */
   has(length: number): boolean {
     return this.#offset >= 0 && this.#length === length;
   }
 
-  /** Copies the value of an inbound message behind the tail; false where there is no room or the copy is not what was sent. */
+  /** Stages the value of an inbound message. Returns false if the WAL has no space or the checksum is wrong. */
   copyIn(bytes: Uint8Array, offset: number, message: Float64Array): boolean {
     const length = bytesOfValue(message[M_VALUE_LENGTH]);
     assert(this.#offset < 0, 'one value is staged at a time');
@@ -56,7 +56,10 @@ export class StagedValue {
     return true;
   }
 
-  /** True where the record at `position` holds the same bytes (S3); position 0 = no record. */
+  /**
+   * Returns true if the record at `position` has the same bytes as the staged value (S3). Position 0 means that there
+   * is no record.
+   */
   equalsRecord(position: LogPosition): boolean {
     if (position === 0 || this.#offset < 0) return false;
     const log = this.#log;
