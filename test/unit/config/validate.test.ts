@@ -175,8 +175,10 @@ test('a node knows its members, listens at its own address, and has no endpoint 
   assert.equal(config.client, { listen: undefined, insecure: false, access: undefined, streamsMax: 1024 });
   assert.is(config.tls, undefined);
   assert.is(config.bootstrap, false);
+  assert.equal(config.resp, { listen: undefined, connectionsMax: 10_000 });
+  assert.match(nodeRefusal({ resp: { listen: '0.0.0.0:6379' } }), /^resp.listen.*TLS is off/);
   const plain = NODE_SETTINGS.filter(({ name }) => !name.includes('.')).map(({ name }) => name);
-  assert.equal(Object.keys(config).sort(), [...plain, 'tls', 'client'].sort());
+  assert.equal(Object.keys(config).sort(), [...plain, 'tls', 'client', 'resp'].sort());
 });
 
 test('the settings of a node are frozen to the last leaf', () => {
