@@ -82,6 +82,8 @@ export interface Replies {
 }
 
 export interface StateMachine {
+  /** @internal Shared with the worker by machines whose image may lose a part of the state. */
+  readonly imagePolicy?: ImagePolicy | undefined;
   /** @internal The name and version that the machine's module declares. */
   readonly declared?: { name?: string | undefined; version: number } | undefined;
   /**
@@ -138,6 +140,14 @@ export interface StateMachine {
    * driven to its end in steps, between other work: yield after each chunk, so that nobody waits for gigabytes. Nothing is applied or asked until then.
    */
   restore(chunks: Iterable<Uint8Array>, version?: number): void | Iterable<unknown>;
+}
+
+/** @internal */
+export interface ImagePolicy {
+  /** Set by the worker: a snapshot must fail rather than lose anything. */
+  mustBeExact: boolean;
+  /** Set by the machine: what its last image lost, until the worker has reported it. */
+  loss: string | undefined;
 }
 
 export interface MachineOptions {

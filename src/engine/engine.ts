@@ -332,7 +332,9 @@ export class Engine<_Router = unknown> extends Handle {
       this.topology.hosted.map((_, replica) => this.router.statusOf(shard, replica)),
     );
     if (
-      await snapshotBeforeClose(shards, (groupId, replica, kind) => this.slot(replica, groupId).post({ kind, groupId }))
+      await snapshotBeforeClose(shards, (groupId, replica, kind) =>
+        this.slot(replica, groupId).post(kind === 'stir' ? { kind, groupId } : { kind, groupId, isFinal: true }),
+      )
     )
       return;
     this.warn(

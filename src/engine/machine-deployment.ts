@@ -69,7 +69,10 @@ export async function prepareMachine(config: CommonConfig, isNode: boolean): Pro
     announced: { ...identity, optionsHash: hashOptions(machineOptions) },
     setup: { ...origin, checksReplay, acceptChangedReplies },
     isAgreed: !isNode,
-    warnings: machine.stateProblem === undefined ? [] : [`Snapshots will fail: ${machine.stateProblem}.`],
+    warnings:
+      machine.stateProblem === undefined
+        ? []
+        : [`The machine's state does not survive a snapshot: ${machine.stateProblem}.`],
     snapshotsAtClose: directory !== '' && (machine.isTyped || identity.version > 0),
     record,
     noteActive(version) {

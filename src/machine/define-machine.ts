@@ -7,7 +7,7 @@
 import { inspect, types } from 'node:util';
 import { readUtf8 } from '../api/calls.ts';
 import { type Codec, json, type Schema } from '../api/codecs.ts';
-import type { Command, MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
+import type { Command, ImagePolicy, MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
 import {
   decodeAt,
   KEYED,
@@ -20,7 +20,7 @@ import {
 import { SynodError } from '../base/errors.ts';
 import { encodeUtf8, SHORT_LENGTH } from '../base/utf8.ts';
 import { CommandRandom, deterministicSources } from './determinism.ts';
-import { decodeState, encodeState, isBuiltinCodec, stateProblem } from './state-image.ts';
+import { decodeState, encodeState, inChunks, isBuiltinCodec, stateProblem } from './state-image.ts';
 import { type StoreState, StoreTransaction, type StoreView } from './store-transaction.ts';
 
 interface CommonDefinition<Command> {
@@ -202,6 +202,7 @@ abstract class ValueMachine {
 }
 
 export class TypedMachine extends ValueMachine implements StateMachine {
+  readonly imagePolicy: ImagePolicy = { mustBeExact: (this.definition.version ?? 0) > 0, loss: undefined };
   state: unknown = this.definition.init({ version: 0, options: this.options });
 
   migrate(fromVersion: number, version: number, isUnused: boolean): void {
@@ -238,7 +239,15 @@ export class TypedMachine extends ValueMachine implements StateMachine {
   }
 
   snapshot(): Iterable<Uint8Array> {
-    return encodeState(this.state, this.codec, this.definition.name !== undefined);
+    try {
+      return encodeState(this.state, this.codec, this.definition.name !== undefined);
+    } catch (error) {
+      // Earlier releases flattened class instances to JSON. Failing instead would let such a program's log fill the disk.
+      if (this.codec !== json || this.imagePolicy.mustBeExact) throw error;
+      const image = inChunks(json.encode(this.state));
+      this.imagePolicy.loss = (error as Error).message;
+      return image;
+    }
   }
 
   restore(chunks: Iterable<Uint8Array>): void {

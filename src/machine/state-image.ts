@@ -72,8 +72,11 @@ export function stateProblem(state: unknown, codec: Codec<unknown>): string | un
 export function encodeState(state: unknown, codec: Codec<unknown>, prefersSpeed: boolean): Uint8Array[] {
   const kept = codec === structured && !prefersSpeed ? STRUCTURED_VALUES : JSON_VALUES;
   const usesCodec = !isBuiltinCodec(codec) || formatNeeded(state) <= kept;
-  const image = usesCodec ? codec.encode(state) : serialize(state);
-  const chunks = usesCodec ? [] : [MARK];
+  return usesCodec ? inChunks(codec.encode(state)) : [MARK, ...inChunks(serialize(state))];
+}
+
+export function inChunks(image: Uint8Array): Uint8Array[] {
+  const chunks: Uint8Array[] = [];
   for (let at = 0; at === 0 || at < image.length; at += CHUNK_BYTES)
     chunks.push(
       new Uint8Array(image.buffer as ArrayBuffer, image.byteOffset + at, Math.min(CHUNK_BYTES, image.length - at)),

@@ -58,7 +58,7 @@ test('Set, Map, Date, bigint, typed arrays and shared references survive a snaps
   await until(() => cluster.status().shards[0].replicas[0].snapshot.watermark > 0);
 });
 
-test('a class instance is reported at open, and no snapshot flattens it', async () => {
+test('a class instance is reported at open, survives a close, and is flattened with a warning by other snapshots', async () => {
   const machine = define(
     'init: () => new Account(), apply: (s, c) => (s.sum += c), query: (s) => [s.sum, s instanceof Account]',
   );
@@ -69,7 +69,15 @@ test('a class instance is reported at open, and no snapshot flattens it', async 
     assert.match(said.join(), /instance of Account/);
     await cluster.propose('k', 2);
   }
-  assert.equal(await using(machine, (c) => c.read('k', 0)), [2, true]);
+  {
+    await using cluster = await open(machine, { logger });
+    assert.equal(await cluster.read('k', 0), [2, true]);
+    cluster.snapshot(0);
+    await until(
+      () => cluster.status().shards[0].replicas[0].snapshot.taken > 0 && /kept only what JSON/.test(said.join()),
+    );
+  }
+  assert.equal(await using(machine, (c) => c.read('k', 0)), [2, false]);
 });
 
 test('changed code does not undo commands after a clean close', async () => {

@@ -54,6 +54,10 @@ export class KvSidecar implements StateMachine {
     this.own.migrate?.(fromVersion, toVersion, isUnused);
   }
 
+  get imagePolicy(): StateMachine['imagePolicy'] {
+    return this.own.imagePolicy;
+  }
+
   get failedCommand(): string | undefined {
     return this.own.failedCommand;
   }

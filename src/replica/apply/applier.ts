@@ -118,6 +118,10 @@ export class Applier {
     this.#runs = NativeBatch.of(machine, sessions);
   }
 
+  get imagePolicy(): StateMachine['imagePolicy'] {
+    return this.#machine.imagePolicy;
+  }
+
   get logTimeMs(): number {
     return this.#logTime[0];
   }

@@ -84,7 +84,7 @@ export class ControlHandler {
         this.#stop(message.groupId, message.slot);
         break;
       case 'snapshot':
-        host.group(message.groupId)?.snapshots?.ask();
+        this.#snapshot(message.groupId, message.isFinal === true);
         break;
       case 'published':
         for (const group of host.groups) group.snapshots?.settle(message.id, message.failure);
@@ -113,6 +113,14 @@ export class ControlHandler {
     replica.state.preferred = preferredMember;
     replica.state.mayLead = mayLead;
     replica.rest.recordActivity();
+  }
+
+  /** The snapshot at close is optional, so it must not lose what replaying the log would restore. */
+  #snapshot(groupId: number, isFinal: boolean): void {
+    const group = this.#worker.host.group(groupId);
+    const policy = group?.driver.applier.imagePolicy;
+    if (isFinal && policy !== undefined) policy.mustBeExact = true;
+    group?.snapshots?.ask();
   }
 
   #stop(groupId: number, slot: number): void {

@@ -237,6 +237,16 @@ export class GroupBuilder {
     this.#post({ kind: 'machineVersion', groupId, version: active });
   }
 
+  #reportImageLoss({ groupId, driver }: GroupRunner): void {
+    const policy = driver.applier.imagePolicy;
+    if (policy?.loss === undefined) return;
+    this.#post({
+      kind: 'warning',
+      message: `A snapshot of shard ${groupId} kept only what JSON can hold: ${policy.loss}.`,
+    });
+    policy.loss = undefined;
+  }
+
   #makeDesk(driver: GroupDriver): Forwarding {
     const { memberIndex, memberCount, ownerEpoch } = this.#data;
     return new Forwarding({
@@ -358,6 +368,7 @@ export class GroupBuilder {
       this.#reportGroup(group);
       if (!group.isRunning) continue;
       this.#reportVersion(group);
+      this.#reportImageLoss(group);
       group.checkpoints?.write(this.#clock.ms);
     }
   }

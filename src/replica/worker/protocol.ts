@@ -174,7 +174,7 @@ export type ControlMessage =
   /** The group's leader finds this replica's replies deviating: stop it here. */
   | { kind: 'deviates'; groupId: number; slot: number }
   /** The group takes a snapshot now. */
-  | { kind: 'snapshot'; groupId: number }
+  | { kind: 'snapshot'; groupId: number; isFinal?: boolean }
   /** Publishing the snapshot ended; `failure` is empty where it succeeded. */
   | { kind: 'published'; id: number; failure: string }
   | { kind: 'allocation'; phase: 'start' | 'stop' }
