@@ -79,7 +79,7 @@ test('numbers are added to', async () => {
   await target.propose('old', kv.increment('old', 6));
   assert.is((await run(['increment', 'old'])).stdout, '7\n');
   await run(['put', 'n', 'five']);
-  assert.match((await run(['increment', 'n'])).stderr, /is no number/);
+  assert.match((await run(['increment', 'n'])).stderr, /is not a number/);
 });
 
 test('another machine than kv is noticed', async () => {

@@ -65,7 +65,7 @@ test('each role may do what those before it may; probes need none', async () => 
   assert.equal(await statuses('o'), [200, 200, 200, 200, 202]);
   assert.match(
     endpoint.metrics(),
-    /^synod_endpoint_refusals_total\{reason="nobody"\} 4\n.*"token"\} 4\n.*"role"\} 3$/m,
+    /^synod_endpoint_refusals_total\{reason="nobody"\} 4\n.*"token"\} 4\n.*"certificate"\} 0\n.*"role"\} 3$/m,
   );
   endpoint.renewAccess(new Authorizer([], 'prod'));
   assert.equal(await statuses('o'), [200, 401, 401, 401, 401]);
