@@ -1,10 +1,11 @@
 /**
- * Compiles the addon for every system that the package serves, on one Linux machine with zig: native/src → prebuilds/<system>-<processor>.node.
+ * Cross-compiles the addon for every supported system on one Linux machine with zig, from native/src to
+ * prebuilds/<system>-<processor>.node.
  *
- *   npm run binaries                  all of them; the first time takes about a minute each, for zig's own C++ library
- *   npm run binaries -- linux-arm64   these
+ *   npm run binaries                  all targets; the first build of each takes a minute for zig's C++ library
+ *   npm run binaries -- linux-arm64   only the named targets
  *
- * Part of publishing, not of `npm run build`. Windows and macOS get the portable part of the addon.
+ * This is part of publishing, not of `npm run build`. Windows and macOS get only the portable part of the addon.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -14,7 +15,7 @@ import { dirname, join, relative } from 'node:path';
 import { packageRoot } from '../src/platform/module-url.ts';
 import { DARWIN_FLAGS, FLAGS, includeFolders, listFiles, unitsFor } from './compile.ts';
 
-/** zig's names of what the files are for. Without a C library in its name a Linux is one with glibc. */
+/** Maps each file name to its zig target. `linux` means glibc. */
 const TARGETS: Readonly<Record<string, string>> = {
   'linux-x64': 'x86_64-linux-gnu.2.28',
   'linux-arm64': 'aarch64-linux-gnu.2.28',
@@ -25,14 +26,17 @@ const TARGETS: Readonly<Record<string, string>> = {
   'win32-x64': 'x86_64-windows-gnu',
   'win32-arm64': 'aarch64-windows-gnu',
 };
-/** Waits on addresses are in no import library that zig has. */
+/** zig has no import library for WaitOnAddress and its wake functions. */
 const SYNCH = `LIBRARY api-ms-win-core-synch-l1-2-0.dll
 EXPORTS
 WaitOnAddress
 WakeByAddressSingle
 WakeByAddressAll
 `;
-/** libc++ names the type of an exception that ended a program. The addon throws none, and the code for it is a fifth of a file. */
+/**
+ * libc++ demangles the type of an uncaught exception. The addon throws none, and the demangler would be a fifth of each
+ * file.
+ */
 const NO_DEMANGLER = `extern "C" char* __cxa_demangle(const char*, char*, decltype(sizeof 0)*, int* status) {
   if (status != nullptr) *status = -1;
   return nullptr;
@@ -71,7 +75,7 @@ function compile(root: string, work: string, name: string): void {
     ...includes.map((folder) => `-I${folder}`),
     ...unitsFor(name, sources, listFiles(sources)),
     ...ownFlags(name, work),
-    // On macOS the path becomes the name of the library, which must not tell where it was built.
+    // On macOS the output path becomes the library's name, which must not reveal the build directory.
     '-o',
     relative(root, made),
   ]);
@@ -95,7 +99,8 @@ function ownFlags(name: string, work: string): string[] {
 }
 
 /**
- * An import by name fails in a program that is not called node.exe, such as Electron: the functions are looked for in whatever program it is.
+ * Generates code that looks up the Node-API functions in the running executable. Importing them by name would fail in a
+ * program that is not called node.exe, such as Electron.
  */
 function nodeApiPointers(): string {
   const require = createRequire(import.meta.url);

@@ -1,13 +1,14 @@
 /**
- * Compiles the addon with nothing but a C++17 compiler: native/src → native/build/<system>-<arch>.node.
+ * Compiles the addon with only a C++17 compiler, from native/src to native/build/<system>-<arch>.node.
  *
- *   units ── one compiler per processor ──▶ dist/native/objects ── linked ──▶ addon, double, bare paths: what they share is compiled once
+ *   sources ── one compiler per CPU ──▶ dist/native/objects (shared by all targets) ── link ──▶ target
  *
- *   --double: the same sources over the test medium of test/native/double → dist/test/native/double.node
- *   --bare: the bare paths that the bench compares with, bench/bare → dist/bench/bare.node
+ *   --double   the same sources over the test device in test/native/double → dist/test/native/double.node
+ *   --bare     the baselines of the benchmarks, from bench/bare → dist/bench/bare.node
  *
- * Part of `npm run build`. It never fails the build, unless NATIVE=required: without an addon the TypeScript fallbacks are
- * used. Prints one line on what happened. Runs from dist/native; finds its package by the nearest package.json above.
+ * This is part of `npm run build`, and prints one line with the result. It fails the build only if NATIVE=required,
+ * because the TypeScript fallbacks are used if there is no addon. It runs from dist/native and finds the package by the
+ * nearest package.json.
  */
 import { execFile, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
@@ -27,7 +28,7 @@ async function main(): Promise<void> {
 interface Build {
   root: string;
   target: string;
-  /** Files to compile, and what else the target depends on. */
+  /** `units` are the files to compile, and `inputs` the other files on which the target depends. */
   units: string[];
   inputs: string[];
   flags: string[];
@@ -44,7 +45,7 @@ function chosenBuild(root: string, args: readonly string[]): Build {
   return { root, target, units, inputs: headers, flags: process.platform === 'darwin' ? [...DARWIN_FLAGS] : [] };
 }
 
-/** The linker gives the named calls of the addon to the double, which nothing in the sources knows. */
+/** The linker redirects the calls listed in wraps.txt to the test double, so the sources need not know about it. */
 function doubleOf(root: string, units: string[], headers: string[]): Build {
   const files = listFiles(join(root, 'test', 'native', 'double'));
   const wraps = readFileSync(join(root, 'test', 'native', 'double', 'wraps.txt'), 'utf8')
@@ -91,7 +92,7 @@ async function buildAddon({ root, target, units, inputs, flags }: Build): Promis
     if (errors === '') errors = await make(compiler, target, [...flags, ...objects]);
   }
   if (compiler === undefined || errors !== '') {
-    rmSync(target, { force: true }); // an addon older than its sources is worse than none
+    rmSync(target, { force: true }); // a stale addon is worse than none
     const reason = compiler === undefined ? 'no compiler' : `${compiler} failed`;
     return { isUsable: false, text: `${reason}; TypeScript fallbacks are used, slower${errors}` };
   }
@@ -99,13 +100,13 @@ async function buildAddon({ root, target, units, inputs, flags }: Build): Promis
   return { isUsable: true, text: `built ${name} with ${compiler} in ${seconds} s` };
 }
 
-/** The first compiler that can be started. */
+/** Returns the first compiler that can be started. */
 function findCompiler(): string | undefined {
   const known = [process.env['CXX'], 'c++', 'g++', 'clang++'].filter((name) => name !== undefined && name !== '');
   return known.find((name) => spawnSync(name as string, ['--version'], { stdio: 'ignore' }).error === undefined);
 }
 
-/** As many at a time as there are processors, until one fails; returns what it said. */
+/** Runs one item per CPU at a time until one fails, and returns the failure's output. */
 async function eachProcessor<Item>(items: Item[], run: (item: Item) => Promise<string>): Promise<string> {
   let errors = '';
   const work = async (): Promise<void> => {
@@ -118,7 +119,10 @@ async function eachProcessor<Item>(items: Item[], run: (item: Item) => Promise<s
   return errors;
 }
 
-/** Nobody sees a file half made. Returns the words of a compiler that failed. */
+/**
+ * Compiles to a temporary file and renames it, so that no process sees a partial target. Returns the compiler's output
+ * if it fails.
+ */
 function make(compiler: string, target: string, args: readonly string[]): Promise<string> {
   const temporary = `${target}.${process.pid}`;
   const startedAt = new Date();
@@ -130,7 +134,7 @@ function make(compiler: string, target: string, args: readonly string[]): Promis
         resolve(`\n${said || error.message}`);
         return;
       }
-      utimesSync(temporary, startedAt, startedAt); // a source edited meanwhile is newer
+      utimesSync(temporary, startedAt, startedAt); // a source edited during the build counts as newer
       renameSync(temporary, target);
       resolve('');
     });

@@ -1,12 +1,13 @@
 /**
- * Joins the modules of every thread and entry point into a few files: to load 130 modules takes a thread three times as long as to load what stands in
- * them. dist/{src,workers} → dist/joined.
+ * Bundles the modules of every thread and entry point from dist/{src,workers} into a few files in dist/joined. A thread
+ * takes three times as long to load 130 modules as to load the same code from a bundle.
  *
- *   dist/workers/group-worker.js ── esbuild ──▶ dist/joined/workers/group-worker.js, and parts that several entries share
+ *   dist/workers/group-worker.js ── esbuild ──▶ dist/joined/workers/group-worker.js, and shared chunks
  *              ▲                                            │
  *              └────────── becomes `export * from` ◀────────┘
  *
- * Part of `npm run build`, after tsc. Whoever runs tsc alone has whole modules again, and never an old bundle.
+ * This is part of `npm run build`, after tsc. Running tsc alone restores the unbundled entries, so a stale bundle is
+ * never used.
  */
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
@@ -25,7 +26,7 @@ async function bundle(entries: readonly string[]): Promise<void> {
     entryPoints: entries.map((entry) => `${entry}.js`),
     outbase: dist,
     outdir: joined,
-    // As deep as the modules that ask where the package's files are.
+    // Chunks must be as deep in the tree as the modules that locate the package's files.
     chunkNames: 'src/parts/[hash]',
     bundle: true,
     splitting: true,
@@ -40,7 +41,7 @@ async function bundle(entries: readonly string[]): Promise<void> {
   });
 }
 
-/** What stands in an entry's place. */
+/** Returns the stub that replaces an entry. */
 function linkOf(entry: string): string {
   const target = relative(dirname(join(dist, entry)), join(joined, entry)).replaceAll('\\', '/');
   return `${entry === COMMAND ? '#!/usr/bin/env node\nimport' : 'export * from'} '${target}.js';\n`;
@@ -49,7 +50,7 @@ function linkOf(entry: string): string {
 if (readFileSync(join(dist, `${COMMAND}.js`), 'utf8') !== linkOf(COMMAND)) {
   rmSync(joined, { recursive: true, force: true });
   await bundle([...ENTRIES.filter((entry) => entry !== COMMAND), ...MACHINES]);
-  // Apart: what it loads on demand would split the others into many parts.
+  // The command is bundled separately, because its lazy imports would split the other entries into many chunks.
   await bundle([COMMAND]);
   for (const entry of ENTRIES) writeFileSync(join(dist, `${entry}.js`), linkOf(entry));
 }

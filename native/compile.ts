@@ -1,11 +1,9 @@
-/**
- * What the programs that compile the addon share: its sources, its headers and the flags.
- */
+/** The sources, headers and flags that build.ts and binaries.ts share. */
 import { existsSync, readdirSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 
-/** Of every system and compiler. */
+/** The flags for every system and compiler. */
 export const FLAGS: readonly string[] = [
   '-std=c++17',
   '-O3',
@@ -19,13 +17,13 @@ export const FLAGS: readonly string[] = [
   '-s',
   '-pthread',
 ];
-/** Node's own functions are found when the addon is loaded. */
+/** Node's own symbols are resolved when the addon is loaded. */
 export const DARWIN_FLAGS: readonly string[] = ['-Wl,-undefined,dynamic_lookup'];
 
-/** Linux' own part of `native/src`: its logs, links and what exports them. All else compiles everywhere. */
+/** The Linux-only part of `native/src`: log devices, links and their exports. Everything else is portable. */
 const LINUX_PART = /^(log|shm|fabric|mailbox)[\\/_]|^link_exports/;
 
-/** The units of the addon for a system, of all that stand in `sources`. */
+/** Returns the translation units among `files` that are compiled for a platform. */
 export function unitsFor(platform: string, sources: string, files: readonly string[]): string[] {
   const units = files.filter(isUnit);
   return platform.startsWith('linux')
@@ -37,7 +35,7 @@ export function isUnit(file: string): boolean {
   return file.endsWith('.cc');
 }
 
-/** Folders with the headers of Node-API and of the addon itself; undefined where the packages are not installed. */
+/** Returns the include directories of Node-API and of the addon, or undefined if the packages are not installed. */
 export function includeFolders(root: string): string[] | undefined {
   const require = createRequire(join(root, 'package.json'));
   try {

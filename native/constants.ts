@@ -1,24 +1,25 @@
 /**
- * Writes numeric constants into the code that uses them, while modules are joined. V8 folds neither what a module imports nor the `var` that esbuild
- * makes of a `const`: each offset of a layout would cost a load and a check wherever it is used.
+ * An esbuild plugin that inlines numeric constants. V8 folds neither imported bindings nor the `var` that esbuild makes
+ * of a `const`, so every use of a layout offset would cost a load and a check.
  *
  *   import { SIZE_WORD } from './descriptor.js'; … words[at + SIZE_WORD]      ─▶      words[at + 3]
  *
- * A constant counts only where its value follows from digits, operators and other such constants, so nothing of the building machine gets in.
- * Its name is taken out of the module, and esbuild replaces the uses that are unbound then; esbuild knows scopes and strings.
+ * A constant is inlined only if its value follows from literals, operators and other such constants, so nothing depends
+ * on the build machine. The plugin removes its binding from the module, and esbuild, which understands scopes and
+ * strings, replaces the unbound uses.
  */
 import { readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { runInNewContext } from 'node:vm';
 import { type Plugin, transform } from 'esbuild';
 
-/** Both as tsc writes them: at the top level, on one line. */
+/** Both patterns match what tsc emits: top-level statements on one line. */
 const IMPORT = /^import \{([^}]*)\} from ['"](\.[^'"]*)['"];$/gm;
 const DECLARATION = /^(export )?const ([A-Z][A-Z\d_]*) = ([\w\s.+\-*/%<>|&~()]+);$/gm;
 const NAME = /\b[A-Za-z_]\w*/g;
 
 interface Unbound {
-  /** The module without the names of its constants; it still exports them. */
+  /** The module's source without the bindings of its constants. It still exports them. */
   text: string;
   values: Map<string, number>;
 }

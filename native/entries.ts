@@ -1,4 +1,4 @@
-/** Files of the package that something begins with: a program, a thread, a machine that is asked for by name. Without their extension. */
+/** The entry points of the package, without their extension: the command, the public modules and the worker threads. */
 
 export const COMMAND = 'src/cli/main';
 
@@ -8,7 +8,7 @@ export const ENTRIES: readonly string[] = [
   ...['workers/group-worker', 'workers/transport-worker', 'workers/snapshot-worker'],
 ];
 
-/** Loaded from inside alone. */
+/** Machines that are loaded by name, and only from inside the package. */
 export const MACHINES: readonly string[] = ['kv/builtin', 'counter', 'kv/audit', 'kv/sidecar'].map(
   (name) => `src/machine/${name}`,
 );

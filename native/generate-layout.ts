@@ -1,9 +1,10 @@
 /**
- * Writes the constants that TypeScript and C++ share into native/include/layout.generated.h; with `--check` it only compares.
+ * Writes the constants that TypeScript and C++ share to native/include/layout.generated.h. With `--check` it only
+ * compares.
  *
- *   src/base/limits, src/platform/memory/layout ──▶ NATIVE_LAYOUT (src/platform/addon/binding) ──▶ header ──▶ addon ── layoutVersion ──▶ loader
+ *   base/limits, platform/memory/layout ─▶ NATIVE_LAYOUT ─▶ header ─▶ addon ── layoutVersion ──▶ loader
  *
- * The header is committed, so that the addon builds before anything else ran. Run from dist/native after a change.
+ * The header is committed, so that the addon can be built first. Run this from dist/native after changing a constant.
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';

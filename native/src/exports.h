@@ -1,4 +1,4 @@
-// What every file of exports needs: arguments as integers, regions of the calling isolate.
+// Helpers for all export files: reading arguments, and finding the memory regions of the calling isolate.
 #pragma once
 #include <cstdint>
 #include <napi.h>
@@ -33,7 +33,7 @@ inline int32_t* wordAt(const Napi::CallbackInfo& info, size_t region, size_t ind
   return reinterpret_cast<int32_t*>(regions(info).at(intAt(info, region), 4.0 * intAt(info, index), 4));
 }
 
-// Each file of exports puts its functions on the addon's object.
+// Each export file adds its functions to the addon's object.
 void exportLog(Napi::Env env, Napi::Object exports);
 void exportLinks(Napi::Env env, Napi::Object exports);
 void exportFabric(Napi::Env env, Napi::Object exports);

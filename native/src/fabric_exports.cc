@@ -1,4 +1,4 @@
-// Exports of libfabric: domains by handle, and their links.
+// The libfabric exports: domains, which are identified by handles, and their links.
 #include <cerrno>
 #include <map>
 #include <memory>
@@ -12,7 +12,7 @@
 namespace synod {
 namespace {
 
-// The domains of the process. Each belongs to the isolate that opened it, and ends with it.
+// The open domains of the process. Each belongs to the isolate that opened it, and is closed when that isolate exits.
 struct OpenDomains {
   std::mutex mutex;
   std::map<int, std::pair<void*, std::shared_ptr<FabricDomain>>> all;
@@ -104,7 +104,7 @@ Napi::Value MakeLink(const Napi::CallbackInfo& info) {
   return number(info, LinkRegistry::instance().add(static_cast<napi_env>(info.Env()), link));
 }
 
-// fabricOffer(link): bytes for the peer.
+// fabricOffer(link) returns the bytes to send to the peer.
 Napi::Value Offer(const Napi::CallbackInfo& info) {
   const auto link = LinkRegistry::instance().find(intAt(info, 0));
   const auto* fabric = dynamic_cast<FabricLink*>(link.get());
@@ -126,7 +126,7 @@ Napi::Value Meet(const Napi::CallbackInfo& info) {
   return number(info, fabric->meet(offer, boolAt(info, 2)));
 }
 
-// fabricFence(link): nothing of the peer lands any more; the mailbox can still be looked at.
+// fabricFence(link) blocks further writes from the peer. The mailbox stays readable.
 Napi::Value Fence(const Napi::CallbackInfo& info) {
   const auto link = LinkRegistry::instance().find(intAt(info, 0));
   auto* fabric = dynamic_cast<FabricLink*>(link.get());
@@ -135,7 +135,7 @@ Napi::Value Fence(const Napi::CallbackInfo& info) {
   return number(info, 0);
 }
 
-// fabricPeek(link, offset, target): tests look at the mailbox's data without taking anything.
+// fabricPeek(link, offset, target) lets tests read the mailbox's data without consuming it.
 Napi::Value Peek(const Napi::CallbackInfo& info) {
   const auto link = LinkRegistry::instance().find(intAt(info, 0));
   const auto* fabric = dynamic_cast<FabricLink*>(link.get());

@@ -1,4 +1,4 @@
-// Exports of links between processes: what all kinds have in common, and the shared-memory ones.
+// The exports for links between processes: the operations common to all links, and those for shared memory.
 #include <cerrno>
 #include <napi.h>
 #include <unistd.h>
@@ -83,7 +83,7 @@ Napi::Value ShmOpen(const Napi::CallbackInfo& info) {
 
 ShmLink* shmAt(const std::shared_ptr<Link>& link) { return dynamic_cast<ShmLink*>(link.get()); }
 
-// What the peer needs to attach: nonce (16 bytes), pid, fd, capacity.
+// Returns what the peer needs in order to attach: nonce (16 bytes), pid, fd and capacity.
 Napi::Value ShmDescribe(const Napi::CallbackInfo& info) {
   const auto link = linkAt(info);
   const ShmLink* shm = shmAt(link);
@@ -112,12 +112,13 @@ Napi::Value ShmAttach(const Napi::CallbackInfo& info) {
   return number(info, shm->attach(intAt(info, 1), intAt(info, 2), nonce, static_cast<uint64_t>(capacity), waker));
 }
 
-// Bench: nanoseconds of one round trip of `length` bytes between two pinned threads that poll two mailboxes.
+// Benchmark: returns the nanoseconds of one round trip of `length` bytes between two pinned threads that poll two
+// mailboxes.
 Napi::Value MailboxRoundTrip(const Napi::CallbackInfo& info) {
   return number(info, ringRoundTripNs(intAt(info, 0), intAt(info, 1)));
 }
 
-// Bench: nanoseconds per burst of `length` bytes, one thread writing as fast as the other reads.
+// Benchmark: returns the nanoseconds per burst of `length` bytes while one thread writes as fast as the other reads.
 Napi::Value MailboxStream(const Napi::CallbackInfo& info) { return number(info, ringStreamNs(intAt(info, 0), intAt(info, 1))); }
 
 void leave(void* env) { LinkRegistry::instance().closeAllOf(env); }

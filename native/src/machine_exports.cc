@@ -1,4 +1,5 @@
-// Exports of state machines in native code: the ready-made kv one, and those that users build on include/synod_machine.h.
+// The exports for native state machines: the built-in kv machine, and those that users build with
+// include/synod_machine.h.
 #include <cerrno>
 #include <cstring>
 #include <limits>
@@ -20,7 +21,8 @@
 namespace synod {
 namespace {
 
-// One machine, and the memory through which its batches come: the caller keeps that as long as it uses the machine.
+// A machine and the buffers through which it receives batches. The caller keeps the buffers alive while it uses the
+// machine.
 struct Machine {
   Machine(const synod_machine* calls, void* state) : calls(calls), state(state) {}
   Machine(const Machine&) = delete;
@@ -34,8 +36,9 @@ struct Machine {
   void* state;
   synod_commands commands{};
   uint8_t* replies = nullptr;
-  // Log time of the batch; then, for the caller: what apply said, where the next reply would go, and when the machine is due. Then the digest of all replies,
-  // and runs of commands, and which part of its memory the ready-made kv machine uses.
+  // Values exchanged with the caller: [0] the batch's log time, [1] the result of apply, [2] the offset of the next
+  // reply, [3] when the machine is next due, [4] the digest of all replies, [5] the number of runs, [6] the fraction of
+  // its memory that the kv machine uses.
   double* numbers = nullptr;
   RecordRuns runs;
   WindowOwner window;
@@ -110,7 +113,7 @@ const synod_machine* callsOf(const std::string& name, std::string* reason) {
   *reason = "native machines are not loaded on Windows";
   return nullptr;
 #else
-  // Never closed: other threads may use it, and its code may have left things behind.
+  // The library is never closed, because other threads may be using it and its code may still be referenced.
   void* library = dlopen(name.c_str(), RTLD_NOW | RTLD_LOCAL);
   void* entry = library == nullptr ? nullptr : dlsym(library, "synod_machine_v1");
   if (entry == nullptr) {
@@ -125,7 +128,7 @@ const synod_machine* callsOf(const std::string& name, std::string* reason) {
 #endif
 }
 
-// machineOpen(name or path, group, replica): the machine, or why there is none
+// machineOpen(name or path, group, replica) returns the machine, or an error message.
 Napi::Value MachineOpen(const Napi::CallbackInfo& info) {
   std::string reason;
   const synod_machine* calls = callsOf(info[0].ToString().Utf8Value(), &reason);
@@ -146,7 +149,7 @@ void MachineBind(const Napi::CallbackInfo& info) {
   machine.numbers = reinterpret_cast<double*>(viewAt(info, 6).bytes);
 }
 
-// machineApply(machine, memory of the commands, count, offset of the first reply): replies written
+// machineApply(machine, memory of the commands, count, offset of the first reply) returns the number of replies.
 Napi::Value MachineApply(const Napi::CallbackInfo& info) {
   Machine& machine = hiddenMachineAt(info);
   machine.commands.bytes = viewAt(info, 1).bytes;
@@ -159,7 +162,7 @@ Napi::Value MachineApply(const Napi::CallbackInfo& info) {
   return number(info, replies.count);
 }
 
-// machineBindSessions(machine, ids, numbers applied last, room for runs, mark of commands that are left out)
+// machineBindSessions(machine, ids, last applied numbers, buffer for runs, mark of the commands to leave to the caller)
 void MachineBindSessions(const Napi::CallbackInfo& info) {
   const View runs = viewAt(info, 3);
   const View ids = viewAt(info, 1);
@@ -169,7 +172,8 @@ void MachineBindSessions(const Napi::CallbackInfo& info) {
                             reinterpret_cast<int32_t*>(runs.bytes), static_cast<int32_t>(runs.size / (4 * RecordRuns::kRunWords)));
 }
 
-// machineApplyRuns(machine, memory of a value, first record, end): the record that was not applied
+// machineApplyRuns(machine, memory of a value, first record, end) returns the offset of the first record that was not
+// applied.
 Napi::Value MachineApplyRuns(const Napi::CallbackInfo& info) {
   Machine& machine = hiddenMachineAt(info);
   double* numbers = machine.numbers;
@@ -182,7 +186,8 @@ Napi::Value MachineApplyRuns(const Napi::CallbackInfo& info) {
   return number(info, machine.runs.next());
 }
 
-// machineQuery(machine, memory of the query, offset, length, log time, memory of the answer, capacity): its length
+// machineQuery(machine, memory of the query, offset, length, log time, memory of the answer, capacity) returns the
+// answer's length.
 Napi::Value MachineQuery(const Napi::CallbackInfo& info) {
   Machine& machine = machineAt(info);
   const WindowOwner::Pause pause(&machine.window);
@@ -192,7 +197,8 @@ Napi::Value MachineQuery(const Napi::CallbackInfo& info) {
   return number(info, static_cast<double>(length));
 }
 
-// machineQueryRun(machine, memory of the queries, of the replies, of one answer, places, log time): queries answered
+// machineQueryRun(machine, memory of the queries, of the replies, of one answer, places, log time) returns the number
+// of queries answered.
 Napi::Value MachineQueryRun(const Napi::CallbackInfo& info) {
   Machine& machine = machineAt(info);
   const WindowOwner::Pause pause(&machine.window);
@@ -206,7 +212,7 @@ Napi::Value MachineFreeze(const Napi::CallbackInfo& info) {
   return number(info, machine.calls->freeze(machine.state));
 }
 
-// machineRead(machine, chunk): bytes written into it, 0 at the end
+// machineRead(machine, chunk) returns the number of bytes written to the chunk, or 0 at the end.
 Napi::Value MachineRead(const Napi::CallbackInfo& info) {
   Machine& machine = machineAt(info);
   const WindowOwner::Pause pause(&machine.window);
@@ -226,18 +232,18 @@ Napi::Value MachineKept(const Napi::CallbackInfo& info) {
   return number(info, machine.calls->kept == nullptr ? 0 : static_cast<double>(machine.calls->kept(machine.state)));
 }
 
-// machineRestore(machine, chunk?): without a chunk an image begins
+// machineRestore(machine, chunk?). A call without a chunk starts a new image.
 Napi::Value MachineRestore(const Napi::CallbackInfo& info) {
   const Machine& machine = hiddenMachineAt(info);
   if (info.Length() < 2) return number(info, machine.calls->restore(machine.state, nullptr, 0));
   const View chunk = viewAt(info, 1);
-  // An empty view may have no address, and null would begin another image.
+  // An empty view may have a null address, which would start a new image.
   static const uint8_t kNothing[8] = {};
   const uint8_t* bytes = chunk.size == 0 ? kNothing : chunk.bytes;
   return number(info, machine.calls->restore(machine.state, bytes, static_cast<int64_t>(chunk.size)));
 }
 
-// machineElapse(machine, log time): when it is due next
+// machineElapse(machine, log time) returns when the machine is next due.
 Napi::Value MachineElapse(const Napi::CallbackInfo& info) {
   const Machine& machine = hiddenMachineAt(info);
   if (machine.calls->elapse != nullptr) machine.calls->elapse(machine.state, numberAt(info, 1));

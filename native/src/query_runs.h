@@ -1,5 +1,5 @@
-// Queries of a lane on their way to a native machine: as many as follow each other in one call of the engine. Twin of `fillRun` in src/replica/requests/read-queue,
-// to which it leaves padding, failures, and answers that find no room.
+// Passes consecutive queries of a lane to a native machine in one call. This is the C++ port of `fillRun` in
+// src/replica/requests/read-queue, which still handles padding, failures and answers that do not fit.
 //
 //   | query | query | … ──▶ machine ──▶ | reply | reply | … in the lane's completion ring
 #pragma once
@@ -12,12 +12,12 @@
 
 namespace synod {
 
-// Bytes in the memory of the queries and in that of the replies: QUERY_* of src/platform/memory/layout.
+// Byte offsets in the query memory and in the reply memory. Matches QUERY_* in src/platform/memory/layout.
 struct QueryPlaces {
   int32_t query;
   int32_t queriesEnd;
   int32_t reply;
-  // No reply begins behind the first, and none ends behind the second.
+  // No reply starts at or after `repliesEnough`, and none ends after `repliesEnd`.
   int32_t repliesEnough;
   int32_t repliesEnd;
   int32_t answerBytesMax;
@@ -26,11 +26,11 @@ struct QueryPlaces {
 struct QueryRun {
   const uint8_t* queries;
   uint8_t* replies;
-  // Where the machine puts one answer.
+  // The buffer into which the machine writes one answer.
   uint8_t* answer;
   QueryPlaces* places;
 
-  // Moves `places` on; returns how many were answered.
+  // Advances `places`, and returns the number of queries answered.
   int32_t run(const synod_machine& calls, void* state, double logTimeMs) {
     int32_t offsets[kTogether];
     int32_t lengths[kTogether];

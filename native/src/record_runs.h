@@ -1,7 +1,7 @@
-// Commands of a value on their way to a native machine: as many as follow each other in one call of the engine. Twin of the gathering half of
-// src/replica/apply/applier and of `mixReply` in src/machine/command-batch.
+// Passes consecutive commands of a log value to a native machine in one call. This is the C++ port of the gathering
+// half of src/replica/apply/applier and of `mixReply` in src/machine/command-batch.
 //
-//   | record | record | … ── session lives, number is the next one? ──▶ machine ──▶ replies, their digest, runs of one session each
+//   | record | record | … ── live session, next number? ──▶ machine ──▶ replies, digest, runs by session
 #pragma once
 #include <cstdint>
 #include <cstring>
@@ -13,10 +13,10 @@ namespace synod {
 
 class RecordRuns {
  public:
-  // Words per run: place of its session, commands, words of their replies.
+  // The words of a run are its session's index, its number of commands and the size of their replies in words.
   static constexpr int32_t kRunWords = 3;
 
-  // The session table's ids and numbers applied last, and room for the runs.
+  // Binds the session table's ids and last applied numbers, and the buffer for runs.
   void bind(const int32_t* ids, double* last, int32_t places, int32_t* runs, int32_t runsMax) {
     ids_ = ids;
     last_ = last;
@@ -25,18 +25,19 @@ class RecordRuns {
     runsMax_ = runsMax;
   }
 
-  // Commands that begin with these bytes are another machine's. The caller keeps them.
+  // Commands that start with these bytes belong to another machine and are not applied here. The caller keeps `mark`
+  // alive.
   void leaveMarked(const uint8_t* mark, int32_t length) {
     mark_ = mark;
     markBytes_ = length;
   }
 
   int32_t count() const { return count_; }
-  // Byte at which the first record stands that was not applied.
+  // Returns the byte offset of the first record that was not applied.
   int32_t next() const { return at_; }
 
-  // Applies commands from byte `from` on, until a record is none that may be applied, `end` comes, or replies and runs are enough for one turn. Returns what
-  // the machine returned.
+  // Applies commands from byte `from` until it reaches `end`, a record that cannot be applied here, or the limit on
+  // replies or runs for one call. Returns the machine's result.
   int32_t apply(const synod_machine& calls, void* state, const uint8_t* memory, int32_t from, int32_t end, double logTimeMs, synod_replies* replies,
                 int32_t* digest) {
     const uint8_t* begin = replies->next;
@@ -87,7 +88,7 @@ class RecordRuns {
     return markBytes_ > 0 && length >= markBytes_ && payload[0] == mark_[0] && memcmp(payload, mark_, static_cast<size_t>(markBytes_)) == 0;
   }
 
-  // False where the command's session does not live, or expects another number.
+  // Returns false if the command's session is not open, or expects another request number.
   bool admit(const int32_t* record, int32_t i) {
     const int32_t session = record[layout::COMMAND_SESSION_WORD];
     const int32_t place = session & kIndexMask;
@@ -101,8 +102,8 @@ class RecordRuns {
     return true;
   }
 
-  // Digests the replies to the commands gathered last, and adds them to the runs. That needs no memory, so the `next` records are fetched meanwhile:
-  // they have left the caches while the log was written.
+  // Adds the replies to the last gathered commands to the digest and to the runs. This needs little memory bandwidth,
+  // so the `next` records are prefetched meanwhile. They have left the cache while the log was written.
   int32_t take(const int32_t* reply, int32_t count, int32_t digest, const uint8_t* next) {
     uint32_t hash = static_cast<uint32_t>(digest);
     for (int32_t i = 0; i < count; i++) {

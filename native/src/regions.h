@@ -1,5 +1,5 @@
-// Shared memory that one environment has attached: id → address. Memory under a SharedArrayBuffer never moves; the reference keeps it,
-// unless whoever attached it says that it names the id only as long as it holds the buffer itself.
+// Maps ids to the shared memory that one environment has attached. The memory of a SharedArrayBuffer never moves. A
+// reference keeps it alive, unless the caller promises to use the id only while it holds the buffer itself.
 #pragma once
 #include <cstdint>
 #include <napi.h>
@@ -15,10 +15,10 @@ struct Region {
 
 struct Regions {
   std::vector<Region> all;
-  // Ids that were given back.
+  // Ids that are free for reuse.
   std::vector<uint32_t> idle;
 
-  // Address of [offset, offset + size) of a region, or null where it does not lie inside; NaN lies nowhere.
+  // Returns the address of [offset, offset + size) in a region, or null if the range is out of bounds or NaN.
   uint8_t* at(uint32_t id, double offset, double size) {
     if (id >= all.size()) return nullptr;
     const bool isInside = offset >= 0 && size >= 0 && offset + size <= static_cast<double>(all[id].size);

@@ -1,24 +1,25 @@
 /**
- * What the user implements: a deterministic state machine over bytes, loaded in the worker threads.
+ * The interface that users implement: a deterministic state machine over bytes, loaded in the worker threads.
  *
- * A machine module exports `createMachine(options)`; every replica of a group makes its own instance. All methods are
- * synchronous. `apply` must depend on nothing but the machine's state and the command: no clock (use `command.logTimeMs`),
- * no randomness, no I/O. Replicas compare digests of their replies; a deviating replica stops its group.
+ * A machine module exports `createMachine(options)`, and every replica of a shard creates its own instance. All methods
+ * are synchronous. `apply` may depend only on the machine's state and the command: it must not use a clock (use
+ * `command.logTimeMs`), randomness or I/O. Replicas compare digests of their replies, and a replica that diverges stops
+ * its shard.
  */
 
-/** One command or query, in place: valid only during the call; copy what must last. */
+/** One command or query. Its memory is valid only during the call, so copy anything that must outlive it. */
 export interface Command {
-  /** Bytes that contain the payload; payload = bytes[offset, offset + length). */
+  /** The payload is `bytes[offset, offset + length)`. */
   bytes: Uint8Array;
   /** The same memory as words; the payload starts at word `offset / 4` (payloads are 8-byte aligned). */
   words: Int32Array;
   offset: number;
   length: number;
-  /** Session that sent the command; with `number` it names the command for ever. */
+  /** The session that sent the command. Together with `number`, it identifies the command. */
   session: number;
-  /** Request number in its session, from 1. 0 for queries. */
+  /** The request number within the session, starting at 1. It is 0 for queries. */
   number: number;
-  /** Log time in milliseconds: equal on every replica, never goes backwards, not a wall clock (S19). */
+  /** Log time in milliseconds. It is equal on every replica, never goes backwards, and is not calendar time (S19). */
   logTimeMs: number;
   slot: number;
   /** @internal The leader's calendar time in milliseconds; 0 or absent if the batch has none. */
@@ -27,17 +28,17 @@ export interface Command {
   version?: number;
 }
 
-/** Room for the answer, in place: write at most `capacity` bytes at `offset` and set `length`. */
+/** The buffer for a reply: write at most `capacity` bytes at `offset`, and set `length`. */
 export interface Reply {
   bytes: Uint8Array;
   /** The same memory as words; `offset` is 8-byte aligned. */
   words: Int32Array;
   offset: number;
-  /** Bytes available, at most REPLY_BYTES_MAX. */
+  /** The number of bytes available, at most 1 MiB. */
   capacity: number;
   /**
-   * Bytes written; 0 before the call. An answer that is longer than `capacity` is not written: set its length all the same, and
-   * the client learns that it is too large. A throw in `apply` would stop the group.
+   * The number of bytes written; 0 before the call. If a reply is longer than `capacity`, set its length without
+   * writing it, and the caller gets an error. Do not throw, because a throw in `apply` stops the shard.
    */
   length: number;
   /** @internal If positive, replicas compare only this many leading bytes of the reply. */
@@ -46,38 +47,41 @@ export interface Reply {
   writesDigest?: number;
 }
 
-/** Commands to apply one after the other, in place: valid only during the call. */
+/** Commands to apply in order. Their memory is valid only during the call. */
 export interface CommandBatch {
   bytes: Uint8Array;
   /** The same memory as words. */
   words: Int32Array;
-  /** At most BATCH_COMMANDS_MAX (64). */
+  /** The number of commands, at most 64. */
   count: number;
-  /** Payload of command i: bytes[offsets[i], offsets[i] + lengths[i]); offsets are 8-byte aligned. */
+  /** The payload of command i is `bytes[offsets[i], offsets[i] + lengths[i])`. Offsets are 8-byte aligned. */
   offsets: Int32Array;
   lengths: Int32Array;
   /** Session and request number of command i. */
   sessions: Int32Array;
   numbers: Float64Array;
-  /** As in a `Command`; the same for all of them. */
+  /** `logTimeMs`, `slot` and `version` are as in a `Command`, and apply to the whole batch. */
   logTimeMs: number;
   slot: number;
   version?: number;
 }
 
-/** Room for the answers to a batch: write one at `offset`, end it, and `offset` is where the next one goes. */
+/** The buffer for the replies to a batch: write one at `offset` and call `end`, which advances `offset`. */
 export interface Replies {
   bytes: Uint8Array;
   words: Int32Array;
-  /** 8-byte aligned. */
+  /** The position of the next reply, 8-byte aligned. */
   readonly offset: number;
-  /** Bytes that each answer may take. */
+  /** The maximum size of one reply in bytes. */
   readonly capacity: number;
-  /** Ends the answer to the next command: `length` bytes. More than `capacity` are none: the client learns that it was too large. */
+  /** Completes the next command's reply of `length` bytes. If `length` exceeds `capacity`, the caller gets an error. */
   end(length: number): void;
-  /** Answers ended so far. */
+  /** The number of replies completed so far. */
   readonly count: number;
-  /** For machines in native code (native/include/synod_machine.h): `count` answers were ended there, and the next one goes to `offset`. */
+  /**
+   * Used by native machines (native/include/synod_machine.h): `count` replies were completed in native code, and the
+   * next one goes to `offset`.
+   */
   endMany(count: number, offset: number): void;
 }
 
@@ -97,47 +101,61 @@ export interface StateMachine {
   setCalendar?(unixMs: number, logTimeMs: number): void;
   /** @internal The command that made `apply` throw, as text. */
   readonly failedCommand?: string | undefined;
-  /** Says that `applyBatch`, `dueMs` and `elapse` are those of this page: machines of the first release may have methods of these names that mean something else. */
+  /**
+   * Declares that `applyBatch`, `dueMs` and `elapse` implement this interface. Machines written for the first release
+   * may have unrelated methods of the same names.
+   */
   readonly contract?: 2;
   /** Applies one chosen command. Throwing stops the group on this replica with ERR_SYNOD_MACHINE_FAILED. */
   apply(command: Command, reply: Reply): void;
   /**
-   * Optional, for speed: applies `batch.count` chosen commands, in order, and ends one answer for each. Called instead of `apply`, and must do
-   * the same: a replica of another version may call either. Throwing stops the group as in `apply`.
+   * Optional, for speed: applies `batch.count` chosen commands in order and completes one reply for each. It must
+   * behave exactly like `apply`, because a replica may call either. A throw stops the shard, as in `apply`.
    */
   applyBatch?(batch: CommandBatch, replies: Replies): void;
   /**
-   * Optional: hears of up to PREFETCH_COMMANDS_MAX commands that come next, so that it can touch what they will need and the
-   * processor fetches it for all of them at once. Must not change state; payload i begins at word `payloads[i]`. Not called
-   * before `applyBatch`, which sees them all.
+   * Optional: announces up to PREFETCH_COMMANDS_MAX upcoming commands, so that the machine can touch the memory they
+   * need and their cache misses overlap. Payload i begins at word `payloads[i]`. It must not change the state, and is
+   * not called if the machine has `applyBatch`.
    */
   prefetch?(words: Int32Array, payloads: Int32Array, count: number): void;
   /**
-   * Optional: the log time at which something happens though nobody sends a command, such as a key that expires; Infinity where nothing will. The
-   * leader then lets log time pass by a batch without commands. Asked very often.
+   * Optional: returns the log time of the next timed event, such as a key's expiry, or Infinity if there is none. The
+   * leader then advances log time with an empty batch. It is called very often, so it must be cheap.
    */
   dueMs?(): number;
-  /** Optional: log time has come to this moment; called once for every batch, before its commands. As deterministic as `apply`, and may throw as little. */
+  /**
+   * Optional: reports the log time once per batch, before its commands. It must be deterministic, and a throw stops the
+   * shard.
+   */
   elapse?(logTimeMs: number): void;
   /**
-   * Optional: which part of the memory that the machine can have is used, 0 to 1. Above MEMORY_PERCENT_MAX kv commands that may add to its state are refused
-   * before they are sent.
+   * Optional: returns the used fraction of the machine's memory limit, from 0 to 1. Above MEMORY_PERCENT_MAX, kv
+   * commands that may grow the state are rejected before they are sent.
    */
   memoryShare?(): number;
   /** Answers without changing state. Throwing fails this query alone. */
   query(query: Command, reply: Reply): void;
   /**
-   * Chunks of an image of the state as of the call, drained while commands go on: keep aside what they overwrite before it is given (the
-   * kv machine shows how), or copy all of it, which stalls the group for as long as that takes. A chunk is used up before the next is asked for,
-   * so its memory may be used again; chunks of some 256 KiB are good. The iterator's `return` is called where it is not read to
-   * its end. Beware of a generator method: its body does not run before the first chunk is asked for (which is at once).
+   * Returns the chunks of an image of the state at the time of the call. Commands continue while the chunks are read,
+   * so either save data before a command overwrites it, as the kv machine does, or copy the whole state, which blocks
+   * the worker meanwhile.
+   *
+   * Each chunk is consumed before the next is requested, so its memory may be reused. About 256 KiB is a good size. If
+   * the image is abandoned, the iterator's `return` is called. The body of a generator method runs only when the first
+   * chunk is requested, which happens immediately.
    */
   snapshot(): Iterable<Uint8Array>;
-  /** Optional: bytes kept aside for the image that is being drained. The more there are, the faster it is drained. */
+  /**
+   * Optional: returns the bytes saved for the image that is being read. The engine reads faster as this number grows.
+   */
   snapshotBytesKept?(): number;
   /**
-   * Replaces the state by an image, whose chunks come one by one as `snapshot` gave them. What it returns, as a generator method does, is
-   * driven to its end in steps, between other work: yield after each chunk, so that nobody waits for gigabytes. Nothing is applied or asked until then.
+   * Replaces the state with an image, whose chunks arrive as `snapshot` produced them. If it returns an iterable, as a
+   * generator method does, the engine runs it in steps between other work: yield after each chunk, so that a large
+   * image does not block other shards. No command or query arrives until it has finished.
+   *
+   * A machine that declares a version also receives the `version` that was active when the image was taken.
    */
   restore(chunks: Iterable<Uint8Array>, version?: number): void | Iterable<unknown>;
 }
@@ -155,7 +173,7 @@ export interface MachineOptions {
   replicaIndex: number;
   /** The setting `machineOptions`, if there is one. */
   machineOptions?: unknown;
-  /** Opens a machine in native code: a ready-made one by name, or a shared library by its path. A text says why there is none. */
+  /** Opens a native machine: a built-in one by name, or a shared library by path. On failure it returns the reason. */
   openNative?(name: string): StateMachine | string;
 }
 
@@ -163,12 +181,12 @@ export interface MachineModule {
   createMachine(options: MachineOptions): StateMachine;
 }
 
-/** Ready-made machines by name; anything else given as `machine` is the URL or path of a module. */
+/** The built-in machines by name. Any other value of the `machine` setting is the URL or path of a module. */
 export const BUILTIN_MACHINES: Readonly<Record<string, string>> = {
   kv: 'src/machine/kv/builtin',
   counter: 'src/machine/counter',
   audit: 'src/machine/kv/audit',
 };
 
-/** Those that take kv commands as they are; beside any other machine stands a kv machine of its own. */
+/** The machines that accept kv commands directly. Every other machine gets a kv sidecar. */
 export const KV_MACHINES: readonly string[] = ['kv', 'audit'];

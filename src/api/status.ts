@@ -2,17 +2,20 @@
 import type { StageHistogram } from '../base/histogram.ts';
 import type { Reason } from './link-reasons.ts';
 
-/** One member, as `status()` tells. */
+/** One member of the cluster. */
 export interface MemberStatus {
   id: number;
-  /** Where the others reach it. */
+  /** The address at which the other nodes reach this member. */
   host: string;
   port: number;
-  /** False for a standby: it follows, answers `session` and `stale` reads, and counts in no majority. */
+  /** False for a standby, which follows the log and serves `session` and `stale` reads but is in no quorum. */
   votes: boolean;
-  /** It follows now, and votes once it has caught up. */
+  /** True while the member is catching up. It votes afterwards. */
   isLearning?: boolean;
-  /** While a change is under way and the member answers: shards that have the newest members there, and chosen slots that it lacks. */
+  /**
+   * Set during a membership change if the member responds: the number of its shards that have the newest configuration,
+   * and the number of chosen slots that it lacks.
+   */
   shardsArrived?: number;
   slotsBehind?: number;
 }
@@ -26,39 +29,39 @@ export interface ReplicaStatus {
   commands: number;
   elections: number;
   digest: number;
-  /** 0, or why the replica's part of the shard stopped. */
+  /** 0, or the code of the error that stopped the shard on this replica. */
   error: number;
   snapshot: SnapshotStatus;
 }
 
-/** Snapshots of a shard on one replica; counts are since the worker started. */
+/** The snapshots of a shard on one replica. Counts start when the worker starts. */
 export interface SnapshotStatus {
-  /** The newest: all slots below are in it; 0 = there is none. */
+  /** The newest snapshot contains all slots below this one; 0 if there is none. */
   watermark: number;
   bytes: number;
-  /** Milliseconds since it was published (-1 = there is none), and from its begin until then. */
+  /** Milliseconds since the newest snapshot was published (-1 if there is none), and how long it took. */
   ageMs: number;
   durationMs: number;
   taken: number;
-  /** Got from other replicas. */
+  /** The number of snapshots received from other replicas. */
   installed: number;
   failures: number;
-  /** Why the last one failed; undefined where it did not. */
+  /** The reason if the last snapshot failed. */
   error: string | undefined;
   sentBytes: number;
-  /** Most that the machine kept aside while one was taken. */
+  /** The peak number of bytes that the machine copied to preserve its state during a snapshot. */
   keptBytes: number;
-  /** What all snapshots of the shard take up here. */
+  /** The disk space of all snapshots of the shard on this replica. */
   diskBytes: number;
 }
 
 export interface ShardStatus {
   shard: number;
-  /** Replica that leads, -1 while none does. */
+  /** The index of the leading replica; -1 if there is none. */
   leader: number;
   preferred: number;
   error: string | undefined;
-  /** Why it takes no commands for now, though it answers reads. */
+  /** Why the shard currently rejects commands, although it serves reads. */
   refusal: string | undefined;
   replicas: ReplicaStatus[];
 }
@@ -69,34 +72,40 @@ export interface WorkerStatus {
   isUp: boolean;
   restarts: number;
   device: string;
-  /** Why it is this device, and how bytes reach the medium. */
+  /** Why this device was selected, and how writes become durable. */
   deviceReason: string;
   durable: boolean;
   native: boolean;
   recoveredRecords: number;
   recoveredBytes: number;
-  /** 'full': no space for commands; 'slow': much slower than those of other replicas; 'failed': takes nothing until this process is restarted. */
+  /**
+   * The health of the write-ahead log. 'sound': healthy. 'full': no space for commands. 'slow': much slower than on
+   * other replicas. 'failed': it accepts nothing until the process restarts.
+   */
   log: 'sound' | 'full' | 'slow' | 'failed';
   /** Milliseconds from submitting the most recently timed WAL write until the worker saw it durable. */
   flushMs: number;
-  /** Log submissions and bytes since the worker started. */
+  /** Writes submitted to the write-ahead log, and their bytes, since the worker started. */
   flushes: number;
   logBytes: number;
-  /** Log that is not given back yet. */
+  /** The bytes of the write-ahead log that have not been truncated yet. */
   logKeptBytes: number;
-  /** Where the time of a command goes while the worker leads; empty before it did. */
+  /** Command latency by stage while this worker leads. Empty until it has led. */
   stages: StageStatus[];
 }
 
-/** Of the commands that were timed last. */
+/** The latency of one stage, over the most recently sampled commands. */
 export interface StageStatus {
-  /** Until it is durable here; until a majority has it too; until it is applied; until the replies are in the callers' rings. */
+  /**
+   * A stage ends when the command is in a batch (`ring`), durable here (`log`), durable on a majority (`quorum`),
+   * applied (`apply`), or answered in the caller's ring (`reply`).
+   */
   stage: (typeof STAGE_NAMES)[number];
-  /** Commands timed since the start. */
+  /** The number of commands sampled since the start. */
   timed: number;
   p50Ms: number;
   p99Ms: number;
-  /** Since the start. */
+  /** All samples since the start. */
   duration: StageHistogram;
 }
 
@@ -122,18 +131,18 @@ export interface ClusterStatus {
 
 export interface NodeShardStatus extends Omit<ReplicaStatus, 'replica' | 'error'> {
   shard: number;
-  /** Id of the node that leads, 0 while none is known here. */
+  /** The id of the leading node; 0 if this node knows none. */
   leader: number;
-  /** Id of the node that should lead when all are healthy. */
+  /** The id of the node that should lead when all nodes are healthy. */
   preferred: number;
-  /** Why this node's part of the shard stopped, if it did. */
+  /** The reason if the shard has stopped on this node. */
   error: string | undefined;
-  /** Why this node takes no commands of the shard for now, though it answers reads. */
+  /** Why this node currently rejects the shard's commands, although it serves reads. */
   refusal: string | undefined;
 }
 
 export interface LinkStatus extends LinkSnapshot {
-  /** Id of the node at the other end. */
+  /** The id of the peer. */
   node: number;
 }
 
@@ -142,17 +151,17 @@ export interface NodeStatus {
   machine?: MachineStatus;
   id: number;
   durability: string;
-  /** Where the others reach this node. */
+  /** The address for connections from other nodes. */
   listen: { host: string; port: number } | undefined;
   shards: NodeShardStatus[];
   workers: WorkerStatus[];
   links: LinkStatus[];
-  /** Counts the changes of members, from 1 on. */
+  /** Starts at 1 and increases with each membership change. */
   epoch: number;
-  /** A change is under way, or shards here have not followed yet. */
+  /** True while a membership change is in progress or some shards on this node have not completed it. */
   isChanging: boolean;
   members: MemberStatus[];
-  /** Ids of former members: none of them comes back. Nodes of earlier versions do not tell them. */
+  /** The ids of former members, which cannot be used again. Older nodes omit this field. */
   removed?: number[];
   /** Shards in which this node should vote but does not yet. The node is not ready until there are none. */
   withoutVote?: number[];
@@ -178,14 +187,14 @@ export const ROLES = [
 
 export type ChannelKind = 'tcp' | 'tls' | 'shm' | 'rdma';
 
-/** One line, read at a glance: for status pages, allocates. */
+/** A copy of one link's state and counters. */
 export interface LinkSnapshot {
   state: 'down' | 'connecting' | 'up';
   transport: ChannelKind | 'none';
-  /** Of libfabric, where the transport is rdma. */
+  /** The libfabric provider, if the transport is rdma. */
   provider: string;
   linkNumber: number;
-  /** Last reason for a refusal or a loss; '' = none yet. */
+  /** The reason for the last rejected or lost connection; '' if there was none. */
   reason: Reason | '';
   rttUs: number;
   bulkRttUs: number;

@@ -1,6 +1,7 @@
 /**
- * Values that JSON loses: maps, sets, dates, bigints, bytes, undefined. In a byte format of its own, because that of `v8.serialize` changes with its version and
- * replicas compare bytes: equal values whose parts were added in one order have equal bytes. One byte says what follows, lengths and numbers are little-endian.
+ * A codec for values that JSON loses: maps, sets, dates, bigints, bytes and undefined. It has its own format because
+ * replicas compare bytes, and the output of `v8.serialize` changes between versions. Equal values whose members were
+ * added in the same order have equal bytes. A tag byte precedes each value; lengths and numbers are little-endian.
  *
  *   'm' count key value key value …        's' length UTF-8        'n' eight bytes        'i' four bytes        't' | 'f' | '0' | 'u'
  */
@@ -46,7 +47,7 @@ class Writer {
     this.#tag(tag);
     const at = this.#reserve(8);
     this.#view.setFloat64(at, value, true);
-    // What is no number has many forms, and processors and compilers choose different ones.
+    // NaN has many bit patterns, and processors and compilers choose different ones.
     if (Number.isNaN(value)) this.#view.setBigUint64(at, NAN_BITS, true);
   }
 
@@ -196,7 +197,9 @@ class Reader {
   }
 }
 
-/** What `structuredClone` keeps: maps, sets, dates, bigints and bytes too, but no cycles. */
+/**
+ * Stores plain data including maps, sets, dates, bigints and bytes. It rejects cycles and instances of other classes.
+ */
 // biome-ignore lint/suspicious/noExplicitAny: reason: it takes values of any type
 export const structured: Codec<any> = {
   encode: (value: unknown) => new Writer().write(value, 0).bytes,

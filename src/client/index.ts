@@ -1,4 +1,4 @@
-/** `synod/client`: the typed store and the recipes' handle over HTTP, without loading the engine; re-exports only. */
+/** The exports of `synod/client`: the remote client and the typed store, without the engine. */
 
 export { bytes, type Codec, json, type Schema, text } from '../api/codecs.ts';
 export { structured } from '../api/structured-codec.ts';

@@ -1,4 +1,4 @@
-/** Puts a monitor beside a handle, where its settings ask for one. */
+/** Attaches health monitoring to a handle, and opens the monitor's server if `monitorListen` is set. */
 
 import { MEMBERS_MAX } from '../base/limits.ts';
 import { type Address, type Config, formatAddress, isLoopback, type NodeConfig } from '../config/index.ts';
@@ -48,12 +48,12 @@ export async function startNodeMonitor(node: Node, config: NodeConfig): Promise<
       return Math.max(0, at);
     },
   };
-  // Scrapers come here, and want to know what happens at the clients' endpoint.
+  // Prometheus scrapes the monitor, so it must also export the client endpoint's metrics.
   const ownMetrics = node.clientUrl === undefined ? undefined : () => node.clientMetrics();
   await watch(node, config.monitorListen, source, { ownMetrics });
 }
 
-/** The node answers others that watch, also where it has no monitor of its own. */
+/** Every node answers its peers' status requests, even if it has no monitor itself. */
 function newsOf(node: Node, { directory }: NodeConfig, certificateEnd: () => number | null): PeerStatusExchange {
   const self = node.place;
   const hostOf = (member: number): string => node.entries.find(({ place }) => place === member)?.host ?? '';
@@ -72,14 +72,14 @@ function newsOf(node: Node, { directory }: NodeConfig, certificateEnd: () => num
   return news;
 }
 
-/** A page on loopback is there for this machine alone. */
+/** Returns the monitor's port for peers, or 0 if it listens on loopback and the peers are on other machines. */
 function portFor(host: string, url: string | undefined): number {
   if (url === undefined) return 0;
   const { hostname, port } = new URL(url);
   return isLoopback(hostname.replace(/^\[(.*)\]$/, '$1')) && !isLoopback(host) ? 0 : Number(port);
 }
 
-/** Opens a monitor; it closes with the handle. */
+/** Opens a monitor that closes with the handle. */
 export async function watch(
   handle: Cluster | Node,
   listen: Address | 'off',

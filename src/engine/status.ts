@@ -1,6 +1,4 @@
-/**
- * What `status()` tells: one plain object, read from shared memory without disturbing anybody.
- */
+/** Builds the result of `status()` from shared memory, without involving the workers. */
 
 import {
   type ClusterStatus,
@@ -35,7 +33,7 @@ import { logsOfWorker, preferredMember, type Topology } from './workers/topology
 
 const LOG_STATES = ['sound', 'full', 'slow', 'failed'] as const;
 
-/** What a status is made of: the handle's own parts. */
+/** The parts of a handle that a status is read from. */
 export interface StatusParts {
   durability: string;
   topology: Topology;
@@ -134,8 +132,8 @@ function describeSnapshot(status: StatusReader): SnapshotStatus {
 }
 
 /**
- * `logs`: for each of the worker's logs the status of its first group, which has the log's number; all groups of a log tell the same of
- * it. Of several logs the worst state counts, and the sum of the rest.
+ * Describes a worker. `logs` has one status block per WAL: that of its first group, whose number equals the WAL's.
+ * States and flush times are the worst of all WALs, and counters are summed.
  */
 function describeWorker(slot: WorkerSlot, logs: readonly StatusReader[]): WorkerStatus {
   const sum = (figure: (status: StatusReader) => number): number =>

@@ -1,8 +1,7 @@
 /**
- * Commands on their way to a state machine, and its replies on their way back: many at once, so that what happens per command is little.
+ * Buffers that pass commands to a state machine, and its replies back, in batches, to keep the cost per command low.
  *
- *   value | record | record | … ──gather──▶ GatheredCommands ──applyBatch──▶ ReplyRun | reply | reply | … ──▶ remembered as it stands
- *
+ *   value | record | record | … ──gather──▶ GatheredCommands ──applyBatch──▶ ReplyRun | reply | reply | … ──▶ reply store
  * @hot
  */
 
@@ -37,14 +36,14 @@ export class GatheredCommands implements CommandBatch {
   logTimeMs = 0;
   slot = 0;
   version = 0;
-  /** Where each command's session stands in the session table. */
+  /** The index of each command's session in the session table. */
   readonly places = new Int32Array(BATCH_COMMANDS_MAX);
 
   get isFull(): boolean {
     return this.count === BATCH_COMMANDS_MAX;
   }
 
-  /** Becomes a batch of one. */
+  /** Makes this a batch of one command. */
   take({ bytes, words, offset, length, session, number, logTimeMs, slot }: Command): void {
     this.bytes = bytes;
     this.words = words;
@@ -58,8 +57,8 @@ export class GatheredCommands implements CommandBatch {
   }
 
   /**
-   * Takes commands of one session as long as they follow each other: the first of them stands at `from` and has `number`. Returns where the first record
-   * begins that is something else, or finds no room.
+   * Adds consecutive commands of one session, starting with the record at `from`, whose request number is `number`.
+   * Returns the offset of the first record that does not continue the run or does not fit.
    */
   gather(from: number, end: number, place: number, number: number): number {
     const { words, offsets, lengths, sessions, numbers, places } = this;
@@ -71,7 +70,7 @@ export class GatheredCommands implements CommandBatch {
       const word = at >> 2;
       const size = words[word];
       const type = words[word + RECORD_TYPE_WORD];
-      // Whoever looks at the record next says what is wrong with it.
+      // A malformed record ends the run, and the applier reports it.
       if (type >>> RECORD_TYPE_SHIFT !== TYPE_COMMAND || size < COMMAND_HEADER_BYTES || size > end - at) break;
       if (words[word + COMMAND_SESSION_WORD] !== session) break;
       if (fromWords(words[word + COMMAND_NUMBER_LOW_WORD], type & COMMAND_NUMBER_HIGH_MASK) !== next) break;
@@ -89,17 +88,17 @@ export class GatheredCommands implements CommandBatch {
   }
 }
 
-/** Replies one behind the other, in the layout in which a session remembers them (replica/apply/reply-store). */
+/** Consecutive replies, in the layout in which a session stores them (replica/apply/reply-store). */
 export class ReplyRun implements Replies {
   readonly bytes: Uint8Array;
   readonly words: Int32Array;
-  /** Payload of the next reply. */
+  /** The offset of the next reply's payload. */
   offset = REPLY_HEADER_BYTES;
   readonly capacity = REPLY_BYTES_MAX;
   count = 0;
 
   constructor() {
-    // Addresses for the largest replies there can be; memory comes with those that are written.
+    // This reserves address space for the largest possible replies. Pages are committed only when they are written.
     const memory = new SharedArrayBuffer(RUN_REPLY_BYTES + BATCH_COMMANDS_MAX * (REPLY_BYTES_MAX + REPLY_HEADER_BYTES));
     this.bytes = new Uint8Array(memory);
     this.words = new Int32Array(memory);
@@ -127,11 +126,11 @@ export class ReplyRun implements Replies {
   }
 }
 
-/** Where machines put one reply, and one answer to a query, before it is copied: the groups of a thread share them. */
+/** Scratch buffers for one command reply and one query reply. All groups of a thread share them. */
 export interface ReplyMemory {
   reply: Uint8Array;
   answer: Uint8Array;
-  /** Made for the first machine that takes batches. */
+  /** Created when the first machine that takes batches needs it. */
   run?: ReplyRun;
 }
 
@@ -142,12 +141,12 @@ export function makeReplyMemory(): ReplyMemory {
   };
 }
 
-/** False for what a machine of the user may set besides: a fraction, a negative number, none at all. */
+/** Rejects invalid lengths that a user's machine may set: fractions, negative numbers and NaN. */
 export function isLength(length: number, capacity: number): boolean {
   return length >= 0 && length <= capacity && Number.isInteger(length);
 }
 
-/** Digest of everything so far and of one reply more: `length` bytes from `word` on. `seed` is what else counts of it. */
+/** Extends `digest` with one reply of `length` bytes at `word`. `seed` carries the reply's other attributes. */
 export function mixReply(digest: number, words: Int32Array, word: number, length: number, seed: number): number {
   let hash = Math.imul(digest ^ seed, 0x9e3779b1);
   const whole = length >> 2;

@@ -1,6 +1,6 @@
 /**
- * The smallest ready-made machine: one number. A command of 8 bytes adds its number (two words); any query tells it.
- * Reply: the number, two words.
+ * The smallest built-in machine, which holds one number. A command of 8 bytes (low and high word) adds to it. Commands
+ * and queries both reply with the current value in the same form.
  * @hot
  */
 

@@ -1,6 +1,6 @@
 /**
- * Loads a machine module by ready-made name, path or URL, and holds it to what the engine calls. Relative paths count from the
- * current directory.
+ * Loads a machine module by built-in name, path or URL, and checks that it has the methods that the engine calls.
+ * Relative paths are resolved against the current directory.
  */
 import { resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -76,12 +76,12 @@ export async function describeMachine(path: string, machineOptions?: unknown): P
 }
 
 const METHODS = ['apply', 'query', 'snapshot', 'restore'] as const;
-/** Shared libraries of the systems that have the addon. */
+/** The extensions of shared libraries on the platforms that have the addon. */
 const LIBRARY = /\.(so|dylib)$/;
-/** Two letters at least, so that a drive letter is no scheme. */
+/** A scheme has at least two letters, so that a Windows drive letter does not match. */
 const SCHEME = /^[a-z][a-z0-9+.-]+:/i;
 
-/** Rejects with ERR_SYNOD_MACHINE_MODULE; so does what it returns, where the machine lacks a method. */
+/** Rejects with ERR_SYNOD_MACHINE_MODULE. The returned factory throws the same code if the machine is invalid. */
 export async function loadMachine(name: string): Promise<MachineFactory> {
   const module = await importModule(name);
   const createMachine = module.createMachine ?? module.default?.createMachine;
@@ -98,7 +98,7 @@ export async function loadMachine(name: string): Promise<MachineFactory> {
   };
 }
 
-/** As a replica runs it: beside a machine that takes no kv commands stands one that does. */
+/** Loads a machine as a replica runs it: unless it accepts kv commands itself, it gets a kv sidecar. */
 export async function loadHostedMachine(
   name: string,
   { beganAsKv = false, machineOptions }: HostingOptions = {},
@@ -112,12 +112,12 @@ export async function loadHostedMachine(
     Object.assign(host(machineOptions === undefined ? options : { ...options, machineOptions }), { declared });
 }
 
-/** What `defineMachine` was given, where the module's default export is a machine that it made. */
+/** Returns the argument of `defineMachine` if the module's default export was made by it, and otherwise undefined. */
 export async function definitionOf(name: string): Promise<unknown> {
   return (await importModule(name)).default?.definition;
 }
 
-/** Loaded like the ready-made machines, which groups do not know. */
+/** The sidecar is imported on demand, like the built-in machines, so the replica code does not depend on kv. */
 interface Beside {
   withKvSidecar(create: MachineFactory, beganAsKv: boolean): MachineFactory;
 }
@@ -134,7 +134,7 @@ async function importModule(name: string): Promise<LoadedModule> {
   }
 }
 
-/** The machine of a shared library (native/include/synod_machine.h). */
+/** Opens the machine in a shared library (native/include/synod_machine.h). */
 function openLibrary(name: string, { openNative }: MachineOptions): StateMachine {
   const path = name.startsWith('file:') ? fileURLToPath(name) : resolve(name);
   const machine = openNative?.(path) ?? 'nothing here can open it';

@@ -1,7 +1,6 @@
 /**
- * A state machine in native code (native/include/synod_machine.h) as the engine sees every other one: commands go there in batches, and replies are
- * written where the engine reads them.
- *
+ * Adapts a native state machine (native/include/synod_machine.h) to the `StateMachine` interface. Commands are passed
+ * in batches, and replies are written directly to the engine's buffers.
  * @hot
  */
 
@@ -20,12 +19,14 @@ import {
 } from '../platform/memory/layout.ts';
 import { GatheredCommands, ReplyRun } from './command-batch.ts';
 
-/** Bytes of a chunk of an image: SYNOD_CHUNK_BYTES_MAX. */
+/** The maximum size of an image chunk: SYNOD_CHUNK_BYTES_MAX. */
 const CHUNK_BYTES = 1 << 21;
-/** What `restore` says while it has more to do: SYNOD_MORE. */
+/** Returned by `restore` while it has more to do: SYNOD_MORE. */
 const MORE = 1;
 const NOTHING = new Uint8Array(0);
-/** Memory for chunks is used again: with a new one for each image, thousands of small groups keep the garbage collector running. */
+/**
+ * Chunk buffers are reused. With a new one per image, thousands of small groups would keep the garbage collector busy.
+ */
 const idleChunks: Uint8Array[] = [];
 
 /** Indices into `#numbers`, which the addon shares. */
@@ -46,11 +47,11 @@ export class NativeMachine implements StateMachine {
   readonly #addon: MachineBinding;
   readonly #state: NativeMachineState;
   readonly #numbers = new Float64Array(NUMBERS);
-  /** Whose memory the addon knows. */
+  /** The batch and the reply buffer that are currently bound in the addon. */
   #batch: CommandBatch | undefined;
   #replies: Replies | undefined;
 
-  /** The image that was begun last. */
+  /** The serial number of the most recent image. */
   #image = 0;
 
   constructor(addon: MachineBinding, state: NativeMachineState) {
@@ -59,7 +60,7 @@ export class NativeMachine implements StateMachine {
     this.#numbers[DUE] = Number.POSITIVE_INFINITY;
   }
 
-  /** As of the last commands. */
+  /** The value is updated whenever commands are applied. */
   memoryShare(): number {
     return this.#numbers[SHARE];
   }
@@ -90,12 +91,15 @@ export class NativeMachine implements StateMachine {
     if (this.#numbers[RESULT] !== 0) throw failure('apply', this.#numbers[RESULT]);
   }
 
-  /** Before `applyRuns`: the sessions' ids and last numbers, which the addon reads and moves, room for runs, and how commands of another machine begin. */
+  /**
+   * Must be called before `applyRuns`. It shares the session ids and last request numbers, which the addon reads and
+   * advances, a buffer for runs, and the prefix of commands that belong to another machine.
+   */
   bindSessions(ids: Int32Array, last: Float64Array, runs: Int32Array, mark: Uint8Array): void {
     this.#addon.machineBindSessions(this.#state, ids, last, runs, mark);
   }
 
-  /** Applies the commands of a value that follow each other from byte `from` on; returns where it stopped. */
+  /** Applies a value's consecutive commands from byte `from`, and returns the offset at which it stopped. */
   applyRuns(batch: CommandBatch, replies: Replies, from: number, end: number, digest: number): number {
     if (batch !== this.#batch || replies !== this.#replies) this.#bind(batch, replies);
     const numbers = this.#numbers;
@@ -106,12 +110,12 @@ export class NativeMachine implements StateMachine {
     return next;
   }
 
-  /** `digest` of the last `applyRuns`, with its replies. */
+  /** The digest after the last `applyRuns`. */
   get digest(): number {
     return this.#numbers[DIGEST];
   }
 
-  /** Runs that it gave. */
+  /** The number of runs that the last `applyRuns` produced. */
   get runs(): number {
     return this.#numbers[RUNS];
   }
@@ -124,7 +128,7 @@ export class NativeMachine implements StateMachine {
     this.#replies = replies;
   }
 
-  /** For whoever has one command: the engine has batches. */
+  /** Applies a single command, as a store-backed machine does. The applier uses batches. */
   apply(command: Command, reply: Reply): void {
     single ??= { batch: new GatheredCommands(), replies: new ReplyRun() };
     const { batch, replies } = single;
@@ -145,7 +149,10 @@ export class NativeMachine implements StateMachine {
     reply.length = result;
   }
 
-  /** Answers records of queries as far as all goes well, and moves `places` on; returns how many. `answer`: room for one. */
+  /**
+   * Answers query records until one fails or does not fit, advances `places`, and returns the number answered. `answer`
+   * is a scratch buffer for one reply.
+   */
   queryRun(
     queries: Uint8Array,
     replies: Uint8Array,
@@ -161,7 +168,7 @@ export class NativeMachine implements StateMachine {
     return this.#addon.machineQueryRun(this.#state, queries, replies, answer, places, logTimeMs);
   }
 
-  /** The image begins now, not when its first chunk is asked for. */
+  /** The state is frozen by this call, not when the first chunk is requested. */
   snapshot(): Iterable<Uint8Array> {
     const result = this.#addon.machineFreeze(this.#state);
     if (result !== 0) throw failure('freeze', result);
@@ -193,7 +200,7 @@ export class NativeMachine implements StateMachine {
     this.#check(this.#addon.machineRestore(this.#state));
     const image = chunks[Symbol.iterator]();
     for (let next = image.next(); next.done !== true; next = image.next()) {
-      // Numbers in it stand at multiples of 8 from its begin.
+      // The machine expects the chunk to be 8-byte aligned.
       const isAligned = (next.value.byteOffset & 7) === 0;
       this.#check(this.#addon.machineRestore(this.#state, isAligned ? next.value : next.value.slice()));
       yield;
@@ -216,7 +223,10 @@ function failure(call: string, result: number): Error {
   return new Error(`${call} of the native machine returned ${result}`);
 }
 
-/** Opens machines in native code for one replica of a group: 'kv', or a shared library by its path. Says why where that cannot be. */
+/**
+ * Returns a function that opens a native machine for one replica: 'kv', or a shared library by path. On failure that
+ * function returns the reason.
+ */
 export function nativeOpener(addon: MachineBinding | undefined, groupId: number, replicaIndex: number) {
   return (name: string): StateMachine | string => {
     if (addon === undefined) return 'it needs the native addon, which is not there or switched off';

@@ -1,11 +1,11 @@
 /**
- * Bytes that this thread allocated between start and stop: heap in use at the end minus at the start, plus what each collection
- * in between freed. A bare difference lies as soon as one collection runs.
+ * Measures the bytes that this thread allocates: the growth of the used heap, plus what each collection freed
+ * meanwhile. The growth alone is wrong as soon as one collection runs.
  */
 import { GCProfiler, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
-/** Counts the commands of the same interval too, for a figure per command. */
+/** Also counts the commands of the interval, for a figure per command. */
 export class AllocationMeter {
   readonly #heap = new HeapMeter();
   #commandsAtStart = 0;
@@ -40,7 +40,7 @@ export class HeapMeter {
     this.#usedAtStart = getHeapStatistics().used_heap_size;
   }
 
-  /** Bytes allocated since `start`; 0 when it does not run. */
+  /** Returns the bytes allocated since `start`, or 0 if the meter is not running. */
   stop(): number {
     const profiler = this.#profiler;
     if (profiler === undefined) return 0;
@@ -58,7 +58,7 @@ export function freedBytes(collections: readonly Collection[]): number {
   return freed;
 }
 
-/** A full collection of this thread's garbage, so that memory can be measured: no flag of the process is needed. */
+/** Runs a full garbage collection in this thread, without requiring a command-line flag. */
 let collect: (() => void) | undefined;
 
 export function collectGarbage(): void {

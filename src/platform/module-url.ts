@@ -1,17 +1,21 @@
 /**
- * Where a module of this package is, for threads and machines that are loaded by name: compiled, or as source under a loader that takes types.
+ * Locates the modules of this package that threads and machines load by name, whether they are compiled or run as
+ * TypeScript under a loader.
  */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { SynodError } from '../base/errors.ts';
 
-/** `path` from the package's folder, without extension: `workers/group-worker`. Throws ERR_SYNOD_CONFIG inside a bundle, which has no such files. */
+/**
+ * `path` is relative to the package and has no extension, such as `workers/group-worker`. Throws ERR_SYNOD_CONFIG
+ * inside a bundle, where these files do not exist.
+ */
 export function moduleUrl(path: string): URL {
   return moduleUrlFrom(import.meta.url, path);
 }
 
-/** `here` is a module two folders below the package's; bundles that are no ES modules have none. */
+/** `here` is the URL of a module two directories below the package root. It is undefined in a CommonJS bundle. */
 export function moduleUrlFrom(here: string | undefined, path: string): URL {
   const extension = here?.endsWith('.ts') === true ? '.ts' : '.js';
   const url = here === undefined ? undefined : new URL(`../../${path}${extension}`, here);
@@ -22,7 +26,7 @@ export function moduleUrlFrom(here: string | undefined, path: string): URL {
   );
 }
 
-/** The package's folder: the nearest above that has a package.json. */
+/** Returns the nearest enclosing directory that has a package.json. */
 export function packageRoot(): string {
   let directory = dirname(fileURLToPath(import.meta.url));
   while (!existsSync(join(directory, 'package.json')) && dirname(directory) !== directory)

@@ -1,22 +1,22 @@
-/** What differs between the systems that Node runs on. */
+/** The differences between the operating systems that Node runs on. */
 import { constants, readFileSync, renameSync } from 'node:fs';
 
 const isWindows = process.platform === 'win32';
 
-/** A flush there needs a handle that may write; elsewhere a directory cannot be opened for writing. */
+/** Windows needs a writable handle to flush a directory. Other systems cannot open a directory for writing. */
 export const DIRECTORY_FLUSH_FLAGS = isWindows ? 'r+' : 'r';
 
-/** How what is written gets past every cache to the medium. */
+/** How written data gets through every cache to the storage device. */
 export interface MediumFlush {
-  /** A file that is opened with this flag is written through; 0 where a flush must follow. */
+  /** The open flag that makes writes durable, or 0 if each write must be followed by a flush. */
   openFlag: number;
-  /** What the system does then, for people. */
+  /** The name of the mechanism, for display. */
   means: string;
 }
 
 /**
- * The flag's presence proves nothing: macOS has it and leaves bytes in the drive's cache. libuv's fdatasync is F_FULLFSYNC there, and FlushFileBuffers
- * on Windows.
+ * The existence of O_DSYNC proves nothing: macOS has it but leaves data in the drive's cache. libuv implements
+ * fdatasync with F_FULLFSYNC on macOS and with FlushFileBuffers on Windows.
  */
 export function mediumFlushOf(platform: NodeJS.Platform): MediumFlush {
   if (platform === 'linux') return { openFlag: constants.O_DSYNC, means: 'O_DSYNC' };
@@ -27,8 +27,8 @@ export function mediumFlushOf(platform: NodeJS.Platform): MediumFlush {
 export const MEDIUM_FLUSH = mediumFlushOf(process.platform);
 
 /**
- * Opens a file for its holder alone, until the process ends, however it ends: libuv's UV_FS_O_EXLOCK, which node:fs does not name. On Windows the
- * handle shares nothing (EBUSY), on macOS it is O_EXLOCK with O_NONBLOCK (EAGAIN). Linux has none.
+ * Flags that open a file exclusively until the process ends, even by a crash. This is libuv's UV_FS_O_EXLOCK, which
+ * node:fs does not export. A second open fails with EBUSY on Windows and with EAGAIN on macOS. Linux has no such flag.
  */
 export const HOLD_FLAGS = holdFlagsOf(process.platform);
 
@@ -40,7 +40,10 @@ export function holdFlagsOf(platform: NodeJS.Platform): number | undefined {
 const RENAME_ATTEMPTS = 40;
 const RENAME_PAUSE_MS = 50;
 
-/** On Windows nothing takes the name of a file that somebody has open: a virus scanner, a backup, an editor. They let go soon. */
+/**
+ * Renames a file over another. Windows fails while a virus scanner, backup or editor has the target open, so it
+ * retries.
+ */
 export function renameOver(from: string, to: string, rename = renameSync, isPatient = isWindows): void {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -56,12 +59,12 @@ export function renameOver(from: string, to: string, rename = renameSync, isPati
 
 const nobody = new Int32Array(new SharedArrayBuffer(4));
 
-/** Holds the thread up: for the rare wait at a start, where nothing can go on anyway. */
+/** Blocks the thread. Use it only for rare waits at startup, when nothing else can proceed. */
 export function pause(milliseconds: number): void {
   Atomics.wait(nobody, 0, 0, milliseconds);
 }
 
-/** The file for a system. Alpine's C library, musl, takes none that was made for glibc; `maps` names the libraries of the process. */
+/** Returns the addon's file name for a system. musl cannot load a glibc build; `maps` lists the loaded libraries. */
 export function addonName(platform: string, arch: string, maps: string): string {
   const system = platform === 'linux' && maps.includes('/ld-musl-') ? 'linuxmusl' : platform;
   return `${system}-${arch}.node`;
@@ -76,10 +79,13 @@ function mappedFiles(): string {
   }
 }
 
-/** The file of this process' system. */
+/** The addon's file name for this process. */
 export const ADDON_NAME = addonName(process.platform, process.arch, mappedFiles());
 
-/** A field behind the name in the text of /proc/PID/stat, by its number in proc(5); empty where it is missing. The name may hold spaces and brackets. */
+/**
+ * Returns a field of /proc/PID/stat by its number in proc(5), or '' if it is missing. The command name, which precedes
+ * these fields, may contain spaces and parentheses.
+ */
 export function statField(stat: string, field: number): string {
   return stat.slice(stat.lastIndexOf(')') + 2).split(' ')[field - 3] ?? '';
 }

@@ -1,3 +1,5 @@
-/** `synod/testing`: a cluster whose time can be moved, and worlds of faults for a machine of one's own; re-exports only. */
+/**
+ * The entry point `synod/testing`: a test cluster whose time can be advanced, and fault simulation for user machines.
+ */
 export { type Fault, type Random, type SimulateOptions, type SimulateReport, simulate } from './simulate.ts';
 export { openTestCluster, type TimeMachine } from './test-cluster.ts';

@@ -1,6 +1,7 @@
 /**
- * Tries a machine on a simulated cluster, as many worlds as there are seeds, in this thread. Replicas crash and begin again from log and image, lose both, fall
- * silent, are cut off; frames get lost, clocks jump. Every replica must answer each command alike, and all must end in one state.
+ * Tests a machine on a simulated cluster in this thread, with one run per seed. Replicas crash and restart from their
+ * log and snapshot, lose both, stall and are partitioned; frames are lost, and log time jumps. All replicas must give
+ * the same reply to each command and end in the same state.
  */
 
 import { typedProtocol } from '../api/typed-protocol.ts';
@@ -13,29 +14,29 @@ import { type Failure, WatchedMachines } from './watched-machine.ts';
 export type Fault = 'crash' | 'disk' | 'snapshot' | 'partition' | 'loss' | 'delay' | 'clock';
 
 export interface Random {
-  /** Both included. */
+  /** Returns an integer from `min` to `max`, both inclusive. */
   readonly integer: (min: number, max: number) => number;
   readonly pick: <Value>(values: readonly Value[]) => Value;
   readonly chance: (share: number) => boolean;
 }
 
 export interface SimulateOptions<Command, State> {
-  /** A random command; nothing else may be random in it. */
+  /** Generates a command. It must take all its randomness from `random`, so that a seed reproduces the run. */
   command(random: Random): Command;
-  /** Must hold after every command on every replica; throws where it does not. */
+  /** Called after every command on every replica. It throws if the state is invalid. */
   invariant?(state: State): void;
-  /** How many worlds; 100 where nothing is said. */
+  /** The number of runs. The default is 100. */
   seeds?: number;
-  /** This world alone, as the error named it. */
+  /** Repeats only the run with this seed, as given in a failure's message. */
   seed?: number;
   replicas?: number;
-  /** All where nothing is said. */
+  /** The faults to inject. The default is all of them. */
   faults?: readonly Fault[];
   /** The previous version. Replicas start with it and are upgraded one at a time, so `command` must suit both. */
   upgradeFrom?: AnyMachine;
 }
 
-/** Shows that the run was not idle. */
+/** Counts the runs, commands and injected faults. */
 export interface SimulateReport {
   seeds: number;
   commands: number;
@@ -46,20 +47,24 @@ const ROUTING_KEY = 'key';
 const SEEDS = 100;
 const REPLICAS = 3;
 const COMMANDS_MAX = 60;
-/** Ticks under faults; afterwards all is healed, so that each world ends. */
+/** Faults are injected for this many ticks. Then all of them are healed, so that every run ends. */
 const FAULTY_TICKS = 300;
 const TICKS_MAX = 3000;
 const FAULT_TICKS_MAX = 20;
 const LOST_SHARE = 0.3;
 const JUMP_MS_MAX = 10_000_000;
-/** How often each strikes in a tick. */
+/** The probability of each fault per tick. */
 const SHARES = { crash: 0.04, disk: 0.02, snapshot: 0.1, partition: 0.04, loss: 0.04, delay: 0.04, clock: 0.04 };
 const FAULTS = Object.keys(SHARES) as readonly Fault[];
 
 // biome-ignore lint/suspicious/noExplicitAny: reason: a machine of any types
 type AnyMachine = Machine<any, any, any, any>;
 
-/** Rejects with the seed, the shortest history found that fails, and how to repeat it. */
+/**
+ * Runs a `defineMachine` machine under injected faults.
+ *
+ * @throws {Error} If a run fails. The message has the seed and the shortest failing list of commands that was found.
+ */
 export async function simulate<M extends AnyMachine>(
   machine: M,
   // biome-ignore lint/suspicious/noExplicitAny: reason: queries and replies do not matter here
@@ -80,7 +85,7 @@ export async function simulate<M extends AnyMachine>(
     const failure = run(tried, world, commands, report);
     if (failure !== undefined) throw failed(tried, world, commands, failure);
     report.seeds += 1;
-    // Others of the thread get their turn between two worlds.
+    // Yield to the event loop between runs.
     await new Promise((resolve) => setImmediate(resolve));
   }
   return report;
@@ -101,7 +106,7 @@ interface Tried {
   memory: SimulatedMemory;
 }
 
-/** One world; the same for the same seed and commands. Returns what went wrong in it. */
+/** Executes one run and returns its failure, if any. The same seed and commands inject the same faults. */
 function run(tried: Tried, seed: number, commands: readonly unknown[], report: SimulateReport): Failure | undefined {
   try {
     new World(tried, seed, commands, report).run();
@@ -122,7 +127,7 @@ class World {
   #tick = 0;
   #sent = 0;
   #isLossy = false;
-  /** What strikes for a while, and when that is over. */
+  /** The active faults, each with the tick at which it ends. */
   #present: { until: number; end(): void }[] = [];
 
   constructor({ machine, options, memory }: Tried, seed: number, commands: readonly unknown[], report: SimulateReport) {
@@ -181,7 +186,7 @@ class World {
     for (const fault of this.#present) fault.until = 0;
   }
 
-  /** Some of the commands that are left. */
+  /** Sends a few of the remaining commands. */
   #send(): void {
     const { lane } = this.#cluster;
     for (let count = this.#random.range(0, 3); count > 0 && this.#sent < this.#commands.length; count--) {
@@ -198,7 +203,7 @@ class World {
     const cluster = this.#cluster;
     const replica = this.#random.range(0, this.#replicas);
     const other = (replica + 1) % this.#replicas;
-    // One at a time may lose what it knows: the others have it.
+    // Only one replica at a time may lose its state, so that the others can restore it.
     if (this.#strikes('disk', cluster.isWhole && this.#replicas > 2)) {
       cluster.crash(replica);
       cluster.forget(replica);
@@ -239,7 +244,7 @@ class World {
   }
 }
 
-/** Leaves commands out for as long as it fails, and tells what is left. */
+/** Shrinks the list of commands while the run still fails, and returns an error that lists the rest. */
 function failed(tried: Tried, seed: number, commands: readonly unknown[], failure: Failure): Error {
   const unread = { seeds: 0, commands: 0, faults: emptyCounts() };
   let [left, { cause }] = [commands, failure];

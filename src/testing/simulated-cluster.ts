@@ -1,8 +1,8 @@
 /**
- * A cluster of one shard in one thread and in virtual time, of what the workers of a cluster in memory run: core, log, images, sessions, lanes. Only the
- * threads are left out, and links lose what they are told to.
+ * A cluster of one shard that runs in one thread and in virtual time. It uses the same consensus core, log, snapshots,
+ * sessions and lanes as an in-memory cluster, but has no threads, and its links can drop frames.
  *
- *   lane ─▶ leader ─▶ links ─▶ replicas ─▶ their machines         a replica that crashed begins again from its log and its newest image
+ *   lane ─▶ leader ─▶ links ─▶ replicas ─▶ machines         a crashed replica restarts from its log and newest snapshot
  */
 
 import { crc32c } from '../base/crc32c.ts';
@@ -30,15 +30,15 @@ import { snapshotChecksum } from '../storage/snapshot/format.ts';
 import { RingTransport } from '../transport/ring-transport.ts';
 import type { Failure } from './watched-machine.ts';
 
-/** Short waits make short worlds: a leader that vanished is replaced within ten ticks. */
+/** Short timeouts keep runs short: a lost leader is replaced within ten ticks. */
 const TIMING = { heartbeatTicks: 1, electionTimeoutTicks: 5, electionJitterTicks: 5, leaseMs: 0 };
 const LOG_BYTES = 1 << 25;
 const LANE_BYTES = 1 << 19;
-/** Of all replicas within one tick, at most. */
+/** The maximum number of event loop iterations per tick. */
 const TURNS_MAX = 64;
 const LANE_ID = 1;
 
-/** Links as the workers of a process have them, whose frames may get lost. */
+/** The in-process transport, with frame loss. */
 class LossyTransport extends RingTransport {
   readonly #loses: () => boolean;
 
@@ -52,22 +52,22 @@ class LossyTransport extends RingTransport {
   }
 }
 
-/** What the replicas of one world run, and what their links do. */
+/** The machine and the network behavior of one run. */
 export interface SimulatedWorld {
   seed: number;
   createMachine: MachineFactory;
-  /** Whether the next frame gets lost. */
+  /** Returns true if the next frame should be dropped. */
   loses?: () => boolean;
   /** Whether a replica may switch to the version of its code. The default is true. */
   maySwitch?: (replica: number) => boolean;
 }
 
-/** All that outlives the workers. It serves one world after the other: making it takes longer than most worlds. */
+/** The memory that outlives the workers. Runs reuse it, because allocating it takes longer than most runs. */
 export class SimulatedMemory {
   readonly config: Config;
   readonly topology: Topology;
   readonly births: WorkerDataFactory;
-  /** From each replica to the client. */
+  /** The completion ring from each replica to the client. */
   readonly completions: readonly SharedArrayBuffer[];
   readonly replies = makeReplyMemory();
   readonly #forgotten = new Set<number>();
@@ -85,14 +85,14 @@ export class SimulatedMemory {
     this.completions = hosted.map(() => createRing(this.config.completionBytes));
   }
 
-  /** Log and images of a replica are lost. */
+  /** Erases a replica's log and snapshots. */
   forget(replica: number): void {
     this.#forgotten.add(replica);
     for (const { volatileControl, images } of this.births.memory.workers[replica].flatMap(({ logs }) => logs))
       for (const memory of [volatileControl, ...[...images.values()].map(({ control }) => control)]) clear(memory);
   }
 
-  /** As if nobody had used it. */
+  /** Resets all memory for the next run. */
   wipe(): void {
     const { workers, status, snapshotTurn, innerLinks } = this.births.memory;
     const { hosted } = this.topology;
@@ -113,13 +113,13 @@ export class SimulatedCluster {
   readonly #world: SimulatedWorld;
   readonly #router: Router;
   readonly #clock: WorkerClock = { ms: new Float64Array(1), read: () => {}, countsSuspend: true };
-  /** Undefined while it is down. */
+  /** Each replica's scheduler; undefined while the replica is down. */
   readonly #hosts: (GroupScheduler | undefined)[];
-  /** Lives of each replica. */
+  /** The number of times that each replica has started. */
   readonly #lives: number[];
-  /** Of the one client. */
+  /** The lane of the only client. */
   readonly lane: LaneClient;
-  /** Up, but they do nothing. */
+  /** The replicas that are up but stalled. */
   readonly silent = new Set<number>();
   /** Why a replica of the shard stopped. */
   failure: Failure | undefined;
@@ -192,22 +192,22 @@ export class SimulatedCluster {
     this.#hosts[replica] = openHostedLog(data, log, 0, undefined, builder, transport, post).host;
   }
 
-  /** What it has in memory for itself is gone; its log and its images are there when it starts again. */
+  /** Discards the replica's in-memory state. Its log and snapshots remain for the next start. */
   crash(replica: number): void {
     this.#hosts[replica] = undefined;
   }
 
-  /** A replica that is down loses log and images, too. */
+  /** Erases the log and snapshots of a replica that is down. */
   forget(replica: number): void {
     this.#memory.forget(replica);
   }
 
-  /** True while each replica is up and knows what it ever knew. */
+  /** True if every replica is up and none is rejoining after losing its state. */
   get isWhole(): boolean {
     return this.#hosts.every((host) => host !== undefined && !groupOf(host).driver.replica.state.isRejoining);
   }
 
-  /** In both directions. */
+  /** Cuts or restores a link in both directions. */
   link(one: number, other: number, isUp: boolean): void {
     this.#memory.births.memory.innerLinks.set(one, other, isUp);
   }
@@ -221,7 +221,7 @@ export class SimulatedCluster {
     for (const host of this.#hosts) if (host !== undefined) groupOf(host).advanceLogTime(ms);
   }
 
-  /** Time passes, and whoever is neither down nor silent does what there is to do. */
+  /** Advances time by one tick, and runs every replica that is neither down nor stalled. */
   tick(): void {
     this.#clock.ms[0] += this.#memory.config.tickMs;
     const hosts = this.#hosts.filter(
@@ -238,7 +238,7 @@ export class SimulatedCluster {
     }
   }
 
-  /** True once every replica has applied all that any of them knows to be chosen. */
+  /** True once every replica has switched to its version and applied every slot that any of them knows to be chosen. */
   get isSettled(): boolean {
     const drivers = this.#hosts.map((host) => host && groupOf(host).driver);
     const chosen = Math.max(...drivers.map((driver) => driver?.replica.commitWatermark ?? 0));
@@ -250,6 +250,6 @@ export class SimulatedCluster {
 }
 
 const clear = (memory: SharedArrayBuffer): void => void new Uint8Array(memory).fill(0);
-/** What stands in a ring counts between its head and tail alone. */
+/** Resetting the head and the tail is enough to empty a ring. */
 const empty = (ring: SharedArrayBuffer): void => void new Uint8Array(ring, 0, RING_DATA_BYTES).fill(0);
 const groupOf = (host: GroupScheduler): GroupRunner => host.group(0) as GroupRunner;

@@ -1,4 +1,4 @@
-/** A real cluster in memory for tests of programs: small, quick to open and close, and its time can be moved. */
+/** A real in-memory cluster for application tests. It is quick to open and close, and its log time can be advanced. */
 
 import { type ByteHost, KvCalls, keysOfShards } from '../client/store/kv-calls.ts';
 import type { ClusterOptions } from '../config/index.ts';
@@ -7,11 +7,14 @@ import type { Cluster } from '../engine/cluster.ts';
 import { openCluster } from '../engine/open-cluster.ts';
 
 export interface TimeMachine {
-  /** Lets log time pass at once: times to live and leases run out, without sleeping. What is held is held by log time too: a holder learns of it as after a pause. */
+  /**
+   * Advances log time by `ms` milliseconds without sleeping, so that TTLs and leases expire. The holder of a lock or
+   * lease notices this as it would after a long pause.
+   */
   advance(ms: number): Promise<void>;
 }
 
-/** One replica and one shard, unless the options say more. */
+/** Opens an in-memory cluster. By default it has one replica and one shard. */
 export async function openTestCluster<M = unknown>(
   options: ClusterOptions = {},
 ): Promise<Opened<Cluster, M> & TimeMachine> {
@@ -24,7 +27,7 @@ export async function openTestCluster<M = unknown>(
 async function advanceAll(cluster: Cluster, ms: number): Promise<void> {
   const routing = await cluster.routing;
   await Promise.all(Array.from({ length: routing.shards }, (_, shard) => cluster.advanceLogTime(shard, ms)));
-  // A command that does nothing brings the new time to every replica; what is due goes before it.
+  // An empty command carries the new time to every replica, and due keys expire before it is applied.
   const calls = KvCalls.of(cluster as ByteHost);
   await Promise.all(keysOfShards(routing).map((key) => calls.atomic(key, { operations: [] })));
 }

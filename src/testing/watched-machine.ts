@@ -1,6 +1,6 @@
 /**
- * The machines of all replicas of a world under one eye. Whoever applies a command first says what its reply is; every other replica must give the same, now
- * and after it began again.
+ * Observes the machines of all replicas in a simulation. The first replica to apply a command sets the expected reply,
+ * and every other replica must give the same one, also after a restart.
  */
 
 import { isDeepStrictEqual } from 'node:util';
@@ -9,7 +9,7 @@ import type { TypedMachine } from '../machine/define-machine.ts';
 import { KvSidecar } from '../machine/kv/sidecar.ts';
 import type { MachineFactory } from '../machine/load.ts';
 
-/** Whatever was thrown. */
+/** Wraps a thrown value, which may itself be undefined. */
 export interface Failure {
   cause: unknown;
 }
@@ -17,13 +17,13 @@ export interface Failure {
 export class WatchedMachines {
   readonly #module: MachineModule;
   readonly #invariant: ((state: unknown) => void) | undefined;
-  /** By number of the command. */
+  /** The expected replies by request number. */
   readonly #replies = new Map<number, Uint8Array>();
-  /** Of the present life of each replica. */
+  /** Each replica's machine since its last start. */
   readonly #machines: { machine: StateMachine; own: TypedMachine }[] = [];
   /** The replicas that still start with the previous version of the machine. */
   readonly previous = new Map<number, MachineModule>();
-  /** The first thing that went wrong. */
+  /** The first failure of the run. */
   failure: Failure | undefined;
 
   constructor(module: MachineModule, invariant: ((state: unknown) => void) | undefined) {
@@ -70,7 +70,7 @@ export class WatchedMachines {
     if (Buffer.compare(reply, first) !== 0) throw differs(`the reply to command ${number}`);
   }
 
-  /** Throws where two replicas that applied the same commands are not in the same state. */
+  /** Throws if two replicas that applied the same commands have different states. */
   compareStates(): void {
     const [first, ...others] = this.#machines.map(({ machine, own }) => ({
       image: Buffer.concat(Array.from(machine.snapshot(), (chunk) => chunk.slice())),

@@ -1,6 +1,7 @@
-// What this addon knows of libfabric's binary interface (version FABRIC_1.3 of fi_getinfo, stable since library 1.9): layouts and
-// numbers, declared here so that nothing of libfabric is needed to build. Operations that are not called are `Unused` slots: only
-// their place matters. `test/native/fabric-abi.test.ts` compares all of it with the installed headers, where there are any.
+// The part of libfabric's ABI that the addon uses (symbol version FABRIC_1.3 of fi_getinfo, stable since libfabric
+// 1.9). It is declared here so that the build needs no libfabric headers. Operations that are never called are `Unused`
+// slots, of which only the position matters. `test/native/fabric-abi.test.ts` compares these declarations with the real
+// headers if they are installed.
 #pragma once
 #include <cstddef>
 #include <cstdint>
@@ -264,7 +265,7 @@ struct AddressVector {
   AvOps* ops;
 };
 
-// struct fi_context2: a provider's scratch space, behind every operation in flight.
+// struct fi_context2: the provider's scratch space for each operation in flight.
 struct Context {
   void* internal[8];
 };

@@ -14,9 +14,9 @@ namespace {
 
 constexpr int kErrorAvailable = 259;  // FI_EAVAIL
 constexpr int kWaitMs = 100;
-constexpr long kPauseUs = 200;       // between turns while the owners poll for themselves
-constexpr long kShortPauseUs = 20;   // providers without a descriptor to wait for, just after work
-constexpr long kLongPauseUs = 1000;  // and when nothing has come for a while
+constexpr long kPauseUs = 200;       // between iterations while the owners do their own polling
+constexpr long kShortPauseUs = 20;   // right after work, if the provider has no wait descriptor
+constexpr long kLongPauseUs = 1000;  // the same, after a period without work
 constexpr int kQuietTurns = 500;
 
 struct Choice {
@@ -109,7 +109,7 @@ void FabricDomain::add(const std::shared_ptr<FabricLink>& link) {
 
 void FabricDomain::nudge() {
   const uint64_t one = 1;
-  // A full counter wakes as well.
+  // A failed write means that the counter is full, which also wakes the thread.
   if (nudgeFd_ >= 0 && write(nudgeFd_, &one, sizeof one) < 0) return;
 }
 
@@ -161,14 +161,14 @@ void FabricDomain::waitForWork(const std::vector<std::shared_ptr<FabricLink>>& l
     if (fd == FabricLink::kMustNotWait) return isArmed ? void() : pauseUs(kPauseUs);
     if (fd >= 0 && count < 64) fds[count++] = {fd, POLLIN, 0};
   }
-  // The owners are awake and poll for themselves: this thread only sees to it that a busy owner loses nothing.
+  // The owners are awake and do their own polling. This thread only ensures progress while an owner is busy.
   if (!isArmed && !links.empty()) pauseUs(kPauseUs);
   ::poll(fds, count, kWaitMs);
   uint64_t nudges;
   if ((fds[0].revents & POLLIN) != 0 && read(nudgeFd_, &nudges, sizeof nudges) < 0) return;
 }
 
-// Nothing to wait for: look again, less and less often.
+// Without a descriptor to wait on, the thread polls, and does so less often when idle.
 void FabricDomain::rest(bool isArmed) {
   if (!isArmed) return pauseUs(kPauseUs);
   pauseUs(quietTurns_ < kQuietTurns ? kShortPauseUs : kLongPauseUs);
@@ -194,7 +194,8 @@ void FabricDomain::readEvents() {
   }
 }
 
-// Whoever cannot name a link that is being waited for is turned away: tokens travel over the authenticated sockets only.
+// A connection request is rejected unless it carries the token of a link that expects a peer. Tokens are exchanged only
+// over the authenticated sockets.
 void FabricDomain::onRequest(const ofi::EqCmEntry& entry, size_t length) {
   Nonce token{};
   std::vector<std::shared_ptr<FabricLink>> links;

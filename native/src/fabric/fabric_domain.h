@@ -1,10 +1,10 @@
-// A provider of libfabric, opened at one address: what all links over it share, and the thread that drives them.
+// A libfabric provider opened at one address: the state that its links share, and the thread that drives them.
 //
 //   thread: open, prove the fence ─▶ ready ─▶ event queue: connection requests by token, connected, shut down
 //                                        └─▶ each link: completions, arrivals ─▶ waker of its owner
 //
-// Software providers move nothing unless somebody polls, and connecting may take its time: both happen here, so that no call of
-// the owning thread waits for a peer.
+// Software providers make progress only when polled, and connecting can be slow. Both happen on this thread, so that
+// the owning thread never waits for a peer.
 #pragma once
 #include <atomic>
 #include <map>
@@ -26,11 +26,11 @@ enum class FenceProof { kUntested = 0, kProven = 1, kBroken = 2 };
 
 class FabricDomain : public std::enable_shared_from_this<FabricDomain> {
  public:
-  // `provider`: auto, verbs, efa, tcp or shm. `address`: numeric address of this host to listen at; empty = any.
+  // `provider` is auto, verbs, efa, tcp or shm. `address` is the numeric local address to listen on, or empty for any.
   FabricDomain(std::string provider, std::string address) : wanted_(std::move(provider)), address_(std::move(address)) {}
   ~FabricDomain() { close(); }
 
-  // Opens on a thread of its own; the waker is called when the state changed.
+  // Opens the provider on the domain's thread, and calls the waker when the state has changed.
   void start(std::shared_ptr<LoopWaker> waker);
   void close();
 
@@ -42,7 +42,7 @@ class FabricDomain : public std::enable_shared_from_this<FabricDomain> {
   bool hasMode(int bit) const { return (info_->domain->mrMode & bit) != 0; }
   FenceProof fence() const { return fence_; }
 
-  // What links use.
+  // Used by links.
   const FabricLibrary& library() const { return *library_; }
   const ofi::Info& info() const { return *info_; }
   ofi::Domain* domain() const { return domain_; }
@@ -50,12 +50,12 @@ class FabricDomain : public std::enable_shared_from_this<FabricDomain> {
   const std::string& listenAddress() const { return listenAddress_; }
   int waitObject() const { return waitObject_; }
   int registerMemory(void* bytes, size_t size, uint64_t access, ofi::MemoryRegion** region);
-  // Descriptor of memory that bursts are sent from; it is registered when it is first seen, as a whole.
+  // Gets the descriptor of a region from which bursts are sent. The whole region is registered on first use.
   int describeSource(const uint8_t* region, size_t size, void** descriptor);
   bool mayWaitFor(ofi::Fid* queue) { return fabric_->ops->tryWait(fabric_, &queue, 1) == 0; }
   void add(const std::shared_ptr<FabricLink>& link);
   void remove(FabricLink* link);
-  // Wakes the thread: there is something to do besides what it waits for.
+  // Wakes the thread for work that its descriptors do not signal.
   void nudge();
 
  private:
@@ -90,10 +90,10 @@ class FabricDomain : public std::enable_shared_from_this<FabricDomain> {
   std::atomic<bool> isStopping_{false};
   std::atomic<FabricState> state_{FabricState::kOpening};
   FenceProof fence_ = FenceProof::kUntested;
-  int eventFd_ = -1;  // of the event queue
-  int nudgeFd_ = -1;  // a link was added, or the end has come
+  int eventFd_ = -1;  // the event queue's wait descriptor
+  int nudgeFd_ = -1;  // signals a new link, a pending connect or shutdown
 
-  std::mutex mutex_;  // everything below
+  std::mutex mutex_;  // guards the members below
   std::string why_;
   std::vector<std::shared_ptr<FabricLink>> links_;
   struct Source {

@@ -8,7 +8,7 @@ namespace {
 
 constexpr uint32_t kCreditData = 1u << 31;
 constexpr uint32_t kBurstData = 0;
-constexpr double kUnfinishedMsMax = 2000;  // a burst that is not whole by then never will be
+constexpr double kUnfinishedMsMax = 2000;  // a burst that stays incomplete this long is corrupt
 constexpr int kErrorAvailable = 259;       // FI_EAVAIL
 
 double nowMs() {
@@ -17,7 +17,8 @@ double nowMs() {
   return now.tv_sec * 1e3 + now.tv_nsec / 1e6;
 }
 
-// Released position and its complement: eight bytes can arrive in two halves.
+// The released position and its complement. The complement detects a torn write, because eight bytes can arrive in two
+// halves.
 struct Credit {
   uint64_t released, inverse;
 };
@@ -74,7 +75,7 @@ int FabricLink::send(const BurstSource& source) {
   return 1;
 }
 
-// 0, -EAGAIN where the provider's queue is full, or another -errno. The slot is in use only after a 0.
+// Returns 0, -EAGAIN if the provider's queue is full, or another -errno. The slot is taken only on success.
 int FabricLink::write(Slot& slot, const iovec* vectors, void** descriptors, size_t count, uint64_t remoteOffset, uint32_t data) {
   size_t length = 0;
   for (size_t i = 0; i < count; i++) length += vectors[i].iov_len;
@@ -91,7 +92,7 @@ int FabricLink::write(Slot& slot, const iovec* vectors, void** descriptors, size
   return 0;
 }
 
-// The next slot in order, or null: what is in flight is released in the order in which it was sent.
+// Returns the next slot, or null if it is in use. Slots are released in the order in which they were sent.
 FabricLink::Slot* FabricLink::freeSlot() {
   Slot* slot = &slots_[nextSlot_];
   return slot->isInUse ? nullptr : slot;
@@ -101,7 +102,7 @@ int64_t FabricLink::poll(uint8_t* target, uint64_t size) {
   std::lock_guard<std::mutex> lock(mutex_);
   if (isClosed_ || memory_ == nullptr) return -ENOTCONN;
   progress();
-  // Doorbells of a connection come in order, so the first `arrivals_` bursts have landed.
+  // Doorbells arrive in order on a connection, so the first `arrivals_` bursts have landed.
   const uint64_t arrived = domain_->hasConnections() ? arrivals_ : 0;
   const int64_t filled = reader_.poll(target, size, arrived, false);
   if (filled < 0) return fail(static_cast<int>(filled));
@@ -137,7 +138,7 @@ bool FabricLink::isDue() {
   return isBlocked_ && findsRoom(blockedLength_);
 }
 
-// By the domain's thread: true when something moved.
+// Called by the domain's thread. Returns true if there was progress.
 bool FabricLink::work(bool* isArmed) {
   std::unique_lock<std::mutex> lock(mutex_, std::try_to_lock);
   if (!lock.owns_lock()) return true;
@@ -207,7 +208,8 @@ void FabricLink::settle() {
   }
 }
 
-// An eighth of the ring at a time: one small write for many bursts, and the sender always has room for the largest one.
+// Returns credit once an eighth of the ring has been read. One small write then covers many bursts, and the sender
+// still has space for the largest burst.
 void FabricLink::giveCredit() {
   if (reason_ != 0 || state_ != LinkState::kUp || reader_.released() - credited_ < own_.capacity / 8) return;
   Slot* slot = inFlight_ < slots_.size() ? freeSlot() : nullptr;
@@ -266,7 +268,8 @@ void FabricLink::close() {
   if (waker_) waker_->release();
 }
 
-// Where the fence is not proven, the addresses are never used again: what comes late meets no memory.
+// If the fence is not proven, the address range stays reserved and inaccessible, so that a late write cannot hit reused
+// memory.
 void FabricLink::giveUpMemory() {
   if (memory_ == nullptr) return;
   if (domain_->fence() == FenceProof::kProven) {

@@ -1,11 +1,11 @@
-// Link over a provider of libfabric: the peer writes bursts straight into this side's registered mailbox, and this side into the
-// peer's, from the very rings that hold them; no processor of the receiver takes part where the hardware is real.
+// A link over a libfabric provider. Each side writes bursts directly from its rings into the peer's registered mailbox.
+// With RDMA hardware, the receiver's CPU is not involved.
 //
 //   send ─▶ fi_writemsg {header slot, ring bytes} ─▶ peer's DATA, remote completion data as doorbell
 //   poll ─▶ completions: released sources, arrivals ─▶ MailboxReader ─▶ credit: 16 bytes into the peer's CREDIT
 //
-// A dead peer gives no completion on some providers: whoever owns the link needs timers. One mutex per link; the domain's thread
-// takes it only when it is free.
+// Some providers report no completion if the peer is dead, so the link's owner needs timeouts. Each link has one mutex.
+// When polling, the domain's thread takes it only if it is free.
 #pragma once
 #include <mutex>
 #include <vector>
@@ -15,18 +15,19 @@
 
 namespace synod {
 
-// What a peer needs to write here; goes over the authenticated sockets. Numbers in the byte order of the machines (little-endian).
+// What a peer needs in order to write to this mailbox. It is sent over the authenticated sockets, in the machines'
+// native byte order (little-endian).
 struct FabricOffer {
   uint32_t form;
   uint32_t addressLength;
   uint64_t base, key, capacity;
-  Nonce nonce;  // seeds the checksums of what is written here
-  Nonce token;  // names the connection
+  Nonce nonce;  // seeds the header checksums of bursts to this mailbox
+  Nonce token;  // identifies the connection
   char provider[16];
   uint8_t address[128];
 };
 constexpr uint32_t kOfferForm = 1;
-constexpr size_t kHeaderBytes = 64;  // of a slot: burst header or credit
+constexpr size_t kHeaderBytes = 64;  // per slot: a burst header or a credit
 
 class FabricLink : public Link {
  public:
@@ -35,9 +36,10 @@ class FabricLink : public Link {
 
   int create(uint64_t capacity);
   FabricOffer offer() const;
-  // The peer's offer, once. The dialler connects, with the token of the acceptor's offer; the acceptor waits for it. 0 or -errno.
+  // Accepts the peer's offer, once. The dialer connects with the token from the acceptor's offer, and the acceptor
+  // waits for it. Returns 0 or -errno.
   int meet(const FabricOffer& peer, bool isDialer);
-  // Closes endpoint and registration: nothing of the peer lands here any more, and the memory is still there to look at.
+  // Closes the endpoint and the registration, so that no further write from the peer lands. The memory stays readable.
   void fence();
   const uint8_t* memory() const { return memory_; }
 
@@ -51,7 +53,7 @@ class FabricLink : public Link {
   void close() override;
   int scribble(uint64_t offset, const uint8_t* bytes, uint32_t length) override;
 
-  // For the domain's thread.
+  // Called by the domain's thread.
   bool work(bool* isArmed);
   void connectIfDue();
   bool isExpecting(const Nonce& token);
@@ -59,12 +61,12 @@ class FabricLink : public Link {
   bool owns(ofi::Fid* endpoint);
   void onConnected();
   void onShutdown(int error);
-  // A descriptor to wait for, kNothingToWaitFor, or kMustNotWait: something happened since `work`.
+  // Returns a descriptor to wait on, kNothingToWaitFor, or kMustNotWait if something has happened since `work`.
   int prepareWait();
   static constexpr int kNothingToWaitFor = -1, kMustNotWait = -2;
 
  private:
-  // An operation in flight; the provider's context must come first.
+  // An operation in flight. The provider's context must be the first member.
   struct Slot {
     ofi::Context context;
     bool isInUse, isDone, isBurst;
@@ -99,7 +101,7 @@ class FabricLink : public Link {
   bool isBlocked_ = false;
   bool isClosed_ = false;
 
-  uint8_t* memory_ = nullptr;  // mailbox, then header slots
+  uint8_t* memory_ = nullptr;  // the mailbox, followed by the header slots
   size_t memorySize_ = 0;
   uint8_t* headers_ = nullptr;
   ofi::MemoryRegion* mailboxRegion_ = nullptr;

@@ -1,4 +1,4 @@
-// How a fabric link comes up: memory and registrations, the offer, the endpoint, the meeting.
+// Sets up a fabric link: memory and registrations, the offer, the endpoint and the connection.
 #include <cstdlib>
 #include <cstring>
 #include <sys/mman.h>
@@ -10,7 +10,7 @@ namespace synod {
 namespace {
 
 constexpr size_t kSlotsMax = 120;  // operations in flight
-constexpr size_t kReceives = 256;  // arrivals whose doorbells may wait: more than a peer has in flight
+constexpr size_t kReceives = 256;  // posted receives for doorbells; more than a peer has in flight
 
 }  // namespace
 
@@ -25,7 +25,7 @@ int FabricLink::create(uint64_t capacity) {
   receives_.resize(kReceives);
   if (getrandom(own_.nonce.bytes, sizeof(Nonce), 0) != sizeof(Nonce) || getrandom(own_.token.bytes, sizeof(Nonce), 0) != sizeof(Nonce)) return -EIO;
   reader_ = MailboxReader(memory_ + kMailboxData, capacity, own_.nonce.seed());
-  // Two registrations: the peer may write the mailbox, never the headers that go out.
+  // The registrations are separate, so that the peer can write to the mailbox but not to the outgoing headers.
   int rc = domain_->registerMemory(memory_, kMailboxData + capacity, ofi::kRemoteWrite | ofi::kWrite, &mailboxRegion_);
   if (rc == 0) rc = domain_->registerMemory(headers_, slots * kHeaderBytes, ofi::kWrite, &headerRegion_);
   if (rc == 0 && !domain_->hasConnections()) rc = openForDatagrams();
@@ -73,7 +73,7 @@ void FabricLink::connectIfDue() {
   if (!isConnectDue_.exchange(false)) return;
   std::lock_guard<std::mutex> lock(mutex_);
   if (isClosed_ || reason_ != 0) return;
-  // The provider's own description of this domain, with the peer's address: nothing is looked up.
+  // Reuses the provider's description of this domain with the peer's address, so no lookup is needed.
   ofi::Info* info = domain_->library().duplicateInfo(&domain_->info());
   if (info == nullptr) {
     fail(-ENOMEM);
@@ -117,7 +117,7 @@ void FabricLink::onConnected() {
 
 void FabricLink::onShutdown(int error) {
   std::lock_guard<std::mutex> lock(mutex_);
-  // What landed before is still there to be read.
+  // Bursts that landed before the shutdown can still be read.
   if (state_ == LinkState::kUp) progress();
   fail(error);
 }
@@ -155,7 +155,7 @@ int FabricLink::resolvePeer() {
   return 0;
 }
 
-// Arrivals with data consume a receive on hardware: there must always be one.
+// On hardware, each write with completion data consumes a posted receive, so one must always be available.
 int FabricLink::postReceives() {
   if ((domain_->info().mode & ofi::kRxCqData) == 0 && (domain_->info().rx->mode & ofi::kRxCqData) == 0) return 0;
   for (ofi::Context& context : receives_) {

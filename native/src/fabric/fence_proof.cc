@@ -1,7 +1,7 @@
-// The start-up proof of the fence: a link of the domain to itself, and a late write.
+// Checks at startup that fencing works, by connecting the domain to itself and attempting a late write.
 //
 //   writer ── burst ──▶ fenced: arrives
-//                       fence, register the same memory anew (the natural hand-over)
+//                       fence, then register the same memory again, as a new link would
 //   writer ── late write with the old key ──▶ must not land
 #include <chrono>
 #include <cstring>
@@ -30,8 +30,8 @@ bool turnUntil(int limitMs, Condition condition) {
 }  // namespace
 
 int FabricDomain::proveFence() {
-  // Within one process, providers without connections hand over pointers and may touch an endpoint that is gone: nothing is proven
-  // about them here, and their links never give an address to something else (FabricLink::giveUpMemory).
+  // Within one process, connectionless providers pass pointers and may touch an endpoint that is closed. They are not
+  // tested here. Instead, their links never release an address range for reuse (FabricLink::giveUpMemory).
   if (!hasConnections()) return 0;
   auto writer = std::make_shared<FabricLink>(shared_from_this(), nullptr);
   auto fenced = std::make_shared<FabricLink>(shared_from_this(), nullptr);

@@ -1,4 +1,4 @@
-// libfabric, found at run time: nothing is linked, so the addon loads where there is none.
+// libfabric is loaded at run time and not linked, so the addon also loads if it is not installed.
 #pragma once
 #include <string>
 
@@ -14,7 +14,8 @@ struct FabricLibrary {
   uint32_t (*libraryVersion)();
   const char* (*errorText)(int);
 
-  // The library, or null with the reason in `why`. Loaded once per process, after its environment was set.
+  // Returns the library, or null with the reason in `why`. It is loaded once per process, after its environment
+  // variables are set.
   static const FabricLibrary* load(std::string* why);
 };
 

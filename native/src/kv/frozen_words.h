@@ -1,7 +1,5 @@
-// A view of words as they were at one moment, read unit by unit while they change: twin of src/machine/kv/copy-on-write.
-//
-//   words   | read: changes freely | not read yet: keep(line) before its first change |
-//           0                 cursor                                                 end
+// A point-in-time view of memory that is read unit by unit while the memory changes. Port of
+// src/machine/kv/copy-on-write, which explains it.
 #pragma once
 #include <cstdint>
 #include <cstring>
@@ -24,7 +22,7 @@ class FrozenWords {
   bool isRead() const { return cursor_ >= end_; }
   int64_t bytesKept() const { return kept_ * kLineWords * 4; }
 
-  // The `count` words from `from` on are about to change.
+  // Must be called before `count` words at `from` change.
   void keep(int64_t from, int64_t count) {
     const int64_t end = from + count < end_ ? from + count : end_;
     for (int64_t at = from < cursor_ ? cursor_ : from & -kLineWords; at < end; at += kLineWords) {
@@ -37,7 +35,7 @@ class FrozenWords {
     }
   }
 
-  // Reads the next unit as it was; returns how many words.
+  // Reads the original contents of the next unit and returns their length in words.
   int64_t read(int32_t* unit) {
     const int64_t from = cursor_;
     const int64_t count = end_ - from < kUnitWords ? end_ - from : kUnitWords;
@@ -94,7 +92,7 @@ class FrozenWords {
   int64_t cursor_ = 0;
   int64_t kept_ = 0;
   int32_t free_ = kNone;
-  // A bit per line that is kept, the first kept line of each unit, and the lines.
+  // One bit per copied line, the first copied line of each unit, and the copies.
   std::vector<uint32_t> isKept_;
   std::vector<int32_t> heads_;
   std::vector<std::unique_ptr<Line[]>> slabs_;

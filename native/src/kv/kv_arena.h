@@ -1,4 +1,5 @@
-// The memory of the kv store's blocks: twin of src/machine/kv/arena, to the word. A block's address is its word; 0 means none.
+// Allocates the blocks of the kv store. Port of src/machine/kv/arena; before the first upgrade both choose the same
+// addresses. An address is a word index, and 0 means no block.
 #pragma once
 #include <cstdint>
 #include <memory>
@@ -12,7 +13,7 @@ namespace synod {
 
 class KvArena {
  public:
-  // Empty; false where the system has no addresses for it.
+  // Empties the arena. Returns false if its address space cannot be reserved.
   bool open() {
     frozen_.reset();
     end_ = kFirstBlock;
@@ -57,7 +58,7 @@ class KvArena {
     idle_ += classWords(sizeClass);
   }
 
-  // `count` words from `block` on are about to change.
+  // Must be called before `count` words at `block` change, so that a snapshot can copy them.
   void keep(int32_t block, int64_t count) {
     if (frozen_) frozen_->keep(block, count);
   }
@@ -66,7 +67,7 @@ class KvArena {
   void thaw() { frozen_.reset(); }
   FrozenWords* frozen() const { return frozen_.get(); }
 
-  // The words of an image come next, from address 0 on: `end` of them.
+  // Prepares for the `end` words of an image, which are loaded from address 0.
   bool clear(const int32_t* free, int64_t end) {
     if (end < 0 || end > kWordsMax || !open()) return false;
     for (int i = 0; i < kClasses; i++) free_[i] = free[i];
@@ -79,7 +80,7 @@ class KvArena {
   static constexpr int64_t kPageWords = 1 << 19;
   static constexpr int64_t kWordsMax = int64_t{1} << 31;
   static constexpr int64_t kFirstBlock = 1 << kClassMin;
-  // A machine that holds less has small pages: there may be thousands of them.
+  // A smaller arena does not use huge pages, because a process may have thousands of arenas.
   static constexpr int64_t kSmallWords = 1 << 17;
 
   // Free blocks are merged once they hold this many words and an eighth of the arena.
@@ -143,7 +144,7 @@ class KvArena {
     }
   }
 
-  // The rest of the last page becomes free blocks: the next block does not fit it.
+  // Releases the rest of the last page as free blocks, because the next block does not fit in it.
   void closePage() {
     const int64_t pageEnd = (end_ | (kPageWords - 1)) + 1;
     while (end_ < pageEnd) {
@@ -155,7 +156,7 @@ class KvArena {
 
   ReservedWords memory_;
   int64_t end_ = kFirstBlock;
-  // First free block of each size; word 1 of a free block names the next.
+  // The first free block of each size class. Word 1 of a free block links to the next.
   int32_t free_[kFineClasses] = {};
   // Words in those lists, without the ones that came with an image.
   int64_t idle_ = 0;

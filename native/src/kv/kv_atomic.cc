@@ -54,7 +54,7 @@ bool isCount(int64_t value, int64_t most) { return value >= 0 && value <= most; 
 
 uint8_t byteAt(const Text& text, int32_t index) { return reinterpret_cast<const uint8_t*>(text.words)[index]; }
 
-// A minus or none, and 1 to 16 digits; NaN for anything else, and beyond 2^53.
+// Parses an optional minus sign and 1 to 16 digits. Returns NaN for any other text or an unsafe integer.
 double readDecimal(const Text& text) {
   const double none = std::numeric_limits<double>::quiet_NaN();
   const bool isNegative = text.length > 0 && byteAt(text, 0) == '-';
@@ -89,7 +89,7 @@ void writeHex(int64_t number, uint8_t* to, int32_t digits) {
   for (int32_t i = digits - 1; i >= 0; i--, number >>= 4) to[i] = static_cast<uint8_t>("0123456789abcdef"[number & 15]);
 }
 
-// A whole number within 2^53 as digits.
+// The decimal text of a safe integer.
 struct Decimal {
   explicit Decimal(double number) {
     auto* bytes = reinterpret_cast<uint8_t*>(words);
@@ -199,7 +199,7 @@ bool KvAtomic::apply(const int32_t* words, int32_t length, double logTimeMs, Rep
   return !records_.isOutOfMemory;
 }
 
-// Block of the item's key, or 0.
+// The block of the item's key, or 0. A command also removes the key if it has expired.
 int32_t KvAtomic::find() {
   const KvKey key = KvStore::keyOf(items_.key.words, items_.key.length);
   hash_ = key.hash;
@@ -208,7 +208,7 @@ int32_t KvAtomic::find() {
   return block != 0 && records_.isExpired(block, logTimeMs_) ? 0 : block;
 }
 
-// Notes the places of the checks that do not hold; returns how many.
+// Writes the indexes of the failed checks to the reply and returns their number.
 int32_t KvAtomic::check() {
   int32_t failed = 0;
   items_.rewind();
@@ -270,7 +270,7 @@ int32_t KvAtomic::last() {
   return 0;
 }
 
-// True where everything that is added to is a number, and so is the sum.
+// True if every INCREMENT and TAKE of the branch finds a number, and every increment gives a safe integer.
 bool KvAtomic::areNumbers(int32_t skipped, int32_t count) {
   items_.rewind();
   items_.skip(items_.checks + skipped);
@@ -449,7 +449,7 @@ void KvAtomic::operateOn(int32_t block) {
   }
 }
 
-// All changes of a command have one revision.
+// Returns the command's revision, which the first change allocates.
 double KvAtomic::change() {
   if (!hasChanged_) records_.revision += 1;
   hasChanged_ = true;
@@ -475,7 +475,7 @@ void KvAtomic::remove(int32_t block, int32_t hash) {
   records_.forget(block, hash, kChangeDelete);
 }
 
-// By what stands there now: a number that this very command made something else of stays what it is.
+// Validates again, because an earlier operation of the same command may have replaced the number.
 void KvAtomic::increment(int32_t block) {
   const double sum = numberIn(block) + items_.operand;
   if (!isSafeInteger(sum)) {
@@ -520,7 +520,7 @@ void KvAtomic::take(int32_t block) {
   write(isThere ? kOk : kNotFound, revision, left.text());
 }
 
-// Deletes the keys of a range, some at once, and says where to go on.
+// Deletes up to kExpiriesMax keys of a range. The result has the count and the first remaining key.
 void KvAtomic::clear() {
   KvStore& store = records_.store;
   const Text end = items_.value;
@@ -542,7 +542,7 @@ void KvAtomic::clear() {
   write(kOk, count, isInside(block) ? store.key(block) : Text{nullptr, 0});
 }
 
-// The result of an operation on a key: its revision, and its value where that was asked for.
+// Writes an operation's result: the key's revision and, if `hasValue` is set, its value.
 void KvAtomic::answer(KvStatus status, int32_t block, bool hasValue) {
   const KvStore& store = records_.store;
   const Text value = hasValue && block != 0 ? store.value(block) : Text{nullptr, 0};

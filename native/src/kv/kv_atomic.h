@@ -1,6 +1,7 @@
-// One command of several operations on the keys of an upgraded kv machine: twin of src/machine/kv/transaction, layout in src/machine/kv/protocol/layout.
+// Applies an ATOMIC command or query. Port of src/machine/kv/transaction; src/machine/kv/protocol/layout has the
+// format.
 //
-//   all checks -> which branch -> are all its numbers numbers? -> its operations, under one revision
+//   evaluate the checks -> validate the numbers of the chosen branch -> apply its operations under one revision
 #pragma once
 #include <cstdint>
 
@@ -9,7 +10,7 @@
 
 namespace synod {
 
-// Walks over the checks and operations of such a command.
+// Iterates over the checks and operations of a command.
 class KvItems {
  public:
   // Validates a whole command. `isLatest` allows the items of version 3, and `isQuery` forbids writes.
@@ -20,7 +21,7 @@ class KvItems {
   void skip(int32_t count) {
     for (int32_t i = 0; i < count; i++) next();
   }
-  // Goes to the next item; false where it is malformed.
+  // Advances to the next item. Returns false if it is malformed.
   bool next();
 
   int32_t checks = 0;
@@ -49,7 +50,7 @@ class KvAtomic {
  public:
   explicit KvAtomic(KvRecords* records) : records_(*records) {}
 
-  // False where there is no memory left.
+  // Returns false if memory is exhausted.
   bool apply(const int32_t* words, int32_t length, double logTimeMs, Reply* reply, bool isQuery = false);
 
  private:

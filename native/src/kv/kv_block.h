@@ -1,7 +1,7 @@
-// How a key lies in the kv store's arena: twin of src/machine/kv/block.
+// The layout of a key in the arena. Port of src/machine/kv/block.
 //
-//   block  | SIZES | VALUE_LENGTH | REVISION x2 | key words | value words | ... | EXPIRY x2 where it EXPIRES |
-//   SIZES  | EXPIRES, 1 bit | key length | size class, 8 bits |           the expiry stands in the block's last two words
+//   block  | SIZES | VALUE_LENGTH | REVISION x2 | key words | value words | ... | EXPIRY x2, if EXPIRES is set |
+//   SIZES  | EXPIRES, 1 bit | key length | size class, 8 bits |
 #pragma once
 #include <algorithm>
 #include <cmath>
@@ -17,7 +17,7 @@ constexpr int32_t kBlockHeaderWords = 4;
 constexpr int32_t kExpires = 1 << 30;
 constexpr int32_t kExpiryWords = 2;
 
-// Smallest block: 2^4 words. Classes below 32 are powers of two, the only ones that images of version 2 know; those above lie between them.
+// The smallest block has 2^4 words. Classes below 32 are powers of two, and images of version 2 support only these.
 constexpr int32_t kClassMin = 4;
 constexpr int32_t kClasses = 32;
 constexpr int32_t kFineClasses = 4 * kClasses;
@@ -39,7 +39,7 @@ inline int32_t classOf(int32_t words, bool isFine) {
   return power;
 }
 
-// The number whose words are `low` and `high`, as JavaScript computes it: beyond 2^53 it is rounded.
+// Combines two words as JavaScript does, rounding beyond 2^53.
 inline double numberOf(int32_t low, int32_t high) { return high * 4294967296.0 + static_cast<uint32_t>(low); }
 inline double numberAt(const int32_t* words) { return numberOf(words[0], words[1]); }
 
@@ -53,20 +53,20 @@ inline bool isSafeInteger(double value) { return std::fabs(value) <= 90071992547
 
 constexpr int32_t wordsOf(int32_t bytes) { return static_cast<int32_t>((static_cast<int64_t>(bytes) + 3) >> 2); }
 
-// The first `length & 3` bytes of a word, the rest zero.
+// Keeps the first `length & 3` bytes of a word and zeroes the rest.
 inline int32_t lastWord(int32_t word, int32_t length) { return word & ((1 << (8 * (length & 3))) - 1); }
 
 inline int32_t blockWords(int32_t keyLength, int32_t valueLength) {
   return kBlockHeaderWords + wordsOf(keyLength) + wordsOf(valueLength);
 }
 
-// Bytes that stand somewhere: a key, or a value.
+// A view of the bytes of a key or a value.
 struct Text {
   const int32_t* words;
   int32_t length;
 };
 
-// By their bytes; below 0 where the first comes first.
+// Compares bytewise and returns a negative number if the first sorts first.
 inline int32_t compare(const Text& one, const Text& other) {
   const int order = memcmp(one.words, other.words, static_cast<size_t>(std::min(one.length, other.length)));
   return order != 0 ? order : one.length - other.length;
@@ -76,7 +76,7 @@ inline bool areEqual(const Text& one, const Text& other) {
   return one.length == other.length && memcmp(one.words, other.words, static_cast<size_t>(one.length)) == 0;
 }
 
-// Copies in whole words; bytes behind the last one become zero.
+// Copies whole words and zeroes the padding of the last one.
 inline void copyText(const Text& text, int32_t* to) {
   const int32_t count = wordsOf(text.length);
   memcpy(to, text.words, static_cast<size_t>(count) * 4);

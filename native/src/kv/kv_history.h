@@ -1,7 +1,6 @@
-// The newest changes of a kv machine, for watches: twin of src/machine/kv/history. A ring of words that grows, then forgets its oldest changes.
+// The most recent changes of a kv machine, which watches read. Port of src/machine/kv/history. The ring grows to its
+// limit and then drops its oldest changes.
 //
-//   words   ... | forgotten | change | change |          positions rise for ever; a word stands at its position modulo the capacity
-//                         head              tail
 //   change  KIND | KEY_LENGTH << 8 | VALUE_LENGTH | revision x2 | key | value
 #pragma once
 #include <cstdint>
@@ -17,7 +16,7 @@ enum Change : int32_t { kChangePut = 1, kChangeDelete, kChangeExpiry };
 
 class KvHistory {
  public:
-  // Revision of the last change that was forgotten; changes after it are known.
+  // The revision of the last dropped change. All later changes are available.
   double floor = 0;
 
   int64_t bytes() const { return 4 * (tail_ - head_); }
@@ -40,7 +39,7 @@ class KvHistory {
     put(value);
   }
 
-  // Answers the changes after a revision, without the first `skip` of them, as far as they fit. The caller writes the head of the answer.
+  // Writes as many changes after a revision as fit, omitting the first `skip`. The caller writes the head of the reply.
   void read(double after, int32_t skip, Reply* reply) const {
     const int64_t room = reply->capacity < kRangeBytesMax ? reply->capacity : kRangeBytesMax;
     int64_t at = seek(after);
@@ -93,19 +92,19 @@ class KvHistory {
     reply->length = length;
   }
 
-  // All of it in one piece, for an image.
+  // Copies the whole history into one vector, for an image.
   std::vector<int32_t> all() const {
     std::vector<int32_t> words(static_cast<size_t>(tail_ - head_));
     copy(head_, tail_ - head_, words.data());
     return words;
   }
 
-  // Words of the change that begins at `words`.
+  // The size in words of the change at `words`.
   static int64_t sizeOf(const int32_t* words) {
     return kHeaderWords + wordsOf(static_cast<int32_t>(static_cast<uint32_t>(words[0]) >> 8)) + wordsOf(words[1]);
   }
 
-  // Takes over whole changes of an image.
+  // Appends the changes in a chunk of an image.
   void load(const int32_t* words, int64_t count) {
     for (int64_t at = 0; at < count; at += sizeOf(words + at)) {
       const int32_t* change = words + at;
@@ -120,7 +119,7 @@ class KvHistory {
   static constexpr int64_t kWordsMin = 1 << 10;
   static constexpr int64_t kMarkWords = 1 << 10;
 
-  // Says which revision stands where, so that a watcher's place is found at once.
+  // Maps a revision to a position, so that a cursor is found by binary search.
   struct Mark {
     int64_t position;
     double revision;
@@ -163,7 +162,7 @@ class KvHistory {
     for (int64_t i = 0; i < count; i++) to[i] = wordAt(position + i);
   }
 
-  // Makes room for so many words: the ring grows, or the oldest changes go.
+  // Makes space for `count` words by growing the ring or dropping the oldest changes.
   void reserve(int64_t count) {
     while (tail_ - head_ + count > kWordsMax) forget();
     while (tail_ - head_ + count > mask() + 1) {

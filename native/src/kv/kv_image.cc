@@ -68,7 +68,7 @@ const std::vector<int32_t>& KvImage::read() {
   return chunk_;
 }
 
-// Where all has changed, each chunk would pass over all of it again: the next one begins where this one ends.
+// Resumes where the last chunk ended. Otherwise every chunk would scan all changed keys again.
 void KvImage::readKeys() {
   seekNext();
   mergeKeys();

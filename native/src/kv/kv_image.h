@@ -1,8 +1,6 @@
-// The image of an upgraded kv machine (version 3, src/machine/kv/protocol/layout): all keys in their order as of one moment, read chunk by chunk while they
-// change. A key that was not read yet is written down aside before its first change; reading merges both.
-//
-//   store   a b c | d e f g ...       aside   e as it was        next:  d from the store, e from aside, f from the store ...
-//                 last key read
+// Writes and loads the image of an upgraded kv machine. Port of src/machine/kv/image. The image has all keys in order
+// as of one moment. An unread key is copied aside before its first change, and reading merges these copies with the
+// unchanged keys.
 #pragma once
 #include <cstdint>
 #include <map>
@@ -36,7 +34,7 @@ class KvImage final : public BlockWatcher {
   void readKeys();
   void seekNext();
   void mergeKeys();
-  // The next block from the store's place on that stands as it did, or 0.
+  // The next unchanged block at or after the store's cursor, or 0.
   int32_t nextUnchanged();
   bool isUnchanged(int32_t block) const { return store_.revision(block) <= revision_ && (aside_.empty() || aside_.count(textOf(block)) == 0); }
   std::string textOf(int32_t block) const {
@@ -45,35 +43,35 @@ class KvImage final : public BlockWatcher {
   }
 
   KvStore& store_;
-  // Keys with a later one have changed since.
+  // The revision at the start. A key with a higher one has changed since.
   const double revision_;
   Words history_;
   size_t historyRead_ = 0;
   bool isHeadRead_ = false;
   Words chunk_;
-  // Keys as they were.
+  // The old records of keys that changed before they were read.
   std::map<std::string, Words> aside_;
   int64_t bytesKept_ = 0;
-  // The last key that was read; nothing before the first one.
+  // The last key that was read; empty before the first.
   std::string last_;
-  // The first key that may still stand as it did: what lies before it is read, aside, or newer.
+  // The first key that may be unchanged and unread. Earlier keys were read, copied aside or written later.
   std::string next_;
   bool isStoreRead_ = false;
 };
 
-// Brings an image into empty records, chunk by chunk.
+// Loads an image into empty records, chunk by chunk.
 class KvImageLoader {
  public:
   explicit KvImageLoader(KvRecords* records) : records_(*records) {}
-  // The first chunk.
+  // Loads the first chunk.
   void begin(const int32_t* head);
-  // False where it is none of the image, or there is no memory left.
+  // Returns false if the chunk does not belong to the image or memory is exhausted.
   bool load(const int32_t* words, int64_t count);
   bool isWhole() const { return historyBytes_ == 0 && keys_ == 0; }
 
  private:
   KvRecords& records_;
-  // What is still to come.
+  // The history bytes and keys that remain to be loaded.
   int64_t historyBytes_ = 0;
   int64_t keys_ = 0;
 };

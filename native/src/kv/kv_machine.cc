@@ -1,7 +1,5 @@
-// The ready-made key-value machine: twin of src/machine/kv/machine. Commands come in batches; what each will touch is on its way while those before it are applied,
-// so that the processor hardly waits for memory.
-//
-//   all commands: read, hash, fetch place in the table      then command i + ahead: fetch block      i: apply
+// The built-in key-value machine. Port of src/machine/kv/machine. It first hashes all commands of a batch and
+// prefetches their table slots, then prefetches the block of each command while it applies earlier ones.
 #include "kv_machine.h"
 
 #include <algorithm>
@@ -22,7 +20,7 @@ namespace {
 
 enum Op : int32_t { kPut = 1, kGet, kDelete, kSwap, kIncrement, kUpgrade, kAtomicOp };
 
-// Commands between two steps: what the first one fetches has come by then.
+// A block is prefetched this many commands before it is needed.
 constexpr int32_t kAhead = 8;
 constexpr int32_t kHeaderBytes = 8;
 constexpr int32_t kOperandBytes = 8;
@@ -35,26 +33,26 @@ constexpr int32_t kUpgradeVersion = 2;
 constexpr int32_t kLatestVersion = 3;
 // Reply space reserved for each later command of a run: its length and the longest reply that is written unchecked.
 constexpr int64_t kRunReserveBytes = 32;
-// Where the first item of a command of several operations has its key, in words.
+// The word offsets of the first item of an ATOMIC command and of its key.
 constexpr int32_t kFirstItem = 4;
 constexpr int32_t kFirstItemKey = 10;
 
-// Image of a machine that was not upgraded: version, revision x2, the store's head; then its memory as it is.
+// The image before the first upgrade: version, revision x2, the store's head, and a dump of its memory.
 constexpr int32_t kDumpVersion = 2;
 constexpr int32_t kDumpHeadWords = 3 + KvStore::kHeadWords;
 
 struct Parsed {
   const int32_t* words;
   int32_t length;
-  // 0 where the command is too short to have one: nothing of it may be read then, not even its first word.
+  // 0 if the command is shorter than a header. Not even its first word may be read then.
   int32_t op;
-  // Neither is set where the command is malformed.
+  // `key` and `value` are unset if the command is malformed.
   KvKey key;
   Text value;
   bool isMalformed;
 };
 
-// Field by field into its place: a copy of the whole would wait for these stores.
+// Writes the fields in place, because copying a finished struct would stall on these stores.
 inline void parse(const uint8_t* bytes, int32_t length, Parsed* command) {
   const auto* words = reinterpret_cast<const int32_t*>(bytes);
   const int32_t first = length < kHeaderBytes ? 0 : words[0];
@@ -79,7 +77,7 @@ Parsed parse(const uint8_t* bytes, int32_t length) {
   return command;
 }
 
-// Hash of the first key that a command names; any number where it names none.
+// The hash of a command's first key, or an arbitrary number if it has none.
 int32_t firstHash(const Parsed& command) {
   if (!command.isMalformed) return command.key.hash;
   if (command.op != kAtomicOp || command.length < 4 * kFirstItemKey) return 0;
@@ -110,7 +108,7 @@ class KvMachine {
       if (next < 0) continue;
       Reply reply{reinterpret_cast<int32_t*>(replies->next), SYNOD_REPLY_BYTES_MAX, 0};
       if (!applyOne(parsed[next], commands.log_time_ms, &reply, false) || records_.isOutOfMemory) return kFailed;
-      // Thousands of long values in one answer may be longer than 32 bits tell.
+      // The length of a reply with thousands of long values may exceed 32 bits.
       synod_end_reply(replies, static_cast<int32_t>(std::min(reply.length, kTooLong)));
     }
     return 0;
@@ -205,7 +203,7 @@ class KvMachine {
     return records_.store.clear(words + 3);
   }
 
-  // False where there is no memory left.
+  // Returns false if memory is exhausted.
   bool applyOne(const Parsed& command, double logTimeMs, Reply* reply, bool isNested) {
     if (records_.isUpgraded) {
       records_.elapse(logTimeMs);
@@ -322,8 +320,8 @@ class KvMachine {
     return true;
   }
 
-  // The key's block with a value and the next revision; made when `found` is 0. The value is copied in whole words, as the twin does: what stands behind the
-  // command in its last word is in an image of version 2.
+  // Stores a value under the next revision, creating the block if `found` is 0. It copies whole words as the TypeScript
+  // machine does, because the padding appears in images of version 2.
   int32_t write(const Parsed& command, int32_t found, const Text& value) {
     KvStore& store = records_.store;
     const int32_t block =
@@ -341,7 +339,7 @@ class KvMachine {
     return true;
   }
 
-  // The whole length even where the value does not fit.
+  // Reports the full length even if the value does not fit.
   bool get(Reply* reply, int32_t block) const {
     head(reply, block == 0 ? kNotFound : kOk, block);
     if (block == 0) return true;
@@ -355,7 +353,8 @@ class KvMachine {
   KvAtomic atomic_{&records_};
   KvRange range_{&records_};
   KvOnce once_{&records_};
-  // Of an upgraded machine; else the store's view, behind this head.
+  // The snapshot in progress after the first upgrade. Before it, a snapshot is `dumpHead_` followed by the store's
+  // view.
   std::unique_ptr<KvImage> image_;
   int32_t dumpHead_[kDumpHeadWords] = {};
   bool isDumpBegun_ = true;

@@ -1,13 +1,13 @@
-// The ready-made key-value machine behind the interface of every native machine.
+// Exposes the built-in key-value machine through the interface of native machines.
 #pragma once
 #include "synod_machine.h"
 
 namespace synod {
 
 const synod_machine* kvMachine();
-// Which part of the memory that there can be one of its machines uses, 0 to 1.
+// The used share of a machine's address space, from 0 to 1.
 double kvMemoryShare(void* machine);
-// These queries come next, BATCH_COMMANDS_MAX at most: the memory of their keys is fetched together.
+// Prefetches the keys of up to BATCH_COMMANDS_MAX upcoming queries.
 void kvPrefetch(void* machine, const uint8_t* bytes, const int32_t* offsets, const int32_t* lengths, int32_t count);
 
 }  // namespace synod

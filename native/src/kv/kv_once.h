@@ -14,7 +14,7 @@ class KvOnce {
   static constexpr int32_t kIdempotentOp = 11;
   static constexpr int32_t kRunOp = 12;
   static constexpr int32_t kHeaderBytes = 24;
-  // Of IDEMPOTENT and of RUN.
+  // The header size of IDEMPOTENT and RUN.
   static constexpr int32_t kLongHeaderBytes = 40;
 
   explicit KvOnce(KvRecords* records) : records_(*records) {}

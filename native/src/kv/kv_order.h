@@ -1,6 +1,5 @@
-// Blocks in an order, for ranges and for what is due: a row of leaves with up to 256 blocks each, like src/machine/kv/ordered-index.
-//
-//   leaves   [a c d ...] [k l ...] [p r s ...]          place = leaf and index, left where `seek` found it
+// A sorted index of blocks: an array of leaves with up to 256 blocks each, and a cursor. Port of
+// src/machine/kv/ordered-index.
 #pragma once
 #include <algorithm>
 #include <cstdint>
@@ -13,8 +12,8 @@ class KvOrder {
  public:
   int64_t count() const { return count_; }
 
-  // The first place whose block does not come before what is sought, which says by `compare(block)` how it stands to a block (below 0: before it).
-  // True where they are equal.
+  // Moves the cursor to the first block at or after a key and returns true on an exact match. `compare(block)` is
+  // negative if the key sorts before the block.
   template <class Compare>
   bool seek(const Compare& compare) {
     size_t low = 0;
@@ -47,13 +46,13 @@ class KvOrder {
     index_ = 0;
   }
 
-  // Behind the last block.
+  // Moves the cursor past the last block.
   void last() {
     leaf_ = leaves_.size() - 1;
     index_ = leaves_[leaf_]->size;
   }
 
-  // The block at the place, or the next one where it stands behind a leaf; 0 behind the last.
+  // The block at the cursor, or 0 at the end. A cursor past the end of a leaf advances to the next leaf.
   int32_t block() {
     if (index_ < leaves_[leaf_]->size) return leaves_[leaf_]->blocks[index_];
     if (leaf_ + 1 >= leaves_.size()) return 0;
@@ -64,7 +63,7 @@ class KvOrder {
 
   void next() { index_ += 1; }
 
-  // Goes one block back and returns it; 0 where there is none before.
+  // Moves the cursor back and returns that block, or 0 at the start.
   int32_t previous() {
     if (index_ == 0) {
       if (leaf_ == 0) return 0;
@@ -75,14 +74,14 @@ class KvOrder {
     return leaves_[leaf_]->blocks[index_];
   }
 
-  // How many blocks stand before the place.
+  // The number of blocks before the cursor.
   int64_t rank() const {
     int64_t rank = index_;
     for (size_t leaf = 0; leaf < leaf_; leaf++) rank += leaves_[leaf]->size;
     return rank;
   }
 
-  // Puts a block at the place where `seek` did not find it.
+  // Inserts a block at the cursor, after a `seek` that found no match.
   void add(int32_t block) {
     if (leaves_[leaf_]->size == kLeafBlocks) split();
     Leaf& leaf = *leaves_[leaf_];
@@ -92,7 +91,7 @@ class KvOrder {
     count_ += 1;
   }
 
-  // Takes away the block at the place, which `seek` found. The place is then that of the next one.
+  // Removes the block that `seek` found and leaves the cursor on the next one.
   void drop() {
     count_ -= 1;
     Leaf& leaf = *leaves_[leaf_];
@@ -107,7 +106,7 @@ class KvOrder {
     if (leaf.size < kLeafBlocks / 4) merge();
   }
 
-  // The block at the place, which `seek` found, has moved.
+  // Updates the address of the block that `seek` found.
   void replace(int32_t block) { leaves_[leaf_]->blocks[index_] = block; }
 
   void clear() {
@@ -124,7 +123,7 @@ class KvOrder {
     int32_t blocks[kLeafBlocks];
   };
 
-  // The full leaf becomes two; the last one, where it grows at its end, stays full: keys that come in order take half the memory.
+  // Splits a full leaf. When appending to the last leaf it stays full, which halves the memory for sorted insertions.
   void split() {
     const bool isEnd = leaf_ + 1 == leaves_.size() && index_ == kLeafBlocks;
     const int32_t kept = isEnd ? kLeafBlocks : kLeafBlocks / 2;
@@ -139,7 +138,7 @@ class KvOrder {
     index_ -= kept;
   }
 
-  // An almost empty leaf goes into a neighbour with room.
+  // Merges a nearly empty leaf with a neighbour.
   void merge() {
     const int32_t size = leaves_[leaf_]->size;
     if (leaf_ + 1 < leaves_.size() && size + leaves_[leaf_ + 1]->size <= kLeafBlocks / 2) {
@@ -151,7 +150,7 @@ class KvOrder {
     }
   }
 
-  // Takes over the blocks of the next leaf.
+  // Moves the blocks of the next leaf into this one.
   void join(size_t leaf) {
     Leaf& own = *leaves_[leaf];
     const Leaf& next = *leaves_[leaf + 1];

@@ -11,7 +11,7 @@ constexpr int32_t kAfter = 4;
 constexpr int32_t kQueryBytes = 16;
 constexpr int32_t kEntryWords = 4;
 
-// An end may be the first key behind a longest one.
+// A range end may be one byte longer than a key, to include a key of the maximum length.
 bool isKeyLength(int32_t length) { return length >= 0 && length <= kKeyBytesMax + 1; }
 
 // True if a CHANGES query holds as many well-formed ranges as it declares.
@@ -62,7 +62,7 @@ bool KvRange::parse(const int32_t* words, int32_t length) {
   return 4 * (to_.words - words) + to_.length <= length;
 }
 
-// Goes to the first key of the range, or behind its last one.
+// Moves the cursor to the first key of the range or, in reverse, past its last key.
 void KvRange::begin() {
   KvStore& store = records_.store;
   if ((flags_ & kReverse) != 0) {
@@ -73,7 +73,7 @@ void KvRange::begin() {
   if (store.seekKey(from_) && (flags_ & kAfter) != 0) store.keys.next();
 }
 
-// The next block of the range in its direction; 0 at its end.
+// The next live block in the range's direction, or 0 at its end.
 int32_t KvRange::next() {
   KvStore& store = records_.store;
   const bool isReverse = (flags_ & kReverse) != 0;
@@ -92,7 +92,7 @@ bool KvRange::isInside(int32_t block, bool isReverse) const {
   return order < 0 || (order == 0 && (flags_ & kAfter) == 0);
 }
 
-// By the places of both ends; key by key only while some of the machine's keys are due and not gone yet.
+// Counts by the ranks of both ends. While expired keys await removal, it counts key by key instead.
 int32_t KvRange::count() {
   KvStore& store = records_.store;
   flags_ &= ~kReverse;

@@ -1,4 +1,5 @@
-// Answers what an upgraded kv machine is asked about many keys: twin of src/machine/kv/range. Nothing is changed but places in the orders.
+// Answers range, count, history and version queries. Port of src/machine/kv/range. They change only the cursors of the
+// indexes.
 #pragma once
 #include <cstdint>
 
@@ -16,7 +17,6 @@ class KvRange {
 
   explicit KvRange(KvRecords* records) : records_(*records) {}
 
-  // A range, or history.
   void query(const int32_t* words, int32_t length, double logTimeMs, Reply* reply);
 
  private:

@@ -1,4 +1,4 @@
-// The keys of one kv machine with their revisions, and what happens to them by time: twin of src/machine/kv/records.
+// The keys of a kv machine with their revisions and expiries. Port of src/machine/kv/records.
 #pragma once
 #include <cstdint>
 #include <limits>
@@ -25,12 +25,12 @@ inline bool isLeaseKey(const Text& key) {
 
 class KvRecords {
  public:
-  // Keys that go at once because their time is over, or that one command deletes.
+  // The most keys that expire in one step or that one CLEAR deletes.
   static constexpr int32_t kExpiriesMax = 1000;
 
   KvStore store;
   KvHistory history;
-  // Last revision given out.
+  // The last revision assigned.
   double revision = 0;
   bool isUpgraded = false;
   // True from the upgrade to version 3 on.
@@ -47,7 +47,7 @@ class KvRecords {
     return store.open();
   }
 
-  // `floor`: revision up to which changes are not known.
+  // Starts the history. Changes up to revision `floor` are unknown.
   void upgrade(double floor) {
     isUpgraded = true;
     store.isFine = true;
@@ -93,7 +93,7 @@ class KvRecords {
     return block;
   }
 
-  // Block of a key, or 0; an expired one is removed.
+  // The block of a key, or 0. An expired key is removed.
   int32_t live(const KvKey& key, double logTimeMs) {
     const int32_t block = store.find(key);
     if (block == 0 || !isExpired(block, logTimeMs)) return block;
@@ -101,7 +101,7 @@ class KvRecords {
     return 0;
   }
 
-  // Removes a key for good; an upgraded machine gives that the next revision.
+  // Removes a key. After the first upgrade this takes the next revision.
   void remove(int32_t block, int32_t hash, Change kind) {
     if (isUpgraded) {
       revision += 1;
@@ -111,7 +111,7 @@ class KvRecords {
     }
   }
 
-  // Removes a key of an upgraded machine under the last revision given out.
+  // Removes a key under the current revision. An expired parked key moves back, and a lease takes its keys with it.
   void forget(int32_t block, int32_t hash, Change kind) {
     history.add(kind, revision, store.key(block), Text{nullptr, 0});
     const double lease = leaseOf(block);
@@ -122,19 +122,19 @@ class KvRecords {
       forget(member, KvStore::hashOf(store.key(member)), kChangeExpiry);
   }
 
-  // The value of a key was written: to be remembered where somebody may ask for it.
+  // Adds a key's new value to the history, if there is one.
   void remember(int32_t block) {
     if (isUpgraded) history.add(kChangePut, store.revision(block), store.key(block), store.value(block));
   }
 
-  // Log time at which the next key goes; infinite where none does.
+  // The log time at which the next key expires, or kNever.
   double dueMs() {
     if (store.expiries.count() == 0 && store.bound.count() == 0) return kNever;
     const int32_t block = nextDue();
     return block == 0 ? kNever : deadline(block);
   }
 
-  // Log time has come to this moment: what is due goes, in order, some keys at once.
+  // Removes up to kExpiriesMax expired keys in order.
   void elapse(double logTimeMs) {
     for (int32_t i = 0; i < kExpiriesMax && dueMs() <= logTimeMs; i++) {
       const int32_t due = nextDue();

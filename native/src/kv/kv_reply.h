@@ -1,4 +1,5 @@
-// Answers of the kv machine while they are written. Layouts: src/machine/kv/protocol/single-key and kv-layout.
+// A reply of the kv machine under construction. The formats are in src/machine/kv/protocol/single-key and
+// src/machine/kv/protocol/layout.
 #pragma once
 #include <cstdint>
 
@@ -20,11 +21,11 @@ constexpr int32_t kKeyBytesMax = 1024;
 struct Reply {
   int32_t* words;
   int64_t capacity;
-  // Of the whole answer, even where it does not fit.
+  // The full length, even if the reply does not fit.
   int64_t length;
 };
 
-// Status, zero and revision.
+// Writes the head of a reply: the status, a zero word and the revision.
 inline void writeHead(int32_t* words, KvStatus status, double revision) {
   words[0] = status;
   words[1] = 0;

@@ -29,7 +29,7 @@ int32_t KvStore::insert(const KvKey& key, int32_t valueLength) {
   return block;
 }
 
-// Goes to the place of a block in the order of what expires.
+// Moves the cursor of the expiry index to a block's position.
 bool KvStore::seekExpiry(int32_t block, double timeMs) {
   const Text key = this->key(block);
   return indexFor(timeMs).seek([this, &key, timeMs](int32_t other) {
@@ -107,7 +107,7 @@ void KvStore::link(int32_t hash, int32_t block) {
   setSlot(slot, hash, block);
 }
 
-// Doubles the table, or only clears removed slots out of it. A view of the old one goes on undisturbed.
+// Rebuilds the table without tombstones, doubling it if needed. A view of the old table stays valid.
 bool KvStore::rehash() {
   const uint32_t slots = (last_ + 2) / 2;
   const uint32_t wanted = 4 * count_ > slots - 1 ? 2 * slots : slots;

@@ -1,9 +1,10 @@
-// Keys and values in flat memory: twin of src/machine/kv/hash-table. Until the upgrade addresses of blocks and places in the table follow from the commands
-// to the word, so that images of version 2 are equal.
+// Stores keys and values in flat memory. Port of src/machine/kv/hash-table. Before the first upgrade both choose the
+// same addresses and table slots, so that their images of version 2 are identical.
 //
-//   table  | hash, block | hash, block | ...          block 0 = free, -1 = was removed                block: kv_block.h
+//   table  | hash, block | hash, block | ...          block 0 = free slot, -1 = tombstone
 //
-// The same blocks stand in two orders: by key, and those that expire by expiry and key. A value that is overwritten touches neither.
+// The blocks (kv_block.h) are also in ordered indexes, by key and by expiry. Overwriting a value in place changes no
+// index.
 #pragma once
 #include <cstdint>
 #include <memory>
@@ -20,7 +21,7 @@ struct KvKey : Text {
   int32_t hash;
 };
 
-// Whoever needs blocks as they were: an image that is read in the order of keys.
+// Implemented by a snapshot that reads in key order and needs the old contents of blocks.
 class BlockWatcher {
  public:
   virtual void beforeChange(int32_t block) = 0;
@@ -34,7 +35,7 @@ class KvStore {
   // Words of the head of an image of version 2.
   static constexpr int32_t kHeadWords = 4 + kClasses;
 
-  // Empty; false where there is no memory for it.
+  // Empties the store. Returns false if its memory cannot be reserved.
   bool open();
 
   static int32_t hashOf(const Text& key) {
@@ -50,9 +51,9 @@ class KvStore {
     return KvKey{text, hashOf(text)};
   }
 
-  // What `find` reads first: the place in the table, then what stands there.
+  // Prefetches the table slot that `find` reads first.
   void prefetchSlot(int32_t hash) const { __builtin_prefetch(&table_.words()[slotOf(hash)]); }
-  // `bytes` of the block will be touched. Always inlined: GCC drops the call of a function that does nothing but fetch.
+  // Prefetches `bytes` of the block. It must be inlined, because GCC drops calls to functions that only prefetch.
   __attribute__((always_inline)) void prefetchBlock(int32_t hash, int32_t bytes) const {
     const int32_t* table = table_.words();
     uint32_t slot = slotOf(hash);
@@ -74,7 +75,7 @@ class KvStore {
     }
   }
 
-  // These return the block, which may be another than before, or 0 where there is no memory left.
+  // These return the block, which may have moved, or 0 if memory is exhausted.
   int32_t insert(const KvKey& key, int32_t valueLength);
   int32_t resize(int32_t block, int32_t hash, int32_t valueLength) {
     if (watcher != nullptr) watcher->beforeChange(block);
@@ -99,18 +100,19 @@ class KvStore {
     return (sizes & kExpires) == 0 ? 0 : numberAt(at(block) + expiryWord(sizes));
   }
 
-  // Sets the place in the order of keys to the first one that does not come before this key; true where it is there.
+  // Moves the cursor of `keys` to the first key at or after this one. Returns true on an exact match.
   bool seekKey(const Text& key) {
     return keys.seek([this, &key](int32_t block) { return static_cast<double>(compare(key, this->key(block))); });
   }
 
-  // A view of everything as of now, for an image of version 2; `head` gets kHeadWords. `read` gives it unit by unit, at last 0 words.
+  // Starts a view for an image of version 2 and writes kHeadWords to `head`. `read` returns it unit by unit, then 0
+  // words.
   void freeze(int32_t* head);
   int64_t read(int32_t* unit);
   void thaw();
   int64_t bytesKept() const;
 
-  // Becomes empty, with room for the words of a view with this head, which `fill` brings; then `sort` until it returns false.
+  // Empties the store for an image with this head. Call `fill` with its words, then `sort` until it returns false.
   bool clear(const int32_t* head);
   bool fill(const int32_t* words, int64_t count);
   bool sort();
@@ -125,9 +127,9 @@ class KvStore {
     const int32_t block = bound.block();
     return block != 0 && expiry(block) == timeMs ? block : 0;
   }
-  // Hears of each block before it changes or goes.
+  // Is notified before a block changes or is removed.
   BlockWatcher* watcher = nullptr;
-  // Sizes between the powers of two are used: images of version 2 cannot hold them.
+  // Enables size classes between the powers of two and the merging of free blocks. Images of version 2 support neither.
   bool isFine = false;
   int64_t count() const { return count_; }
   double memoryShare() const { return arena_.share(); }
@@ -137,7 +139,7 @@ class KvStore {
   // Blocks up to this size do not shrink with their value.
   static constexpr int32_t kSmallWords = 64;
   static constexpr uint32_t kTableMin = 1 << 12;
-  // Slots of a filled table whose blocks are put in order at once: some milliseconds.
+  // The number of restored table words that are indexed in one step, which takes a few milliseconds.
   static constexpr int64_t kSortedWords = 2 << 14;
 
   static uint32_t mix(uint32_t hash, int32_t word) {
@@ -174,15 +176,15 @@ class KvStore {
   bool seekExpiry(int32_t block, double timeMs);
 
   ReservedWords table_;
-  // Word of the last slot: places in the table are even words up to it.
+  // The word index of the last slot. Slots are at even indexes.
   uint32_t last_ = 0;
   int32_t used_ = 0;
   int64_t count_ = 0;
   KvArena arena_;
-  // The table of a view that is read, which may be an older one.
+  // The view of the table in a running snapshot. `frozenTable_` keeps that table alive after a rehash.
   std::unique_ptr<FrozenWords> frozen_;
   ReservedWords frozenTable_;
-  // Words of an image that came so far, and words of the table whose blocks are in order.
+  // The image words loaded so far, and the table words whose blocks are indexed.
   int64_t filled_ = 0;
   int64_t sorted_ = 0;
 };

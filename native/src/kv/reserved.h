@@ -1,4 +1,4 @@
-// Words whose addresses are reserved at once: they never move, are zero at first, and take memory as they are written.
+// Reserved address space that never moves, starts as zeros and uses memory only where it is written.
 #pragma once
 #include <cstddef>
 #include <cstdint>
@@ -17,8 +17,8 @@ class ReservedWords {
 
   static constexpr size_t kLargePage = size_t{1} << 21;
 
-  // False where the system has no addresses for so many words; what was there is gone. What is no small part of a large page gets large ones, but for the first
-  // `smallBytes` before `join`.
+  // Replaces the reservation; returns false if that fails. A large one uses huge pages, except for its first
+  // `smallBytes` until `join`.
   bool reserve(size_t count, size_t smallBytes = 0) {
     release();
 #if defined(_WIN32)
@@ -37,7 +37,7 @@ class ReservedWords {
 #endif
   }
 
-  // The first `bytes` get large pages, too, which takes a fraction of a millisecond; where the system cannot do it, nothing changes.
+  // Converts the first `bytes` to huge pages if the system can, which takes less than a millisecond.
   void join(size_t bytes) {
 #if defined(MADV_HUGEPAGE)
     // MADV_COLLAPSE of Linux 6.1, which the headers of glibc before 2.37 lack.

@@ -1,7 +1,8 @@
-// A link as the transport worker sees it, whatever carries it, and the links of the process by handle.
+// The interface that the transport worker uses for every kind of link, and the registry of the process's links by
+// handle.
 //
-// All functions but those of watchers run on the thread that owns the link, and none of them waits: what cannot be done now
-// says so and is tried again when the waker has called.
+// All methods run on the thread that owns the link, and none of them blocks. An operation that cannot proceed says so,
+// and is retried after the waker has been called.
 #pragma once
 #include <atomic>
 #include <cstdint>
@@ -12,19 +13,19 @@
 
 namespace synod {
 
-// Calls the owner's event loop. Kept apart from Node-API, which only the exports need.
+// Wakes the owner's event loop. The interface keeps Node-API out of everything but the exports.
 class LoopWaker {
  public:
   virtual ~LoopWaker() = default;
-  // From any thread. After the end of the loop it does nothing.
+  // May be called from any thread. Does nothing once the loop has ended.
   virtual void wake() = 0;
-  // By the owner, when no thread will call `wake` any more.
+  // Called by the owner once no thread will call `wake` again.
   virtual void release() = 0;
 };
 
 enum class LinkState { kFresh = 0, kConnecting = 1, kUp = 2, kClosed = 3 };
 
-// What a burst is made of: bytes of attached memory, which some links register as a whole.
+// The payload of a burst, and the attached region that contains it. Some links register the whole region.
 struct BurstSource {
   const uint8_t* region;
   size_t regionSize;
@@ -35,22 +36,24 @@ struct BurstSource {
 class Link {
  public:
   virtual ~Link() = default;
-  // 1 taken, 0 no room now, below 0 = -errno: the link is of no more use. The bytes stay untouched until `released` counts the burst.
+  // Returns 1 if the burst was accepted, 0 if there is no space now, or -errno if the link is unusable. The caller must
+  // not change the bytes until `released` counts the burst.
   virtual int send(const BurstSource& source) = 0;
-  // 1: a burst of `length` finds room now; 0: it does not, and the waker calls when that changes; below 0 = -errno.
+  // Returns 1 if a burst of `length` fits now, or -errno. Returns 0 if it does not fit, and the waker is called when
+  // that changes.
   virtual int hasRoom(uint32_t length) = 0;
-  // Bytes of whole bursts in `target` (see MailboxReader), 0 = none, or -errno.
+  // Copies complete bursts to `target` (see MailboxReader). Returns the number of bytes, which may be 0, or -errno.
   virtual int64_t poll(uint8_t* target, uint64_t size) = 0;
-  // Bursts whose source may be overwritten, counted from the start.
+  // Returns the total number of bursts whose source may be overwritten.
   virtual uint64_t released() = 0;
-  // True: nothing is to be done, and the waker will call once when that changes.
+  // Returns true if there is no work. The waker is then called once when that changes.
   virtual bool arm() = 0;
   virtual LinkState state() = 0;
-  // Why it closed: an errno, 0 = by this side.
+  // Returns why the link closed: -errno, or 0 if this side closed it.
   virtual int reason() = 0;
-  // Idempotent. What the peer still writes lands nowhere, or in memory that nobody reads any more.
+  // Idempotent. Later writes from the peer are dropped, or land in memory that is no longer read.
   virtual void close() = 0;
-  // Tests: overwrites bytes of the peer's mailbox from outside, as a faulty or dying sender would.
+  // For tests: overwrites bytes in the peer's mailbox, as a faulty or dying sender would.
   virtual int scribble(uint64_t offset, const uint8_t* bytes, uint32_t length) = 0;
 };
 
@@ -85,7 +88,7 @@ class LinkRegistry {
     link->close();
   }
 
-  // An isolate ends: its links end with it.
+  // Closes the links of an isolate that is exiting.
   void closeAllOf(void* owner) {
     while (true) {
       int handle = 0;

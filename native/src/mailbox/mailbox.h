@@ -1,22 +1,25 @@
-// One direction of a link: a ring of bursts in the receiver's memory that one sender fills from outside, another process through
-// a shared mapping or another machine through its network card. Same layout and same receiver for both.
+// One direction of a link: a ring of bursts in the receiver's memory. The sender is another process, which writes
+// through a shared mapping, or another machine, which writes through its network card. Both use the same layout and the
+// same receiver.
 //
-//   0    MAGIC, CAPACITY, NONCE   owner, at creation
-//   128  RELEASED                 receiver: everything before this stream position may be overwritten (mapping)
+//   0    MAGIC, CAPACITY, NONCE   written by the owner at creation
+//   128  RELEASED                 receiver: the stream may be overwritten up to this position (shared mapping)
 //   256  SLEEPING, RINGS, WAITING, WANT_ROOM, CLOSED    doorbell of the mapping, see shm/shm_link.h
-//   384  CREDIT                   peer: what it has released of the opposite direction (fabric: written from outside)
+//   384  CREDIT                   peer: its released position in the opposite direction (fabric)
 //   512  DATA                     capacity bytes
 //
-// A burst is a header and its payload, both at multiples of 64, so that payloads stay congruent with rings and logs:
+// A burst is a header and a payload. Both start at multiples of 64, so that payloads keep the alignment of rings and
+// logs:
 //
-//   0   POSITION   stream position of the burst: bytes since the link's start; never the same twice
+//   0   POSITION   the burst's offset in the stream since the link started; never repeats
 //   8   LENGTH     payload bytes
-//   12  TAG        the caller's; TAG_PADDING closes the end of the ring
+//   12  TAG        chosen by the caller; kTagPadding fills the end of the ring
 //   16  PAYLOAD_CRC
-//   20  HEADER_CRC of bytes 0 to 19, seeded with the link's nonce: bytes of an older lap or link do not pass
+//   20  HEADER_CRC of bytes 0 to 19, seeded with the link's nonce; data of an earlier lap or link is rejected
 //
-// Nothing is inferred from the order in which bytes arrive. A burst stands when its header is whole and its payload's checksum
-// fits, taken over the receiver's own copy (S24): the sender can go on writing where the receiver reads.
+// The receiver does not rely on the order in which bytes arrive. A burst is valid if its header is intact and the
+// payload checksum matches. That checksum is computed over the receiver's own copy (S24), because the sender can still
+// write to the ring while the receiver reads.
 #pragma once
 #include <atomic>
 #include <cerrno>
@@ -33,7 +36,7 @@ constexpr size_t kMailboxCredit = 384;
 constexpr size_t kMailboxData = 512;
 constexpr size_t kBurstHeader = 64;
 constexpr uint32_t kTagPadding = 0xffffffffu;
-constexpr uint64_t kFirstPosition = 1;  // in headers: fresh memory is no burst
+constexpr uint64_t kFirstPosition = 1;  // added in headers, so zeroed memory is not a burst
 constexpr uint64_t kMailboxMagic = 0x786f626c69616d53ull;
 constexpr uint64_t kMailboxCapacityMin = 4096;
 constexpr uint64_t kMailboxCapacityMax = 1ull << 30;
@@ -71,11 +74,11 @@ inline void fillBurstHeader(uint8_t* header, uint64_t position, uint32_t length,
   const uint32_t headerCrc = crc32c(seed, bytes, 20);
   memcpy(header + 8, bytes + 8, 12);
   memcpy(header + 20, &headerCrc, 4);
-  // Last, for a receiver that looks at the same memory; over a fabric the order means nothing.
+  // The position is stored last, for a receiver that shares this memory. A fabric does not preserve that order.
   atomicAt(header)->store(mark, std::memory_order_release);
 }
 
-// Where the sender stands. Padding and the largest burst find room together, even while an eighth of the ring is not yet credited.
+// The sender's state. Padding and the largest burst fit together, even while an eighth of the ring is not yet credited.
 class MailboxWriter {
  public:
   MailboxWriter() = default;
@@ -84,21 +87,21 @@ class MailboxWriter {
   uint64_t capacity() const { return capacity_; }
   uint64_t lengthMax() const { return burstBytesMax(capacity_) - kBurstHeader; }
   uint32_t seed() const { return seed_; }
-  // Stream position of the next burst, and its place in DATA.
+  // The stream position of the next burst, and its offset in DATA.
   uint64_t written() const { return written_; }
   uint64_t place() const { return written_ & (capacity_ - 1); }
 
-  // Bytes of the padding burst that has to come first; 0 = none.
+  // Returns the size of the padding burst that must be sent first, or 0 if none is needed.
   uint64_t paddingFor(uint64_t length) const {
     const uint64_t rest = capacity_ - place();
     return rest < burstBytes(length) ? rest : 0;
   }
   bool hasRoom(uint64_t length) const { return written_ - released_ + paddingFor(length) + burstBytes(length) <= capacity_; }
 
-  // The burst at `place`, header and padding included, is on its way.
+  // Records that a burst of `bytes`, including its header and alignment, has been sent.
   void advance(uint64_t bytes) { written_ += bytes; }
 
-  // The receiver's word; false where it claims what it cannot have released.
+  // Takes the position that the receiver reports as released. Returns false if that position is impossible.
   bool setReleased(uint64_t released) {
     if (released - released_ > written_ - released_) return false;
     released_ = released;
@@ -112,7 +115,7 @@ class MailboxWriter {
   uint32_t seed_ = 0;
 };
 
-// Writes a burst into a mailbox that this process has mapped; there is room.
+// Writes a burst to a mailbox that this process has mapped. The caller has checked for space.
 inline void writeBurst(MailboxWriter& writer, uint8_t* data, const uint8_t* source, uint32_t length, uint32_t tag) {
   const uint64_t padding = writer.paddingFor(length);
   if (padding > 0) {
@@ -126,26 +129,27 @@ inline void writeBurst(MailboxWriter& writer, uint8_t* data, const uint8_t* sour
   writer.advance(burstBytes(length));
 }
 
-// Where the receiver stands. It trusts nothing in the ring but checksums.
+// The receiver's state. It trusts only data whose checksums match.
 class MailboxReader {
  public:
   MailboxReader() = default;
   MailboxReader(uint8_t* data, uint64_t capacity, uint32_t seed) : data_(data), capacity_(capacity), seed_(seed) {}
 
   uint64_t released() const { return position_; }
-  // Bursts taken so far, padding included: what counts of doorbells are compared with.
+  // The number of bursts read so far, including padding. It is compared with the number of doorbells.
   uint64_t bursts() const { return bursts_; }
-  // A burst stood there and was not whole.
+  // True if the last poll found an incomplete burst.
   bool isUnfinished() const { return isUnfinished_; }
 
-  // The next header bears its position: a cheap look, not a proof.
+  // True if the next header has the expected position. This is a cheap hint and does not validate the burst.
   bool isReady() const {
     return atomicAt(data_ + (position_ & (capacity_ - 1)))->load(std::memory_order_seq_cst) == position_ + kFirstPosition;
   }
 
-  // Copies whole bursts to `target`, each as 64 bytes {LENGTH, TAG} and its payload at multiples of 64. Returns the bytes written, or
-  // -EBADMSG for garbage: one of the `arrived` bursts that are known to have landed is not whole, or, where headers are
-  // written last (`strict`), one with its header in place.
+  // Copies complete bursts to `target`, each as a 64-byte {LENGTH, TAG} header followed by its payload, at multiples of
+  // 64. Returns the bytes written, or -EBADMSG for corruption. An incomplete burst is corrupt if it is among the
+  // `arrived` bursts that are known to have landed, or if its header is present and headers are written last
+  // (`strict`).
   int64_t poll(uint8_t* target, uint64_t size, uint64_t arrived, bool strict) {
     uint64_t filled = 0;
     isUnfinished_ = false;

@@ -1,4 +1,4 @@
-// The waker of links whose owner is a JavaScript thread.
+// The waker for links that are owned by a JavaScript thread.
 #pragma once
 #include <atomic>
 #include <memory>
@@ -8,8 +8,8 @@
 
 namespace synod {
 
-// Calls a JavaScript function on its event loop; calls that were not yet delivered fall together. The thread-safe function keeps
-// one reference until it is finalized: a call may still be queued when the link is gone.
+// Calls a JavaScript function on its event loop, and coalesces calls that are still pending. The thread-safe function
+// holds a reference until it is finalized, because a call may still be queued when the link is destroyed.
 class NapiWaker : public LoopWaker {
  public:
   static std::shared_ptr<LoopWaker> make(Napi::Env env, Napi::Function onWake) {
@@ -33,7 +33,7 @@ class NapiWaker : public LoopWaker {
   static void deliver(Napi::Env env, Napi::Function onWake, NapiWaker* waker, std::nullptr_t*) {
     if (env == nullptr || waker->isGone_) return;
     waker->isPending_ = false;
-    // The raw call: an isolate that is being terminated refuses it, and the wrapper would take that for fatal.
+    // Uses the raw API, because a terminating isolate refuses the call and the C++ wrapper would treat that as fatal.
     napi_value receiver = nullptr;
     napi_value result = nullptr;
     if (napi_get_undefined(env, &receiver) == napi_ok) napi_call_function(env, receiver, onWake, 0, nullptr, &result);

@@ -14,7 +14,7 @@ namespace {
 
 constexpr uint64_t kCapacity = 1 << 20;
 
-// Both ends of one direction, in plain memory.
+// Both ends of one direction, in ordinary memory.
 struct Way {
   uint8_t* bytes = static_cast<uint8_t*>(aligned_alloc(4096, kMailboxData + kCapacity));
   MailboxWriter writer{kCapacity, 1};
@@ -29,7 +29,7 @@ struct Way {
     writeBurst(writer, bytes + kMailboxData, source, length, 0);
   }
 
-  // Bursts received, all of `length`.
+  // Returns the number of bursts received. All must have this `length`.
   uint64_t receive(uint32_t length) {
     if (!reader.isReady()) return 0;
     const uint64_t filled = static_cast<uint64_t>(reader.poll(target.data(), target.size(), 0, true));
@@ -45,7 +45,7 @@ void pinTo(unsigned core) {
   pthread_setaffinity_np(pthread_self(), sizeof set, &set);
 }
 
-// Runs both on threads of their own and returns the nanoseconds until both are done.
+// Runs each function on its own thread, and returns the nanoseconds that `first` took.
 template <typename First, typename Second>
 double race(First first, Second second) {
   double ns = 0;

@@ -1,4 +1,4 @@
-// Bench of the bare ring: two threads, one per core where there are two, that do nothing but poll mailboxes.
+// A benchmark of the bare ring: two threads that only poll mailboxes, on separate cores if there are two.
 #pragma once
 
 namespace synod {

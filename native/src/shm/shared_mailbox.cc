@@ -25,7 +25,7 @@ int SharedMailbox::create(uint64_t capacity) {
   if (fd_ < 0) return -errno;
   const off_t size = static_cast<off_t>(kMailboxData + capacity);
   if (ftruncate(fd_, size) != 0) return -errno;
-  // Pages are taken now: without room they would be a SIGBUS in the middle of a copy.
+  // Allocates the pages now. Otherwise a lack of memory would cause SIGBUS in the middle of a copy.
   const int rc = posix_fallocate(fd_, 0, size);
   if (rc != 0) return -rc;
   if (fcntl(fd_, F_ADD_SEALS, kSeals) != 0) return -errno;

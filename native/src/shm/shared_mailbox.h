@@ -1,6 +1,6 @@
-// Memory of a mailbox that another process of this host maps: an anonymous file, sealed so that nobody can cut it under the other's
-// feet (a read behind the end would be SIGBUS), found through its owner's /proc entry. It vanishes with its last mapping:
-// nothing is left behind by a process that is killed.
+// The memory of a mailbox that another process on this host maps. It is an anonymous file, which the peer opens through
+// the owner's /proc entry. It is sealed against truncation, because a read past its end would cause SIGBUS. It
+// disappears with its last mapping, so a killed process leaves nothing behind.
 #pragma once
 #include <cstdint>
 
@@ -15,9 +15,9 @@ class SharedMailbox {
   SharedMailbox& operator=(const SharedMailbox&) = delete;
   ~SharedMailbox();
 
-  // A fresh mailbox of this process. 0 or -errno.
+  // Creates a mailbox owned by this process. Returns 0 or -errno.
   int create(uint64_t capacity);
-  // The mailbox that process `pid` has as descriptor `fd`, if it is the one meant. 0 or -errno.
+  // Maps the mailbox that process `pid` has open as `fd`, and checks its nonce and capacity. Returns 0 or -errno.
   int attach(int pid, int fd, const Nonce& nonce, uint64_t capacity);
 
   uint8_t* bytes() const { return bytes_; }
@@ -33,7 +33,7 @@ class SharedMailbox {
   uint8_t* bytes_ = nullptr;
   uint64_t capacity_ = 0;
   Nonce nonce_{};
-  int fd_ = -1;  // open while others may attach
+  int fd_ = -1;  // stays open so that the peer can attach
 };
 
 }  // namespace synod

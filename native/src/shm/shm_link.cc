@@ -9,7 +9,7 @@
 namespace synod {
 namespace {
 
-// Not the private futexes of park.h: these words are shared between processes.
+// These words are shared between processes, so the private futexes of park.h do not work here.
 void waitOn(std::atomic<int32_t>* word, int32_t seen, long timeoutMs) {
   timespec timeout{timeoutMs / 1000, (timeoutMs % 1000) * 1000000L};
   syscall(SYS_futex, reinterpret_cast<int32_t*>(word), FUTEX_WAIT, seen, &timeout, nullptr, 0);
@@ -20,7 +20,7 @@ void ring(MailboxDoorbell& bell) {
   if (bell.waiting.load() != 0) syscall(SYS_futex, reinterpret_cast<int32_t*>(&bell.rings), FUTEX_WAKE, 1, nullptr, nullptr, 0);
 }
 
-constexpr long kWatchMs = 1000;  // a lost peer cannot ring: looked at the stop word this often
+constexpr long kWatchMs = 1000;  // a dead peer cannot ring, so the stop flag is checked this often
 
 }  // namespace
 
@@ -50,7 +50,7 @@ int ShmLink::hasRoom(uint32_t length) {
   isBlocked_ = !findsRoom(length);
   blockedLength_ = length;
   if (isBlocked_) {
-    // This side may be armed already: the receiver is asked to ring, then looked at again.
+    // This side may already be armed, so ask the receiver to ring and then check for space again.
     peerBell().wantRoom.store(1);
     isBlocked_ = !findsRoom(length);
   }
@@ -81,7 +81,7 @@ int64_t ShmLink::poll(uint8_t* target, uint64_t size) {
     MailboxDoorbell& bell = ownBell();
     if (peer_.isMapped() && bell.wantRoom.load() != 0 && bell.wantRoom.exchange(0) != 0) ring(peerBell());
   }
-  // What it wrote before it said goodbye was read above, unless the target was too small for it.
+  // Everything that the peer wrote before it closed has been read above, unless the target was too small.
   if (filled == 0 && isLast && !reader_.isReady()) return fail(-ECONNRESET);
   return filled;
 }
@@ -133,7 +133,7 @@ bool ShmLink::findsRoom(uint64_t length) {
 void ShmLink::watch() {
   MailboxDoorbell& bell = ownBell();
   int32_t seen = bell.rings.load();
-  // Rings from before this thread ran are not lost.
+  // This wake-up covers any rings from before the thread started.
   waker_->wake();
   while (!isStopping_) {
     if (bell.rings.load() == seen && spinNs_ > 0) {

@@ -1,12 +1,12 @@
-// Link between two processes of one host: each owns the mailbox it reads and has mapped the one it writes.
+// A link between two processes on one host. Each owns the mailbox that it reads, and maps the one that it writes.
 //
 //   sender                               receiver
-//   copy payload, header last            arm: SLEEPING := 1, look again
-//   SLEEPING? swap for 0, RINGS + 1  ──▶ watcher waits for RINGS (futex over the mapping) ─▶ event loop ─▶ poll
-//   full: WANT_ROOM := 1, look again ◀── after a release: WANT_ROOM? swap for 0, RINGS + 1 of the sender's own mailbox
+//   copy payload, header last            arm: SLEEPING := 1, check again
+//   SLEEPING? swap for 0, RINGS + 1  ──▶ watcher waits for RINGS (futex on the mapping) ─▶ event loop ─▶ poll
+//   full: WANT_ROOM := 1, check again ◀─ after a release: WANT_ROOM? swap for 0, RINGS + 1 in the sender's mailbox
 //
-// An awake receiver costs the sender one load. The watcher sleeps in the kernel; on machines with cores to spare it looks for
-// `spinNs` first.
+// If the receiver is awake, notification costs the sender one load. The watcher sleeps in the kernel. On machines with
+// spare cores it first spins for `spinNs`.
 #pragma once
 #include <thread>
 
@@ -15,13 +15,13 @@
 
 namespace synod {
 
-// Words at kMailboxDoorbell. Written by whom each comment says; all sequentially consistent.
+// The words at kMailboxDoorbell. All accesses are sequentially consistent.
 struct MailboxDoorbell {
-  std::atomic<int32_t> sleeping;  // receiver 1; sender or receiver 0
-  std::atomic<int32_t> rings;     // grows; what the watcher waits on
-  std::atomic<int32_t> waiting;   // watcher: in the kernel
-  std::atomic<int32_t> wantRoom;  // sender 1; receiver 0
-  std::atomic<int32_t> closed;    // sender: it will write no more
+  std::atomic<int32_t> sleeping;  // set by the receiver, cleared by either side
+  std::atomic<int32_t> rings;     // a counter on which the watcher waits
+  std::atomic<int32_t> waiting;   // set while the watcher sleeps in the kernel
+  std::atomic<int32_t> wantRoom;  // set by the sender, cleared by the receiver
+  std::atomic<int32_t> closed;    // set by the sender when it will write no more
 };
 static_assert(sizeof(MailboxDoorbell) <= kMailboxCredit - kMailboxDoorbell, "the doorbell has a line of its own");
 
@@ -31,7 +31,7 @@ class ShmLink : public Link {
   ~ShmLink() override { close(); }
 
   int create(uint64_t capacity);
-  // Maps the peer's mailbox; with a waker, its watcher starts. 0 or -errno.
+  // Maps the peer's mailbox, and starts the watcher if there is a waker. Returns 0 or -errno.
   int attach(int pid, int fd, const Nonce& nonce, uint64_t capacity, std::shared_ptr<LoopWaker> waker);
   const SharedMailbox& own() const { return own_; }
 

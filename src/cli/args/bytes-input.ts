@@ -1,10 +1,8 @@
-/**
- * Bytes that a command line gives: the word itself, hexadecimal digits, or the standard input.
- */
+/** Reads bytes for a command from an argument, as text or hexadecimal, or from standard input. */
 import { PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
 import { FlagError } from './flags.ts';
 
-/** `word` is undefined or '-' where the standard input is meant. */
+/** Reads standard input if `word` is undefined or '-'. */
 export async function readBytes(
   word: string | undefined,
   isHex: boolean,
@@ -30,7 +28,7 @@ function fromHex(word: string): Uint8Array {
   throw new FlagError('--hex', `'${word.slice(0, 100)}' is not hexadecimal: two digits per byte`);
 }
 
-/** As text where the bytes are well-formed UTF-8. */
+/** Decodes the bytes, or returns undefined if they are not valid UTF-8. */
 export function textOf(bytes: Uint8Array): string | undefined {
   try {
     return new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes);
@@ -39,7 +37,7 @@ export function textOf(bytes: Uint8Array): string | undefined {
   }
 }
 
-/** What JSON output says of bytes. */
+/** Returns the representation of bytes in JSON output. */
 export function jsonBytes(bytes: Uint8Array): { text: string | null; base64: string } {
   return { text: textOf(bytes) ?? null, base64: Buffer.from(bytes).toString('base64') };
 }

@@ -1,6 +1,4 @@
-/**
- * Flags of the commands that talk to a running node, and how their help is put together.
- */
+/** The flags of the commands that talk to a running node, and the layout of a command's help. */
 import { readFileSync } from 'node:fs';
 import { HttpClient, type HttpClientOptions } from '../../client/http/http-client.ts';
 import { decodeText } from '../../config/decode-text.ts';
@@ -15,7 +13,7 @@ const TIMEOUT_MS_MAX = 2 ** 31 - 2000;
 export const JSON_FLAG: FlagSetting = { name: 'json', default: false, allowed: '', doc: 'one line of JSON' };
 export const HELP_FLAG: FlagSetting = { name: 'help', default: false, allowed: '', doc: 'this text' };
 
-/** For commands that replay the log of a node that does not run. */
+/** For commands that replay the log of a stopped node. */
 export const MACHINE_FLAG: FlagSetting = {
   name: 'machine',
   default: undefined,
@@ -44,7 +42,7 @@ export const CLIENT_FLAGS: readonly FlagSetting[] = [
   HELP_FLAG,
 ];
 
-/** Throws FlagError for what is no URL of http or https. */
+/** Creates the client that the flags describe. Throws FlagError for an invalid URL or token file. */
 export function clientOf(values: FlagValues, environment: NodeJS.ProcessEnv = process.env): HttpClient {
   const watch = (answer: Promise<Uint8Array>, { host }: URL) =>
     withProgress(() => `${host} has not answered yet`, answer);
@@ -61,7 +59,7 @@ export function clientOptionsOf(values: FlagValues, environment: NodeJS.ProcessE
   return { urls, timeoutMs: values['timeout'] as number, tls, token: tokenOf(path('tokenFile'), environment) };
 }
 
-/** Never from a flag: everybody on the machine can read those. */
+/** A token is never taken from a flag, because other users of the machine can read command lines. */
 function tokenOf(path: string | undefined, environment: NodeJS.ProcessEnv): string | undefined {
   const token = path === undefined ? (environment['SYNOD_TOKEN'] ?? '') : readToken(path);
   if (/^[\x21-\x7e]*$/.test(token.trim())) return token.trim() || undefined;
@@ -87,12 +85,12 @@ function parseUrl(text: string): URL {
 }
 
 export interface CommandHelp {
-  /** What is typed, without flags. */
+  /** The synopsis. */
   usage: string;
   summary: string;
-  /** Further lines. */
+  /** Lines printed after the summary. */
   details?: readonly string[];
-  /** What one types. */
+  /** Complete example command lines. */
   examples: readonly string[];
   flags: readonly FlagSetting[];
   exits: readonly number[];

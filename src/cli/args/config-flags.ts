@@ -1,6 +1,4 @@
-/**
- * Settings as flags of a command, and the configuration that a command line, the environment and a file make together.
- */
+/** Exposes settings as command-line flags, and collects their values for the configuration loader. */
 import { flagOf, type Setting } from '../../config/settings.ts';
 import { FlagError, type FlagSetting, type FlagValues } from './flags.ts';
 
@@ -12,7 +10,7 @@ export const CONFIG_FLAG: FlagSetting = {
   doc: 'file with settings',
 };
 
-/** One flag per setting; its text is judged together with all other sources. */
+/** Returns one flag per setting. Values stay text here and are validated together with the other sources. */
 export function settingFlags(settings: readonly Setting[]): FlagSetting[] {
   return settings.filter(({ parse }) => parse !== undefined).map(settingFlag);
 }
@@ -22,7 +20,7 @@ function settingFlag({ name, allowed, doc, isSwitch }: Setting): FlagSetting {
   return isSwitch === true ? { ...flag, bare: 'true' } : flag;
 }
 
-/** The texts that the flags gave, by the name of the setting. */
+/** Returns the text of each given flag, by setting name. */
 export function textsOf(settings: readonly Setting[], values: FlagValues): Record<string, string> {
   const texts: Record<string, string> = {};
   for (const { name } of settings) {
@@ -32,7 +30,7 @@ export function textsOf(settings: readonly Setting[], values: FlagValues): Recor
   return texts;
 }
 
-/** The file to read: the flag's, or the environment's. */
+/** Returns the path of the configuration file from `--config`, or else from SYNOD_CONFIG. */
 export function configFileOf(values: FlagValues, environment: NodeJS.ProcessEnv): string | undefined {
   const flag = values['config'];
   if (flag !== undefined && typeof flag !== 'string') throw new FlagError('--config', 'needs a path');

@@ -1,12 +1,12 @@
 /**
- * From words to a command. A command is a function in a file of its own, loaded when it is asked for; a group (`config check`) is
- * a table again.
+ * Selects a command by its name. Each command is a function that is loaded on demand. A group such as `config` has its
+ * own table of subcommands.
  */
 import { suggestName } from '../../base/suggest.ts';
 import { EXIT_OK, EXIT_USAGE } from './exit-codes.ts';
 import { FlagError } from './flags.ts';
 
-/** Gets the words behind its name; returns the exit code. */
+/** Takes the arguments after the command's name and resolves with the exit code. */
 export type Run = (args: readonly string[]) => Promise<number>;
 
 export interface Entry {
@@ -16,7 +16,7 @@ export interface Entry {
 
 export type CommandTable = Readonly<Record<string, Entry>>;
 
-/** Runs the command that the first word names. `path` is what was typed before it. */
+/** Runs the command that the first argument names. `path` is the command line before it, for the help text. */
 export async function dispatch(path: string, table: CommandTable, args: readonly string[]): Promise<number> {
   const [name, ...rest] = args;
   if (name === undefined || name === '--help' || name === '-h' || name === 'help') {

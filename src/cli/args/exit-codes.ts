@@ -1,6 +1,4 @@
-/**
- * How `synod` ends, and what it prints then. The same for every command; the manual's table is this one.
- */
+/** The exit codes and error output that all commands share. The manual lists the same table. */
 import { SynodError } from '../../base/errors.ts';
 import { FlagError } from './flags.ts';
 
@@ -22,7 +20,7 @@ export const EXIT_CODES: Readonly<Record<number, string>> = {
   [EXIT_INTERRUPTED]: 'interrupted; closed in order',
 };
 
-/** The exit code that an error asks for. */
+/** Returns the exit code for an error. */
 export function exitCodeOf(error: unknown): number {
   if (error instanceof FlagError) return EXIT_USAGE;
   if (!(error instanceof SynodError)) return EXIT_FAILED;
@@ -31,7 +29,7 @@ export function exitCodeOf(error: unknown): number {
   return error.retryable ? EXIT_RETRY : EXIT_FAILED;
 }
 
-/** One line for people, or one of JSON. */
+/** Formats an error as text or as one line of JSON. */
 export function describeError(error: unknown, isJson: boolean): string {
   const code = error instanceof SynodError ? error.code : error instanceof FlagError ? 'ERR_SYNOD_CONFIG' : undefined;
   const message = error instanceof Error ? error.message : String(error);

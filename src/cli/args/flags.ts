@@ -1,24 +1,24 @@
 /**
- * Command-line flags from a table of settings: `--kebab-case` on the command line is `camelCase` in code. Whatever is
- * wrong is told as flag, value and allowed range; the caller ends with exit code 2.
+ * Parses command-line flags from a table. `--kebab-case` on the command line is `camelCase` in code. An error names the
+ * flag, the value and the allowed range, and leads to exit code 2.
  */
 import { parseArgs } from 'node:util';
 import { suggestName } from '../../base/suggest.ts';
 
 export type FlagValue = string | number | boolean;
 
-/** One setting. `parse` gives undefined where the text lies outside the range; a setting without `parse` is a switch. */
+/** One flag. `parse` returns undefined for an invalid value. A flag without `parse` is a switch. */
 export interface FlagSetting {
   name: string;
   default: FlagValue | undefined;
   allowed: string;
   doc: string;
   parse?: (text: string) => FlagValue | undefined;
-  /** What the flag means without a value, where it may stand without one. */
+  /** The value to assume if the flag is given without one. Without this field, a value is required. */
   bare?: string;
 }
 
-/** What is wrong with the command line. */
+/** An invalid command line. */
 export class FlagError extends Error {
   readonly flag: string;
 
@@ -31,20 +31,23 @@ export class FlagError extends Error {
 
 export type FlagValues = Record<string, FlagValue | undefined>;
 
-/** What a command line said. */
+/** A parsed command line. */
 export interface Call {
-  /** By camelCase name, defaults filled in. */
+  /** Flag values by camelCase name, including defaults. */
   values: FlagValues;
-  /** What stands beside the flags, as many as the command asks for. */
+  /** The positional arguments. */
   words: string[];
 }
 
-/** Values by camelCase name, defaults filled in. Throws FlagError. */
+/** Returns the flag values by camelCase name, including defaults. Throws FlagError. */
 export function parseFlags(table: readonly FlagSetting[], args: readonly string[]): FlagValues {
   return parseCall(table, args).values;
 }
 
-/** As `parseFlags`, with one word for each of `wordNames`; one that ends in '?' may be missing. Throws FlagError. */
+/**
+ * Parses flags and one positional argument per entry of `wordNames`. A name that ends in '?' is optional. Throws
+ * FlagError.
+ */
 export function parseCall(
   table: readonly FlagSetting[],
   args: readonly string[],
@@ -78,10 +81,10 @@ export function parseCall(
   return { values, words };
 }
 
-/** No command line can contain it. */
+/** A prefix that no command-line argument can contain. */
 const HIDDEN = '\0';
 
-/** No flag is a number, so what looks like a negative one is a word or a value. */
+/** Keeps `parseArgs` from reading a negative number as a flag. */
 function hideNumber(arg: string): string {
   return /^-\d/.test(arg) ? `${HIDDEN}${arg}` : arg;
 }
@@ -123,7 +126,7 @@ function flagNames(table: readonly FlagSetting[]): string {
   return table.map(({ name }) => `--${kebabCase(name)}`).join(' ');
 }
 
-/** The flags of a table, one a line, with default and range. */
+/** Returns the help text of the flags: one line each, with range and default. */
 export function describeFlags(table: readonly FlagSetting[]): string {
   return table
     .map((setting) => {

@@ -1,6 +1,6 @@
 /**
- * `synod bench`: puts and gets of the kv machine against running nodes, over their client endpoints. It measures what an HTTP client
- * gets; what the engine does without HTTP is told by `npm run bench`.
+ * `synod bench`: measures kv puts and gets over plain HTTP against running nodes. `npm run bench` measures the engine
+ * and `synod/client`.
  */
 
 import { SynodError } from '../../base/errors.ts';
@@ -14,7 +14,7 @@ import { type FlagSetting, integerIn, numberIn, parseCall } from '../args/flags.
 import { withProgress } from '../output/progress.ts';
 
 const SECONDS_MAX = 3600;
-/** Below what an endpoint takes in connections, so that others get in. */
+/** Well below the endpoint's limit on requests, so that other clients are still served. */
 const IN_FLIGHT_MAX = 128;
 const VALUE_BYTES_MAX = 1 << 16;
 const KEYS_MAX = 1_000_000;
@@ -91,7 +91,7 @@ class BenchRun {
   }
 
   async run(): Promise<void> {
-    // Nothing is measured of a cluster that is not there: the first answer comes before the clock.
+    // Fail before the measurement starts if the cluster is not ready.
     await this.#clients[0]?.get('/readyz');
     const start = performance.now();
     const end = start + this.#options.seconds * MS_PER_S;
@@ -117,7 +117,7 @@ class BenchRun {
     } catch (error) {
       const code = error instanceof SynodError ? error.code : 'other';
       this.#errors[code] = (this.#errors[code] ?? 0) + 1;
-      // A node that refuses at once is not asked in a busy loop.
+      // Yield to the event loop, so that immediate rejections do not cause a busy loop.
       await new Promise((resolve) => {
         setImmediate(resolve);
       });

@@ -1,9 +1,10 @@
 /**
- * Development certificates: an authority for one cluster, and a certificate per node that names it (transport/tls/identity). In
- * production an authority of your own signs certificates of the same form; nothing here is needed at run time.
+ * Creates development certificates: a CA for one cluster, and a certificate for each node or client (see
+ * transport/tls/identity.ts). In production, your own CA signs certificates of the same form. A running node does not
+ * use this file.
  *
- *   directory ┬ ca.pem          what every node trusts        ┬ ca-key.pem         stays with you: whoever has it can join
- *             └ node-<id>.pem   certificate of a node         └ node-<id>-key.pem  its key, for that node alone
+ *   ca.pem          trusted by every node      ca-key.pem         keep it secret: its holder can join the cluster
+ *   node-<id>.pem   a node's certificate       node-<id>-key.pem  its key, for that node only
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
@@ -16,7 +17,7 @@ const DAY_MS = 86_400_000;
 const AUTHORITY_DAYS = 3650;
 const NODE_DAYS = 365;
 
-/** A certificate and its key, PEM. */
+/** A certificate and its key in PEM format. */
 export interface Signed {
   certificate: string;
   key: string;
@@ -29,16 +30,16 @@ export interface Validity {
 
 export interface CertificateFiles {
   ca: string;
-  /** By node id, in the order asked for. */
+  /** The nodes' files, in the requested order. */
   nodes: { nodeId: number; certificate: string; key: string }[];
   /** Present if client certificates were requested. */
   clients?: { name: string; certificate: string; key: string }[];
 }
 
 export interface CertificateOptions {
-  /** As in the `cluster` setting of the nodes' tls; '' = not part of the names. */
+  /** The nodes' `cluster` setting. If it is '', the certificates' names omit it. */
   clusterName?: string;
-  /** Each node's files go into `node-<id>/`, with a copy of ca.pem: a folder that can be handed over whole. */
+  /** Puts each node's files and a copy of ca.pem into `node-<id>/`, which can be deployed as a whole. */
   hasFolders?: boolean;
   /** Host names and IP addresses that are added to each node's certificate. */
   hosts?: readonly string[];
@@ -47,8 +48,9 @@ export interface CertificateOptions {
 }
 
 /**
- * Writes certificates for the nodes into a directory. An authority that is already there signs them, so nodes can be added later.
- * Rejects with ERR_SYNOD_TLS where the directory cannot be used or the package that makes certificates is not installed.
+ * Writes certificates into a directory. An existing CA there is reused, so nodes can be added later.
+ *
+ * @throws {SynodError} `ERR_SYNOD_TLS` if the directory is unusable or the package `selfsigned` is not installed.
  */
 export async function makeCertificates(
   directory: string,
@@ -99,7 +101,7 @@ async function takeAuthority(certificatePath: string, keyPath: string): Promise<
   return authority;
 }
 
-/** An authority that signs itself. */
+/** Creates a self-signed CA. */
 export async function makeAuthority(name: string): Promise<Signed> {
   const { notBefore, notAfter } = validFor(AUTHORITY_DAYS);
   const generate = await loadGenerator();
@@ -116,7 +118,7 @@ export async function makeAuthority(name: string): Promise<Signed> {
   return asFiles(cert, key);
 }
 
-/** Each ends with its line, so that files can be joined. */
+/** Ends each file with a newline, so that files can be concatenated. */
 function asFiles(certificate: string, key: string): Signed {
   return { certificate: `${certificate.trimEnd()}\n`, key: `${key.trimEnd()}\n` };
 }
@@ -150,13 +152,13 @@ export async function signNode(
   return asFiles(cert, key);
 }
 
-/** From a day ago, so that clocks may differ. */
+/** The validity starts a day ago, to tolerate clock skew. */
 export function validFor(days: number): Validity {
   const now = Date.now();
   return { notBefore: new Date(now - DAY_MS), notAfter: new Date(now + days * DAY_MS) };
 }
 
-/** An optional dependency: only this file needs it, and only while it makes certificates. */
+/** Loads the optional dependency, which is needed only to create certificates. */
 async function loadGenerator(): Promise<typeof import('selfsigned').generate> {
   try {
     return (await import('selfsigned')).generate;

@@ -1,6 +1,4 @@
-/**
- * `synod get | put | delete | increment`: the ready-made key-value machine of a running node.
- */
+/** `synod get | put | delete | increment`: single-key commands for the built-in kv machine of a running node. */
 import { SynodError } from '../../base/errors.ts';
 import { type ByteHost, KvCalls } from '../../client/store/kv-calls.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
@@ -118,8 +116,8 @@ export async function runIncrement(args: readonly string[]): Promise<number> {
 }
 
 /**
- * As the store adds, to a number in text, which is what `put` writes. Undefined where there is none, or nodes are too old: the first commands of the machine
- * have numbers of eight bytes.
+ * Increments a decimal number, as the store does. Returns undefined if the value is not one or the nodes are too old.
+ * The caller then tries the original increment command, which uses 8-byte binary numbers.
  */
 async function addToText(call: Call, key: string, delta: number): Promise<KvReply | undefined> {
   const client = clientOf(call.values);
@@ -142,7 +140,7 @@ async function addToText(call: Call, key: string, delta: number): Promise<KvRepl
   }
 }
 
-/** Proposes a command of the kv machine and tells what became of it. */
+/** Proposes a kv command, prints its result and returns the exit code. */
 async function change(call: Call, key: string, command: Uint8Array): Promise<number> {
   const client = clientOf(call.values);
   await client.findReadyNode();
@@ -169,7 +167,7 @@ const REFUSALS: Readonly<Record<Exclude<KvReply['status'], 'ok'>, string>> = {
   malformed: 'the machine did not understand the command',
 };
 
-/** A reply of another machine than kv is not one of ours. */
+/** Decodes a kv reply. Throws ERR_SYNOD_CONFIG if the reply comes from another machine. */
 function decode(bytes: Uint8Array): KvReply {
   try {
     return kv.decodeReply(bytes);

@@ -1,6 +1,6 @@
 /**
- * `synod log inspect|verify|dump <directory>`: what stands in the logs of a cluster, node or replica. Never writes; a log in use may be read,
- * its newest writes may then look torn.
+ * `synod log inspect|verify|dump <directory>` reports on the WALs of a cluster, node or replica. It never writes. A WAL
+ * in use can be read, but its newest writes may look torn.
  */
 
 import { type DumpedRecord, findLogs, inspectLog, type LogInspection } from '../../storage/wal/inspect.ts';
@@ -28,7 +28,7 @@ const DUMP_FLAGS: readonly FlagSetting[] = [
   { name: 'limit', default: undefined, ...integerIn(1, Number.MAX_SAFE_INTEGER), doc: 'so many records per log' },
 ];
 
-/** Only an operator can do it. */
+/** The advice for a damaged WAL, which this command does not repair. */
 const REPAIR =
   'The replica gets what is missing from the others by itself when it is started, if there are three or more. Otherwise restore the file, or replace the replica.';
 

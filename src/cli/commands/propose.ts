@@ -1,6 +1,4 @@
-/**
- * `synod propose | read`: bytes to whatever machine a running node has, and its answer.
- */
+/** `synod propose | read`: sends raw bytes to the machine of a running node and prints the reply. */
 import { jsonBytes, readBytes } from '../args/bytes-input.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_UNKNOWN, EXIT_USAGE } from '../args/exit-codes.ts';

@@ -40,7 +40,7 @@ export async function runSnapshotTake(args: readonly string[]): Promise<number> 
   return EXIT_OK;
 }
 
-/** `synod snapshot …`: everything about snapshots that the command line can do. */
+/** The subcommands of `synod snapshot`. */
 const SNAPSHOT_COMMANDS: CommandTable = {
   inspect: {
     summary: 'lists the snapshots in a directory',

@@ -1,6 +1,4 @@
-/**
- * `synod status`: what a running node knows of itself and its cluster; also its metrics, and whether it is ready.
- */
+/** `synod status` prints a running node's view of its cluster, its metrics, or whether it is ready. */
 
 import type { ClusterStatus, NodeStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -76,7 +74,7 @@ async function tellReady(client: HttpClient, isJson: boolean): Promise<number> {
   return failure === undefined ? EXIT_OK : EXIT_NO;
 }
 
-/** Asks again until it is so; the last answer is the error where time is up. */
+/** Polls until the node is ready. At the deadline it throws the last reason why it was not. */
 async function waitUntilReady(client: HttpClient, waitMs: number): Promise<void> {
   const progress = new Progress();
   const deadline = performance.now() + waitMs;

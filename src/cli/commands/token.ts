@@ -1,5 +1,6 @@
 /**
- * `synod token`: a token for a client, and the line of the file `client.access` that lets it in. The file gets the digest alone.
+ * `synod token`: creates a client token and prints its entry for the `client.access` file. The entry holds only the
+ * token's digest.
  *
  *   synod token billing --role write --save billing.token >> access.yaml
  */
@@ -31,7 +32,7 @@ const HELP: CommandHelp = {
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE],
 };
 
-/** Never over an old one, which somebody may still use. */
+/** Never overwrites a file, because it may hold a token that is still in use. */
 function save(path: string, token: string): void {
   try {
     writeFileSync(path, `${token}\n`, { mode: OWNER_ONLY, flag: 'wx' });
@@ -49,7 +50,7 @@ export async function runToken(args: readonly string[]): Promise<number> {
   const name = words[0] as string;
   if (!/^[A-Za-z][\w.-]{0,99}$/.test(name)) throw new FlagError('<name>', 'is letters, digits, dots and dashes');
   const role = String(values['role']);
-  // The beginning lets scanners for secrets find one that got where it should not be.
+  // The prefix lets secret scanners recognize a leaked token.
   const token = `synod_${randomBytes(TOKEN_BYTES).toString('base64url')}`;
   const digest = `sha256:${createHash('sha256').update(token).digest('hex')}`;
   const path = values['save'] as string | undefined;

@@ -1,4 +1,6 @@
-/** `synod top`: the dashboard in a terminal. It asks a node once a second, and judges it as the dashboard does. */
+/**
+ * `synod top` is the dashboard in a terminal. It polls a node once a second and assesses health as the dashboard does.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Monitor } from '../../server/monitor/monitor.ts';
 import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp } from '../args/client-flags.ts';
@@ -51,7 +53,7 @@ export async function runTop(args: readonly string[]): Promise<number> {
   return EXIT_OK;
 }
 
-/** Draws until the user interrupts it; a node that does not answer is said on the last screen, and asked again. */
+/** Redraws until the user quits. If the node does not answer, the error is shown and polling continues. */
 async function live(monitor: Monitor, refresh: () => Promise<void>): Promise<void> {
   const end = new AbortController();
   process.once('SIGINT', () => end.abort());

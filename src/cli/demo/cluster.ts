@@ -1,6 +1,4 @@
-/**
- * The cluster as the demo sees it: the public API, plus what only an audit asks for.
- */
+/** The demo's view of the cluster: the public API, plus the queries of the audit. */
 import { SynodError } from '../../base/errors.ts';
 import type { Histogram } from '../../base/histogram.ts';
 import { LOG_SEGMENT_BYTES, PAYLOAD_BYTES_DEFAULT } from '../../base/limits.ts';
@@ -17,21 +15,21 @@ import type { Kill } from './load.ts';
 import type { DemoOptions } from './options.ts';
 import type { ReplicaReport } from './verify.ts';
 
-/** All replicas must have applied the same by then; lanes must be open by then. */
+/** How long to wait for lanes to open, and for all replicas to reach the same applied slot. */
 const SETTLE_MS_MAX = 30_000;
-/** Record header and alignment of a command in its lane. */
+/** The record header and alignment of a command in its lane. */
 const RECORD_BYTES = 24;
-/** Shards are not equally fast: a volatile log has room for more than its share. */
+/** Shards differ in speed, so an in-memory log gets this multiple of its even share. */
 const UNEVEN = 1.5;
 
 export class DemoCluster {
-  /** What the replicas disagreed on or stopped at, one sentence each. */
+  /** One sentence for each replica that stopped or shard whose replicas did not converge. */
   readonly problems: string[] = [];
   readonly #cluster: Cluster;
   readonly #shards: number;
   readonly #replicas: number;
   readonly #workers: number;
-  /** A key of each shard. */
+  /** One key of each shard. */
   readonly #keys: string[];
 
   private constructor(cluster: Cluster, { shards, replicas }: DemoOptions) {
@@ -45,7 +43,7 @@ export class DemoCluster {
     });
   }
 
-  /** `commandsMax`: what volatile logs must have room for. */
+  /** `commandsMax` is the number of commands that in-memory logs must be able to hold. */
   static async open(options: DemoOptions, directory: string, commandsMax: number): Promise<DemoCluster> {
     const { replicas, shards, workers, payload, durability, seed } = options;
     const payloadBytesMax = Math.max(PAYLOAD_BYTES_DEFAULT, payload);
@@ -75,23 +73,23 @@ export class DemoCluster {
     return this.#workerStatus.every(({ native }) => native);
   }
 
-  /** Worker threads per replica. */
+  /** The number of worker threads per replica. */
   get workers(): number {
     return this.#workers;
   }
 
-  /** Bytes appended to the logs of all replicas. */
+  /** The bytes appended to the logs of all replicas. */
   get logBytes(): number {
     return this.#workerStatus.reduce((sum, { logBytes }) => sum + logBytes, 0);
   }
 
-  /** Commands that a replica has applied, in the mean. Each has logged what it has applied, also one that lags. */
+  /** The mean number of commands that a replica has applied. Even a lagging replica has logged what it has applied. */
   get applied(): number {
     const replicas = this.#cluster.status().shards.flatMap(({ replicas }) => replicas);
     return replicas.reduce((sum, { commands }) => sum + commands, 0) / this.#replicas;
   }
 
-  /** Replica that leads, by shard. */
+  /** The leading replica of each shard. */
   get leaders(): (number | undefined)[] {
     return this.#cluster.status().shards.map(({ leader }) => (leader < 0 ? undefined : leader));
   }
@@ -104,7 +102,7 @@ export class DemoCluster {
     return this.#cluster.shardOf(key);
   }
 
-  /** A lane whose session is open. */
+  /** Opens a lane and waits until its session is open. */
   async openLane(shard: number): Promise<Lane> {
     const lane = this.#cluster.lane(this.#keys[shard] as string);
     const endMs = performance.now() + SETTLE_MS_MAX;
@@ -117,7 +115,7 @@ export class DemoCluster {
     return lane;
   }
 
-  /** Ends the worker of the replica that leads `shard`; undefined when no quorum would be left, or nobody leads. */
+  /** Kills the worker that leads `shard`. Returns undefined if there is no leader or no quorum would remain. */
   killLeaderOf(shard: number): Kill | undefined {
     const leaders = this.leaders;
     const replica = leaders[shard];
@@ -138,12 +136,12 @@ export class DemoCluster {
     return { replica, shards, gone };
   }
 
-  /** Opens the dashboard; resolves with its address. */
+  /** Opens the dashboard and resolves with its URL. */
   show(figures: () => LoadFigures, directory: string): Promise<string> {
     return openDashboard(this.#cluster, figures, directory);
   }
 
-  /** Acknowledged commands of these clients that a linearizable read does not find applied. */
+  /** Counts the acknowledged commands of these clients that a linearizable read does not find applied. */
   async missingOf(clients: readonly LoadClient[]): Promise<number> {
     let missing = 0;
     for (const { id, shard, ledger } of clients) {
@@ -159,7 +157,7 @@ export class DemoCluster {
     void this.#cluster.measureAllocation('start');
   }
 
-  /** Bytes that a worker allocated per command that it applied, since the start. */
+  /** Returns the bytes that the workers allocated per applied command since `startAllocation`. */
   async stopAllocation(): Promise<number | null> {
     const figures = await this.#cluster.measureAllocation('stop');
     const bytes = figures.reduce((sum, figure) => sum + figure.bytes, 0);
@@ -167,7 +165,7 @@ export class DemoCluster {
     return commands > 0 ? bytes / commands : null;
   }
 
-  /** The highest client number that any machine knows. */
+  /** Returns the highest client number that any machine has seen. */
   async highestClient(): Promise<number> {
     let highest = 0;
     for (const key of this.#keys) {
@@ -177,9 +175,9 @@ export class DemoCluster {
     return highest;
   }
 
-  /** What every replica's own machine applied, once all have applied the same. */
+  /** Returns the report of every replica's machine, once all replicas have applied the same slots. */
   async reports(): Promise<ReplicaReport[]> {
-    // The leader answers when it has applied everything that may have been acknowledged, also before a restart.
+    // This read returns once the leader has applied everything that may have been acknowledged, even before a restart.
     await this.highestClient();
     const endMs = performance.now() + SETTLE_MS_MAX;
     const reports: ReplicaReport[] = [];
@@ -187,7 +185,9 @@ export class DemoCluster {
     return reports;
   }
 
-  /** Asks until all replicas of a shard answer at the same watermark; after `endMs` takes what there is. */
+  /**
+   * Polls until all replicas of a shard report the same watermark. After `endMs`, it returns the reports that it has.
+   */
   async #reportsOf(shard: number, endMs: number): Promise<ReplicaReport[]> {
     for (;;) {
       const asked = Array.from({ length: this.#replicas }, (_, replica) => this.#reportOf(shard, replica));
@@ -203,7 +203,7 @@ export class DemoCluster {
     }
   }
 
-  /** Undefined while the replica's worker is down. */
+  /** Returns undefined while the replica's worker is down. */
   async #reportOf(shard: number, replica: number): Promise<{ applied: number; report: ReplicaReport } | undefined> {
     try {
       const { applied, reply } = await this.#cluster.inspect(shard, replica, reportQuery());
@@ -233,24 +233,24 @@ function laneBytes({ inFlight, shards, payload }: DemoOptions, payloadBytesMax: 
   return Math.min(2 ** 28, 2 ** Math.ceil(Math.log2(needed)));
 }
 
-/** Of one log: what its shards may write, in whole segments. */
+/** Returns the size of one in-memory log: what its shards may write, rounded up to whole segments. */
 function memoryLogBytes({ payload, shards, workers }: DemoOptions, commandsMax: number): number {
   const logs = workers === 'per-group' ? shards : workers;
   const share = Math.min(1, (Math.ceil(shards / logs) / shards) * UNEVEN);
   return Math.ceil(logBytes(commandsMax * share, payload) / LOG_SEGMENT_BYTES) * LOG_SEGMENT_BYTES;
 }
 
-/** What clients need of the cluster. */
+/** What the clients need from the cluster. */
 export interface ClientCluster {
   shardOf(key: string): number;
-  /** The highest client number that any machine knows. */
+  /** Returns the highest client number that any machine has seen. */
   highestClient(): Promise<number>;
   openLane(shard: number): Promise<LoadLane>;
 }
 
 /**
- * The clients of a run: one per shard, each with its lane, its keys, its share of the commands in flight, and a number that
- * no earlier run in the same directory used.
+ * Creates one client per shard. Each has its own lane, keys and share of the commands in flight, and a number that no
+ * earlier run in the same directory used.
  */
 export async function makeClients(
   cluster: ClientCluster,

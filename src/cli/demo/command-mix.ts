@@ -1,10 +1,11 @@
 /**
- * The demo's commands: half puts, a quarter compare-and-swaps at the revision last seen, a quarter increments, in seeded
- * order over the keys of one shard. Encoded in place, all of one length (layouts: machine/kv/audit, machine/kv/protocol/single-key):
+ * The demo's commands for one shard, in seeded order: half puts, a quarter compare-and-swaps at the last seen revision,
+ * and a quarter increments. All have the same length and are encoded in place; see machine/kv/audit and
+ * machine/kv/protocol/single-key.
  *
- *   0 client, number   16 op, key length   24 [revision or delta]   24 or 32 key   40 or 48 value, or filler, to the end
+ *   0 client, number   16 op, key length   24 [revision or delta]   24 or 32 key   40 or 48 value or filler
  *
- * The last quarter of the keys counts; the others are put and swapped.
+ * The last quarter of the keys are counters. The others get puts and swaps.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -34,22 +35,22 @@ const KEY_WORDS = KEY_BYTES / 4;
 export class CommandMix implements LoadMix {
   readonly payloadBytes: number;
   digest = 0;
-  /** Compare-and-swaps that swapped, and that found another revision. */
+  /** The compare-and-swaps that succeeded. `conflicts` counts those that found another revision. */
   swapped = 0;
   conflicts = 0;
-  /** Replies that are neither: no command of the mix should get one. */
+  /** Counts the replies that no command of the mix should get. */
   failed = 0;
   readonly #client: number;
   readonly #keys: Int32Array;
   readonly #putKeys: number;
   readonly #countKeys: number;
-  /** Last revision seen, by key. */
+  /** The last seen revision of each key. */
   readonly #revisions: Float64Array;
-  /** Key and operation of each command in flight, by number. */
+  /** The key and operation of each command in flight, by request number. */
   readonly #keyOf: Int32Array;
   readonly #opOf: Uint8Array;
   readonly #mask: number;
-  /** [state of the generator]: xorshift32, because a number in [0, 2^32) would be boxed on its way out of a call. */
+  /** The state of a xorshift32 generator. It is signed, because V8 would box an unsigned 32-bit return value. */
   readonly #random: Int32Array;
 
   constructor(client: number, table: KeyTable, payloadBytes: number, inFlightMax: number, prng: Prng) {

@@ -1,6 +1,6 @@
 /**
- * The dashboard of a demo: real commands, real faults. Its buttons end the workers of a replica, cut a link or hand a shard over, and the figure beside
- * the sentence says how many acknowledged commands are missing: none, ever.
+ * The demo's dashboard. Its buttons inject real faults under load: they kill a replica's workers, cut a link or
+ * transfer a shard's leadership. It shows how many acknowledged commands are missing, which must always be zero.
  */
 import { watch } from '../../engine/start-monitor.ts';
 import type { Cluster } from '../../index.ts';
@@ -8,7 +8,7 @@ import { observeCluster } from '../../server/monitor/observe.ts';
 import type { Order } from '../../server/monitor/overview.ts';
 import { watchFreeSpace } from '../../server/monitor/server.ts';
 
-/** What only the load knows, of the last second. */
+/** The load generator's figures for the last second. */
 export interface LoadFigures {
   inFlight: number;
   p50: number | null;
@@ -18,7 +18,7 @@ export interface LoadFigures {
 
 const LISTEN = { host: '127.0.0.1', port: 0 };
 
-/** Resolves with the address of the page. It closes with the cluster. */
+/** Resolves with the URL of the page, which closes with the cluster. */
 export async function openDashboard(cluster: Cluster, figures: () => LoadFigures, directory: string): Promise<string> {
   const free = watchFreeSpace(directory);
   const unlinkedOf = (replica: number) => cluster.unlinkedOf(replica);

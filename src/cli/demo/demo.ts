@@ -1,8 +1,8 @@
 /**
- * `synod demo`: the whole machine at work, and the proof that every command was applied exactly once.
+ * `synod demo` runs a cluster under load and verifies that every command was applied exactly once.
  *
- *   space? ─▶ open ─▶ load (kill a leader's worker in the middle) ─▶ drain ─▶ close ─▶ reopen from disk ─▶ compare what every
- *   replica applied with what every client issued ─▶ summary
+ *   check space ─▶ open ─▶ load (kill a leader's worker halfway) ─▶ drain ─▶ close ─▶ reopen from disk
+ *               ─▶ compare what each replica applied with what each client issued ─▶ summary
  */
 import { availableParallelism } from 'node:os';
 import { Histogram } from '../../base/histogram.ts';
@@ -28,15 +28,15 @@ const EXIT_OK = 0;
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
 const EXIT_INTERRUPTED = 130;
-/** What is in flight when the load ends is waited for so long; after SIGINT, so long. */
+/** How long to wait for commands in flight when the load ends, normally and after SIGINT. */
 const DRAIN_MS = 10_000;
 const DRAIN_INTERRUPTED_MS = 1000;
 const BYTES_PER_MB = 1e6;
 const US_PER_MS = 1000;
-/** How often the dashboard's demo looks whether something acknowledged is missing. */
+/** How often a demo with a dashboard checks for missing acknowledged commands. */
 const AUDIT_MS = 2000;
 
-/** Returns the exit code. Throws FlagError for a bad command line. */
+/** Returns the exit code. Throws FlagError for an invalid command line. */
 export async function runDemo(args: readonly string[]): Promise<number> {
   const options = parseDemoOptions(args);
   if (options.help) {
@@ -59,7 +59,7 @@ function demandOf({ seconds, payload, replicas, workers, shards }: DemoOptions):
   return { seconds, payload, replicas, logsPerReplica: workers === 'per-group' ? shards : workers };
 }
 
-/** Commands that the run may issue. Throws DirectoryError when the logs may not fit. */
+/** Returns the number of commands that the run may issue. Throws DirectoryError if the logs might not fit. */
 async function checkSpace(options: DemoOptions, demand: SpaceDemand): Promise<number> {
   const needed = bytesNeeded(demand);
   if (options.durability === 'memory') return commandsThatFit(Math.min(needed, freeMemoryBytes()), demand);
@@ -71,32 +71,32 @@ async function checkSpace(options: DemoOptions, demand: SpaceDemand): Promise<nu
   return commandsThatFit(needed, demand);
 }
 
-/** What is known only while the cluster of the load is open. */
+/** The results that are available only while the loaded cluster is open. */
 type Conditions = Pick<DemoResult, 'device' | 'durable' | 'native' | 'workers' | 'rssMb'>;
 
-/** One run: what is open, and what was measured so far. */
+/** One run of the demo, with its open resources and its measurements so far. */
 class DemoRun {
   readonly #options: DemoOptions;
   readonly #directory: ScratchDirectory;
   readonly #commandsMax: number;
   readonly #latency = new Histogram();
-  /** Of the current second, for the live line. */
+  /** The latencies of the current second, for the live line. */
   readonly #recent = new Histogram();
   readonly #heap = new HeapMeter();
   #cluster: DemoCluster | undefined;
   #load: DemoLoad | undefined;
   #isInterrupted = false;
   #hasViolations = false;
-  /** The live line stands on the terminal without an end. */
+  /** True while the live line is on the terminal without a final newline. */
   #isLineOpen = false;
   #acknowledgedBefore = 0;
-  /** Before the first command: later, some would be logged already and not yet applied. */
+  /** The counters before the first command. Later, some commands would be logged but not yet applied. */
   #unloaded = { applied: 0, logBytes: 0 };
   #steadyFrom = 0;
   #steady = { acknowledged: 0, coordinatorBytes: 0 };
   #logBytesPerCommand = 0;
   #workerBytes: number | null = null;
-  /** For the dashboard. */
+  /** The figures for the dashboard. */
   readonly #figures: Omit<LoadFigures, 'inFlight'> = { p50: null, p99: null, lost: 0 };
   #audit: NodeJS.Timeout | undefined;
 
@@ -141,7 +141,7 @@ class DemoRun {
     return this.#cluster;
   }
 
-  /** Runs the load to its end. */
+  /** Runs the load until it ends. */
   async #drive(cluster: DemoCluster): Promise<LoadClient[]> {
     const { replicas, shards, durability, seconds, inFlight } = this.#options;
     this.#say(
@@ -180,7 +180,7 @@ class DemoRun {
         (lost) => {
           this.#figures.lost = lost;
         },
-        () => {}, // a shard without a leader is asked again
+        () => {}, // A shard without a leader is checked again in the next interval.
       );
     }, AUDIT_MS).unref();
   }
@@ -196,7 +196,7 @@ class DemoRun {
     this.#steady = { acknowledged: load.acknowledged - this.#steadyFrom, coordinatorBytes };
     const applied = Math.max(1, cluster.applied - this.#unloaded.applied);
     const perCommand = (): number => (cluster.logBytes - this.#unloaded.logBytes) / applied;
-    // Workers bring their bytes up to date when they answer; one that is killed before never does.
+    // Workers update their byte counts when they respond, and a worker that is killed first never does.
     this.#logBytesPerCommand = perCommand();
     this.#workerBytes = await cluster.stopAllocation();
     this.#logBytesPerCommand = perCommand();
@@ -231,7 +231,7 @@ class DemoRun {
     }
   }
 
-  /** From disk where there is one: what was closed is opened again, and every replica is asked. */
+  /** Checks every replica against the clients. A durable cluster is first closed and reopened from disk. */
   async #verify(clients: readonly LoadClient[]): Promise<Verdict> {
     const loaded = this.#cluster as DemoCluster;
     let cluster = loaded;
@@ -301,7 +301,7 @@ class DemoRun {
     this.#load?.stop(DRAIN_INTERRUPTED_MS);
   }
 
-  /** The evidence of a violation stays; the next run removes it. */
+  /** Removes the directory, unless it holds the evidence of a violation. The next run removes that. */
   async #leaveDirectory(): Promise<void> {
     if (!this.#hasViolations) await this.#directory.remove();
     else console.error(`synod: the logs of this run stay in ${this.#directory.path}`);
@@ -314,7 +314,7 @@ class DemoRun {
     console.log(text);
   }
 
-  /** The live line overwrites itself on a terminal. */
+  /** On a terminal, each live line overwrites the previous one. */
   #show(line: string): void {
     this.#isLineOpen = process.stdout.isTTY;
     if (this.#isLineOpen) process.stdout.write(`\r\x1b[K${line}`);

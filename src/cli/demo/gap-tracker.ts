@@ -1,10 +1,11 @@
 /**
- * When each shard was last acknowledged, the longest silence of each, and, once a leader's worker was killed, how long
- * each of its shards took to come back.
+ * Tracks the longest gap between acknowledgements of each shard, and how long each shard of a killed worker takes to
+ * recover.
  *
- *   acknowledgements   |   | |  ||  ┼ kill       first |  |||  | |
- *   of a led shard                  ├──── failover ────┤
- *   of another shard   || | ||| | ──┼──| |||  |──────| || |       the longest of these gaps is the figure
+ *   acknowledgements of
+ *   a shard that it led   |   | |  ||  ┼ kill       first |  |||  | |
+ *                                      ├──── failover ────┤
+ *   another shard         || | ||| | ──┼──| |||  |──────| || |       the longest gap is reported
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -13,13 +14,13 @@ const NEVER = -1;
 
 export class GapTracker {
   readonly shards: number;
-  /** [milliseconds], written by the loop: a number handed over call by call would be boxed. */
+  /** The current time in milliseconds, written by the load loop. A number passed as an argument would be boxed. */
   readonly #now: Float64Array;
   readonly #lastMs: Float64Array;
   readonly #gapMaxMs: Float64Array;
   readonly #failoverMs: Float64Array;
   readonly #isLed: Uint8Array;
-  /** [kill] */
+  /** The time of the kill. */
   readonly #times = new Float64Array(1).fill(NEVER);
   #armed = false;
 
@@ -33,7 +34,7 @@ export class GapTracker {
     this.#isLed = new Uint8Array(shards);
   }
 
-  /** The worker that led the shards of `led` was told to end. Silences are measured from here on. */
+  /** Records that the worker leading the shards in `led` was killed. Gaps are measured from now on. */
   killed(led: readonly number[]): void {
     for (let i = 0; i < led.length; i++) this.#isLed[led[i]] = 1;
     this.#times[0] = this.#now[0];
@@ -41,15 +42,15 @@ export class GapTracker {
   }
 
   /**
-   * The worker is gone and what it had completed was polled: the next acknowledgement of a led shard comes from another
-   * leader.
+   * Records that the worker has exited and its completions were polled. The next acknowledgement of one of its shards
+   * comes from a new leader.
    */
   arm(): void {
     assert(this.#times[0] !== NEVER, 'a fail-over begins with a kill');
     this.#armed = true;
   }
 
-  /** `shard` got acknowledgements. */
+  /** Records that `shard` got acknowledgements. */
   acknowledged(shard: number): void {
     const nowMs = this.#now[0];
     const gap = nowMs - this.#lastMs[shard];
@@ -60,7 +61,7 @@ export class GapTracker {
     }
   }
 
-  /** The load ended: silences that last until now count too. */
+  /** Records the end of the load, so that gaps that are still open count too. */
   finish(): void {
     const nowMs = this.#now[0];
     for (let shard = 0; shard < this.shards; shard++) {
@@ -69,13 +70,16 @@ export class GapTracker {
     }
   }
 
-  /** Milliseconds from the kill to the first acknowledgement by another leader; undefined when there was none. */
+  /**
+   * Returns the milliseconds from the kill to the first acknowledgement by a new leader, or undefined if there was
+   * none.
+   */
   failoverMs(shard: number): number | undefined {
     const value = this.#failoverMs[shard];
     return value === NEVER ? undefined : value;
   }
 
-  /** Of the slowest led shard; null without a kill, or when a shard never came back. */
+  /** The fail-over time of the slowest shard. It is null if nothing was killed or a shard has not recovered. */
   get failoverMsMax(): number | null {
     let max = NEVER;
     for (let shard = 0; shard < this.shards; shard++) {
@@ -90,7 +94,7 @@ export class GapTracker {
     return this.#times[0] !== NEVER && this.failoverMsMax === null;
   }
 
-  /** Longest silence since the kill of a shard whose leader was elsewhere; null when there was none to watch. */
+  /** The longest gap since the kill among the shards that another worker led, or null if there are none. */
   get otherShardsMaxGapMs(): number | null {
     if (this.#times[0] === NEVER) return null;
     let max = NEVER;

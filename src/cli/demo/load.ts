@@ -1,6 +1,6 @@
 /**
- * Drives all clients from the event loop's thread: keeps their lanes full, polls them, and yields, so that the
- * coordinator's own work, signals and the live line get their turns. In the middle it has a worker killed.
+ * Drives all clients from the main thread. It keeps their lanes full, polls them, and yields regularly so that the
+ * engine, signals and the live line can run. Halfway through, it has a worker killed.
  *
  *   ├─ warm-up ─┤── steady ──┤ kill ── fail-over ── ─┤ drain ┤
  */
@@ -9,57 +9,59 @@ import { type LoadClock, PASS_COMMANDS, Turns } from '../load/drive.ts';
 import type { LoadClient } from '../load/load-client.ts';
 import { GapTracker } from './gap-tracker.ts';
 
-/** Moments of the run at which others act. All are called on a turn of the loop. */
+/** Callbacks for the phases of the run. The load loop calls them. */
 export interface LoadEvents {
-  /** The warm-up is over: measuring begins. */
+  /** Called when the warm-up ends and measurement starts. */
   onSteady(): void;
-  /** Steady state ends. The kill waits for the promise: a dead worker could not tell what it measured. */
+  /**
+   * Called when the steady phase ends. The kill waits for the promise, because a dead worker cannot report its figures.
+   */
   onSteadyEnd(): Promise<void>;
-  /** Kills the worker of a leader; undefined when nothing can be killed. */
+  /** Kills the worker of a leader. Returns undefined if none can be killed. */
   onKill(): Kill | undefined;
-  /** About once a second. */
+  /** Called about once a second. */
   onSecond(second: number): void;
 }
 
 export interface Kill {
   replica: number;
-  /** What the worker led. */
+  /** The shards that the worker led. */
   shards: readonly number[];
-  /** Resolves once the worker's thread is gone. */
+  /** Resolves once the worker's thread has exited. */
   gone: Promise<void>;
 }
 
 export interface LoadPlan {
   seconds: number;
-  /** The load ends early when it has issued so many: no more fit the space that was checked. */
+  /** The load ends early after this many commands, because more would not fit the space that was checked. */
   commandsMax: number;
-  /** Commands in flight of all clients together, at most. */
+  /** The maximum number of commands in flight over all clients. */
   inFlight: number;
   drainMs: number;
 }
 
-/** After so many naps in a row the load waits for a lane. */
+/** After this many consecutive short sleeps, the load waits on a lane. */
 const NAPS_MAX = 20;
-/** With fewer in flight latency counts, not throughput: no naps. */
+/** With fewer commands in flight, latency matters more than throughput, so the load takes no short sleeps. */
 const NAP_IN_FLIGHT_MIN = 1024;
 const WAIT_MS = 20;
 const WARM_UP_SHARE = 0.1;
 const KILL_SHARE = 0.5;
-/** The kill waits so long for what was measured. */
+/** The longest time that the kill waits for the workers' figures. */
 const MEASURED_MS_MAX = 500;
 
 export class DemoLoad {
   readonly gaps: GapTracker;
-  /** Measured length of the load. */
+  /** The measured duration of the load. */
   seconds = 0;
-  /** Acknowledged while the load lasted, without the drain. */
+  /** The commands acknowledged during the load, excluding the drain. */
   acknowledged = 0;
   readonly #clients: readonly LoadClient[];
   readonly #plan: LoadPlan;
   readonly #events: LoadEvents;
   readonly #clock: LoadClock;
   readonly #startMs: number;
-  /** [milliseconds], as the gaps see them. */
+  /** The current time in milliseconds, shared with the gap tracker. */
   readonly #now = new Float64Array(1);
   readonly #turn = (): void => this.#takeTurn();
   readonly #turns: Turns;
@@ -94,7 +96,7 @@ export class DemoLoad {
     this.gaps = new GapTracker(shards, this.#now);
   }
 
-  /** Resolves when all is acknowledged, or when the drain's time is over. */
+  /** Resolves when every command is acknowledged or the drain times out. */
   run(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#settle = { resolve, reject };
@@ -102,7 +104,7 @@ export class DemoLoad {
     });
   }
 
-  /** Issues nothing more, and waits at most `drainMs` for what is in flight. */
+  /** Stops issuing commands, and waits at most `drainMs` for those in flight. */
   stop(drainMs: number): void {
     this.#isStopped = true;
     this.#drainMs = drainMs;
@@ -167,7 +169,7 @@ export class DemoLoad {
     return filled;
   }
 
-  /** What is due by the clock. */
+  /** Makes the phase transitions that are due at `nowMs`. */
   #advance(nowMs: number): void {
     const elapsed = (nowMs - this.#startMs) / 1e3;
     const { seconds, commandsMax } = this.#plan;
@@ -196,7 +198,7 @@ export class DemoLoad {
     }
   }
 
-  /** A short run on a busy machine would end before the fail-over that it is there to show. */
+  /** Extends the run, which on a busy machine could otherwise end before the fail-over that it should show. */
   get #awaitsFailover(): boolean {
     return this.#phase === 'measured' || this.gaps.isFailingOver;
   }
@@ -225,7 +227,7 @@ export class DemoLoad {
     );
   }
 
-  /** What the killed worker had completed is polled first: after that, an acknowledgement is another leader's. */
+  /** Polls what the killed worker had completed, so that any later acknowledgement comes from a new leader. */
   #arm(): void {
     this.#isGone = false;
     while (this.#pollAll() > 0);

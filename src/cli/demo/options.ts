@@ -1,6 +1,4 @@
-/**
- * What `synod demo` can be told: one table for flags, help and README, and the checks that concern several of them.
- */
+/** The options of `synod demo`: one table for flags and help, and the checks that involve several options. */
 import { GROUPS_MAX, MEMBERS_MAX, PAYLOAD_BYTES_MAX, SESSION_INFLIGHT_MAX } from '../../base/limits.ts';
 import { exampleLines } from '../args/client-flags.ts';
 import {
@@ -18,16 +16,16 @@ import {
 export interface DemoOptions {
   replicas: number;
   shards: number;
-  /** Workers per replica. */
+  /** The number of workers per replica. */
   workers: number | 'per-group';
-  /** Bytes of every command's payload. */
+  /** The size of every command in bytes. */
   payload: number;
   keys: number;
   seconds: number;
-  /** Commands in flight over all lanes. */
+  /** The number of commands in flight over all lanes. */
   inFlight: number;
   durability: 'auto' | 'dax' | 'direct' | 'buffered' | 'fs' | 'memory';
-  /** Undefined = the demo's own folder, removed at exit. */
+  /** If undefined, the demo uses its own directory and removes it at exit. */
   directory: string | undefined;
   seed: number;
   dashboard: boolean;
@@ -35,9 +33,9 @@ export interface DemoOptions {
   help: boolean;
 }
 
-/** Audit header, kv header, key, expected revision and a value of eight bytes. */
+/** Enough for the audit header, the kv header, a key, an expected revision and an 8-byte value. */
 export const PAYLOAD_BYTES_MIN = 64;
-/** Keys of one shard at least: one that is put and swapped, one that counts. */
+/** The minimum number of keys per shard: three for puts and swaps, and one counter. */
 export const KEYS_PER_SHARD_MIN = 4;
 
 const SHARDS_MAX = Math.min(GROUPS_MAX, 64);
@@ -47,7 +45,7 @@ const IN_FLIGHT_DEFAULT = 16_384;
 const SEED_MAX = 2 ** 32 - 1;
 const IN_FLIGHT_MAX = SHARDS_MAX * SESSION_INFLIGHT_MAX;
 
-/** Time to press the buttons. */
+/** The default duration with a dashboard, which leaves time to use its buttons. */
 const DASHBOARD_SECONDS = 120;
 
 export const DEMO_SETTINGS: readonly FlagSetting[] = [
@@ -86,7 +84,7 @@ export const DEMO_SETTINGS: readonly FlagSetting[] = [
   { name: 'help', default: false, allowed: '', doc: 'this text' },
 ];
 
-/** Throws FlagError. */
+/** Throws FlagError for an invalid command line. */
 export function parseDemoOptions(args: readonly string[]): DemoOptions {
   const options = parseFlags(DEMO_SETTINGS, args) as unknown as DemoOptions;
   if (options.dashboard && !args.some((word) => word.startsWith('--seconds'))) options.seconds = DASHBOARD_SECONDS;

@@ -1,6 +1,4 @@
-/**
- * What the demo prints: the live line while the load runs, the summary table, and the one line of `--json`.
- */
+/** The demo's output: the live line during the load, the summary table and the single line of `--json`. */
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import type { Histogram } from '../../base/histogram.ts';
@@ -12,7 +10,7 @@ export interface LatencyUs {
   max: number;
 }
 
-/** The result of a run; the keys are the contract of `--json`. */
+/** The result of a run. Its keys are the stable format of `--json`. */
 export interface DemoResult {
   name: 'start';
   ok: boolean;
@@ -22,19 +20,19 @@ export interface DemoResult {
   native: boolean;
   replicas: number;
   shards: number;
-  /** Per replica. */
+  /** The number of workers per replica. */
   workers: number;
   payloadBytes: number;
   keys: number;
   machine: string;
   transport: string;
-  /** Asked for. */
+  /** The requested durability. */
   durability: string;
-  /** Used. */
+  /** The log device that was used. */
   device: string;
   durable: boolean;
   inFlight: number;
-  /** Measured. */
+  /** The measured duration. */
   seconds: number;
   seed: number;
   issued: number;
@@ -44,9 +42,11 @@ export interface DemoResult {
   duplicated: number;
   digestsEqual: boolean;
   opsPerSecond: number;
-  /** Publish to poll, per command. */
+  /** The time from publish to poll of each command. */
   latencyUs: LatencyUs;
-  /** Terminate to first acknowledgement of the slowest shard that the killed worker led; null when nothing was killed. */
+  /**
+   * The time from the kill to the next acknowledgement of the slowest affected shard, or null if nothing was killed.
+   */
   failoverMs: number | null;
   otherShardsMaxGapMs: number | null;
   allocatedBytesPerCommand: { coordinator: number | null; worker: number | null };
@@ -63,7 +63,7 @@ export function latencyOf(histogram: Histogram): LatencyUs {
   };
 }
 
-/** One line; numbers with four significant digits below a thousand, whole above. */
+/** Formats the result on one line. Numbers below 1,000 have four significant digits, and larger ones are integers. */
 export function toJsonLine(result: DemoResult): string {
   return JSON.stringify(result, (_key, value) => (typeof value === 'number' ? round(value) : value));
 }
@@ -77,7 +77,7 @@ export interface LiveFigures {
   opsPerSecond: number;
   p50Us: number;
   p99Us: number;
-  /** Leader's replica by shard; undefined = none known. */
+  /** The leading replica of each shard, or undefined if it is unknown. */
   leaders: readonly (number | undefined)[];
 }
 
@@ -89,7 +89,7 @@ export function liveLine({ second, opsPerSecond, p50Us, p99Us, leaders }: LiveFi
   return `${String(second).padStart(4)} s  ${count(opsPerSecond).padStart(10)} ops/s  p50 ${micros(p50Us)}  p99 ${micros(p99Us)}  leaders ${names}`;
 }
 
-/** The summary as rows of name and value. */
+/** Formats the summary as rows of names and values. */
 export function summaryTable(result: DemoResult): string {
   const { latencyUs: latency, allocatedBytesPerCommand: allocated } = result;
   const rows: [string, string][] = [
@@ -146,7 +146,7 @@ function bytes(value: number | null): string {
   return value === null ? 'not measured' : `${value.toFixed(3)} bytes`;
 }
 
-/** The commit of the tree that this file stands in; null outside of one, and in an installed package. */
+/** Returns the commit of this checkout, or null outside a repository and in an installed package. */
 export function gitCommit(): string | null {
   const cwd = fileURLToPath(new URL('.', import.meta.url));
   if (cwd.includes('node_modules')) return null;

@@ -1,24 +1,24 @@
 /**
- * Exactly once, checked: what every replica's machine says it applied for a client, against what that client issued and
- * what was acknowledged to it; and the replicas against each other.
+ * Verifies exactly-once application. It compares what each replica's machine applied for a client with what that client
+ * issued and had acknowledged, and compares the replicas with each other.
  */
 import type { IssuedLedger } from '../load/issued-ledger.ts';
 
-/** What a replica's machine tells about one client. */
+/** What a replica's machine reports about one client. */
 export interface ClientReport {
   client: number;
-  /** Commands applied. */
+  /** The number of commands applied. */
   count: number;
-  /** Number of the last applied command. */
+  /** The request number of the last applied command. */
   lastNumber: number;
-  /** Order-sensitive digest of everything applied. */
+  /** An order-sensitive digest of all applied commands. */
   digest: number;
 }
 
 export interface ReplicaReport {
   shard: number;
   replica: number;
-  /** Commands whose number was not the one after the last, over all clients. */
+  /** Counts, over all clients, the commands whose number did not follow the previous one. */
   outOfOrder: number;
   clients: readonly ClientReport[];
 }
@@ -30,13 +30,13 @@ export interface IssuedBy {
 }
 
 export interface Verdict {
-  /** Acknowledged commands that a replica did not apply: of each client the worst replica, all clients together. */
+  /** The acknowledged commands that were not applied: the worst replica for each client, summed over the clients. */
   lost: number;
-  /** Applications beyond the first. */
+  /** The applications of commands beyond their first. */
   duplicated: number;
-  /** All replicas of a shard say the same. */
+  /** True if all replicas of each shard agree. */
   digestsEqual: boolean;
-  /** One sentence each, empty when all is well. */
+  /** One sentence per violation. */
   violations: string[];
 }
 
@@ -81,7 +81,7 @@ function verifyClient({ shard, client, ledger }: IssuedBy, reports: readonly Rep
   verdict.duplicated += duplicated;
 }
 
-/** One replica's word on one client against the client's own. */
+/** Compares one replica's report on a client with that client's ledger. */
 export function judge(ledger: IssuedLedger, report: Omit<ClientReport, 'client'>): Finding {
   const { acknowledged, issued } = ledger;
   const { count, lastNumber, digest } = report;

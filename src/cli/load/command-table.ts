@@ -1,11 +1,11 @@
 /**
- * Commands of one shard, encoded before the run and copied word by word: three in eight puts, as many compare-and-swaps
- * at the revision last seen, a quarter increments, over keys in seeded random order.
+ * The commands of one shard, encoded before the run and copied word by word. Three in eight are puts, three in eight
+ * are compare-and-swaps at the last seen revision, and the rest are increments, over keys in seeded random order.
  *
- *   templates in the order in which they are sent ─▶ copy into ring or lane ─▶ reply ─▶ learn: revision of the template's key
+ *   templates in sending order ─▶ copy into ring or lane ─▶ reply ─▶ learn the revision of the template's key
  *
- * The order is that of the templates in memory: the load must not wait for memory more than a caller who just made a command.
- * Keys come in fours: three that are put and swapped, one that counts.
+ * Templates are sent in memory order, so that the load has no more cache misses than a caller that has just built its
+ * command. Of every four keys, three get puts and swaps and one is a counter.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -24,12 +24,12 @@ import {
 import { KEY_BYTES, type KeyTable, makeKeyTables } from './key-table.ts';
 import type { LoadMix } from './load-client.ts';
 
-/** The last key of so many counts, the others are put and swapped. */
+/** In each group of this many keys, the last is a counter. */
 const KEYS_TOGETHER = 4;
-/** Put and swap, or twice increment. */
+/** A key has a put and a swap, or two increments. */
 const TEMPLATES_PER_KEY = 2;
 
-/** What callers of the promise API need: the same commands as bytes of their own. */
+/** The same commands as separate byte arrays, for the promise API. */
 export interface PromiseCommands {
   keys: string[];
   commands: Uint8Array[];
@@ -38,16 +38,18 @@ export interface PromiseCommands {
 
 export class EncodedCommands implements LoadMix {
   readonly payloadBytes: number;
-  /** Nobody compares what replicas applied with what was sent. */
+  /** Always 0, because this load is not audited. */
   readonly digest = 0;
   readonly failed = 0;
   readonly firstKey: string;
   readonly #keys: KeyTable;
   readonly #words: Int32Array;
   readonly #wordsEach: number;
-  /** Per template, the word at which the swap of its key expects a revision; for counters, a spare one behind all templates. */
+  /** For each template, the word that holds the expected revision in its key's swap. Counters use a spare template. */
   readonly #revisionAt: Int32Array;
-  /** Of the command sent last, and of the reply learned last: replies come in the order of commands. */
+  /**
+   * The templates of the last command sent and the last reply received. Replies arrive in the order of the commands.
+   */
   #template = 0;
   #learned = 0;
 
@@ -74,7 +76,7 @@ export class EncodedCommands implements LoadMix {
     this.#revisionAt = order.map((n) => swapOf[Math.floor(n / TEMPLATES_PER_KEY)] * this.#wordsEach + KV_OPERAND_WORD);
   }
 
-  /** Tables of all shards; `keys` keys in all. */
+  /** Creates one table per shard, with `keys` keys in total. */
   static perShard(
     keys: number,
     shards: number,
@@ -94,12 +96,12 @@ export class EncodedCommands implements LoadMix {
     this.write(words, offset >> 2);
   }
 
-  /** Moves on to the next command; its reply will be learned in turn. */
+  /** Advances to the next command. */
   next(): void {
     this.#template = this.#template + 1 === this.#revisionAt.length ? 0 : this.#template + 1;
   }
 
-  /** Writes the command at hand from word `to` on. */
+  /** Writes the current command at word `to`. */
   write(words: Int32Array, to: number): void {
     const count = this.#wordsEach;
     const from = this.#template * count;
@@ -110,7 +112,7 @@ export class EncodedCommands implements LoadMix {
     }
   }
 
-  /** Takes the reply, at byte `offset`, of the oldest command that was not learned. */
+  /** Records the reply at byte `offset`, which belongs to the oldest unanswered command. */
   learn(_number: number, bytes: Uint8Array, offset: number): void {
     this.#learned = this.#learned + 1 === this.#revisionAt.length ? 0 : this.#learned + 1;
     const at = this.#revisionAt[this.#learned];
@@ -118,7 +120,7 @@ export class EncodedCommands implements LoadMix {
     this.#words[at + 1] = wordAt(bytes, offset + KV_REPLY_REVISION_BYTE + 4);
   }
 
-  /** Puts and increments of these tables, shard after shard in turn, for callers that pass bytes. */
+  /** Returns the puts and increments of these tables as byte arrays, alternating between the shards. */
   static toPromiseCommands(tables: readonly EncodedCommands[]): PromiseCommands {
     const result: PromiseCommands = { keys: [], commands: [], queries: [] };
     const decoder = new TextDecoder();
@@ -147,7 +149,7 @@ function kindOf(template: number): number {
   return template % TEMPLATES_PER_KEY === 0 ? TEMPLATE_PUT : TEMPLATE_SWAP;
 }
 
-/** The numbers below `count` in random order (Fisher, Yates). */
+/** Returns the integers below `count` in random order (Fisher-Yates). */
 export function shuffled(count: number, prng: Prng): Int32Array {
   const order = new Int32Array(count);
   for (let index = 0; index < count; index++) {
@@ -163,7 +165,10 @@ export const TEMPLATE_SWAP = 2;
 export const TEMPLATE_INCREMENT = 3;
 export const TEMPLATE_GET = 4;
 
-/** A command of exactly `payloadBytes` (a query is as long as it is). An increment longer than its longest key is a put instead. */
+/**
+ * Encodes a command of exactly `payloadBytes`; a get keeps its natural length. An increment that cannot be padded to
+ * that size by its key becomes a put.
+ */
 export function encodeTemplate(kind: number, key: Uint8Array, payloadBytes: number): Uint8Array {
   if (kind === TEMPLATE_GET) return kv.get(key);
   const keyBytes = payloadBytes - kvCommandBytes(KV_INCREMENT, 0, 0);

@@ -1,7 +1,8 @@
 /**
- * The load that demo, bench and `synod tune` share: one lane per shard kept full from this thread, the event loop served between turns.
+ * The load loop shared by the demo, the bench and `synod tune`. It keeps one lane per shard full from this thread, and
+ * yields to the event loop between turns.
  *
- *   turn, turn, … (each lane: poll, fill) ── nothing moved: nap ── turn over: setImmediate, for the coordinator
+ *   pass, pass, … (poll and fill each lane) ── no progress: short sleep ── end of the turn: setImmediate
  */
 import type { Histogram } from '../../base/histogram.ts';
 import type { Cluster, LaneOptions } from '../../index.ts';
@@ -9,40 +10,40 @@ import { IssuedLedger } from './issued-ledger.ts';
 import { LoadClient, type LoadMix } from './load-client.ts';
 
 const START_MS_MAX = 30_000;
-/** Longest stretch between two turns of the event loop. */
+/** The longest time between two iterations of the event loop. */
 const TURN_MS = 4;
-/** A nap gives the processor to the workers without the garbage of a promise. */
+/** A short blocking sleep gives the processor to the workers without allocating a promise. */
 const NAP_MS = 0.1;
-/** Commands per pass at most: the other lanes wait meanwhile. */
+/** The maximum number of commands per lane and pass, so that the other lanes do not wait long. */
 export const PASS_COMMANDS = 1024;
 
 const nap = new Int32Array(new SharedArrayBuffer(4));
 
-/** `performance`, or a test's own. Milliseconds. */
+/** A clock in milliseconds: `performance`, or a fake one in tests. */
 export interface LoadClock {
   now(): number;
 }
 
-/** The loop of every load: passes over its lanes, for as long as the event loop can wait. */
+/** Makes passes over the lanes for as long as the event loop can wait. */
 export class Turns {
   readonly #pass: () => number;
   readonly #napsMax: number;
   readonly #clock: LoadClock;
   #idlePasses = 0;
 
-  /** `pass` returns how many commands and replies it moved. */
+  /** `pass` returns the number of commands and replies that it handled. */
   constructor(pass: () => number, napsMax = Number.POSITIVE_INFINITY, clock: LoadClock = performance) {
     this.#pass = pass;
     this.#napsMax = napsMax;
     this.#clock = clock;
   }
 
-  /** Nothing has moved for `napsMax` naps: the caller should wait for a lane. */
+  /** True if `napsMax` sleeps brought no progress. The caller should then wait on a lane. */
   get isStalled(): boolean {
     return this.#idlePasses > this.#napsMax;
   }
 
-  /** One turn, which ends by `latestMs`; returns the time. */
+  /** Runs one turn, which ends no later than `latestMs`, and returns the current time. */
   take(latestMs = Number.POSITIVE_INFINITY): number {
     const endMs = Math.min(latestMs, this.#clock.now() + TURN_MS);
     for (;;) {
@@ -54,7 +55,7 @@ export class Turns {
   }
 }
 
-/** One client per shard, on a lane of its shard, with its share of the commands in flight. */
+/** Creates one client per shard, each with its own lane and its share of the commands in flight. */
 export function makeClients(
   handle: Pick<Cluster, 'lane'>,
   mixes: readonly (LoadMix & { readonly firstKey: string })[],
@@ -68,7 +69,7 @@ export function makeClients(
   );
 }
 
-/** Keeps the lanes full for `ms`; returns completions. */
+/** Keeps the lanes full for `ms`, and returns the number of completions. */
 export async function drive(clients: readonly LoadClient[], ms: number): Promise<number> {
   const before = completedBy(clients);
   const end = performance.now() + ms;
@@ -86,7 +87,7 @@ function passOver(clients: readonly LoadClient[]): number {
   return moved;
 }
 
-/** Drives the clients until the machine answered each of them. */
+/** Drives the clients until each has had a successful reply. */
 export async function awaitAnswers(clients: readonly LoadClient[]): Promise<void> {
   const end = performance.now() + START_MS_MAX;
   while (clients.some(({ ledger, refused }) => ledger.acknowledged === refused)) {
@@ -103,12 +104,12 @@ export function refusedBy(clients: readonly LoadClient[]): number {
   return clients.reduce((sum, { refused }) => sum + refused, 0);
 }
 
-/** Lets timers, messages and the coordinator have their turn. */
+/** Lets timers, messages and the engine run. */
 export function yieldLoop(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Takes completions, and sends nothing. */
+/** Polls completions without sending anything. */
 export function pollAll(clients: readonly LoadClient[]): void {
   for (const client of clients) client.poll(PASS_COMMANDS);
 }

@@ -1,7 +1,7 @@
 /**
- * Room for a run, checked before it begins: logs are not truncated yet, so every command stays on the disk of every
- * replica (or in memory, for volatile logs). The number of commands is bounded by the same estimate, so that a run cannot
- * take more than was checked.
+ * Checks the space for a run before it starts. The estimate assumes that no log is truncated, so that every command
+ * stays on the disk, or in the memory, of every replica. The same estimate limits the number of commands, so a run
+ * cannot use more than was checked.
  */
 import { existsSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
@@ -9,15 +9,15 @@ import { freemem } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 
-/** Faster than any machine that this was tried on; a faster one ends its load early. */
+/** The assumed command rate. A faster machine ends its load early. */
 const COMMANDS_PER_SECOND_MAX = 1_000_000;
-/** So much all logs together write in a second at most, however large the commands are. */
+/** The assumed maximum write rate of all logs together, whatever the size of the commands. */
 const BYTES_PER_SECOND_MAX = 1_500_000_000;
-/** Record header, alignment, and a share of batch headers and padding to device blocks. */
+/** The record header and alignment, plus a share of batch headers and block padding. */
 const OVERHEAD_BYTES = 48;
-/** Segments made ahead, per log. */
+/** The number of preallocated segments per log. */
 const SEGMENTS_AHEAD = 4;
-/** Share of the free memory that volatile logs may fill. */
+/** The share of free memory that in-memory logs may fill. */
 const MEMORY_SHARE = 0.6;
 
 export interface SpaceDemand {
@@ -27,24 +27,24 @@ export interface SpaceDemand {
   logsPerReplica: number;
 }
 
-/** Bytes that the logs of all replicas grow to at most. */
+/** Returns the maximum total size of the logs of all replicas. */
 export function bytesNeeded({ seconds, payload, replicas, logsPerReplica }: SpaceDemand): number {
   const perSecond = Math.min(replicas * COMMANDS_PER_SECOND_MAX * (payload + OVERHEAD_BYTES), BYTES_PER_SECOND_MAX);
   return seconds * perSecond + replicas * logsPerReplica * SEGMENTS_AHEAD * LOG_SEGMENT_BYTES;
 }
 
-/** Bytes of a log that takes `commands`. */
+/** Returns the size of a log that holds `commands`. */
 export function logBytes(commands: number, payload: number): number {
   return commands * (payload + OVERHEAD_BYTES) + SEGMENTS_AHEAD * LOG_SEGMENT_BYTES;
 }
 
-/** Commands that fit `bytes` in all replicas' logs; none when the segments made ahead do not fit. */
+/** Returns how many commands fit `bytes` over all replicas' logs, or 0 if the preallocated segments do not fit. */
 export function commandsThatFit(bytes: number, { payload, replicas, logsPerReplica }: SpaceDemand): number {
   const perReplica = bytes / replicas - logsPerReplica * SEGMENTS_AHEAD * LOG_SEGMENT_BYTES;
   return Math.max(0, Math.floor(perReplica / (payload + OVERHEAD_BYTES)));
 }
 
-/** Bytes that this process may still write below `directory`, which need not exist. */
+/** Returns the free bytes on the file system of `directory`, which need not exist. */
 export async function freeDiskBytes(directory: string): Promise<number> {
   let path = resolve(directory);
   while (!existsSync(path) && dirname(path) !== path) path = dirname(path);
@@ -52,12 +52,12 @@ export async function freeDiskBytes(directory: string): Promise<number> {
   return bavail * bsize;
 }
 
-/** Bytes that volatile logs may take together. */
+/** Returns the bytes that all in-memory logs together may use. */
 export function freeMemoryBytes(): number {
   return freemem() * MEMORY_SHARE;
 }
 
-/** What is missing, as a sentence; undefined when there is enough. */
+/** Returns an error message if `free` is less than `needed`. */
 export function missingSpace(needed: number, free: number, place: string): string | undefined {
   if (free >= needed) return undefined;
   return `not enough space: the logs may grow to ${gigabytes(needed)}, ${place} has ${gigabytes(free)} free`;

@@ -1,11 +1,11 @@
 /**
- * What one client knows of its own commands: how many it issued, how many were acknowledged, and the order-sensitive
- * digest after each of the last ones. Replicas apply a client's commands in order, so whatever a replica reports must be a
- * prefix of what was issued, and hold at least what was acknowledged:
+ * A client's record of its commands: how many it issued, how many were acknowledged, and the order-sensitive digest
+ * after each recent one. Replicas apply a client's commands in order, so what a replica reports must be a prefix of
+ * what was issued and must include everything acknowledged.
  *
  *   1 ┄┄┄┄┄┄┄┄┄┄┄┄ acknowledged ┄┄┄┄┄┄┄┄┄ issued
  *                  └──── unknown ────────┘
- *                         ▲ count of any replica, with the digest that the ring below holds for it
+ *                         ▲ any replica's count, with the digest that is stored for it
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -13,10 +13,10 @@ import { assert } from '../../base/assert.ts';
 export class IssuedLedger {
   readonly #digests: Int32Array;
   readonly #mask: number;
-  /** [issued, acknowledged] */
+  /** The issued count, followed by the acknowledged count. */
   readonly #counts = new Float64Array(2);
 
-  /** Keeps the digests of `inFlightMax` commands without acknowledgement and of the last one with. */
+  /** Keeps the digests of up to `inFlightMax` unacknowledged commands and of the last acknowledged one. */
   constructor(inFlightMax: number) {
     assert(inFlightMax > 0, 'a ledger has room for a command');
     const capacity = 2 ** Math.ceil(Math.log2(inFlightMax + 1));
@@ -36,12 +36,12 @@ export class IssuedLedger {
     return this.issued - this.acknowledged;
   }
 
-  /** Digest of all issued commands; 0 when there are none. */
+  /** The digest of all issued commands, or 0 if there are none. */
   get digest(): number {
     return this.#digests[this.#counts[0] & this.#mask];
   }
 
-  /** The next command was issued; `digest` covers it and all before. */
+  /** Records the next command. `digest` covers it and all earlier ones. */
   issue(digest: number): void {
     const issued = this.#counts[0] + 1;
     assert(issued - this.#counts[1] <= this.#mask, 'the ledger has room for what is in flight');
@@ -49,14 +49,14 @@ export class IssuedLedger {
     this.#digests[issued & this.#mask] = digest;
   }
 
-  /** The command after the last acknowledged one was acknowledged. */
+  /** Records the acknowledgement of the oldest unacknowledged command. */
   acknowledge(): void {
     const acknowledged = this.#counts[1] + 1;
     assert(acknowledged <= this.#counts[0], 'a command is issued before it is acknowledged');
     this.#counts[1] = acknowledged;
   }
 
-  /** Digest after the first `count` commands; `acknowledged <= count <= issued`. */
+  /** Returns the digest of the first `count` commands, for `acknowledged <= count <= issued`. */
   digestAt(count: number): number {
     assert(count >= this.acknowledged && count <= this.issued, 'digests are kept from the last acknowledged on');
     return this.#digests[count & this.#mask];

@@ -1,10 +1,10 @@
 /**
- * The keys of one shard, back to back in one array: the load picks them by index and copies bytes, so that no command
- * makes a string. Key number n is `key-` and n in twelve digits; a shard has those that placement sends to it.
+ * The keys of one shard, stored back to back in one array. The load picks them by index and copies their bytes, so a
+ * command creates no string. Key n is `key-` followed by n in twelve digits.
  */
 import { assert } from '../../base/assert.ts';
 
-/** Length of every key: whole words, so that keys are copied as such. */
+/** The length of every key. It is a multiple of 4, so that keys can be copied as words. */
 export const KEY_BYTES = 16;
 
 export interface KeyTable {
@@ -12,9 +12,9 @@ export interface KeyTable {
   count: number;
   /** Key i is bytes[i * KEY_BYTES, (i + 1) * KEY_BYTES). */
   bytes: Uint8Array;
-  /** The same memory. */
+  /** The same memory as words. */
   words: Int32Array;
-  /** One of them, for `cluster.lane(key)`. */
+  /** One of the keys, for `cluster.lane(key)`. */
   first: string;
 }
 
@@ -22,7 +22,7 @@ export function keyName(number: number): string {
   return `key-${String(number).padStart(KEY_BYTES - 4, '0')}`;
 }
 
-/** `keys` keys in all, spread evenly: each shard takes the first ones that `shardOf` gives it until it has its share. */
+/** Spreads `keys` keys evenly. Each shard takes the first keys that `shardOf` assigns to it until it has its share. */
 export function makeKeyTables(keys: number, shards: number, shardOf: (key: string) => number): KeyTable[] {
   assert(keys >= shards, 'every shard has a key');
   const encoder = new TextEncoder();

@@ -1,16 +1,16 @@
 /**
- * One client of a load: one lane, one session, commands numbered 1, 2, 3 … It encodes commands in place in the lane's
- * memory, keeps the ledger of what it issued, and times each command from publish to poll.
+ * One client of a load, with one lane and one session. It encodes commands directly into the lane, records what it
+ * issued in its ledger, and times each command from publish to poll.
  *
- *   fill: claim ─▶ encode ─▶ ledger.issue ─▶ … ─▶ publish, the batch's time      poll: ledger.acknowledge, latency, revision
- *
+ *   fill   claim ─▶ encode ─▶ ledger.issue ─▶ … ─▶ record the time, publish
+ *   poll   ledger.acknowledge ─▶ learn the revision ─▶ record the latency
  * @hot
  */
 import { assert } from '../../base/assert.ts';
 import type { Histogram } from '../../base/histogram.ts';
 import type { IssuedLedger } from './issued-ledger.ts';
 
-/** `status` is a REPLY_* of platform/memory/layout. */
+/** `status` is one of REPLY_* in platform/memory/layout. */
 export type OnCompleted = (number: number, status: number, bytes: Uint8Array, offset: number, length: number) => void;
 
 /** The part of the engine's Lane that the load uses. */
@@ -24,16 +24,16 @@ export interface LoadLane {
   wait(timeoutMs: number): Promise<unknown>;
 }
 
-/** What the commands are. */
+/** Generates the commands of a load. */
 export interface LoadMix {
   readonly payloadBytes: number;
-  /** Order-sensitive digest of everything encoded so far. */
+  /** An order-sensitive digest of everything encoded so far. */
   readonly digest: number;
-  /** Replies that no command of the mix should get. */
+  /** Counts the replies that no command of the mix should get. */
   readonly failed: number;
   /** Writes command `number` at byte `offset`. */
   encode(bytes: Uint8Array, words: Int32Array, offset: number, number: number): void;
-  /** The reply to command `number`. */
+  /** Receives the reply to command `number`. */
   learn(number: number, bytes: Uint8Array, offset: number, length: number): void;
 }
 
@@ -41,20 +41,20 @@ const STATUS_OK = 0;
 const US_PER_MS = 1000;
 
 export class LoadClient {
-  /** Names it to the machine. */
+  /** Identifies the client to the machine. */
   readonly id: number;
   readonly lane: LoadLane;
   readonly shard: number;
   readonly ledger: IssuedLedger;
-  /** Completions with another status than OK, and the last such status. */
+  /** Counts the completions whose status was not OK. `refusedStatus` is the last such status. */
   refused = 0;
   refusedStatus = STATUS_OK;
-  /** Completions whose number was not the next one. */
+  /** Counts the completions whose number was not the next one. */
   outOfOrder = 0;
   readonly #mix: LoadMix;
   readonly #latency: Histogram;
   readonly #inFlightMax: number;
-  /** Publish time of each command in flight, milliseconds, by number. */
+  /** The publish time in milliseconds of each command in flight, by request number. */
   readonly #publishedMs: Float64Array;
   readonly #mask: number;
   readonly #onCompleted: OnCompleted;
@@ -78,7 +78,7 @@ export class LoadClient {
     return this.#mix.failed;
   }
 
-  /** Issues up to `limit` commands as far as in-flight bound and lane allow, all published at once. Returns how many. */
+  /** Issues up to `limit` commands, within the in-flight limit and the lane's capacity, and returns their number. */
   fill(limit: number): number {
     const lane = this.lane;
     const ledger = this.ledger;
@@ -105,7 +105,7 @@ export class LoadClient {
     this.lane.publish();
   }
 
-  /** Takes up to `limit` completions. Returns how many. */
+  /** Polls up to `limit` completions and returns their number. */
   poll(limit: number): number {
     const first = this.ledger.acknowledged + 1;
     const count = this.lane.poll(this.#onCompleted, limit);
@@ -113,7 +113,7 @@ export class LoadClient {
     return count;
   }
 
-  /** Commands that were published together and are polled together took the same time, and are recorded at once. */
+  /** Records latencies. Commands that were published together and polled together are recorded in one call. */
   #time(first: number, count: number): void {
     const now = performance.now();
     const times = this.#publishedMs;

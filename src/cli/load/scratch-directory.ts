@@ -1,9 +1,9 @@
 /**
- * The demo's folder. Its own one, `./.synod-demo`, carries a mark that says so and is removed at start and at exit; a
- * folder that the user named is never removed.
+ * The demo's directory. The default, `./.synod-demo`, contains a marker file and is removed at start and at exit. A
+ * directory that the user names is never removed.
  *
- *   .synod-demo/demo.json     the mark: id of the process that uses it
- *   .synod-demo/cluster/      the cluster's directory
+ *   .synod-demo/demo.json     the marker, with the id of the process that uses the directory
+ *   .synod-demo/cluster/      the cluster's data directory
  */
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
@@ -12,13 +12,13 @@ import { join } from 'node:path';
 export const DEMO_DIRECTORY = '.synod-demo';
 const MARK = 'demo.json';
 
-/** The folder cannot be used. */
+/** Thrown if the directory cannot be used. */
 export class DirectoryError extends Error {}
 
 export class ScratchDirectory {
-  /** The cluster's directory. */
+  /** The cluster's data directory. */
   readonly path: string;
-  /** The demo's own folder, removed at the end; undefined when the user named one. */
+  /** The demo's own directory, which is removed at exit, or undefined if the user named one. */
   readonly #own: string | undefined;
 
   private constructor(path: string, own: string | undefined) {
@@ -26,7 +26,10 @@ export class ScratchDirectory {
     this.#own = own;
   }
 
-  /** Removes a leftover of an earlier demo. Throws DirectoryError for a folder that is someone else's, or where none can be made. */
+  /**
+   * Removes what an earlier demo left. Throws DirectoryError if the directory is not the demo's, is in use or cannot be
+   * created.
+   */
   static async prepare(named: string | undefined, parent = process.cwd()): Promise<ScratchDirectory> {
     if (named !== undefined) return new ScratchDirectory(named, undefined);
     const own = join(parent, DEMO_DIRECTORY);

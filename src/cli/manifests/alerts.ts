@@ -1,11 +1,11 @@
-/** Alerts worth having, as rules for Prometheus. The manual's table is this one. */
+/** The Prometheus alert rules. A test keeps the table in operating.md equal to them. */
 import { stringify } from 'yaml';
 import { type Deployment, MONITOR_PORT } from './deployment.ts';
 
 export interface Alert {
   name: string;
   expression: string;
-  /** How long it must hold. */
+  /** How long the expression must hold before the alert fires. */
   for: string;
   /** A page needs attention at once; a ticket can wait a day. */
   severity: 'page' | 'ticket';

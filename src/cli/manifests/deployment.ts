@@ -1,13 +1,13 @@
-/** What the manifests are made for, and what all kinds of them have in common. */
+/** The parameters and settings that all kinds of manifest share. */
 
 export interface Deployment {
-  /** Of the cluster; also of its services. */
+  /** The name of the cluster and of its services. */
   name: string;
-  /** How many voting nodes. */
+  /** The number of founding nodes, all of which vote. */
   nodes: number;
   shards: number;
   image: string;
-  /** Size of each node's volume, as Kubernetes writes it. */
+  /** The size of each node's volume, as a Kubernetes quantity. */
   storage: string;
   /** Kubernetes: ids of the nodes that were added after the first start, in the order of their pods. */
   join?: readonly number[] | undefined;
@@ -54,14 +54,14 @@ export function membersOf(nodes: number, host: (id: number) => string): string {
     .join(',');
 }
 
-/** Settings of every node in a container, as environment. What differs between nodes is not among them. */
+/** Returns the environment variables that are the same in every node's container. */
 export function settingsOf({ name, shards }: Deployment, members: string): Record<string, string> {
   return {
     SYNOD_CLUSTER: name,
     SYNOD_MEMBERS: members,
     SYNOD_SHARDS: String(shards),
     SYNOD_DIRECTORY: DATA_PATH,
-    // The names of members lead to addresses that appear later; a container listens on all of its own.
+    // A member's name may not resolve yet at startup, so the container listens on all its addresses.
     SYNOD_LISTEN: `0.0.0.0:${PEER_PORT}`,
     SYNOD_CLIENT_LISTEN: `0.0.0.0:${CLIENT_PORT}`,
     SYNOD_MONITOR_LISTEN: `0.0.0.0:${MONITOR_PORT}`,

@@ -1,6 +1,6 @@
 /**
- * Kubernetes: a stateful set, whose pods keep their names and volumes, a service that makes the names known before the pods are ready, one
- * for clients, and a budget that lets one pod go at a time.
+ * Generates Kubernetes manifests: a StatefulSet, a headless Service that publishes the pods' names before they are
+ * ready, a Service for clients, and a disruption budget of one pod.
  */
 import type { StatefulSet } from 'kubernetes-types/apps/v1.d.ts';
 import type { Container, PodSpec, Probe, Service } from 'kubernetes-types/core/v1.d.ts';
@@ -54,7 +54,7 @@ function headOf(deployment: Deployment): string {
 `;
 }
 
-/** The pods of a set share one template, so each sees the files of all: a subPath of its own would never be renewed. */
+/** The pods share one template, so each sees the files of all. A per-pod subPath mount would never be renewed. */
 function tlsFilesOf(deployment: Deployment): string[] {
   return ['ca.pem', ...allIdsOf(deployment).flatMap((id) => [`node-${id}.pem`, `node-${id}-key.pem`])];
 }
@@ -64,7 +64,7 @@ const labelsOf = ({ name }: Deployment): Record<string, string> => ({
   'app.kubernetes.io/instance': name,
 });
 
-/** Peers look for each other while they start, so their names must not wait for readiness. */
+/** Peers must find each other in order to become ready, so their names are published regardless of readiness. */
 function peersOf(deployment: Deployment): Service {
   return {
     apiVersion: 'v1',
@@ -114,7 +114,7 @@ function setOf(deployment: Deployment): StatefulSet {
     spec: {
       serviceName: name,
       replicas: allIdsOf(deployment).length,
-      // All at once: a cluster begins when every member is there.
+      // Start all pods at once, because a new cluster needs every member.
       podManagementPolicy: 'Parallel',
       selector: { matchLabels: labels },
       template: { metadata: { labels }, spec: podOf(deployment) },
@@ -129,7 +129,7 @@ function setOf(deployment: Deployment): StatefulSet {
 }
 
 function podOf(deployment: Deployment): PodSpec {
-  // By name: a secret that was made of the whole folder has the authority's key too.
+  // List the files explicitly, because a secret made from the whole directory also contains the CA's key.
   const items = tlsFilesOf(deployment).map((key) => ({ key, path: key }));
   return {
     terminationGracePeriodSeconds: 30,
@@ -204,7 +204,7 @@ function containerOf(deployment: Deployment): Container {
       { name: 'client', containerPort: CLIENT_PORT },
       { name: 'monitor', containerPort: MONITOR_PORT },
     ],
-    // A pod without a quorum gets no clients, but a restart would not bring the others back.
+    // A pod without a quorum is unready but live, because restarting it would not bring the others back.
     readinessProbe: probe('/readyz', { failureThreshold: 2 }),
     livenessProbe: probe('/healthz', { initialDelaySeconds: 60, failureThreshold: 6 }),
     securityContext: {

@@ -1,4 +1,7 @@
-/** `synod manifests`: files that run a cluster under compose, Kubernetes or systemd, and the container that they need. */
+/**
+ * `synod manifests` prints files that run a cluster under Compose, Kubernetes or systemd, a Containerfile, and alert
+ * rules.
+ */
 import { MEMBERS_MAX, NODE_ID_MAX } from '../../base/limits.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG } from '../args/client-flags.ts';
 import { EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
@@ -79,7 +82,7 @@ function parseDeployment(kind: string, values: FlagValues): Deployment {
   return deployment;
 }
 
-/** Its image runs as nobody on a read-only root. */
+/** The image runs as the user `nobody` and works with a read-only root file system. */
 export function containerFile(): string {
   return `# Build it beside the packed package: npm run binaries && npm pack, then docker build -t synod -f Containerfile .
 FROM node:22-bookworm-slim
@@ -93,7 +96,10 @@ CMD ["node"]
 `;
 }
 
-/** One node per machine, started as synod@<id>. The node reads its certificates where they lie, by a group: LoadCredential would give it copies that only a restart renews. */
+/**
+ * A unit for one node per machine, started as synod@<id>. The node reads its certificates in place through a group,
+ * because LoadCredential would make copies that only a restart renews.
+ */
 export function systemdFile({ name }: Deployment): string {
   return `# Save it as /etc/systemd/system/synod@.service. /etc/synod/synod.yaml is the same on all machines: cluster, members, shards, tls.ca.
 # Each machine gets ca.pem and its own two files; ca-key.pem stays with you. On the machine of node 1:

@@ -1,4 +1,7 @@
-/** A running node as `synod top` and `synod status` judge it: by what its monitor saw, or by its status where it has none. */
+/**
+ * Fetches a node's health for `synod top` and `synod status`, from its monitor if it has one and otherwise from its
+ * status.
+ */
 
 import type { ClusterStatus, NodeStatus } from '../../api/status.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -10,7 +13,7 @@ import type { Overview } from '../../server/monitor/overview.ts';
 export interface NodeView {
   kind: Overview['kind'];
   self: number;
-  /** False while it may be starting: then it is no fault that nobody leads. */
+  /** False while the node may still be starting, so that missing leaders are not yet a fault. */
   hasServed: boolean;
   observation: Observation;
 }
@@ -22,14 +25,14 @@ export async function viewOf(client: HttpClient): Promise<NodeView> {
   return { kind, self, hasServed: level !== 'wait', observation: observeOverview(overview) };
 }
 
-/** A monitor that looks at what `view` gives. */
+/** Creates a monitor that observes the result of `view`. */
 export function monitorOf(view: () => NodeView): Monitor {
   const { kind, self, hasServed } = view();
   const started = hasServed ? { startedAt: 0 } : {};
   return new Monitor({ cluster: '', kind, self, canBreak: false, ...started, observe: () => view().observation });
 }
 
-/** The sentence that the dashboard begins with. */
+/** Returns the health summary that heads the dashboard. */
 export async function sentenceOf(client: HttpClient, status: ClusterStatus | NodeStatus): Promise<string> {
   const { title, text } = (await overviewOf(client)) ?? monitorOf(() => viewOfStatus(status)).look(Date.now());
   return `${title}. ${text}`;
@@ -45,7 +48,7 @@ function viewOfStatus(status: ClusterStatus | NodeStatus): NodeView {
   return { kind: 'id' in status ? 'node' : 'replica', self: 0, hasServed, observation: observeStatus(status) };
 }
 
-/** Undefined where the node has no monitor, or is of a version that knows no such path. */
+/** Returns undefined if the node has no monitor, or its version lacks this route. */
 async function overviewOf(client: HttpClient): Promise<Overview | undefined> {
   try {
     return await jsonOf<Overview>(client, '/overview');

@@ -1,8 +1,11 @@
-/** What takes longer than two seconds says so to whoever looks on: a line on the error stream, written over as it goes on, and gone at the end. */
+/**
+ * Shows the progress of operations that take over two seconds, as one line on stderr that is updated in place and
+ * erased at the end.
+ */
 
 const QUIET_MS = 2000;
 const EACH_MS = 250;
-/** Some terminals say 0. */
+/** The fallback for terminals that report a width of 0. */
 const WIDTH_DEFAULT = 80;
 const CLEARED = '\r\x1b[K';
 
@@ -22,7 +25,10 @@ export class Progress {
     this.#startMs = ports.now();
   }
 
-  /** May be called as often as there is something new: it looks at the time itself. Programs that read the stream get nothing. */
+  /**
+   * Updates the line. It throttles itself, so it may be called often. Nothing is written unless the stream is a
+   * terminal.
+   */
   tell(what: () => string): void {
     const { stream, now } = this.#ports;
     if (stream.isTTY !== true) return;
@@ -39,7 +45,7 @@ export class Progress {
   }
 }
 
-/** Tells of work that leaves the thread free. */
+/** Shows progress while asynchronous work runs. */
 export async function withProgress<Result>(
   what: () => string,
   work: Promise<Result>,

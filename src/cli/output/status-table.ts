@@ -1,8 +1,6 @@
-/**
- * A status of a node or a cluster as a table for people.
- */
+/** Formats the status of a node or cluster as tables. */
 
-/** What is shown of it; other fields are in the JSON. */
+/** The fields that the tables show. `--json` prints the rest. */
 export interface ShownStatus {
   id?: number;
   durability?: string;
@@ -71,7 +69,7 @@ function linkRows(links: NonNullable<ShownStatus['links']>): string[][] {
   return [['node', 'link', 'transport', 'round trip', 'reason'], ...rows];
 }
 
-/** Columns as wide as their widest cell. */
+/** Pads each column to its widest cell. */
 function table(rows: readonly string[][]): string {
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));
   return rows

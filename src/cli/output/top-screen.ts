@@ -1,4 +1,4 @@
-/** One screen of `synod top`: the sentence, what is wrong, the last minutes, who leads what. Text in, text out. */
+/** Renders one screen of `synod top` as a string: the health summary, problems, recent history and leaders. */
 import { STAGE_NAMES } from '../../api/status.ts';
 import type { MemberOverview, Overview, PastOverview } from '../../server/monitor/overview.ts';
 
@@ -6,7 +6,7 @@ const SIGNS = { ok: '✓', wait: '…', warn: '!', bad: '✕' };
 const BARS = '▁▂▃▄▅▆▇█';
 const NAME_WIDTH = 14;
 const FIGURES_WIDTH = 38;
-/** Colours of the 16 that every terminal has. */
+/** Colors from the 16 that every terminal supports. */
 const INK = { ok: 36, wait: 90, warn: 33, bad: 31 } as const;
 
 export interface ScreenOptions {
@@ -42,7 +42,7 @@ export function screenOf(now: Overview, past: PastOverview, { width, height, has
   return lines.slice(0, Math.max(1, height)).join('\n');
 }
 
-/** The medians of the stages of a command, where some were timed. */
+/** Shows the median latency of each stage, if any command was timed. */
 function stagesOf({ stages }: Pick<Overview, 'stages'>): string[] {
   if (stages === null) return [];
   const medians = Object.fromEntries(stages.map(([median], stage) => [STAGE_NAMES[stage], median]));
@@ -70,7 +70,9 @@ function rowOf(node: MemberOverview, index: number, { leaders }: Overview, width
     .padEnd(NAME_WIDTH)}${figures}  ${mapOf(leaders, own, room)}`;
 }
 
-/** A cell per shard, or per several neighbours: full where all are led here, half where some are. */
+/**
+ * Draws one cell per shard or run of adjacent shards: full if this node leads all of them, and half if it leads some.
+ */
 function mapOf(leaders: string, own: string, room: number): string {
   const size = Math.max(1, Math.ceil(leaders.length / Math.max(1, room)));
   let map = '';
@@ -88,7 +90,7 @@ function barsOf(values: readonly (number | null)[], width: number): string {
   return shown.map((value) => (value === null ? ' ' : BARS[Math.min(7, Math.floor((value / top) * 8))])).join('');
 }
 
-/** Names come from other machines: none of them may steer the terminal. */
+/** Removes control characters, so that text from other machines cannot control the terminal. */
 function clean(text: string): string {
   return text.replace(/\p{Cc}/gu, '');
 }

@@ -1,10 +1,12 @@
 /**
- * A session over HTTP that outlives the process of its client: commands of the kv machine under a token and numbers, one after the other. The machine keeps the reply to each
- * for a while, so that a repeated one is answered from memory, and the newest number tells who resumes what took effect.
+ * A remote kv session that outlives the client's process. Commands are numbered and sent one at a time. The machine
+ * keeps each reply for a while, so a repeat is answered from its record, and the highest stored number tells a resuming
+ * client what was applied.
  *
- *   id of a command = nonce of the session │ life │ number, high byte first          so that all of a session stand together, in order
+ *   command id = session nonce │ life │ number, big-endian      so a session's records sort together, in order
  *
- * Whoever resumes signs for the next number of the life before. If a command of that life arrives later it finds the signature, and is not done.
+ * Each resume begins a new life. It first stores a signature under the next number of the previous life. A late command
+ * of that life finds the signature and is not applied.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -21,36 +23,39 @@ const LIFE_BYTES = 3;
 const NUMBER_BYTES = 5;
 const NUMBER_MAX = 2 ** (8 * NUMBER_BYTES) - 1;
 const LIFE_MAX = 2 ** (8 * LIFE_BYTES) - 1;
-/** Who is away for longer finds its session expired. */
+/** A session that is idle for longer than this expires. */
 const KEPT_MS = 86_400_000;
-/** Replies that were received are kept this long beyond the deadline of their calls, for what is still on its way; told so many at a time. */
+/**
+ * A received reply is kept this long beyond its call's deadline, for copies that are still in transit. Retention is
+ * shortened in batches of RECEIVED_AT_ONCE.
+ */
 const LATE_MS = 120_000;
 const RECEIVED_AT_ONCE = 100;
-/** A signature: a text that says so, and who signed; CLOSED where nobody can sign again. */
+/** A signature is this marker followed by the signer's random id, or by CLOSED if the session was closed. */
 const SIGNED = Buffer.from('session\0');
 const CLOSED = Buffer.alloc(8);
-/** Where it stands in the reply to the command that signs, behind two heads of results. */
+/** The signature's offset in the reply to the signing command, after the reply header and two result headers. */
 const SIGNATURE_AT = 48;
 const SIGNED_REPLY_BYTES = 80;
 
 interface Place {
-  /** Of its shard. */
+  /** A key of the session's shard. */
   key: string;
   nonce: Uint8Array;
 }
 
-/** One life of a session: from here on its numbers go up. */
+/** The period from one open or resume to the next, and the number after which its commands start. */
 interface Life {
   life: number;
   lastApplied: number;
 }
 
 export class ClientSession {
-  /** Keep it in a safe place before the first command: who has it can go on with the session. */
+  /** Resumes the session. Store it durably before the first command, and treat it as a secret. */
   readonly token: string;
-  /** How many commands of earlier lives were applied: the number of the last one, 0 for a new session. */
+  /** The number of the last command that was applied before this handle was opened; 0 for a new session. */
   readonly lastApplied: number;
-  /** Number of the last command proposed; the next one gets the number behind it. */
+  /** The number of the last proposed command. The next command gets the following number. */
   lastNumber: number;
   readonly #calls: KvCalls;
   readonly #place: Place;
@@ -58,7 +63,7 @@ export class ClientSession {
   #received: number;
   #keptMs = LATE_MS;
   #last: Promise<unknown> = Promise.resolve();
-  /** Rises where a command was not done: those that waited behind it are not sent either. */
+  /** Incremented when a command fails, so that the commands queued after it are not sent. */
   #generation = 0;
   #failure: unknown;
   #isOver = false;
@@ -73,7 +78,7 @@ export class ClientSession {
     this.token = `synod-client.${Buffer.from(place.nonce).toString('hex')}.${Buffer.from(place.key).toString('base64url')}`;
   }
 
-  /** As `propose` of the client, for a command of `kv` in the session's shard: applied once, in the order of the calls, across restarts of this process. */
+  /** Proposes a kv command in the session's shard. Commands are applied once and in call order, across restarts. */
   propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
     if (this.#isOver) return Promise.reject(this.#failure);
     const generation = this.#generation;
@@ -98,7 +103,7 @@ export class ClientSession {
       this.#generation += 1;
       this.lastNumber = number - 1;
       const { code } = error as SynodError;
-      // It may still arrive: whatever followed now could come before it.
+      // The command may still be applied, and a later one could overtake it, so the session cannot continue.
       if (code === 'ERR_SYNOD_OUTCOME_UNKNOWN' || code === 'ERR_SYNOD_SESSION_EXPIRED') this.#isOver = true;
       throw error;
     }
@@ -114,7 +119,7 @@ export class ClientSession {
     return reply;
   }
 
-  /** Of the oldest replies: nobody asks for them again but who sent the command already. */
+  /** Shortens the retention of the oldest received replies. Only copies already in transit can still need them. */
   #tellReceived(): Promise<unknown> {
     const { key, nonce } = this.#place;
     const first = this.#received + 1;
@@ -123,18 +128,18 @@ export class ClientSession {
     return this.#calls.atomic(key, { operations: ids.map((id) => item.touch(nameOf(id), this.#keptMs)) });
   }
 
-  /** Ends it for good: the token is worth nothing any more. */
+  /** Closes the session permanently. Its token becomes invalid. */
   close(): void {
     if (this.#isOver) return;
     this.detach();
     const { key, nonce } = this.#place;
-    // Where it cannot be told it goes by itself, within a day.
+    // If this fails, the session expires within a day.
     void this.#last
       .then(() => sign(this.#calls, key, idOf(nonce, this.#life, this.lastNumber + 1), CLOSED))
       .catch(() => {});
   }
 
-  /** Lets go of it: the token resumes it, here or in another process. */
+  /** Closes this handle only. The token can resume the session in any process. */
   detach(): void {
     this.#isOver = true;
     this.#failure = new SynodError(
@@ -144,7 +149,7 @@ export class ClientSession {
   }
 }
 
-/** Opens a session for the shard of `key`; with a `token` the one that it names goes on. */
+/** Opens a session to the shard of `key`, or resumes the one that `token` names. */
 export async function openClientSession(client: Host, options: SessionOptions = {}): Promise<ClientSession> {
   const { key = SESSION_KEY, token, timeout } = options;
   const calls = KvCalls.of(client);
@@ -164,7 +169,7 @@ function placeOf(token: string): Place {
   );
 }
 
-/** The last command of the session that the machine knows, or the signature before it. */
+/** Finds the session's newest record, a command or a signature, and derives its life and last applied number. */
 async function lastOf(calls: KvCalls, { key, nonce }: Place, options: ProposeOptions): Promise<Life> {
   const range = { from: nameOf(idOf(nonce, 0, 0)), to: nameOf(idOf(nonce, LIFE_MAX, NUMBER_MAX)) };
   const { entries } = await calls.range(key, { ...range, limit: 1, flags: RANGE_REVERSE }, options);
@@ -176,7 +181,7 @@ async function lastOf(calls: KvCalls, { key, nonce }: Place, options: ProposeOpt
   return { life: id.readUIntBE(NONCE_BYTES, LIFE_BYTES), lastApplied: isSigned ? number - 1 : number };
 }
 
-/** Signs behind the last command that took effect, so that no other of earlier lives does. */
+/** Begins a new life by signing the number after the last applied command, which fences all earlier lives. */
 async function begin(calls: KvCalls, { key, nonce }: Place, last: Life, options: ProposeOptions): Promise<Life> {
   const own = randomBytes(CLOSED.length);
   let { life, lastApplied } = last;
@@ -189,7 +194,7 @@ async function begin(calls: KvCalls, { key, nonce }: Place, last: Life, options:
   }
 }
 
-/** Resolves with the reply to whatever came first under this id. */
+/** Tries to store a signature under `id`. Resolves with the reply to the first command that used this id. */
 function sign(
   calls: KvCalls,
   key: string,
@@ -202,7 +207,7 @@ function sign(
   return calls.proposeUpgraded(key, encodeOnce(id, KEPT_MS, command), options);
 }
 
-/** Who signed, where a reply is that to a signature. */
+/** Returns the signer's id if `reply` is the reply to a signing command. */
 function signatureIn(reply: Uint8Array): Buffer | undefined {
   const signature = Buffer.from(reply.subarray(SIGNATURE_AT));
   const isSigned = reply.length === SIGNED_REPLY_BYTES && signature.subarray(0, SIGNED.length).equals(SIGNED);

@@ -1,12 +1,12 @@
 /**
- * A session over HTTP for commands of any machine, one's own included. The caller numbers the commands, and the log applies each number once: so a
- * request may be repeated at any node, by this process or by one that has the token.
+ * An HTTP session for commands of any machine. The caller numbers the commands and the log applies each number once, so
+ * any process with the token can repeat a request at any node.
  */
 
 import type { ProposeOptions, SessionOptions } from '../../api/options.ts';
 import { SESSION_KEY } from '../../api/routing.ts';
 
-/** Sends a request until some node answers it. */
+/** Sends a request and retries it until a node answers or the deadline passes. */
 export type Post = (
   path: string,
   parameters: Record<string, string | number>,
@@ -15,16 +15,22 @@ export type Post = (
 ) => Promise<Uint8Array>;
 
 export interface MachineSession {
-  /** Who has it can go on with the session. */
+  /** Resumes the session in any process. */
   readonly token: string;
-  /** The last number that was applied when this handle was opened; 0 for a new session. A request for the next one may still be on its way. */
+  /**
+   * The last applied number when this handle was opened; 0 for a new session. A request with the next number may still
+   * be in transit.
+   */
   readonly lastApplied: number;
   /**
-   * Numbers count from 1, one call after the other, and a number stands for one command for ever. After ERR_SYNOD_OUTCOME_UNKNOWN make the same call
-   * again. ERR_SYNOD_REPLY_EVICTED says that it was applied, and that the node which answered does not have the reply.
+   * Proposes a command. Numbers start at 1 and have no gaps. Await each call, and never reuse a number for another
+   * command.
+   *
+   * @throws {SynodError} `ERR_SYNOD_OUTCOME_UNKNOWN`: repeat the same call.
+   * @throws {SynodError} `ERR_SYNOD_REPLY_EVICTED`: the command was applied, but the answering node lacks the reply.
    */
   propose(number: number, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
-  /** Ends it for good, and frees its place in the shard. */
+  /** Closes the session permanently and frees its entry in the shard's session table. */
   close(options?: ProposeOptions): Promise<void>;
 }
 

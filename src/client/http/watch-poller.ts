@@ -7,7 +7,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 
-/** Asks for revisions of shards that are beyond these; gives those that are, or none after a while. */
+/** Long-polls with `shard:revision` pairs. Resolves with newer revisions by shard, or with none after a while. */
 export type AskNews = (after: string, signal: AbortSignal) => Promise<Record<string, number>>;
 
 interface Waiting {
@@ -16,15 +16,15 @@ interface Waiting {
   resolve(): void;
 }
 
-/** Between two questions where the answer is an error. */
+/** The pause after a failed poll. */
 const RETRY_MS = 100;
 
 export class WatchPoller {
   readonly #ask: AskNews;
-  /** The newest revision heard of each shard. */
+  /** The newest revision reported for each shard. */
   readonly #heard = new Map<number, number>();
   readonly #waiting = new Set<Waiting>();
-  /** Shards that the request on its way asks for. */
+  /** The shards that the current poll covers. */
   #asked = new Set<number>();
   #request: AbortController | undefined;
 
@@ -53,13 +53,13 @@ export class WatchPoller {
   #end(waiting: Waiting, signal: AbortSignal, leave: () => void, resolve: () => void): void {
     signal.removeEventListener('abort', leave);
     this.#waiting.delete(waiting);
-    // Nobody is asked for nobody, and a process that has nothing else to do may end.
+    // End the poll when no caller waits, so that an idle process can exit.
     if (this.#waiting.size === 0) this.#request?.abort();
     resolve();
   }
 
   async #listen(): Promise<void> {
-    /** Whoever fetches its changes now waits again in a moment: its shard stays in the question. */
+    /** The shards that just changed stay in the next poll, because their watches will soon wait again. */
     let moved: number[] = [];
     while (this.#waiting.size > 0) {
       const request = new AbortController();
@@ -81,7 +81,7 @@ export class WatchPoller {
     this.#request = undefined;
   }
 
-  /** By shard, behind which revision there is news. */
+  /** Returns the revision of each shard after which the poll waits for changes. */
   #places(moved: readonly number[]): Map<number, number> {
     const places = new Map(moved.map((shard) => [shard, this.#heard.get(shard) ?? 0]));
     for (const { shard, after } of this.#waiting) places.set(shard, Math.min(after, places.get(shard) ?? after));

@@ -1,4 +1,4 @@
-/** Resolves when `parties` processes wait at the same time. It opens once: the next round has another name. */
+/** A barrier opens when `parties` processes wait at the same time. It opens once, so each round needs its own name. */
 import { SynodError } from '../../base/errors.ts';
 import { checkOptions } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
@@ -6,7 +6,7 @@ import type { HoldOptions, Lock } from '../store/types.ts';
 import { aborted, type RecipeStore, recipeStore, ttlOf, withDeadline } from './namespace.ts';
 import { putHeldKey } from './wait-queue.ts';
 
-/** That it is open is known so long to those who come late. */
+/** How long a barrier stays open for processes that arrive late. */
 const OPEN_MS = 86_400_000;
 const OPEN = 'open';
 
@@ -41,7 +41,7 @@ async function waitForParties(
       if (change.type === 'delete') present.delete(change.key);
       if (change.type === 'put' && change.key === OPEN) return;
       if (change.type === 'put') present.add(change.key);
-      // Whoever sees all of them opens it for all: some may leave before others have looked.
+      // The first process to see all parties records that, because some may leave before the others have seen them.
       if (present.size >= parties) await store.put(OPEN, '', { ttlMs: OPEN_MS });
     }
   }

@@ -1,4 +1,4 @@
-/** The application's own leader, which has nothing to do with those of the shards. */
+/** Elects a leader among the application's processes. It is independent of the leaders of the shards. */
 import type { ReadOptions } from '../../api/options.ts';
 import { checkOptions } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
@@ -7,10 +7,10 @@ import { type RecipeStore, recipeStore } from './namespace.ts';
 import { enter, type QueueTicket } from './wait-queue.ts';
 
 export interface Election {
-  /** Waits until this process leads; `value` tells the others where it is to be found. */
+  /** Waits until this process leads. `value`, such as an address, is published to the others. */
   campaign(value?: string, options?: { signal?: AbortSignal; timeout?: number }): Promise<Lock>;
   leader(options?: ReadOptions): Promise<Leader | undefined>;
-  /** The leader as of now, then each change; undefined while there is none. */
+  /** Yields the current leader and then each change, with undefined while there is no leader. */
   watch(options?: { signal?: AbortSignal }): AsyncIterable<Leader | undefined>;
 }
 

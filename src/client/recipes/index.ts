@@ -1,4 +1,4 @@
-/** `synod/recipes`: what processes agree on, for any handle; re-exports only. */
+/** The entry point `synod/recipes`. */
 export type { Host } from '../store/kv-calls.ts';
 export type { Held, HoldOptions, Lock } from '../store/types.ts';
 export { barrier } from './barrier.ts';

@@ -1,4 +1,4 @@
-/** Settings that every process sees changing. A process that is cut off goes on with the last that it heard. */
+/** Settings that all processes follow. A process that is cut off keeps the last value that it received. */
 import { EventEmitter } from 'node:events';
 import { bytes, type Codec, json } from '../../api/codecs.ts';
 import type { ProposeOptions } from '../../api/options.ts';
@@ -29,17 +29,17 @@ export class LiveConfig<Value extends object>
     this.#value = defaults;
   }
 
-  /** The newest that this process has heard of; behind by as long as it is cut off. */
+  /** The latest settings that this process has received. They are stale while it is cut off. */
   get value(): Readonly<Value> {
     return this.#value;
   }
 
-  /** Resolves once it has heard what stands there. */
+  /** Resolves once the stored settings are loaded. */
   async begin(): Promise<this> {
     await new Promise<void>((resolve, reject) => {
       this.#follow(resolve).catch((error: unknown) => {
         reject(error);
-        // Without a listener the last value stays, as where this process is cut off.
+        // Without a listener the last value stays in place, as it does when the process is cut off.
         if (this.listenerCount('error') > 0) this.emit('error', error);
       });
     });
@@ -107,7 +107,7 @@ export class LiveConfig<Value extends object>
   }
 }
 
-/** Resolves with the settings as they stand there, or the defaults. */
+/** Resolves with the stored settings merged over the defaults, and keeps them current until the object is disposed. */
 export function liveConfig<Value extends object>(
   host: Host,
   name: string,

@@ -1,4 +1,4 @@
-/** A lock that one holder has at a time, or many readers and no writer. */
+/** Exclusive and shared locks. */
 import { SynodError } from '../../base/errors.ts';
 import { checkOptions } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
@@ -10,9 +10,15 @@ export interface LockOptions extends Partial<HoldOptions> {
   mode?: 'exclusive' | 'shared';
 }
 
-/** Waits in line for a lock that one holder has at a time, or, as 'shared', many readers and no writer. It renews itself while held. */
+/**
+ * Waits for a lock, in order of arrival, and renews it until it is released. With `mode: 'shared'`, any number of
+ * readers hold it together while no writer does.
+ * @throws {SynodError} `ERR_SYNOD_ABORTED` or `ERR_SYNOD_TIMEOUT`: `signal` or `timeout` ended the wait.
+ * @example
+ * await using held = await lock(cluster, 'report', { ttlMs: 10_000 });
+ */
 export function lock(host: Host, name: string, options?: LockOptions & { ifAvailable?: false }): Promise<Lock>;
-/** Undefined where somebody else has it. */
+/** With `ifAvailable`, resolves with undefined instead of waiting. */
 export function lock(
   host: Host,
   name: string,

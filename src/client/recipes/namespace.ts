@@ -1,4 +1,4 @@
-/** The keys of one recipe as a store of their own: all in one shard, unseen by other stores. */
+/** The keys of one recipe, as a store of their own. They are in one shard and hidden from other stores. */
 
 import { type Codec, type CodecsByPrefix, codecByKey, json } from '../../api/codecs.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -8,7 +8,7 @@ import { type Host, KvCalls } from '../store/kv-calls.ts';
 import { StoreHandle } from '../store/store.ts';
 import type { HoldOptions, Store } from '../store/types.ts';
 
-/** Longer than pauses of a healthy process, short enough to wait for after a crash. */
+/** Longer than the pauses of a healthy process, and short enough to wait out after a crash. */
 export const TTL_MS_DEFAULT = 10_000;
 /** Renewals need time to arrive. */
 const TTL_MS_MIN = 100;

@@ -1,9 +1,13 @@
 /**
- * Durable jobs, each done at least once: a worker that dies or is paused leaves its job to another. All keys of a queue lie in one shard:
+ * A durable queue that runs each job at least once. The job of a worker that dies or is paused goes to another worker.
+ * All keys of a queue are in one shard. A job's place is the suffix that its keys share:
  *
- *   id/<id>        the job's place: known for as long as the job is there, and a while after it was done
- *   job/<place>    what it is                 wait/<place>   { id, attempt }, in the order of adding
- *   taken/<place>  held by its worker         later/<place>  vanishes when the job may be taken         failed/<place>   { id, error }
+ *   id/<id>          the place; kept for `idsKeptMs` after the job is done
+ *   job/<place>      the payload
+ *   wait/<place>     { id, attempt }; exists until the job is done or has failed
+ *   taken/<place>    renewed by the worker that runs the job
+ *   later/<place>    expires when the job is due
+ *   failed/<place>   { id, error }
  */
 
 import { type Codec, json } from '../../api/codecs.ts';
@@ -18,24 +22,27 @@ import { QueueWorkers, type TakenJob } from './queue-workers.ts';
 
 export interface QueueOptions<Job> {
   codec?: Codec<Job>;
-  /** Tries until a job is put aside; 10 where nothing is said. */
+  /** The number of attempts after which a job counts as failed. Default: 10. */
   attemptsMax?: number;
-  /** How long the `id` of a job that is done is remembered; a day where nothing is said. */
+  /** How long the id of a finished job is remembered, in milliseconds. Default: one day. */
   idsKeptMs?: number;
 }
 
 export interface Queue<Job> {
-  /** Resolves once it is durable. A job whose `id` is known is not added again: so a repeated call is safe. */
+  /** Adds a job, and resolves with its id once it is durable. A known `id` is not added again, so retrying is safe. */
   add(job: Job, options?: ProposeOptions & { id?: string; delayMs?: number }): Promise<string>;
-  /** Works until `signal`, then finishes what it has. A job is done when `work` resolves, and comes again later when it rejects. */
+  /**
+   * Runs jobs until `signal` is aborted, then finishes those in progress. A job is done when `work` resolves, and is
+   * retried after a pause when it rejects.
+   */
   process(
     work: (job: TakenJob<Job>) => Promise<void>,
     options?: Partial<HoldOptions> & { concurrency?: number },
   ): Promise<void>;
   status(): Promise<{ waiting: number; taken: number; failed: number }>;
-  /** Jobs put aside, oldest first. */
+  /** Lists the failed jobs, oldest first. */
   failed(): AsyncIterable<{ id: string; value: Job; error: string }>;
-  /** Gives a job that was put aside its tries again. */
+  /** Queues a failed job again with all its attempts. Resolves with false if no failed job has this id. */
   retry(id: string): Promise<boolean>;
   /** Deletes a failed job and frees its id. Resolves with false if no failed job has this id. */
   remove(id: string): Promise<boolean>;
@@ -59,7 +66,7 @@ function newPlace(delayMs: number): string {
   return `${due}-${placesMade.toString(36).padStart(8, '0')}${crypto.randomUUID().slice(-17)}`;
 }
 
-/** A job is read where it is worked on, so that one that cannot be read fails alone. */
+/** Defers decoding, so that a payload that cannot be decoded affects only its own job. */
 function unread<Job>(codec: Codec<Job>): Codec<unknown> {
   return { encode: (job) => codec.encode(job as Job), decode: (value) => () => codec.decode(value) };
 }

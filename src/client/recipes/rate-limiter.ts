@@ -1,4 +1,4 @@
-/** So many per time for each key, refilled steadily; counted in log time for all processes together, one command each. */
+/** A token bucket per key, shared by all processes. It refills steadily in log time, and each call is one command. */
 
 import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -9,7 +9,7 @@ import { recipeKeys } from '../store/keyspace.ts';
 import { type Host, KvCalls } from '../store/kv-calls.ts';
 
 export interface RateLimiter {
-  /** A refusal is an answer, not an error. */
+  /** Takes `count` tokens (default 1). If there are too few, it resolves with `ok: false` and takes none. */
   take(
     key: string,
     count?: number,
@@ -44,7 +44,7 @@ export function rateLimiter(host: Host, name: string, options: { limit: number; 
       const ok = results[0]?.status === KV_OK;
       const leftUs = holdsUs - (ok ? usedUs : usedUs - costUs);
       const retryAfterMs = ok ? 0 : Math.ceil((usedUs - holdsUs) / US_PER_MS);
-      // What one costs is rounded down, so a whole one may lack a microsecond.
+      // The cost of a token is rounded down, so a whole token may be one microsecond short.
       return { ok, remaining: Math.min(limit, Math.floor((leftUs + 1) / eachUs)), retryAfterMs };
     },
   };

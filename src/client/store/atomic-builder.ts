@@ -12,7 +12,7 @@ import type { Expected, GuardOptions, Named, PutOptions } from './types.ts';
 interface Operation {
   key: AnyKey;
   item: Item;
-  /** What the operation gives to the results, where it gives something. */
+  /** Decodes the operation's result. Absent for operations that have none. */
   read?: (result: ItemResult) => unknown;
 }
 
@@ -53,7 +53,7 @@ export class AtomicBuilder {
   increment(key: AnyKey, by = 1, options: { ttlMs?: number } = {}): this {
     checkOptions('atomic.increment', options);
     const name = this.#store.keys.encode(key);
-    // All numbers are judged before anything is written, so none may become something else on the way.
+    // The machine validates all numbers before it writes, so an earlier operation must not replace this one.
     if (this.#operations.some((other) => other.read === undefined && Buffer.compare(other.item.key, name) === 0))
       throw new SynodError(
         'ERR_SYNOD_CONFIG',

@@ -1,6 +1,6 @@
 /**
- * The next changes of a shard behind a place in its history. All watchers of a process that stand at one place share the question, so that ten thousand
- * of them ask as often as one.
+ * Reads the changes of a shard after a position in its history. Watches of one handle that are at the same position
+ * share one query.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { shardOf } from '../../api/routing.ts';
@@ -11,7 +11,7 @@ import { KV_MALFORMED, KV_NOT_FOUND, KV_OK } from '../../machine/kv/protocol/sin
 import type { KeyRange } from './keyspace.ts';
 import { type ByteHost, KvCalls } from './kv-calls.ts';
 
-/** Behind this revision, without the first `skip` changes of the next one. */
+/** A position in a shard's history: after this revision and the first `skip` changes of the next one. */
 export interface FeedCursor {
   after: number;
   skip: number;
@@ -40,24 +40,24 @@ interface ApplyWaiter {
 /** The polling interval, for a host that cannot wake a watch. */
 const PAUSE_MS_MIN = 2;
 const PAUSE_MS_MAX = 20;
-/** While no replica answers. */
+/** The pause between attempts while no replica answers. */
 const RETRY_MS = 100;
 const QUESTION_MS = 2000;
-/** Without a reason of its own each abort would make an error, and its stack. */
+/** An abort without a reason would create an error and capture its stack. */
 const NOBODY = 'nobody listens';
 const LATER_THAN_ALL = Number.MAX_SAFE_INTEGER;
 
-/** Told once: the answer, or why there is none. Whoever waits for the promise needs neither. */
+/** Receives the answer or the error of a poll, once. A listener that awaits the promise needs no `hear`. */
 export interface Listener {
   hear?(answer: HistoryAnswer | undefined, error?: unknown): void;
 }
 
-/** What several ask together. Ten thousand that listen cost a call each, without a promise of their own. */
+/** A query that several watches share. Each listener costs one call and no promise. */
 export class ChangePoll {
   readonly answer: Promise<HistoryAnswer>;
   readonly #listeners = new Set<Listener>();
   readonly #forget: (question: ChangePoll) => void;
-  /** Aborted once nobody listens. */
+  /** Aborted when the last listener leaves. */
   readonly #end = new AbortController();
 
   constructor(
@@ -68,7 +68,7 @@ export class ChangePoll {
     this.#forget = forget;
     this.#listeners.add(first);
     this.answer = ask(this).finally(() => forget(this));
-    // Whoever has left hears no error either.
+    // Only the remaining listeners are told, so an error after the last one has left is dropped.
     this.answer.then(
       (answer) => this.#tell(answer),
       (error) => this.#tell(undefined, error),
@@ -89,7 +89,7 @@ export class ChangePoll {
 
   leave(listener: Listener): void {
     if (!this.#listeners.delete(listener) || !this.isOver) return;
-    // It ends now, so whoever comes later asks anew.
+    // This poll is ending, so a later watch must start a new one.
     this.#forget(this);
     this.#end.abort(NOBODY);
   }
@@ -117,8 +117,8 @@ export class ChangeFeeds {
   }
 
   /**
-   * Answered when there are changes, when history there is gone, or when the shard has moved on without any change behind the place. Whoever listens no
-   * longer leaves; nobody is asked for nobody.
+   * Polls for changes after a position. The poll is answered when there are changes, when that history is gone, or when
+   * the shard has advanced without a matching change. It is cancelled when its last listener leaves.
    */
   next(route: string, place: FeedCursor, listener: Listener, filter?: Filter): ChangePoll {
     const name = `${route}\0${place.after}\0${place.skip}`;
@@ -147,11 +147,11 @@ export class ChangeFeeds {
     return this.#calls.history(route, after, skip, options);
   }
 
-  /** Answered with where the shard stands now, which all that begin in the same moment ask together. */
+  /** Polls for the shard's current revision. Watches that start in the same tick share the query. */
   now(route: string, listener: Listener): ChangePoll {
     return this.#join(route, listener, async (question) => {
       await undefined;
-      // Who comes later may have written meanwhile.
+      // A later watch needs its own query, because its caller may have written in the meantime.
       this.#forget(route, question);
       return withRetries(
         () => this.#calls.history(route, LATER_THAN_ALL, 0),
@@ -194,14 +194,14 @@ export class ChangeFeeds {
     }
   }
 
-  /** The place is none of this shard: it was saved in another cluster, or in one that was not kept. */
+  /** True if the position is ahead of the shard, which means that it was saved in another cluster or in a lost one. */
   async #isAhead(route: string, after: number, isOver: () => boolean): Promise<boolean> {
     const { revision } = await withRetries(() => this.#calls.history(route, LATER_THAN_ALL, 0), isOver);
     return revision < after;
   }
 }
 
-/** Asks again where no replica answers for a while, until nobody wants to know. */
+/** Repeats `ask` after transient errors, until `isOver` returns true. */
 export async function withRetries<Answer>(ask: () => Promise<Answer>, isOver: () => boolean): Promise<Answer> {
   for (;;) {
     try {
@@ -213,19 +213,19 @@ export async function withRetries<Answer>(ask: () => Promise<Answer>, isOver: ()
   }
 }
 
-/** A question changes nothing: whatever became of it, it can be asked again. */
+/** True for a transient error. An unknown outcome counts as one, so use this only for calls that are safe to repeat. */
 export function isPassing(error: unknown): boolean {
   return error instanceof SynodError && (error.retryable || error.code === 'ERR_SYNOD_OUTCOME_UNKNOWN');
 }
 
 export const BEGIN = 'begin';
 
-/** The place of a watch in all its shards as a short text, to be saved and gone on from: `0:120.0,1:33.2`. */
+/** Formats the positions of a watch in all its shards, for example `0:120.0,1:33.2`. */
 export function writeCursor(places: ReadonlyMap<number, FeedCursor>): string {
   return [...places].map(([shard, { after, skip }]) => `${shard}:${after}.${skip}`).join(',');
 }
 
-/** Places of these shards; undefined where the cursor says to begin. Throws for what is no cursor of them. */
+/** Parses a cursor. Returns undefined for BEGIN, and throws if the cursor does not cover exactly these shards. */
 export function readCursor(cursor: string, shards: readonly number[]): Map<number, FeedCursor> | undefined {
   if (cursor === BEGIN) return undefined;
   const places = new Map<number, FeedCursor>();

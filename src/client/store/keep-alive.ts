@@ -1,9 +1,12 @@
 /**
- * What is held for a while and renewed by itself: keys with a time to live, the first of which is the lease or lock itself. Only keys that still have the
- * revision that they were put with are renewed: one that somebody else wrote over is let go.
+ * Renews the keys of a lease, lock or claimed job. The first key represents the hold itself. A key is renewed only
+ * while it has the revision that the holder wrote, so a key that another writer replaced is left alone.
  *
- *   put ──── renewed ──── renewed ─ ✕ ─ ✕ ── lost        counted here from before each renewal was sent, in log time from when it was applied:
- *            │◀──────── ttlMs ────────────▶│             so the holder knows before anybody else can have it
+ *   put ──── renewed ──── renewed ─ ✕ ─ ✕ ── lost
+ *            │◀──────── ttlMs ────────────▶│
+ *
+ * The holder counts from before a renewal is sent, and the machine from when it is applied. The holder therefore learns
+ * of a loss before another process can acquire the hold.
  */
 import { shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -15,7 +18,7 @@ import type { KvCalls } from './kv-calls.ts';
 import type { Lease, Lock } from './types.ts';
 
 export interface HeldKey {
-  /** Any key of its shard. */
+  /** Selects the key's shard. */
   route: string;
   key: Uint8Array;
   revision: number;
@@ -23,18 +26,20 @@ export interface HeldKey {
 }
 
 /**
- * Renewals until it would run out. They need the program's event loop: a thread of their own would hold for a program that is stuck. With the share below,
- * a block of half the time to live comes between two renewals and loses nothing.
+ * Renewals per time to live. They run on the application's event loop on purpose: a separate thread would keep renewing
+ * for a program that is stuck. With SHARE_SURE, blocking the loop for half the time to live loses nothing.
  */
 const RENEWALS = 3;
 /** The size of one renewal command. A release takes twice as much, which is still below the default payload limit. */
 const BATCH_BYTES = 16_384;
 const RETRY_MS = 200;
-/** What timers take: one that lasts longer comes early, and finds nothing lost. */
+/** The longest delay that a timer accepts. A longer wait fires early, which only causes an early renewal. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
-/** After a time in which the event loop was blocked what has arrived is read first. */
+/** After the event loop was blocked, replies that have arrived get this long to be read before a loss is declared. */
 const ARRIVED_MS = 5;
-/** Of the time to live: the rest is for the drift of clocks, and for the holder to stop what it does. */
+/**
+ * The share of the time to live that the holder relies on. The rest allows for clock drift and for stopping its work.
+ */
 const SHARE_SURE = 0.9;
 
 /** Only the holder writes the record of its lease, so it is renewed and deleted whatever its revision is. */
@@ -57,7 +62,7 @@ export class KeepAlive implements Lease, Lock {
   #isOver = false;
   #id: number | undefined;
 
-  /** `since`: `performance.now()` before the first key was put. */
+  /** `since` is the value of `performance.now()` before the first key was put. */
   constructor(calls: KvCalls, name: string, first: HeldKey, ttlMs: number, since: number) {
     this.#calls = calls;
     this.name = name;
@@ -76,17 +81,17 @@ export class KeepAlive implements Lease, Lock {
     return this.#controller.signal;
   }
 
-  /** Lost or given back: nothing is renewed any more. */
+  /** True once the hold is lost or released. */
   get isOver(): boolean {
     return this.#isOver;
   }
 
-  /** The key that is there as long as it is held. */
+  /** The key that exists for as long as the hold does. */
   get heldKey(): HeldKey {
     return this.#first;
   }
 
-  /** A key that was put with the time to live of the lease is renewed with it from now on. */
+  /** Renews this key from now on. It must have been put with the lease's time to live. */
   add(key: HeldKey): void {
     this.#keys.set(nameOf(key.key), key);
     if (key === this.#first || this.#isOver) return;
@@ -124,7 +129,7 @@ export class KeepAlive implements Lease, Lock {
     this.#after(Math.min(afterMs, leftMs), () => void this.#renew());
   }
 
-  /** In the place of what was to happen before. */
+  /** Sets the timer, replacing the previous one. */
   #after(ms: number, call: () => void): void {
     clearTimeout(this.#timer);
     this.#timer = setTimeout(call, Math.min(Math.max(0, ms), TIMER_MS_MAX));
@@ -138,7 +143,7 @@ export class KeepAlive implements Lease, Lock {
       this.#lose(`it was not renewed within ${this.ttlMs} ms`);
       return;
     }
-    // The deadline holds while the answer is out, too.
+    // The deadline also applies while the reply is pending.
     this.#after(this.#sureUntil - sentAt, () => this.#after(ARRIVED_MS, () => void this.#renew()));
     try {
       const isThere = await this.#touchAll();
@@ -204,7 +209,7 @@ export class KeepAlive implements Lease, Lock {
     clearTimeout(this.#timer);
   }
 
-  /** Its keys went by a command of the holder: nothing is left to renew or to give back. */
+  /** Ends the renewals after the holder has deleted the keys with a command of its own. */
   settle(): void {
     this.#end();
   }

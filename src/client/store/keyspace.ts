@@ -1,9 +1,10 @@
 /**
- * The keys of one store: what program and machine call them, in which shard each lies, and ranges of them.
+ * Maps the keys of a store to stored keys, routes and ranges.
  *
- *   program    'ann'                     machine    '{acme}:ann' as bytes                 shard by    '{acme}:ann'
+ *   application    'ann'              stored key    '{acme}:ann' as bytes              route    '{acme}:ann'
  *
- * Keys of recipes begin with a byte that no text begins with, so that stores of texts never meet them; ranges of bytes leave them out.
+ * The keys of recipes start with a byte that never occurs in UTF-8, so a store with string keys cannot reach them. A
+ * store with byte keys rejects them and excludes them from its ranges.
  */
 
 import { isUtf8 } from 'node:buffer';
@@ -16,41 +17,43 @@ import type { Keys } from './types.ts';
 
 export type AnyKey = string | Uint8Array;
 
-/** Keys in [from, to); `to` empty: to the last one. */
+/** The keys in [from, to). An empty `to` means no upper bound. */
 export interface KeyRange {
   from: Uint8Array;
   to: Uint8Array;
 }
 
 export interface Keyspace {
-  /** By what the shard of a key is found. */
+  /** The string that selects the key's shard. */
   route(key: AnyKey): string;
   encode(key: AnyKey): Uint8Array;
-  /** The machine's key as a text, which a command checks and takes without a copy between; undefined where `encode` must be asked. */
+  /**
+   * The stored key as a string, which a command writer validates and copies directly. Undefined if `encode` is needed.
+   */
   asText?(key: AnyKey): string | undefined;
   decode(key: Uint8Array): AnyKey;
-  /** What the program calls a key whose bytes say this; absent where they are no text. */
+  /** Like `decode`, for a stored key that is already a string. Absent for byte keys. */
   ofText?(key: string): string;
-  /** The ranges of the machine's keys that `keys` means. */
+  /** The ranges of stored keys that `keys` selects. */
   ranges(keys: Keys<AnyKey>): KeyRange[];
-  /** By what the shard of all of them is found, where they surely have one. */
+  /** The route of `keys` if they are certain to be in one shard. */
   onlyRoute(keys: Keys<AnyKey>, routing: Routing): string | undefined;
 }
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const NOTHING = new Uint8Array();
-/** The first byte of no text in UTF-8. */
+/** Sorts after every string, because this byte does not occur in UTF-8. */
 const BEHIND_TEXTS = Uint8Array.of(0xff);
-/** How all keys of recipes begin. */
+/** The prefix of all keys of recipes. */
 export const RECIPES = Uint8Array.of(0xff, ...encodeUtf8('synod'), 0);
-/** Characters of a route at most: each may take several bytes of a key. */
+/** The maximum length of a derived route. One character may take up to four bytes. */
 const ROUTE_CHARACTERS = KEY_BYTES_MAX / 4;
 /** The rate limiter is the only recipe whose keys are spread over all shards. */
 const SPREAD_RECIPE = 'rate';
 export const HALF_PAIR = /\p{Surrogate}/u;
 const BOUNDS = ['from', 'to'];
 
-/** The first key behind all that begin so; empty where there is none. */
+/** The first key after all keys with this prefix, or an empty array if there is none. */
 function behind(prefix: Uint8Array): Uint8Array {
   const last = prefix.findLastIndex((byte) => byte < 0xff);
   if (last < 0) return NOTHING;
@@ -59,7 +62,7 @@ function behind(prefix: Uint8Array): Uint8Array {
   return next;
 }
 
-/** Also of what a query names, so that no machine has to refuse it. */
+/** Checks the length of a key or range bound, so that the machine never has to reject it. */
 function checked(key: Uint8Array): Uint8Array {
   if (key.length > 0 && key.length <= KEY_BYTES_MAX) return key;
   throw new SynodError('ERR_SYNOD_KEY', `A key has 1 to ${KEY_BYTES_MAX} bytes; this one has ${key.length}.`);
@@ -101,7 +104,7 @@ export function checkBounded(keys: Keys<AnyKey>): void {
 const concat = (...parts: Uint8Array[]): Uint8Array => new Uint8Array(Buffer.concat(parts));
 const isBefore = (key: Uint8Array, to: Uint8Array): boolean => to.length === 0 || Buffer.compare(key, to) < 0;
 
-/** True where a range has the key. */
+/** True if one of the ranges contains the key. */
 export function contains(ranges: readonly KeyRange[], key: Uint8Array): boolean {
   return ranges.some(({ from, to }) => Buffer.compare(key, from) >= 0 && isBefore(key, to));
 }
@@ -114,7 +117,7 @@ function withoutRecipes({ from, to }: KeyRange): KeyRange[] {
   return [before, later].filter((range) => isBefore(range.from, range.to));
 }
 
-/** `inside` is what stands before every key: the machine's bytes of it. */
+/** `inside` is the store's prefix as bytes. */
 function rangeOf(keys: Keys<AnyKey>, inside: Uint8Array, encode: (key: AnyKey) => Uint8Array): KeyRange {
   if (typeof keys === 'string' || keys instanceof Uint8Array) {
     const from = keys.length === 0 ? inside : encode(keys);
@@ -131,14 +134,14 @@ function rangeOf(keys: Keys<AnyKey>, inside: Uint8Array, encode: (key: AnyKey) =
   };
 }
 
-/** Keys are texts, behind a prefix that is not seen. */
+/** String keys, under a prefix that the application does not see. */
 export function textKeys(prefix: string): Keyspace {
   const isWhole = !HALF_PAIR.test(prefix);
   const inside = encodeUtf8(prefix);
   const encode = (key: AnyKey): Uint8Array => {
     if (typeof key !== 'string')
       throw new SynodError('ERR_SYNOD_KEY', `A key of this store is a string, not ${typeof key}.`);
-    // Halves of a pair all become one character in UTF-8: different keys would be one.
+    // UTF-8 encodes every lone surrogate as U+FFFD, so distinct keys would collide.
     if (HALF_PAIR.test(key))
       throw new SynodError('ERR_SYNOD_KEY', 'A key is whole Unicode: no half of a surrogate pair.');
     return checked(encodeUtf8(prefix + key));
@@ -181,7 +184,7 @@ export function routeOfStoredKey(stored: Uint8Array): string {
   return parts.recipe === SPREAD_RECIPE ? spreadRoute(parts.name, parts.key) : parts.name;
 }
 
-/** Keys are bytes of any kind; one that is a text lies where that text does. */
+/** Byte keys. A key that is valid UTF-8 is in the same shard as the equal string key. */
 export function byteKeys(prefix: string): Keyspace {
   const inside = encodeUtf8(prefix);
   const encodeBound = (key: AnyKey): Uint8Array => {
@@ -208,7 +211,7 @@ export function byteKeys(prefix: string): Keyspace {
   };
 }
 
-/** Keys of one recipe of one name: all in the shard of the key that has the name, unless each `isApart`. */
+/** The keys of one named recipe. They are routed by the name, except those of the rate limiter. */
 export function recipeKeys(recipe: string, name: string): Keyspace {
   const isApart = recipe === SPREAD_RECIPE;
   const inside = concat(RECIPES, encodeUtf8(`${recipe}\0${name}\0`));

@@ -1,5 +1,6 @@
 /**
- * Many keys of a store: pages of every shard that may have some, merged by key. A page is fetched when an entry of it is asked for.
+ * Lists, counts and clears ranges. A listing merges the pages of all shards by key, and fetches a page only when one of
+ * its entries is needed.
  *
  *   shard 0   a d f │ …        ─▶ a b c d …
  *   shard 1   b c g │ …
@@ -19,17 +20,17 @@ import type { GuardOptions, Keys, ListOptions } from './types.ts';
 type Options = ListOptions<AnyKey> & { keysOnly?: boolean };
 type Listed = { key: AnyKey; value?: unknown; revision: number };
 
-/** Asked of each shard where the caller says how many it wants. */
+/** The largest limit that a range query can carry. */
 const LIMIT_MAX = 2 ** 31 - 1;
 
-/** A key of each shard that may have some of the keys. */
+/** One route for each shard that may hold some of the keys. */
 export async function routesOf(store: StoreContext, keys: Keys<AnyKey>): Promise<string[]> {
   const routing = await store.calls.host.routing;
   const only = store.keys.onlyRoute(keys, routing);
   return only === undefined ? keysOfShards(routing) : [only];
 }
 
-/** The first key behind this one. */
+/** The smallest key after this one. */
 export const behindKey = (key: Uint8Array): Uint8Array => {
   const next = new Uint8Array(key.length + 1);
   next.set(key);
@@ -39,7 +40,7 @@ export const behindKey = (key: Uint8Array): Uint8Array => {
 const later = (a: Uint8Array, b: Uint8Array): Uint8Array => (Buffer.compare(a, b) < 0 ? b : a);
 const earlier = (a: Uint8Array, b: Uint8Array): Uint8Array => (a.length > 0 && Buffer.compare(a, b) < 0 ? a : b);
 
-/** What is left of a range behind a key, in the direction of the list. */
+/** The rest of a range after a key, in the direction of the listing. */
 function rest({ from, to }: KeyRange, after: Uint8Array, isReverse: boolean): KeyRange {
   return isReverse ? { from, to: earlier(to, after) } : { from: later(from, behindKey(after)), to };
 }
@@ -51,7 +52,7 @@ class Pages {
   readonly #store: StoreContext;
   readonly #route: string;
   readonly #options: Options;
-  /** What is left, the range of the page at hand included. */
+  /** The remaining ranges, including that of the current page. */
   #ranges: readonly KeyRange[];
   #page: RangePage | undefined;
 
@@ -62,7 +63,7 @@ class Pages {
     this.#options = options;
   }
 
-  /** Its next entry must be fetched first. */
+  /** True if the next entry must be fetched first. */
   get isDue(): boolean {
     return this.#page === undefined && this.#ranges.length > 0;
   }
@@ -71,7 +72,7 @@ class Pages {
     while (this.isDue) await this.#fetch();
   }
 
-  /** Stands at the next entry; undefined at the end. */
+  /** The current page, positioned at the next entry. Undefined at the end. */
   get head(): RangePage | undefined {
     return this.#page;
   }
@@ -103,7 +104,7 @@ class Pages {
   }
 }
 
-/** The entries of all shards in one order. Only a page is waited for, not each entry. */
+/** Merges the entries of all shards. It awaits pages, not single entries. */
 class Merged {
   readonly #store: StoreContext;
   readonly #shards: readonly Pages[];
@@ -128,7 +129,7 @@ class Merged {
     return new Merged(store, shards, options);
   }
 
-  /** Undefined where every shard has an entry at hand, or none left. */
+  /** Fetches the pages that are due. Returns undefined if none is. */
   fill(): Promise<unknown> | undefined {
     if (!this.#shards.some(({ isDue }) => isDue)) return undefined;
     return Promise.all(this.#shards.map((pages) => pages.fill()));

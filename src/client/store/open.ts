@@ -1,4 +1,4 @@
-/** `kv`: commands of the key-value machine as functions, and, called with a handle, the typed store on it. */
+/** The export `kv`: it opens a store on a handle, and its properties build raw commands. */
 
 import { bytes, type Codec, type CodecsByPrefix, codecByKey, text } from '../../api/codecs.ts';
 import type { Consistency } from '../../api/options.ts';
@@ -12,11 +12,11 @@ import type { ByteKeys, InputsOf, Store, TypesOf } from './types.ts';
 
 export interface StoreOptions {
   /**
-   * Stands before every key and is not seen in any answer.
-   * A prefix with a whole `{tag}` keeps all keys of the handle in one shard, so that every transaction is possible.
+   * Prepended to every key, and removed from results. A prefix with a complete `{tag}` keeps all keys of the store in
+   * one shard, so that any of them can be combined in a transaction.
    */
   prefix?: string;
-  /** Of reads that name none; 'linearizable' where nothing is said. */
+  /** The consistency of reads that do not specify one. Default: 'linearizable'. */
   consistency?: Consistency;
   /**
    * How long the `id` of a write is remembered, in milliseconds. Default: one day. Each id takes about 260 bytes of
@@ -28,7 +28,7 @@ export interface StoreOptions {
 export interface OpenStore {
   /** Values are strings. */
   (host: Host, options?: StoreOptions): Store;
-  /** Keys are bytes of any kind, and so are values where no codec is given. */
+  /** Keys are arbitrary bytes. So are values, unless a codec is given. */
   <Value = Uint8Array>(
     host: Host,
     options: StoreOptions & { keys: 'bytes'; codec?: Codec<Value> },
@@ -40,7 +40,7 @@ export interface OpenStore {
   ): Store<{ [key: string]: Value }, { [key: string]: Input }>;
   /** One codec for all values: `kv<Cart>(cluster, { codec: json })`. */
   <Value>(host: Host, options: StoreOptions & { codec: Codec<Value> }): Store<{ [key: string]: Value }>;
-  /** A codec for each prefix: only keys with one of them are taken, and each has its type. */
+  /** A codec for each key prefix. Keys without one of the prefixes are rejected. */
   <Codecs extends CodecsByPrefix>(
     host: Host,
     options: StoreOptions & { codec: Codecs },
@@ -61,7 +61,11 @@ function openStore(host: Host, options: AnyOptions = {}): unknown {
   return new StoreHandle(KvCalls.of(host), keys, codecOf, consistency, options.idsKeptMs);
 }
 
-/** Builds commands (`kv.put(…)`), and opens a typed store on a handle: `kv(cluster)`. */
+/**
+ * Opens a store on a cluster, node or client. Its properties, such as `kv.put`, build raw commands.
+ * @example
+ * const carts = kv<string[]>(cluster, { prefix: 'cart/', codec: json });
+ */
 export const kv: typeof commands & OpenStore = Object.assign(openStore as OpenStore, commands);
 
 /** `watch` as a method of a handle: the same as `kv(handle).watch(…)`, with values as strings. */

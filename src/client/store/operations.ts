@@ -1,4 +1,4 @@
-/** Single operations of a typed store as checks and operations of the machine: what `put`, `atomic` and `transaction` share. */
+/** Converts the arguments of store calls to the machine's checks and operations. */
 
 import { types } from 'node:util';
 import { type Codec, noValue } from '../../api/codecs.ts';
@@ -23,18 +23,18 @@ export interface Coding {
   codecOf(key: AnyKey): Codec<unknown>;
 }
 
-/** What the machine takes: a thousand lives. */
+/** The longest time to live that the machine accepts. */
 export const TTL_MS_MAX = 2 ** 52;
 
 const UNIX_MS_MIN = 1e11;
 
-/** Of a time that must be given. */
+/** Validates a required duration. */
 export function wholeMs(name: string, ms: number | undefined): number {
   if (Number.isSafeInteger(ms) && (ms as number) > 0 && (ms as number) <= TTL_MS_MAX) return ms as number;
   throw new SynodError('ERR_SYNOD_CONFIG', `${name} is a whole number of milliseconds from 1 to 2^52, not ${ms}.`);
 }
 
-/** 0 where none is given. */
+/** Validates an optional time to live. Returns 0 if there is none. */
 export function checkTtl(ttlMs: number | undefined): number {
   return ttlMs === undefined ? 0 : wholeMs('ttlMs', ttlMs);
 }
@@ -52,7 +52,7 @@ export function checkOf({ keys, codecOf }: Coding, key: AnyKey, expected: Expect
   );
 }
 
-/** The lease as it keeps its keys. Throws ERR_SYNOD_LOST for one that has run out or was given back. */
+/** Returns the lease's keep-alive. Throws ERR_SYNOD_LOST if the lease has expired or was released. */
 function holdOf(lease: Lease): KeepAlive {
   if (!(lease instanceof KeepAlive)) throw new SynodError('ERR_SYNOD_CONFIG', 'A lease is what `store.lease(…)` gave.');
   if (lease.isOver) throw lost(lease.name, 'the lease has run out, or was given back');
@@ -104,7 +104,7 @@ export function decodeValue({ codecOf }: Coding, key: AnyKey, value: Uint8Array)
   }
 }
 
-/** The lock that a write is given: the check that it is held, and the shard in which it can be looked at. */
+/** Returns the check that the lock in `held` is still held, and the route of the shard that can evaluate it. */
 export function guardOf({ held }: GuardOptions): { check: Item; route: string; name: string } | undefined {
   if (held === undefined) return undefined;
   if (!(held instanceof KeepAlive)) throw new SynodError('ERR_SYNOD_CONFIG', '`held` is what `lock(…)` gave.');
@@ -113,7 +113,7 @@ export function guardOf({ held }: GuardOptions): { check: Item; route: string; n
   return { check: item.revision(key, revision), route, name: held.name };
 }
 
-/** Throws where two keys that one command names lie in different shards. */
+/** Throws ERR_SYNOD_CROSS_SHARD if two routes of one command select different shards. */
 export function sameShard(routing: Routing, one: string, other: string): void {
   const [first, second] = [shardOf(one, routing), shardOf(other, routing)];
   if (first === second) return;
@@ -133,7 +133,7 @@ export function notANumber(key: AnyKey): SynodError {
   );
 }
 
-/** What of the options is the call's own, with the id of a write of one command. */
+/** Extracts the timeout, the signal and the id. */
 export function naming(options: (ProposeOptions & Named) | undefined, idsKeptMs?: number): NamedOptions | undefined {
   const { id } = options ?? {};
   if (id === undefined) return calling(options);
@@ -141,7 +141,7 @@ export function naming(options: (ProposeOptions & Named) | undefined, idsKeptMs?
   throw new SynodError('ERR_SYNOD_CONFIG', `id is a text that no other write has, not ${JSON.stringify(id)}.`);
 }
 
-/** What of the options is the call's own. */
+/** Extracts the timeout and the signal. */
 export function calling(options: ProposeOptions | undefined): ProposeOptions | undefined {
   if (options === undefined || options === null) return undefined;
   const { timeout, signal } = options;

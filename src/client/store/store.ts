@@ -1,6 +1,6 @@
 /**
- * The typed store on a handle: every call becomes one command or query of the kv machine, sent to the shard of its key. Declarations for programs:
- * client/store/types.
+ * The implementation of `Store`, which is documented in types.ts. It validates each call and turns it into commands or
+ * queries for the shards of its keys.
  */
 
 import { isDeepStrictEqual } from 'node:util';
@@ -79,7 +79,7 @@ export class StoreHandle implements StoreContext {
     this.#consistency = consistency;
   }
 
-  /** With the store's consistency where none is said. */
+  /** Adds the store's default consistency to `options`. */
   reading(options: ReadOptions | undefined): ReadOptions | undefined {
     return this.#consistency === undefined
       ? options
@@ -132,7 +132,7 @@ export class StoreHandle implements StoreContext {
     return status === KV_OK ? revision : undefined;
   }
 
-  /** One command on a key, under what is expected of it and of a lock. */
+  /** Sends one command on a key, subject to a condition and to the lock in `options.held`. */
   async write(
     key: AnyKey,
     operations: readonly MachineItem[],

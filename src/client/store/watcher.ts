@@ -1,11 +1,12 @@
 /**
- * A watch: the changes of some keys in every shard that may have them, each shard in its order. One page per shard is read ahead of the loop, so memory is
- * bounded and a slow loop is a slow reader.
+ * A watch follows some keys in every shard that may hold them, each shard in its own order. It reads one page per shard
+ * ahead of the loop, so memory is bounded and a slow loop slows the reads.
  *
- *   place in shard 0 ─▶ feeds ─▶ page ─┐
- *   place in shard 1 ─▶ feeds ─▶ page ─┴▶ the loop            cursor = all places, moved change by change
+ *   position in shard 0 ─▶ feeds ─▶ page ─┐
+ *   position in shard 1 ─▶ feeds ─▶ page ─┴▶ the loop            cursor = all positions, advanced change by change
  *
- * With `initial` the keys are listed first. Pages of the list are of different moments: a change is left out where the page with its key shows it already.
+ * With `initial`, the keys are listed first. The pages of that listing are read at different revisions, so a change is
+ * skipped if the page with its key already reflects it.
  */
 
 import { shardOf } from '../../api/routing.ts';
@@ -37,7 +38,7 @@ export type Event =
   | { type: 'reset' }
   | { type: 'ready' };
 
-/** A page of the first list: keys up to `last` stood there at this revision. */
+/** A page of the initial listing: the keys up to `last` were read at this revision. */
 interface Listed {
   last: Uint8Array | undefined;
   revision: number;
@@ -53,7 +54,7 @@ class Shard implements Listener {
   place: FeedCursor = { after: 0, skip: 0 };
   listed: Listed[] = [];
   page: HistoryAnswer | undefined;
-  /** Why there is no page. */
+  /** The error of the last query, if there is no page. */
   error: unknown;
 
   constructor(number: number, route: string, feeds: ChangeFeeds, onPage: (shard: Shard) => void) {
@@ -81,7 +82,7 @@ class Shard implements Listener {
   }
 }
 
-/** Who waits for the next event. */
+/** A pending call of `next()`. */
 interface Asker {
   resolve(result: IteratorResult<Event>): void;
   reject(error: unknown): void;
@@ -97,24 +98,24 @@ export class Watcher implements Watch<Event> {
   readonly #filter: Filter;
   /** The query for the starting position in each shard, while the watch starts at the current state. */
   readonly #positions = new Map<number, Promise<unknown>>();
-  /** Where it begins, which is settled at the call: what is written after it is seen. */
+  /** Resolves with the starting positions. They are fixed at the call, so the handle's later writes are delivered. */
   readonly #start: Promise<Shard[]>;
   #shards: Shard[] = [];
   #placed: Shard[] | undefined;
-  /** Questions where the shards stand now, of a watch that begins there. */
+  /** The pending queries for the shards' current revisions, if the watch starts now. */
   #joins: ChangePoll[] = [];
   readonly #joining: Listener = {};
-  /** Everything has to be listed first. */
+  /** True if the existing keys must be listed before changes are delivered. */
   #begins = false;
   #listing: AsyncGenerator<Event> | undefined;
-  /** The shard whose page is read, and the next change there; behind it those whose pages wait. */
+  /** The shard whose page is being delivered, the index of its next change, and the shards whose pages are waiting. */
   #shard: Shard | undefined;
   #at = 0;
   readonly #waiting: Shard[] = [];
   #asker: Asker | undefined;
-  /** Who asked again before the answer. */
+  /** Calls of `next()` that were made before the previous one was answered. */
   readonly #laterAskers: Asker[] = [];
-  /** While the start or the first list is waited for. */
+  /** True while the starting positions or the initial listing are awaited. */
   #isBusy = false;
   #isOver = false;
 
@@ -147,7 +148,7 @@ export class Watcher implements Watch<Event> {
     return isWhole ? writeCursor(new Map(this.#shards.map(({ number, place }) => [number, place]))) : this.#unread();
   }
 
-  /** Before the first event it is where the watch was told to begin. */
+  /** The cursor while there is no position yet: the one that was passed in, or BEGIN. */
   #unread(): string {
     const { after } = this.#options;
     return this.#shards.length === 0 && typeof after === 'string' ? after : BEGIN;
@@ -162,7 +163,7 @@ export class Watcher implements Watch<Event> {
 
   async #place(shards: Shard[]): Promise<Shard[]> {
     const { from, initial = false } = this.#options;
-    // As a database says it that has no cursor yet.
+    // A database returns null for a cursor that was never saved.
     const after = this.#options.after ?? undefined;
     if (typeof after === 'string') {
       const places = readCursor(
@@ -190,7 +191,7 @@ export class Watcher implements Watch<Event> {
     for (const [i, { revision }] of answers.entries()) (shards[i] as Shard).place = { after: revision, skip: 0 };
   }
 
-  /** No generator: ten thousand watches of a process hear of a change, and each promise of theirs counts. */
+  /** This is not a generator, because its extra promises are costly when thousands of watches receive one change. */
   [Symbol.asyncIterator](): AsyncIterator<Event> {
     return {
       next: () => new Promise(this.#onAsked),
@@ -211,7 +212,7 @@ export class Watcher implements Watch<Event> {
     this.#serve();
   };
 
-  /** Gives events while somebody asks for them and they are there. */
+  /** Answers pending calls of `next()` for as long as events are available. */
   #serve(): void {
     try {
       while (this.#asker !== undefined) {
@@ -232,7 +233,7 @@ export class Watcher implements Watch<Event> {
   }
 
   #fail(error: unknown): void {
-    // Whoever ended the watch hears of nothing that came of it.
+    // An error that follows the end of the watch is not reported.
     if (this.#isOver) return;
     const asker = this.#asker;
     this.#asker = this.#laterAskers.shift();
@@ -240,7 +241,7 @@ export class Watcher implements Watch<Event> {
     this.#end();
   }
 
-  /** Undefined where it has to be waited for: whatever comes serves who asked. */
+  /** Returns the next event, or undefined if it must be awaited. In that case `#serve` runs again when it arrives. */
   #next(): Event | undefined {
     if (this.#isBusy) return undefined;
     if (this.#shards.length === 0) {
@@ -275,7 +276,7 @@ export class Watcher implements Watch<Event> {
     this.#begin();
   };
 
-  /** Lists the keys first where it must. */
+  /** Starts the initial listing if one is due, and otherwise queries each shard for changes. */
   #begin(): void {
     if (this.#begins) this.#listing = this.#list();
     else for (const shard of this.#shards) shard.ask(this.#filter);
@@ -292,7 +293,7 @@ export class Watcher implements Watch<Event> {
     this.#at = 0;
   }
 
-  /** The next event of the pages that are there; asks for the page behind each one that ends. */
+  /** Returns the next event of the loaded pages, and requests a shard's next page when its current one ends. */
   #read(): Event | undefined {
     while (this.#shard !== undefined) {
       const shard = this.#shard;
@@ -322,7 +323,7 @@ export class Watcher implements Watch<Event> {
     return undefined;
   }
 
-  /** History is gone there. */
+  /** Handles lost history: reloads with `initial`, and throws otherwise. */
   #beginAgain({ place }: Shard): void {
     if (this.#options.initial !== true) throw gone(place.after);
     this.#leaveAll();
@@ -385,7 +386,7 @@ export class Watcher implements Watch<Event> {
   }
 }
 
-/** The place behind a change: without those of its own revision that were given. */
+/** The position after a change. */
 function behind({ after, skip }: FeedCursor, change: HistoryChange | FilteredChange): FeedCursor {
   const { revision } = change;
   if ('index' in change)

@@ -1,12 +1,12 @@
 /**
- * Lanes that were closed and whose sessions are being ended in the log: until that is done, or for a while, they stay routed.
- * Without it a client that opens and closes lanes would fill the session table until log time expires them.
+ * Closed lanes whose sessions are being ended in the log. They stay routed until that is done or times out. Otherwise a
+ * client that opens and closes many lanes would fill the session table before the sessions expire.
  *
- *   closeLane ─▶ CLOSE_SESSION ─▶ applied: "session is gone" ─▶ the lane is taken from the workers
+ *   closeLane ─▶ CLOSE_SESSION ─▶ applied: the session has ended ─▶ the lane is withdrawn from the workers
  */
 import type { LaneClient, OnCompleted } from './lane-client.ts';
 
-/** Then the session is left to expire. */
+/** After this long, the session is left to expire. */
 const PATIENCE_MS = 2000;
 const POLL_LIMIT = 4096;
 
@@ -28,9 +28,9 @@ export class ClosingLanes {
     return this.#endings.length;
   }
 
-  /** What is still in flight there completes without anybody to hear of it. */
+  /** Starts to end the lane's session. Replies to commands that are still in flight are discarded. */
   add(lane: LaneClient): void {
-    // One that is still opening may be open in the log already, and would stay there: it is ended as soon as it hears of it.
+    // A lane that is still opening may already have a session in the log. It is ended once the lane learns its id.
     const mayHaveSession = lane.isOpen || lane.routedTo >= 0;
     if (lane.isReads || !mayHaveSession || lane.endStatus !== 0) {
       this.#remove(lane);
@@ -41,7 +41,7 @@ export class ClosingLanes {
     this.#pollOne(ending);
   }
 
-  /** Returns the work done. */
+  /** Returns the amount of work done. */
   poll(): number {
     if (this.#endings.length === 0) return 0;
     const now = performance.now();
@@ -56,7 +56,7 @@ export class ClosingLanes {
     return work;
   }
 
-  /** A lane that throws has nobody left who could be told: its session expires, the others go on. */
+  /** If a lane throws, no caller is left to receive the error. Its session expires, and the other lanes continue. */
   #pollOne(ending: Ending): number {
     try {
       const { lane } = ending;

@@ -1,11 +1,11 @@
 /**
- * The application thread's part: one asynchronous loop that routes, settles promises and sleeps on the client doorbell.
- * A pending wait on shared memory does not keep the process alive; the running workers do.
+ * The asynchronous loop of an application thread. It updates routes, delivers replies and sleeps on the client
+ * doorbell. Its wait on shared memory does not keep the process alive; the running workers do.
  */
 import { IDLE_MS } from '../../base/limits.ts';
 import type { Sleeper } from '../../platform/memory/doorbell.ts';
 
-/** Longest sleep while somebody waits: routes and deadlines are looked at so often at least. */
+/** The longest sleep while calls are pending. Routes and deadlines are checked at least this often. */
 const SLEEP_MS = 20;
 
 export class CompletionLoop {
@@ -18,7 +18,7 @@ export class CompletionLoop {
   #isStopped = false;
   #done: Promise<void> | undefined;
 
-  /** `isAwaited`: calls are under way; asked with each beat of the timer. */
+  /** `isAwaited` returns whether calls are pending. It is called on every timer tick. */
   constructor(sleeper: Sleeper, turn: () => number, isAwaited = (): boolean => true) {
     this.#sleeper = sleeper;
     this.#turn = turn;
@@ -30,12 +30,12 @@ export class CompletionLoop {
     this.#done = this.#run().finally(() => clearInterval(this.#timer));
   }
 
-  /** A call begins: its deadline counts. */
+  /** Switches to the short timer interval, because a new call has a deadline. */
   hurry(): void {
     if (this.#sleepMs === IDLE_MS) this.#pace(SLEEP_MS);
   }
 
-  /** One timer for all sleeps: one for each would cost a lone command more than a twentieth of its time. */
+  /** All sleeps share one interval timer. A timer per sleep would add over 5 % to the latency of a single command. */
   #pace(sleepMs: number): void {
     if (sleepMs === this.#sleepMs) return;
     this.#sleepMs = sleepMs;
@@ -46,7 +46,7 @@ export class CompletionLoop {
     }, sleepMs).unref();
   }
 
-  /** Resolves after the next wake-up, at the latest after SLEEP_MS; at once when the pump is stopped. */
+  /** Resolves after the next wake-up, at the latest after SLEEP_MS, and immediately if the loop has stopped. */
   nextWake(): Promise<void> {
     if (this.#isStopped) return Promise.resolve();
     this.hurry();

@@ -1,4 +1,4 @@
-/** What calls on a handle are refused with before anything is sent, and when it closes. */
+/** The errors with which a handle rejects calls. */
 import { SynodError } from '../../base/errors.ts';
 import {
   REPLY_EVICTED,
@@ -8,12 +8,12 @@ import {
   REPLY_TOO_LARGE,
 } from '../../platform/memory/layout.ts';
 
-/** What every call on a closed handle gets. */
+/** The error for every call on a closed handle. */
 export function closed(): SynodError {
   return new SynodError('ERR_SYNOD_CLOSED', 'The handle is closed: open it again.');
 }
 
-/** For commands that were published and not answered when their handle or session was closed. */
+/** The error for commands that were published but not answered when their handle or session closed. */
 export function unknown(what: string): SynodError {
   return new SynodError(
     'ERR_SYNOD_OUTCOME_UNKNOWN',
@@ -22,8 +22,8 @@ export function unknown(what: string): SynodError {
 }
 
 /**
- * For commands that were published and not answered when their shard failed here: others may choose them. So nothing that says that they can be tried
- * again: the HTTP client would.
+ * The error for commands that were published but not answered when their shard failed in this process. Other replicas
+ * may still choose them, so the error must not be retryable: the HTTP client would send them again.
  */
 export function publishedBefore(failure: SynodError): SynodError {
   if (!failure.retryable) return failure;
@@ -55,7 +55,7 @@ export function expired(): SynodError {
   );
 }
 
-/** What a reply with a status other than REPLY_OK means; an error of the machine comes with its text. */
+/** Converts a reply whose status is not REPLY_OK to an error. A failed query includes the machine's message. */
 export function replyError(
   status: number,
   isRead: boolean,

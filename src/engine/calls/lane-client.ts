@@ -1,10 +1,10 @@
 /**
- * The fast lane: one session of one client to one group, without a promise per command.
+ * The client side of a lane: one session of one client with one group, without a promise per command.
  *
  *   claim ─▶ write in place ─▶ publish ─▶ … ─▶ poll: replies in request-number order, each exactly once
  *
- * Completions come through one ring per replica; only those behind the route mark of the route that stands are taken, so that
- * a record is freed only once the worker routed to has passed it (platform/memory/lane-writer).
+ * Each replica has its own completion ring. Only completions after the mark of the current route are accepted, so a
+ * record is freed only after the routed worker has passed it (platform/memory/lane-writer).
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -39,7 +39,7 @@ import {
 import { RingConsumer } from '../../platform/memory/ring.ts';
 import { processMs } from '../../platform/memory/stage-times.ts';
 
-/** Receives one reply: bytes[offset, offset + length), valid only during the call. */
+/** Receives one reply, `bytes[offset, offset + length)`. The bytes are valid only during the call. */
 export type OnCompleted = (number: number, status: number, bytes: Uint8Array, offset: number, length: number) => void;
 
 /** Wakes the worker of a replica. */
@@ -61,21 +61,21 @@ export class LaneClient {
   readonly kind: number;
   readonly isReads: boolean;
   readonly payloadBytesMax: number;
-  /** True once the session is open; before that `claim` says -1. */
+  /** True once the session is open. Until then, `claim` returns -1. */
   isOpen: boolean;
-  /** Of a resumed session: the last number that was applied before. */
+  /** The last request number that was applied before the session was resumed. */
   lastApplied = 0;
-  /** REPLY_* status with which the session ended, or 0. */
+  /** The REPLY_* status with which the session ended, or 0. */
   endStatus = 0;
-  /** Replica that the lane is routed to, -1 while there is none. */
+  /** The replica that the lane is routed to, or -1. */
   routedTo: MemberIndex = -1;
   routedSerial = 0;
   readonly #consumers: RingConsumer[];
   readonly #doorbells: readonly Bell[];
   readonly #numbers = new Float64Array(2);
-  /** Highest applied watermark that this client was answered at; the lanes of one handle to one shard may share it. */
+  /** The highest applied watermark in any reply or local read. All lanes of one handle to one shard share it. */
   seen = new Float64Array(1);
-  /** Reply to deliver next in the run at hand: its byte offset, and replies left; 0 = no run at hand. */
+  /** The byte offset of the next reply in the current run. `#repliesLeft` is 0 if there is no current run. */
   #replyAt = 0;
   #repliesLeft = 0;
   #runRing = -1;
@@ -107,7 +107,7 @@ export class LaneClient {
     if (!isReads) this.#open();
   }
 
-  /** What the worker of a replica must know to serve this lane. */
+  /** Returns what the worker of `replica` needs to serve this lane. */
   dataFor(replica: number): {
     laneId: number;
     groupId: GroupId;
@@ -132,19 +132,19 @@ export class LaneClient {
     return this.writer.words;
   }
 
-  /** Commands published and not completed. */
+  /** The number of commands that are published and not completed. */
   get inFlight(): number {
     return this.writer.inFlight;
   }
 
-  /** Request number of the last command published. */
+  /** The request number of the last published command. */
   get lastNumber(): number {
     return this.writer.nextNumber - 1;
   }
 
   /**
-   * Room for a payload of `bytes`: byte offset in `memory` (8-byte aligned), or -1 while the lane is full or opening.
-   * Throws ERR_SYNOD_PAYLOAD_TOO_LARGE: waiting would not help.
+   * Reserves space for a payload. Returns its 8-byte aligned offset in `memory`, or -1 while the lane is full or
+   * opening. Throws ERR_SYNOD_PAYLOAD_TOO_LARGE if the payload can never fit.
    */
   claim(bytes: number): number {
     if (bytes > this.payloadBytesMax) failTooLarge(this.payloadBytesMax);
@@ -153,7 +153,7 @@ export class LaneClient {
     return this.writer.claim(bytes, this.isReads ? TYPE_QUERY : TYPE_COMMAND);
   }
 
-  /** Makes everything claimed visible to the group's leader. */
+  /** Makes all claimed records visible to the routed worker, and wakes it. */
   publish(): void {
     if (this.kind === LANE_READS_SESSION) this.writer.setFloor(this.seen[0]);
     if (this.writer.words[LANE_STAMP_WORD] === STAMP_ASKED) this.writer.stamp(processMs());
@@ -161,7 +161,7 @@ export class LaneClient {
     this.ring();
   }
 
-  /** Gives up everything claimed since the last publish. */
+  /** Discards everything claimed since the last publish. */
   abandon(): void {
     this.writer.abandon();
   }
@@ -171,7 +171,7 @@ export class LaneClient {
     if (this.routedTo >= 0) (this.#doorbells[this.routedTo] as Bell).ring();
   }
 
-  /** Hands the lane to a leader. What came before through other routes was polled or is sent again. */
+  /** Routes the lane to a replica. Its worker reads every record whose reply has not been polled yet. */
   route(replica: MemberIndex, serial: number): void {
     this.#dropRun();
     this.#isMarked = false;
@@ -181,7 +181,7 @@ export class LaneClient {
     this.ring();
   }
 
-  /** Takes back the commands that no worker has passed on: `onCommand` gets each, oldest first, and they surely have no effect. */
+  /** Withdraws the commands that no worker has taken, so they have no effect. `onCommand` gets each, oldest first. */
   withdraw(onCommand: (offset: number, length: number) => void): void {
     if (!this.isOpen || this.isReads || this.#isEnding || this.endStatus !== 0 || !this.writer.hasUntaken) return;
     this.writer.withdraw(onCommand);
@@ -196,14 +196,14 @@ export class LaneClient {
     this.writer.unroute();
   }
 
-  /** True where `poll` would deliver something. Looking takes the answer to the session's opening, which is nobody's reply. */
+  /** True if `poll` would deliver a reply. This also consumes the response that opens the session. */
   hasReply(): boolean {
     if (this.#repliesLeft > 0 || this.#nextRun()) return true;
     this.#settle();
     return this.endStatus !== 0 && this.#unsettled < this.writer.inFlight;
   }
 
-  /** Delivers at most `limit` replies, oldest first; returns how many. */
+  /** Delivers at most `limit` replies, oldest first, and returns their number. */
   poll(onCompleted: OnCompleted, limit: number): number {
     let delivered = 0;
     while (delivered < limit) {
@@ -215,7 +215,7 @@ export class LaneClient {
     return delivered;
   }
 
-  /** Frees what was delivered and hands the ring space back. */
+  /** Frees the records whose replies were delivered, and releases the space in the completion ring. */
   #settle(): void {
     if (this.#unsettled > 0) {
       this.writer.free(this.#unsettled);
@@ -225,7 +225,7 @@ export class LaneClient {
     this.#runRing = -1;
   }
 
-  /** Finds the next run of the route that stands; false when there is none. */
+  /** Finds the next run of replies of the current route. Returns false if there is none. */
   #nextRun(): boolean {
     if (this.routedTo < 0) return false;
     const consumer = this.#consumers[this.routedTo] as RingConsumer;
@@ -246,7 +246,7 @@ export class LaneClient {
     return Atomics.load(this.writer.words, LANE_ROUTE_CHANGE_WORD);
   }
 
-  /** Looks at a run: session openings are handled here, numbers that were delivered are skipped. */
+  /** Makes a run the current one, skipping replies that were already delivered. Handles the opening of the session. */
   #takeRun(consumer: RingConsumer, at: number, high: number): boolean {
     const word = at >> 2;
     const numbers = this.#numbers;
@@ -293,7 +293,7 @@ export class LaneClient {
     this.isOpen = true;
   }
 
-  /** Numbers go on behind those of an earlier life; the worker hears of it by a route of its own. */
+  /** Continues the numbering of a resumed session. A new route tells the worker the next number. */
   #goOn(last: number): void {
     this.lastApplied = last;
     this.writer.beginAt(last + 1);
@@ -301,7 +301,9 @@ export class LaneClient {
     this.route(this.routedTo, this.routedSerial);
   }
 
-  /** Ends the session, as soon as there is room for the record that says so: nothing is claimed any more. False while there is none. */
+  /**
+   * Publishes the record that ends the session; nothing can be claimed afterwards. Returns false if the lane is full.
+   */
   end(): boolean {
     if (this.#isEnding || !this.isOpen || this.endStatus !== 0) return true;
     if (this.writer.claimClose() < 0) return false;
@@ -332,14 +334,14 @@ export class LaneClient {
     return delivered;
   }
 
-  /** The session is gone: nothing in flight will be answered. */
+  /** The session has ended, so nothing in flight will be answered. */
   #ended(status: number, delivered: number): number {
     this.endStatus = status;
     this.#repliesLeft = 0;
     return delivered;
   }
 
-  /** The session ended: whatever is in flight completes with the status that says so. */
+  /** Completes the commands in flight with the status that ended the session. */
   #deliverEnd(onCompleted: OnCompleted, limit: number): number {
     const numbers = this.#numbers;
     let delivered = 0;

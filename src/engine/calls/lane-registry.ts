@@ -1,7 +1,8 @@
 /**
- * The lanes of a handle: each is a ring that the workers of its shard read, one per replica here, and a completion ring from each of them.
+ * The lanes of one handle. A lane is a request ring that the shard's worker in each local replica can read, and one
+ * completion ring per local replica.
  *
- *   make ─▶ workers and router know it ─▶ … ─▶ end ─▶ its session ends in the log ─▶ remove
+ *   make ─▶ announced to workers and router ─▶ … ─▶ end ─▶ its session ends in the log ─▶ remove
  */
 import { SynodError } from '../../base/errors.ts';
 import { LANES_PER_GROUP_MAX } from '../../base/limits.ts';
@@ -17,30 +18,30 @@ import { ClosingLanes } from './closing-lanes.ts';
 import { type Bell, LaneClient } from './lane-client.ts';
 import type { Router } from './router.ts';
 
-/** The workers, as whoever opens and closes lanes sees them. */
+/** What the registry needs from the workers. */
 export interface LaneWorkers {
-  /** Of the workers that host a group, by replica. */
+  /** Returns the doorbells of the workers that host `group`, by replica. */
   bellsOf(group: GroupId): readonly Bell[];
-  /** `isKept`: its session outlives this handle. */
+  /** If `isKept`, the lane's session outlives this handle. */
   announce(lane: LaneClient, isKept: boolean): void;
   withdraw(laneId: number, group: GroupId): void;
 }
 
-/** Lanes of all threads of the process by group, behind the id given last. */
+/** The index of a group's lane count, over all threads, in `counts`. Word 0 holds the last lane id. */
 const countOf = (group: GroupId): number => 1 + group;
 
 export class LaneRegistry {
-  /** Shared with the books of other threads. */
+  /** Shared with the registries of other threads. */
   readonly counts: SharedArrayBuffer;
   readonly #countWords: Int32Array;
   readonly #config: EngineConfig;
   readonly #router: Router;
   readonly #workers: LaneWorkers;
   readonly #lanes = new Map<number, LaneClient>();
-  /** Lanes of sessions that outlive this handle. */
+  /** The lanes whose sessions outlive this handle. */
   readonly #kept = new Set<LaneClient>();
   readonly #endings = new ClosingLanes((lane) => this.remove(lane));
-  /** Per group the highest watermark that this handle was answered at. */
+  /** The highest applied watermark that this handle has seen, by group. */
   readonly #seen: Float64Array<ArrayBuffer>[] = [];
 
   constructor(config: EngineConfig, router: Router, workers: LaneWorkers, counts?: SharedArrayBuffer) {
@@ -56,14 +57,14 @@ export class LaneRegistry {
     return this.#make(group, kind, nonce, nonce, false);
   }
 
-  /** To a session that outlives this handle: a new one, or with another `attempt` one that goes on. */
+  /** Creates a lane whose session outlives this handle. If `attempt` differs from `nonce`, it resumes the session. */
   makeKept(group: GroupId, nonce: number, attempt: number): LaneClient {
     const lane = this.#make(group, LANE_WRITES, nonce, attempt, true);
     this.#kept.add(lane);
     return lane;
   }
 
-  /** Ends a session whose thread is gone, by going on with it. */
+  /** Ends the session of a thread that has exited, by resuming it and then closing it. */
   endSession(group: GroupId, nonce: number): void {
     this.end(this.#make(group, LANE_WRITES, nonce, mintId(), false));
   }
@@ -95,33 +96,33 @@ export class LaneRegistry {
     return client;
   }
 
-  /** A lane is gone from the workers. */
+  /** Records that a lane has been withdrawn from the workers. */
   uncount(group: GroupId): void {
     Atomics.sub(this.#countWords, countOf(group), 1);
   }
 
-  /** Lanes of a group as the worker of `replica` gets them at birth. */
+  /** Returns the lanes of a group for the startup data of a worker of `replica`. */
   of(replica: number, group: GroupId): LaneData[] {
     return this.#router.lanesOf(group).map((lane) => lane.dataFor(replica));
   }
 
-  /** Ends its session too. */
+  /** Closes a lane and ends its session. */
   end(lane: LaneClient): void {
     this.#kept.delete(lane);
     this.#endings.add(lane);
   }
 
-  /** Ends all but those whose sessions outlive this handle. */
+  /** Ends every lane whose session does not outlive this handle. */
   endAll(): void {
     for (const lane of [...this.#lanes.values()]) if (!this.#kept.has(lane)) this.end(lane);
   }
 
-  /** Sessions that are being ended. */
+  /** The number of sessions that are being ended. */
   get ending(): number {
     return this.#endings.count;
   }
 
-  /** Returns the work done. */
+  /** Returns the amount of work done. */
   poll(): number {
     return this.#endings.poll();
   }

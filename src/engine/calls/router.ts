@@ -1,8 +1,9 @@
 /**
- * Which replica here serves the lanes of each group, and who leads it. Looks at status blocks only: no messages.
+ * Tracks the leader of each group and chooses the local replica that serves its lanes. It reads status blocks only.
  *
- *   all members here    lanes go to the leader's worker, anew for each leadership
- *   one of several      lanes stay with the replica here, anew for each life of its worker; it forwards to whoever leads
+ *   all members are local   lanes go to the leader's worker, with a new route for each leadership
+ *   one node of several     lanes stay with the local replica, which forwards to the leader; each run of its worker
+ *                           gets a new route
  */
 import { popcount } from '../../base/bits.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -26,45 +27,48 @@ import type { WorkerSlot } from '../workers/supervisor.ts';
 import { isWhole, type Topology } from '../workers/topology.ts';
 import type { LaneClient } from './lane-client.ts';
 
-/** What the router reports, and what it may ask. Members are named by their index, replicas by their place in this process. */
+/** The router's callbacks. A member is named by its member index, and a replica by its index in this process. */
 export interface RouterHost {
   onLeader(group: GroupId, member: MemberIndex): void;
-  /** A replica's part of a group stopped; `error` names member and slot. */
+  /** A replica has stopped in this group. `error` names the member and the slot. */
   onGroupError(group: GroupId, member: MemberIndex, error: SynodError): void;
-  /** The node is no member of the group any more. */
+  /** The node is no longer a member of the group. */
   onRemoved?(group: GroupId): void;
   slot(replica: number, group: GroupId): Pick<WorkerSlot, 'isUp' | 'epoch'> & Partial<Pick<WorkerSlot, 'post'>>;
 }
 
 interface GroupView {
-  /** By replica. */
+  /** Indexed by replica. */
   statuses: StatusReader[];
   lanes: LaneClient[];
-  /** Member index of the believed leader, -1 while none is known. */
+  /** The member index of the presumed leader, or -1. */
   leader: MemberIndex;
-  /** Replica that the lanes are routed to, -1 while there is none, and the serial of that route. */
+  /** The replica that the lanes are routed to, or -1. `serial` identifies that route. */
   server: number;
   serial: number;
-  /** Bit mask of replicas whose error was reported. */
+  /** A bit mask of the replicas whose error has been reported. */
   stopped: number;
-  /** A replica here has hardly any memory left for the state. */
+  /** True if a local replica is almost out of state memory. */
   isStateFull: boolean;
-  /** Set once too few replicas go on. */
+  /** Set once the group has failed in this process. */
   failure: SynodError | undefined;
-  /** The replica here is no member any more, and never will be. */
+  /** True once the local replica has been permanently removed from the group. */
   isRemoved: boolean;
 }
 
 export interface RouterMemory {
-  /** Blocks by replica and group. */
+  /** The status blocks, by replica and group. */
   status: readonly (readonly SharedArrayBuffer[])[];
-  /** With the count of what is new in the status blocks; without it they are always looked at. */
+  /** Holds a counter of changes in the status blocks. Without it, every poll reads them. */
   clientDoorbell?: SharedArrayBuffer | undefined;
 }
 
-/** Looks that may be left out while nothing is said to be new: what is never said is seen all the same. */
+/**
+ * Polls to skip while the change counter is unchanged. The next poll checks a batch of groups anyway, so a missed
+ * notification only delays a route change.
+ */
 const LOOKS_LEFT_OUT = 50;
-/** Such a look takes so many groups, in turns. */
+/** The number of groups in that batch. Successive batches rotate through all groups. */
 const GROUPS_PER_LOOK = 64;
 
 export class Router {
@@ -74,11 +78,11 @@ export class Router {
   readonly #isWhole: boolean;
   readonly #news: Int32Array | undefined;
   readonly #workers: number;
-  /** What was new at the last look, and looks left out since. */
+  /** The change counter at the last check. `#leftOut` counts the polls skipped since. */
   #seen = -1;
   #leftOut = 0;
   #roundAt = 0;
-  /** Of the replicas here: without them nobody answers. */
+  /** The majority of the local replicas. With fewer running, the group cannot answer. */
   readonly #quorum: number;
 
   constructor({ status, clientDoorbell }: RouterMemory, host: RouterHost, topology: Topology) {
@@ -122,7 +126,10 @@ export class Router {
     return this.#groups[group].leader;
   }
 
-  /** Why the group serves no more lanes of that kind here, if it does not. A node that was removed still tells what it has applied. */
+  /**
+   * Returns the error for lanes of `kind` if the group has failed here. A removed node still serves stale and session
+   * reads.
+   */
   failureOf(group: GroupId, kind = LANE_READS_STALE): SynodError | undefined {
     const { failure, isRemoved } = this.#groups[group];
     if (failure !== undefined || !isRemoved || kind === LANE_READS_STALE || kind === LANE_READS_SESSION) return failure;
@@ -133,8 +140,8 @@ export class Router {
   }
 
   /**
-   * Why the group takes no commands for now, reads excepted. Replies come from the replica that serves the lanes, which can follow no further
-   * without room: whoever leads, a command sent from here would not be answered.
+   * Returns an error while the log of the serving replica is full. Replies come from that replica, and it cannot apply
+   * further commands without disk space, so a command would get no reply even if another member leads.
    */
   refusalOf(group: GroupId): SynodError | undefined {
     const { server, statuses } = this.#groups[group];
@@ -146,14 +153,16 @@ export class Router {
     );
   }
 
-  /** Why a call is not taken, if it is not. Where only room is missing reads go on. */
+  /** Returns the error that rejects a call, if any. Reads continue if only disk space or memory is lacking. */
   refusalFor(group: GroupId, kind: number, command?: Uint8Array): SynodError | undefined {
     const failure = this.failureOf(group, kind);
     if (failure !== undefined || kind !== LANE_WRITES) return failure;
     return this.refusalOf(group) ?? this.growthRefusalOf(group, command);
   }
 
-  /** Why the group takes no command that may add to its state: any replica here that has no memory left would stop at it. */
+  /**
+   * Returns an error if the command could add to the state while a local replica is out of memory and would stop at it.
+   */
   growthRefusalOf(group: GroupId, command?: Uint8Array): SynodError | undefined {
     if (!this.#groups[group].isStateFull || (command !== undefined && !mayGrow(command))) return undefined;
     return new SynodError(
@@ -166,7 +175,7 @@ export class Router {
     return this.#groups[group].statuses[replica];
   }
 
-  /** Looks at every group where anything may have changed, and else now and then at some; returns how many routes did. */
+  /** Checks all groups after a change, and otherwise occasionally a batch. Returns the number of changed routes. */
   check(): number {
     const { length } = this.#groups;
     if (this.#isNew()) return this.#look(0, length);
@@ -194,7 +203,7 @@ export class Router {
     let seen = Atomics.load(this.#news, CLIENT_NEWS_WORD);
     for (let replica = 0; replica < this.#hosted.length; replica++) {
       for (let worker = 0; worker < this.#workers; worker++) {
-        // The group of a worker's number is one of its own.
+        // Worker n always hosts group n.
         const { isUp, epoch } = this.#host.slot(replica, worker);
         seen += 2 * epoch + (isUp ? 1 : 0);
       }
@@ -222,7 +231,7 @@ export class Router {
     return changed;
   }
 
-  /** Nobody leads, and no lane leads to the others, which may rest. */
+  /** Wakes the replicas of a group that lost its leader. They may be quiesced, and no lane is routed to them. */
   #stir(group: GroupId): void {
     for (let replica = 0; replica < this.#hosted.length; replica++)
       this.#host.slot(replica, group).post?.({ kind: 'stir', groupId: group });
@@ -243,7 +252,7 @@ export class Router {
     return changed;
   }
 
-  /** Returns 1 where the route is another. */
+  /** Returns 1 if the route changed, and otherwise 0. */
   #route(view: GroupView, server: number, serial: number): number {
     if (server === view.server && serial === view.serial) return 0;
     view.server = server;
@@ -267,7 +276,7 @@ export class Router {
     }
   }
 
-  /** A group fails as a whole when the replies of its leader deviate, or when too few replicas go on here. */
+  /** A group fails as a whole if the replies of its leader diverge, or if too few local replicas are running. */
   #isFatal(view: GroupView, member: MemberIndex, status: StatusReader): boolean {
     if (status.error === GROUP_ERROR_NONDETERMINISTIC && member === view.leader) return true;
     return !this.#hasQuorum(view);
@@ -277,7 +286,7 @@ export class Router {
     return view.statuses.length - popcount(view.stopped) >= this.#quorum;
   }
 
-  /** A replacement worker has cleared its status: its error, if it has one again, is a new one. */
+  /** Forgets the error of a replica whose worker was replaced, so that a new error is reported again. */
   forget(replica: number, group: GroupId): void {
     const view = this.#groups[group];
     view.stopped &= ~(1 << replica);
@@ -290,7 +299,7 @@ function isAnyStateFull(statuses: readonly StatusReader[]): boolean {
   return false;
 }
 
-/** What a group's error means, for people. */
+/** Converts the error in a status block to a `SynodError`. */
 export function describeError(group: GroupId, replica: MemberIndex, status: StatusReader): SynodError {
   const where = `shard ${group}, replica ${replica}, slot ${status.errorSlot}`;
   switch (status.error) {

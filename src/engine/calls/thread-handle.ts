@@ -1,6 +1,6 @@
 /**
- * The handle of another thread of the application: lanes of its own straight to the workers, which ring its doorbell. The thread that opened the
- * engine hears of lanes that come and go, and of nothing else.
+ * The handle of another application thread. Its lanes go directly to the workers, which ring its own doorbell. The
+ * thread that opened the engine only learns when lanes open and close.
  */
 import { MessagePort } from 'node:worker_threads';
 import { SynodError } from '../../base/errors.ts';
@@ -86,7 +86,7 @@ export class ThreadHandle extends Handle {
   }
 }
 
-/** What its block says of a worker. */
+/** Returns a view of a worker that reads its shared block. */
 function seeWorker(block: SharedArrayBuffer, waker: AtomicsWaker | NativeWaker): WorkerView {
   const words = new Int32Array(block);
   return {
@@ -104,8 +104,12 @@ function seeWorker(block: SharedArrayBuffer, waker: AtomicsWaker | NativeWaker):
 const used = new WeakSet<MessagePort>();
 
 /**
- * The handle of this thread on an engine that another thread opened, which posted a `port()` of it here: the same calls, through lanes of this thread.
- * Close it when you are done, because it keeps the thread alive. The engine closes it too.
+ * Opens a handle in this thread on a cluster or node that another thread opened. It has the same calls, and its own
+ * lanes. Close it when you are done, because it keeps the thread alive. Closing the cluster or node closes it too.
+ *
+ * @param port The result of `port()` of the cluster or node, transferred to this thread. A port can be opened once.
+ * @throws {SynodError} `ERR_SYNOD_CONFIG`: `port` is not a `MessagePort`, or has already been opened.
+ * @throws {SynodError} `ERR_SYNOD_CLOSED`: the cluster or node has closed.
  */
 export async function openPort<M = unknown>(port: MessagePort): Promise<Opened<ThreadHandle, M>> {
   if (!(port instanceof MessagePort)) throw invalidOption('port', port, 'what `port()` of a cluster or node gave');
@@ -113,7 +117,7 @@ export async function openPort<M = unknown>(port: MessagePort): Promise<Opened<T
   used.add(port);
   const handle = await new Promise<ThreadHandle>((resolve, reject) => {
     port.once('close', () => reject(closed()));
-    // Made at once: a message that follows finds it listening.
+    // The handle is created synchronously, so that its listener receives the next message.
     port.once('message', (message: ToThread) => {
       if (message.kind !== 'birth') reject(closed());
       else resolve((async () => new ThreadHandle(port, message))());

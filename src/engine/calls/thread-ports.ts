@@ -1,6 +1,6 @@
 /**
- * The application's other threads as the one with the engine sees them: each has a port, opens and closes lanes through it, and needs this thread for
- * nothing else. A thread that ends without a word leaves its lanes here: they are taken from the workers, and their sessions end.
+ * The engine thread's side of the ports of other application threads. A thread uses its port only to open and close
+ * lanes. If it exits without closing them, they are withdrawn from the workers and their sessions are ended.
  *
  *   port() ─▶ ThreadInit ─▶ openPort ─▶ lanes, announced here ─▶ … ─▶ close ─▶ the port closes
  */
@@ -13,13 +13,13 @@ import { LANE_KIND_WORD, LANE_NONCE_WORD, LANE_WRITES } from '../../platform/mem
 import type { LaneData } from '../../replica/worker/protocol.ts';
 import type { HandleParts } from './handle.ts';
 
-/** What a thread gets first. */
+/** The first message that a thread receives. */
 export interface ThreadInit extends Omit<HandleParts, 'config' | 'clientDoorbell' | 'laneCounts'> {
   config: Omit<EngineConfig, 'logger'>;
   laneCounts: SharedArrayBuffer;
-  /** Worker blocks, by replica and worker. */
+  /** The worker blocks, by replica and worker. */
   blocks: SharedArrayBuffer[];
-  /** Every member knows the commands of an upgraded kv machine. */
+  /** True if every member understands the commands of an upgraded kv machine. */
   mayUpgrade: boolean;
 }
 
@@ -29,7 +29,7 @@ export type ToThread =
   | { kind: 'close' };
 
 export type FromThread =
-  /** `lanes`: one lane as each replica gets it. */
+  /** `lanes` describes one lane, once for each replica. */
   { kind: 'lane'; lanes: LaneData[]; isKept: boolean } | { kind: 'closeLane'; laneId: number };
 
 interface ThreadHost {
@@ -38,7 +38,7 @@ interface ThreadHost {
   endSession(group: GroupId, nonce: number): void;
 }
 
-/** Lanes of one thread, by id. */
+/** The lanes of one thread, by id. */
 type ThreadLanes = Map<number, { lanes: readonly LaneData[]; isKept: boolean }>;
 
 const LOOK_MS = 5;
@@ -52,7 +52,7 @@ export class ThreadPorts {
     this.#host = host;
   }
 
-  /** The other end of a new port; `birth` may have to wait until the shards of keys are known. */
+  /** Creates a channel and returns the thread's end. `birth` may wait until the routing of keys is known. */
   open(birth: Promise<ThreadInit>): MessagePort {
     const { port1, port2 } = new MessageChannel();
     const lanes: ThreadLanes = new Map();
@@ -64,7 +64,7 @@ export class ThreadPorts {
     return port2;
   }
 
-  /** As the worker of `replica` gets them at birth. */
+  /** Returns the threads' lanes of a group for the startup data of a worker of `replica`. */
   lanesOf(replica: number, group: GroupId): LaneData[] {
     const all = [...this.#threads.values()].flatMap((lanes) => [...lanes.values()].map((each) => each.lanes[replica]));
     return all.filter((lane): lane is LaneData => lane?.groupId === group);
@@ -74,13 +74,14 @@ export class ThreadPorts {
     for (const port of this.#threads.keys()) port.postMessage(message);
   }
 
-  /** Every thread closes its handle; resolves when they have, or the time is over. */
+  /** Tells every thread to close its handle. Resolves when their lanes are closed, or after `timeoutMs`. */
   async close(timeoutMs: number): Promise<void> {
     this.#isClosing = true;
     this.tell({ kind: 'close' });
     if (this.#threads.size === 0) return;
     const deadline = performance.now() + timeoutMs;
-    // Once in any case: a lane may have been announced and not heard of. Ports are heard after the timers and before the next turn.
+    // Wait at least once, because the announcement of a lane may still be queued. Port messages are delivered after the
+    // timers and before `setImmediate`.
     do {
       await pause(LOOK_MS);
       await turn();

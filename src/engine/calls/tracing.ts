@@ -1,12 +1,12 @@
 /**
- * What calls tell about themselves: traces for whoever subscribes to `node:diagnostics_channel`, and latencies for the monitor. A call that
- * nobody traces costs a look at a flag and a counter; one in a few is timed, and always one at a time.
+ * Traces calls for subscribers of `node:diagnostics_channel`, and samples their latency for the monitor. A call that is
+ * neither traced nor sampled costs a flag check and a counter.
  *
  *   propose, read ─▶ CallTracer ─▶ synod:propose, synod:read (start, end, asyncStart, asyncEnd, error)
  *                            └──▶ histogram ─▶ monitor
  *
- * What a trace needs lives as long as the call, so tracing thousands in flight keeps the garbage collector busy.
- * Where there are more than TRACES_PER_SECOND, some are traced, and each trace says for how many calls it stands.
+ * A trace lives as long as its call, so tracing thousands of calls in flight keeps the garbage collector busy. Above
+ * TRACES_PER_SECOND, only a sample is traced, and each trace says how many calls it represents.
  */
 import { tracingChannel } from 'node:diagnostics_channel';
 import { types } from 'node:util';
@@ -16,14 +16,14 @@ import type { SynodError } from '../../base/errors.ts';
 import { Histogram, type StageHistogram } from '../../base/histogram.ts';
 import { nameOfKvCall } from '../../machine/kv/protocol/trace-names.ts';
 
-/** Message of the tracing channels. Keys and values are not in it. */
+/** The message of the tracing channels. It contains no keys or values. */
 export interface CallTrace {
-  /** 'put', 'get', 'transaction' and so on; 'propose' or 'read' for a machine of one's own. */
+  /** 'put', 'get', 'transaction' and so on, or 'propose' or 'read' for a custom machine. */
   operation: string;
   shard: number;
-  /** For how many calls it stands: itself, and those since the one before that were too many to be traced. */
+  /** The number of calls that this trace represents: this one, and the untraced ones since the previous trace. */
   calls: number;
-  /** Once it is over. */
+  /** Set once the call has settled. */
   durationMs?: number;
   error?: SynodError;
 }
@@ -37,10 +37,10 @@ export interface Callee {
 }
 
 const CHANNELS = { propose: tracingChannel('synod:propose'), read: tracingChannel('synod:read') } as const;
-/** One call in so many is timed for the monitor: a power of two. */
+/** One in this many calls is timed for the monitor. It must be a power of two. */
 const TIMED_EACH = 64;
 const TRACES_PER_SECOND = 10_000;
-/** What was not used within a second is left for a burst. */
+/** The unused allowance that is kept for a burst: that of one second. */
 const TRACES_KEPT = TRACES_PER_SECOND;
 const REFILL_MS = 10;
 const BOUNDS_MS = [0.25, 1, 2.5, 10, 25, 100, 250, 1000, 2500, 10_000];
@@ -50,15 +50,15 @@ export class CallTracer {
   readonly #durations = { within: BOUNDS_MS.map(() => 0), count: 0, sumMs: 0 };
   readonly #isKvBeside: boolean;
   #calls = 0;
-  /** Timed calls that are under way. */
+  /** The number of timed calls in flight. */
   #timed = 0;
-  /** Calls that may be traced now. */
+  /** The number of calls that may be traced now. */
   #traces = TRACES_KEPT;
   #refill: NodeJS.Timeout | undefined;
-  /** Calls since the last trace of their kind. */
+  /** The number of calls since the last trace, by operation. */
   readonly #untraced = { propose: 0, read: 0 };
 
-  /** `isKvBeside`: the kv machine stands beside one of the user's own. */
+  /** `isKvBeside` is true if the kv machine runs as the sidecar of a custom machine. */
   constructor(isKvBeside = false) {
     this.#isKvBeside = isKvBeside;
   }
@@ -81,7 +81,7 @@ export class CallTracer {
     to.send(bytes, isTimed ? this.#time(receiver) : receiver, context, options);
   }
 
-  /** Median and p99 in milliseconds since the last time this was asked; null where nothing was timed. */
+  /** Returns the median and p99 in milliseconds since the previous invocation, or nulls if no call was timed. */
   latencies(): { p50: number | null; p99: number | null } {
     const latency = this.#latency;
     if (latency.count === 0) return { p50: null, p99: null };

@@ -1,6 +1,6 @@
 /**
- * A handle on a cluster whose machine `defineMachine` made: the same, but commands, queries and replies are values. The handle beneath stays as it is,
- * for endpoints, stores and recipes, which speak in bytes.
+ * Wraps a handle for a `defineMachine` machine, so that commands, queries and replies are values. The underlying handle
+ * is unchanged, because endpoints, stores and recipes use bytes.
  */
 
 import { proposeMany } from '../../api/batch.ts';
@@ -12,7 +12,7 @@ import type { Machine } from '../../machine/define-machine.ts';
 // biome-ignore lint/suspicious/noExplicitAny: reason: a machine of any types
 export type AnyMachine = Machine<any, any, any, any>;
 
-/** Takes a machine's type, or that of the module whose default export it is. */
+/** The typed calls of `M`, which is the type of a machine or of a module whose default export is one. */
 export type TypedCalls<M> = M extends { default: infer Default }
   ? TypedCalls<Default>
   : // biome-ignore lint/suspicious/noExplicitAny: reason: the state does not matter here
@@ -28,7 +28,7 @@ export type TypedCalls<M> = M extends { default: infer Default }
       }
     : never;
 
-/** `Handle` as it is; for a machine of one's own, with its commands and replies instead of bytes. */
+/** `Handle` with typed calls if `M` is a `defineMachine` machine, and otherwise `Handle` itself. */
 export type Opened<Handle, M> = M extends AnyMachine | { default: AnyMachine }
   ? Omit<Handle, 'propose' | 'proposeMany' | 'tryPropose' | 'read'> & TypedCalls<M> & { readonly inBytes: Handle }
   : Handle;
@@ -39,14 +39,14 @@ interface ByteCalls {
   read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
 }
 
-/** `definition`: what `defineMachine` was given; undefined for any other machine, whose handle speaks in bytes. */
+/** `definition` is the argument of `defineMachine`. If it is undefined, the handle is returned unchanged. */
 export function typedHandle<Handle extends ByteCalls>(handle: Handle, definition: unknown): Handle {
   if (definition === undefined) return handle;
   const calls: Record<PropertyKey, unknown> = {
     ...callsOf(handle, typedProtocol(definition as CallerDefinition)),
     inBytes: handle,
   };
-  // Its private fields are those of the handle, so its methods run on that.
+  // The handle has private fields, so its methods must be bound to it rather than to the proxy.
   return new Proxy(handle, {
     get(target, name) {
       if (Object.hasOwn(calls, name)) return calls[name];

@@ -1,6 +1,6 @@
 /**
- * What a call brings is looked at before anything is claimed or queued for it: a call that cannot be sent fails alone, and with a typed error.
- * Bytes and signals may come from another realm (a `vm` context, a test runner's environment), where `instanceof` says no.
+ * Validates the arguments of a call before anything is claimed or queued, so that an invalid call fails alone and with
+ * a typed error. Bytes and signals may come from another realm, such as a `vm` context, where `instanceof` fails.
  */
 import { inspect, types } from 'node:util';
 import type { ProposeOptions } from '../../api/options.ts';
@@ -8,7 +8,7 @@ import { SynodError } from '../../base/errors.ts';
 import { LANE_READS, LANE_READS_LEASE, LANE_READS_SESSION, LANE_READS_STALE } from '../../platform/memory/layout.ts';
 import { tooLarge } from './errors.ts';
 
-/** Why these bytes are no command or query of at most `bytesMax`, or undefined. */
+/** Returns an error unless `bytes` is a Uint8Array of at most `bytesMax` bytes. */
 export function validatePayload(bytes: unknown, bytesMax: number): SynodError | undefined {
   if (!types.isUint8Array(bytes)) return refused(`A command or query is a Uint8Array, not ${shown(bytes)}.`);
   if (bytes.length > bytesMax) return tooLarge(bytes.length, bytesMax);
@@ -17,13 +17,13 @@ export function validatePayload(bytes: unknown, bytesMax: number): SynodError | 
   return undefined;
 }
 
-/** Throws where a command that is not proposed by a lane is none; nothing given is none to refuse. */
+/** Throws if an optional command that does not go through a lane is invalid. */
 export function checkBytes(bytes: Uint8Array | undefined, { payloadBytesMax }: { payloadBytesMax: number }): void {
   const refusal = bytes === undefined ? undefined : validatePayload(bytes, payloadBytesMax);
   if (refusal !== undefined) throw refusal;
 }
 
-/** Why these options cannot be kept, or undefined. Nothing given and null are the same. */
+/** Returns an error if the options are invalid. Null counts as absent. */
 export function validateCallOptions(options: ProposeOptions | null): SynodError | undefined {
   if (typeof options !== 'object') return invalidOption('options', options, 'an object, as { timeout: 5000 }');
   const { timeout, signal } = options ?? {};
@@ -31,7 +31,7 @@ export function validateCallOptions(options: ProposeOptions | null): SynodError 
   return isSignal(signal) ? undefined : invalidOption('signal', signal, 'an AbortSignal');
 }
 
-/** A timeout in which 0 means none. Throws ERR_SYNOD_CONFIG for what is no time. */
+/** Converts a timeout of 0 to infinity. Throws ERR_SYNOD_CONFIG if it is not a number. */
 export function resolveTimeout(timeout: number): number {
   if (!isTime(timeout)) throw refusedTimeout(timeout);
   return timeout === 0 ? Number.POSITIVE_INFINITY : timeout;
@@ -45,7 +45,7 @@ function refusedTimeout(timeout: unknown): SynodError {
   return invalidOption('timeout', timeout, 'a number of milliseconds');
 }
 
-/** An option of a call that has a value which it cannot have. */
+/** Returns the error for an option with an invalid value. */
 export function invalidOption(name: string, value: unknown, allowed: string): SynodError {
   return refused(`${name}: ${shown(value)} is not allowed; allowed is ${allowed}`);
 }
@@ -59,7 +59,7 @@ function isSignal(signal: AbortSignal | null | undefined): boolean {
   return typeof signal.aborted === 'boolean' && typeof signal.addEventListener === 'function';
 }
 
-/** A view of a transferred buffer has no length any more, and cannot be copied. */
+/** A view of a transferred buffer has length 0, and copying it throws. */
 function isTransferred(bytes: Uint8Array): boolean {
   try {
     return new Uint8Array(bytes).length > 0;
@@ -79,7 +79,9 @@ const KINDS: ReadonlyMap<string, number> = new Map([
   ['stale', LANE_READS_STALE],
 ]);
 
-/** Kind of the lane for such reads; linearizable where nothing is said. Throws ERR_SYNOD_CONFIG for another word. */
+/**
+ * Returns the kind of lane for a consistency; the default is linearizable. Throws ERR_SYNOD_CONFIG if it is unknown.
+ */
 export function laneKindOf(consistency: string | undefined): number {
   if (consistency === undefined) return LANE_READS;
   const kind = KINDS.get(consistency);

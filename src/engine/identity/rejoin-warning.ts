@@ -1,6 +1,6 @@
 /**
- * Tells the user why a node does not vote yet, for whom it waits, and the way out. Again and again: a cluster that stands still must not look like one that
- * is about to begin, and a log that cannot be given back fills the disk in silence.
+ * Warns periodically why a node does not vote yet, which members it waits for, and what to do. Without the repetition a
+ * stalled cluster would look like one that is starting, and an untruncated log would fill the disk unnoticed.
  */
 
 import type { LinkStatus, NodeShardStatus } from '../../api/status.ts';
@@ -12,14 +12,17 @@ const FIRST_START_NOTICES = 30;
 
 export interface Noticed {
   readonly links: readonly Pick<LinkStatus, 'node' | 'state' | 'reason'>[];
-  /** Takes long where there are thousands of shards. */
+  /** Slow if there are thousands of shards. */
   status(): { shards: readonly Pick<NodeShardStatus, 'leader' | 'role'>[] };
   warn(text: string): void;
 }
 
 type Doubtful = Pick<OpenedNodeDirectory, 'isInDoubt' | 'isRefuted' | 'doubt'>;
 
-/** While the node runs; returns what ends it. `path`: the directory; undefined where the logs are in memory. */
+/**
+ * Starts the warnings and returns a function that stops them. `path` is the data directory, or undefined for volatile
+ * logs.
+ */
 export function warnWhileRejoining(
   node: Noticed,
   directory: Doubtful,
@@ -52,7 +55,10 @@ function noticeOf(node: Noticed, { doubt, isRefuted }: Doubtful, path: string | 
   return `${why} It waits for ${namesOf(away)}.${accept}`;
 }
 
-/** It forgot votes, and has no voice before every other member told its promise; the mark of that in its log must stay. */
+/**
+ * The warning for a node that lost votes. It needs the promise of every other voter before it votes or truncates its
+ * log.
+ */
 function lossOf(node: Noticed): string {
   const away = node.links.filter(({ state }) => state !== 'up');
   if (away.length === 0 || node.status().shards.every(({ role }) => role !== 'rejoining')) return '';

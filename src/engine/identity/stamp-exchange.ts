@@ -1,10 +1,11 @@
 /**
- * A node's stamps, between its directory and its transport worker: nothing is shown to others before it is durable here, and no link goes on before what
- * the peer showed is.
+ * Passes generation stamps and exclusions between a node's directory and its transport worker. The node's own stamp is
+ * durable before a peer sees it, and a peer's stamp is durable before its link carries frames.
  *
- *   'seen' ─────▶ directory ─▶ 'kept': the link goes on
- *   'wentBack' ─▶ directory: a start above what was told, without votes ─▶ every group worker begins anew ─▶ 'stamps': links may come again
- *   'told' ─────▶ absentees ─▶ 'stamps': who is given up is refused      'givenUp' ─▶ this directory opens no more
+ *   'seen' ─────▶ store ─▶ 'kept': the link proceeds
+ *   'wentBack' ─▶ store the rollback ─▶ restart the group workers ─▶ 'stamps': links are allowed again
+ *   'told' ─────▶ update the exclusions ─▶ 'stamps': excluded members are refused
+ *   'givenUp' ──▶ the directory no longer opens
  */
 import { ExcludedMembers, type Exclusion, givenUpText } from '../../storage/datadir/excluded-members.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
@@ -15,10 +16,10 @@ import { StampRenewal } from './stamp-renewal.ts';
 
 type Told<Kind> = Extract<TransportMessage, { kind: Kind }>;
 
-/** What of a node it needs. */
+/** The parts of a node that the exchange uses. */
 export interface StampedNode extends Noticed {
   tellTransport(message: TransportControl): void;
-  /** Ends every group worker; their next lives read the directory's state anew. */
+  /** Restarts every group worker, so that it reads the directory's state again. */
   beginAnew(): Promise<void>;
 }
 
@@ -31,7 +32,7 @@ export class StampExchange {
   readonly #absentees: ExcludedMembers | undefined;
   #isShutOut = false;
 
-  /** `nodeIds`: by place; `workers`: while they write, the stamp is renewed. */
+  /** `nodeIds` is indexed by member index. The stamp is renewed while `workers` write. */
   constructor(
     nodeIds: readonly number[],
     directory: OpenedNodeDirectory,
@@ -53,13 +54,13 @@ export class StampExchange {
     });
   }
 
-  /** The workers have stopped: what they did last is still told. */
+  /** Renews and announces the stamp a last time, after the workers have stopped. */
   close(): Promise<void> {
     this.#endNotice();
     return this.#keeper.close();
   }
 
-  /** What the transport worker shows. */
+  /** The state that the transport worker uses in handshakes. */
   get own(): OwnStamps {
     const { starts, isInDoubt, isForgotten } = this.#directory;
     const givenUp = this.#absentees?.givenUp ?? [];
@@ -89,12 +90,15 @@ export class StampExchange {
     if (isNew || wasPending !== this.#absentees?.isPending) this.tell();
   }
 
-  /** The stamp was renewed, or the doubt is over. */
+  /** Sends the current state to the transport worker. `isAnew` is true after a rollback. */
   tell(isAnew = false): void {
     this.#node.tellTransport({ kind: 'stamps', stamps: this.own, isAnew });
   }
 
-  /** What is forgotten here could not be held against the peer's disk later. Where it cannot be kept now the link goes on all the same: a full disk parts nobody. */
+  /**
+   * Stores a peer's stamp, so that a later rollback of its disk is detected. If the write fails the link proceeds
+   * anyway: a full disk must not partition the cluster.
+   */
   onSeen({ memberIndex, incarnation, bootCounter, mark, beat }: Told<'seen'>): void {
     const id = this.#nodeIds[memberIndex] ?? 0;
     if (id === 0) return;

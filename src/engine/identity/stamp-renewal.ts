@@ -1,11 +1,11 @@
-/** Renews the stamps of the members here while their logs grow, so that an older state of a disk can be told from the newest one. */
+/** Renews the local stamps while the logs grow, so that an older state of a disk can be told from the newest one. */
 import { STAMP_RENEWAL_MS } from '../../base/limits.ts';
 import { durableWordOf } from '../../platform/memory/layout.ts';
 import type { WorkerMemory } from '../workers/shared-memory.ts';
 
 export interface StampKeeperPorts {
   workers: readonly Pick<WorkerMemory, 'block' | 'logs'>[];
-  /** `worked`: something was written since the last time. */
+  /** `worked` is true if a log was written since the last renewal. */
   renew(worked: boolean): Promise<unknown>;
   warn(text: string): void;
 }
@@ -24,7 +24,7 @@ export class StampRenewal {
     this.#timer.unref();
   }
 
-  /** The last renewal: the members have stopped. */
+  /** Performs the last renewal, after the workers have stopped. */
   async close(): Promise<void> {
     clearInterval(this.#timer);
     this.#renew();
@@ -42,14 +42,17 @@ export class StampRenewal {
           this.#isWarned = false;
         },
         (error: unknown) => {
-          // A copy that is made meanwhile cannot be told from the disk: worth a word, and no more.
+          // A failed renewal only weakens rollback detection, so one warning is enough.
           if (!this.#isWarned) this.#ports.warn(`the stamp of the directory cannot be renewed: ${String(error)}`);
           this.#isWarned = true;
         },
       );
   }
 
-  /** Durable ones, of all logs here; it wraps, and starts anew with a worker. */
+  /**
+   * The sum of the durable submissions of all local logs. It wraps around and resets with a worker, so only a change is
+   * meaningful.
+   */
   #submissions(): number {
     let sum = 0;
     for (const { block, logs } of this.#ports.workers) {

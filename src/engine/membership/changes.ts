@@ -1,8 +1,9 @@
 /**
- * The members of a cluster at one of its nodes: looks at who is wanted before the log is asked, and keeps directory, threads and links at what the log says.
+ * Membership at one node. It validates a requested change before the log sees it, and keeps the directory, the workers
+ * and the links in step with the newest member set.
  *
- *   changeMembers ─▶ ids, addresses ─▶ does every new one answer, and wait for this cluster? ─▶ would a majority be alive? ─▶ membership
- *   a group here has learned another set ─▶ membership ─▶ directory ─▶ links of the group workers and the transport worker
+ *   changeMembers ─▶ validate ids and addresses ─▶ probe new nodes ─▶ check both majorities ─▶ tracker
+ *   a group learns a set, or a peer announces one ─▶ tracker ─▶ directory ─▶ links of all workers
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { MemberStatus } from '../../api/status.ts';
@@ -26,34 +27,34 @@ import type { MemberTable } from './member-table.ts';
 import { ChangeProgress, type Told } from './progress.ts';
 import { MembershipTracker } from './tracker.ts';
 
-/** A node that is there answers a question within this. */
+/** The timeout of a probe. */
 const ANSWER_MS = 800;
 const ASK_AGAIN_MS = 150;
-/** No timer is longer. */
+/** The longest delay that `setTimeout` supports. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
-/** Of the first version that follows changes (LEVEL of transport/connection/hello). */
+/** The hello LEVEL of the first version that supports changes of members. */
 const CHANGES_LEVEL = 2;
 
-/** Who shall be a member. Entries of `status().members` may be among them: who does not vote there stays a standby. */
+/** The target members. Entries of `status().members` are accepted; a standby among them stays a standby. */
 export type MembersWanted = string | readonly (string | Member | MemberStatus)[];
 
 export interface ChangeOptions {
-  /** Ids of members that follow without a vote, besides those whose entry says `votes: false`. */
+  /** Ids of non-voting members, in addition to entries with `votes: false`. */
   standbys?: readonly number[] | undefined;
-  /** Refuse where the members are not those of this epoch any more (`status().epoch`). */
+  /** Rejects the change unless `status().epoch` still has this value. */
   epoch?: number | undefined;
-  /** Milliseconds to wait; the change goes on after them. */
+  /** Milliseconds to wait. A change that has begun continues after the timeout. */
   timeout?: number | undefined;
 }
 
-/** What the node's other parts are told. */
+/** The other parts of the node, as membership uses them. */
 export interface MembersHost {
   post(group: number, message: ControlMessage): void;
-  /** To each worker, by its number. */
+  /** Posts a message to each group worker. The callback receives the worker's index. */
   postEach(message: (worker: number) => ControlMessage): void;
   transport(message: TransportControl): void;
   isUp(place: MemberIndex): boolean;
-  /** Chosen slots that are known here, of all shards. */
+  /** The number of chosen slots known here, summed over all shards. */
   slots(): number;
   warn(text: string): void;
 }
@@ -205,7 +206,7 @@ export class MembershipChanges {
     return this.#membership.set.epoch;
   }
 
-  /** With their places. */
+  /** The current members with their member indexes. */
   get entries(): readonly MemberEntry[] {
     return this.#membership.set.members;
   }
@@ -256,7 +257,7 @@ export class MembershipChanges {
     const looked = await Promise.all(
       wanted.map((member) => this.#look(member, !standbys.includes(member.id), present)),
     );
-    // Another change may have come to its end while the new ones were asked.
+    // Another change may have completed while the new nodes were probed.
     if (epoch !== undefined && epoch !== this.epoch)
       throw new SynodError('ERR_SYNOD_MEMBERS_BUSY', 'The members changed meanwhile: look at them, and ask again.');
     this.#requireQuorum(present.members, present, 'Without a majority of the present members nothing can change');
@@ -279,7 +280,7 @@ export class MembershipChanges {
     }
   }
 
-  /** Present members are believed; who is new, or found elsewhere, must answer there. */
+  /** A member at its known address needs no check. A new or moved one must answer a probe. */
   async #look({ id, host, port }: Member, isVoter: boolean, { members, removed }: MemberSet): Promise<WantedMember> {
     const known = members.find((member) => member.id === id);
     const wanted = { id, host, port, isVoter, incarnation: known?.incarnation ?? 0 };
@@ -300,7 +301,7 @@ export class MembershipChanges {
     return known === undefined ? { ...wanted, incarnation: hello.incarnation } : wanted;
   }
 
-  /** A new node that was just taken in does not answer for a moment. */
+  /** Probes with one retry, because a node that was just added stops listening for a moment. */
   #ask(target: Parameters<NodeMembersParts['ask']>[0]): Promise<ProbeResult> {
     const { ask } = this.#parts;
     return ask(target, ANSWER_MS).catch(async (error: NoAnswer) => {
@@ -322,11 +323,11 @@ export class MembershipChanges {
     return known === undefined || id === this.#parts.id || this.#host.isUp(known.place);
   }
 
-  /** Who the members are now: kept first, so that the next start finds them. */
+  /** Applies a new member set. It is stored first, so that the next start finds it. */
   #adopt(set: MemberSet): void {
     const { roster, accord, id } = this.#parts;
     accord.follow(othersOf(set, id));
-    // A shard that is an epoch behind may need the votes of those who leave, also after a restart.
+    // A shard that lags by an epoch may need the votes of departing members, even after a restart.
     this.#note(set, roster.besides(set));
     const { come, moved } = roster.adopt(set);
     for (const member of come) this.#link(member);
@@ -378,7 +379,7 @@ export function othersOf({ members }: MemberSet, own: number): number[] {
   return members.map(({ id }) => id).filter((id) => id !== own);
 }
 
-/** What names a member in an entry of the status. */
+/** Strips the status fields from an entry of `status().members`. */
 function withoutStatus(member: unknown): unknown {
   if (typeof member !== 'object' || member === null) return member;
   const {
@@ -391,7 +392,7 @@ function withoutStatus(member: unknown): unknown {
   return named;
 }
 
-/** Whoever learns is to vote. */
+/** A learner is not a standby: it is meant to vote. */
 function isStandby(member: unknown): member is MemberStatus {
   const { votes, isLearning = false } = member as MemberStatus;
   return votes === false && !isLearning;

@@ -1,10 +1,10 @@
 /**
- * What the members of a cluster must agree upon before this node may act on it, from what each says in its hellos: by what the shard of a key is found, and whether all
- * understand the commands of an upgraded kv machine.
+ * Derives from the members' hellos what all of them must agree on: whether hash tags select the shard, and which kv
+ * versions every member supports.
  *
- *   new node ── hello: open ──▶ the others:   all open ─▶ the part within {…}      one decided ─▶ as that one      one of an earlier version ─▶ the whole key
+ *   a new node hears:   all undecided ─▶ hash tags      one has decided ─▶ the same      an earlier release ─▶ whole keys
  *
- * Nobody can lead a new cluster before every member was there (S12), so all decide alike, and no command comes before that.
+ * A new cluster has no leader until every member has been present (S12), so all decide alike before the first command.
  */
 
 import type { ProposeOptions } from '../../api/options.ts';
@@ -15,21 +15,21 @@ import { KV_VERSION_LATEST } from '../../machine/kv/protocol/layout.ts';
 import type { KeyRule } from '../../transport/connection/hello.ts';
 import { resolveTimeout } from '../calls/validate.ts';
 
-/** Of the first version that knows the upgrade of the kv machine (LEVEL of transport/connection/hello). */
+/** The first protocol level (LEVEL in transport/connection/hello) that supports the kv machine's upgrade. */
 const UPGRADE_LEVEL = 1;
 /** The first level that knows version 3 of the kv machine. */
 const LATEST_UPGRADE_LEVEL = 3;
 
-/** What a node's directory says, and keeps. */
+/** The routing rule as stored in the node's directory. */
 export interface AgreedKeys {
-  /** Undefined while the node is new. */
+  /** Undefined until a new node has decided. */
   readonly routesByTag: boolean | undefined;
   decideRouting(byTag: boolean): void;
 }
 
 export class FeatureNegotiation {
   readonly #directory: AgreedKeys;
-  /** By id, without this node. */
+  /** The ids of the other members. */
   #others: readonly number[];
   readonly #rules = new Map<number, KeyRule>();
   readonly #levels = new Map<number, number>();
@@ -49,12 +49,12 @@ export class FeatureNegotiation {
     if (this.#isOpen && others.length === 0) this.#settle(true);
   }
 
-  /** The members are others from now on: nobody waits for what one that left would have said. */
+  /** Replaces the list of other members, so that nothing waits for one that was removed. */
   follow(others: readonly number[]): void {
     this.#others = others;
   }
 
-  /** Members that said that they are of a version before `level`. */
+  /** Returns the members that announced a protocol level below `level`. */
   before(level: number): number[] {
     return this.#others.filter((other) => (this.#levels.get(other) ?? level) < level);
   }
@@ -63,17 +63,17 @@ export class FeatureNegotiation {
     return this.#isOpen ? this.#decided : this.#routing;
   }
 
-  /** It is not known yet what `{…}` in a key means. */
+  /** True while it is undecided whether hash tags apply. */
   get isOpen(): boolean {
     return this.#isOpen;
   }
 
-  /** What decides on the call is not agreed yet: the shard of its key, or whether it is understood. */
+  /** True if the call depends on something that is not agreed yet: the shard of its key, or support for its command. */
   mustWait(key: string, command?: Uint8Array): boolean {
     return this.#isOpen && (isTagged(key) || (command !== undefined && isUpgrade(command)));
   }
 
-  /** With `{…}` only once it is agreed whether that counts. */
+  /** Throws ERR_SYNOD_NO_LEADER for a key with a hash tag while it is undecided whether hash tags apply. */
   shardOf(key: string): number {
     if (!this.#isOpen || !isTagged(key)) return shardOf(key, this.#routing);
     throw new SynodError(
@@ -82,7 +82,7 @@ export class FeatureNegotiation {
     );
   }
 
-  /** What a member said; returns what is decided by that. */
+  /** Records a member's hello. Returns the routing rule if this hello decided it. */
   heard(nodeId: number, keys: KeyRule, level: number): KeyRule | undefined {
     this.#rules.set(nodeId, keys);
     this.#levels.set(nodeId, level);
@@ -100,7 +100,7 @@ export class FeatureNegotiation {
     this.#decide(this.#routing);
   }
 
-  /** Resolves once the shard of a key is known; rejects when the call's time is over, or it is aborted. */
+  /** Resolves once the routing rule is decided. Rejects if the call times out or is aborted. */
   async decided({ timeout, signal }: ProposeOptions, timeoutMs: number): Promise<void> {
     const patienceMs = resolveTimeout(timeout ?? timeoutMs);
     const late = new AbortController();
@@ -121,7 +121,10 @@ export class FeatureNegotiation {
     throw new SynodError('ERR_SYNOD_TIMEOUT', 'This new node has not met the others yet: nothing was done.');
   }
 
-  /** Why a command must wait: members of an earlier version would answer it otherwise, and replicas that differ stop. */
+  /**
+   * Returns an error if a member of an earlier release might answer the command differently, which would stop replicas
+   * as divergent.
+   */
   refusalOf(command: Uint8Array): SynodError | undefined {
     if (!isUpgrade(command)) return undefined;
     const level = upgradeVersion(command) === KV_VERSION_LATEST ? LATEST_UPGRADE_LEVEL : UPGRADE_LEVEL;
@@ -134,5 +137,5 @@ export class FeatureNegotiation {
   }
 }
 
-/** A key that is none is refused by whoever looks for its shard. */
+/** True if `key` has a hash tag. A non-string returns false here and is rejected later, during routing. */
 const isTagged = (key: string): boolean => typeof key === 'string' && tagOf(key) !== key;

@@ -1,9 +1,11 @@
 /**
- * A new node finds the cluster that it is to join, and waits until the members take it in. Only then is its place known, and its threads begin.
+ * Finds a node's cluster before its workers start. A new node waits until it is added, because only then is its member
+ * index known.
  *
- *   ask the members who they are ─▶ directory of that cluster ─▶ answer questions, and ask again ─▶ a set names this node ─▶ open
+ *   probe the members ─▶ create the directory ─▶ answer probes and poll ─▶ a set names this node ─▶ open
  *
- * A node that was down while the members changed may know none of today's. Where the settings name some, it asks those first.
+ * A node that was down during a change may know none of the current members. If its settings name some, it probes those
+ * first.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -23,14 +25,17 @@ import type { AboutCluster } from './description.ts';
 
 const ANSWER_MS = 1000;
 const ASK_AGAIN_MS = 200;
-/** So often it is asked whether all that answer know the new member. */
+/** The number of polls spent waiting for all answering members to know the new one. */
 const TURNS_MAX = 10;
-/** Who asks is no member yet. */
+/** The identity in the probes of a node that has no directory yet. */
 const NOBODY = { clusterId: 0, incarnation: 0 };
 
 type Open = (joined: JoinedCluster | undefined) => OpenedNodeDirectory;
 
-/** The node's directory, once its place is known. Rejects with ERR_SYNOD_UNREACHABLE where no member answers in time, and with ERR_SYNOD_MEMBERS where the id was used before. */
+/**
+ * Returns the node's directory once its member index is known. Rejects with ERR_SYNOD_UNREACHABLE if no member answers
+ * in time, and with ERR_SYNOD_MEMBERS if the id cannot be used.
+ */
 export async function joinCluster(
   config: NodeConfig,
   material: TlsCertificates | undefined,
@@ -61,14 +66,17 @@ export function storedExclusions({ home, incarnation }: OpenedNodeDirectory): re
   return home === undefined ? [] : new ExcludedMembers(home, incarnation).shared;
 }
 
-/** What a node without a directory must know to belong to a cluster whose id does not follow from the settings. */
+/**
+ * Gets the cluster's identity for a node with an empty directory. Returns undefined if the node neither joins nor
+ * rejoins.
+ */
 async function findCluster(
   config: NodeConfig,
   material: TlsCertificates | undefined,
 ): Promise<(AboutCluster & JoinedCluster) | undefined> {
   if (config.join) return (await awaitMembers(config, material))[0];
   if (config.bootstrap || config.lostReplicas === 'refuse') return undefined;
-  // The directory refuses a rejoin with fewer members, and says why.
+  // A single node has no peer to ask. Opening the directory reports the error.
   if (config.members.length === 1) return undefined;
   const answers = await awaitMembers(config, material);
   const [about] = answers;
@@ -88,7 +96,10 @@ async function findCluster(
   return { ...about, lastIncarnation, isBack: epoch > 1 ? 'member' : 'founder' };
 }
 
-/** What members say that the settings name and the directory does not know; undefined where there are none, or the members are those that it knows. */
+/**
+ * Probes the nodes that the settings name and the directory does not know. Returns an answer only if it has a later
+ * epoch.
+ */
 async function findNews(
   config: NodeConfig,
   material: TlsCertificates | undefined,
@@ -100,7 +111,7 @@ async function findNews(
   return about?.clusterId === clusterId && about.set.epoch > (known?.epoch ?? 1) ? about : undefined;
 }
 
-/** Who left, and may still be needed: nobody else has their places. */
+/** Returns the former members whose indexes are still free. A lagging shard may need them. */
 function formerOf({ members, memberIds, addresses = {} }: NodeFile, { members: present }: MemberSet): MemberEntry[] {
   const isNoted = memberIds.every((id) => addresses[id] !== undefined);
   const founders = isNoted ? checkMembers(memberIds.map((id) => `${id}@${addresses[id]}`)) : [];
@@ -137,7 +148,7 @@ async function waitForPlace(
     for (let turnsLeft = TURNS_MAX; ; ) {
       const [newest, ...others] = await askMembers(config, material, directory);
       if (newest !== undefined && isTaken(newest.set, id, incarnation)) {
-        // Who has not heard of it yet would turn it away, and warn.
+        // A member that has not learned of the new node yet would refuse it and log a warning.
         const isHeard = others.every(({ set }) => set.epoch === newest.set.epoch);
         if (isHeard || turnsLeft === 0) {
           directory.noteMembers(newest.set);
@@ -165,7 +176,7 @@ function usedBefore(id: number): SynodError {
   );
 }
 
-/** What the members say that answer; who knows the newest members comes first. */
+/** Probes the other members and returns their answers, newest epoch first. */
 async function askMembers(
   { id, shards, members, insecure, cluster, join: isJoining }: NodeConfig,
   material: TlsCertificates | undefined,

@@ -1,6 +1,6 @@
 /**
- * The members of a node's cluster by place: status, links and births of threads look them up in its topology, which changes in place when the members do.
- * Whoever left stays at its place until another comes there, because it may still be asked for what it has (M10).
+ * The members by member index. Status, links and worker startup read them from `topology`, which is updated in place. A
+ * former member keeps its index until another node takes it, because it may still have to serve its log (M10).
  */
 
 import type { MemberIndex } from '../../base/types.ts';
@@ -14,7 +14,9 @@ export class MemberTable {
   readonly #voters: MemberIndex[] = [];
   readonly #entries: MemberEntry[] = [];
 
-  /** `place`: of this node, where `set` does not name it any more; `former`: who left, and may still be needed. */
+  /**
+   * `place` is this node's index if `set` no longer names it. `former` lists departed members that may still be needed.
+   */
   constructor(
     set: MemberSet,
     id: number,
@@ -29,7 +31,7 @@ export class MemberTable {
     this.adopt(set);
   }
 
-  /** Returns who came to a place, and who is found elsewhere than before. */
+  /** Applies a member set. Returns the members that are new at their index, and those whose address changed. */
   adopt(set: Pick<MemberSet, 'members'>): { come: MemberEntry[]; moved: MemberEntry[] } {
     // The index of a removed node may have been given to another one. This node keeps its own id all the same.
     const [self] = this.topology.hosted;
@@ -49,12 +51,12 @@ export class MemberTable {
     return { come, moved };
   }
 
-  /** Who has a place that `set` gives to nobody. */
+  /** Returns the entries whose index is unused in the given set. */
   besides({ members }: MemberSet): MemberEntry[] {
     return this.entries.filter(({ place }) => members.every((member) => member.place !== place));
   }
 
-  /** Everybody who has a place, by place. */
+  /** All entries, former members included, ordered by index. */
   get entries(): MemberEntry[] {
     return this.#entries.filter((entry) => entry !== undefined);
   }

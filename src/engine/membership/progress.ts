@@ -1,17 +1,16 @@
 /**
- * How far each member is with a change. While one is under way every node says it of itself to whoever asks, and asks the others.
- *
- *   groups here ─▶ shards that have arrived, slots ─▶ what this node tells ◀── asked by the others │ their answers ─▶ status().members
+ * The progress of each member during a change. Every node reports its own in answers to probes, and polls the others
+ * for `status().members`.
  */
 import type { MemberEntry } from '../../paxos/member-set.ts';
 
 const LOOK_MS = 500;
 
-/** What a node tells of itself. */
+/** The progress that a node reports about itself. */
 export interface Told {
-  /** Shards whose members are the newest ones there. */
+  /** The number of its shards in the newest epoch. */
   shards: number;
-  /** Chosen slots that it has, of all shards. */
+  /** The number of chosen slots that it has, summed over all shards. */
   slots: number;
 }
 
@@ -20,13 +19,13 @@ export interface ProgressPorts {
   isChanging(): boolean;
   members(): readonly MemberEntry[];
   own(): Told;
-  /** This node tells others what `own` says now. */
+  /** Publishes the current value of `own` to probing nodes. */
   tell(): void;
-  /** Undefined where the member does not answer, or is of a version that does not say. */
+  /** Resolves with undefined if the member does not answer or its version reports no progress. */
   ask(member: MemberEntry): Promise<Told | undefined>;
 }
 
-/** Of one member, in `status().members`. */
+/** One member's progress in `status().members`. */
 export interface Progress {
   shardsArrived: number;
   slotsBehind: number;
@@ -43,7 +42,10 @@ export class ChangeProgress {
     this.#timer = setInterval(() => void this.look(), LOOK_MS).unref();
   }
 
-  /** Once more after the end: others may not be there yet, and ask. */
+  /**
+   * Publishes and polls progress. It publishes once more after the change has ended here, because other nodes may still
+   * be polling.
+   */
   async look(): Promise<void> {
     const { id, isChanging, members, tell, ask } = this.#ports;
     const isToTell = isChanging() || this.#wasChanging;
@@ -63,7 +65,7 @@ export class ChangeProgress {
     );
   }
 
-  /** Undefined where no change is under way, or the member does not answer. */
+  /** Returns undefined if no change is in progress or the member does not answer. */
   of(id: number): Progress | undefined {
     if (!this.#ports.isChanging()) return undefined;
     const own = this.#ports.own();

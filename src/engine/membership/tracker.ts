@@ -1,10 +1,11 @@
 /**
- * Who the members of a node's cluster are, and how they change, as the application's thread sees it.
+ * Tracks the members on the application thread, and drives changes to completion.
  *
- *   groups here ── epoch and members that each has learned ──▶ newest set ──▶ directory, links, status
- *   changeMembers ── the first group is asked for the next set ──▶ the others follow it ──▶ next step, until the wanted members vote alone
+ *   local groups ── the epoch and members that each has learned ──▶ newest set ──▶ directory, links, status
+ *   changeMembers ──▶ group 0 chooses the next set ──▶ the other groups follow ──▶ next step, until the target holds
  *
- * What is wanted stands in the log: whoever leads goes on with it, and every call may be broken off and repeated (M23).
+ * The target is stored in the log. Any leader can therefore continue a change, and a call can be interrupted and
+ * repeated (M23).
  */
 
 import type { MemberStatus } from '../../api/status.ts';
@@ -14,23 +15,23 @@ import type { GroupId } from '../../base/types.ts';
 import { dueSteps, type MemberEntry, type MemberSet, nextMembers, type WantedMember } from '../../paxos/member-set.ts';
 import type { WorkerMessage } from '../../replica/worker/protocol.ts';
 
-/** Groups that change at a time, and how often they are asked: a wish is over before long. */
+/** The number of groups that change at a time. Requests expire, so they are repeated every `ASK_MS`. */
 const GROUPS_AT_ONCE = 64;
 const ASK_MS = 100;
-/** A leader forgets a wish within this (replica/group/reconfiguration). */
+/** A leader drops a request that is not repeated within this time (replica/group/reconfiguration.ts). */
 const WISH_MS = 2000;
 
 export interface MembershipPorts {
   /** The members that are known at the start. */
   present: MemberSet;
   shards: number;
-  /** Asks a group here to end its epoch; `isAsking`: its leader is told, wherever that is. */
+  /** Asks a local group to end its epoch. With `isAsking` the request is forwarded to a leader on another node. */
   want(group: GroupId, set: MemberSet, isAsking: boolean): void;
-  /** The members are others from now on. */
+  /** Called when a newer member set is known. */
   onMembers(set: MemberSet): void;
 }
 
-/** A set that was asked for, and who waits for it. */
+/** A requested member set and the caller that waits for it. */
 interface Request {
   set: MemberSet;
   wanted: readonly WantedMember[];
@@ -43,13 +44,16 @@ export class MembershipTracker {
   readonly #epochs: number[];
   readonly #founded: boolean[];
   #newest: MemberSet;
-  /** Groups that are not in the newest epoch, and those whose epoch is not founded: thousands may report one after the other. */
+  /**
+   * Counts of the groups that are not in the newest epoch, and of those whose epoch has no chosen slot yet. Counters
+   * avoid a scan per report, since thousands of groups may report in a row.
+   */
   #behind: number;
   #unfounded: number;
-  /** Reports since groups were asked last. */
+  /** The number of reports since requests were last sent. */
   #reports = 0;
   #request: Request | undefined;
-  /** A change that nobody waits for, and until when it may begin. */
+  /** A request whose caller has stopped waiting, and the time until which a leader may still act on it. */
   #late: { set: MemberSet; untilMs: number } | undefined;
   #isClosed = false;
   #timer: NodeJS.Timeout | undefined;
@@ -77,12 +81,12 @@ export class MembershipTracker {
     });
   }
 
-  /** Shards here whose members are the newest ones. */
+  /** The number of local shards in the newest epoch. */
   get arrived(): number {
     return this.#epochs.length - this.#behind;
   }
 
-  /** False while a change is under way, or groups here have not learned the newest one yet. */
+  /** False while a change is in progress or a local group has not learned the newest set. */
   get isSettled(): boolean {
     return this.#newest.wanted === undefined && this.#behind === 0 && this.#unfounded === 0;
   }
@@ -97,7 +101,7 @@ export class MembershipTracker {
     this.#watch();
   }
 
-  /** A group here is in another epoch, or whoever left that may go. */
+  /** A local group has entered an epoch, or has seen the first slot of its epoch chosen. */
   onGroup({ groupId, set, isFounded }: Extract<WorkerMessage, { kind: 'members' }>): void {
     const { epoch } = this.#newest;
     this.#behind += Number(set.epoch < epoch) - Number(this.#epochs[groupId] < epoch);
@@ -117,8 +121,8 @@ export class MembershipTracker {
   }
 
   /**
-   * Asks for exactly the wanted members, and resolves when they are. Rejects with ERR_SYNOD_MEMBERS where that cannot be, ERR_SYNOD_MEMBERS_BUSY while another
-   * change is under way.
+   * Requests exactly the `wanted` members, and resolves once every local shard has them. Rejects with ERR_SYNOD_MEMBERS
+   * if the target is invalid, and with ERR_SYNOD_MEMBERS_BUSY if another change prevents or replaces it.
    */
   change(wanted: readonly WantedMember[]): Promise<void> {
     const present = this.#newest;
@@ -148,7 +152,10 @@ export class MembershipTracker {
     });
   }
 
-  /** Nobody waits any more; what the log holds goes on, and what a leader was asked for may still begin. */
+  /**
+   * Rejects the waiting caller. A change in the log continues, and a request that a leader has received may still
+   * begin.
+   */
   giveUp(error: SynodError): void {
     const set = this.#request?.set;
     if (set !== undefined && set.epoch > this.#newest.epoch) this.#late = { set, untilMs: performance.now() + WISH_MS };
@@ -162,7 +169,7 @@ export class MembershipTracker {
     this.#isClosed = true;
   }
 
-  /** Asks again and again as long as something is under way. */
+  /** Repeats the requests for as long as a change is in progress. */
   #watch(): void {
     if (this.#isClosed) return;
     this.#timer ??= setInterval(() => this.#turn(), ASK_MS).unref();
@@ -177,17 +184,17 @@ export class MembershipTracker {
     const steps = dueSteps(this.#newest, haveArrived ? [] : this.#epochs, MEMBERS_MAX);
     // Every node forwards a due step to the leader, whose own node may have a stopped shard and never see it as due.
     for (const { group, set } of steps.slice(0, GROUPS_AT_ONCE)) this.#ports.want(group, set, true);
-    // A group enters one epoch after the other: the first one waits for those behind it.
+    // Groups enter epochs one at a time, so group 0 waits for the lagging ones.
     if (request !== undefined && request.set.epoch > epoch && haveArrived) this.#ports.want(0, request.set, true);
     if (request !== undefined || !this.isSettled) return;
     clearInterval(this.#timer);
     this.#timer = undefined;
   }
 
-  /** Another change than the one that was asked for is told as soon as the first group has it. */
+  /** Settles the waiting request. If another change won, the caller is rejected as soon as one group has learned it. */
   #answer(): void {
     const request = this.#request;
-    // What a group still says of the epoch before is no answer.
+    // A report about an earlier epoch does not answer the request.
     if (request === undefined || this.#newest.epoch < request.set.epoch) return;
     const isOwn = isAlike(this.#newest.wanted ?? this.#newest.members, request.wanted);
     if (isOwn && !this.isSettled) return;
@@ -197,7 +204,7 @@ export class MembershipTracker {
   }
 }
 
-/** The same members with the same votes. */
+/** True if both lists have the same ids with the same voting rights. */
 function isAlike(
   some: readonly Pick<MemberEntry, 'id' | 'isVoter'>[],
   others: readonly Pick<MemberEntry, 'id' | 'isVoter'>[],

@@ -1,6 +1,6 @@
 /**
- * Queries to one replica's own machine, for audits: asked on the control port, answered there, and settled in any case, also
- * when the worker dies in between.
+ * Audit queries to the state machine of one specific replica. They travel over the control port, and are always
+ * settled, even if the worker dies.
  */
 
 import type { WorkerAllocation } from '../../api/events.ts';
@@ -9,7 +9,7 @@ import { REPLY_OK } from '../../platform/memory/layout.ts';
 import type { WorkerMessage } from '../../replica/worker/protocol.ts';
 import type { WorkerSlot } from './supervisor.ts';
 
-/** What a replica's own machine answered, and how far it had applied. */
+/** The reply of a replica's own machine, and how far that replica had applied the log. */
 export interface Inspection {
   applied: number;
   reply: Uint8Array;
@@ -27,7 +27,7 @@ export class Inspections {
   readonly #pending = new Map<number, Pending>();
   #nextRequest = 1;
 
-  /** `post` sends the query under the number it is given. */
+  /** `post` sends the query with the request id that it is given. */
   ask(slot: WorkerSlot, post: (requestId: number) => void): Promise<Inspection> {
     if (!slot.isUp) return Promise.reject(workerDown(slot));
     const requestId = this.#nextRequest++;
@@ -46,7 +46,7 @@ export class Inspections {
       pending.reject(new SynodError('ERR_SYNOD_MACHINE_FAILED', `The query threw: ${new TextDecoder().decode(reply)}`));
   }
 
-  /** The worker died, or stops with its handle: what it was asked will not be answered. */
+  /** Rejects the pending queries of a worker that has died or is stopping with its handle. */
   fail(slot: WorkerSlot, error = workerDown(slot)): void {
     for (const [requestId, pending] of this.#pending) {
       if (pending.slot !== slot) continue;
@@ -63,7 +63,7 @@ function workerDown(slot: WorkerSlot): SynodError {
   );
 }
 
-/** Measurements of bytes allocated inside the workers: asked of all of them, answered by each in the order of asking. */
+/** Measures the bytes allocated inside the workers. Responses are matched to requests in arrival order. */
 export class Allocations {
   #waiting: ((found: WorkerAllocation) => void)[] = [];
 
@@ -71,7 +71,7 @@ export class Allocations {
     this.#waiting.shift()?.({ replica: slot.replica, worker: slot.worker, bytes, commands });
   }
 
-  /** One figure per worker when it stops; zeros when it starts. */
+  /** Returns one measurement per worker for the 'stop' phase, and zeros for the 'start' phase. */
   measure(
     slots: readonly WorkerSlot[],
     phase: 'start' | 'stop',

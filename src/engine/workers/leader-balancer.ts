@@ -1,8 +1,8 @@
 /**
- * Who should lead the shards that have a replica here, and whether that replica may.
+ * Decides which member should lead each shard, and whether the local replica may lead it.
  *
- *   at each birth of a worker, and once a second   canLead(shard, node), members that vote ─ changed ─▶ worker
- *   every ten seconds                              commands of each shard since then ─▶ planTransfer ─▶ a hand-over at most
+ *   at worker startup and every second   canLead(shard, node), voting members ─ if changed ─▶ worker
+ *   every ten seconds                    command rate of each shard ─▶ planTransfer ─▶ at most one transfer
  */
 
 import { assert } from '../../base/assert.ts';
@@ -14,10 +14,10 @@ import type { ControlMessage } from '../../replica/worker/protocol.ts';
 import { preferredMember, type Topology } from './topology.ts';
 
 const ASK_MS = 1000;
-/** Between two looks at the load, in questions. */
+/** The load is sampled once in this many turns. */
 const LOOK_EVERY = 10;
 
-/** What a worker is told of a group. */
+/** The leadership settings that a worker receives for a group. */
 export interface Place {
   preferredMember: number;
   mayLead: boolean;
@@ -29,12 +29,12 @@ export interface LeadingPorts {
 }
 
 export class LeaderBalancer {
-  /** What the application attaches to all votes. */
+  /** The value that the application attaches to all votes. */
   payload = 0;
   readonly #config: Pick<CommonConfig, 'shards' | 'canLead'>;
   readonly #topology: Topology;
   readonly #statuses: readonly StatusReader[][];
-  /** What the workers were told last: by replica, then by shard. */
+  /** The settings last sent to the workers, by replica and then by shard. */
   readonly #told: Place[][];
   readonly #commands: Float64Array;
   #timer: NodeJS.Timeout | undefined;
@@ -44,7 +44,7 @@ export class LeaderBalancer {
   #voters = '';
   #ports: LeadingPorts | undefined;
 
-  /** `status`: blocks by replica and group. */
+  /** `status` holds the status blocks, by replica and then by group. */
   constructor(
     config: Pick<CommonConfig, 'shards' | 'canLead'>,
     topology: Topology,
@@ -57,14 +57,14 @@ export class LeaderBalancer {
     this.#commands = new Float64Array(config.shards);
   }
 
-  /** What a worker that is born now has to know; it hears of changes from then on. */
+  /** Returns the settings for a worker that is starting. Later changes are sent to it as messages. */
   placeOf(replica: number, shard: GroupId): Place {
     const place = this.#look(replica, shard);
     this.#told[replica][shard] = place;
     return place;
   }
 
-  /** Goes on until `end`. */
+  /** Starts the timer, which runs until `end` is called. */
   begin(ports: LeadingPorts): void {
     this.#ports = ports;
     this.#timer = setInterval(() => this.turn(), ASK_MS).unref();
@@ -74,18 +74,21 @@ export class LeaderBalancer {
     clearInterval(this.#timer);
   }
 
-  /** One second has passed. */
+  /** Runs once a second. */
   turn(): void {
     const voters = String(this.#topology.voters);
     if (this.#config.canLead !== undefined || voters !== this.#voters) this.#tellAll();
     this.#voters = voters;
-    // Where the settings say who leads, load does not.
+    // Preferred nodes in the settings take precedence over balancing by load.
     const isDue = this.#asked % LOOK_EVERY === 0 && this.#topology.preferredNodes === undefined;
     if (isDue && this.#hasLogGrown()) this.#evenOut(this.#asked > 0);
     this.#asked += 1;
   }
 
-  /** Where no log has grown no shard is busy, and thousands need not be looked at. The first group of each log tells of it. */
+  /**
+   * If no log has grown, no shard is busy, and checking thousands of them can be skipped. The first group of each log
+   * reports that log's size.
+   */
   #hasLogGrown(): boolean {
     const before = this.#logBytes;
     this.#logBytes = this.#statuses[0].slice(0, this.#topology.logs).reduce((sum, { logBytes }) => sum + logBytes, 0);
@@ -111,7 +114,7 @@ export class LeaderBalancer {
     return { preferredMember: preferredMember(shard, this.#topology), mayLead: this.#mayLead(shard, node) };
   }
 
-  /** An answer that cannot be had is none: others lead. */
+  /** If `canLead` throws, the answer counts as false, so another node leads. */
   #mayLead(shard: GroupId, node: number): boolean {
     const { canLead } = this.#config;
     try {
@@ -124,7 +127,7 @@ export class LeaderBalancer {
     }
   }
 
-  /** `isKnown`: what was counted before is of ten seconds ago. */
+  /** `isKnown` is false on the first call, when there is no earlier count from which to compute rates. */
   #evenOut(isKnown: boolean): void {
     const { hosted, nodeIds, voters = nodeIds.map((_, member) => member) } = this.#topology;
     const leaders: number[] = [];
@@ -146,9 +149,12 @@ export class LeaderBalancer {
   }
 }
 
-/** Commands per second below which it does not matter where a shard is led. */
+/** A shard with fewer commands per second than this is never moved. */
 const BUSY = 1000;
-/** The busiest of both members must have so much less to do afterwards: figures that move about move no leader. */
+/**
+ * After a transfer, the busier of the two members must have less than this fraction of the current load. The margin
+ * keeps fluctuating rates from moving leaders.
+ */
 const GAIN = 0.8;
 
 export interface PlannedTransfer {
@@ -156,7 +162,10 @@ export interface PlannedTransfer {
   member: MemberIndex;
 }
 
-/** What `self` should hand to whom; undefined where nothing helps enough. `leaders` and `rates` (commands per second) by shard. */
+/**
+ * Returns the shard that `self` should transfer and its new leader, or undefined if no transfer helps enough. `leaders`
+ * and `rates` (commands per second) are indexed by shard.
+ */
 export function planTransfer(
   self: MemberIndex,
   voters: readonly MemberIndex[],

@@ -1,6 +1,6 @@
 /**
- * Links between replicas of one process, for drills: a cut one drops what goes over it, as between nodes. Each replica has a link status block, of which its
- * workers read one word per peer.
+ * Links between the replicas of one process, for fault injection. A cut link drops its messages, as a link between
+ * nodes would. Each replica has a link status block, in which its workers read one word per peer.
  */
 import { SynodError } from '../../base/errors.ts';
 import { createLinkStatus, isLinkUp, setLinkUp } from '../../transport/link-status.ts';
@@ -9,7 +9,7 @@ export class LocalLinks {
   readonly #blocks: readonly SharedArrayBuffer[];
   readonly #members: readonly number[];
 
-  /** `members`: those of the replicas here. */
+  /** `members` holds the member index of each local replica. */
   constructor(members: readonly number[]) {
     this.#members = members;
     this.#blocks = members.map(() => createLinkStatus());
@@ -20,7 +20,7 @@ export class LocalLinks {
     return this.#blocks[replica];
   }
 
-  /** In both directions. Throws ERR_SYNOD_CONFIG where there is no such link. */
+  /** Cuts or restores a link in both directions. Throws ERR_SYNOD_CONFIG if there is no such link. */
   set(one: number, other: number, isUp: boolean): void {
     const ends = [one, other].map((replica) => this.#blocks[replica]);
     if (one === other || ends.includes(undefined as never))
@@ -32,7 +32,7 @@ export class LocalLinks {
     setLinkUp(this.#blocks[other], this.#members[one], isUp);
   }
 
-  /** Replicas that this one has no link to. */
+  /** Returns the replicas to which this one's link is cut. */
   cutFrom(replica: number): number[] {
     const block = this.#blocks[replica];
     return this.#members.flatMap((member, other) => (other === replica || isLinkUp(block, member) ? [] : [other]));

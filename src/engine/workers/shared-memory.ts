@@ -1,10 +1,10 @@
 /**
- * All memory that threads share, made and owned by the application's thread, so that it outlives any worker (S22).
+ * All memory that threads share. The application thread allocates and owns it, so that it outlives any worker (S22).
  *
- *   per process                   client doorbell, turn to take a snapshot; block and link status of the transport worker
- *   per worker (replica, index)   worker block; per log that it hosts: log chunks, volatile control, images of its groups
+ *   per process                   client doorbell, snapshot permit; block and link status of the transport worker
+ *   per worker (replica, index)   worker block; per hosted log: chunks, volatile control, snapshot images
  *   per (replica, group)          status block
- *   per worker index and ordered pair of members, one of them here   one bulk and one control ring
+ *   per worker index and ordered pair of members, at least one of them local: a bulk ring and a control ring
  */
 
 import { assert } from '../../base/assert.ts';
@@ -33,16 +33,16 @@ export interface WorkerMemory {
   logs: LogMemory[];
 }
 
-/** Of one log. */
+/** The memory of one log. */
 export interface LogMemory {
   logNumber: number;
   chunks: SharedArrayBuffer[];
   volatileControl: SharedArrayBuffer;
-  /** Of a volatile log, by group. */
+  /** The snapshot images of a volatile log, by group. */
   images: ReadonlyMap<number, ImageMemory>;
 }
 
-/** Both lanes of one direction between two workers. */
+/** The two rings of one direction between two workers. */
 interface PairRings {
   bulk: SharedArrayBuffer;
   control: SharedArrayBuffer;
@@ -53,14 +53,14 @@ export class SharedMemory {
   readonly snapshotTurn = new SharedArrayBuffer(SNAPSHOT_TURN_BYTES);
   readonly transportBlock = new SharedArrayBuffer(WORKER_WORDS * 4);
   readonly linkStatus = createLinkStatus();
-  /** Links between the replicas here: up, unless a drill cuts one. */
+  /** The links between local replicas. They are up unless fault injection cuts one. */
   readonly innerLinks: LocalLinks;
-  /** [replica][worker index]. */
+  /** Indexed by replica and then by worker. */
   readonly workers: readonly WorkerMemory[][];
-  /** [replica][group]. */
+  /** Indexed by replica and then by group. */
   readonly status: readonly SharedArrayBuffer[][];
   readonly #topology: Topology;
-  /** By worker index and the members that write and read. */
+  /** Keyed by worker index, writing member and reading member. */
   readonly #pairs = new Map<string, PairRings>();
 
   constructor(config: CommonConfig, topology: Topology) {
@@ -70,7 +70,7 @@ export class SharedMemory {
     this.status = topology.hosted.map(() => Array.from({ length: config.shards }, () => createStatusBlock()));
   }
 
-  /** Where a volatile log has the images of one of its groups. */
+  /** Returns the memory in which a volatile log keeps the snapshot images of one of its groups. */
   imagesOf(replica: number, group: number): ImageMemory {
     const logs = this.workers[replica].flatMap((worker) => worker.logs);
     const images = logs.map((log) => log.images.get(group)).find((found) => found !== undefined);
@@ -78,7 +78,10 @@ export class SharedMemory {
     return images as ImageMemory;
   }
 
-  /** By replica and log: where it ended in order; 0 = it did not. */
+  /**
+   * Returns where each log ended at a clean shutdown, by replica and then by log. 0 means that it was not shut down
+   * cleanly.
+   */
   logEnds(): number[][] {
     return this.workers.map((workers) => {
       const ends: number[] = [];
@@ -90,12 +93,15 @@ export class SharedMemory {
     });
   }
 
-  /** Links of a worker to the other members: rings that end at the same worker of a replica here, or at the transport worker. */
+  /**
+   * Returns a worker's links to the other members. Their rings end at the same worker of a local replica, or at the
+   * transport worker.
+   */
   peersOf(replica: number, worker: number): PeerLinkData[] {
     return this.#linksOf(replica, worker).map((link) => this.#peer(replica, worker, link));
   }
 
-  /** Both ends of a worker's link to one member elsewhere. */
+  /** Returns both ends of a worker's link to a remote member. */
   linkTo(memberIndex: MemberIndex, worker: number): { peer: PeerLinkData; transport: TransportLink } {
     const transport = this.#link(worker, this.#topology.hosted[0], memberIndex);
     return { peer: this.#peer(0, worker, transport), transport };
@@ -110,7 +116,10 @@ export class SharedMemory {
     return { ...link, peerBlock: this.transportBlock, wakeKind: 'eventLoop', linkStatus: this.linkStatus };
   }
 
-  /** The other ends of a worker's links to members elsewhere, named as the worker sees them. */
+  /**
+   * Returns the transport worker's ends of a worker's links to remote members. Inbound and outbound are named from the
+   * group worker's point of view.
+   */
   transportLinksOf(replica: number, worker: number): TransportLink[] {
     return this.#linksOf(replica, worker).filter(({ memberIndex }) => !this.#topology.hosted.includes(memberIndex));
   }
@@ -144,7 +153,7 @@ export class SharedMemory {
   }
 }
 
-/** Memory of all workers of a replica. */
+/** Allocates the memory of all workers of a replica. */
 function makeWorkers(config: CommonConfig, { logs, workers }: Topology): WorkerMemory[] {
   return Array.from({ length: workers }, (_, worker) => {
     const numbers = logsOfWorker(worker, logs, workers);

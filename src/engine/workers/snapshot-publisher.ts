@@ -1,5 +1,6 @@
 /**
- * Flushes, verifies and names snapshots on a thread of its own, one after the other: that takes long, and nobody waits for it.
+ * Syncs, verifies and renames snapshot files, one at a time. This is slow, so it runs on a separate thread, where it
+ * delays no command.
  */
 import { moduleUrl } from '../../platform/module-url.ts';
 import { makeThreadPool, type ThreadPool } from '../../platform/thread-pool.ts';
@@ -22,12 +23,12 @@ export class SnapshotPublisher {
       maxThreads: 1,
       idleTimeout: IDLE_MS,
       recordTiming: false,
-      // Parts of a file in order, and its name last.
+      // The parts of a file must be processed in order, and the rename must come last.
       stricterFIFO: true,
     });
   }
 
-  /** Resolves to the empty string, or to why it failed; never rejects. */
+  /** Resolves with the empty string on success, and otherwise with the error message. Never rejects. */
   async publish(task: PublishTask): Promise<string> {
     try {
       await this.#pool.run({ ...task, native: this.#native });
@@ -37,7 +38,7 @@ export class SnapshotPublisher {
     }
   }
 
-  /** Waits for what is under way, but not for ever: on a busy machine the thread may not answer in time. */
+  /** Waits for pending work. If a busy machine makes that time out, the thread is terminated. */
   async close(): Promise<void> {
     try {
       await this.#pool.close();

@@ -1,11 +1,11 @@
 /**
- * One long task on a thread of its own, over all its lives: start handshake, restart after a death, watchdog, orderly stop. Group workers and
- * the transport worker run so.
+ * Supervises one long-running task on its own thread: startup handshake, restart after a crash, watchdog and orderly
+ * stop. Group workers and the transport worker run this way.
  *
  *   launch ─▶ 'ready' ─▶ runs until STOP ─▶ resolved
- *               │ exits, throws, runs out of memory, stands still, is terminated
+ *               │ exits, throws, runs out of memory, stalls, or is terminated
  *               ▼
- *   onDown ─▶ its thread is gone ─▶ cleanUp ─▶ back-off ─▶ launch with owner epoch + 1   (S22)
+ *   onDown ─▶ thread has exited ─▶ cleanUp ─▶ back-off ─▶ launch with owner epoch + 1   (S22)
  */
 import { MessageChannel, type MessagePort, receiveMessageOnPort, type Worker } from 'node:worker_threads';
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
@@ -24,18 +24,21 @@ import { makeThreadPool, type ThreadPool } from '../../platform/thread-pool.ts';
 
 const BACKOFF_MS_MIN = 100;
 const BACKOFF_MS_MAX = 5000;
-/** A task that was up for so long is restarted without delay. */
+/** A task that was up for this long is restarted without delay. */
 const SOUND_MS = 60_000;
-/** Longest wait for the run at the end; then its thread is ended. */
+/** The longest wait for the task to stop at close. After that its thread is terminated. */
 const CLOSE_MS_MAX = 5000;
-/** Longest wait for a thread that still loads modules or the addon: ended then, it would take the process with it. */
+/**
+ * The longest wait for a thread that is still loading modules or the addon. Terminating it during loading would crash
+ * the process.
+ */
 const LOADING_MS_MAX = 60_000;
 const LOADING_LOOK_MS = 20;
 const WATCH_MS = 1000;
 const SILENT_BEATS_WARN = 5;
 const HEAP_MB = 4096;
 
-/** What every task is born with, besides its own data. */
+/** The startup data that every task receives in addition to its own. */
 interface Birth {
   ownerEpoch: number;
   control: MessagePort;
@@ -45,21 +48,21 @@ type ErrorMessage = { kind: 'error'; code: string; message: string };
 type ReadyOf<Message> = Extract<Message, { kind: 'ready' }>;
 
 export interface TaskOptions<Data extends Birth, Message extends { kind: string }> {
-  /** As a sentence begins with it: `Worker 0 of replica 1`. */
+  /** Starts a sentence in messages, such as `Worker 0 of replica 1`. */
   name: string;
   entry: URL;
-  /** Worker block (WORKER_*). */
+  /** The worker block, laid out by the WORKER_* constants. */
   block: SharedArrayBuffer;
   waker: Waker;
   startTimeoutMs: number;
-  /** What an operator looks at where the start takes too long. */
+  /** What an operator should check if startup takes too long. */
   suspect: string;
-  /** Watches without a beat after which the thread is ended. */
+  /** The thread is terminated after this many watchdog checks without a heartbeat. */
   silentBeatsMax: number;
   watchMs?: number | undefined;
-  /** Everything of its birth data but the epoch and the port; asked for at each start. */
+  /** Returns the startup data without the epoch and the port. Called for every start. */
   birthData(): Omit<Data, keyof Birth>;
-  /** The thread is gone: nothing that it began may be under way when this returns (S22). */
+  /** Called after the thread has exited. Nothing that the thread started may be in flight when this returns (S22). */
   cleanUp(): void;
   onMessage(message: Message): void;
   onUp(): void;
@@ -70,24 +73,24 @@ export interface TaskOptions<Data extends Birth, Message extends { kind: string 
 export class SupervisedTask<Data extends Birth, Message extends { kind: string }> {
   readonly words: Int32Array;
   readonly doorbell: Doorbell;
-  /** Number of its present life. */
+  /** The number of the current run. */
   epoch = 0;
   restarts = 0;
   isUp = false;
-  /** What it said when it was ready. */
+  /** The 'ready' message of the current run. */
   ready: ReadyOf<Message> | undefined;
-  /** Deaths in a row: they set the back-off. */
+  /** The number of consecutive crashes, which determines the back-off. */
   deaths = 0;
   readonly #options: TaskOptions<Data, Message>;
   readonly #pool: ThreadPool;
   readonly #watch: NodeJS.Timeout;
-  /** Threads of the pool until their exit, also those that the pool has given up. */
+  /** The pool's threads until they exit, including those that the pool has already discarded. */
   readonly #threads = new Map<number, Worker>();
   #port: MessagePort | undefined;
   #run: Promise<void> | undefined;
-  /** The next life, from the death of the one before until it is ready. */
+  /** The latest restart. It is pending from the crash until the next run is ready. */
   #revival: Promise<void> | undefined;
-  /** Set while a start waits for its handshake. */
+  /** Set while a start is waiting for its handshake. */
   #failStart: ((error: unknown) => void) | undefined;
   #upSince = Number.NEGATIVE_INFINITY;
   #beat = 0;
@@ -114,7 +117,7 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
     this.#watch.unref();
   }
 
-  /** Posts a control message and announces it. */
+  /** Posts a control message and wakes the worker. */
   post(message: unknown): void {
     if (this.#port === undefined) return;
     this.#port.postMessage(message);
@@ -122,7 +125,7 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
     this.doorbell.ring();
   }
 
-  /** Starts a life and waits for its handshake. */
+  /** Starts a run and waits for its handshake. */
   launch(): Promise<void> {
     const { port1, port2 } = new MessageChannel();
     this.epoch += 1;
@@ -149,7 +152,8 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
       port1.unref();
       this.#run = this.#pool.run(data, { name: 'run', transferList: [port2] });
       const onEnd = (error: unknown): void => {
-        // What the task said before it ended may come behind that: that it was ready, or why it threw, with the code that a rejection loses on its way.
+        // Messages that the task sent before it ended may still be queued: 'ready', or its error with the code that a
+        // rejection loses between threads.
         for (let next = receiveMessageOnPort(port1); next !== undefined; next = receiveMessageOnPort(port1)) {
           this.#onMessage(next.message as Message, settle);
         }
@@ -159,7 +163,7 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
     });
   }
 
-  /** From now on, a life that ends without being told to is followed by another. */
+  /** From now on, restarts the task if it ends without being told to. */
   supervise(): void {
     const ended = (error: unknown): void => {
       if (!this.#isClosing) this.#revival = this.#revive(error);
@@ -167,7 +171,10 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
     this.#run?.then(() => ended(undefined), ended);
   }
 
-  /** Nobody waits for the task any more. Resolves once its thread may be ended: one that still loads ends its task by itself behind that. */
+  /**
+   * Revokes the current run's epoch, and resolves once its thread can safely be terminated. A thread that is still
+   * loading then ends its task by itself.
+   */
   async #giveUp(): Promise<void> {
     Atomics.store(this.words, WORKER_OWNER_WORD, 0);
     let isOver = false;
@@ -180,25 +187,25 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
       await delay(LOADING_LOOK_MS);
   }
 
-  /** Ends the thread, if one runs, as a crash would, and waits for its exit. */
+  /** Terminates the thread, if one is running, as a crash would, and waits for it to exit. */
   async terminate(): Promise<void> {
     await this.#giveUp();
     this.#noteThreads();
     const id = Atomics.load(this.words, WORKER_THREAD_ID_WORD);
     const end = this.#threads.get(id)?.terminate();
-    // Nothing else interrupts a native park.
+    // Only the doorbell interrupts a native park.
     this.doorbell.ring();
     await end;
   }
 
-  /** Raises STOP, waits a bounded time for the run, and leaves no thread behind. */
+  /** Sets STOP, waits a bounded time for the task to end, and leaves no thread behind. */
   async close(): Promise<void> {
     this.#isClosing = true;
     clearInterval(this.#watch);
     Atomics.store(this.words, WORKER_STOP_WORD, 1);
     this.doorbell.ring();
     const mayEnd = this.#giveUp();
-    // A life that is just being replaced has writes under way until its successor could begin: they count as its own.
+    // A crashed run may have writes in flight until its restart has cleaned up, so wait for that too.
     const ends = Promise.allSettled([this.#run, this.#revival]);
     const isOrderly = await within(CLOSE_MS_MAX, ends);
     this.#port?.close();
@@ -208,7 +215,7 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
       await mayEnd;
       await this.#pool.destroy();
     }
-    // A thread that died just now has left its log open, and nobody follows it.
+    // A thread that has just crashed left its log open, and no restart will close it.
     if (!isOrderly || (await ends)[0].status === 'rejected') this.#options.cleanUp();
   }
 
@@ -222,8 +229,8 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
   }
 
   /**
-   * A thread died without a task: it could not load the entry. A start that waits for such a thread would wait in vain, so it fails now; should
-   * its task begin later, the epoch stops it.
+   * Handles a thread that died without a task because it could not load the entry module. A start that is waiting for
+   * that thread fails at once. If its task begins later, the epoch check stops it.
    */
   #onPoolError(error: unknown): void {
     this.#options.onWarning(`${this.#options.name}: ${String(error)}`);
@@ -268,14 +275,14 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
     }
   }
 
-  /** Milliseconds until the next start: none after a sound life, then doubling. */
+  /** Returns the milliseconds until the next start: 0 after a long healthy run, then doubling with each crash. */
   #backOff(): number {
     if (performance.now() - this.#upSince > SOUND_MS && this.#upSince > 0) this.deaths = 0;
     this.deaths += 1;
     return this.deaths === 1 ? 0 : Math.min(BACKOFF_MS_MIN * 2 ** (this.deaths - 2), BACKOFF_MS_MAX);
   }
 
-  /** A thread whose duty cycle stands still is reported, then ended. */
+  /** Warns about a thread whose event loop has stalled, and later terminates it. */
   #checkBeat(): void {
     const { name, silentBeatsMax, onWarning, watchMs = WATCH_MS } = this.#options;
     const beat = Atomics.load(this.words, WORKER_BEAT_WORD);
@@ -302,7 +309,7 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
   }
 }
 
-/** True when the promise was settled in time. */
+/** Returns true if the promise resolves within `ms`. */
 async function within(ms: number, promise: Promise<unknown>): Promise<boolean> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<boolean>((resolve) => {

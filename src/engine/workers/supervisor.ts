@@ -1,5 +1,6 @@
 /**
- * The threads of a process: a task per worker of each replica here, and where members live elsewhere, the task that carries frames to them.
+ * The threads of a process: one task for each worker of each local replica and, if there are remote members, the
+ * transport worker that carries frames to them.
  */
 import { SynodError } from '../../base/errors.ts';
 import { AtomicsWaker, type Waker } from '../../platform/memory/doorbell.ts';
@@ -9,17 +10,20 @@ import type { TransportControl, TransportData, TransportMessage } from '../../tr
 import { LinkStatusWriter } from '../../transport/link-status.ts';
 import { SupervisedTask, type TaskOptions } from './supervised-task.ts';
 
-/** Seconds that a group worker may stand still: a machine may take long over one command. */
+/**
+ * The seconds that a group worker may stall. The limit is generous because a machine may take long to apply one
+ * command.
+ */
 const WORKER_SILENT_BEATS = 30;
-/** The same of the transport worker, which never waits for anything. */
+/** The seconds that the transport worker may stall. It never blocks. */
 const TRANSPORT_SILENT_BEATS = 10;
 
-/** One worker of one replica, over all its restarts. */
+/** One worker of one replica, across all its restarts. */
 export class WorkerSlot extends SupervisedTask<WorkerData, WorkerMessage> {
   readonly replica: number;
   readonly worker: number;
   readonly stages: StageTimes;
-  /** The last life that read a disk which had gone back. */
+  /** The epoch of the last run that read a rolled-back disk. */
   #outdated = 0;
 
   constructor(replica: number, worker: number, options: TaskOptions<WorkerData, WorkerMessage>) {
@@ -29,12 +33,12 @@ export class WorkerSlot extends SupervisedTask<WorkerData, WorkerMessage> {
     this.stages = new StageTimes(options.block);
   }
 
-  /** What its present life knows of the directory holds no more. */
+  /** True if what the current run read from the directory is no longer valid. */
   get isOutdated(): boolean {
     return this.#outdated === this.epoch;
   }
 
-  /** Ends the thread; the next life reads the directory anew. */
+  /** Terminates the thread, so that the next run reads the directory again. */
   beginAnew(): Promise<void> {
     this.#outdated = this.epoch;
     return this.terminate();
@@ -43,11 +47,11 @@ export class WorkerSlot extends SupervisedTask<WorkerData, WorkerMessage> {
 
 export interface SupervisorOptions {
   entry: URL;
-  /** Everything of a worker's birth data but the epoch and the port. */
+  /** Returns a worker's startup data without the epoch and the port. */
   birthData(replica: number, worker: number): Omit<WorkerData, 'ownerEpoch' | 'control'>;
   wakerOf(block: SharedArrayBuffer): Waker;
   startTimeoutMs: number;
-  /** The dead worker's log: nothing of it may be in flight when this returns (S22). */
+  /** Closes a dead worker's log. None of its writes may be in flight when this returns (S22). */
   closeLog(replica: number, worker: number): void;
   onMessage(slot: WorkerSlot, message: WorkerMessage): void;
   onDown(slot: WorkerSlot, error: unknown): void;
@@ -56,7 +60,7 @@ export interface SupervisorOptions {
 }
 
 export class Supervisor {
-  /** By replica, then by worker. */
+  /** Ordered by replica and then by worker. */
   readonly slots: readonly WorkerSlot[];
 
   constructor(blocks: readonly (readonly SharedArrayBuffer[])[], options: SupervisorOptions) {
@@ -109,10 +113,10 @@ export interface TransportHostOptions
   members: number;
 }
 
-/** The node's transport worker. While none runs all links are down, which group workers see in the link status block. */
+/** Supervises the node's transport worker. While it is not running, the link status block shows all links as down. */
 export class TransportSupervisor {
   readonly #task: SupervisedTask<TransportData, TransportMessage>;
-  /** Where the node listens, or did last. */
+  /** The address on which the node listens, or last listened. */
   address: { host: string; port: number } | undefined;
 
   constructor({ linkStatus, members, ...options }: TransportHostOptions) {
@@ -134,7 +138,7 @@ export class TransportSupervisor {
     });
   }
 
-  /** Resolves when the node listens. Rejects with the worker's SynodError. */
+  /** Resolves when the node is listening. Rejects with the worker's SynodError. */
   async start(): Promise<void> {
     await this.#task.launch();
     this.#task.supervise();

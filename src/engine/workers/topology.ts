@@ -1,8 +1,7 @@
 /**
- * Which worker runs a group, and who should lead it. Pure functions, the same in every process and release.
+ * Maps groups to logs, workers and preferred leaders. The mapping must be the same in every process and release.
  *
  *   group ─ mod logs ─▶ log ─ mod workers ─▶ worker
- *
  * @hot
  */
 
@@ -15,57 +14,71 @@ export function routingOf({ shards, machine }: Pick<CommonConfig, 'shards' | 'ma
   return { shards, byTag, isKvBeside: !KV_MACHINES.includes(machine) };
 }
 
-/** How many logs a replica's directory has, for ever, and how many workers host them in this start. */
+/**
+ * The number of logs in a replica's directory, which never changes, and the number of workers that host them in this
+ * run.
+ */
 export interface Hosting {
   logs: number;
   workers: number;
 }
 
-/** Who the members of every group are, and which of them live in this process: all of them (a cluster), or one (a node of several). */
+/**
+ * The members of every group, and which of them run in this process: all for an in-process cluster, or one for a node.
+ */
 export interface Topology extends Hosting {
-  /** Ids of the members' nodes, by member index; 0 = a free place. */
+  /** Node ids by member index. 0 marks an unused index. */
   nodeIds: readonly number[];
-  /** Member index of each replica here. */
+  /** The member index of each local replica. */
   hosted: readonly MemberIndex[];
-  /** Those that may lead; all members where nothing is said. */
+  /** The voting members, which may lead. Defaults to all members. */
   voters?: readonly MemberIndex[];
-  /** Ids of the nodes that the settings want to lead. */
+  /** The ids of the nodes that the settings prefer as leaders. */
   preferredNodes?: readonly number[] | undefined;
-  /** One node, whose cluster may get further ones. */
+  /** True for a node, whose cluster may gain further nodes. */
   isNode?: boolean;
 }
 
-/** Nobody is elsewhere: lanes follow the leader. Otherwise they stay here, and the replica here forwards. */
+/**
+ * True if all members are in this process, in which case lanes follow the leader. Otherwise lanes stay with the local
+ * replica, which forwards to the leader.
+ */
 export function isWhole({ nodeIds, hosted, isNode }: Topology): boolean {
   return isNode !== true && hosted.length === nodeIds.length;
 }
 
-/** The log that holds a group, for ever: logs are as many as the directory was made with (S15). */
+/**
+ * Returns the log that holds a group. It never changes, because the number of logs is fixed when the directory is
+ * created (S15).
+ */
 export function logOfGroup(groupId: GroupId, logs: number): number {
   return groupId % logs;
 }
 
-/** The worker that hosts a log in this start. */
+/** Returns the worker that hosts a log in this run. */
 export function workerOfLog(log: number, workers: number): number {
   return log % workers;
 }
 
-/** The worker that hosts a group: the same in every replica of a process. */
+/** Returns the worker that hosts a group. It is the same in every replica of a process. */
 export function workerOfGroup(groupId: GroupId, { logs, workers }: Hosting): number {
   return workerOfLog(logOfGroup(groupId, logs), workers);
 }
 
-/** Numbers of the logs that a worker hosts. */
+/** Returns the numbers of the logs that a worker hosts. */
 export function logsOfWorker(worker: number, logs: number, workers: number): number[] {
   return Array.from({ length: logs }, (_, log) => log).filter((log) => workerOfLog(log, workers) === worker);
 }
 
-/** Groups whose records stand in a log. */
+/** Returns the groups whose records are stored in a log. */
 export function groupsOfLog(log: number, logs: number, shards: number): GroupId[] {
   return Array.from({ length: shards }, (_, group) => group).filter((group) => logOfGroup(group, logs) === log);
 }
 
-/** The member that should lead when all are healthy: the group's own preferred node, or the next one that votes; without any, leaders spread over those that vote. */
+/**
+ * Returns the member that should lead when all are healthy: the group's preferred node, or the next preferred node that
+ * votes. If there is none, leaders are spread over the voting members.
+ */
 export function preferredMember(
   groupId: GroupId,
   { nodeIds, voters, preferredNodes = [] }: Pick<Topology, 'nodeIds' | 'voters' | 'preferredNodes'>,
@@ -78,12 +91,15 @@ export function preferredMember(
   return voters === undefined ? groupId % nodeIds.length : (voters[groupId % voters.length] as MemberIndex);
 }
 
-/** Workers that the settings ask for: at most one per group. */
+/** Returns the number of workers that the settings request, but at most one per group. */
 export function workersAsked({ workers, shards }: CommonConfig): number {
   return workers === 'per-group' ? shards : Math.min(workers, shards);
 }
 
-/** `logs` of the directory, 0 where there is none: then every worker has one. A worker without a log would have nothing to do. */
+/**
+ * `logs` is the directory's number of logs, or 0 if there is no directory yet, in which case each worker gets one log.
+ * There are never more workers than logs, because the others would have nothing to do.
+ */
 export function hostingOf(config: CommonConfig, logs: number): Hosting {
   const asked = workersAsked(config);
   if (logs === 0) return { logs: asked, workers: asked };

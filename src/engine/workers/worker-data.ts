@@ -1,4 +1,4 @@
-/** What each worker of a process receives at birth, made anew for every life. */
+/** Builds the startup data of each worker. It is built again for every restart. */
 import type { CommonConfig } from '../../config/index.ts';
 
 import type { HostedLog, LaneData, WorkerData } from '../../replica/worker/protocol.ts';
@@ -9,30 +9,33 @@ import { type LogMemory, SharedMemory, type WorkerMemory } from './shared-memory
 import type { Supervisor } from './supervisor.ts';
 import { groupsOfLog, isWhole, type Topology, workerOfGroup } from './topology.ts';
 
-/** Where the replicas of this process live; the paths are empty where logs are volatile. */
+/** Where the local replicas store their data. The paths are empty if logs are volatile. */
 export interface ReplicaDirectories {
   clusterId: number;
-  /** The part of a key within `{…}` decides on its shard; false for directories that were made before that. */
+  /** True if a key's hash tag decides its shard. False for directories created before hash tags existed. */
   routesByTag: boolean;
   logDirectory(replica: number, log: number): string;
   snapshotDirectory(replica: number): string;
-  /** The replica's logs must say that they forgot, before anything is voted. */
+  /** True if the replica has lost its state. Its logs must record that before it votes. */
   isForgotten(replica: number): boolean;
-  /** Ids of the first epoch's members, where they are others now; empty where the replica joined later. */
+  /** The node ids of the first epoch's members, if membership has changed since. Empty if the replica joined later. */
   firstMembers?: readonly number[];
-  /** Its directory may be an old copy, or stands in the place of a lost one (I24). */
+  /** True if the replica's directory may be a stale copy, or replaces a lost one (I24). */
   isInDoubt(replica: number): boolean;
-  /** Others know later answers of it (S12); absent where all replicas are at hand at the start. */
+  /**
+   * True if peers know of later responses from this replica, so it was rolled back (S12). Absent if all replicas are
+   * local.
+   */
   isRefuted?(replica: number): boolean;
-  /** Where a log must end at least (T18); 0 = not known. */
+  /** The position that a log must reach at least (T18), or 0 if it is unknown. */
   endOf(replica: number, log: number): number;
-  /** Every group of the replica holds what the others know: its doubt is over. */
+  /** Marks the replica as verified, once each of its groups has caught up with its peers. */
   trust(replica: number): void;
   standing?(): WorkerData['standing'];
   lock: WorkerData['lock'];
 }
 
-/** The lanes that are open now. */
+/** Returns the lanes that are currently open. */
 type LanesOf = (replica: number, group: number) => LaneData[];
 
 export class WorkerDataFactory {
@@ -97,7 +100,7 @@ export class WorkerDataFactory {
     };
   }
 
-  /** The workers are told from now on of who should lead, and may. */
+  /** Starts telling the workers which member should lead, and whether they may lead. */
   lead(workers: Supervisor, warn: (text: string) => void): void {
     this.leading.begin({
       post: (replica, group, message) => workers.slot(replica, workerOfGroup(group, this.topology)).post(message),
@@ -105,7 +108,7 @@ export class WorkerDataFactory {
     });
   }
 
-  /** The workers of a replica as the transport worker sees them. */
+  /** Describes the workers of a replica to the transport worker. */
   transported(replica: number): TransportWorker[] {
     const groups = Array.from({ length: this.config.shards }, (_, group) => group);
     return this.memory.workers[replica].map(({ block }, workerIndex) => ({

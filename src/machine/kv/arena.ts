@@ -1,11 +1,9 @@
 /**
- * The memory of the kv store's blocks: pages of words that are added one by one and never move, so that growing copies nothing. Blocks
- * have the sizes of their classes and lie within one page; released ones are used again.
+ * Allocates the blocks of the kv store from pages of words. Full-size pages never move, so growth copies nothing. A
+ * block has the size of its class and lies within one page. Released blocks are reused, and when much memory is idle in
+ * other size classes, adjacent free blocks are merged into extents before the arena grows.
  *
- * When much memory is idle in other size classes, adjacent free blocks are merged into extents before the arena grows.
- *
- *   address = page << ARENA_PAGE_BITS | word in the page; the first line stays unused, so that address 0 can mean none
- *
+ *   address = page << ARENA_PAGE_BITS | word in the page      (the first 16 words are unused, so 0 means no block)
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -13,13 +11,13 @@ import { BLOCK_ALIGNMENT, CLASS_MIN, CLASSES, classWords, FINE_CLASSES } from '.
 import { CopyOnWriteView } from './copy-on-write.ts';
 import { type ExtentMemory, FreeExtents, markFree } from './free-extents.ts';
 
-/** 2 MiB: the block of a largest key and value. */
+/** A page has 2 MiB, which holds the largest key and value. */
 export const ARENA_PAGE_BITS = 19;
 export const ARENA_PAGE_WORDS = 1 << ARENA_PAGE_BITS;
 export const ARENA_PAGE_MASK = ARENA_PAGE_WORDS - 1;
-/** The only page of a small arena is smaller, and doubles. */
+/** The first page starts at this size and doubles until it is a full page. */
 const FIRST_WORDS_MIN = 1 << 14;
-/** A block's address is a positive word: 8 GiB. */
+/** Addresses are positive 32-bit word indexes, which limits the arena to 8 GiB. */
 const PAGES_MAX = 1 << (31 - ARENA_PAGE_BITS);
 const FIRST_BLOCK = 1 << CLASS_MIN;
 /** Free blocks are merged once they hold this many words and an eighth of the arena. */
@@ -28,15 +26,17 @@ const IDLE_WORDS_MIN = 1 << 16;
 export class KvArena implements ExtentMemory {
   readonly pages: Int32Array[] = [new Int32Array(FIRST_WORDS_MIN)];
   end = FIRST_BLOCK;
-  /** First free block of each size; word 1 of a free block names the next. */
+  /** The first free block of each size class. Word 1 of a free block links to the next. */
   readonly #free = new Int32Array(FINE_CLASSES);
   /** Words in the lists of `#free`, without those that came with an image. */
   #idle = 0;
   readonly #extents = new FreeExtents(this);
-  /** The view that is being read. */
+  /** The copy-on-write view of a snapshot in progress. */
   #frozen: CopyOnWriteView | undefined;
 
-  /** Which part of the memory that there can be is used, 0 to 1. Released blocks count: their sizes may not be those that are wanted. */
+  /**
+   * The used share of the address space, from 0 to 1. Released blocks count, because they may not fit later requests.
+   */
   get share(): number {
     return this.end / (PAGES_MAX * ARENA_PAGE_WORDS);
   }
@@ -90,21 +90,21 @@ export class KvArena implements ExtentMemory {
     page[(address & ARENA_PAGE_MASK) + 1] = next;
   }
 
-  /** The rest of the last page becomes free blocks: the next block does not fit it. */
+  /** Releases the rest of the last page as free blocks, because the next block does not fit in it. */
   #closePage(): void {
     const pageEnd = (this.end | ARENA_PAGE_MASK) + 1;
     this.#reach(pageEnd);
-    // What is left before the next place of a smallest block is none.
+    // Words before the next multiple of the smallest block size are skipped.
     this.end = (this.end + FIRST_BLOCK - 1) & -FIRST_BLOCK;
     while (this.end < pageEnd) {
-      // The largest block that may begin here: addresses of blocks are multiples of the smallest size.
+      // This is the largest power of two that the address is aligned to.
       const sizeClass = 31 - Math.clz32(this.end & -this.end);
       this.release(this.end, sizeClass);
       this.end += 1 << sizeClass;
     }
   }
 
-  /** Makes the words below `end` exist. */
+  /** Grows the pages until they cover all addresses below `end`. */
   #reach(end: number): void {
     const last = this.pages.length - 1;
     const first = this.pages[0] as Int32Array;
@@ -129,13 +129,13 @@ export class KvArena implements ExtentMemory {
     this.#idle += classWords(sizeClass);
   }
 
-  /** `count` words from `block` on are about to change. */
+  /** Must be called before `count` words at `block` change, so that a snapshot can copy them. */
   keep(block: number, count: number): void {
     if (this.#frozen !== undefined)
       this.#frozen.keep(this.pages[block >>> ARENA_PAGE_BITS] as Int32Array, block, count);
   }
 
-  /** A view of all words as of now; it replaces an earlier one. */
+  /** Starts a copy-on-write view of the arena, replacing any earlier view. */
   freeze(unit: Int32Array): CopyOnWriteView {
     this.#frozen = new CopyOnWriteView(this.pages.slice(), ARENA_PAGE_BITS, this.end, unit);
     return this.#frozen;
@@ -154,7 +154,7 @@ export class KvArena implements ExtentMemory {
     return this.#free.slice(0, CLASSES);
   }
 
-  /** Becomes an arena with these free blocks, whose words `fill` brings from address 0 on. */
+  /** Empties the arena and takes the free lists of an image. `fill` then loads its words from address 0. */
   clear(free: Int32Array): void {
     this.pages.length = 1;
     this.pages[0] = new Int32Array(FIRST_WORDS_MIN);
@@ -166,7 +166,9 @@ export class KvArena implements ExtentMemory {
     this.end = 0;
   }
 
-  /** The next words of an image, within one page: pages come as they are needed, since hundreds at once take a tenth of a second. */
+  /**
+   * Appends words of an image, within one page. Pages are allocated on demand, because hundreds at once take 100 ms.
+   */
   fill(at: number, words: Int32Array): void {
     assert(at === this.end, 'an image fills an arena in order');
     this.end = at + words.length;

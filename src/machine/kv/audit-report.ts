@@ -1,9 +1,8 @@
 /**
- * What an audit machine tells of the clients that it applied commands of, and how it is asked.
+ * The report of the audit machine, which describes the commands that it applied for each client. The query is the
+ * single byte REPORT_QUERY. The reply is:
  *
- * Query: one byte, REPORT. Reply:
- *
- *   0   clients (words)    4   commands whose number was not the next one
+ *   0   number of clients  4   commands that were out of order
  *   8   per client: CLIENT | 0 | COUNT (2) | LAST_NUMBER (2) | DIGEST | 0     (32 bytes)
  */
 import { fromWords } from '../../base/bits.ts';
@@ -21,7 +20,7 @@ export interface AuditedClient {
 }
 
 export interface AuditReport {
-  /** Commands whose number was not the one after the last, over all clients. */
+  /** Commands of any client whose number did not follow the previous one. */
   outOfOrder: number;
   clients: AuditedClient[];
 }
@@ -47,8 +46,8 @@ export function decodeReport(reply: Uint8Array): AuditReport {
 }
 
 /**
- * The order-sensitive digest that client and replica compute alike over a client's commands, after one more of them:
- * `length` bytes (a multiple of 4 counts; the rest is ignored) from word `word` on.
+ * Adds a command to the order-sensitive digest that client and replica both compute. It covers the whole words within
+ * `length` bytes, starting at `word`.
  */
 export function mixDigest(digest: number, words: Int32Array, word: number, length: number): number {
   let hash = digest ^ length;

@@ -1,9 +1,8 @@
 /**
- * A kv machine that can prove what it applied: every command carries client and number; per client it keeps a count and an
- * order-sensitive digest, so that a command lost, doubled or reordered shows.
+ * A kv machine that can prove what it applied. Every command carries a client and a number, and the machine keeps a
+ * count and an order-sensitive digest per client, which reveal a lost, duplicated or reordered command.
  *
  *   0   CLIENT      4   0      8   NUMBER (2)      16   a kv command
- *
  * @hot
  */
 
@@ -14,9 +13,9 @@ import { mixDigest, REPORT_CLIENT_WORDS, REPORT_HEADER_WORDS, REPORT_QUERY } fro
 import { KvMachine } from './machine.ts';
 
 export const AUDIT_HEADER_BYTES = 16;
-/** Chunks of an image before those of the kv machine. */
+/** The number of image chunks that precede those of the kv machine. */
 export const AUDIT_CHUNKS = 5;
-/** Clients at most; commands of further ones are applied but not audited, and count as out of order. */
+/** Commands of clients beyond this limit are applied but not audited, and count as out of order. */
 const CLIENTS_MAX = 4096;
 
 export class AuditMachine implements StateMachine {
@@ -92,7 +91,7 @@ export class AuditMachine implements StateMachine {
     }
   }
 
-  /** Its own 115 KB copied as of the call; the kv machine's part is a view. */
+  /** Copies the audit state (115 KB) at once. The kv machine's part is a copy-on-write view. */
   snapshot(): Iterable<Uint8Array> {
     const own = [this.#ids, this.#counts, this.#numbers, this.#digests].map(
       (part) => new Uint8Array(part.slice().buffer),

@@ -1,11 +1,11 @@
 /**
- * How a key lies in the kv store's arena: one block with its header, key, value and, where it has one, its expiry.
+ * The layout of a key in the arena: one block with a header, the key, the value and an optional expiry.
  *
- *   block  | SIZES | VALUE_LENGTH | REVISION ×2 | key words | value words | … | EXPIRY ×2 where it EXPIRES |
- *   SIZES  | EXPIRES, 1 bit | key length | size class, 8 bits |           the expiry stands in the block's last two words
+ *   block  | SIZES | VALUE_LENGTH | REVISION ×2 | key words | value words | … | EXPIRY ×2, if EXPIRES is set |
+ *   SIZES  | EXPIRES, 1 bit | key length | size class, 8 bits |
  *
- * Size classes below 32 are powers of two, the only ones that images of version 2 know; those above lie between them.
- *
+ * Size classes below 32 are powers of two, and images of version 2 support only these. Higher classes are the sizes
+ * between them.
  * @hot
  */
 
@@ -23,19 +23,19 @@ export const EXPIRY_WORDS = 2;
 export const CLASS_MIN = 4;
 /** Classes that are powers of two. */
 export const CLASSES = 32;
-/** All classes: three more behind each power. */
+/** The number of all classes, including three between each pair of powers of two. */
 export const FINE_CLASSES = 4 * CLASSES;
-/** Blocks begin at multiples of so many words. */
+/** Block addresses are multiples of this many words. */
 export const BLOCK_ALIGNMENT = 4;
 
-/** Words of a block of this class. */
+/** The size of a class in words. */
 export function classWords(sizeClass: number): number {
   if (sizeClass < CLASSES) return 1 << sizeClass;
   const fine = sizeClass - CLASSES;
   return ((4 + (fine & 3)) << (fine >> 2)) >> 2;
 }
 
-/** The smallest class for so many words; powers of two only, unless `isFine`. */
+/** The smallest class that holds `words`. It is a power of two unless `isFine` is set. */
 export function classOf(words: number, isFine: boolean): number {
   const power = Math.max(CLASS_MIN, 32 - Math.clz32(words - 1));
   if (!isFine || power === CLASS_MIN) return power;
@@ -46,7 +46,7 @@ export function classOf(words: number, isFine: boolean): number {
   return power;
 }
 
-/** Word of a block at which its expiry stands. */
+/** The offset of the expiry, which occupies the last two words of a block. */
 export function expiryWord(sizes: number): number {
   return classWords(sizes & CLASS_MASK) - EXPIRY_WORDS;
 }
@@ -55,14 +55,14 @@ export function blockWords(keyLength: number, valueLength: number): number {
   return BLOCK_HEADER_WORDS + ((keyLength + 3) >> 2) + ((valueLength + 3) >> 2);
 }
 
-/** The first `count` bytes of a word, the rest zero. */
+/** Keeps the first `count` bytes of a word and zeroes the rest. */
 export function lastWord(word: number, count: number): number {
   return word & ((1 << (8 * count)) - 1);
 }
 
 /**
- * Order of two keys by their bytes; below 0 where the first comes first. The second one is followed by zeros up to a whole word, the first
- * by anything.
+ * Compares two keys bytewise and returns a negative number if the first sorts first. The second key must be padded with
+ * zeros to a whole word; the first need not be.
  */
 export function compareKeys(
   words: Int32Array,
@@ -84,7 +84,7 @@ export function compareKeys(
   return one === other ? length - otherLength : compareWords(one, other);
 }
 
-/** By their first byte that differs. */
+/** Compares two unequal words by their first differing byte. */
 function compareWords(one: number, other: number): number {
   const shift = (31 - Math.clz32((one ^ other) & -(one ^ other))) & 24;
   return ((one >>> shift) & 0xff) - ((other >>> shift) & 0xff);

@@ -1,6 +1,6 @@
 /**
- * The ready-made kv machine as it is loaded: in native code where the addon is, in TypeScript elsewhere. Replies, digests and images of both are equal byte
- * by byte, so replicas of either kind go together.
+ * Creates the built-in kv machine: in C++ if the addon is loaded, otherwise in TypeScript. Both produce identical
+ * replies, digests and images, so one group can mix them.
  */
 import type { MachineOptions, StateMachine } from '../../api/state-machine.ts';
 import { emptyCommand, emptyReply } from '../command-batch.ts';

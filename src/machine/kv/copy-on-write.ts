@@ -1,24 +1,23 @@
 /**
- * A view of words as they were at one moment, read unit by unit while they change. Before a line that is not read yet changes for the
- * first time, its old words are kept aside; reading a unit puts them back in place and gives their room to the next lines.
+ * A point-in-time view of memory that is read unit by unit while the memory changes. An unread line is copied before
+ * its first change. Reading a unit overlays these copies and frees their space.
  *
- *   words   | read: changes freely │ not read yet: keep(line) before its first change                |
- *           0                   cursor                                                              end
- *   kept    line ─▶ line ─▶ …   per unit, in slabs that are used again
+ *   words   | read: may change freely | unread: keep(line) before its first change |
+ *           0                      cursor                                         end
+ *   kept    line ─▶ line ─▶ …   one list per unit, in reusable slabs
  *
- * Costs nothing at the start but a bit per line (1/512 of the words), and later 72 bytes per kept line of 64: at most the words
- * that are overwritten while the view is read, once each.
- *
+ * The initial cost is one bit per line (1/512 of the memory). Each 64-byte line that is overwritten before it is read
+ * costs 72 bytes more.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
 
-/** Words of one line: a processor's cache line, and the smallest block of the kv store. */
+/** A line is as large as a CPU cache line and as the smallest block. */
 const LINE_BITS = 4;
 const LINE_WORDS = 1 << LINE_BITS;
-/** Words of one unit: copied at once, in some 30 us. */
+/** A unit is copied in one step, which takes about 30 us. */
 export const UNIT_WORDS = 1 << 16;
-/** Lines of one slab. */
+/** A slab holds 2^SLAB_BITS lines. */
 const SLAB_BITS = 12;
 const SLAB_LINES = 1 << SLAB_BITS;
 const NONE = -1;
@@ -27,22 +26,22 @@ export class CopyOnWriteView {
   readonly #pages: readonly Int32Array[];
   readonly #pageBits: number;
   readonly #end: number;
-  /** A bit per line that is kept. */
+  /** One bit per line, set once the line has been copied. */
   readonly #isKept: Int32Array;
-  /** First kept line of each unit. */
+  /** The first copied line of each unit. */
   readonly #heads: Int32Array;
   readonly #unit: Int32Array;
   #cursor = 0;
   #slabs: Int32Array[] = [];
-  /** Per kept line: the next one of its unit, and where it stood. */
+  /** For each copied line, the next one in its unit and its original address. */
   #links: Int32Array[] = [];
   #places: Int32Array[] = [];
   #free = NONE;
-  /** Lines kept now, and at most at once so far. */
+  /** The current and the peak number of copied lines. */
   kept = 0;
   keptMost = 0;
 
-  /** The words [0, end) of pages of 2^pageBits words each; `unit` is where units are read into. */
+  /** Views the words [0, end) of pages of 2^pageBits words. `read` writes into `unit`. */
   constructor(pages: readonly Int32Array[], pageBits: number, end: number, unit: Int32Array) {
     assert(unit.length === UNIT_WORDS && end % LINE_WORDS === 0, 'a view has whole lines and room for a unit');
     this.#pages = pages;
@@ -57,7 +56,10 @@ export class CopyOnWriteView {
     return this.#cursor >= this.#end;
   }
 
-  /** The `count` words from `from` on, which stand in `page`, are about to change. A page that took another's place is none of the view's. */
+  /**
+   * Must be called before `count` words at `from` in `page` change. A page that replaced one of the view's pages is
+   * ignored.
+   */
   keep(page: Int32Array, from: number, count: number): void {
     const end = from + count < this.#end ? from + count : this.#end;
     if (end <= this.#cursor || this.#pages[from >>> this.#pageBits] !== page) return;
@@ -90,7 +92,7 @@ export class CopyOnWriteView {
     if (this.kept > this.keptMost) this.keptMost = this.kept;
   }
 
-  /** One slab more, its lines free. */
+  /** Adds a slab of free lines. */
   #grow(): void {
     const base = this.#slabs.length << SLAB_BITS;
     const links = new Int32Array(SLAB_LINES);
@@ -101,7 +103,7 @@ export class CopyOnWriteView {
     this.#free = base;
   }
 
-  /** Reads the next unit as it was into the unit memory; returns how many words. */
+  /** Reads the original contents of the next unit and returns their length in words. */
   read(): number {
     const from = this.#cursor;
     assert(from < this.#end, 'there is a unit to read');
@@ -114,7 +116,7 @@ export class CopyOnWriteView {
     return count;
   }
 
-  /** Puts the kept lines of the unit at `from` back, and frees their room. */
+  /** Overlays the copied lines of the unit at `from` and frees them. */
   #restore(from: number): void {
     const unit = from / UNIT_WORDS;
     let id = this.#heads[unit];

@@ -1,6 +1,6 @@
 /**
- * Whole numbers as decimal digits in words: what a counter of the kv machine holds, so that text and JSON read it as it is.
- *
+ * Reads and writes integers as decimal text. Counters are stored this way so that the text and JSON codecs can read
+ * them.
  * @hot
  */
 
@@ -9,10 +9,10 @@ import { byteAt, setByte } from './block.ts';
 const MINUS = 45;
 const ZERO = 48;
 const DIGITS_MAX = 16;
-/** Sign and digits. */
+/** Room for a sign and 19 digits. */
 export const DECIMAL_WORDS = 5;
 
-/** The number in `length` bytes from word `at` on: a minus or none, and 1 to 16 digits; NaN for anything else, and beyond 2^53. */
+/** Parses an optional minus sign and 1 to 16 digits. Returns NaN for any other text or an unsafe integer. */
 export function readDecimal(words: Int32Array, at: number, length: number): number {
   const isNegative = length > 0 && byteAt(words, at, 0) === MINUS;
   const first = isNegative ? 1 : 0;
@@ -27,7 +27,7 @@ export function readDecimal(words: Int32Array, at: number, length: number): numb
   return isNegative ? 0 - number : number;
 }
 
-/** Writes a whole number within 2^53 into DECIMAL_WORDS words; returns how many bytes it takes. */
+/** Writes a safe integer into DECIMAL_WORDS words and returns its length in bytes. */
 export function writeDecimal(number: number, words: Int32Array, at: number): number {
   for (let i = 0; i < DECIMAL_WORDS; i++) words[at + i] = 0;
   let rest = Math.abs(number);

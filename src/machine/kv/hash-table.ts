@@ -1,11 +1,11 @@
 /**
- * Keys and values in flat memory: an open-addressing table over blocks of an arena of words. Nothing is allocated per operation; the
- * table doubles when it is full, the arena grows by pages. A small key and value fit one cache line.
+ * Stores keys and values in flat memory: an open-addressing hash table that points to blocks in an arena
+ * (machine/kv/block). Operations allocate nothing, except when the table doubles or the arena adds a page. A small
+ * entry fits one cache line.
  *
- *   table  | hash, block | hash, block | …          block 0 = free, -1 = was removed                block: machine/kv/block
+ *   table  | hash, block | hash, block | …          block 0 = free slot, -1 = tombstone
  *
- * The same blocks stand in two orders: by key, and those that expire by expiry and key. A value that is overwritten touches neither.
- *
+ * The blocks are also in ordered indexes, by key and by expiry. Overwriting a value in place changes no index.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -33,9 +33,9 @@ import { OrderedIndex } from './ordered-index.ts';
 import { SearchKey } from './search-key.ts';
 
 const TABLE_MIN = 1 << 12;
-/** Bits of an address in the table when it is looked at as one page. */
+/** A copy-on-write view treats the table as one page with this many address bits. */
 const TABLE_PAGE_BITS = 31;
-/** Words of a processor's cache line. */
+/** The size of a CPU cache line in words. */
 const LINE_WORDS = 16;
 /** Blocks up to this size do not shrink with their value. */
 const SMALL_WORDS = 64;
@@ -52,17 +52,19 @@ export class KvHashTable {
   readonly #arena = new KvArena();
   readonly #pages = this.#arena.pages;
   readonly #touched = new Int32Array(PREFETCH_COMMANDS_MAX);
-  /** The view of the table that is being read. */
+  /** The copy-on-write view of a snapshot in progress. */
   #frozen: CopyOnWriteView | undefined;
   readonly #sought = new SearchKey(this.#pages);
-  /** All blocks by key, and those that expire by expiry and key. */
+  /** `keys` orders all blocks by key. `expiries` orders those with a TTL by expiry, then key. */
   readonly keys = new OrderedIndex();
   readonly expiries = new OrderedIndex();
   /** Blocks with a negative expiry, by expiry and key: calendar dates first, then the keys of each lease. */
   readonly bound = new OrderedIndex();
-  /** Hears of each block before it changes or goes. */
+  /** Is notified before a block changes or is removed. */
   watcher: BlockWatcher | undefined;
-  /** Sizes between the powers of two are used: images of version 2 cannot hold them. */
+  /**
+   * Enables size classes between the powers of two and the merging of free blocks. Images of version 2 support neither.
+   */
   isFine = false;
   count = 0;
 
@@ -70,12 +72,12 @@ export class KvHashTable {
     return this.#arena.share;
   }
 
-  /** The words among which a block stands; it begins at word `block & ARENA_PAGE_MASK`. */
+  /** The page that contains a block, which starts at word `block & ARENA_PAGE_MASK`. */
   page(block: number): Int32Array {
     return this.#pages[block >>> ARENA_PAGE_BITS] as Int32Array;
   }
 
-  /** Hash of `length` key bytes from word `at` on; bytes behind the key in its last word do not count. */
+  /** Hashes the `length` bytes at word `at`, ignoring the padding of the last word. */
   hash(words: Int32Array, at: number, length: number): number {
     let hash = length;
     const whole = length >> 2;
@@ -86,7 +88,7 @@ export class KvHashTable {
     return hash ^ (hash >>> 13);
   }
 
-  /** Block of a key, or 0. */
+  /** The block of a key, or 0. */
   find(words: Int32Array, at: number, length: number, hash: number): number {
     const table = this.#table;
     for (let slot = hash & this.#mask; ; slot = (slot + 1) & this.#mask) {
@@ -108,8 +110,8 @@ export class KvHashTable {
   }
 
   /**
-   * Touches what `find` of these hashes will read first. Each loop is short and its loads independent, so that the processor has
-   * many cache misses in flight where `find` alone waits for one after the other.
+   * Prefetches the memory that `find` will read for these hashes. The loads in each loop are independent, so the CPU
+   * overlaps cache misses that `find` would take one at a time.
    */
   touch(hashes: Int32Array, count: number): void {
     const table = this.#table;
@@ -129,7 +131,7 @@ export class KvHashTable {
     blocks[0] = sum;
   }
 
-  /** Makes a block for a new key, with room for a value of `valueLength` bytes; returns it. */
+  /** Creates and returns the block of a new key, with space for `valueLength` bytes. */
   insert(words: Int32Array, at: number, length: number, hash: number, valueLength: number): number {
     if (2 * (this.#used + 1) > this.#mask) this.#rehash();
     const block = this.#allocate(length, valueLength, 0);
@@ -145,12 +147,12 @@ export class KvHashTable {
     return block;
   }
 
-  /** Sets the place in the order of keys to the first one that does not come before this key; true where it is there. */
+  /** Moves the cursor of `keys` to the first key at or after this one. Returns true on an exact match. */
   seekKey(words: Int32Array, at: number, length: number): boolean {
     return this.keys.seek(this.#sought.key(words, at, length));
   }
 
-  /** Word of its page at which the block's value begins. */
+  /** The word of its page at which a block's value starts. */
   valueAt(block: number): number {
     return (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS + ((this.keyLength(block) + 3) >> 2);
   }
@@ -171,7 +173,7 @@ export class KvHashTable {
     return fromWords(this.#word(block, REVISION_WORD), this.#word(block, REVISION_WORD + 1));
   }
 
-  /** Of a block that was inserted or resized for this change. */
+  /** The block must have been inserted or resized for this change, so that a snapshot has copied it. */
   setRevision(block: number, revision: number): void {
     const own = this.page(block);
     const at = (block & ARENA_PAGE_MASK) + REVISION_WORD;
@@ -179,7 +181,7 @@ export class KvHashTable {
     own[at + 1] = highWord(revision);
   }
 
-  /** Log time at which the key goes, 0 = never. */
+  /** The stored expiry: a log time, 0 for none, or a negative number for a lease or a calendar date. */
   expiry(block: number): number {
     const sizes = this.#word(block, SIZES_WORD);
     if ((sizes & EXPIRES) === 0) return 0;
@@ -187,7 +189,7 @@ export class KvHashTable {
     return fromWords(this.#word(block, at), this.#word(block, at + 1));
   }
 
-  /** Sets or, with 0, takes away the expiry; returns the block, which may have moved. */
+  /** Sets the expiry, or removes it if `timeMs` is 0. Returns the block, which may have moved. */
   setExpiry(block: number, hash: number, timeMs: number): number {
     this.watcher?.beforeChange(block);
     const before = this.expiry(block);
@@ -227,7 +229,7 @@ export class KvHashTable {
     return block !== 0 && this.expiry(block) === expiry ? block : 0;
   }
 
-  /** Gives the block room for `valueLength` bytes and sets the length; returns the block, which may have moved and may now be changed. */
+  /** Sets the value length and prepares the block for writing. Returns the block, which may have moved. */
   resize(block: number, hash: number, valueLength: number): number {
     this.watcher?.beforeChange(block);
     const expires = (this.#word(block, SIZES_WORD) & EXPIRES) !== 0;
@@ -237,7 +239,7 @@ export class KvHashTable {
     return room;
   }
 
-  /** The block is about to change. */
+  /** Lets a snapshot copy the block before it changes. */
   #keep(block: number): void {
     this.#arena.keep(block, classWords(this.#word(block, SIZES_WORD) & CLASS_MASK));
   }
@@ -297,7 +299,7 @@ export class KvHashTable {
     this.#setSlot(slot, hash, block);
   }
 
-  /** Doubles the table, or only clears removed slots out of it. A view of the old one goes on undisturbed. */
+  /** Rebuilds the table without tombstones, doubling it if needed. A view of the old table stays valid. */
   #rehash(): void {
     const old = this.#table;
     const slots = 4 * this.count > this.#mask ? 2 * (this.#mask + 1) : this.#mask + 1;
@@ -322,7 +324,7 @@ export class KvHashTable {
 
   // --- snapshots ----------------------------------------------------------------------------------------------------
 
-  /** Freezes a view of everything as of now, to be read while it changes; an earlier view is given up. */
+  /** Starts a copy-on-write view of the whole store and abandons any earlier view. */
   freeze(): KvView {
     const unit = new Int32Array(UNIT_WORDS); // reason: snapshots are not on the hot path
     const arena = this.#arena.freeze(unit);
@@ -332,19 +334,19 @@ export class KvHashTable {
     return { header, free: this.#arena.freeBlocks(), table, arena, unit }; // reason: as above
   }
 
-  /** Lines of 64 bytes that the view being read keeps aside. */
+  /** The number of 64-byte lines that the current view has copied. */
   get linesKept(): number {
     return this.#frozen === undefined ? 0 : this.#frozen.kept + this.#arena.linesKept;
   }
 
-  /** The view was read or is of no use any more; one that another took the place of is let be. */
+  /** Ends a view, unless a newer one has replaced it. */
   thaw(view: KvView): void {
     if (this.#frozen !== view.table) return;
     this.#frozen = undefined;
     this.#arena.thaw();
   }
 
-  /** Becomes empty, with room for a view's words: `fillTable` and `fillArena` bring them. Returns how many there are of either. */
+  /** Empties the store for an image of version 2. Returns how many words `fillTable` and `fillArena` must then load. */
   clear(header: Int32Array, free: Int32Array): { tableWords: number; arenaWords: number } {
     const [mask, used, end, count] = header as unknown as [number, number, number, number];
     assert(mask >= TABLE_MIN - 1 && (mask & (mask + 1)) === 0 && end >= 0, 'the image has a header');
@@ -368,7 +370,7 @@ export class KvHashTable {
     this.#arena.fill(at, words);
   }
 
-  /** Puts the blocks of `count` slots of a filled table from `slot` on into their orders; returns false at its end. */
+  /** Adds the blocks of `count` slots of a loaded table to the ordered indexes. Returns false after the last slot. */
   sort(slot: number, count: number): boolean {
     const end = slot + count < this.#mask + 1 ? slot + count : this.#mask + 1;
     for (let i = slot; i < end; i++) {
@@ -385,12 +387,12 @@ export class KvHashTable {
   }
 }
 
-/** Whoever needs blocks as they were: a view that is read in the order of keys. */
+/** Implemented by a snapshot that reads in key order and needs the old contents of blocks. */
 export interface BlockWatcher {
   beforeChange(block: number): void;
 }
 
-/** A store as it was: `table` and `arena` are read unit by unit into `unit`. */
+/** A point-in-time view of a store. `table` and `arena` are read unit by unit into `unit`. */
 export interface KvView {
   readonly header: Int32Array;
   readonly free: Int32Array;

@@ -1,10 +1,10 @@
 /**
- * The newest changes of a kv machine, for watches: a ring of words that grows to HISTORY_BYTES_MAX, then forgets its oldest changes. Layout of
- * a change: machine/kv/protocol/layout. Marks, one per 4 KiB, say which revision stands where, so that a watcher's place is found at once.
+ * The most recent changes of a kv machine, which watches read. The ring grows to HISTORY_BYTES_MAX and then drops its
+ * oldest changes. One mark per 4 KiB maps a revision to a position, so that a cursor is found by binary search.
+ * machine/kv/protocol/layout describes a change.
  *
- *   words   … | forgotten | change | change | change |          positions rise for ever; a word stands at its position modulo the capacity
- *                         head                       tail
- *
+ *   words   … | dropped | change | change | change |      positions only grow; the index is the position modulo the capacity
+ *                       head                       tail
  * @hot
  */
 
@@ -24,7 +24,7 @@ import {
 const WORDS_MAX = HISTORY_BYTES_MAX / 4;
 const WORDS_MIN = 1 << 10;
 const HEADER_WORDS = ENTRY_HEADER_BYTES / 4;
-/** Words between two marks. */
+/** The minimum distance between two marks, in words. */
 const MARK_WORDS = 1 << 10;
 const MARKS = 2 * (WORDS_MAX / MARK_WORDS);
 
@@ -33,14 +33,14 @@ export class KvHistory {
   #mask = WORDS_MIN - 1;
   #head = 0;
   #tail = 0;
-  /** Positions and revisions of changes at least MARK_WORDS apart; ring of marks [#firstMark, #marks). */
+  /** The position and revision of each mark, in a ring that spans [#firstMark, #marks). */
   readonly #places = new Float64Array(MARKS);
   readonly #revisions = new Float64Array(MARKS);
   #firstMark = 0;
   #marks = 0;
   /** A contiguous copy of a key, which may wrap around in the ring. */
   readonly #key = new Int32Array(KEY_BYTES_MAX / 4);
-  /** Revision of the last change that was forgotten; changes after it are known. */
+  /** The revision of the last dropped change. All later changes are available. */
   floor: number;
 
   constructor(floor: number) {
@@ -51,7 +51,7 @@ export class KvHistory {
     return 4 * (this.#tail - this.#head);
   }
 
-  /** A change of a key, which stands in `words` with its value behind it. */
+  /** Appends a change whose key and value are both in `words`. */
   add(
     kind: number,
     revision: number,
@@ -82,7 +82,7 @@ export class KvHistory {
     this.#words[position & this.#mask] = word;
   }
 
-  /** Bytes of the word behind the first `count` are none of the value's. */
+  /** Zeroes the padding after the first `count` bytes of a word. */
   #clearBehind(position: number, count: number): void {
     this.#words[position & this.#mask] = this.#words[position & this.#mask] & ((1 << (8 * count)) - 1);
   }
@@ -94,7 +94,7 @@ export class KvHistory {
     this.#marks += 1;
   }
 
-  /** Makes room for so many words: the ring grows, or the oldest changes go. */
+  /** Makes space for `count` words by growing the ring or dropping the oldest changes. */
   #reserve(count: number): void {
     assert(count <= WORDS_MAX, 'a change fits the history');
     while (this.#tail - this.#head + count > WORDS_MAX) this.#forget();
@@ -116,7 +116,7 @@ export class KvHistory {
     return fromWords(this.#words[(position + 2) & this.#mask], this.#words[(position + 3) & this.#mask]);
   }
 
-  /** Words of the change at a position. */
+  /** The size in words of the change at a position. */
   #sizeAt(position: number): number {
     const keyLength = this.#words[position & this.#mask] >>> 8;
     const valueLength = this.#words[(position + 1) & this.#mask];
@@ -137,7 +137,9 @@ export class KvHistory {
     return at;
   }
 
-  /** Answers the changes after a revision, without the first `skip` of them, as far as they fit. The caller writes the head of the answer. */
+  /**
+   * Writes as many changes after a revision as fit, omitting the first `skip`. The caller writes the head of the reply.
+   */
   read(after: number, skip: number, reply: Reply): void {
     const room = reply.capacity < RANGE_BYTES_MAX ? reply.capacity : RANGE_BYTES_MAX;
     let at = this.#seek(after);
@@ -208,19 +210,19 @@ export class KvHistory {
     for (let i = 0; i < count; i++) target[to + i] = this.#words[(position + i) & this.#mask];
   }
 
-  /** All of it in one piece, for an image. */
+  /** Copies the whole history into one array, for an image. */
   copy(): Int32Array {
     const all = new Int32Array(this.#tail - this.#head); // reason: snapshots are not on the hot path
     this.#copy(this.#head, all.length, all, 0);
     return all;
   }
 
-  /** Where the change at word `at` of a copy ends. */
+  /** The end of the change that starts at word `at` of such a copy. */
   static end(words: Int32Array, at: number): number {
     return at + HEADER_WORDS + (((words[at] >>> 8) + 3) >> 2) + ((words[at + 1] + 3) >> 2);
   }
 
-  /** Takes over whole changes of an image. */
+  /** Appends the changes in a chunk of an image. */
   load(words: Int32Array): void {
     for (let at = 0; at < words.length; at = KvHistory.end(words, at)) {
       const keyLength = words[at] >>> 8;

@@ -1,8 +1,9 @@
 /**
- * The image of an upgraded kv machine (version 3, machine/kv/protocol/layout): all keys in their order as of one moment, read chunk by chunk while they change.
- * A key that was not read yet is copied aside before its first change; reading merges the copies with what stands as it was.
+ * Writes and loads the image of an upgraded kv machine (versions 3 and 4 in machine/kv/protocol/layout). The image has
+ * all keys in order as of one moment, and is read chunk by chunk while commands continue. An unread key is copied aside
+ * before its first change, and reading merges these copies with the unchanged keys.
  *
- *   store   a b c │ d e f g …       aside   e as it was        next:  d from the store, e from aside, f from the store …
+ *   store   a b c │ d e f g …       aside   old e        next: d from the store, e from aside, f from the store …
  *                 last key read
  */
 import { fromWords, highWord } from '../../base/bits.ts';
@@ -26,18 +27,18 @@ const RECORD_WORDS = IMAGE_RECORD_BYTES / 4;
 export class KvImage implements BlockWatcher {
   readonly #store: KvHashTable;
   readonly #aside = new KvHashTable();
-  /** Keys with a later one have changed since. */
+  /** The revision at the start. A key with a higher one has changed since. */
   readonly #revision: number;
   readonly #head: Int32Array;
   readonly #history: Int32Array;
-  /** The last key that was read; nothing before the first one. */
+  /** The last key that was read; empty before the first. */
   #last: Int32Array = new Int32Array(0);
   #lastLength = 0;
-  /** The first key that may still stand as it did: what lies before it is read, aside, or newer. */
+  /** The first key that may be unchanged and unread. Earlier keys were read, copied aside or written later. */
   #next: Int32Array = new Int32Array(0);
   #nextLength = 0;
   #isStoreRead = false;
-  /** Bytes of blocks that are kept aside. */
+  /** The size of the blocks that are copied aside. */
   bytesKept = 0;
 
   constructor(records: KvRecords, history: KvHistory) {
@@ -97,7 +98,7 @@ export class KvImage implements BlockWatcher {
     }
   }
 
-  /** The next keys as they were; empty behind the last one. */
+  /** Reads the next chunk of keys. It is empty after the last key. */
   #read(): Uint8Array {
     const store = this.#store;
     const chunk = new Chunk();
@@ -122,7 +123,7 @@ export class KvImage implements BlockWatcher {
     return bytesOf(chunk.words, chunk.size);
   }
 
-  /** Where all has changed, each chunk would pass over all of it again. */
+  /** Records where to resume. Otherwise every chunk would scan all changed keys again. */
   #noteNext(): void {
     const block = this.#store.keys.block;
     this.#isStoreRead = block === 0;
@@ -131,7 +132,7 @@ export class KvImage implements BlockWatcher {
     this.#next = keyIn(this.#store, block);
   }
 
-  /** The next block from the store's place on that stands as it did. */
+  /** The next unchanged block at or after the store's cursor, or 0. */
   #nextUnchanged(): number {
     const { keys } = this.#store;
     for (let block = keys.block; block !== 0; block = keys.block) {
@@ -159,7 +160,7 @@ export class KvImage implements BlockWatcher {
     return compareKeys(one.page(own), key, one.keyLength(own), other.page(kept), otherKey, other.keyLength(kept)) < 0;
   }
 
-  /** Writes a key, which is then the last one that was read. */
+  /** Adds a key to the chunk and records it as the last one read. */
   #pass(store: KvHashTable, block: number, chunk: Chunk): void {
     this.#lastLength = store.keyLength(block);
     this.#last = keyIn(store, block);
@@ -172,7 +173,7 @@ function keyIn(store: KvHashTable, block: number): Int32Array {
   return store.page(block).slice(key, key + ((store.keyLength(block) + 3) >> 2));
 }
 
-/** Words of whole keys. */
+/** A chunk under construction, which holds whole keys only. */
 class Chunk {
   words = new Int32Array(2 * CHUNK_WORDS);
   size = 0;
@@ -200,7 +201,7 @@ function bytesOf(words: Int32Array, count: number): Uint8Array {
   return new Uint8Array(words.buffer, words.byteOffset, 4 * count);
 }
 
-/** Brings an image whose first chunk is `head` into empty records, chunk by chunk. */
+/** Loads an image into empty records and yields after each chunk. `head` is its first chunk. */
 export function* loadImage(records: KvRecords, head: Int32Array, next: () => Int32Array): Generator<void> {
   const history = records.upgrade(fromWords(head[4], head[5]));
   records.revision[0] = fromWords(head[2], head[3]);
@@ -214,7 +215,7 @@ export function* loadImage(records: KvRecords, head: Int32Array, next: () => Int
   for (let left = fromWords(head[8], head[9]); left > 0; yield) left -= loadKeys(records.store, next());
 }
 
-/** Returns how many there were. */
+/** Inserts the keys of a chunk and returns their number. */
 function loadKeys(store: KvHashTable, words: Int32Array): number {
   let count = 0;
   for (let at = 0; at < words.length; count++) {

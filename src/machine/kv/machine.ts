@@ -1,6 +1,6 @@
 /**
- * The ready-made key-value machine: put, get, delete, compare-and-swap and increment of one key (machine/kv/protocol/single-key); once it was upgraded also
- * commands of several operations, ranges and history (machine/kv/protocol/layout), which files of their own answer.
+ * The built-in key-value machine. This file applies the single-key commands (machine/kv/protocol/single-key) and
+ * dispatches the commands and queries that the upgrades add (machine/kv/protocol/layout).
  * @hot
  */
 
@@ -195,7 +195,7 @@ export class KvMachine implements StateMachine {
     this.prefetchBehind(0, words, payloads, count);
   }
 
-  /** Prefetch for commands that stand `header` bytes behind the payload's begin. */
+  /** Prefetches for commands that start `header` bytes into their payloads. */
   prefetchBehind(header: number, words: Int32Array, payloads: Int32Array, count: number): void {
     assert(count <= PREFETCH_COMMANDS_MAX, 'so many commands are announced at most');
     const hashes = this.#hashes;
@@ -209,7 +209,7 @@ export class KvMachine implements StateMachine {
     this.#store.touch(hashes, count);
   }
 
-  /** Get; of an upgraded machine also ranges and history. */
+  /** Answers a get and, after the first upgrade, the queries in machine/kv/protocol/layout. */
   query(query: Command, reply: Reply): void {
     const op = query.words[query.offset >> 2] & 0xff;
     if (this.#records.history !== undefined && op >= KV_ATOMIC) {
@@ -226,7 +226,7 @@ export class KvMachine implements StateMachine {
     this.#get(reply, isGone ? 0 : block);
   }
 
-  /** Finds the parts of a command; false when it is malformed. */
+  /** Parses a single-key command. Returns false if it is malformed. */
   #parse(command: Command): boolean {
     if (command.length < KV_HEADER_BYTES) return false;
     const word = command.offset >> 2;
@@ -243,7 +243,7 @@ export class KvMachine implements StateMachine {
     return true;
   }
 
-  /** Block of the command's key; an expired one is removed. */
+  /** The block of the command's key, or 0. An expired key is removed. */
   #live(command: Command): number {
     return this.#records.live(command.words, this.#keyWord, this.#keyLength, this.#hash, command.logTimeMs);
   }
@@ -293,7 +293,7 @@ export class KvMachine implements StateMachine {
     reply.length = KV_REPLY_BYTES + NUMBER_BYTES;
   }
 
-  /** The 8-byte number in a block; 0 for none. */
+  /** The 8-byte number in a block, or 0 if there is no block. */
   #numberOf(block: number): number {
     if (block === 0) return 0;
     const words = this.#store.page(block);
@@ -306,7 +306,7 @@ export class KvMachine implements StateMachine {
     if (block === 0) return;
     const length = this.#store.valueLength(block);
     reply.length = KV_REPLY_BYTES + length;
-    // A length beyond the capacity is answered with REPLY_TOO_LARGE; a throw here would stop the group for good.
+    // The applier turns a length above the capacity into REPLY_TOO_LARGE. Throwing here would stop the group.
     if (reply.length > reply.capacity) return;
     const words = this.#store.page(block);
     const from = this.#store.valueAt(block);
@@ -320,7 +320,7 @@ export class KvMachine implements StateMachine {
     if (block !== 0) this.#records.remove(block, this.#hash, CHANGE_DELETE);
   }
 
-  /** The key's block with room for a value of `length` bytes and the next revision; made when `found` is 0. */
+  /** Creates or resizes the key's block for `length` bytes and gives it the next revision. */
   #write(command: Command, found: number, length: number): number {
     const store = this.#store;
     const block =
@@ -351,8 +351,9 @@ export class KvMachine implements StateMachine {
   }
 
   /**
-   * A view as of the call, read piece by piece while commands go on. It costs the old contents of what is overwritten before it is read, and
-   * before the upgrade a bit per 64 bytes of state at once. The chunk given is valid until the next is asked for.
+   * Returns a point-in-time image that is read while commands continue. It costs a copy of whatever is overwritten
+   * before it is read and, before the first upgrade, one bit per 64 bytes of state. A chunk is valid until the next one
+   * is requested.
    */
   snapshot(): Iterable<Uint8Array> {
     const { history, revision } = this.#records;
@@ -402,9 +403,9 @@ export class KvMachine implements StateMachine {
 }
 
 const LINE_BYTES = 64;
-/** Slots of a restored table whose blocks are put in order at once: some milliseconds. */
+/** The number of restored slots that are indexed in one step, which takes a few milliseconds. */
 const SORTED_SLOTS = 1 << 12;
-/** Image of a machine that was not upgraded: the store's memory as it is. */
+/** The image version before the first upgrade: a dump of the store's memory. */
 export const DUMP_VERSION = 2;
 /** The first chunk: version, revision (2), the store's header (4), free blocks by size. */
 const HEADER_AT = 3;

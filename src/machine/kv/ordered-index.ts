@@ -1,20 +1,20 @@
 /**
- * Blocks in an order, for ranges and for what is due: a row of leaves with up to 256 blocks each. A search is a binary one over the leaves'
- * first blocks and then over one leaf; a new block moves what stands behind it in its leaf, a full leaf becomes two.
+ * A sorted index of blocks, used for ranges and expiries. It is an array of leaves with up to 256 blocks each. A search
+ * is a binary search over the leaves' first blocks and then within one leaf. An insertion shifts the rest of its leaf,
+ * and a full leaf splits.
  *
- *   leaves   [a c d …] [k l …] [p r s …]          place = leaf and index, left where `seek` found it
+ *   leaves   [a c d …] [k l …] [p r s …]          the cursor is a leaf and an index, set by `seek`
  *
- * Rejected: a tree of several levels. With 10 million keys the row has 60,000 leaves, and moving that row once per 128 new keys is cheaper than
- * another level of searching for each.
- *
+ * A deeper tree would be slower: 10 million keys need 60,000 leaves, and shifting that array once per 128 insertions
+ * costs less than another level in every search.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
 
-/** Blocks of a leaf: half of it moves for a new one, in some 20 ns. */
+/** The capacity of a leaf. An insertion shifts half of it on average, in about 20 ns. */
 export const LEAF_BLOCKS = 256;
 
-/** What is sought, as it compares to a block; below 0 where it comes first. */
+/** A search key. `compare` is negative if the key sorts before the block. */
 export interface Sought {
   compare(block: number): number;
 }
@@ -26,7 +26,7 @@ export class OrderedIndex {
   #index = 0;
   count = 0;
 
-  /** The first place whose block does not come before what is sought; true where they are equal. */
+  /** Moves the cursor to the first block at or after the key. Returns true on an exact match. */
   seek(sought: Sought): boolean {
     let low = 0;
     let high = this.#leaves.length;
@@ -58,13 +58,13 @@ export class OrderedIndex {
     this.#index = 0;
   }
 
-  /** Behind the last block. */
+  /** Moves the cursor past the last block. */
   last(): void {
     this.#leaf = this.#leaves.length - 1;
     this.#index = this.#sizes[this.#leaf];
   }
 
-  /** The block at the place, or the next one where it stands behind a leaf; 0 behind the last. */
+  /** The block at the cursor, or 0 at the end. A cursor past the end of a leaf advances to the next leaf. */
   get block(): number {
     if (this.#index < this.#sizes[this.#leaf]) return (this.#leaves[this.#leaf] as Int32Array)[this.#index];
     if (this.#leaf + 1 >= this.#leaves.length) return 0;
@@ -77,7 +77,7 @@ export class OrderedIndex {
     this.#index += 1;
   }
 
-  /** Goes one block back and returns it; 0 where there is none before. */
+  /** Moves the cursor back and returns that block, or 0 at the start. */
   previous(): number {
     if (this.#index === 0) {
       if (this.#leaf === 0) return 0;
@@ -88,14 +88,14 @@ export class OrderedIndex {
     return (this.#leaves[this.#leaf] as Int32Array)[this.#index];
   }
 
-  /** How many blocks stand before the place. */
+  /** The number of blocks before the cursor. */
   get rank(): number {
     let rank = this.#index;
     for (let leaf = 0; leaf < this.#leaf; leaf++) rank += this.#sizes[leaf];
     return rank;
   }
 
-  /** Puts a block at the place where `seek` did not find it. */
+  /** Inserts a block at the cursor, after a `seek` that found no match. */
   add(block: number): void {
     if (this.#sizes[this.#leaf] === LEAF_BLOCKS) this.#split();
     const leaf = this.#leaves[this.#leaf] as Int32Array;
@@ -106,7 +106,9 @@ export class OrderedIndex {
     this.count += 1;
   }
 
-  /** The full leaf becomes two; where it is the last one and grows at its end it stays full, so that keys that come in order take half the memory. */
+  /**
+   * Splits a full leaf. When appending to the last leaf it stays full, which halves the memory for sorted insertions.
+   */
   #split(): void {
     const leaf = this.#leaves[this.#leaf] as Int32Array;
     const isEnd = this.#leaf === this.#leaves.length - 1 && this.#index === LEAF_BLOCKS;
@@ -121,7 +123,7 @@ export class OrderedIndex {
     this.#index -= kept;
   }
 
-  /** Takes away the block at the place, which `seek` found. The place is then that of the next one. */
+  /** Removes the block that `seek` found and leaves the cursor on the next one. */
   drop(): void {
     const size = this.#sizes[this.#leaf];
     assert(this.#index < size, 'a block that is taken away was found');
@@ -139,7 +141,7 @@ export class OrderedIndex {
     if (size <= LEAF_BLOCKS / 4) this.#merge();
   }
 
-  /** An almost empty leaf goes into a neighbour with room: what is left after many deletions takes no more memory than before. */
+  /** Merges a nearly empty leaf with a neighbour, so that the index shrinks after deletions. */
   #merge(): void {
     const leaf = this.#leaf;
     const size = this.#sizes[leaf];
@@ -151,7 +153,7 @@ export class OrderedIndex {
     }
   }
 
-  /** Takes over the blocks of the next leaf. */
+  /** Moves the blocks of the next leaf into this one. */
   #join(leaf: number): void {
     const own = this.#leaves[leaf] as Int32Array;
     const next = this.#leaves[leaf + 1] as Int32Array;
@@ -162,7 +164,7 @@ export class OrderedIndex {
     this.#sizes.splice(leaf + 1, 1);
   }
 
-  /** The block at the place, which `seek` found, has moved. */
+  /** Updates the address of the block that `seek` found. */
   replace(block: number): void {
     assert(this.#index < this.#sizes[this.#leaf], 'a block that has moved was found');
     (this.#leaves[this.#leaf] as Int32Array)[this.#index] = block;

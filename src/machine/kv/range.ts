@@ -1,7 +1,6 @@
 /**
- * Answers what an upgraded kv machine is asked about many keys: a range in the order of their bytes, how many there are, and the changes after a
- * revision (machine/kv/protocol/layout). Nothing is changed; keys whose time is over are passed over.
- *
+ * Answers the range, count, history and version queries of an upgraded kv machine (machine/kv/protocol/layout). They
+ * change no state, and ranges skip expired keys.
  * @hot
  */
 
@@ -44,7 +43,6 @@ export class KvRange {
     this.#records = records;
   }
 
-  /** A range or history. */
   query(query: Command, reply: Reply): void {
     const word = query.offset >> 2;
     const op = query.words[word] & 0xff;
@@ -96,7 +94,7 @@ export class KvRange {
     return 4 * (this.#toAt - word) + this.#toLength <= query.length;
   }
 
-  /** Goes to the first key of the range, or behind its last one. */
+  /** Moves the cursor to the first key of the range or, in reverse, past its last key. */
   #begin(): void {
     const { store } = this.#records;
     if ((this.#flags & RANGE_REVERSE) !== 0) {
@@ -108,7 +106,7 @@ export class KvRange {
     if (isFound && (this.#flags & RANGE_AFTER) !== 0) store.keys.next();
   }
 
-  /** The next block of the range in its direction; 0 at its end. */
+  /** The next live block in the range's direction, or 0 at its end. */
   #next(): number {
     const { store } = this.#records;
     for (;;) {
@@ -131,7 +129,7 @@ export class KvRange {
     return order < 0 || (order === 0 && (this.#flags & RANGE_AFTER) === 0);
   }
 
-  /** By the places of both ends; key by key only while some of the machine's keys are due and not gone yet. */
+  /** Counts by the ranks of both ends. While expired keys await removal, it counts key by key instead. */
   #count(): number {
     const { store } = this.#records;
     this.#flags = this.#flags & ~RANGE_REVERSE;
@@ -189,7 +187,7 @@ export class KvRange {
     target[to + 1] = length;
     target[to + 2] = revision;
     target[to + 3] = highWord(revision);
-    // Key and value stand behind each other in the block too.
+    // The value follows the key in the block, as it does in the reply.
     const from = (block & ARENA_PAGE_MASK) + BLOCK_HEADER_WORDS;
     const count = ((keyLength + 3) >> 2) + ((length + 3) >> 2);
     const at = to + ENTRY_HEADER_BYTES / 4;
@@ -198,7 +196,7 @@ export class KvRange {
   }
 }
 
-/** An end may be the first key behind a longest one. */
+/** A range end may be one byte longer than a key, to include a key of the maximum length. */
 function isKeyLength(length: number): boolean {
   return length >= 0 && length <= KEY_BYTES_MAX + 1;
 }

@@ -1,7 +1,6 @@
 /**
- * The keys of one kv machine with their revisions, and what happens to them by time: shared by commands on one key, by those of several operations
- * and by queries. An upgraded machine also gives a revision to what goes, and remembers changes.
- *
+ * The keys of a kv machine with their revisions and expiries, shared by all commands and queries. After the first
+ * upgrade, removals also take a revision and every change is added to the history.
  * @hot
  */
 import { fromWords, highWord } from '../../base/bits.ts';
@@ -26,9 +25,9 @@ export const PARKED_PREFIX = new Int32Array(reservedKey(RESERVED_PARKED, 0).buff
 
 export class KvRecords {
   readonly store = new KvHashTable();
-  /** Last revision given out. */
+  /** The last revision assigned. */
   readonly revision = new Float64Array(1);
-  /** Since the upgrade. */
+  /** Undefined until the first upgrade. */
   history: KvHistory | undefined;
   /** True from the upgrade to version 3 on. */
   isLatest = false;
@@ -36,7 +35,7 @@ export class KvRecords {
   calendarOffset = 0;
   readonly #leaseKey = new Int32Array(reservedKey(RESERVED_LEASE, 8).buffer);
 
-  /** From now on, or from the image on that is loaded. `floor`: revision up to which changes are not known. */
+  /** Starts the history, at the first upgrade or when loading an image. Changes up to revision `floor` are unknown. */
   upgrade(floor: number): KvHistory {
     this.history = new KvHistory(floor);
     this.store.isFine = true;
@@ -115,7 +114,7 @@ export class KvRecords {
     return 0;
   }
 
-  /** Removes a key for good; an upgraded machine gives that the next revision. */
+  /** Removes a key. After the first upgrade this takes the next revision. */
   remove(block: number, hash: number, kind: number): void {
     if (this.history !== undefined) {
       this.revision[0] = this.revision[0] + 1;
@@ -123,7 +122,7 @@ export class KvRecords {
     } else this.store.remove(block, hash);
   }
 
-  /** Removes a key of an upgraded machine under the last revision given out. */
+  /** Removes a key under the current revision. An expired parked key moves back, and a lease takes its keys with it. */
   forget(block: number, hash: number, kind: number): void {
     const store = this.store;
     const key = keyAt(block);
@@ -136,7 +135,7 @@ export class KvRecords {
       this.forget(member, this.hashOf(member), CHANGE_EXPIRY);
   }
 
-  /** The value of a key was written: to be remembered where somebody may ask for it. */
+  /** Adds a key's new value to the history, if there is one. */
   remember(block: number): void {
     if (this.history === undefined) return;
     const store = this.store;
@@ -147,7 +146,6 @@ export class KvRecords {
     this.history.add(CHANGE_PUT, revision, store.page(block), key, length, value, store.valueLength(block));
   }
 
-  /** Hash of the key in a block. */
   hashOf(block: number): number {
     const key = keyAt(block);
     return this.store.hash(this.store.page(block), key, this.store.keyLength(block));
@@ -173,8 +171,8 @@ export class KvRecords {
   }
 
   /**
-   * Log time has come to this moment: what is due goes, in order, some keys at once. Before the upgrade that takes no revision and changes no reply: replicas
-   * of the first release remove the same keys as they are named.
+   * Removes up to EXPIRIES_MAX expired keys in order. Before the first upgrade this takes no revision and changes no
+   * reply, because replicas of the first release remove such keys only when a command names them.
    */
   elapse(logTimeMs: number): void {
     for (let i = 0; i < EXPIRIES_MAX && this.dueMs() <= logTimeMs; i++) {
@@ -187,7 +185,7 @@ export class KvRecords {
     }
   }
 
-  /** Writes status, zero and revision: the head of every answer. */
+  /** Writes the head of a reply: the status, a zero word and the revision. */
   writeHead(words: Int32Array, word: number, status: number, revision: number): void {
     words[word] = status;
     words[word + 1] = 0;

@@ -1,7 +1,6 @@
 /**
- * What is sought in an order of the kv store's blocks: a key, alone or behind a moment at which it expires. One object serves all searches,
- * so that none allocates.
- *
+ * The search key for the ordered indexes: a key, optionally preceded by an expiry. One instance serves all searches, so
+ * that they allocate nothing.
  * @hot
  */
 import { fromWords } from '../../base/bits.ts';
@@ -20,7 +19,7 @@ export class SearchKey implements Sought {
     this.#pages = pages;
   }
 
-  /** A key that stands anywhere. */
+  /** Searches for a key in any memory. */
   key(words: Int32Array, at: number, length: number): this {
     this.#words = words;
     this.#at = at;
@@ -29,14 +28,14 @@ export class SearchKey implements Sought {
     return this;
   }
 
-  /** The key of a block. */
+  /** Searches for the key of a block. */
   block(block: number): this {
     const own = this.#pages[block >>> ARENA_PAGE_BITS] as Int32Array;
     const start = block & ARENA_PAGE_MASK;
     return this.key(own, start + BLOCK_HEADER_WORDS, (own[start + SIZES_WORD] >>> KEY_SHIFT) & KEY_MASK);
   }
 
-  /** The key of a block, in the order of what expires. */
+  /** Searches for a block in an expiry index. */
   expiring(block: number, expiry: number): this {
     this.block(block);
     this.#expiry = expiry;

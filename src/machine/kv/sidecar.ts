@@ -1,10 +1,11 @@
 /**
- * A machine of the user's own with a kv machine beside it, so that it has keys, locks and queues in the same cluster. Commands and queries for the kv
- * machine begin with a mark of 16 bytes that nobody has by chance; all others reach the user's machine as they are. Until the first marked command
- * comes there is no kv machine, and replies and images are those of the user's machine alone: old clusters open unchanged.
+ * Runs a kv machine beside a user's machine, so that the same cluster also offers keys, locks and queues. Commands and
+ * queries for kv begin with a 16-byte mark, and all others reach the user's machine unchanged.
  *
- *   payload   mark │ kv command          image, once there is a kv machine:   mark │ the kv machine's chunks │ the user's
+ * The kv machine is created by the first marked command, unless the user's machine is store-backed or was added to kv
+ * data. Until then, replies and images are those of the user's machine alone, so older clusters open unchanged.
  *
+ *   payload   mark │ kv command          image with a kv machine:   mark │ kv chunks │ the user's chunks
  * @hot
  */
 import type { Command, CommandBatch, MachineOptions, Replies, Reply, StateMachine } from '../../api/state-machine.ts';
@@ -76,7 +77,7 @@ export class KvSidecar implements StateMachine {
     this.#kv.apply(command, reply);
   }
 
-  /** As one batch where all commands are the user's machine's, else one by one, which must come to the same. */
+  /** Passes the batch on whole if every command is for the user's machine, and otherwise applies them one by one. */
   #applyBatch(batch: CommandBatch, replies: Replies): void {
     const { bytes, words, count, offsets, lengths, sessions, numbers, logTimeMs, slot, version = 0 } = batch;
     let isOwn = true;
@@ -108,7 +109,7 @@ export class KvSidecar implements StateMachine {
     (this.#kv ?? new KvMachine()).query(query, reply);
   }
 
-  /** The user's machine hears of its own commands only. */
+  /** Announces only the user's own commands to the user's machine. */
   #announce(words: Int32Array, payloads: Int32Array, count: number): void {
     let own = 0;
     for (let i = 0; i < count; i++) {
@@ -168,8 +169,9 @@ export class KvSidecar implements StateMachine {
 }
 
 /**
- * Machines of the first release may have methods of their own that are called `applyBatch`, `dueMs` or `elapse`. So those are called where the machine says
- * `contract: 2`. Later ones that do not say it have both for time, with the parameters that were documented, and a time from the first.
+ * True if the engine should call the machine's `dueMs` and `elapse`. Machines written for the first release may have
+ * unrelated methods of these names. A machine without `contract: 2` therefore qualifies only if it has both methods
+ * with the documented number of parameters, and `dueMs` returns a number.
  */
 function hearsOfTime(own: StateMachine): boolean {
   if (own.contract === 2) return true;
@@ -193,12 +195,12 @@ function skipMark(command: Command): void {
   command.length -= BESIDE_MARK_BYTES;
 }
 
-/** True for the first chunk of an image that has a kv machine's in it. */
+/** True for the first chunk of an image that includes a kv machine. */
 export function isMark(chunk: Uint8Array): boolean {
   return chunk.length === BESIDE_MARK_BYTES && isMarked(new Int32Array(chunk.slice().buffer), 0, chunk.length);
 }
 
-/** Both as of the first chunk that is asked for: a machine's view may be made only then. */
+/** Requests the first chunk of both images together, because a machine may freeze its state only at that point. */
 function* bothImages(kv: StateMachine, own: StateMachine): Generator<Uint8Array> {
   const images = [kv, own].map((machine) => machine.snapshot()[Symbol.iterator]());
   try {
@@ -220,7 +222,7 @@ function* withFirst(first: IteratorResult<Uint8Array, unknown>, rest: Iterator<U
   for (let next = first; next.done !== true; next = rest.next()) yield next.value;
 }
 
-/** What a module makes, with a kv machine beside it. */
+/** Wraps a machine factory so that each machine gets a kv sidecar. */
 export function withKvSidecar(createMachine: (options: MachineOptions) => StateMachine, beganAsKv = false) {
   return (options: MachineOptions): StateMachine => new KvSidecar(createMachine(options), options, beganAsKv);
 }

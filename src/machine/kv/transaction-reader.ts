@@ -1,7 +1,6 @@
 /**
- * Walks over the checks and operations of a command of several: layout in machine/kv/protocol/layout. One object is set to one item after the other, so that
- * nothing is allocated.
- *
+ * Iterates over the checks and operations of an ATOMIC command (machine/kv/protocol/layout). The reader's fields
+ * describe the current item, so that nothing is allocated.
  * @hot
  */
 
@@ -32,7 +31,7 @@ import {
   TTL_KEPT,
 } from './protocol/layout.ts';
 
-/** A time to live beyond it is longer than anybody waits, and its sum with log time would lose digits. */
+/** A longer TTL could lose precision when it is added to the log time. */
 const TTL_MAX = 2 ** 52;
 /** Version 2 accepts this kind and gives it no result. */
 const UNUSED_KIND = 4;
@@ -40,7 +39,7 @@ const UNUSED_KIND = 4;
 export class TransactionReader {
   words: Int32Array = new Int32Array(0);
   checks = 0;
-  /** Operations of the first branch, and of the other one. */
+  /** The number of operations in the first branch and in the else branch. */
   operations = 0;
   others = 0;
   /** Without the flags, which are in `isGuard` and `isNegated`. */
@@ -54,7 +53,7 @@ export class TransactionReader {
   valueLength = 0;
   operand = 0;
   ttl = 0;
-  /** Words of the command, and where the next item begins. */
+  /** The word indexes of the first item, the end of the command and the next item. */
   #start = 0;
   #end = 0;
   #next = 0;
@@ -85,12 +84,11 @@ export class TransactionReader {
     this.#next = this.#start;
   }
 
-  /** Passes over so many items. */
   skip(count: number): void {
     for (let i = 0; i < count; i++) this.next();
   }
 
-  /** Goes to the next item; false where it is malformed. */
+  /** Advances to the next item. Returns false if it is malformed. */
   next(): boolean {
     const at = this.#next;
     if (at + ITEM_HEADER_BYTES / 4 > this.#end) return false;

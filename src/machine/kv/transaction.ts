@@ -1,9 +1,7 @@
 /**
- * One command of several operations on the keys of an upgraded kv machine: checks, then one of two branches (machine/kv/protocol/layout).
- * Three passes, because nothing can be taken back:
+ * Applies an ATOMIC command or query (machine/kv/protocol/layout). There is no rollback, so it takes three passes:
  *
- *   all checks ─▶ which branch ─▶ are all its numbers numbers? ─▶ its operations, under one revision
- *
+ *   evaluate the checks ─▶ validate the numbers of the chosen branch ─▶ apply its operations under one revision
  * @hot
  */
 import type { Command, Reply } from '../../api/state-machine.ts';
@@ -76,7 +74,7 @@ export class KvTransaction {
   #logTimeMs = 0;
   #hash = 0;
   #hasChanged = false;
-  /** The value that `put` writes. */
+  /** The value that `#put` stores and `#write` returns. */
   #words: Int32Array = this.#decimal;
   #at = 0;
   #length = 0;
@@ -122,13 +120,13 @@ export class KvTransaction {
     words[word + 1] = failed;
   }
 
-  /** To the operations of a branch. */
+  /** Moves the reader to the first operation of a branch. */
   #rewind(skipped: number): void {
     this.#items.rewind();
     this.#items.skip(this.#items.checks + skipped);
   }
 
-  /** Block of the item's key, or 0. */
+  /** The block of the item's key, or 0. A command also removes the key if it has expired. */
   #find(): number {
     const { words, keyAt, keyLength } = this.#items;
     this.#hash = this.#records.store.hash(words, keyAt, keyLength);
@@ -137,7 +135,7 @@ export class KvTransaction {
     return block !== 0 && this.#records.isExpired(block, this.#logTimeMs) ? 0 : block;
   }
 
-  /** Notes the places of the checks that do not hold; returns how many. */
+  /** Writes the indexes of the failed checks to the reply and returns their number. */
   #check(): number {
     const items = this.#items;
     const reply = this.#reply as Reply;
@@ -213,7 +211,7 @@ export class KvTransaction {
     return 0;
   }
 
-  /** True where everything that is added to is a number, and so is the sum. */
+  /** True if every INCREMENT and TAKE of the branch finds a number, and every increment gives a safe integer. */
   #areNumbers(skipped: number, count: number): boolean {
     this.#rewind(skipped);
     for (let i = 0; i < count; i++) {
@@ -442,14 +440,14 @@ export class KvTransaction {
     this.#value(this.#decimal, 0, writeDecimal(number, this.#decimal, 0));
   }
 
-  /** All changes of a command have one revision. */
+  /** Returns the command's revision, which the first change allocates. */
   #change(): number {
     if (!this.#hasChanged) this.#records.revision[0] = this.#records.revision[0] + 1;
     this.#hasChanged = true;
     return this.#records.revision[0];
   }
 
-  /** Writes the value that was set; returns the block. */
+  /** Stores the value set by `#value` and returns the block. */
   #put(found: number, ttl: number): number {
     const { words, keyAt, keyLength } = this.#items;
     const store = this.#records.store;
@@ -472,7 +470,7 @@ export class KvTransaction {
     this.#records.forget(block, hash, CHANGE_DELETE);
   }
 
-  /** By what stands there now: a number that this very command made something else of stays what it is. */
+  /** Validates again, because an earlier operation of the same command may have replaced the number. */
   #increment(block: number): void {
     const sum = this.#numberOf(block) + this.#items.operand;
     if (!Number.isSafeInteger(sum)) {
@@ -518,7 +516,7 @@ export class KvTransaction {
     this.#write(isThere ? KV_OK : KV_NOT_FOUND, revision);
   }
 
-  /** Deletes the keys of a range, some at once, and says where to go on. */
+  /** Deletes up to EXPIRIES_MAX keys of a range. The result has the count and the first remaining key. */
   #clear(): void {
     const { words, keyAt, keyLength, valueAt, valueLength, operand } = this.#items;
     const store = this.#records.store;
@@ -551,7 +549,7 @@ export class KvTransaction {
     return compareKeys(words, at, length, store.page(block), key, store.keyLength(block)) > 0;
   }
 
-  /** The result of an operation on a key: its revision, and its value where that was asked for. */
+  /** Writes an operation's result: the key's revision and, if `hasValue` is set, its value. */
   #answer(status: number, block: number, hasValue: boolean): void {
     const store = this.#records.store;
     this.#value(this.#decimal, 0, 0);

@@ -1,7 +1,7 @@
 /**
- * Loads the native addon and types its surface. Without it everything runs on the portable paths, slower, and says so.
+ * Loads the native addon and declares its exports. Without it, Synod uses the slower TypeScript paths and reports that.
  *
- *   native/build/<system>-<arch>.node, made here → prebuilds/<system>-<arch>.node, of the package → undefined
+ *   native/build/<system>-<arch>.node (built locally) → prebuilds/<system>-<arch>.node (packaged) → undefined
  */
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -33,10 +33,10 @@ import {
 import { packageRoot } from '../module-url.ts';
 import { ADDON_NAME } from '../os.ts';
 
-/** Changes with the functions that the addon exports. */
+/** Increase this, and `kAbi` in native/src/addon.cc, whenever the addon's exports change. */
 const ABI = 13;
 
-/** Constants that the addon is compiled with: native/generate-layout writes them into its header. */
+/** The constants that the addon is compiled with. native/generate-layout writes them into its header. */
 export const NATIVE_LAYOUT: Readonly<Record<string, number>> = {
   LOG_BLOCK_BYTES,
   LOG_SEGMENT_BYTES,
@@ -60,18 +60,18 @@ export const NATIVE_LAYOUT: Readonly<Record<string, number>> = {
 };
 
 export interface PathProbe {
-  /** O_DIRECT works there. */
+  /** True if O_DIRECT works on the path. */
   direct: boolean;
-  /** MAP_SYNC works there: stores that leave the caches are durable. */
+  /** True if MAP_SYNC works on the path, so that a store is durable once it leaves the CPU caches. */
   dax: boolean;
-  /** tmpfs or ramfs: nothing on it survives a power cut. */
+  /** True on tmpfs or ramfs, where nothing survives a power cut. */
   volatile: boolean;
-  /** flock works there. */
+  /** True if flock works on the path. */
   locks: boolean;
   freeBytes: number;
 }
 
-/** States of a link between processes. */
+/** The states of a link between processes. */
 export const NATIVE_LINK_UP = 2;
 export const NATIVE_LINK_CLOSED = 3;
 
@@ -85,54 +85,66 @@ export interface SharedMailbox {
 
 export interface FabricStatus {
   state: 'opening' | 'ready' | 'failed';
-  /** Why it failed. */
+  /** The reason for the state 'failed'. */
   why: string;
   provider?: string;
-  /** Endpoints are connected; others only name their peer. */
+  /** True if the provider's endpoints are connected, and false if they are connectionless. */
   connections?: boolean;
-  /** Arrivals are announced by remote completion data. */
+  /** True if remote completion data announces arrivals. */
   doorbell?: boolean;
   fence?: 'proven' | 'untested';
   mrMode?: number;
 }
 
-/** Links between processes; see native/src/mailbox. No call waits. `onWake` comes on the event loop of the thread that gave it. */
+/**
+ * Links between processes; see native/src/mailbox. No call blocks. `onWake` runs on the event loop of the thread that
+ * registered it.
+ */
 export interface LinkBinding {
-  /** 1 taken, 0 no room. The bytes stay as they are until `linkReleased` counts the burst. */
+  /**
+   * Returns 1 if the burst was accepted and 0 if there is no space. Keep its bytes unchanged until `linkReleased`
+   * counts it.
+   */
   linkSend(link: number, id: number, offset: number, length: number, tag: number): number;
-  /** 1 when a burst of `length` finds room; 0: it does not, and the waker calls when it does. */
+  /** Returns 1 if a burst of `length` fits. Otherwise it returns 0, and `onWake` is called once it does. */
   linkHasRoom(link: number, length: number): number;
-  /** Bytes of whole bursts put into the region, each behind 64 bytes {length, tag}. */
+  /**
+   * Copies whole bursts into the region, each after a 64-byte header with its length and tag. Returns the bytes
+   * written.
+   */
   linkPoll(link: number, id: number, offset: number, size: number): number;
-  /** Bursts sent whose bytes may be overwritten, counted from the start. */
+  /** Returns the total number of sent bursts whose bytes may be overwritten. */
   linkReleased(link: number): number;
-  /** True: nothing is to be done, and the waker will call once when that changes. */
+  /** Returns true if the link is idle. `onWake` is then called once when that changes. */
   linkArm(link: number): boolean;
   linkState(link: number): number;
   linkReason(link: number): number;
   linkClose(link: number): void;
-  /** Tests: overwrites bytes of the peer's mailbox from outside. */
+  /** For tests: overwrites bytes of the peer's mailbox. */
   linkScribble(link: number, offset: number, bytes: Uint8Array): number;
   shmOpen(capacity: number, spinNs: number): number;
   shmDescribe(link: number): SharedMailbox | number;
   shmAttach(link: number, pid: number, fd: number, nonce: Uint8Array, capacity: number, onWake?: () => void): number;
-  /** Opens on a thread of its own; `onChange` when it is ready or has failed. */
+  /** Opens a domain on a separate thread, and calls `onChange` when it is ready or has failed. */
   fabricOpen(provider: string, address: string, onChange: () => void): number;
   fabricStatus(domain: number): FabricStatus;
   fabricClose(domain: number): void;
   fabricLink(domain: number, capacity: number, onWake?: () => void): number;
   fabricOffer(link: number): Uint8Array | number;
   fabricMeet(link: number, offer: Uint8Array, isDialer: boolean): number;
-  /** Nothing of the peer lands here any more; what landed can still be looked at. */
+  /** Blocks further writes from the peer. What has already arrived can still be read. */
   fabricFence(link: number): number;
-  /** Tests: the mailbox's bytes as they are. */
+  /** For tests: copies the raw bytes of the mailbox. */
   fabricPeek(link: number, offset: number, target: Uint8Array): number;
-  /** Bench: nanoseconds of a round trip, and per burst of a stream, between two pinned threads that poll bare mailboxes. */
+  /**
+   * For the bench: the nanoseconds per round trip, or per streamed burst, between two pinned threads that poll
+   * mailboxes.
+   */
   mailboxRoundTrip(length: number, rounds: number): number;
   mailboxStream(length: number, bursts: number): number;
 }
 
-/** A state machine in native code; gone once nothing refers to it. */
+/** A state machine in native code. It is freed when this object is garbage-collected. */
 export interface NativeMachineState {
   readonly native: 'machine';
 }
@@ -142,13 +154,13 @@ export interface NativeReader {
   readonly native: 'reader';
 }
 
-/** State machines in native code; see native/include/synod_machine.h. Results are what the machine returned. */
+/** State machines in native code; see native/include/synod_machine.h. Results are the machine's return values. */
 export interface MachineBinding {
-  /** A ready-made one by name, or that of a shared library by its path; a text says why there is none. */
+  /** Opens a built-in machine by name, or a shared library by path. Returns an error message on failure. */
   machineOpen(name: string, group: number, replica: number): NativeMachineState | string;
   /**
-   * Where batches come from and replies go: memory that the caller keeps. `shared`: log time in; what `apply` returned, the offset behind the last
-   * reply, and the log time at which the machine is due, out.
+   * Sets the memory for batches and replies, which the caller must keep alive. `shared` passes in the log time, and
+   * returns the result of `apply`, the offset after the last reply and the log time at which the machine is next due.
    */
   machineBind(
     machine: NativeMachineState,
@@ -159,11 +171,12 @@ export interface MachineBinding {
     replies: Uint8Array,
     shared: Float64Array,
   ): void;
-  /** Returns how many commands were answered; the first reply goes to `offset`. */
+  /** Writes the first reply at `offset`, and returns the number of commands answered. */
   machineApply(machine: NativeMachineState, bytes: Uint8Array, count: number, offset: number): number;
   /**
-   * For `machineApplyRuns`, once a machine is bound: ids of the sessions and the numbers that they applied last, and room for runs, three words each: place of
-   * the session, commands, words of their replies. A command that begins with `mark` ends a call, unless `mark` is empty.
+   * Prepares a bound machine for `machineApplyRuns`. `ids` and `last` hold each session's id and last applied number.
+   * `runs` receives three words per run: the session's index, the number of commands and the words of their replies. A
+   * command that starts with `mark` ends a call, unless `mark` is empty.
    */
   machineBindSessions(
     machine: NativeMachineState,
@@ -173,8 +186,9 @@ export interface MachineBinding {
     mark: Uint8Array,
   ): void;
   /**
-   * Applies the commands of a value from byte `from` on, until one is out of turn, another kind of record comes, or `end`; returns where it stopped. `shared`
-   * besides: the digest, in and out, and how many runs there were, out.
+   * Applies the commands of a value from byte `from` until a command is out of sequence, a record of another type
+   * follows or `end` is reached. Returns the offset at which it stopped. It also updates the digest and the run count
+   * in `shared`.
    */
   machineApplyRuns(machine: NativeMachineState, bytes: Uint8Array, from: number, end: number): number;
   machineQuery(
@@ -186,7 +200,7 @@ export interface MachineBinding {
     answer: Uint8Array,
     capacity: number,
   ): number;
-  /** Answers the queries that follow each other, and moves `places` on; returns how many. */
+  /** Answers consecutive queries, advances `places`, and returns the number answered. */
   machineQueryRun(
     machine: NativeMachineState,
     queries: Uint8Array,
@@ -207,66 +221,76 @@ export interface MachineBinding {
   machineRead(machine: NativeMachineState, chunk: Uint8Array): number;
   machineThaw(machine: NativeMachineState): void;
   machineKept(machine: NativeMachineState): number;
-  /** Without a chunk an image begins; an empty one ends it. */
+  /** A call without a chunk starts an image, and an empty chunk ends it. */
   machineRestore(machine: NativeMachineState, chunk?: Uint8Array): number;
-  /** Returns the log time at which the machine is due next. */
+  /** Returns the log time at which the machine is next due. */
   machineElapse(machine: NativeMachineState, logTimeMs: number): number;
 }
 
-/** What the addon exports; results below 0 are -errno. Memory is named by the id that `attach` gave in this thread. */
+/**
+ * The addon's exports. A negative result is -errno. Memory is named by the id that `attach` returned in this thread.
+ */
 export interface NativeBinding extends LinkBinding, MachineBinding {
   abi(): number;
-  /** `layoutVersion` of the constants that it was compiled with. */
+  /** Returns the `layoutVersion` of the constants that the addon was compiled with. */
   layoutVersion(): number;
-  /** `isKeptByCaller`: the addon does not keep the memory; whoever names the id holds the buffer. */
+  /**
+   * If `isKeptByCaller`, the addon holds no reference to the buffer, and the caller must keep it alive while it uses
+   * the id.
+   */
   attach(view: Uint8Array, isKeptByCaller?: boolean): number;
   detach(id: number): void;
   copy(source: number, sourceOffset: number, target: number, targetOffset: number, size: number): void;
   crc32c(id: number, offset: number, length: number, seed: number): number;
-  /** 0 woken, 1 timed out, 2 the word differed. */
+  /** Returns 0 if woken, 1 on timeout, and 2 if the word differed from `expected`. */
   park(id: number, word: number, expected: number, timeoutUs: number): number;
-  /** Looks at the word for so long; one of SPIN_* in platform/addon/spinning-waker. */
+  /** Polls the word for `spinUs` microseconds. Returns one of SPIN_* in platform/addon/spinning-waker. */
   spin(id: number, word: number, expected: number, spinUs: number): number;
   wake(id: number, word: number, count: number): void;
-  /** Monotonic milliseconds into Float64 `index` of the region. */
+  /** Writes monotonic milliseconds to the Float64 at `index` of the region. */
   clockMs(id: number, index: number): void;
   adviseHuge(id: number): void;
   probePath(path: string): PathProbe;
-  /** `mayUseRing`: io_uring, where the kernel permits it. */
+  /** If `mayUseRing`, the log uses io_uring if the kernel permits it. */
   logOpen(directory: string, mode: 'dax' | 'direct' | 'buffered', mayUseRing: boolean): number;
-  /** How bytes reach the medium, for people. */
+  /** Describes how writes reach the storage device. */
   logMeans(log: number): string;
   logAttach(log: number, chunk: number, id: number): number;
   logBind(log: number, id: number, durableWord: number, errorWord: number, doorbellWord: number): number;
   logOpenSegment(log: number, base: number, header: Uint8Array): number;
-  /** 0 once the segment is open, -EAGAIN while a thread is at it: ask again; the doorbell rings at the end. */
+  /**
+   * Returns 0 once the segment is open, and -EAGAIN while a thread is opening it. The doorbell rings when it is done.
+   */
   logOpenAhead(log: number, base: number, header: Uint8Array): number;
-  /** The segment's file may be used again. */
+  /** Allows the segment's file to be recycled. */
   logRetire(log: number, base: number): void;
   logSubmit(log: number, chunk: number, offset: number, size: number, segment: number, alone: boolean): number;
   logRead(log: number, position: number, target: Uint8Array, offset: number, size: number): number;
-  /** Begins to write [from, end) of a file where no log of the process is busy. 0 or -errno. */
+  /** Starts writeback of [from, end) of a file, unless a log of this process is busy. Returns 0 or -errno. */
   imageBegin(path: string, from: number, end: number): number;
-  /** Blocks until [from, end) is written, giving way to the logs of the process unless it is urgent; a flush of the file comes last. 0 or -errno. */
+  /**
+   * Blocks until [from, end) is written, and yields to this process's logs unless `isUrgent`. The file must still be
+   * flushed at the end. Returns 0 or -errno.
+   */
   imageFlush(path: string, from: number, end: number, isUrgent: boolean): number;
-  /** Waits until nothing is in flight, then closes; idempotent. */
+  /** Waits until no write is in flight, then closes the log. It is idempotent. */
   logClose(log: number): void;
-  /** The same for the log that some thread of this process left open in a directory. */
+  /** Like `logClose`, for a log that any thread of this process left open in `directory`. */
   logCloseDirectory(directory: string): void;
 }
 
 export interface NativeLoad {
   binding: NativeBinding | undefined;
-  /** Why there is none, or which file was loaded. */
+  /** The file that was loaded, or the reason why none was. */
   reason: string;
 }
 
-/** The addon where it has logs, images and links, which exist on Linux alone; elsewhere it is memory, checksums, parking and the clock. */
+/** Returns the addon if it supports logs, images and links, which exist only on Linux. */
 export function linuxPart(binding: NativeBinding | undefined): NativeBinding | undefined {
   return binding !== undefined && 'logOpen' in binding ? binding : undefined;
 }
 
-/** Loads the addon once per thread. With 'required' its absence is ERR_SYNOD_CONFIG. */
+/** Loads the addon once per thread. With 'required', it throws ERR_SYNOD_CONFIG if that fails. */
 export function loadNative(mode: 'auto' | 'required' | 'off'): NativeLoad {
   if (mode === 'off') return { binding: undefined, reason: 'switched off' };
   const load = tryLoad();
@@ -297,20 +321,20 @@ function tryLoad(): NativeLoad {
   return { binding: undefined, reason };
 }
 
-/** Which code moves bytes here, in one line. */
+/** Describes in one line whether the addon or the TypeScript paths are in use. */
 export function describeNative({ binding, reason }: NativeLoad): string {
   if (binding !== undefined) return `native addon ${basename(reason)}`;
   return `TypeScript paths, slower (native addon: ${reason})`;
 }
 
-/** What keeps an addon that loads from being used; '' when nothing does. */
+/** Returns why a loaded addon is incompatible, or '' if it is compatible. */
 export function mismatchOf(binding: Pick<NativeBinding, 'abi' | 'layoutVersion'>): string {
   const abi = binding.abi();
   if (abi !== ABI) return `has ABI ${abi}, ${ABI} is needed`;
   return binding.layoutVersion() === layoutVersion(NATIVE_LAYOUT) ? '' : 'was compiled with other constants';
 }
 
-/** A positive number that tells layouts apart: FNV-1a over names and values. */
+/** Returns a non-negative fingerprint of a layout: FNV-1a over its names and values. */
 export function layoutVersion(layout: Readonly<Record<string, number>>): number {
   let hash = 0x811c9dc5;
   for (const [name, value] of Object.entries(layout))

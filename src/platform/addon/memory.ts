@@ -1,9 +1,9 @@
 /**
- * Shared memory through the addon: parking and waking on words, copies and checksums by address.
+ * Operations on shared memory through the addon: parking, waking, copies and checksums.
  *
- *   view ──▶ Attached { id, start, words } ──▶ short and aligned: words here │ else: one call, by id and byte offset
+ *   view ──▶ Attached { id, start, words } ──▶ short and aligned: a loop here │ otherwise: one call by id and offset
  *
- * A buffer is attached when it is first seen and stays so as long as anybody holds it: lanes and connections come and go.
+ * A buffer is attached on first use. The addon does not keep it alive, so closed lanes and connections are freed.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -11,7 +11,7 @@ import { type BulkCopy, equalBytes } from '../memory/bulk-copy.ts';
 import type { Waker } from '../memory/doorbell.ts';
 import type { NativeBinding } from './binding.ts';
 
-/** Parks and wakes on the words of one block through the addon, so that native threads can wake JavaScript ones. */
+/** Parks and wakes on the words of one block through the addon, so that native threads can wake JavaScript threads. */
 export class NativeWaker implements Waker {
   protected readonly binding: NativeBinding;
   protected readonly id: number;
@@ -35,13 +35,15 @@ export class NativeWaker implements Waker {
   }
 }
 
-/** Up to here words are copied in TypeScript: the call into the addon costs as much as 200 bytes. */
+/** Copies up to this size are done in TypeScript, because a call into the addon costs as much as copying 200 bytes. */
 const WORDS_BYTES_MAX = 128;
 
-/** Rings and logs from here on get large pages: each turn goes through all of them, and a small page costs a look-up every 50 commands. */
+/**
+ * Buffers of this size or more use huge pages. With small pages, rings and logs miss the TLB about every 50 commands.
+ */
 const LARGE_BYTES = 1 << 22;
 
-/** A view as the addon sees it (its buffer's id, its first byte there) and as words, where it begins at one. */
+/** A view as the addon addresses it, by buffer id and byte offset, together with a view of its words. */
 interface Attached {
   readonly id: number;
   readonly start: number;
@@ -52,10 +54,13 @@ interface Attached {
 class NativeBulk implements BulkCopy {
   readonly isNative = true;
   readonly #binding: NativeBinding;
-  /** Ids are not given back: group workers never get to clean-ups, and a buffer with a clean-up outlives the frequent, small collections. */
+  /**
+   * Ids are never released. Group workers never run finalizers, and a buffer with a finalizer survives minor
+   * collections.
+   */
   readonly #ids = new WeakMap<ArrayBufferLike, number>();
   readonly #attached = new WeakMap<Uint8Array, Attached>();
-  /** The views asked for last: most calls are for one of very few, and `buffer` of a view is slow to ask for. */
+  /** The most recently used views. Most calls use one of very few, and the `buffer` getter is slow. */
   #sourceView: Uint8Array | undefined;
   #source: Attached | undefined;
   #targetView: Uint8Array | undefined;

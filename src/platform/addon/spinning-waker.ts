@@ -1,30 +1,33 @@
 /**
- * Looks at the word for a moment before the thread sleeps. A lone command passes four threads, and waking one on a processor that sleeps takes longer than
- * its work. Between two looks the thread gives way to any other that can run.
+ * Polls the doorbell briefly before the thread sleeps. A single command passes through four threads, and waking one on
+ * an idle processor takes longer than its work. Between polls, the thread yields to any other runnable thread.
  *
- *   park ─▶ spin ─▶ rung: go on
- *             └───▶ in vain, or displaced: sleep, and leave out the next spins; the more often that happens, the more of them
+ *   park ─▶ spin ─▶ rung: continue
+ *             └───▶ not rung, or preempted: sleep, and skip the next spins, with exponential back-off
  *
- * So a thread that is rarely needed hardly spins, and neither does one that shares its processor with a busy program.
+ * A thread therefore rarely spins if it is seldom needed, or if it shares its processor with a busy program.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
 import type { NativeBinding } from './binding.ts';
 import { NativeWaker } from './memory.ts';
 
-/** What `spin` of the addon returns. */
+/** The results of the addon's `spin`. */
 export const SPIN_RUNG = 0;
 export const SPIN_IN_VAIN = 1;
 export const SPIN_DISPLACED = 2;
 
-/** Parks without a spin, at most. A spin in vain costs its time; a displaced thread answers a time slice late, where a sleeper would have been preferred. */
+/**
+ * The maximum number of parks without a spin. A useless spin only costs its time. Preemption is worse: the thread
+ * responds a time slice late, whereas the scheduler would have preferred a sleeping thread.
+ */
 const IN_VAIN_SKIPS_MAX = 128;
 const DISPLACED_SKIPS_MAX = 8192;
 const DISPLACED_GROWTH = 8;
 
 export class SpinningWaker extends NativeWaker {
   readonly #spinUs: number;
-  /** Parks to go before the next spin, and what the next failure of each kind makes of that. */
+  /** `#skips` counts the parks until the next spin. The other two are its next values after each kind of failure. */
   #skips = 0;
   #inVainSkips = 0;
   #displacedSkips = 0;
@@ -41,7 +44,7 @@ export class SpinningWaker extends NativeWaker {
     super.park(word, expected, timeoutUs);
   }
 
-  /** True where the thread was rung. */
+  /** Returns true if the doorbell rang. */
   #spin(word: number, expected: number): boolean {
     const result = this.binding.spin(this.id, word, expected, this.#spinUs);
     if (result === SPIN_RUNG) {

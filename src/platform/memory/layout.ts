@@ -1,13 +1,13 @@
 /**
- * Every offset that two threads share, drawn once. `native/generate-layout.ts` turns the constants into a C++ header.
+ * Every offset that threads share, in one place. `native/generate-layout.ts` turns the constants into a C++ header.
  *
- * Words are 32-bit. A word has one writer, named beside it; a hot word stands alone on LINE_BYTES (two cache lines,
- * because the adjacent-line prefetcher pairs them). Numbers below 2^53 take two words, low then high.
+ * Words have 32 bits. Each word has one writer, which is named beside it. A hot word has LINE_BYTES to itself: two
+ * cache lines, because the adjacent-line prefetcher pairs them. A number below 2^53 takes two words, low word first.
  */
 
 import { GROUPS_MAX } from '../../base/limits.ts';
 
-/** Distance between words of different writers, bytes. */
+/** The distance in bytes between words of different writers. */
 export const LINE_BYTES = 128;
 export const LINE_WORDS = LINE_BYTES / 4;
 
@@ -32,7 +32,7 @@ export const RECORD_HEADER_BYTES = 8;
 export const RECORD_ALIGNMENT = 8;
 export const RECORD_TYPE_SHIFT = 24;
 
-/** Record types. One list, so that a byte range read with the wrong eyes is refused. */
+/** Record types. All rings share one list, so that a record read in the wrong context is rejected. */
 export const TYPE_PADDING = 1;
 export const TYPE_COMMAND = 2;
 export const TYPE_QUERY = 3;
@@ -61,9 +61,8 @@ export const COMMAND_NUMBER_HIGH_MASK = 0x1fffff;
 export const SESSION_INDEX_BITS = 12;
 
 /*
- * Batch = the value of one slot: header, then command and padding records to the end of the value. A padding record may
- * stand before a run, so that source and destination of the copy agree modulo 64 (memcpy hole, native-facts 8).
- * A value of length 0 is a no-op.
+ * A batch is the value of one slot: a header, followed by command and padding records. A padding record may precede a
+ * run, so that the source and destination of its copy are congruent modulo 64. A value of length 0 is a no-op.
  *
  *   0   MAGIC
  *   4   reserved, 0
@@ -75,27 +74,27 @@ export const BATCH_LOG_TIME_WORD = 2;
 export const BATCH_HEADER_BYTES = 16;
 
 /*
- * Lane: how one session of one client reaches one group. All replicas' workers see it.
- * The request ring keeps a record until its completion arrived (the producer frees it), so the same ring serves for
- * sending again after fail-over: the next leader's worker starts reading at ROUTE_START.
+ * A lane connects one session of one client to one group. The workers of all local replicas can read it. The request
+ * ring keeps a record until the client frees it after its completion, so after a fail-over the new leader's worker
+ * reads the same ring again from ROUTE_START.
  *
  *   0    TAIL            client: published bytes
- *        LANE_OLDEST_LOW, _HIGH    client: the lowest number without completion; whoever has its reply keeps it
- *   128  ROUTE_SERIAL    client: leadership serial of the replica that shall consume; 0 = none
- *        ROUTE_REPLICA   client: replica index that shall consume
- *        ROUTE_START     client: ring position of the oldest record without completion
+ *        LANE_OLDEST_LOW, _HIGH    client: the lowest incomplete number; workers keep the replies from there on
+ *   128  ROUTE_SERIAL    client: leadership serial of the replica that consumes the lane; 0 = none
+ *        ROUTE_REPLICA   client: index of that replica
+ *        ROUTE_START     client: ring position of the oldest incomplete record
  *        ROUTE_NUMBER_LOW, _HIGH   client: its request number
- *        ROUTE_CHANGE    client: odd while the route is being written (seqlock), even when it is whole
- *        LANE_TAKEN      workers: ring position behind the last record that any of them may have passed on
- *        LANE_WITHDRAWN  client: odd while it takes back what lies behind that, even when it is done
- *   256  LANE_SESSION    0 until the session is open; client
- *        LANE_NONCE_LOW, _HIGH     client: names the session before it has an id
- *        LANE_KIND       LANE_WRITES, or one of LANE_READS_*: what its reads must reflect
- *        LANE_ATTEMPT_LOW, _HIGH   client: names this use of the session; the nonce itself where it is the first
- *        LANE_FLOOR_LOW, _HIGH     client: reads of a session wait until everything below this slot is applied
- *        LANE_STAMP      a worker asks (STAMP_ASKED), the client answers with what it publishes next (STAMP_GIVEN)
- *        LANE_STAMP_TAIL client: ring position of the first record that it published then
- *        LANE_STAMP_MS   Float64; client: when that was, on the clock of `processMs`
+ *        ROUTE_CHANGE    client: odd while the route is being written (seqlock)
+ *        LANE_TAKEN      workers: ring position after the last record that any worker may have passed on
+ *        LANE_WITHDRAWN  client: odd while it withdraws the records after that position
+ *   256  LANE_SESSION    client: 0 until the session is open
+ *        LANE_NONCE_LOW, _HIGH     client: identifies the session before it has an id
+ *        LANE_KIND       LANE_WRITES, or one of LANE_READS_*
+ *        LANE_ATTEMPT_LOW, _HIGH   client: identifies this use of the session; equal to the nonce for the first
+ *        LANE_FLOOR_LOW, _HIGH     client: session reads wait until all slots below this one are applied
+ *        LANE_STAMP      a worker requests a timestamp (STAMP_ASKED); the next publish provides it (STAMP_GIVEN)
+ *        LANE_STAMP_TAIL client: ring position of the first record of that publish
+ *        LANE_STAMP_MS   client: the time of that publish, a Float64 on the clock of `processMs`
  *   384  DATA            capacity bytes of command records
  */
 export const LANE_TAIL_WORD = 0;
@@ -119,32 +118,32 @@ export const STAMP_ASKED = 1;
 export const STAMP_GIVEN = 2;
 export const LANE_DATA_BYTES = 3 * LINE_BYTES;
 export const LANE_WRITES = 1;
-/** Reads that reflect at least everything acknowledged before them. */
+/** Linearizable reads, confirmed by a quorum round. */
 export const LANE_READS = 2;
-/** The same, by the leader's lease where it holds one. */
+/** Linearizable reads that need no round while the leader holds its lease. */
 export const LANE_READS_LEASE = 3;
-/** Reads that reflect at least what their client wrote or saw: LANE_FLOOR. */
+/** Reads that reflect at least what their client has written or seen; see LANE_FLOOR. */
 export const LANE_READS_SESSION = 4;
-/** Reads of whatever is applied. */
+/** Reads of the state that the serving replica has applied. */
 export const LANE_READS_STALE = 5;
 
 /*
- * Completion ring record (one ring per lane and replica: the replica's worker is its only producer): a run of replies
- * with consecutive request numbers.
+ * A record of a completion ring is a run of replies with consecutive request numbers. There is one ring per lane and
+ * replica, and the replica's worker is its only producer.
  *
  *   0   SIZE
  *   4   TYPE             TYPE_REPLIES << 24 | first number, high 21 bits
  *   8   FIRST_NUMBER_LOW
  *   12  COUNT            replies in the run
- *   16  WATERMARK (2)    everything below this slot was applied when the run was written
+ *   16  WATERMARK (2)    all slots below this one were applied when the run was written
  *   24  replies …
  *
- * Route mark: the first record that a worker writes after it adopted a route. Runs before it belong to an earlier route: the
- * client skips them, so that it frees a record only for a completion of the route that stands (platform/memory/lane-writer, second rule).
+ * A route mark is the first record that a worker writes after it adopts a route. The client skips the runs before it,
+ * so that it frees records only for completions of the current route (platform/memory/lane-writer).
  *
  *   0   SIZE (16)   4   TYPE_ROUTE << 24   8   CHANGE: ROUTE_CHANGE of the adopted route   12  0
  *
- * Reply, 8-byte aligned; the session table remembers replies in the same form, so that a run is one copy.
+ * A reply is 8-byte aligned. The session table stores replies in the same form, so that a run takes one copy.
  *
  *   0   SIZE             header + bytes
  *   4   STATUS           REPLY_*
@@ -159,68 +158,75 @@ export const ROUTE_MARK_BYTES = 16;
 export const REPLY_SIZE_WORD = 0;
 export const REPLY_STATUS_WORD = 1;
 export const REPLY_HEADER_BYTES = 8;
-/** Applied; the bytes are the machine's reply. */
+/** The command was applied, and the bytes are the machine's reply. */
 export const REPLY_OK = 0;
-/** Applied once, the bytes are no longer remembered. */
+/** The command was applied once, but its reply has been evicted. */
 export const REPLY_EVICTED = 1;
 /** The session is unknown or expired. */
 export const REPLY_SESSION_EXPIRED = 2;
 /** The session table is full. */
 export const REPLY_SESSIONS_FULL = 3;
-/** The session was opened or resumed; bytes = session id, 0, last number applied (2 words). */
+/** The session was opened or resumed. The bytes are its id, a zero word and the last applied number (2 words). */
 export const REPLY_SESSION_OPENED = 4;
-/** The machine's query threw; the bytes are its message, UTF-8. */
+/** The machine's query threw. The bytes are its message in UTF-8. */
 export const REPLY_QUERY_FAILED = 5;
-/** The machine's reply was longer than REPLY_BYTES_MAX or than the space left. */
+/** The machine's reply exceeded REPLY_BYTES_MAX or the available space. */
 export const REPLY_TOO_LARGE = 6;
-/** A query was not asked: the replica lacks what the answer must reflect, and its disk has no room for it. */
+/** The query did not run: the replica lacks slots that the answer must reflect, and its disk is full. */
 export const REPLY_NO_SPACE = 7;
 
 /*
- * Doorbell: one word on its own line. 0 = awake, 1 = asleep. The sleeper stores 1, looks at its sources again, then waits
- * for the word to leave 1; whoever published something swaps 1 for 0 and, if it was 1, wakes (Dekker: both sides seq_cst).
+ * A doorbell is one word on its own line: 0 = awake, 1 = asleep. The sleeper stores 1, checks its sources again, and
+ * waits while the word is 1. A publisher swaps 1 for 0 and, if it was 1, wakes the sleeper. Both sides are sequentially
+ * consistent, as in Dekker's algorithm.
  */
 export const DOORBELL_WORDS = LINE_WORDS;
-/** Behind the application's doorbell: grows with whatever is new in a status block, but for figures; all workers. */
+/**
+ * The word after the application's doorbell. Any worker increments it when a status block changes, statistics excepted.
+ */
 export const CLIENT_NEWS_WORD = 1;
 export const DOORBELL_AWAKE = 0;
 export const DOORBELL_ASLEEP = 1;
 
 /*
- * Turn to take a snapshot: the workers of a process hold it one after the other (replica/snapshot/throttle).
+ * The snapshot permit, which the workers of a process hold one at a time (replica/snapshot/throttle).
  *
- *   0  HOLDER   one more than the index of the worker that has it, 0 = nobody; taken and given back by compare and exchange
- *   4  BEAT     the holder: counts while it uses its turn
+ *   0  HOLDER   the index of the holding worker + 1, or 0 if it is free; changed by compare-and-exchange
+ *   4  BEAT     the holder increments it to show progress
  */
 export const SNAPSHOT_TURN_HOLDER_WORD = 0;
 export const SNAPSHOT_TURN_BEAT_WORD = 1;
 export const SNAPSHOT_TURN_BYTES = 8;
 
 /*
- * Status block: one per (replica, group), written by the group's worker, read by the coordinator without messages.
+ * Each replica has one status block per group. The group's worker writes it, and application threads read it.
  *
  *   0  ROLE                 ROLE_* below
- *   1  LEADERSHIP_SERIAL    grows with every leadership won here; what lanes are routed by; 0 = never
- *   2  LEADER_HINT          member index + 1 of the believed leader; 0 = unknown
+ *   1  LEADERSHIP_SERIAL    increases with every leadership won here; identifies routes; 0 = none yet
+ *   2  LEADER_HINT          member index + 1 of the presumed leader; 0 = unknown
  *   3  COMMIT (2 words)     commit watermark
  *   5  APPLIED (2)          applied watermark
  *   7  STATE_DIGEST         digest of all replies up to APPLIED
- *   8  ERROR                0, or GROUP_ERROR_*; the group stopped on this replica
+ *   8  ERROR                0, or the GROUP_ERROR_* with which the group stopped on this replica
  *   9  ERROR_SLOT (2)       slot at which it stopped
- *   11 ERROR_MEMBER         member index that deviates (non-determinism)
- *   12 ELECTIONS            campaigns begun here
+ *   11 ERROR_MEMBER         member index of the replica that diverged
+ *   12 ELECTIONS            campaigns started here
  *   13 BALLOT (2)           promised ballot
- *   15 COMMANDS (2)         commands applied since start
- *   17 FLUSHES (2)          log submissions of the group's log, as LOG_BYTES and LOG_KEPT in its first group alone
- *   19 LOG_BYTES (2)        bytes appended to it, padding included
- *   22 LOG_STATE            LOG_* of the worker's log (same in each of its groups)
- *   23 FLUSH_US             how long its last sampled flush took
- *   21 CHANGE               odd while APPLIED and STATE_DIGEST are being written (seqlock), even when they agree
- *   24 LOG_KEPT (2)         bytes of the worker's log that are not given back yet
+ *   15 COMMANDS (2)         commands applied since the start
+ *   17 FLUSHES (2)          submissions to the WAL; like LOG_BYTES and LOG_KEPT, set only in the WAL's first group
+ *   19 LOG_BYTES (2)        bytes appended to the WAL, including padding
+ *   21 CHANGE               odd while APPLIED and STATE_DIGEST are being written (seqlock)
+ *   22 LOG_STATE            LOG_* of the WAL, the same in each of its groups
+ *   23 FLUSH_US             duration of its last sampled flush
+ *   24 LOG_KEPT (2)         bytes of the WAL that have not been truncated
+ *   26 CROWDED              1 if the machine is almost out of memory
+ *   31 WATCHED              see below
  *
- *   next line               figures of the group's snapshots, two words each: SNAPSHOT_*
- *   three lines             REASON: why the last snapshot failed, UTF-8, zeros behind it
- *   the last line           PAYLOADS: a word per member, what it attached to its votes as this leader heard last
+ *   two lines               statistics of the group's snapshots, two words each: SNAPSHOT_*
+ *   three lines             REASON: why the last snapshot failed, as UTF-8 followed by zeros
+ *   eight lines             FAILURE: what the machine threw
+ *   one line                PAYLOADS: a word per member, the last payload that this leader saw on its votes
+ *   one line                WINDOW: the id of the read window
  */
 export const STATUS_ROLE_WORD = 0;
 export const STATUS_LEADERSHIP_WORD = 1;
@@ -244,19 +250,19 @@ export const STATUS_CROWDED_WORD = 26;
 /** 1 while a watch waits for the next applied slot. Watches set it; the worker clears it and notifies. */
 export const STATUS_WATCHED_WORD = 31;
 export const STATUS_SNAPSHOT_WORD = LINE_WORDS;
-/** Newest one: all slots below are in it; its bytes; when it was published (wall clock), how long it took from its begin. */
+/** The newest snapshot: the slot below which it is complete, its size, its wall-clock time and how long it took. */
 export const SNAPSHOT_WATERMARK = 0;
 export const SNAPSHOT_BYTES = 1;
 export const SNAPSHOT_AT_MS = 2;
 export const SNAPSHOT_DURATION_MS = 3;
-/** Since the worker started: taken here, got from peers, failed either way, bytes sent to peers. */
+/** Totals since the worker started: snapshots taken, installed from peers and failed, and bytes sent to peers. */
 export const SNAPSHOT_PUBLISHED_COUNT = 4;
 export const SNAPSHOT_INSTALLED_COUNT = 5;
 export const SNAPSHOT_FAILURES = 6;
 export const SNAPSHOT_SENT_BYTES = 7;
-/** Most bytes that the machine kept aside while one was taken. */
+/** The most bytes that the machine held for copy-on-write during a snapshot. */
 export const SNAPSHOT_KEPT_BYTES = 8;
-/** All that the group's snapshots take up. */
+/** The total size of the group's snapshots. */
 export const SNAPSHOT_DISK_BYTES = 9;
 export const SNAPSHOT_FIGURES = 10;
 export const STATUS_REASON_WORD = STATUS_SNAPSHOT_WORD + 2 * LINE_WORDS;
@@ -273,9 +279,9 @@ export const ROLE_FOLLOWER = 1;
 export const ROLE_CANDIDATE = 2;
 export const ROLE_LEADER = 3;
 export const ROLE_STOPPED = 4;
-/** Forgot promises or votes: learns, and does not vote yet (S12). */
+/** The replica has lost promises or votes. It learns but does not vote yet (S12). */
 export const ROLE_REJOINING = 5;
-/** It learns, and is no member yet; or it is none any more. */
+/** The replica learns but is not a member yet. With ROLE_REMOVED, it is no longer a member. */
 export const ROLE_JOINING = 6;
 export const ROLE_REMOVED = 7;
 export const GROUP_ERROR_MACHINE = 1;
@@ -283,32 +289,32 @@ export const GROUP_ERROR_NONDETERMINISTIC = 2;
 export const GROUP_ERROR_INVARIANT = 3;
 export const GROUP_ERROR_LOG = 4;
 export const LOG_SOUND = 0;
-/** No room for values; hard state still finds some. */
+/** There is no space for values. Hard state can still be written. */
 export const LOG_FULL = 1;
 /** The other members' logs are much faster. */
 export const LOG_SLOW = 2;
-/** The device latched. */
+/** The device reported an error and accepts no more writes. */
 export const LOG_FAILED = 3;
 
 /*
- * Worker block: one per worker thread.
+ * Each worker thread has one worker block.
  *
  *   line 0   DOORBELL
- *   line 1   STOP        coordinator: 1 = finish and return
- *            CONTROL     coordinator: grows with each message posted to the control port
- *   line 2   BEAT        worker: grows with every duty cycle
+ *   line 1   STOP        application: 1 = finish and return
+ *            CONTROL     application: incremented for each message posted to the control port
+ *   line 2   BEAT        worker: incremented in every iteration of its event loop
  *            THREAD_ID   worker: worker_threads.threadId
  *            OWNER       worker: epoch of the task that owns the rings (an assertion, not a fence; S22)
- *            READY       worker: 1 once recovery is done and the duty cycle runs
- *            LOADED      worker: 1 once all modules and the addon are loaded; before it the thread must not be ended
- *   line 3   DURABLE     flusher: submissions durable since open, wrapping; contiguous prefix only (release store)
- *            LOG_ERROR   flusher: errno that latched the log, or 0
- *            LOG_END     Float64: position at which the log ended when the worker stopped in order, else 0
- *   line 4   CLOCK       Float64: monotonic milliseconds, written by the worker's clock read
- *   line 5…  STAGES      worker: what platform/memory/stage-times draws
- *   then     STIRS       clients: grows with each group that is wanted again
- *            QUIET       a bit for each group that the worker does not look at: it sets them, clients clear them
- *   then     DURABLE, LOG_ERROR and LOG_END of the worker's second log, third log, …: a worker may host several
+ *            READY       worker: 1 once recovery is done and the event loop runs
+ *            LOADED      worker: 1 once all modules and the addon are loaded; the thread must not be terminated earlier
+ *   line 3   DURABLE     flusher: length of the durable prefix of submissions since opening, wrapping (release store)
+ *            LOG_ERROR   flusher: the errno that stopped the log, or 0
+ *            LOG_END     Float64: the end of the log if the worker shut down cleanly, otherwise 0
+ *   line 4   CLOCK       Float64: monotonic milliseconds, written when the worker reads the clock
+ *   line 5…  STAGES      worker: see platform/memory/stage-times
+ *   then     STIRS       clients: incremented whenever they wake a quiesced group
+ *            QUIET       one bit per group that the worker does not poll; the worker sets it, and clients clear it
+ *   then     DURABLE, LOG_ERROR and LOG_END for each further log that the worker hosts
  */
 export const WORKER_DOORBELL_WORD = 0;
 export const WORKER_STOP_WORD = LINE_WORDS;
@@ -322,49 +328,49 @@ export const WORKER_DURABLE_WORD = 3 * LINE_WORDS;
 export const WORKER_LOG_ERROR_WORD = 3 * LINE_WORDS + 1;
 export const WORKER_CLOCK_WORD = 4 * LINE_WORDS;
 export const WORKER_STAGES_WORD = 5 * LINE_WORDS;
-/** Stages of a command on its way to a worker that leads, and there: ring, log, quorum, apply, reply. */
+/** The stages of a command at the leader's worker: ring, log, quorum, apply and reply. */
 export const STAGES = 5;
-/** So many commands are remembered. */
+/** The number of sampled commands that are kept. */
 export const STAGE_ROWS = 102;
 export const WORKER_STIRS_WORD = WORKER_STAGES_WORD + 37 * LINE_WORDS;
 export const WORKER_QUIET_WORD = WORKER_STIRS_WORD + LINE_WORDS;
 export const WORKER_WORDS = WORKER_QUIET_WORD + GROUPS_MAX / 32;
 
-/** Words of the block of a worker that hosts so many logs. */
+/** Returns the size in words of the block of a worker that hosts `logs` logs. */
 export function workerWords(logs: number): number {
   return WORKER_WORDS + (Math.max(logs, 1) - 1) * LINE_WORDS;
 }
 
-/** DURABLE of one of the worker's logs. */
+/** Returns the DURABLE word of one of the worker's logs. */
 export function durableWordOf(index: number): number {
   return index === 0 ? WORKER_DURABLE_WORD : WORKER_WORDS + (index - 1) * LINE_WORDS;
 }
 
-/** LOG_ERROR of one of the worker's logs. */
+/** Returns the LOG_ERROR word of one of the worker's logs. */
 export function logErrorWordOf(index: number): number {
   return durableWordOf(index) + WORKER_LOG_ERROR_WORD - WORKER_DURABLE_WORD;
 }
 
-/** LOG_END of one of the worker's logs, as an index into a Float64Array over the block. */
+/** Returns the LOG_END of one of the worker's logs, as an index into a Float64Array over the block. */
 export function logEndIndexOf(index: number): number {
   return durableWordOf(index) / 2 + 1;
 }
 
 /*
- * Link status: one block per node, written by its transport worker alone, read by group workers (may I send?), the coordinator and
- * the status page. One line per member index, and one more for peers that never said (or never proved) who they are.
+ * Each node has one link status block. Only its transport worker writes it; group workers, the application thread and
+ * the status page read it. It has one line per member index, and one more for unidentified peers.
  *
- *   0  STATE            LINK_DOWN, LINK_CONNECTING, LINK_UP: frames are taken only while it is LINK_UP
- *   1  KIND             LINK_KIND_* of the channel that carries frames now
- *   2  NUMBER           link number; every connection has a new one (S24)
- *   3  REASON           REASON_* (api/link-reasons) of the last refusal or loss, 0 = none yet
- *   4  RTT_US           round trip of the control lane, the last one measured
- *   5  BULK_RTT_US      the same behind values
+ *   0  STATE            LINK_DOWN, LINK_CONNECTING or LINK_UP; frames are accepted only while it is LINK_UP
+ *   1  KIND             LINK_KIND_* of the channel that currently carries frames
+ *   2  NUMBER           link number; every connection gets a new one (S24)
+ *   3  REASON           REASON_* (api/link-reasons) of the last rejection or disconnect; 0 = none yet
+ *   4  RTT_US           last measured round-trip time of the control stream
+ *   5  BULK_RTT_US      the same for the bulk stream, including the wait behind values
  *   6  CONNECTS         times that the link came up
- *   7  REFUSALS         connections, hellos and bursts refused
- *   8  FRAMES_OUT (2)   10 BYTES_OUT (2)    12 BURSTS_OUT (2)   14 DROPS_OUT (2)   frames discarded because the link was down
- *   16 FRAMES_IN (2)    18 BYTES_IN (2)     20 BURSTS_IN (2)    22 DROPS_IN (2)    frames without group, room or sense
- *   24 PROVIDER         of libfabric, while KIND is rdma: index in LINK_PROVIDERS
+ *   7  REFUSALS         rejected connections, hellos and bursts
+ *   8  FRAMES_OUT (2)   10 BYTES_OUT (2)   12 BURSTS_OUT (2)   14 DROPS_OUT (2): discarded while the link was down
+ *   16 FRAMES_IN (2)    18 BYTES_IN (2)    20 BURSTS_IN (2)    22 DROPS_IN (2): unknown group, no space or malformed
+ *   24 PROVIDER         while KIND is rdma: the libfabric provider, as an index into LINK_PROVIDERS
  */
 export const LINK_STATE_WORD = 0;
 export const LINK_KIND_WORD = 1;
@@ -393,7 +399,10 @@ export const LINK_KIND_TLS = 2;
 export const LINK_KIND_SHM = 3;
 export const LINK_KIND_RDMA = 4;
 
-/** Indices into the places of a run of queries, in bytes: the next query and their end; the next reply, where none begins any more, and their end. */
+/**
+ * Indices into the `places` of a run of queries. They hold the byte offsets of the next query, the end of the queries,
+ * the next reply, the point after which no reply starts and the end of the replies, and then the maximum answer size.
+ */
 export const QUERY_AT = 0;
 export const QUERY_END = 1;
 export const QUERY_REPLY_AT = 2;

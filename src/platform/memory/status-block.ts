@@ -1,7 +1,7 @@
 /**
- * Status block of one group on one replica (STATUS_* in platform/memory/layout): the group's worker writes it, the coordinator
- * reads it without messages. Single words and 53-bit numbers are read one by one; the applied watermark and the digest
- * that belongs to it are read together, under a sequence lock.
+ * The status block of one group on one replica (STATUS_* in platform/memory/layout). The group's worker writes it, and
+ * application threads read it without messages. Words and 53-bit numbers are read individually. The applied watermark
+ * and its digest are read together under a sequence lock.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -54,7 +54,7 @@ export class StatusWriter {
   constructor(block: SharedArrayBuffer) {
     assert(block.byteLength === STATUS_WORDS * 4, 'a status block has one size');
     this.words = new Int32Array(block);
-    // A worker that died inside setApplied left the change odd.
+    // A worker that died inside `setApplied` left the sequence number odd.
     if ((Atomics.load(this.words, STATUS_CHANGE_WORD) & 1) !== 0) Atomics.add(this.words, STATUS_CHANGE_WORD, 1);
   }
 
@@ -67,7 +67,9 @@ export class StatusWriter {
     return this.words[STATUS_ROLE_WORD];
   }
 
-  /** Serial of the leadership just won here; grows over restarts, because lanes are routed by it. */
+  /**
+   * Sets the serial of a leadership that this replica won. It increases across worker restarts, because routes use it.
+   */
   setLeadership(serial: number): void {
     assert(serial > Atomics.load(this.words, STATUS_LEADERSHIP_WORD), 'leadership serials grow');
     Atomics.store(this.words, STATUS_LEADERSHIP_WORD, serial);
@@ -77,7 +79,7 @@ export class StatusWriter {
     return this.words[STATUS_LEADER_HINT_WORD] - 1;
   }
 
-  /** Member index of the believed leader, -1 = unknown. */
+  /** Sets the member index of the presumed leader, or -1 if it is unknown. */
   setLeaderHint(memberIndex: number): void {
     assert(memberIndex >= -1, 'a hint names a member or nobody');
     Atomics.store(this.words, STATUS_LEADER_HINT_WORD, memberIndex + 1);
@@ -87,7 +89,7 @@ export class StatusWriter {
     storeNumber(this.words, STATUS_COMMIT_WORD, watermark);
   }
 
-  /** The applied watermark and the digest of all replies below it. */
+  /** Sets the applied watermark and the digest of all replies below it, and wakes waiting watches. */
   setApplied(watermark: number, digest: number): void {
     const words = this.words;
     const change = words[STATUS_CHANGE_WORD];
@@ -118,14 +120,13 @@ export class StatusWriter {
     storeNumber(this.words, STATUS_LOG_BYTES_WORD, bytes);
   }
 
-  /** State of the worker's log, a LOG_*. */
+  /** Sets the state of the worker's log, one of LOG_*. */
   setLogState(state: number): void {
     assert(state >= LOG_SOUND && state <= LOG_FAILED, 'no such state of a log');
     Atomics.store(this.words, STATUS_LOG_STATE_WORD, state);
   }
 
-  /** The machine has hardly any memory left. */
-  /** Returns true where that is new. */
+  /** Sets whether the machine is almost out of memory. Returns true if the value changed. */
   setStateFull(isStateFull: boolean): boolean {
     const word = isStateFull ? 1 : 0;
     return Atomics.exchange(this.words, STATUS_CROWDED_WORD, word) !== word;
@@ -135,7 +136,7 @@ export class StatusWriter {
     Atomics.store(this.words, STATUS_FLUSH_US_WORD, us);
   }
 
-  /** Bytes of the log that are not given back yet. */
+  /** Sets the bytes of the log that have not been truncated. */
   setLogKept(bytes: number): void {
     storeNumber(this.words, STATUS_LOG_KEPT_WORD, bytes);
   }
@@ -150,7 +151,7 @@ export class StatusWriter {
     for (let i = 0; i < SNAPSHOT_FIGURES; i++) storeNumber(this.words, STATUS_SNAPSHOT_WORD + 2 * i, figures[i]);
   }
 
-  /** Why the last snapshot failed; cut off where it is too long. */
+  /** Sets the reason why the last snapshot failed, truncated to fit. */
   setSnapshotFailure(reason: string): void {
     const bytes = new Uint8Array(this.words.buffer, 4 * STATUS_REASON_WORD, STATUS_REASON_BYTES);
     const encoded = new TextEncoder().encode(reason);
@@ -158,12 +159,15 @@ export class StatusWriter {
     bytes.set(encoded.subarray(0, STATUS_REASON_BYTES)); // reason: a snapshot failed, which is not the hot path
   }
 
-  /** What each member attached to its votes. */
+  /** Sets the payload that each member attached to its votes. */
   setPayloads(payloads: Int32Array): void {
     for (let m = 0; m < payloads.length; m++) this.words[STATUS_PAYLOADS_WORD + m] = payloads[m];
   }
 
-  /** The group stopped here; `errorMember` is -1 where no member deviates. The code is stored last: it says the rest is there. */
+  /**
+   * Records that the group stopped on this replica. `errorMember` is -1 unless a member diverged. The code is stored
+   * last, so a reader that sees it also sees the other fields.
+   */
   setError(error: number, slot: number, errorMember: number): void {
     assert(error > 0, 'an error has a code');
     storeNumber(this.words, STATUS_ERROR_SLOT_WORD, slot);
@@ -172,7 +176,7 @@ export class StatusWriter {
     Atomics.store(this.words, STATUS_ERROR_WORD, error);
   }
 
-  /** A replacement worker starts over: no error, no leader, role ROLE_STARTING. Counts and serials go on. */
+  /** Resets the error, leader and role for a replacement worker. Counters and serials are kept. */
   clear(): void {
     Atomics.store(this.words, STATUS_LOG_STATE_WORD, LOG_SOUND);
     Atomics.store(this.words, STATUS_ERROR_WORD, 0);
@@ -181,9 +185,9 @@ export class StatusWriter {
   }
 }
 
-/** The coordinator's side. */
+/** The application thread's side. */
 export class StatusReader {
-  /** What `sampleApplied` read. */
+  /** The digest that `sampleApplied` read. */
   sampledDigest = 0;
   private readonly words: Int32Array;
 
@@ -204,7 +208,7 @@ export class StatusReader {
     return Atomics.load(this.words, STATUS_LEADERSHIP_WORD);
   }
 
-  /** Member index of the believed leader, -1 = unknown. */
+  /** The member index of the presumed leader, or -1 if it is unknown. */
   get leaderHint(): number {
     return Atomics.load(this.words, STATUS_LEADER_HINT_WORD) - 1;
   }
@@ -217,7 +221,10 @@ export class StatusReader {
     return loadNumber(this.words, STATUS_APPLIED_WORD);
   }
 
-  /** The applied watermark, with its digest in `sampledDigest`; -1 while the worker is writing the pair: look again later. */
+  /**
+   * Returns the applied watermark and stores its digest in `sampledDigest`. Returns -1 while the worker is writing
+   * them.
+   */
   sampleApplied(): number {
     const change = Atomics.load(this.words, STATUS_CHANGE_WORD);
     const applied = this.applied;
@@ -246,7 +253,7 @@ export class StatusReader {
     return loadNumber(this.words, STATUS_LOG_BYTES_WORD);
   }
 
-  /** LOG_* of the worker's log. */
+  /** The state of the worker's log, one of LOG_*. */
   get logState(): number {
     return Atomics.load(this.words, STATUS_LOG_STATE_WORD);
   }
@@ -259,26 +266,27 @@ export class StatusReader {
     return loadNumber(this.words, STATUS_LOG_KEPT_WORD);
   }
 
-  /** One of the figures SNAPSHOT_*. */
+  /** Returns one of the SNAPSHOT_* figures. */
   snapshot(figure: number): number {
     assert(figure >= 0 && figure < SNAPSHOT_FIGURES, 'there is no such figure');
     return loadNumber(this.words, STATUS_SNAPSHOT_WORD + 2 * figure);
   }
 
-  /** Why the last snapshot failed; empty where none did. */
+  /** The reason why the last snapshot failed, or '' if none has. */
   get snapshotFailure(): string {
     if (this.words[STATUS_REASON_WORD] === 0) return '';
     const bytes = new Uint8Array(this.words.buffer, 4 * STATUS_REASON_WORD, STATUS_REASON_BYTES).slice();
     const end = bytes.indexOf(0);
-    return new TextDecoder().decode(end < 0 ? bytes : bytes.subarray(0, end)); // reason: status is asked for by people
+    // reason: status requests are not on the hot path
+    return new TextDecoder().decode(end < 0 ? bytes : bytes.subarray(0, end));
   }
 
-  /** What a member attached to its votes. */
+  /** Returns the payload that a member attached to its votes. */
   payloadOf(member: number): number {
     return Atomics.load(this.words, STATUS_PAYLOADS_WORD + member);
   }
 
-  /** 0, or GROUP_ERROR_*; then `errorSlot` and `errorMember` are set. */
+  /** 0, or one of GROUP_ERROR_*. If it is not 0, `errorSlot` and `errorMember` are set. */
   get error(): number {
     return Atomics.load(this.words, STATUS_ERROR_WORD);
   }
@@ -292,7 +300,7 @@ export class StatusReader {
     return loadNumber(this.words, STATUS_ERROR_SLOT_WORD);
   }
 
-  /** Member index that deviates, -1 where none does. */
+  /** The member index of the replica that diverged, or -1. */
   get errorMember(): number {
     return Atomics.load(this.words, STATUS_ERROR_MEMBER_WORD);
   }

@@ -1,9 +1,8 @@
 /**
- * Applies the chosen values of a group to its state machine, slot by slot, command by command, exactly once per session
- * number. Chosen before apply is the driver's duty; in order and once is this file's.
+ * Applies a group's chosen values to its state machine in slot order, and each command exactly once per session and
+ * request number. The driver ensures that a value is chosen before it gets here.
  *
- *   value: | batch header | record | record | … |  ─▶ session check per run ─▶ machine ─▶ remembered replies, digest
- *
+ *   value: | batch header | record | record | … |  ─▶ session check per run ─▶ machine ─▶ stored replies, digest
  * @hot
  */
 
@@ -60,7 +59,7 @@ import { FRESH, type SessionTable } from './session-table.ts';
 const NONCE_BYTES = 8;
 const DETAIL_LENGTH_MAX = 300;
 
-/** The state machine threw; the cause is what it threw. */
+/** The state machine threw. `cause` is the thrown value. */
 export class MachineFailure extends Error {
   readonly #command: string | undefined;
 
@@ -86,7 +85,7 @@ export class Applier {
   readonly #query: Command;
   readonly #queryReply: Reply;
   readonly #batch = new GatheredCommands();
-  /** Where the machine is in native code. */
+  /** Set if the machine is native. */
   readonly #runs: NativeBatch | undefined;
   readonly #number = new Float64Array(1);
   readonly #memory: ReplyMemory;
@@ -97,7 +96,7 @@ export class Applier {
   digest = 0;
   /** Commands applied since start. */
   commands = 0;
-  /** A restore has begun and not ended: there is no state to apply to or to ask. */
+  /** A restore is in progress, so the state can take neither commands nor queries. */
   isRestoring = false;
   /** The leader stamps each batch with its calendar time. */
   readonly usesCalendar: boolean;
@@ -126,20 +125,20 @@ export class Applier {
     return this.#logTime[0];
   }
 
-  /** Log time at which the machine wants to hear of it; Infinity where it does not. */
+  /** The log time of the machine's next timed event, or Infinity if there is none. */
   get dueMs(): number {
     return this.isRestoring ? Number.POSITIVE_INFINITY : (this.#machine.dueMs?.() ?? Number.POSITIVE_INFINITY);
   }
 
-  /** Memory of the last query's answer: `queryLength` bytes from 0. */
+  /** The reply to the last query: the first `queryLength` bytes. */
   get queryBytes(): Uint8Array {
     return this.#queryReply.bytes;
   }
 
   /**
-   * Applies the value of `slot`, the next one in order; length 0 is a no-op.
+   * Applies the value of `slot`, which must be the next in order. A length of 0 is a no-op.
    *
-   * requires V6: the state is whole: no image is being put in its place
+   * requires V6: no restore is in progress
    */
   applyValue(bytes: Uint8Array, words: Int32Array, offset: number, length: number, slot: Slot): void {
     assert(!this.isRestoring, 'V6: values are applied to a whole state');
@@ -188,7 +187,7 @@ export class Applier {
     batch.count = 0;
   }
 
-  /** Gathers commands until there are many, or a record of another kind needs all before it to be applied. */
+  /** Gathers commands until the batch is full, or until a record of another type requires them to be applied first. */
   #applyRecords(words: Int32Array, from: number, end: number): void {
     const batch = this.#batch;
     let at = this.#applyRuns(from, end);
@@ -211,7 +210,7 @@ export class Applier {
     this.#applyGathered();
   }
 
-  /** Applies what a machine in native code takes at once from `from` on; returns where the next record stands. */
+  /** Lets a native machine apply as many records from `from` as it can, and returns the offset of the next one. */
   #applyRuns(from: number, end: number): number {
     const runs = this.#runs;
     let at = from;
@@ -226,7 +225,10 @@ export class Applier {
     return at;
   }
 
-  /** Takes the run of commands that begins at `at`; returns where it ends, which is `at` where its session lives not, or has seen the first one. */
+  /**
+   * Gathers the run of commands at `at` and returns its end. Returns `at` if the session is unknown or the first
+   * request number is not the next one.
+   */
   #gather(words: Int32Array, at: number, end: number): number {
     const sessions = this.#sessions;
     const word = at >> 2;
@@ -358,17 +360,18 @@ export class Applier {
   }
 
   /**
-   * The chunks of an image of everything that applying has made, frozen together as of now (S16): log time and digest, the sessions, the
-   * machine. Drained while commands go on.
+   * Returns the chunks of an image of the log time, the digest, the sessions and the machine, all frozen at this moment
+   * (S16). Commands continue while it is read.
    *
-   * requires V6: the state is whole
+   * requires V6: no restore is in progress
    */
   image(): Iterator<Uint8Array> {
     assert(!this.isRestoring, 'V6: an image is taken of a whole state');
     const head = Float64Array.of(this.#logTime[0], this.digest, this.commands);
     const sessions = this.#sessions.image();
     const machine = this.#machine.snapshot()[Symbol.iterator]();
-    // A machine's view may be that of its first chunk, which is asked for now; and only what was begun can be ended early.
+    // The first chunks are requested now: a machine may freeze its state only then, and only a started iterator can be
+    // ended early.
     const parts = [
       { first: sessions.next(), rest: sessions },
       { first: machine.next(), rest: machine },
@@ -376,14 +379,14 @@ export class Applier {
     return chainParts(this.version.extendHead(new Uint8Array(head.buffer)), parts); // reason: snapshots are not on the hot path
   }
 
-  /** Bytes kept aside for the image that is being drained. */
+  /** The bytes that the machine has saved for the image that is being read. */
   imageBytesKept(): number {
     return this.#machine.snapshotBytesKept?.() ?? 0;
   }
 
   /**
-   * Becomes what an image says, step by step. Until the last step digest and log time are those of before: they go with the watermark, which moves
-   * then. Where it ends early, or throws, nothing is good but another restore.
+   * Restores an image in steps. The digest and the log time change only in the last step, together with the applied
+   * watermark. If the restore is abandoned or throws, only another restore makes the applier usable again.
    */
   *restore(image: Iterator<Uint8Array>): Generator<void> {
     this.isRestoring = true;
@@ -404,21 +407,23 @@ export class Applier {
     return this.#digests.has(watermark);
   }
 
-  /** Digest when all slots below `watermark` were applied; only if known. */
+  /** The digest after all slots below `watermark` were applied. Valid only if `knowsDigestAt` is true. */
   digestAt(watermark: Slot): number {
     return this.#digests.get(watermark);
   }
 
-  /** What a machine in native code answers in one call, see `NativeMachine.queryRun`; the rest is for `query`. */
+  /**
+   * Lets a native machine answer several queries in one call (`NativeMachine.queryRun`). The rest go through `query`.
+   */
   queryRun(queries: Uint8Array, replies: Uint8Array, places: Int32Array): number {
     if (this.isRestoring || !(this.#machine instanceof NativeMachine)) return 0;
     return this.#machine.queryRun(queries, replies, this.queryBytes, places, this.#logTime[0]);
   }
 
   /**
-   * Answers a query of `length` bytes at `offset` in at most `room` bytes; the answer stands in `queryBytes`.
+   * Answers the query of `length` bytes at `offset`, with at most `room` bytes. The reply is left in `queryBytes`.
    *
-   * requires V6: the state is whole
+   * requires V6: no restore is in progress
    */
   query(bytes: Uint8Array, words: Int32Array, offset: number, length: number, room: number): void {
     assert(!this.isRestoring, 'V6: queries are asked of a whole state');

@@ -1,6 +1,6 @@
 /**
- * The digests of a group's replies at its last watermarks, for comparison with those of other replicas.
- * The book grows with the slots applied, because a worker may host thousands of groups that apply next to none.
+ * A group's reply digests at its most recent watermarks, kept for comparison with other replicas. The history grows on
+ * demand, because a worker may host thousands of groups that apply almost nothing.
  * @hot
  */
 import { doubled } from '../../base/bits.ts';
@@ -10,9 +10,9 @@ const WATERMARKS_FIRST = 16;
 const WATERMARKS_MAX = 4096;
 
 export class DigestHistory {
-  /** A ring; its index 0 was first that of the watermark `#first`. */
+  /** A ring buffer, indexed by the distance from `#first`. */
   #digests = new Int32Array(WATERMARKS_FIRST);
-  /** Watermarks were noted without a gap from the first one to below the end. Nothing was applied at 0, whose digest is 0. */
+  /** The watermarks in [#first, #end) were recorded without a gap. Watermark 0 has digest 0. */
   #first: Slot = 0;
   #end: Slot = 1;
 
@@ -32,7 +32,7 @@ export class DigestHistory {
     return watermark >= this.#first && watermark < this.#end && this.#end - watermark <= this.#digests.length;
   }
 
-  /** Only of a watermark that the book has. */
+  /** Valid only if `has(watermark)` is true. */
   get(watermark: Slot): number {
     return this.#digests[(watermark - this.#first) % this.#digests.length];
   }

@@ -1,6 +1,6 @@
 /**
- * Makes one image of several: what applying keeps itself, the sessions, the machine; and takes the steps in which the machine becomes what one says.
- * Only an iterator that was begun can be told that nobody reads on, so the parts come with their first chunk.
+ * Joins the applier's head, the session table and the machine into one image, and steps through a machine's restore.
+ * Each part comes with its first chunk, because `return` runs a generator's cleanup only once it has started.
  */
 
 export interface Begun {
@@ -8,7 +8,7 @@ export interface Begun {
   readonly rest: Iterator<Uint8Array>;
 }
 
-/** The head, then the chunks of each part; all of them let go of their views where the image is not read to its end. */
+/** Yields the head and then each part's chunks. If the image is abandoned, every part releases its view. */
 export function* chainParts(head: Uint8Array, parts: readonly Begun[]): Generator<Uint8Array> {
   try {
     yield head;
@@ -20,7 +20,10 @@ export function* chainParts(head: Uint8Array, parts: readonly Begun[]): Generato
   }
 }
 
-/** The steps of what a machine's `restore` returned. Others than generators have done it all by then, and return whatever they like. */
+/**
+ * Steps through the result of a machine's `restore`. A method that is not a generator has already finished, and may
+ * return anything.
+ */
 export function* stepsOf(returned: unknown): Generator<void> {
   const isIterable = typeof returned === 'object' && returned !== null && Symbol.iterator in returned;
   if (isIterable) for (const _step of returned as Iterable<unknown>) yield;

@@ -1,9 +1,8 @@
 /**
- * How a value reaches a machine in native code: one call for all commands that follow each other, whichever sessions they are of. The addon looks at records
- * and sessions itself; what it leaves is the applier's, record by record.
+ * Passes a value to a native machine, with one call for all consecutive commands of any session. The addon checks the
+ * records and sessions itself, and leaves everything else to the applier.
  *
- *   value | command | command | … | other record      ─▶ replies │ run: session, commands │ run │ …  ─▶ remembered, a run at a time
- *
+ *   value | command | command | … | other record   ─▶ replies │ run: session, commands │ run │ …  ─▶ stored run by run
  * @hot
  */
 
@@ -12,15 +11,15 @@ import type { GatheredCommands, ReplyRun } from '../../machine/command-batch.ts'
 import { NativeMachine } from '../../machine/native-machine.ts';
 import type { SessionTable } from './session-table.ts';
 
-/** Runs that one call may give. */
+/** The maximum number of runs that one call returns. */
 const RUNS_MAX = 1024;
-/** Words of each: place of its session, commands, words of their replies. */
+/** The words of a run: the session's index, the number of commands, and the length of their replies in words. */
 const RUN_WORDS = 3;
-/** The groups of a thread share it: each call's runs are read before the next call. */
+/** All groups of a thread share this buffer, because each call's runs are read before the next call. */
 const runs = new Int32Array(RUN_WORDS * RUNS_MAX);
 const NO_MARK = new Uint8Array(0);
 
-/** A machine around another one, to which it gives some commands as they are. */
+/** A wrapper that passes some commands unchanged to an inner machine. */
 export interface Around {
   readonly own: StateMachine;
   /** Commands that begin with these bytes are not for the machine inside. */
@@ -31,12 +30,12 @@ export class NativeBatch {
   readonly #machine: NativeMachine;
   readonly #mark: Uint8Array;
   readonly #sessions: SessionTable;
-  /** The sessions' ids as the addon knows them: a table that grows has other memory. */
+  /** The session ids that are bound in the addon. The table replaces this array when it grows. */
   #boundIds: Int32Array | undefined;
-  /** Commands that the last call applied. */
+  /** The number of commands that the last call applied. */
   commands = 0;
 
-  /** Undefined where no machine is in native code. */
+  /** Returns undefined unless the machine, or the one that it wraps, is native. */
   static of(machine: StateMachine & Partial<Around>, sessions: SessionTable): NativeBatch | undefined {
     if (machine instanceof NativeMachine) return new NativeBatch(machine, sessions);
     if (!(machine.own instanceof NativeMachine)) return undefined;
@@ -49,12 +48,15 @@ export class NativeBatch {
     this.#sessions = sessions;
   }
 
-  /** The digest that the last call was given, with its replies. */
+  /** The digest after the replies of the last call. */
   get digest(): number {
     return this.#machine.digest;
   }
 
-  /** Applies commands from byte `from` of the value in `batch` on; returns where the first record stands that was not applied. */
+  /**
+   * Applies the commands of the value in `batch` from byte `from`, and returns the offset of the first record that was
+   * not applied.
+   */
   apply(batch: GatheredCommands, replies: ReplyRun, from: number, end: number, digest: number): number {
     const { ids, last } = this.#sessions;
     if (ids !== this.#boundIds) this.#machine.bindSessions(ids, last, runs, this.#mark);

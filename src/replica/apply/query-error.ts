@@ -1,6 +1,6 @@
-/** What a client is told of a query that threw: text, whatever was thrown. */
+/** Converts whatever a machine threw into text for the caller. */
 
-/** Writes at most `capacity` bytes of it; returns how many. */
+/** Writes at most `capacity` bytes of the message, and returns the number written. */
 export function encodeMessage(error: unknown, target: Uint8Array, capacity: number): number {
   const encoded = new TextEncoder().encode(messageOf(error));
   const length = Math.min(encoded.length, capacity, 1024);
@@ -8,7 +8,7 @@ export function encodeMessage(error: unknown, target: Uint8Array, capacity: numb
   return length;
 }
 
-/** Anything can be thrown, also what cannot be turned into a string. */
+/** Any value can be thrown, including one that cannot be converted to a string. */
 export function messageOf(error: unknown): string {
   try {
     return error instanceof Error ? String(error.message) : String(error);

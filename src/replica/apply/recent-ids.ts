@@ -1,6 +1,6 @@
 /**
- * The last so many names of two words each; the oldest gives way to a new one. A session table remembers in them what it has refused.
- * Memory is taken with the first name, because most tables never refuse anything.
+ * A bounded set of recent two-word ids, in which a new id replaces the oldest. The session table uses it to remember
+ * what it rejected. Memory is allocated for the first id, because most tables never reject anything.
  * @hot
  */
 
@@ -8,7 +8,7 @@ const NOTHING = new Int32Array(0);
 
 export class RecentIds {
   readonly #capacity: number;
-  /** Low and high word of each name; two zeros are no name. */
+  /** The low and high word of each id. Two zeros mark an empty entry. */
   #words = NOTHING;
   #next = 0;
 

@@ -1,10 +1,11 @@
 /**
- * The remembered replies of one session, in request-number order, in a byte ring. The same bytes as in a completion run,
- * so that completing a run of commands is one copy.
+ * The stored replies of one session, in a byte ring ordered by request number. They have the layout of a completion
+ * run, so completing a run of commands takes one copy.
  *
  *   bytes   | reply n | reply n+1 | … | (gap to the end of the ring, SIZE 0) | reply m | …
  *
- * Oldest replies give way when bytes or count run out: by log contents only, so alike on every replica (S18).
+ * The oldest replies are evicted when the size or count limit is reached. Eviction depends only on the log, so it is
+ * the same on every replica (S18).
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -18,47 +19,48 @@ import {
   REPLY_STATUS_WORD,
 } from '../../platform/memory/layout.ts';
 
-/** A group may hold thousands of sessions, most of which remember little. */
+/** A group may have thousands of sessions, most of which store few replies. */
 const CAPACITY_MIN = 1 << 12;
 
-/** Runs of replies from so many words on are copied by one call. */
+/** Runs longer than this many words are copied with one call instead of a loop. */
 const VIEW_WORDS_MIN = 256;
 
-/** Words before the replies in an image. */
+/** The number of words before the replies in an image. */
 const IMAGE_HEADER_WORDS = 8;
 
-/** Indices into `#numbers`: request numbers exceed 2^31. */
+/** Indices into `#numbers`, which holds doubles because request numbers exceed 2^31. */
 const OLDEST = 0;
 const NEXT = 1;
 const CURSOR_NUMBER = 2;
-/** The lowest number that the keeper wanted when it was asked last. */
+/** The keeper's `wantedNumber` when it was last read. */
 const WANTED = 3;
 
-/** Whoever passes a session's replies on, or may have to when leadership passes to this replica. */
+/** The lane server that delivers a session's replies, or that may have to if this replica becomes the leader. */
 export interface ReplyKeeper {
-  /** The lowest number whose reply the client has not got. */
+  /** The lowest request number whose reply the client has not received. */
   readonly wantedNumber: number;
-  /** The oldest reply is about to be forgotten, and the client has not got it. */
+  /** Called before the oldest reply is evicted, if the client has not received it. */
   keep(store: ReplyStore): void;
 }
 
 export class ReplyStore {
-  /** No part of the state that replicas share. */
+  /** Local to this replica, and not replicated. */
   keeper: ReplyKeeper | undefined;
   bytes = new Uint8Array(CAPACITY_MIN);
   words = new Int32Array(this.bytes.buffer);
   readonly #numbers = new Float64Array(4);
-  /** Byte offset of the oldest reply and of the next one. */
+  /** The byte offsets of the oldest reply and of the next one to be written. */
   #head = 0;
   #tail = 0;
-  /** Where the reply of CURSOR_NUMBER stands: the sequential reader's bookmark. */
+  /** The offset of the reply with number CURSOR_NUMBER, which makes sequential reads cheap. */
   #cursor = 0;
   #used = 0;
 
   /** Empties the store for a new session whose first number is 1. */
   reset(): void {
     this.keeper = undefined;
-    // Eviction depends on the layout, which an image of a table without this session does not tell.
+    // Eviction depends on the ring's capacity, so it must equal that on a replica restored from an image without this
+    // session.
     this.bytes = new Uint8Array(CAPACITY_MIN);
     this.words = new Int32Array(this.bytes.buffer);
     this.#numbers[OLDEST] = 1;
@@ -71,7 +73,9 @@ export class ReplyStore {
     this.#used = 0;
   }
 
-  /** Remembers the next number's reply: `length` bytes from `from` in `source`. What cannot be kept any longer is evicted. */
+  /**
+   * Stores the reply to the next request: `length` bytes at word `from` of `source`. Old replies are evicted as needed.
+   */
   append(source: Int32Array, length: number, status: number, from = 0): void {
     const size = align(REPLY_HEADER_BYTES + length, RECORD_ALIGNMENT);
     assert(size <= SESSION_REPLY_BYTES_MAX, 'a reply fits its session');
@@ -92,8 +96,8 @@ export class ReplyStore {
   }
 
   /**
-   * Remembers the next `count` numbers' replies, which stand in `source` as they do here: `length` words from `word` on. What is kept and where is
-   * as if each had been appended alone.
+   * Stores the replies to the next `count` requests: `length` words at `word` of `source`, already in this layout. The
+   * result is the same as if each had been appended alone.
    */
   appendRun(source: Int32Array, word: number, length: number, count: number): void {
     const size = 4 * length;
@@ -120,8 +124,8 @@ export class ReplyStore {
   }
 
   /**
-   * True where `size` contiguous bytes are free at the tail or, behind a gap, at the start. The tail never reaches the head: a
-   * full ring would look like an empty one, and the oldest replies would be written over.
+   * True if `size` contiguous bytes are free at the tail or, after a gap, at the start. The tail must never reach the
+   * head: a full ring would look empty, and the oldest replies would be overwritten.
    */
   #fits(size: number): boolean {
     const toEnd = this.bytes.length - this.#tail;
@@ -130,7 +134,7 @@ export class ReplyStore {
     return toEnd > size || (toEnd === size && this.#head > 0) || this.#head > size;
   }
 
-  /** Grows while that is allowed, else evicts. */
+  /** Grows the ring up to its limit, and then evicts. */
   #makeRoom(size: number): void {
     while (!this.#fits(size) && this.bytes.length < SESSION_REPLY_BYTES_MAX) this.#grow();
     while (!this.#fits(size)) this.#evict();
@@ -141,7 +145,7 @@ export class ReplyStore {
     }
   }
 
-  /** Doubles the ring; replies are laid out anew from offset 0. */
+  /** Doubles the ring and moves the replies to offset 0. */
   #grow(): void {
     const old = this.bytes;
     const oldWords = this.words;
@@ -164,12 +168,12 @@ export class ReplyStore {
     this.#used = to;
   }
 
-  /** Lowest number whose reply is remembered. */
+  /** The lowest request number whose reply is stored. */
   get oldestNumber(): number {
     return this.#numbers[OLDEST];
   }
 
-  /** True where the client has not got all replies below `end`. */
+  /** True if the client has not received all replies below `end`. */
   #isWanted(end: number): boolean {
     const { keeper } = this;
     if (keeper === undefined || this.#numbers[WANTED] >= end) return false;
@@ -177,7 +181,6 @@ export class ReplyStore {
     return this.#numbers[WANTED] < end;
   }
 
-  /** Forgets the oldest reply. */
   #evict(): void {
     assert(this.#numbers[OLDEST] < this.#numbers[NEXT], 'there is a reply to evict');
     const oldest = this.#numbers[OLDEST];
@@ -192,7 +195,7 @@ export class ReplyStore {
     }
   }
 
-  /** The same as often, in one go where nobody waits for one of them. */
+  /** Evicts `count` replies, in one pass if the client has received all of them. */
   #evictMany(count: number): void {
     const numbers = this.#numbers;
     const oldest = numbers[OLDEST] + count;
@@ -232,21 +235,24 @@ export class ReplyStore {
     return align(this.words[(offset >> 2) + REPLY_SIZE_WORD], RECORD_ALIGNMENT);
   }
 
-  /** Offset of the reply behind the one at `offset`, over the gap at the end of the ring. */
+  /** Returns the offset of the reply after the one at `offset`, skipping the gap at the end of the ring. */
   #after(offset: number): number {
     const next = offset + this.#sizeAt(offset);
     if (next === this.bytes.length) return 0;
     return next !== this.#tail && this.words[next >> 2] === 0 ? 0 : next;
   }
 
-  /** Bytes of the replies from `first` on that one run of at most `bytesMax` bytes takes (at least one reply). */
+  /**
+   * Returns the size of the run of replies that starts at `first`. It is at most `bytesMax`, but includes at least one
+   * reply.
+   */
   measure(first: number, bytesMax: number): number {
     if (first < this.#numbers[OLDEST]) return REPLY_HEADER_BYTES;
     this.#seek(first);
     return this.#contiguous(this.#cursor, bytesMax);
   }
 
-  /** Whole replies that stand contiguously from `offset` on, in bytes. */
+  /** Returns the size of the whole replies that are contiguous from `offset`. */
   #contiguous(offset: number, bytesMax: number): number {
     const end = this.#tail > offset ? this.#tail : this.bytes.length;
     if (end === this.#tail && end - offset <= bytesMax) return end - offset;
@@ -260,8 +266,8 @@ export class ReplyStore {
   }
 
   /**
-   * Copies the run that `measure` measured; returns how many replies it holds. A number that is no longer remembered gives one
-   * reply that says so.
+   * Copies the run that `measure` measured, and returns the number of replies in it. If `first` was evicted, it writes
+   * one reply with the status REPLY_EVICTED.
    */
   copy(first: number, target: Uint8Array, targetWords: Int32Array, offset: number, bytes: number): number {
     if (first < this.#numbers[OLDEST]) {
@@ -278,14 +284,14 @@ export class ReplyStore {
     const count = start + bytes === this.#tail ? this.#numbers[NEXT] - first : this.#countIn(start, bytes);
     assert(target.length >= offset + bytes, 'the run fits its target');
     this.#numbers[CURSOR_NUMBER] = first + count;
-    // A bookmark on the gap would be taken for the tail once the tail comes round to it.
+    // A cursor on the gap would be mistaken for the tail once the tail wraps around to it.
     const next = start + bytes;
     const isBehindGap = next === this.bytes.length || (next !== this.#tail && this.words[next >> 2] === 0);
     this.#cursor = isBehindGap ? 0 : next;
     return count;
   }
 
-  /** Replies that take the `bytes` from `start` on. */
+  /** Counts the replies in the `bytes` bytes from `start`. */
   #countIn(start: number, bytes: number): number {
     let count = 0;
     for (let at = start; at < start + bytes; at += this.#sizeAt(at)) count += 1;
@@ -293,9 +299,10 @@ export class ReplyStore {
   }
 
   /**
-   * The whole store as words: numbers and places, then the ring's used bytes. Eviction depends on the layout, so it is kept as it is (S18).
+   * Returns the store as words: a header, and then the ring's used bytes. The layout is preserved, because eviction
+   * depends on it (S18).
    *
-   *   | CAPACITY | HEAD | TAIL | USED | OLDEST (2) | NEXT (2) | head … end of the used bytes, over the end of the ring |
+   *   | CAPACITY | HEAD | TAIL | USED | OLDEST (2) | NEXT (2) | the used bytes from the head, wrapping around |
    */
   image(): Int32Array {
     const wraps = this.#used > 0 && this.#tail <= this.#head;
@@ -310,7 +317,7 @@ export class ReplyStore {
     return image;
   }
 
-  /** Becomes what `image` gave. */
+  /** Restores the output of `image`. */
   restore(image: Int32Array): void {
     const [capacity, head, tail, used] = image as unknown as [number, number, number, number];
     assert(capacity <= SESSION_REPLY_BYTES_MAX && head <= capacity && tail <= capacity, 'a reply store has bounds');
@@ -331,7 +338,7 @@ export class ReplyStore {
     this.words.set(held.subarray(first), 0); // reason: snapshots are not on the hot path
   }
 
-  /** Moves the bookmark to the reply of `number`, which is remembered. */
+  /** Moves the cursor to the reply of `number`, which must be stored. */
   #seek(number: number): void {
     assert(number < this.#numbers[NEXT], 'only what was applied has a reply');
     if (number < this.#numbers[CURSOR_NUMBER]) {

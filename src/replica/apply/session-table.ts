@@ -1,10 +1,9 @@
 /**
- * Client sessions of one group: exactly-once and first in, first out across fail-over (S17, S18). A deterministic function of
- * the log, so equal on every replica.
+ * The client sessions of one group, which keep commands exactly-once and in order across failover (S17, S18). The table
+ * is a deterministic function of the log, so it is equal on every replica.
  *
- *   session id = serial << 12 | index;  number = last + 1 → apply;  ≤ last → duplicate;  > last + 1 → gap, refused
- *   open (nonce) ─▶ id ── resume (nonce, attempt) ─▶ another id for the same numbers and replies: who still uses the old one is refused (S17)
- *
+ *   session id = serial << 12 | index;  number = last + 1 → apply;  ≤ last → duplicate;  > last + 1 → gap, rejected
+ *   open (nonce) ─▶ id ── resume (nonce, attempt) ─▶ a new id with the same numbers and replies; the old id is rejected (S17)
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../../base/assert.ts';
@@ -17,7 +16,7 @@ import { ReplyStore } from './reply-store.ts';
 const INDEX_MASK = (1 << SESSION_INDEX_BITS) - 1;
 const SERIAL_MAX = (1 << (31 - SESSION_INDEX_BITS)) - 1;
 
-/** How a request number stands to what its session has applied. */
+/** How a request number relates to the last one that its session applied. */
 export const FRESH = 1;
 export const DUPLICATE = 2;
 export const GAP = 3;
@@ -25,52 +24,61 @@ export const GAP = 3;
 /** Most groups have few sessions, and a worker may host thousands of groups. */
 const PLACES_FIRST = 4;
 
-/** Unknown ids remembered. */
+/** The number of unknown ids that are remembered. */
 const UNKNOWN_KEPT = 64;
 
-/** Refused openings remembered: what one value may hold of them, and more. */
+/** The number of rejected open requests that are remembered. It exceeds what one value can hold. */
 const REFUSED_KEPT = 1024;
 
-/** Numbers before the sessions in an image, and per session. */
+/** The count of numbers in an image's header, and per session. */
 export const IMAGE_HEADER = 5;
 export const IMAGE_SESSION = 9;
-/** Numbers of one session that name its uses: the current one and the one before. */
+/** The words per session that identify its current and its previous attempt. */
 const ATTEMPT_WORDS = 4;
 
-/** What an image that is being read still needs: sessions whose replies are to be read (1), and replies that were kept for it. */
+/**
+ * What an image in progress still needs: the sessions whose replies are yet to be read (marked 1), and the replies that
+ * were saved before they changed.
+ */
 interface FrozenSessions {
   readonly isLive: Uint8Array;
   readonly kept: Map<number, Uint8Array>;
 }
 
 export class SessionTable {
-  /** By place, 0 where none lives. This and the other columns are replaced by longer ones as places come into use. */
+  /**
+   * The session ids by index; 0 marks a free index. This array and the other columns are replaced as the table grows.
+   */
   ids = new Int32Array(PLACES_FIRST);
   #nonceLow = new Int32Array(PLACES_FIRST);
   #nonceHigh = new Int32Array(PLACES_FIRST);
-  /** Per session: low and high word of the attempt that uses it now, then of the one before. */
+  /** For each session, the low and high word of the current attempt, and then of the previous one. */
   #attempts = new Int32Array(ATTEMPT_WORDS * PLACES_FIRST);
-  /** Last request number applied. */
+  /** The last request number that each session applied. */
   last = new Float64Array(PLACES_FIRST);
-  /** Log time of the last use, milliseconds. */
+  /** The log time of each session's last use, in milliseconds. */
   #usedMs = new Float64Array(PLACES_FIRST);
   readonly #replies: (ReplyStore | undefined)[] = [];
-  /** Nonce of the opening refused last, which images tell. */
+  /** The nonce of the last rejected open request, which is part of an image. */
   #refusedLow = 0;
   #refusedHigh = 0;
-  /** What this replica saw lately, no part of the table's state: nonces of refused openings, ids and attempts that named no session. */
+  /**
+   * Local to this replica and not replicated: the recent nonces of rejected open requests, and the ids and attempts
+   * that matched no session.
+   */
   readonly #refused = new RecentIds(REFUSED_KEPT);
   readonly #unknown = new RecentIds(UNKNOWN_KEPT);
   readonly #vain = new RecentIds(UNKNOWN_KEPT);
   #serial = 0;
-  /** Indices in use are below it. */
+  /** All indices in use are below this. */
   #end = 0;
   count = 0;
   #frozen: FrozenSessions | undefined;
 
   /**
-   * Opens a session, or finds the live one of the same nonce. Returns its id, -1 when the table is full, or 0 for one that ended and whose place no
-   * other has: an opening that comes late opens nothing (S17).
+   * Opens a session, or finds the live one with the same nonce, and returns its id. Returns -1 if the table is full,
+   * and 0 if the nonce belongs to a closed session whose index has not been reused: a late duplicate opens nothing
+   * (S17).
    *
    * requires E1: the nonce is not 0
    * ensures  E2: the same nonce gives the same id as long as the session lives
@@ -102,7 +110,7 @@ export class SessionTable {
     return this.ids[index];
   }
 
-  /** Id that the next opening gets, by whatever nonce; 0 where no place is free. */
+  /** The id that the next opened session will get, whatever its nonce; 0 if no index is free. */
   get nextId(): number {
     const index = this.#end < SESSIONS_MAX ? this.#end : this.ids.indexOf(0);
     const serial = this.#serial === SERIAL_MAX ? 1 : this.#serial + 1;
@@ -116,7 +124,7 @@ export class SessionTable {
       id = (this.#serial << SESSION_INDEX_BITS) | index;
     } while (id === this.ids[index]);
     this.ids[index] = id;
-    // Serials begin again after half a million sessions.
+    // Serials wrap around after half a million sessions.
     this.#unknown.delete(id, 0);
   }
 
@@ -133,11 +141,11 @@ export class SessionTable {
   }
 
   /**
-   * Goes on with the session of a nonce under another id; returns it, or 0 where none lives. An attempt that was logged twice changes nothing
-   * the second time, nor does one that was overtaken.
+   * Resumes the session with this nonce under a new id and returns that id, or 0 if there is no such session. Repeating
+   * the current or the previous attempt changes nothing.
    *
    * requires E3: the attempt is not 0
-   * ensures  E4: numbers go on behind the last one applied, and the id of before is unknown (S17)
+   * ensures  E4: request numbers continue after the last one applied, and the previous id is unknown (S17)
    */
   resume(nonceLow: number, nonceHigh: number, attemptLow: number, attemptHigh: number, logTimeMs: number): number {
     if (CONTRACTS) requires(attemptLow !== 0 || attemptHigh !== 0, 'E3: an attempt has a name');
@@ -151,7 +159,7 @@ export class SessionTable {
     const before = this.ids[index];
     this.noteUnknown(before);
     this.#nameAnew(index);
-    // Numbers go on: what is answered from here on would be taken for answers to whom the session was taken from.
+    // Request numbers continue, so the previous owner would mistake later replies for its own.
     this.replies(index).keeper = undefined;
     this.#setAttempt(index, attemptLow, attemptHigh);
     this.#usedMs[index] = logTimeMs;
@@ -160,8 +168,8 @@ export class SessionTable {
   }
 
   /**
-   * Id that an attempt on the session of a nonce got; 0 while the log does not tell; -1 where the table was full; -2 where the session is gone
-   * or went on with another attempt.
+   * Returns the id that an attempt on the session with this nonce received. Returns 0 if the log has not decided yet,
+   * -1 if the table was full, and -2 if the session is closed or was resumed by another attempt.
    */
   findByAttempt(nonceLow: number, nonceHigh: number, attemptLow: number, attemptHigh: number): number {
     const index = this.#indexOfNonce(nonceLow, nonceHigh);
@@ -174,7 +182,10 @@ export class SessionTable {
     return this.#vain.has(attemptLow, attemptHigh) ? -2 : 0;
   }
 
-  /** A part of every id, and so of every log that is replayed: in a table that was full once, the place of the session that ended last goes first. */
+  /**
+   * The index is part of the session id, so replaying a log depends on this choice. Once every index has been used, the
+   * lowest free one is taken, or else that of the least recently used session if it has expired.
+   */
   #freeIndex(logTimeMs: number): number {
     if (this.#end < SESSIONS_MAX) {
       this.#extend(this.#end + 1);
@@ -190,7 +201,7 @@ export class SessionTable {
     return oldest;
   }
 
-  /** Places below `end` are in use from now on. */
+  /** Marks the indices below `end` as used, and grows the columns to fit. */
   #extend(end: number): void {
     assert(end <= SESSIONS_MAX, 'a table has SESSIONS_MAX places at most');
     this.#end = end;
@@ -210,37 +221,40 @@ export class SessionTable {
     this.noteUnknown(id);
     this.#keep(index);
     this.ids[index] = 0;
-    // Up to 4 MiB of replies, and the lane of whoever passed them on: the place may stay empty for 4,096 others.
+    // This releases up to 4 MiB of replies and the lane that served them, because the index may stay free for a long
+    // time.
     this.#replies[index] = undefined;
     this.count -= 1;
   }
 
-  /** Index of a live session, or -1. */
+  /** Returns the index of a live session, or -1. */
   lookup(id: number): number {
     const index = id & INDEX_MASK;
     return id > 0 && index < this.ids.length && this.ids[index] === id ? index : -1;
   }
 
-  /** A command of a session that does not live was applied to no effect: whoever waits for it may be told. */
+  /** Records that a command of an unknown session was skipped, so that its caller can be told. */
   noteUnknown(id: number): void {
     if (!this.isKnownGone(id)) this.#unknown.add(id, 0);
   }
 
-  /** True where the log itself said so: a session that was unknown once stays so until its id is given anew. */
+  /** True if the log has shown that the session is gone. It stays unknown until its id is issued again. */
   isKnownGone(id: number): boolean {
     return id !== 0 && this.#unknown.has(id, 0);
   }
 
   /**
-   * False where the session was opened in a slot that is not applied here: a leader that was deposed without knowing must not call it gone.
-   * Serials begin again: half of them lie ahead.
+   * False if the session was opened in a slot that this replica has not applied. A leader that was deposed without
+   * noticing must not report such a session as gone. Serials wrap around, so half of them count as future ones.
    */
   wasIssued(id: number): boolean {
     const behind = this.#serial - (id >> SESSION_INDEX_BITS);
     return (behind < 0 ? behind + SERIAL_MAX : behind) < SERIAL_MAX / 2;
   }
 
-  /** Id of the live session with this nonce; 0 when there is none; -1 when its opening was refused lately. */
+  /**
+   * Returns the id of the live session with this nonce, 0 if there is none, or -1 if opening it was recently rejected.
+   */
   findByNonce(nonceLow: number, nonceHigh: number): number {
     const index = this.#indexOfNonce(nonceLow, nonceHigh);
     if (index >= 0) return this.ids[index];
@@ -252,13 +266,13 @@ export class SessionTable {
     return this.#refused.has(nonceLow, nonceHigh);
   }
 
-  /** Index of the live session with this nonce, or -1. */
+  /** Returns the index of the live session with this nonce, or -1. */
   #indexOfNonce(nonceLow: number, nonceHigh: number): number {
     const place = this.#placeOfNonce(nonceLow, nonceHigh);
     return place >= 0 && this.ids[place] !== 0 ? place : -1;
   }
 
-  /** A session that ended keeps its place, with id 0, until another gets it: so a nonce stands in one place at most. */
+  /** A closed session keeps its index, with id 0, until the index is reused. A nonce therefore appears at most once. */
   #placeOfNonce(nonceLow: number, nonceHigh: number): number {
     for (let i = 0; i < this.#end; i++)
       if (this.#nonceLow[i] === nonceLow && this.#nonceHigh[i] === nonceHigh) return i;
@@ -266,8 +280,9 @@ export class SessionTable {
   }
 
   /**
-   * The table as chunks, as of now: the sessions, then the replies of each live one, in index order. The sessions are copied at once (72 bytes
-   * each); replies when it is their turn, or before their session changes. A later image puts an end to one that is not read yet.
+   * Returns the table's current state as chunks: the sessions, and then the replies of each live one in index order.
+   * The sessions are copied at once (72 bytes each). Replies are copied when they are read, or earlier if their session
+   * changes. Starting a new image invalidates an unfinished one.
    */
   image(): Iterator<Uint8Array> {
     const table = new Float64Array(IMAGE_HEADER + this.#end * IMAGE_SESSION);
@@ -299,7 +314,7 @@ export class SessionTable {
     }
   }
 
-  /** The replies at `index` are about to change: the image that is being read gets them as they are. */
+  /** Saves the replies at `index` for the image in progress, before they change. */
   #keep(index: number): void {
     const frozen = this.#frozen;
     if (frozen === undefined || frozen.isLive[index] !== 1) return;
@@ -307,7 +322,7 @@ export class SessionTable {
     frozen.kept.set(index, new Uint8Array(this.replies(index).image().buffer));
   }
 
-  /** Becomes what `image` gave, a session a step, taking the chunks it needs from the start of `chunks`. */
+  /** Restores the output of `image`, one session per step. It consumes only its own chunks from `chunks`. */
   *restore(chunks: Iterator<Uint8Array>): Generator<void> {
     const table = new Float64Array(nextChunk(chunks).slice().buffer);
     this.#serial = table[0];
@@ -338,7 +353,7 @@ export class SessionTable {
     return this.last[index];
   }
 
-  /** Compares the number in `numbers[at]` with what the session has applied. */
+  /** Compares the request number in `numbers[at]` with the last one that the session applied. */
   judge(index: number, numbers: Float64Array, at: number): number {
     const expected = this.last[index] + 1;
     if (numbers[at] === expected) return FRESH;
@@ -351,36 +366,37 @@ export class SessionTable {
     return store;
   }
 
-  /** Remembers the reply to the session's next command: `length` bytes from the start of `reply`. */
+  /** Stores the reply to the session's next command: the first `length` bytes of `reply`. */
   remember(index: number, reply: Int32Array, length: number, status: number): void {
     if (this.#frozen !== undefined) this.#keep(index);
     this.replies(index).append(reply, length, status);
   }
 
-  /** The same for its next `count` commands: replies as a store keeps them, `length` words from `word` on. */
+  /**
+   * Stores the replies to the session's next `count` commands: `length` words at `word`, in the reply store's layout.
+   */
   rememberRun(index: number, replies: Int32Array, word: number, length: number, count: number): void {
     if (this.#frozen !== undefined) this.#keep(index);
     this.replies(index).appendRun(replies, word, length, count);
   }
 
-  /** The session's next `count` commands are applied at `logTimeMs`. */
+  /** Records that the session's next `count` commands are applied at `logTimeMs`. */
   advance(index: number, count: number, logTimeMs: Float64Array): void {
     if (count === 0) return;
     this.last[index] = this.last[index] + count;
     this.#usedMs[index] = logTimeMs[0];
   }
 
-  /** The session was used at `logTimeMs`. */
   noteUse(index: number, logTimeMs: number): void {
     this.#usedMs[index] = logTimeMs;
   }
 
-  /** Bytes of the next run of replies from `first` on, at most `bytesMax`. */
+  /** Returns the size in bytes of the run of replies that starts at number `first`, limited to about `bytesMax`. */
   measureRun(index: number, first: number, bytesMax: number): number {
     return this.replies(index).measure(first, bytesMax);
   }
 
-  /** Copies that run; returns how many replies it holds. */
+  /** Copies the run that `measureRun` measured, and returns the number of replies in it. */
   copyRun(index: number, first: number, target: Uint8Array, words: Int32Array, offset: number, bytes: number): number {
     return this.replies(index).copy(first, target, words, offset, bytes);
   }

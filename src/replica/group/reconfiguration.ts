@@ -1,10 +1,11 @@
 /**
- * A change of members that a group is asked for: the next set waits here until the group's leader may end the epoch with it.
+ * A group's pending reconfiguration. The next member set waits here until the leader may end the epoch with it.
  *
- *   the node's own thread ─▶ want ─┬─ leads here: the new voters have caught up, enough of all are alive ──▶ stop-sign
- *   CHANGE of another member ──────┘└ another leads: CHANGE ─▶ it, again and again, where this node was asked first
+ *   application thread ─▶ want ─┬─ leader: the new voters have caught up and a majority is alive ─▶ stop-sign
+ *   CHANGE from a peer ─────────┘└ follower: send CHANGE to the leader repeatedly, if `isAsking`
  *
- * A wish is for one epoch, and ends soon unless it is repeated: nothing that somebody gave up happens later (M23).
+ * A request is for one epoch and expires unless it is repeated, so an abandoned request cannot take effect much later
+ * (M23).
  */
 
 import { crc32c } from '../../base/crc32c.ts';
@@ -17,9 +18,12 @@ import { encodeFrame, FRAME_HEADER_BYTES } from '../../transport/frame.ts';
 import type { Transport } from '../../transport/transport.ts';
 import type { GroupDriver } from './driver.ts';
 
-/** A wish that is not repeated for so many ticks is over: before the group rests, whose time hardly passes. */
+/**
+ * A request is dropped unless it is repeated within this many ticks. It must expire before the group quiesces, because
+ * ticks then slow down.
+ */
 const REQUEST_TTL_TICKS = QUIESCE_TICKS / 2;
-/** Ticks between two questions to the leader. */
+/** Ticks between two CHANGE messages to the leader. */
 const ASK_TICKS = 5;
 
 export class ReconfigurationRequest {
@@ -28,7 +32,7 @@ export class ReconfigurationRequest {
   #wanted: MemberSet | undefined;
   #value: Uint8Array = new Uint8Array(0);
   #untilTick: Tick = 0;
-  /** The leader is told from here. */
+  /** True if this replica forwards the request to the leader. */
   #isAsking = false;
   #askTick: Tick = -ASK_TICKS;
 
@@ -38,7 +42,9 @@ export class ReconfigurationRequest {
     driver.onChange = (message, bytes, offset) => this.#onChange(message, bytes, offset);
   }
 
-  /** The present epoch shall end, and `set` be the next one. `isAsking`: a leader elsewhere is told of it. */
+  /**
+   * Requests that the current epoch end and `set` follow. With `isAsking` the request is forwarded to a remote leader.
+   */
   want(set: MemberSet, isAsking: boolean): void {
     this.#driver.replica.rest.recordActivity();
     this.#wanted = set;
@@ -59,7 +65,7 @@ export class ReconfigurationRequest {
     if (set.epoch === this.#driver.replica.state.configuration.epoch + 1) this.want(set, false);
   }
 
-  /** One turn; returns the work done. */
+  /** Runs one iteration and returns the amount of work done. */
   work(): number {
     const set = this.#wanted;
     if (set === undefined) return 0;
@@ -74,8 +80,8 @@ export class ReconfigurationRequest {
   }
 
   /**
-   * Enough voters of the next epoch are alive to go on, and none has much to learn first: nobody leaves before who comes can stand in. The first group decides, so there it holds for
-   * all of them (M18); the others follow, be it without one that died meanwhile.
+   * True if a majority of the next voters is alive and no new voter lags far. Group 0 decides the change, so it waits
+   * for every new voter (M18). The other groups must follow, even if a new voter has died in the meantime.
    */
   #isDue({ members }: MemberSet): boolean {
     const { state, catchUp, epochs } = this.#driver.replica;

@@ -1,9 +1,9 @@
 /**
- * Gathers runs of command records from the lanes of a group into one staged value (layout: Batch in platform/memory/layout).
- * One copy per run; a padding record before a run makes source and destination agree modulo 64 (memcpy hole, native-facts 8).
+ * Gathers runs of command records from a group's lanes into one staged value; see "Batch" in platform/memory/layout.
+ * Each run is copied once. A padding record before it makes source and destination congruent modulo 64, because
+ * `memcpy` can be much slower otherwise.
  *
  *   staged value:  | batch header | pad | run of lane 0 | pad | run of lane 1 | …
- *
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -29,21 +29,21 @@ import {
 } from '../../platform/memory/layout.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 
-/** Source and destination of a copy agree modulo this. */
+/** The source and destination of a copy are congruent modulo this. */
 const COPY_CONGRUENCE = 64;
 
-/** High word of the nonces that leaders make up: those of clients are drawn, and have 21 bits there. */
+/** The high word of nonces that a leader creates. Clients' random nonces use only 21 bits of that word. */
 const OWN_NONCES = 1 << 30;
 
-/** Where runs of whole command records come from: lanes of this process, or what other nodes forwarded. */
+/** A source of runs of whole command records: a local lane, or the commands that another node forwarded. */
 export interface RunSource {
-  /** What `take` found: `runSize` bytes at `runOffset` of `bytes`. */
+  /** The run that `take` found is `runSize` bytes at `runOffset` of `bytes`. */
   readonly bytes: Uint8Array;
   readonly runOffset: number;
   readonly runSize: number;
-  /** Finds the next run, of about `maxBytes` at most; false when there is none. */
+  /** Finds the next run of at most about `maxBytes`. Returns false if there is none. */
   take(maxBytes: number): boolean;
-  /** The run was copied: true where the copy is whole, and the source is behind it. */
+  /** Called after the run was copied. Returns true if the copy is valid; the source has then advanced past it. */
   confirm(): boolean;
 }
 
@@ -51,9 +51,9 @@ export class BatchBuilder {
   readonly #log: Wal;
   readonly #bulk: BulkCopy;
   readonly #bytesTarget: number;
-  /** Byte offset of the built value in the log's staged chunk. */
+  /** The byte offset of the built value in the log's staged chunk. */
   offset = 0;
-  /** Lane to begin with next time, so that no lane starves the others. */
+  /** The lane that the next batch starts with. It rotates, so that no lane starves the others. */
   #turn = 0;
   #capacity = 0;
   #length = 0;
@@ -64,7 +64,9 @@ export class BatchBuilder {
     this.#bytesTarget = bytesTarget;
   }
 
-  /** Bytes that the next batch may take: its first run alone may be larger than the target. 0 where nothing waits. */
+  /**
+   * Returns the bytes that the next batch may need, or 0 if nothing waits. Its first run may exceed the target size.
+   */
   next(lanes: readonly RunSource[]): number {
     const count = lanes.length;
     for (let n = 0; n < count; n++) {
@@ -79,7 +81,7 @@ export class BatchBuilder {
     return run + BATCH_HEADER_BYTES + 2 * COPY_CONGRUENCE;
   }
 
-  /** Builds a batch from what the sources hold; returns its length, 0 when nothing waits or the log's tail is full. */
+  /** Builds a batch from the sources. Returns its length, or 0 if nothing waits or the log's tail is full. */
   build(lanes: readonly RunSource[], logTimeMs: Float64Array): number {
     this.#length = 0;
     this.#capacity = 0;
@@ -94,7 +96,7 @@ export class BatchBuilder {
     return this.#length;
   }
 
-  /** Builds a batch that tells the time alone; returns its length, 0 when the log's tail is full. */
+  /** Builds a batch that only advances log time. Returns its length, or 0 if the log's tail is full. */
   buildEmpty(logTimeMs: Float64Array): number {
     if (!this.#stage(0)) return 0;
     this.#writeHeader(logTimeMs);
@@ -102,13 +104,13 @@ export class BatchBuilder {
   }
 
   /**
-   * Builds a batch of one command, with a session of its own around it: `session` is the id that the log gives out next. Returns its length, 0 when the
-   * log's tail is full.
+   * Builds a batch that opens a session, runs one command and closes the session. `session` is the id that the log will
+   * assign next. Returns the batch's length, or 0 if the log's tail is full.
    */
   buildAlone(command: Uint8Array, session: number, logTimeMs: Float64Array): number {
     const size = COMMAND_HEADER_BYTES + command.length;
     if (!this.#stage(size + 4 * COMMAND_HEADER_BYTES)) return 0;
-    // Nobody else waits for this session: its own id names it.
+    // No client waits for this session, so its id serves as its nonce.
     const at = this.#writeRecord(TYPE_OPEN_SESSION, COMMAND_HEADER_BYTES + 8, 0, 0);
     this.#log.stagedWords[at] = session;
     this.#log.stagedWords[at + 1] = OWN_NONCES;
@@ -119,7 +121,7 @@ export class BatchBuilder {
     return this.#length;
   }
 
-  /** Returns the word at which the payload begins. */
+  /** Returns the index of the payload's first word. */
   #writeRecord(type: number, size: number, number: number, session: number): number {
     const words = this.#log.stagedWords;
     const word = (this.offset + this.#length) >> 2;
@@ -133,7 +135,7 @@ export class BatchBuilder {
     return word + COMMAND_HEADER_BYTES / 4;
   }
 
-  /** Takes every run of one lane that fits; false when the batch is full. */
+  /** Takes every run of one lane that fits. Returns false if the batch is full. */
   #gather(lane: RunSource): boolean {
     for (;;) {
       const room = this.#capacity === 0 ? this.#bytesTarget : this.#capacity - this.#length - COPY_CONGRUENCE;
@@ -168,7 +170,7 @@ export class BatchBuilder {
       const word = at >> 2;
       log.stagedWords[word + RECORD_SIZE_WORD] = pad;
       log.stagedWords[word + RECORD_TYPE_WORD] = TYPE_PADDING << RECORD_TYPE_SHIFT;
-      // The same commands are the same value: nothing of what stood here before is chosen with them.
+      // Zero the padding, so that stale bytes of the buffer do not become part of the chosen value.
       for (let i = 2; i < pad >> 2; i++) log.stagedWords[word + i] = 0;
     }
     this.#length += pad + size;

@@ -1,12 +1,15 @@
 /**
- * What another node forwarded to the leader of a group, in order, until a batch takes it: one bounded queue per member, so that no
- * node crowds out another. What finds no room is dropped; the sender sends again what is not applied in time.
+ * Holds the commands that another node forwarded to the leader, in order, until a batch takes them. Each member has its
+ * own bounded queue, so that one node cannot crowd out another. A run that does not fit is dropped, and the sender
+ * repeats what is not applied in time.
  *
  *   FORWARD frame ─▶ checked copy in the queue ─▶ BatchBuilder
  *
- *   | taken | SIZE | run … | SIZE | run … |  free  |        an empty queue begins anew at its start: it touches no more memory than ever waited,
- *           head                          tail              and has no more than twice that; one end writes and reads, so it needs no ring
+ *   | taken | SIZE | run … | SIZE | run … |  free  |
+ *           head                          tail
  *
+ * One thread writes and reads the queue, so it needs no ring. An empty queue restarts at offset 0, so the memory that
+ * it touches is proportional to its largest backlog.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -25,12 +28,12 @@ import {
 } from '../../platform/memory/layout.ts';
 import type { RunSource } from './batch-builder.ts';
 
-/** In front of a run: its size. */
+/** Each run is preceded by its size. */
 const SIZE_BYTES = RECORD_ALIGNMENT;
 const NOTHING = new Uint8Array(0);
-/** Bytes of a record that opens a session: its nonce follows the header. */
+/** The size of a record that opens a session: the header and a nonce. */
 const OPEN_BYTES = COMMAND_HEADER_BYTES + 8;
-/** One that resumes it: an attempt besides. */
+/** The size of a record that resumes a session, which also has an attempt. */
 const RESUME_BYTES = OPEN_BYTES + 8;
 
 export class ForwardQueue implements RunSource {
@@ -38,7 +41,7 @@ export class ForwardQueue implements RunSource {
   runOffset = 0;
   runSize = 0;
   #words: Int32Array = new Int32Array(0);
-  /** What waits lies between them. */
+  /** The queued runs are between `#head` and `#tail`. */
   #head = 0;
   #tail = 0;
   readonly #bulk: BulkCopy;
@@ -49,7 +52,7 @@ export class ForwardQueue implements RunSource {
     this.#queueBytes = queueBytes;
   }
 
-  /** Copies a run of `size` bytes in; false where it is refused: there is no room, or the copy is not what was sent (S24). */
+  /** Copies a run into the queue. Returns false if it does not fit, fails its checksum (S24) or is malformed. */
   push(bytes: Uint8Array, offset: number, size: number, crc: number): boolean {
     if (size <= 0 || size > FORWARD_RUN_BYTES_MAX) return false;
     const needed = SIZE_BYTES + align(size, RECORD_ALIGNMENT);
@@ -63,7 +66,7 @@ export class ForwardQueue implements RunSource {
     return true;
   }
 
-  /** What waits moves to the start: of the same memory where half of it is free, or else of more. */
+  /** Moves the queued runs to offset 0, in a larger buffer unless half of the current one is free. */
   #makeRoom(needed: number): void {
     const waiting = this.#tail - this.#head;
     let length = this.bytes.length < FORWARD_QUEUE_BYTES_MIN ? FORWARD_QUEUE_BYTES_MIN : this.bytes.length;
@@ -81,7 +84,7 @@ export class ForwardQueue implements RunSource {
     this.#tail = waiting;
   }
 
-  /** The next run as it was forwarded, whatever `maxBytes` says: a batch that has no room for it closes. */
+  /** Takes the next run whole, regardless of `maxBytes`. A batch that has no space for it is closed. */
   take(maxBytes: number): boolean {
     assert(maxBytes > 0, 'a run has room for something');
     if (this.runSize > 0) return true;
@@ -100,7 +103,7 @@ export class ForwardQueue implements RunSource {
     return true;
   }
 
-  /** A leadership began: what an earlier one did not take was sent again to others meanwhile, or will be. */
+  /** Called when a leadership begins. Runs left from an earlier one have been or will be sent again. */
   clear(): void {
     this.#head = 0;
     this.#tail = 0;
@@ -108,14 +111,14 @@ export class ForwardQueue implements RunSource {
   }
 }
 
-/** What a record of a type has at least; more than any has for types that no client writes. */
+/** Returns the minimum size of a record of `type`, or infinity for a type that clients do not write. */
 function bytesOf(type: number): number {
   if (type === TYPE_OPEN_SESSION) return OPEN_BYTES;
   if (type === TYPE_RESUME_SESSION) return RESUME_BYTES;
   return type === TYPE_COMMAND || type === TYPE_CLOSE_SESSION ? COMMAND_HEADER_BYTES : Number.POSITIVE_INFINITY;
 }
 
-/** Whole records that a log may hold, and nothing else: a malformed one would stop every replica that applies it. */
+/** True if the range consists of whole, valid records. A malformed one would stop every replica that applies it. */
 function isRun(words: Int32Array, offset: number, size: number): boolean {
   let at = offset;
   const end = offset + size;

@@ -1,11 +1,11 @@
 /**
- * The half of a node that follows: passes the commands of its own clients on to the leader of their group. The replies come from the
- * local replica, when it applies the slot that the leader put them in; exactly once by session and number, however often they are sent.
+ * Forwards the commands of a follower's local clients to the leader. The replies come from the local replica when it
+ * applies their slot. Session and request number make a command apply once, however often it is sent.
  *
  *   lane ─▶ run of records ─▶ FORWARD ─▶ leader's queue ─▶ batch ─▶ chosen ─▶ applied here ─▶ LaneServer completes
  *
- * What was sent and is not applied in time, or went to a leader that is none any more, is sent again from the oldest on. How long that is depends on
- * the way: a command needs four times the distance between the two, and is measured where its lane was idle before.
+ * If the leader changes or a command is not applied in time, the lane is sent again from its oldest command. The
+ * timeout adapts to the network: a command needs four one-way trips, and that time is measured on lanes that were idle.
  * @hot
  */
 
@@ -39,7 +39,7 @@ export interface ForwarderOptions {
   epoch: Epoch;
   transport: Transport;
   bulk: BulkCopy;
-  /** Monotonic milliseconds, written by the agent once per cycle. */
+  /** Monotonic milliseconds, which the event loop updates once per iteration. */
   clockMs: Float64Array;
 }
 
@@ -49,13 +49,15 @@ export class Forwarder {
   readonly #bulk: BulkCopy;
   readonly #clockMs: Float64Array;
   readonly #message = new Float64Array(MESSAGE_FIELDS);
-  /** Per lane of the group, in the order of `taps`: lowest number not completed when it was looked at last, and when that moved. */
+  /**
+   * For each lane, in the order of `taps`: the lowest incomplete number at the last check, and when it last changed.
+   */
   readonly #next = new Float64Array(LANES_PER_GROUP_MAX);
   readonly #movedMs = new Float64Array(LANES_PER_GROUP_MAX);
-  /** When a lane that was idle sent something; -1 once that is completed. */
+  /** When a previously idle lane sent a command, or -1 once that command has completed. */
   readonly #firstMs = new Float64Array(LANES_PER_GROUP_MAX).fill(-1);
   readonly #wait = new RetryTimeout(FORWARD_RETRY_MS, FORWARD_RETRY_MS_MAX);
-  /** Frames sent, and times that a lane was sent again. */
+  /** `sent` counts frames, and `rewinds` counts the times that a lane was sent again. */
   sent = 0;
   rewinds = 0;
 
@@ -69,13 +71,13 @@ export class Forwarder {
     this.#message[M_EPOCH] = options.epoch;
   }
 
-  /** Somebody else leads, or this replica does: what is under way may be lost. */
+  /** Called when the leader changes, because forwarded commands may have been lost. */
   rewind(taps: readonly LaneServer[]): void {
     this.#wait.begin();
     for (let i = 0; i < taps.length; i++) this.#rewindLane(taps[i] as LaneServer, i);
   }
 
-  /** Sends what waits in the active lanes to `leader`, as far as there is room; returns frames sent. */
+  /** Sends the waiting commands of active lanes to `leader`, as far as there is capacity. Returns the frames sent. */
   forward(taps: readonly LaneServer[], leader: MemberIndex): number {
     let sent = 0;
     for (let i = 0; i < taps.length; i++) {
@@ -88,7 +90,7 @@ export class Forwarder {
     return sent;
   }
 
-  /** A lane whose oldest command was not completed for long is sent again. */
+  /** Rewinds a lane whose oldest command has not completed within the timeout. */
   #watch(tap: LaneServer, i: number): void {
     const now = this.#clockMs[0];
     const isIdle = tap.reader.outstanding === 0;
@@ -110,7 +112,7 @@ export class Forwarder {
     this.rewinds += 1;
   }
 
-  /** A run that another member sent here goes on to the leader as it is, and says so; false where there is no room. */
+  /** Relays another member's run to the leader, marked as relayed. Returns false if the link has no capacity. */
   passOn(run: Float64Array, bytes: Uint8Array, start: number, leader: MemberIndex): boolean {
     const transport = this.#transport;
     const message = this.#message;

@@ -1,10 +1,10 @@
 /**
- * What one group of a node does for clients of other nodes and with its own clients while another node leads.
+ * Command forwarding for one group of a node, in both roles.
  *
- *   leads:    forwarded runs ─▶ sources of the next batch;  commit watermark ─▶ heartbeat, where no ACCEPT carries it
- *   follows:  own lanes ─▶ Forwarder ─▶ the leader, or a member that hears it while this one does not
- *             what such a member is sent ─▶ the leader, once
- *
+ *   leader     forwarded runs ─▶ sources of the next batch
+ *              commit watermark ─▶ heartbeat, if no ACCEPT carries it
+ *   follower   local lanes ─▶ Forwarder ─▶ the leader, or a relay if the leader is unreachable
+ *   relay      another member's runs ─▶ the leader, at most one hop
  * @hot
  */
 import type { MemberIndex, Slot } from '../../base/types.ts';
@@ -21,28 +21,28 @@ const ANNOUNCED = 1;
 export interface ForwardDeskOptions extends ForwarderOptions {
   driver: GroupDriver;
   memberCount: number;
-  /** Names this life of the worker in the routes of its lanes. */
+  /** Identifies this run of the worker in the routes of its lanes. */
   serial: number;
-  /** Kept of one member's forwarded commands; FORWARD_QUEUE_BYTES where absent. */
+  /** The capacity for one member's forwarded commands. The default is FORWARD_QUEUE_BYTES. */
   queueBytes?: number;
 }
 
 export class Forwarding {
   readonly serial: number;
   readonly forwarder: Forwarder;
-  /** Forwarded runs by member. */
+  /** The queues of forwarded runs, by member. */
   readonly sources: ForwardQueue[];
-  /** Hears of those of a member that came later. */
+  /** Called with the queue of a member that joined later. */
   onSource: (runs: ForwardQueue) => void = () => {};
   readonly #makeRuns: () => ForwardQueue;
-  /** Runs that this replica could not take: it does not lead, its queue is full, or they were damaged. */
+  /** Counts the runs that were dropped: this replica does not lead, its queue is full, or they were damaged. */
   refused = 0;
   readonly #driver: GroupDriver;
-  /** Promised ballot when the lanes were last rewound; commit watermark that followers were told. */
+  /** The promised ballot when the lanes were last rewound, and the commit watermark last announced to followers. */
   readonly #served = new Float64Array(2);
   #leader: MemberIndex = -1;
   #wasLeader = false;
-  /** Runs were taken since the followers were last told: clients of theirs wait for the watermark. */
+  /** True if runs were accepted since the last announcement, so that followers' clients wait for the watermark. */
   #isAwaited = false;
 
   constructor(options: ForwardDeskOptions) {
@@ -71,7 +71,7 @@ export class Forwarding {
     return this.sources[member] as ForwardQueue;
   }
 
-  /** The sender does not hear the leader that this replica follows. What was passed on before is not again: it might go round for ever. */
+  /** Relays a run whose sender cannot reach the leader. A run is relayed only once, so that it cannot circulate. */
   #passOn(message: Float64Array, bytes: Uint8Array, offset: number): boolean {
     const { state, isLeader } = this.#driver.replica;
     const leader = state.leaderHint;
@@ -79,7 +79,7 @@ export class Forwarding {
     return message[FORWARD_PASSED] === 0 && this.forwarder.passOn(message, bytes, offset, leader);
   }
 
-  /** Once per turn, before anything is proposed or forwarded: whoever leads now gets again what may have been lost. */
+  /** Runs once per iteration, before anything is proposed or forwarded. After a leader change it rewinds the lanes. */
   attend(taps: readonly LaneServer[]): void {
     const { state, isLeader } = this.#driver.replica;
     const leader = isLeader ? -1 : state.wayToLeader;
@@ -92,15 +92,15 @@ export class Forwarding {
     this.forwarder.rewind(taps);
   }
 
-  /** A follower's turn; returns frames sent. */
+  /** Forwards as a follower. Returns the number of frames sent. */
   follow(taps: readonly LaneServer[]): number {
     if (this.#leader < 0) return 0;
     return this.forwarder.forward(taps, this.#leader);
   }
 
   /**
-   * A leader's turn, after it proposed `proposed` batches: followers apply what their clients wait for as soon as they hear that it is
-   * chosen. An ACCEPT tells them; where none goes out, a heartbeat does.
+   * Runs at the leader after it proposed `proposed` batches. A follower can answer its clients only once it learns that
+   * their commands are chosen. An ACCEPT carries the watermark; if none was sent, this sends a heartbeat.
    */
   announce(proposed: number): void {
     const commit: Slot = this.#driver.replica.commitWatermark;

@@ -1,9 +1,9 @@
 /**
- * A worker's end of one lane: takes part in the route, and writes completions from the remembered replies of the lane's
- * session. A slow client never stalls its group: what does not fit the completion ring stays in the session table.
+ * The worker's side of one lane. It follows the route, and writes completions from the replies that the lane's session
+ * remembers. A slow client never stalls its group: replies that do not fit the completion ring stay in the session
+ * table.
  *
- *   route adopted ─▶ route mark ─▶ (session opened) ─▶ runs of replies for numbers routedNumber, +1, +2, … ≤ last applied
- *
+ *   route adopted ─▶ route mark ─▶ (session opened) ─▶ runs of replies for routedNumber, +1, +2, … ≤ last applied
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -38,9 +38,9 @@ import type { ReplyKeeper, ReplyStore } from '../apply/reply-store.ts';
 import type { SessionTable } from '../apply/session-table.ts';
 import { ReplyOverflow } from './reply-overflow.ts';
 
-/** Reply bytes copied into one run at most, and at most a quarter of the ring: runs stay small against it. */
+/** The maximum size of a run of replies. A run is also limited to a quarter of the ring. */
 const RUN_BYTES_MAX = 1 << 16;
-/** What the answer to an opening says: id, 0, last number applied. */
+/** The size of the reply that opens a session: its id, a zero word and the last applied number. */
 const OPENED_BYTES = 16;
 
 export class LaneServer implements ReplyKeeper {
@@ -48,11 +48,11 @@ export class LaneServer implements ReplyKeeper {
   readonly reader: LaneReader;
   readonly completions: RingProducer;
   readonly isReads: boolean;
-  /** Of a thread of the application that has this lane to itself; undefined where the engine's own thread is rung. */
+  /** The doorbell of the application thread that owns the lane, or undefined for the engine's thread. */
   doorbell: Doorbell | undefined;
   readonly #runBytesMax: number;
   readonly #next = new Float64Array(1);
-  /** Applied watermark of the runs written now. */
+  /** The applied watermark that is written into new runs. */
   readonly #applied = new Float64Array(1);
   readonly #canRewind: boolean;
   readonly #held = new ReplyOverflow();
@@ -60,7 +60,7 @@ export class LaneServer implements ReplyKeeper {
   #isAnnounced = false;
   #hasEnded = false;
 
-  /** `canRewind`: what the reader passed on may get lost, so it keeps track of what is completed. */
+  /** `canRewind` is true if forwarded records can be lost, so that the reader must track what has completed. */
   constructor(laneId: number, lane: SharedArrayBuffer, completions: SharedArrayBuffer, canRewind = false) {
     this.laneId = laneId;
     this.#canRewind = canRewind;
@@ -70,17 +70,17 @@ export class LaneServer implements ReplyKeeper {
     this.isReads = this.reader.kind !== LANE_WRITES;
   }
 
-  /** Lowest number that is not completed. */
+  /** The lowest request number that has not completed. */
   get nextNumber(): number {
     return this.#next[0];
   }
 
-  /** True while the route, as `refresh` last saw it, names this replica and is marked. */
+  /** True if the route, as `refresh` last saw it, names this replica and its mark has been written. */
   get isActive(): boolean {
     return this.reader.active && this.#markedChange === this.reader.adoptedChange;
   }
 
-  /** True while the route names this replica's current leadership and the client can tell its completions from older ones. */
+  /** Adopts the current route and writes its mark. Returns true if it names this replica's leadership and is marked. */
   refresh(self: MemberIndex, leadershipSerial: number): boolean {
     if (!this.reader.refresh(self, leadershipSerial)) return false;
     if (this.#markedChange === this.reader.adoptedChange) return true;
@@ -97,8 +97,10 @@ export class LaneServer implements ReplyKeeper {
   }
 
   /**
-   * Writes what can be completed; returns how many commands were. Only while `refresh` says true. `mayJudge`: everything that was ever
-   * acknowledged is applied here, so that a session which is not in the table is gone. `applied`: the applied watermark.
+   * Writes the available replies and returns their number. It may be called only while `refresh` returns true.
+   *
+   * @param mayJudge True if everything ever acknowledged is applied here, so that a missing session has ended.
+   * @param applied The applied watermark.
    */
   complete(sessions: SessionTable, mayJudge: boolean, applied: Slot): number {
     if (this.#hasEnded || this.isReads) return 0;
@@ -120,19 +122,19 @@ export class LaneServer implements ReplyKeeper {
     return completed;
   }
 
-  /** True where the lane has records that nobody took or that may have to be sent again, or replies that its ring had no room for. */
+  /** True if the lane has records that are untaken or may need resending, or replies that did not fit its ring. */
   isBusy(sessions: SessionTable): boolean {
     if (this.#held.end !== 0) return true;
     if (!this.isActive || this.#hasEnded) return false;
     if (this.reader.available() !== 0 || this.reader.isPaused) return true;
-    // Queries that were taken are their queue's.
+    // Queries that were taken are tracked by the read queue.
     if (this.isReads) return false;
     if (this.#canRewind && this.reader.outstanding !== 0) return true;
     const index = sessions.lookup(this.reader.session);
     return index >= 0 && this.#next[0] <= sessions.lastApplied(index);
   }
 
-  /** One run of replies; 0 when the completion ring is full. */
+  /** Copies one run of replies. Returns their number, or 0 if the completion ring is full. */
   #copyRun(sessions: SessionTable, index: number): number {
     const ring = this.completions;
     const bytes = sessions.measureRun(index, this.#next[0], this.#runBytesMax);
@@ -151,14 +153,17 @@ export class LaneServer implements ReplyKeeper {
     this.#next[0] = this.#next[0] + count;
   }
 
-  /** Once per duty cycle, before anything is applied, also where another replica serves the lane: this one may be next, and knows what the client lacks. */
+  /**
+   * Registers this lane to hold evicted replies. It runs in every iteration before anything is applied, even if another
+   * replica serves the lane, because this one may serve it next.
+   */
   attend(sessions: SessionTable): void {
     if (this.#held.end !== 0) this.#held.settle(this.wantedNumber);
     const index = sessions.lookup(this.reader.session);
     if (index >= 0) sessions.replies(index).keeper = this;
   }
 
-  /** The lane is closed, though its session may live on: nothing keeps its memory. */
+  /** Unregisters a closed lane, so that its session, which may live on, does not keep its memory alive. */
   leave(sessions: SessionTable): void {
     this.#held.clear();
     const index = sessions.lookup(this.reader.session);
@@ -166,8 +171,8 @@ export class LaneServer implements ReplyKeeper {
   }
 
   /**
-   * Replies are about to be forgotten that the client has not got. They are passed on by `complete` only: in the middle of a slot no watermark says
-   * what they reflect.
+   * Holds replies that are about to be evicted before the client has them. Only `complete` passes them on, because in
+   * the middle of a slot no watermark describes them, and local reads cannot see that state yet.
    */
   keep(store: ReplyStore): void {
     this.#held.settle(this.wantedNumber);
@@ -183,7 +188,7 @@ export class LaneServer implements ReplyKeeper {
     this.reader.isPaused = this.#held.end > this.#next[0];
   }
 
-  /** Passes on what is held, as far as the ring has room; the lane goes on once nothing is left. */
+  /** Passes on held replies as far as they fit the ring. The lane resumes once none is left. */
   #copyHeld(): number {
     const ring = this.completions;
     let completed = 0;
@@ -198,13 +203,17 @@ export class LaneServer implements ReplyKeeper {
     return completed;
   }
 
-  /** Before the client hears of it: the reader is behind the records that it may reuse from then on. */
+  /**
+   * Advances the reader past completed records. This must precede the completion, after which the client reuses them.
+   */
   #pass(number: number): void {
     this.reader.skipBelow(number);
     if (this.#canRewind) this.reader.settleBelow(number);
   }
 
-  /** The session is not open yet: once the log has opened or resumed it, tell the client its id and where its numbers stand, once per route. */
+  /**
+   * Once the log has opened or resumed the session, tells the client its id and last applied number, once per route.
+   */
   #announce(sessions: SessionTable): number {
     if (this.#isAnnounced) return 0;
     const words = this.reader.words;
@@ -234,7 +243,7 @@ export class LaneServer implements ReplyKeeper {
     return 1;
   }
 
-  /** The session is gone: one reply says so, and the client settles everything behind it. */
+  /** Writes one reply that reports the end of the session. The client then fails all later commands. */
   #end(number: number, status: number): number {
     const at = this.completions.claim(RUN_HEADER_BYTES + REPLY_HEADER_BYTES, TYPE_REPLIES);
     if (at < 0) return 0;

@@ -1,13 +1,15 @@
 /**
- * Reads of one lane, in batches: a batch closes, then it is settled what it must reflect, then its queries run on this replica's machine.
+ * Serves the reads of one lane in batches. A batch is closed, its read index is determined, and its queries run on this
+ * replica's machine once that index is applied.
  *
- *   linearizable   leads: round r, index i ─▶ confirmed ≥ r ─┐          (S20)
- *                  follows: question ─▶ the leader's index ──┤
- *   lease          leads: index i ─────────────────────────┐ │          (S21)
- *   session        index = the lane's floor ───────────────┼─┴▶ applied ≥ index ─▶ machine.query ─▶ completion ring
- *   stale          whatever is applied ────────────────────┘                          └ lease: still held after the queries ran? else a round
+ *   linearizable   leader: round r, index i ─▶ confirmed ≥ r ─┐          (S20)
+ *                  follower: request ─▶ the leader's index ───┤
+ *   lease          leader: index i ─────────────────────────┐ │          (S21)
+ *   session        index = the lane's floor ────────────────┼─┴▶ applied ≥ index ─▶ machine.query ─▶ completion ring
+ *   stale          whatever is applied ─────────────────────┘
  *
- * A lane of one node of several stays here whoever leads: when that changes, the batch at hand begins anew, as a new round.
+ * A lease read checks the lease again after its queries, and falls back to a round if it has expired. At a node, the
+ * lane stays with the local replica, and a leader change restarts the current batch with a new round.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -49,21 +51,21 @@ import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { LaneServer } from './lane-server.ts';
 
-/** Bytes of queries that share one round at most. */
+/** The maximum size of the queries that share one round. */
 const BATCH_BYTES = 1 << 16;
-/** Answers of one run take so much at most, but for a single larger one: a run stays small against its ring. */
+/** The target size of a run of answers, which keeps a run small relative to its ring. One answer may exceed it. */
 const RUN_BYTES = 1 << 15;
 
 const NOTHING = new Uint8Array(0);
 const NO_WORDS = new Int32Array(0);
-/** Of the run that this thread is filling. */
+/** The offsets of the run that this thread is filling. */
 const places = new Int32Array(QUERY_PLACES);
 
-/** What the batch at hand waits for, besides its index. */
+/** What the current batch waits for, in addition to its index. */
 const FOR_ROUND = 1;
 const FOR_ANSWER = 2;
 const FOR_NOTHING = 3;
-/** Nothing before its queries run, the lease after them. */
+/** The batch waits for nothing, but the lease is checked after its queries. */
 const FOR_LEASE = 4;
 
 export class ReadQueue {
@@ -72,24 +74,24 @@ export class ReadQueue {
   readonly #bulk: BulkCopy;
   readonly #log: Pick<Wal, 'isFull'>;
   readonly #kind: number;
-  /** How a member that follows asks for the index. */
+  /** How a follower requests the read index. */
   readonly #mode: number;
-  /** Made for the first batch: most lanes of reads ask nothing of most replicas. */
+  /** Allocated for the first batch, because most read lanes never reach most replicas. */
   #bytes: Uint8Array = NOTHING;
   #words: Int32Array = NO_WORDS;
   readonly #capacity: number;
   #size = 0;
   #at = 0;
   #waits = FOR_NOTHING;
-  /** Leadership in which the round began. */
+  /** The leadership in which the round began. */
   #leadership = 0;
   #change = -1;
-  /** Index of the batch; serial of its round or question. */
+  /** The read index of the batch. `#serial` identifies its round or request. */
   readonly #index = new Float64Array(1);
   readonly #serial = new Float64Array(1);
-  /** The batch at hand cannot be answered here. */
+  /** True if the current batch cannot be answered here. */
   #isRefused = false;
-  /** Batches whose lease had run out when it was looked at after the queries. */
+  /** Counts the batches whose lease had expired when it was checked after the queries. */
   leasesLost = 0;
 
   constructor(tap: LaneServer, driver: GroupDriver, bulk: BulkCopy, queryBytesMax: number, log: Pick<Wal, 'isFull'>) {
@@ -104,19 +106,19 @@ export class ReadQueue {
     this.#capacity = capacity;
   }
 
-  /** The route went elsewhere: the client sends its reads again, to whoever serves them now. */
+  /** Drops the current batch. After a route change, the new server reads the queries from the lane again. */
   clear(): void {
     this.#size = 0;
     this.#at = 0;
     this.#isRefused = false;
   }
 
-  /** Queries wait for their answers. */
+  /** True while queries wait for their answers. */
   get isBusy(): boolean {
     return this.#size > 0;
   }
 
-  /** Takes a batch, or answers one that is settled; returns how many queries were answered or taken. */
+  /** Takes a new batch or answers one that is ready. Returns the amount of work done. */
   work(): number {
     if (!this.tap.isActive) {
       this.clear();
@@ -126,7 +128,7 @@ export class ReadQueue {
       this.clear();
       this.#change = this.tap.reader.adoptedChange;
     }
-    // Nothing of what is applied is here yet.
+    // This replica has no state to read yet.
     if (!this.#driver.replica.state.hasState) return 0;
     let taken = 0;
     if (this.#size === 0) {
@@ -139,7 +141,7 @@ export class ReadQueue {
     return taken + this.#answer();
   }
 
-  /** What the batch must reflect is missing here, and finds no room: waiting may take as long as the disk is full. */
+  /** True if the batch needs slots that this replica lacks and cannot store, because its disk is full. */
   #isOutOfReach(): boolean {
     return this.#log.isFull && (this.#index[0] as Slot) > this.#driver.replica.state.window.nextSlot;
   }
@@ -163,7 +165,7 @@ export class ReadQueue {
     this.#words = new Int32Array(this.#bytes.buffer);
   }
 
-  /** Settles what the batch must reflect, from now on. */
+  /** Starts to determine the read index of the batch. */
   #begin(mayLease: boolean): void {
     const driver = this.#driver;
     const { replica } = driver;
@@ -187,7 +189,7 @@ export class ReadQueue {
     }
   }
 
-  /** True when nothing but applying stands between the batch and its answers. */
+  /** True once the batch only has to wait until its index is applied. */
   #isSettled(): boolean {
     const { replica } = this.#driver;
     if (this.#waits === FOR_NOTHING) return true;
@@ -200,7 +202,7 @@ export class ReadQueue {
       }
       return false;
     }
-    // A round or a lease of an earlier leadership says nothing.
+    // A round or lease of an earlier leadership proves nothing.
     if (!replica.isLeader || replica.state.leadershipSerial !== this.#leadership) {
       this.#begin(true);
       return false;
@@ -211,7 +213,7 @@ export class ReadQueue {
     return true;
   }
 
-  /** Runs the queries, run by run; returns how many were answered. */
+  /** Runs the queries, one run of answers at a time. Returns the number answered. */
   #answer(): number {
     let answered = 0;
     while (this.#at < this.#size) {
@@ -223,7 +225,7 @@ export class ReadQueue {
     return answered;
   }
 
-  /** One run of answers; 0 when the ring has no room for the largest one, or the lease was lost: try again later. */
+  /** Writes one run of answers. Returns 0 if the ring lacks space for the largest answer or the lease was lost. */
   #answerRun(): number {
     const ring = this.tap.completions;
     const largest = ring.capacity >>> 2 < REPLY_BYTES_MAX ? ring.capacity >>> 2 : REPLY_BYTES_MAX;
@@ -248,7 +250,10 @@ export class ReadQueue {
     return count;
   }
 
-  /** Fills the claimed run with answers; returns how many queries it passed. Behind the first one, a machine in native code takes many at once. */
+  /**
+   * Fills the claimed run with answers and returns their number. After the first, a native machine answers many at
+   * once.
+   */
   #fillRun(run: number, largest: number, end: number): number {
     const ring = this.tap.completions;
     const words = this.#words;

@@ -1,15 +1,16 @@
 /**
- * Replies that the client of a lane has not got and that its session has no room to remember: thousands of short commands may have long replies, and one
- * value holds them all. They wait here, at every replica that may have to answer the lane; eviction itself stays alike everywhere (S18).
+ * Holds replies that a lane's client has not received and that its session must evict. One slot can contain thousands
+ * of short commands with long replies. Every replica that may have to answer the lane holds them, while eviction from
+ * the session stays the same on all replicas (S18).
  *
- *   applied ─▶ session's replies ─ about to be forgotten ─▶ held runs, until the client has them ─▶ completion ring
+ *   applied ─▶ session's replies ─ about to be evicted ─▶ held until the client has them ─▶ completion ring
  */
 import { assert } from '../../base/assert.ts';
 import { align } from '../../base/bits.ts';
 import { RECORD_ALIGNMENT, REPLY_SIZE_WORD } from '../../platform/memory/layout.ts';
 import type { ReplyStore } from '../apply/reply-store.ts';
 
-/** Per lane. The lane takes no further command while anything is to be passed on, so this is for what is under way. */
+/** The limit per lane. A lane takes no new commands while replies are held, so it covers only those in flight. */
 const HELD_BYTES_MAX = 1 << 26;
 
 export interface HeldRun {
@@ -18,7 +19,7 @@ export interface HeldRun {
   readonly words: Int32Array;
 }
 
-/** The replies of a run from `number` on. */
+/** Returns the replies of `run` from `number` on. */
 function rest(run: HeldRun, number: number): HeldRun {
   assert(number >= run.first && number < run.first + run.count, 'a run is read from a number that it holds');
   let word = 0;
@@ -30,20 +31,22 @@ export class ReplyOverflow {
   #runs: HeldRun[] = [];
   #bytes = 0;
 
-  /** Number behind the last one held; 0 while nothing is. */
+  /** The number after the last held reply, or 0 if none is held. */
   get end(): number {
     const last = this.#runs.at(-1);
     return last === undefined ? 0 : last.first + last.count;
   }
 
-  /** The replies of one run from `number` on; undefined where it is not held. */
+  /** Returns the replies of one run from `number` on, or undefined if that reply is not held. */
   from(number: number): HeldRun | undefined {
     const run = this.#runs.find(({ first, count }) => number < first + count);
     if (run === undefined || run.first > number) return undefined;
     return run.first === number ? run : rest(run, number);
   }
 
-  /** Takes a run of about `bytesMax` from the oldest reply on, unless it is held, or would leave a gap. */
+  /**
+   * Copies about `bytesMax` of the oldest replies, unless they are already held, would leave a gap or exceed the limit.
+   */
   take(store: ReplyStore, bytesMax: number): void {
     const number = store.oldestNumber;
     if (this.#bytes >= HELD_BYTES_MAX || (this.end !== 0 && this.end !== number)) return;
@@ -55,7 +58,7 @@ export class ReplyOverflow {
     this.#bytes += bytes.length;
   }
 
-  /** The client has all replies below `number`. */
+  /** Releases the runs below `number`, which the client has received. */
   settle(number: number): void {
     while (this.#runs.length > 0) {
       const { first, count, words } = this.#runs[0] as HeldRun;

@@ -1,8 +1,9 @@
 /**
- * The snapshots of one group: starts from one, takes them, serves them, gets one from a peer.
+ * Manages one group's snapshots: restores one at startup, takes new ones, serves them to peers and fetches them from
+ * peers.
  *
- *   start:   newest usable snapshot ──▶ machine, sessions ──▶ the log behind it
- *   running: log bytes since the last one ──▶ taker;   SNAPSHOT_* frames ──▶ sender, receiver
+ *   start:   newest usable snapshot ──▶ machine, sessions ──▶ replay of the later log
+ *   running: WAL growth since the last one ──▶ taker;   SNAPSHOT_* frames ──▶ sender, receiver
  */
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -44,42 +45,53 @@ import { FETCH_FROM, SnapshotSender } from './sender.ts';
 import type { SnapshotThrottle } from './throttle.ts';
 import { isDamage, restoreSnapshot, SnapshotWriter } from './writer.ts';
 
-/** Ticks between questions of a replica that has no image. */
+/** Ticks between the requests of a replica that lacks a snapshot. */
 const SEEK_TICKS = 10;
-/** Election time-outs for which a member counts as alive after it was heard. */
+/** A member counts as alive for this many election timeouts after its last message. */
 const ALIVE_TIMEOUTS = 2;
-/** Intervals of log, or sizes of the newest snapshot, that are kept at most for a member that lags and is alive. */
+/**
+ * The WAL kept for a live, lagging member is limited to this many snapshot intervals or snapshot sizes, whichever is
+ * more.
+ */
 const HELD_INTERVALS = 4;
 const HELD_SNAPSHOTS = 2;
 
 export interface GroupSnapshotsOptions {
   driver: GroupDriver;
   medium: SnapshotStore;
-  /** Told how publishing ended. */
+  /** Receives the outcome of publishing a snapshot. */
   settle?(id: number, failure: string): void;
   clusterId: number;
   crc: Crc;
   transport: Transport;
   bulk: BulkCopy;
-  /** Log bytes and milliseconds after which a new one is due; both 0 = only when asked. */
+  /**
+   * A snapshot is due after this many WAL bytes, or after `everyMs`. If both are 0, snapshots are taken only on
+   * request.
+   */
   everyBytes: number;
-  /** Says instead of `everyBytes` how much log, where that changes. */
+  /** Overrides `everyBytes` if the interval varies. */
   interval?(): number;
-  /** Log kept at most for a member that lags, whatever else says more. */
+  /** An absolute limit on the WAL bytes kept for a lagging member. */
   heldBytesMax?: number;
-  /** Nothing is held in a log that is so long: a full one grows no more, and would never reach the bound above. */
+  /**
+   * A WAL of this size keeps nothing for lagging members. A full WAL stops growing, so it would never reach the other
+   * limits.
+   */
   crowdedBytes?: number;
-  /** Told while the machine is restored at start: bytes read, of so many. */
+  /** Reports the progress of restoring the machine at startup. */
   onRestoring?(bytes: number, total: number): void;
   everyMs: number;
-  /** Published ones kept. */
+  /** The number of published snapshots to keep. */
   kept: number;
   /** Shared by the groups of a worker. */
   turn: SnapshotThrottle;
-  /** Of a transfer, at most; SNAPSHOT_BLOCK_BYTES where absent. */
+  /** The maximum size of a transferred part. The default is SNAPSHOT_BLOCK_BYTES. */
   partBytes?: number | undefined;
   prng: Prng;
-  /** Told of what an operator should know; and, for the status, why the last one failed, or by '' that it did not. */
+  /**
+   * `warn` informs the operator. `onFailure` sets the reason for the last failure in the status, or clears it with ''.
+   */
   warn(text: string): void;
   onFailure(reason: string): void;
 }
@@ -89,7 +101,7 @@ export class SnapshotManager {
   readonly taker: SnapshotWriter;
   readonly receiver: SnapshotReceiver;
   readonly sender: SnapshotSender;
-  /** What the status tells; indices SNAPSHOT_* of platform/memory/layout. */
+  /** Figures for the status, indexed by SNAPSHOT_* of platform/memory/layout.ts. */
   readonly figures = new Float64Array(SNAPSHOT_FIGURES);
   readonly #options: GroupSnapshotsOptions;
   readonly #schedule: SnapshotSchedule;
@@ -97,7 +109,7 @@ export class SnapshotManager {
   #awaitsTurn = false;
   #begunAtMs = 0;
   #begunAtPosition: LogPosition = 0;
-  /** Log position at which what is releasable was first held back for a member that lags; -1 while nothing is. */
+  /** The WAL position at which truncation was first deferred for a lagging member; -1 if it is not deferred. */
   #heldFrom: LogPosition = -1;
   #failuresTold = 0;
   #receiveFailuresTold = 0;
@@ -136,8 +148,10 @@ export class SnapshotManager {
   }
 
   /**
-   * After the log was recovered: brings the machine to the newest snapshot from which the log goes on without a gap. Where there is none a
-   * peer's is asked for; throws ERR_SYNOD_SNAPSHOT_DAMAGED where there is no peer.
+   * Restores the machine from the newest snapshot that the recovered log continues without a gap. If the log was
+   * truncated and there is no such snapshot, one is requested from the peers.
+   *
+   * @throws {SynodError} `ERR_SYNOD_SNAPSHOT_DAMAGED` if a snapshot is needed and there is no peer.
    */
   start(): void {
     const { driver, medium, warn } = this.#options;
@@ -156,7 +170,7 @@ export class SnapshotManager {
       }
     }
     if (isWhole) {
-      // What a damaged one put into the machine before it was found out is no state to apply anything to.
+      // A damaged snapshot may have been partly restored, so reset the machine before the log is replayed.
       if (driver.applier.isRestoring) for (const _step of driver.applier.restore(blank.values()));
       return;
     }
@@ -184,7 +198,7 @@ export class SnapshotManager {
     this.#describe();
   }
 
-  /** Takes one as soon as nothing else is under way. */
+  /** Requests a snapshot as soon as no other is in progress. */
   ask(): void {
     this.#isAsked = true;
   }
@@ -193,12 +207,12 @@ export class SnapshotManager {
     this.#options.settle?.(id, failure);
   }
 
-  /** One is taken, received, asked for, or due and waiting for its turn. */
+  /** True while a snapshot is requested, waiting for its turn, being taken or being received. */
   get isBusy(): boolean {
     return this.#isAsked || this.#awaitsTurn || this.taker.isBusy || this.receiver.isBusy;
   }
 
-  /** True where the group holds a part of the log that `work` would give up by now. */
+  /** True if this group delays WAL truncation and calling `work` would end that. */
   isInTheWay(position: LogPosition, first: LogPosition): boolean {
     const { state, isLeader } = this.driver.replica;
     if (state.truncationPoint >= this.driver.appliedWatermark) return false;
@@ -206,18 +220,18 @@ export class SnapshotManager {
     return isHeld || this.#schedule.isDue(first, position, this.#options.turn.nowMs, isLeader);
   }
 
-  /** The group stands still: nothing more is taken or served, and the other groups have their turn. */
+  /** Stops taking and serving snapshots for a stopped group, and releases its turn. */
   stop(): void {
     this.#options.turn.release(this.driver.groupId);
     this.sender.close();
     try {
       this.taker.abandon();
     } catch {
-      // A machine that threw once may throw again when it hears that nobody reads its image on.
+      // A machine that has thrown once may throw again when its image iterator is closed.
     }
   }
 
-  /** One turn; the log begins at `first`, and its next record goes to `position`. Returns the work done. */
+  /** Runs one iteration and returns the amount of work done. The WAL spans the positions from `first` to `position`. */
   work(position: LogPosition, first: LogPosition = 0): number {
     this.#maybeBegin(first, position);
     if (this.driver.replica.state.lacksImage) this.#seek();
@@ -229,7 +243,7 @@ export class SnapshotManager {
     return work;
   }
 
-  /** What cannot be read is not served: that is no reason to stop. */
+  /** An unreadable snapshot is not served, but it does not stop the group. */
   #send(): number {
     try {
       return this.sender.work();
@@ -253,7 +267,8 @@ export class SnapshotManager {
     if (!isDue && !this.#isAsked) return;
     const isReceiving = this.receiver.isBusy && !this.receiver.isSilent;
     if (this.taker.isBusy || isReceiving || replica.state.lacksImage) return;
-    // At a start what the log has behind the snapshot is not applied yet: it is new all the same.
+    // At startup, the log after the snapshot has not been applied yet, so wait for it instead of skipping this
+    // snapshot.
     const isBehind = appliedWatermark < replica.commitWatermark && appliedWatermark <= replica.state.snapshotWatermark;
     const isPatient = !isDue && replica.isLeader && replica.state.configuration.peers > 0;
     const isNew = appliedWatermark > replica.state.snapshotWatermark;
@@ -276,8 +291,9 @@ export class SnapshotManager {
   }
 
   /**
-   * Gives up the log behind the snapshots kept, but not what a member still needs that is alive and lags, or is being served a snapshot: it would
-   * get another snapshot instead, and then perhaps another. Whoever is not heard does not count, and there is a bound.
+   * Truncates the log that the retained snapshots cover, except what a live, lagging member or the receiver of a
+   * snapshot still needs. Otherwise that member would need another snapshot, perhaps repeatedly. The amount kept is
+   * limited.
    */
   #release(position: LogPosition, first: LogPosition): void {
     const { replica } = this.driver;
@@ -287,7 +303,8 @@ export class SnapshotManager {
     const interval = intervalOf(this.#options);
     const bound = Math.max(HELD_INTERVALS * interval, HELD_SNAPSHOTS * snapshotBytes, LOG_SEGMENT_BYTES);
     const isHeld = position - this.#heldFrom < Math.min(bound, heldBytesMax) && position - first < crowdedBytes;
-    // At rest hardly a tick passes, so what a member lacked long ago would pass for news. A leader rests only while nobody lags.
+    // Ticks barely advance in a quiesced group, so an old report of lag would look current. A leader quiesces only if
+    // no member lags.
     const lacked = replica.state.isQuiesced
       ? replica.commitWatermark
       : replica.catchUp.neededBy(ALIVE_TIMEOUTS * timing.electionTimeoutTicks);
@@ -297,7 +314,7 @@ export class SnapshotManager {
     if (point === this.taker.releasable) this.#heldFrom = -1;
   }
 
-  /** Something may have ended: the turn is given back, failures are told, figures brought up to date. */
+  /** Releases the turn if the snapshot has been written, reports new failures and updates the figures. */
   #look(): void {
     const { taker, receiver } = this;
     const { turn } = this.#options;
@@ -326,7 +343,10 @@ export class SnapshotManager {
     }
   }
 
-  /** Figures of the newest one and of the medium, and the interval that follows from its size. Only what tells something: a medium that fails here fails again where it matters. */
+  /**
+   * Updates the figures, and the interval, which may depend on the snapshot's size. Storage errors are ignored here,
+   * because they recur where they matter.
+   */
   #describe(): void {
     const { medium } = this.#options;
     const { snapshotWatermark, snapshotBytes } = this.driver.replica.state;
@@ -344,7 +364,7 @@ export class SnapshotManager {
     }
   }
 
-  /** Asks one peer after the other for a snapshot that the log here goes on from. */
+  /** Asks the peers in rotation for a snapshot that the local log continues. */
   #seek(): void {
     const { tick, truncationPoint } = this.driver.replica.state;
     if ((this.receiver.isBusy && !this.receiver.isSilent) || tick - this.#soughtTick < SEEK_TICKS) return;
@@ -356,7 +376,7 @@ export class SnapshotManager {
     this.sender.ask(this.#soughtMember, 0, truncationPoint, FETCH_FROM);
   }
 
-  /** A peer lacks an image: offers the newest, or takes one that is new enough. */
+  /** Handles a peer that lacks a snapshot: offers the newest one, or takes a new one if that is too old. */
   #onSought(message: Float64Array): void {
     const { snapshotWatermark, lacksImage } = this.driver.replica.state;
     if (lacksImage) return;

@@ -1,13 +1,13 @@
 /**
- * Gets a snapshot from a peer that truncated what this replica lacks: asks part by part, in order, from where it stands.
+ * Fetches a snapshot, part by part and in order, from a peer that has truncated slots this replica lacks.
  *
- *   SNAPSHOT_OFFER ──▶ SNAPSHOT_FETCH offset ──▶ SNAPSHOT_PART… ──▶ whole: published ──▶ the core goes on from it ──▶ restored, in steps
+ *   SNAPSHOT_OFFER ──▶ SNAPSHOT_FETCH offset ──▶ SNAPSHOT_PART… ──▶ published ──▶ installed in the core ──▶ restored in steps
  *                              ▲                       │
- *                              └── next, or after silence ──┘
+ *                              └── next, or on timeout ┘
  *
- * What is there is kept over silence: the same peer goes on where it stopped, and so does any other that has a snapshot of the same slot and size.
- * The checksums of blocks are a chain, so that pieces of two different images are found out when the whole is verified.
- * From the moment it is published this replica votes and learns behind it; only applying and answering wait until the machine is restored.
+ * An interrupted transfer resumes, with the same peer or any other whose snapshot has the same slot and size. Block
+ * checksums are chained, so verification detects parts of two different images. Once the snapshot is installed, the
+ * replica votes and learns later slots; only applying and answering wait for the restore.
  */
 
 import { CONTRACTS, ensures } from '../../base/assert.ts';
@@ -34,10 +34,16 @@ import type { GroupDriver } from '../group/driver.ts';
 import { FETCH_DOUBTED, FETCH_FROM, FETCH_ON, OFFER_INSTEAD, SNAPSHOT_REPORT_PARTS } from './sender.ts';
 import { giveUp, isDamage, membersBehind, restoreSnapshot } from './writer.ts';
 
-/** Ticks of silence after which the same part is asked for again, as the way is, after which another offer counts, and after which nothing is kept. */
+/**
+ * The bounds of the retry timeout, which follows the round-trip time. After SILENT_TICKS without data another offer is
+ * accepted, and after GIVE_UP_TICKS the partial snapshot is discarded.
+ */
 const RETRY_TICKS_MIN = 10;
 const RETRY_TICKS_MAX = 160;
-/** An answer is taken to need so long until one came: parts of a far peer are not sent twice for nothing. */
+/**
+ * The round-trip time that is assumed until one is measured. It is generous, so that a distant peer does not send parts
+ * twice.
+ */
 const WAY_TICKS = 32;
 const SILENT_TICKS = 100;
 const GIVE_UP_TICKS = 30_000;
@@ -50,20 +56,23 @@ interface Receiving {
   target: SnapshotTarget;
   size: number;
   isPublishing: boolean;
-  /** Parts taken since the last question. */
+  /** Parts received since the last request. */
   parts: number;
   heardTick: Tick;
   askedTick: Tick;
-  /** The part at `timedOffset` was asked for first at `timedTick`. */
+  /** The part at `timedOffset` was first requested at `timedTick`. */
   timedOffset: number;
   timedTick: Tick;
 }
 
-/** What was installed and is being put in the machine's place; without steps it is begun, anew perhaps. */
+/**
+ * An installed snapshot that is being restored into the machine. If `steps` is undefined, the restore starts from the
+ * beginning.
+ */
 interface Restoring {
   readonly watermark: Slot;
   steps: Iterator<void> | undefined;
-  /** When a step was refused last. */
+  /** The tick at which a step last failed with a system error; -1 if none has. */
   refusedTick: Tick;
 }
 
@@ -73,9 +82,9 @@ export interface SnapshotReceiverOptions {
   clusterId: number;
   crc: Crc;
   ask: Ask;
-  /** One is about to be installed: what is being taken of the old state is of no use. */
+  /** Called before a snapshot is installed, which makes any local snapshot in progress obsolete. */
   onInstall(): void;
-  /** The one that was installed is lost: no snapshot stands before the log. */
+  /** Called if the installed snapshot is lost, so that the log no longer continues any snapshot. */
   onDamaged(): void;
 }
 
@@ -84,12 +93,12 @@ export class SnapshotReceiver {
   #receiving: Receiving | undefined;
   #restoring: Restoring | undefined;
   readonly #wait = new RetryTimeout(RETRY_TICKS_MIN, RETRY_TICKS_MAX);
-  /** The last one that could not be published: its sender is asked to look at its own copy. */
+  /** The watermark of the last snapshot that could not be published. Its sender is asked to verify its own copy. */
   #doubted: Slot = -1;
   installed = 0;
-  /** Transfers that went on after a silence. */
+  /** The number of transfers that resumed after an interruption. */
   resumed = 0;
-  /** Failed, and the last reason. */
+  /** The number of failures, and the reason for the last one. */
   failed = 0;
   failure = '';
 
@@ -106,13 +115,13 @@ export class SnapshotReceiver {
     return this.#restoring !== undefined;
   }
 
-  /** Nobody has sent anything for long: what is there waits for an offer. */
+  /** True if no part has arrived for SILENT_TICKS, so that a new offer is accepted. */
   get isSilent(): boolean {
     const receiving = this.#receiving;
     return receiving !== undefined && !receiving.isPublishing && this.#tick - receiving.heardTick >= SILENT_TICKS;
   }
 
-  /** Bytes received of the one under way, and its size; 0 where there is none. */
+  /** The bytes received and the total size of the current transfer; both 0 if there is none. */
   get progress(): { bytes: number; size: number } {
     const receiving = this.#receiving;
     return receiving === undefined ? { bytes: 0, size: 0 } : { bytes: receiving.target.size, size: receiving.size };
@@ -122,7 +131,7 @@ export class SnapshotReceiver {
     return this.#options.driver.replica.state.tick;
   }
 
-  /** It brings the replica further, or is what it lacks to begin. */
+  /** True if the snapshot advances this replica, or is the one that it lacks to start. */
   #isUseful(watermark: Slot): boolean {
     const { driver } = this.#options;
     if (driver.replica.state.lacksImage) return driver.continuesFrom(watermark);
@@ -130,9 +139,9 @@ export class SnapshotReceiver {
   }
 
   /**
-   * A peer has a snapshot.
+   * Handles a peer's offer of a snapshot.
    *
-   * ensures V1: one is begun only where it brings this replica further, and one at a time
+   * ensures V1: a transfer begins only if it advances this replica, and only one runs at a time
    */
   onOffer(message: Float64Array): void {
     const watermark = message[M_SLOT] as Slot;
@@ -169,7 +178,7 @@ export class SnapshotReceiver {
     this.#doubted = -1;
   }
 
-  /** Goes on where the transfer stopped, with whoever offers the same. */
+  /** Resumes the transfer at its current offset with the peer `from`. */
   #resume(receiving: Receiving, from: MemberIndex): void {
     this.resumed += 1;
     receiving.from = from;
@@ -178,9 +187,9 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Takes the part that comes next; everything else is asked for again. `offset` is that of the bytes in `bytes`.
+   * Appends the part if it is the next one, and ignores it otherwise. Its data is at `offset` of `bytes`.
    *
-   * ensures V2: what is kept is the beginning of what the sender has: nothing twice, nothing left out, nothing beyond its size
+   * ensures V2: the stored bytes are a prefix of the sender's snapshot, without duplicates, gaps or excess
    */
   onPart(message: Float64Array, bytes: Uint8Array, offset: number): void {
     const receiving = this.#receiving;
@@ -202,7 +211,9 @@ export class SnapshotReceiver {
     }
   }
 
-  /** Asks for more, or again after silence; installs what is whole. Returns the work done. */
+  /**
+   * Requests more parts, retries after a timeout, and installs a complete snapshot. Returns the amount of work done.
+   */
   work(): number {
     if (this.#restoring !== undefined) return this.#restore(this.#restoring);
     const receiving = this.#receiving;
@@ -218,7 +229,7 @@ export class SnapshotReceiver {
       return 1;
     }
     if (!receiving.target.mayAppend) {
-      // The silence is ours: it is no reason to ask again.
+      // The local disk is behind, so the pause must not count as a timeout.
       receiving.heardTick = this.#tick;
       return 0;
     }
@@ -230,7 +241,7 @@ export class SnapshotReceiver {
     return 1;
   }
 
-  /** Asks for what comes next. */
+  /** Requests the bytes after those received so far. */
   #askNext(receiving: Receiving, wish: number): void {
     receiving.askedTick = this.#tick;
     receiving.parts = 0;
@@ -253,7 +264,7 @@ export class SnapshotReceiver {
         this.#setAside(receiving.target.watermark, error);
         return 1;
       }
-      // It is asked again in the next turn.
+      // Try again in the next iteration.
       if (isRefusal(error)) return 0;
       throw error;
     }
@@ -263,9 +274,9 @@ export class SnapshotReceiver {
   }
 
   /**
-   * The core goes on from it at once.
+   * Installs the snapshot in the consensus core at once, and schedules the machine's restore.
    *
-   * ensures  V3: only what was verified after it was written is restored
+   * ensures  V3: a snapshot is restored only if it was verified after being written
    */
   #install(target: SnapshotTarget, members: MemberSet | undefined): void {
     const { watermark, size } = target;
@@ -277,7 +288,7 @@ export class SnapshotReceiver {
     this.#restoring = { watermark, steps: undefined, refusedTick: -1 };
   }
 
-  /** Older snapshots go: between them and this one the log has a gap (S16). */
+  /** Deletes older snapshots, because the log has a gap between them and this one (S16), and starts the restore. */
   #open(watermark: Slot): Iterator<void> {
     const { medium, driver, clusterId, crc } = this.#options;
     for (const older of medium.list()) if (older < watermark) medium.remove(older);
@@ -285,10 +296,10 @@ export class SnapshotReceiver {
   }
 
   /**
-   * One step: other groups of the worker, votes and heartbeats go on in between. Where the system refuses one, for want of a descriptor perhaps, the
-   * snapshot is not to blame: it is begun anew with the next tick.
+   * Runs one step of the restore, so that other groups, votes and heartbeats proceed in between. A system error, such
+   * as a lack of descriptors, does not discredit the snapshot: the restore starts over at the next tick.
    *
-   * ensures  V4: at the end the machine stands at its watermark, and not before
+   * ensures  V4: the machine reaches the snapshot's watermark at the last step, and not before
    */
   #restore(restoring: Restoring): number {
     const { watermark, refusedTick } = restoring;
@@ -314,7 +325,10 @@ export class SnapshotReceiver {
     return 1;
   }
 
-  /** The core has gone on from a snapshot that the medium lost since. As at a start without one, the replica votes and asks its peers (S16). */
+  /**
+   * Handles the loss of an installed snapshot. As after a start without one, the replica keeps voting and asks its
+   * peers (S16).
+   */
   #lose(watermark: Slot, error: unknown): void {
     const { driver, onDamaged } = this.#options;
     if (driver.replica.state.configuration.peers === 0) throw error;
@@ -329,11 +343,11 @@ export class SnapshotReceiver {
     try {
       this.#options.medium.setAside(watermark);
     } catch {
-      // The next snapshot takes its place or removes it, and a start before that finds the damage again.
+      // The next snapshot replaces or removes this one, and an earlier restart detects the damage again.
     }
   }
 
-  /** What was received cannot be kept: it is begun anew with the next offer. */
+  /** Discards the transfer. It starts over at the next offer. */
   #fail(error: unknown): void {
     this.#tell(error);
     this.#abandon();
@@ -350,12 +364,12 @@ export class SnapshotReceiver {
   }
 }
 
-/** A file that is gone was removed by somebody, or set aside by the sender when a peer doubted it. */
+/** True if the snapshot is damaged or missing. The sender may have set it aside after a peer reported damage. */
 function isLost(error: unknown): boolean {
   return isDamage(error) || (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';
 }
 
-/** An error of the operating system, which may be over in a moment. */
+/** True for an operating system error, which may be transient. */
 function isRefusal(error: unknown): boolean {
   return error instanceof Error && typeof (error as NodeJS.ErrnoException).errno === 'number';
 }

@@ -1,12 +1,12 @@
 /**
- * When the next snapshot of a group is due: after so many bytes of log or so much time, followers before the leader, no two members and no two
- * groups at the same moment; after a failure again, later and later.
+ * Decides when a group's next snapshot is due: after a number of WAL bytes or an amount of time. Members and groups are
+ * staggered, with followers before the leader. Failures are retried with exponential backoff.
  */
 import { assert } from '../../base/assert.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { LogPosition, MemberIndex } from '../../base/types.ts';
 
-/** Shares of the interval by which each member waits longer than the one before it, a leader longer than followers, and a drawn one. */
+/** Delays as fractions of the interval: per member index, for a leader, and at random. */
 const STAGGER = 0.05;
 const LEADER_DELAY = 0.25;
 const JITTER = 0.1;
@@ -14,7 +14,7 @@ const RETRY_MS_MIN = 2000;
 const RETRY_MS_MAX = 300_000;
 
 export interface ScheduleOptions {
-  /** Log bytes and milliseconds after which one is due; 0 = not for this reason. */
+  /** The WAL bytes and the milliseconds after which a snapshot is due. 0 disables that trigger. */
   everyBytes: number;
   everyMs: number;
   self: MemberIndex;
@@ -22,14 +22,14 @@ export interface ScheduleOptions {
 }
 
 export class SnapshotSchedule {
-  /** As in the options at first; it may follow the size of the images. */
+  /** The current interval, which may follow the size of the snapshots. */
   everyBytes: number;
   readonly #options: ScheduleOptions;
   #jitter: number;
   #position: LogPosition = -1;
   #atMs = -1;
   #retryAtMs = -1;
-  /** Where the log stood when this one became due; -1 while it is not. */
+  /** The WAL position at which the snapshot became due; -1 while it is not due. */
   #duePosition: LogPosition = -1;
 
   constructor(options: ScheduleOptions) {
@@ -40,8 +40,8 @@ export class SnapshotSchedule {
   }
 
   /**
-   * True where one is due; the log begins at `first`, its next record goes to `position`, the monotonic clock says `nowMs`. At a start all the log there is
-   * counts: who starts again and again, and does little in between, must not pile up segments.
+   * True if a snapshot is due. The WAL spans the positions from `first` to `position`, and `nowMs` is monotonic. After
+   * a start the whole existing WAL counts, so that frequent restarts do not accumulate segments.
    */
   isDue(first: LogPosition, position: LogPosition, nowMs: number, isLeader: boolean): boolean {
     if (this.#atMs < 0) this.#atMs = nowMs;
@@ -62,7 +62,10 @@ export class SnapshotSchedule {
     return this.#duePosition < 0 ? 0 : position - this.#duePosition;
   }
 
-  /** One was begun, or there was nothing to take. What it waited for its turn is taken off the next interval, but for one interval at most. */
+  /**
+   * Records that a snapshot began or was unnecessary. The WAL written while it waited, up to one interval, counts
+   * toward the next one.
+   */
   begun(position: LogPosition, nowMs: number): void {
     const due = this.#duePosition < 0 ? position : this.#duePosition;
     this.#position = Math.max(due, position - this.everyBytes);
@@ -72,7 +75,7 @@ export class SnapshotSchedule {
     this.#jitter = draw(this.#options.prng);
   }
 
-  /** The last `count` failed one after the other. */
+  /** Schedules a retry after `count` consecutive failures. */
   failed(count: number, nowMs: number): void {
     assert(count > 0, 'a failure counts');
     this.#retryAtMs = nowMs + Math.min(RETRY_MS_MIN * 2 ** (count - 1), RETRY_MS_MAX);

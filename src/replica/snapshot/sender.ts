@@ -1,10 +1,11 @@
 /**
- * Serves published snapshots to peers: a question says how far the peer is, and a turn sends one part while few enough are under way, and there is
- * room and rate. How many are enough grows with each question, until they fill the link.
+ * Serves published snapshots to peers. Each request reports the peer's progress and grants credit. An iteration sends
+ * one part if the credit, the link's capacity and the rate limit allow it. The window grows with each request until it
+ * fills the link.
  *
- *   SNAPSHOT_FETCH offset ──▶ serving { next byte, credit } per member ── a part per turn ──▶ SNAPSHOT_PART…
+ *   SNAPSHOT_FETCH offset ──▶ serving { next byte, credit } per member ── a part per iteration ──▶ SNAPSHOT_PART…
  *
- * Each snapshot that is being served stays open, so that one which is replaced meanwhile is served to its end.
+ * A snapshot stays open while it is served, so a transfer completes even if a newer snapshot replaces it.
  */
 import { assert } from '../../base/assert.ts';
 import { MEMBERS_MAX, SNAPSHOT_BLOCK_BYTES, VALUE_BYTES_MAX } from '../../base/limits.ts';
@@ -41,27 +42,30 @@ import type { Transport } from '../../transport/transport.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { SnapshotThrottle } from './throttle.ts';
 
-/** Parts after which a receiver says how far it is. */
+/** A receiver reports its progress after this many parts. */
 export const SNAPSHOT_REPORT_PARTS = 4;
-/** What a question wants: the bytes behind those sent; those from its offset on, again; the same, because the copy was found damaged. */
+/**
+ * The kinds of request: continue after the bytes sent; resend from the offset; verify the snapshot, because the
+ * received copy was damaged.
+ */
 export const FETCH_ON = 0;
 export const FETCH_FROM = 1;
 export const FETCH_DOUBTED = 2;
-/** An offer is made because the snapshot that was asked for is gone. */
+/** Marks an offer that replaces a requested snapshot which no longer exists. */
 export const OFFER_INSTEAD = 1;
-/** Room left in a peer's ring behind a part: what is proposed comes first. */
+/** The capacity that a peer's ring needs before a part is sent. It leaves space for a proposal, which has priority. */
 const ROOM_BYTES = FRAME_HEADER_BYTES + SNAPSHOT_BLOCK_BYTES + VALUE_BYTES_MAX;
-/** Ticks after which a snapshot that nobody asks for any more is closed. */
+/** An open snapshot is closed after this many ticks without use. */
 const IDLE_TICKS = 500;
 
 interface Serving {
   readonly watermark: Slot;
   readonly pace: FetchWindow;
   next: number;
-  /** Bytes below it are there, and below it may be sent. */
+  /** The peer has all bytes below `arrived`, and bytes below `credit` may be sent. */
   arrived: number;
   credit: number;
-  /** When the byte at `timedOffset` was sent: the question behind it tells how long the way is. */
+  /** The byte at `timedOffset` was sent at `timedTick`. The first request beyond it measures the round-trip time. */
   timedOffset: number;
   timedTick: Tick;
 }
@@ -77,13 +81,13 @@ export interface SnapshotSenderOptions {
   transport: Transport;
   bulk: BulkCopy;
   turn: SnapshotThrottle;
-  /** Bytes of a part at most; SNAPSHOT_BLOCK_BYTES where absent. */
+  /** The maximum size of a part. The default is SNAPSHOT_BLOCK_BYTES. */
   partBytes?: number | undefined;
-  /** A snapshot was found damaged and set aside: another is needed. */
+  /** Called when a damaged snapshot has been set aside, so that a new one is needed. */
   onDamaged(): void;
 }
 
-/** The senders of a thread share it: a part is read and sent in one step. */
+/** All senders of a thread share this buffer, because a part is read and sent in one step. */
 const PART = new Uint8Array(new SharedArrayBuffer(SNAPSHOT_BLOCK_BYTES));
 
 export class SnapshotSender {
@@ -106,13 +110,13 @@ export class SnapshotSender {
     return this.#options.driver.replica.state.tick;
   }
 
-  /** Asks a peer for the bytes of its snapshot from `offset` on; `wish` is one of FETCH_*. */
+  /** Requests a peer's snapshot from `offset` on. `wish` is one of FETCH_*. */
   ask(to: MemberIndex, watermark: Slot, offset: number, wish: number): void {
     this.#fill(SNAPSHOT_FETCH, watermark, offset)[SNAPSHOT_FETCH_WISH] = wish;
     this.#send(to, 0);
   }
 
-  /** Tells a peer which snapshot it may ask for. */
+  /** Offers the newest snapshot to a peer. */
   offer(to: MemberIndex, isInstead: boolean): void {
     const { snapshotWatermark, snapshotBytes } = this.#options.driver.replica.state;
     if (snapshotWatermark === 0) return;
@@ -121,9 +125,10 @@ export class SnapshotSender {
   }
 
   /**
-   * A peer asks for bytes of a snapshot, from an offset on.
+   * Handles a peer's request for a snapshot from an offset on.
    *
-   * ensures V5: it has credit for what may be under way from there on and no more, or an offer of another one where that is gone
+   * ensures V5: the peer gets credit for at most one window from there, or an offer of another snapshot if this one is
+   * gone
    */
   onFetch(message: Float64Array): void {
     const from = message[M_FROM] as MemberIndex;
@@ -152,7 +157,7 @@ export class SnapshotSender {
     return { watermark, pace, next: offset, arrived: offset, credit: 0, timedOffset: offset, timedTick: this.#tick };
   }
 
-  /** The peer has everything below `offset`. */
+  /** Records that the peer has all bytes below `offset`. */
   #goOn(serving: Serving, offset: number): void {
     serving.pace.progress((offset - serving.arrived) / this.#part.length);
     serving.arrived = offset;
@@ -162,7 +167,7 @@ export class SnapshotSender {
     serving.timedTick = this.#tick;
   }
 
-  /** Sends a part to one of those who have credit; returns the work done. */
+  /** Sends one part to a peer that has credit. Returns the amount of work done. */
   work(): number {
     let work = this.#checks.size > 0 ? this.#watchChecks() : 0;
     for (let i = 0; i < MEMBERS_MAX && work === 0; i++) {
@@ -175,7 +180,7 @@ export class SnapshotSender {
     return work;
   }
 
-  /** True where a part left. */
+  /** Returns true if a part was sent. */
   #serve(to: MemberIndex): boolean {
     const serving = this.#serving[to];
     if (serving === undefined || serving.next >= serving.credit) return false;
@@ -197,14 +202,17 @@ export class SnapshotSender {
     return true;
   }
 
-  /** First slot that the log must keep for those who are being served: they go on from there. */
+  /** The first slot that the log must keep, because a peer continues there after its transfer. */
   get servedFrom(): Slot {
     let first = Number.MAX_SAFE_INTEGER;
     for (const watermark of this.#open.keys()) if (watermark < first) first = watermark;
     return first;
   }
 
-  /** A peer found its copy damaged: ours is looked at, by somebody who may block, and served no more if that is why. */
+  /**
+   * Verifies the local snapshot in the background after a peer found its copy damaged. It is not served meanwhile, or
+   * afterwards if it is damaged.
+   */
   #check(watermark: Slot): void {
     const { medium } = this.#options;
     if (this.#checks.has(watermark) || !medium.list().includes(watermark)) return;
@@ -228,7 +236,7 @@ export class SnapshotSender {
     this.#close(watermark);
     if (medium.list().includes(watermark)) medium.setAside(watermark);
     const { catchUp, state } = driver.replica;
-    // One that is listed, but not yet taken note of, is newer: it announces itself.
+    // A listed snapshot that the core does not know yet is newer, and is announced when its publication is noticed.
     const newest = medium.list().findLast((one) => one <= state.snapshotWatermark) ?? 0;
     catchUp.withdrawn(newest, 0);
     onDamaged();

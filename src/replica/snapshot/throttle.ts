@@ -1,8 +1,9 @@
 /**
- * Snapshots are taken one after the other: by the groups of one worker, so that a turn of the duty cycle writes one slice and not one per group, and
- * by the workers of a process, which share its processors and its disk. And what a worker sends to peers in all is so many bytes per second.
+ * Serializes snapshots among a worker's groups, so that an iteration of the event loop writes for only one of them, and
+ * among the workers of a process, which share its CPUs and disk. It also limits the rate at which a worker sends
+ * snapshots to peers.
  *
- *   shared words   | HOLDER | BEAT |      one more than the index of the worker whose turn it is, 0 = nobody's; it counts while it is used
+ *   shared words   | HOLDER | BEAT |      HOLDER: 1 + the index of the worker that has the turn, or 0. BEAT: counts its use.
  */
 import { assert } from '../../base/assert.ts';
 import { SNAPSHOT_BLOCK_BYTES } from '../../base/limits.ts';
@@ -13,17 +14,17 @@ import {
   SNAPSHOT_TURN_HOLDER_WORD,
 } from '../../platform/memory/layout.ts';
 
-/** What is saved up at most, so that a rate is kept over a while and not within each turn. */
+/** The burst size of the rate limit, in milliseconds of the rate. */
 const SAVED_MS = 100;
-/** Whoever is patient lets others go first for as long as one of them takes the turn within this time. */
+/** A patient group takes the turn only after it has been free for this long. */
 const PATIENCE_MS = 50;
-/** A turn that was not used for so long belongs to a worker that is gone. */
+/** A turn that has been unused for this long belongs to a dead worker. */
 const STALE_MS = 10_000;
 /** The first group in the queue loses its place if it has not asked again within this time. */
 const QUEUED_MS = 1000;
 const NOBODY = -1;
 
-/** The words that the workers of a process share, and which of them this one is. */
+/** The memory that the workers of a process share, and this worker's index. */
 export interface SharedTurn {
   block: SharedArrayBuffer;
   worker: number;
@@ -34,14 +35,17 @@ export class SnapshotThrottle {
   stateBytes = 0;
   #holder: GroupId = NOBODY;
   readonly #clockMs: Float64Array;
-  /** Bytes per millisecond; 0 = as many as there is room for. */
+  /** Bytes per millisecond; 0 means unlimited. */
   readonly #rate: number;
   readonly #savedMax: number;
   #saved: number;
   #savedAtMs = 0;
   readonly #words: Int32Array;
   readonly #self: number;
-  /** The beat seen last, and since when; since when nobody has the turn, -1 where somebody has. */
+  /**
+   * The last beat seen and when it changed. `#freeSinceMs` is when the turn was first seen free, or -1 while it is
+   * held.
+   */
   #beat = 0;
   #beatAtMs = 0;
   #freeSinceMs = -1;
@@ -49,7 +53,7 @@ export class SnapshotThrottle {
   #next: GroupId = NOBODY;
   readonly #nextFigures = new Float64Array(2);
 
-  /** `clockMs[0]` is the worker's monotonic clock; `partBytes` may always be saved up. */
+  /** `clockMs[0]` is the worker's monotonic clock. The burst size is at least `partBytes`. */
   constructor(
     clockMs: Float64Array,
     bytesPerSecond: number,
@@ -87,7 +91,7 @@ export class SnapshotThrottle {
     return true;
   }
 
-  /** True where the group may begin one now. `isPatient`: others go first that want to. */
+  /** Returns true if the group may begin a snapshot now. If `isPatient`, other waiting groups go first. */
   take(group: GroupId, isPatient = false): boolean {
     if (this.#holder !== NOBODY) return this.#holder === group;
     const holder = Atomics.load(this.#words, SNAPSHOT_TURN_HOLDER_WORD);
@@ -114,7 +118,9 @@ export class SnapshotThrottle {
     return this.nowMs - this.#freeSinceMs >= PATIENCE_MS;
   }
 
-  /** A worker that ended with the turn does not give it back. */
+  /**
+   * True if the holder has shown no progress for STALE_MS. A worker that dies while holding the turn never releases it.
+   */
   #isStale(): boolean {
     const beat = Atomics.load(this.#words, SNAPSHOT_TURN_BEAT_WORD);
     if (beat !== this.#beat || this.#beatAtMs === 0) {
@@ -124,7 +130,7 @@ export class SnapshotThrottle {
     return this.nowMs - this.#beatAtMs >= STALE_MS;
   }
 
-  /** The group that has the turn still uses it. */
+  /** Signals that the holder is still making progress. */
   use(): void {
     if (Atomics.load(this.#words, SNAPSHOT_TURN_HOLDER_WORD) !== this.#self) return;
     Atomics.add(this.#words, SNAPSHOT_TURN_BEAT_WORD, 1);
@@ -141,7 +147,7 @@ export class SnapshotThrottle {
     Atomics.compareExchange(this.#words, SNAPSHOT_TURN_HOLDER_WORD, this.#self, 0);
   }
 
-  /** True where `bytes` may be sent now: they are taken off what was saved. */
+  /** Returns true, and deducts `bytes` from the budget, if the rate limit allows sending them now. */
   spend(bytes: number): boolean {
     if (this.#rate === 0) return true;
     const now = this.nowMs;

@@ -1,7 +1,7 @@
 /**
- * Takes snapshots of one group, in slices between duty cycles, while commands go on.
+ * Takes one group's snapshots, a few blocks per iteration of the event loop, while commands continue.
  *
- *   idle ── begin ──▶ image frozen ── slices, while the medium keeps up ──▶ written ── flushed, verified, renamed ──▶ published ──▶ older ones removed
+ *   idle ── begin ──▶ image frozen ── blocks, as the disk keeps up ──▶ written ── fsync, verify, rename ──▶ published
  */
 import { assert } from '../../base/assert.ts';
 import type { Slot } from '../../base/types.ts';
@@ -16,15 +16,21 @@ import {
 import type { GroupDriver } from '../group/driver.ts';
 
 /**
- * Blocks per turn: one, and one more for every so many bytes that the machine keeps aside for the image. So it keeps at most what commands
- * overwrite while this many bytes are written in single blocks, and then a fraction of the rest.
+ * An iteration writes one block, plus one for each KEPT_BYTES_PER_BLOCK that the machine has copied on write for the
+ * image. The snapshot thus speeds up as its memory overhead grows.
  */
 const BLOCKS_PER_TURN_MAX = 64;
 const KEPT_BYTES_PER_BLOCK = 1 << 20;
-/** Beyond it the medium's flushes are not waited for: the page cache can give memory back, the machine cannot. */
+/**
+ * Above this much copy-on-write memory the writer stops waiting for fsyncs, because the page cache can be reclaimed and
+ * the machine's memory cannot.
+ */
 const KEPT_BYTES_MAX = 64 << 20;
 
-/** The image advances at least this many bytes per byte appended to the WAL, so the WAL cannot outrun it. */
+/**
+ * The image advances at least this many bytes per byte appended to the WAL, as far as BLOCKS_PER_TURN_MAX and the disk
+ * allow.
+ */
 const IMAGE_BYTES_PER_LOG_BYTE = 2;
 
 interface Taking {
@@ -45,14 +51,17 @@ export class SnapshotWriter {
   readonly #snapshotsKept: number;
   #taking: Taking | undefined;
   #publishing: SnapshotTarget | undefined;
-  /** Snapshots published and failed since start, how many failed since the last success, and the last failure's reason. */
+  /**
+   * The snapshots published and failed since the start, the failures since the last success, and the last failure's
+   * reason.
+   */
   published = 0;
   failed = 0;
   failedInRow = 0;
   failure = '';
-  /** Most bytes that the machine kept aside for an image so far. */
+  /** The peak number of bytes that the machine has copied on write for an image. */
   bytesKeptMost = 0;
-  /** Slots below are in all snapshots kept: the log may give them up. */
+  /** All retained snapshots cover the slots below this one, so the log may be truncated there. */
   releasable: Slot = 0;
 
   constructor(driver: GroupDriver, medium: SnapshotStore, clusterId: number, crc: Crc, snapshotsKept: number) {
@@ -64,7 +73,7 @@ export class SnapshotWriter {
     this.#snapshotsKept = snapshotsKept;
   }
 
-  /** An image is being drained. */
+  /** True while the machine's image is being written. */
   get isTaking(): boolean {
     return this.#taking !== undefined;
   }
@@ -73,13 +82,16 @@ export class SnapshotWriter {
     return this.#taking !== undefined || this.#publishing !== undefined;
   }
 
-  /** Freezes the image of everything applied so far; false where nothing is new since the last one. */
+  /**
+   * Freezes an image of everything applied so far. Returns false if nothing was begun, for example because nothing is
+   * new.
+   */
   begin(): boolean {
     const watermark = this.#driver.appliedWatermark;
     const { snapshotWatermark } = this.#driver.replica.state;
     if (this.isBusy || watermark === 0) return false;
     if (watermark <= snapshotWatermark) {
-      // A group that stands still must not hold the log for others: its newest snapshot is all there is to it.
+      // An idle group must not block WAL truncation. Its newest snapshot holds its entire state.
       this.releasable = snapshotWatermark;
       return false;
     }
@@ -121,12 +133,12 @@ export class SnapshotWriter {
     return 1;
   }
 
-  /** A snapshot was found damaged: nothing more of the log is given up until as many as are kept are sound again (S16). */
+  /** Suspends truncation after a snapshot was found damaged, until enough valid snapshots exist again (S16). */
   withdraw(): void {
     this.releasable = 0;
   }
 
-  /** Gives up what is being written: what is applied comes from a peer's snapshot now. */
+  /** Abandons the snapshot being written, for example because a peer's snapshot replaces the state. */
   abandon(): void {
     if (this.#taking === undefined) return;
     giveUp(this.#taking.target);
@@ -152,14 +164,14 @@ export class SnapshotWriter {
     if (taking.from >= taking.chunk.length) taking.chunk = undefined;
   }
 
-  /** Nothing more is read of the image. */
+  /** Closes the image and the encoder. */
   #end(taking: Taking): void {
     this.#taking = undefined;
     taking.encoder.close();
     taking.image.return?.();
   }
 
-  /** A medium that fails while older snapshots are looked for costs this one its turn, not the group. */
+  /** A storage error while older snapshots are cleaned up fails this snapshot, not the group. */
   #settle(target: SnapshotTarget): number {
     try {
       return this.#watch(target);
@@ -185,7 +197,7 @@ export class SnapshotWriter {
     return 1;
   }
 
-  /** The log is kept back to the oldest snapshot retained, so that it can take the place of a damaged newer one (S16). */
+  /** The log is kept back to the oldest retained snapshot, so that this one can replace a damaged newer one (S16). */
   #keep(target: SnapshotTarget): void {
     const { replica } = this.#driver;
     const { snapshotWatermark, truncationPoint } = replica.state;
@@ -204,22 +216,25 @@ export class SnapshotWriter {
   }
 }
 
-/** What is left of it goes; a medium that refuses even that is asked again when it is opened anew. */
+/** Deletes an unfinished snapshot. If that fails, the store retries when it is next opened. */
 export function giveUp(target: SnapshotTarget | undefined): void {
   try {
     target?.abandon();
   } catch {
-    // The reason for giving it up is what is told.
+    // The caller reports the original error instead.
   }
 }
 
-/** What the medium lost. An image that the machine refuses is none, and must not cost its file. */
+/**
+ * True if the storage damaged the snapshot. A machine's rejection of an image is not damage, and must not cost the
+ * file.
+ */
 export function isDamage(error: unknown): error is NodeJS.ErrnoException {
   const code = error instanceof Error ? (error as NodeJS.ErrnoException).code : undefined;
   return code === 'ERR_SYNOD_SNAPSHOT_DAMAGED' || code === 'EIO';
 }
 
-/** Who the members are behind a published snapshot; undefined in the first epoch. A damaged header throws: it names no members either. */
+/** Returns the members as of a published snapshot, or undefined in the first epoch. Throws if the header is damaged. */
 export function membersBehind(medium: SnapshotStore, watermark: Slot): MemberSet | undefined {
   const source = medium.open(watermark);
   try {
@@ -230,8 +245,11 @@ export function membersBehind(medium: SnapshotStore, watermark: Slot): MemberSet
 }
 
 /**
- * Puts a published snapshot in the place of a group's state. A chunk of the image per step, which is some 256 KiB, or half a millisecond. Throws ERR_SYNOD_SNAPSHOT_DAMAGED where the file is not what was
- * published: nothing but another restore makes a state out of what is there then. `onBytes` hears of each chunk, and `onMembers` who the members are behind it.
+ * Replaces a group's state with a published snapshot. Each step restores one chunk of about 256 KiB, which takes about
+ * half a millisecond. `onBytes` reports progress, and `onMembers` receives the members as of the snapshot.
+ *
+ * @throws {SynodError} `ERR_SYNOD_SNAPSHOT_DAMAGED` if the file is corrupt. The state is then unusable until another
+ * restore.
  */
 export function* restoreSnapshot(
   medium: SnapshotStore,

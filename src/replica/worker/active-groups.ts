@@ -1,14 +1,14 @@
 /**
- * Which groups of a log its worker looks at in every turn. The others rest (`paxos/quiescence.ts`): they cost a look in QUIESCE_FACTOR ticks each, or more rarely where
- * there are hundreds of shards. While others fill the log, a sweep finds those whose old records keep it from being given back.
+ * Tracks which groups of a WAL the worker visits in every iteration. The others are quiesced (`paxos/quiescence.ts`),
+ * and are visited once in QUIESCE_FACTOR ticks, or less often if there are hundreds of shards. While the WAL grows, a
+ * sweep finds quiesced groups whose old records prevent its truncation.
  *
- *   attended ── quiet at a tick ──▶ resting
- *      ▲                               │
- *      └── frame, lane, order, tick ───┘
+ *   active ── idle at a tick ──▶ inactive
+ *      ▲                            │
+ *      └─ frame, lane, control message, tick
  *
- * Thousands of groups that elect leaders at once would take longer than their time-outs. So they begin at rest, and wake a few at a time, at all members in the
- * same order; whoever is asked for something wakes at once.
- *
+ * If thousands of groups held elections at once, they would exceed their timeouts. They therefore start quiesced and
+ * wake a few at a time, in the same order on all members. A group that gets a request wakes at once.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -19,39 +19,42 @@ import type { WakeupBitmap } from '../../platform/memory/wakeup-bitmap.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupRunner } from './group-runner.ts';
 
-/** Ticks of groups at rest come so many at a time: their heartbeats travel together, and wake threads once. */
+/** The number of phases of quiesced groups that tick together, so that their heartbeats share a burst and a wake-up. */
 const TOGETHER = 100;
-/** Ticks from one such time to the next. */
+/** The number of ticks between two such rounds. */
 const TOGETHER_TICKS = 500;
-/** A sweep begins when the log has grown by so much, and looks at so many groups in a tick. */
+/** A sweep starts when the WAL has grown by SWEEP_BYTES, and checks SWEPT_PER_TICK groups per tick. */
 const SWEEP_BYTES = 1 << 20;
 const SWEPT_PER_TICK = 128;
-/** Groups at rest that stand in line for their snapshots: each makes every turn longer. */
+/** The maximum number of quiesced groups waiting for a snapshot, because each one lengthens every iteration. */
 const SWEPT_BUSY_MAX = 32;
 
 export class ActiveGroups {
-  /** In no order. */
+  /** The active groups, in no particular order. */
   readonly attended: GroupRunner[] = [];
   readonly #groups: readonly GroupRunner[];
-  /** By id: true for those that are attended. */
+  /** By group id: whether the group is active. */
   readonly #isAttended: boolean[] = [];
-  /** By id: true where nothing came since the last tick. The status is written after each, and of attended groups alone. */
+  /**
+   * By group id: true if nothing has happened since the last tick. Only active groups report their status, so a group
+   * stays active until its last change is reported.
+   */
   readonly #isKnown: boolean[] = [];
   readonly #byId: (GroupRunner | undefined)[] = [];
-  /** Where clients say which lane they use; without it a group with lanes is always attended. */
+  /** The bitmap through which clients wake a group. Without it, a group with lanes is always active. */
   readonly #quiet: WakeupBitmap | undefined;
   readonly #onStirred = (id: GroupId): void => this.activate(this.#byId[id] as GroupRunner);
-  /** Every group at rest has a tick in one of so many phases, at all members alike. */
+  /** Each quiesced group ticks in one of this many phases, the same one on all members. */
   readonly phases: number;
   #phase = 0;
   #ticks = 0;
-  /** Groups before it have been woken since the start, or since a member was lost. */
+  /** The groups below this index have been woken since the start, or since a member was lost. */
   #woken = 0;
-  /** Groups that the sweep has not looked at yet, and where the log stood when it began. */
+  /** The number of groups that the sweep has yet to check, and the WAL position at which it started. */
   #unswept = 0;
   readonly #sweptAt = new Float64Array(1);
 
-  /** `shards`: of the cluster. */
+  /** `shards` is the number of shards in the cluster. */
   constructor(groups: readonly GroupRunner[], quiet?: WakeupBitmap, shards = 0) {
     this.#groups = groups;
     this.#quiet = quiet;
@@ -66,12 +69,12 @@ export class ActiveGroups {
     }
   }
 
-  /** A member was lost: some groups have no leader any more. */
+  /** Restarts the waking after a member was lost, because some groups may now have no leader. */
   wakeAnew(): void {
     this.#woken = 0;
   }
 
-  /** Once per tick: groups that rest without a leader look for one, a few at a time. */
+  /** Called once per tick. Wakes a few of the quiesced groups that have no leader. */
   wake(): void {
     const groups = this.#groups;
     for (let n = 0; this.#woken < groups.length && (n === 0 || this.attended.length < AWAKE_AT_START); n++) {
@@ -81,7 +84,10 @@ export class ActiveGroups {
     }
   }
 
-  /** Once per tick: groups are attended whose snapshot is due. Their own next tick may be minutes away, and the log would be full by then. */
+  /**
+   * Called once per tick. Activates groups whose snapshot is due, because their own next tick may be minutes away and
+   * the WAL would be full by then.
+   */
   sweep(log: Pick<Wal, 'appendedPosition' | 'firstPosition' | 'isFull'>): void {
     if (this.#unswept === 0 && (log.isFull || log.appendedPosition - this.#sweptAt[0] >= SWEEP_BYTES)) {
       this.#sweptAt[0] = log.appendedPosition;
@@ -106,7 +112,7 @@ export class ActiveGroups {
     return count;
   }
 
-  /** The group has something to do, or may have. `isKnown`: what its status tells is still so. */
+  /** Makes a group active because it may have work. `isKnown` is true if its reported status is still current. */
   activate(group: GroupRunner, isKnown = false): void {
     if (!isKnown) this.#isKnown[group.groupId] = false;
     if (this.#isAttended[group.groupId] === true || !group.isRunning) return;
@@ -115,29 +121,29 @@ export class ActiveGroups {
     this.attended.push(group);
   }
 
-  /** Once per turn: clients may want groups again. */
+  /** Called once per iteration. Activates the groups that clients have woken. */
   poll(): void {
     this.#quiet?.poll(this.#onStirred);
   }
 
-  /** Once per tick; returns how many phases have their tick now. */
+  /** Called once per tick. Returns the number of phases that tick now. */
   countPhases(): number {
     this.#ticks = (this.#ticks + 1) % TOGETHER_TICKS;
     return this.#ticks === 0 ? TOGETHER : 0;
   }
 
-  /** Returns where in the list of all groups those of the next phase begin: every `phases`-th from there on. */
+  /** Returns the index of the next phase's first group. The phase includes every `phases`-th group from there. */
   nextPhase(): number {
     this.#phase = (this.#phase + 1) % this.phases;
     return this.#phase;
   }
 
-  /** Once per tick: who is quiet is left alone. */
+  /** Called once per tick. Deactivates the groups that are idle. */
   release(): void {
     for (let i = this.attended.length - 1; i >= 0; i--) {
       const group = this.attended[i] as GroupRunner;
       if (group.isRunning && !group.isQuiet(this.#quiet !== undefined)) {
-        // Somebody wants something, and nobody leads.
+        // The group has work but no leader.
         if (isLost(group.driver.replica)) group.driver.replica.rest.wake();
         this.#isKnown[group.groupId] = false;
         continue;
@@ -157,7 +163,7 @@ export class ActiveGroups {
   }
 }
 
-/** True for a member that rests, and knows of no leader. */
+/** True for a quiesced replica that knows of no leader. */
 function isLost({ state, isLeader }: Replica): boolean {
   return state.isQuiesced && !isLeader && state.leaderHint < 0;
 }

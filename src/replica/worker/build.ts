@@ -1,6 +1,6 @@
 /**
- * Builds one worker from what it received at birth: its groups (group-builder), its logs (hosted-log), transport, and the leaves that the duty
- * cycle needs. Recovery happens here; nothing votes before it is over.
+ * Builds a worker from its startup data: its groups (group-builder), its WALs (open-wal), the transport, and the ports
+ * of the event loop. Recovery happens here, and no group votes before it has finished.
  */
 
 import { crc32c } from '../../base/crc32c.ts';
@@ -26,16 +26,16 @@ import { StartProgress } from './status-reporter.ts';
 
 export interface BuiltWorker {
   host: Scheduler;
-  /** As WorkerData says. */
+  /** See `WorkerData.forwards`. */
   forwards: boolean;
   ports: Omit<AgentPorts, 'onControl'>;
   ready: WorkerMessage;
-  /** Links to a member that came later. */
+  /** Adds the links to a member that joined later. */
   addPeer(peer: PeerLinkData): void;
   close(): void;
 }
 
-/** `onLoaded` is told once all modules and the addon are loaded and nothing is opened; it may throw. */
+/** `onLoaded` is called once all modules and the addon are loaded, before anything is opened. It may throw. */
 export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): void => {}): Promise<BuiltWorker> {
   const createMachine = await loadHostedMachine(data.machine, data.machineSetup);
   const binding = loadNative(data.native).binding;
@@ -92,7 +92,7 @@ export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): v
     },
     ready: readyMessage(logs, binding !== undefined),
     addPeer: (peer) => {
-      // Whoever was born meanwhile has it already.
+      // A worker that restarted in the meantime already has this peer.
       if (!transport.knows(peer.memberIndex)) transport.add(peer);
     },
     close: () => {
@@ -105,7 +105,10 @@ export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): v
   };
 }
 
-/** Monotonic milliseconds into the worker block; through the addon without a box, and counting while the machine is suspended. */
+/**
+ * Returns a clock that writes monotonic milliseconds into the worker block. With the addon it allocates nothing and
+ * keeps counting while the host is suspended.
+ */
 function makeClock(binding: NativeBinding | undefined, block: SharedArrayBuffer): WorkerClock {
   const ms = new Float64Array(block, CLOCK_INDEX * 8, 1);
   if (binding === undefined) {
@@ -118,7 +121,10 @@ function makeClock(binding: NativeBinding | undefined, block: SharedArrayBuffer)
   return { ms, read: () => binding.clockMs(id, CLOCK_INDEX), countsSuspend: true };
 }
 
-/** Each turn begins with the clock, before anything is written or answered: by then nobody else may have taken the directory. */
+/**
+ * Combines reading the clock with a check of the directory lock. Each iteration starts with it, so the worker neither
+ * writes nor answers after another process has taken the directory.
+ */
 function guarded(clock: WorkerClock, lock: LockOwner | undefined): () => void {
   if (lock === undefined) return clock.read;
   const pulse = new LockHeartbeat(lock);
@@ -128,27 +134,27 @@ function guarded(clock: WorkerClock, lock: LockOwner | undefined): () => void {
   };
 }
 
-/** What it looks at of each log of the worker. */
+/** The parts of a WAL that the verification monitor reads. */
 export interface WatchedLog {
   readonly log: { readonly appendedPosition: number; readonly durablePosition: number };
   readonly groups: readonly Pick<GroupRunner, 'driver'>[];
 }
 
 /**
- * Tells once when no group of a worker is in doubt any more (I24). Told too early, a crash would leave a member that passes for sound and lacks the promise
- * that made it so: everything written until then must be durable first.
+ * Reports once that all of a worker's groups are verified (I24). Everything written until then must be durable first.
+ * Otherwise a crash could leave a member that counts as verified but lacks the promise that made it so.
  */
 export class VerificationMonitor {
   readonly #tell: () => void;
   #isTold = false;
-  /** Per log, where it must be durable; empty as long as there is doubt. */
+  /** The position up to which each WAL must be durable; empty while any group is unverified. */
   #ends: number[] = [];
 
   constructor(tell: () => void) {
     this.#tell = tell;
   }
 
-  /** Once per tick. */
+  /** Called once per tick. */
   look(logs: readonly WatchedLog[]): void {
     if (this.#isTold) return;
     if (this.#ends.length === 0) {

@@ -1,5 +1,5 @@
 /**
- * Handles the coordinator's control messages inside the duty cycle. Rare and off the hot path: allocation is allowed here.
+ * Handles the application thread's control messages inside the event loop. They are rare, so this code may allocate.
  */
 
 import type { AllocationMeter } from '../../platform/allocation-meter.ts';
@@ -129,7 +129,7 @@ export class ControlHandler {
     if (group !== undefined) host.stop(group, new DivergenceError(slot));
   }
 
-  /** Whoever measures reads the status too, which would be up to a tick older. */
+  /** The status is refreshed first, because the caller reads it too and it may be a tick old. */
   #measure(phase: 'start' | 'stop'): void {
     this.#worker.ports.report();
     let commands = 0;

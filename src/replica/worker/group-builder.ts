@@ -1,6 +1,6 @@
 /**
- * Makes the groups of one worker: a driver each, with its machine and sessions, then its host over the recovered log, with lanes and snapshots;
- * and reports on them.
+ * Builds a worker's groups and reports their status. Each group first gets a driver with its machine and sessions, and,
+ * once the WAL is recovered, a runner with its lanes and snapshots.
  */
 
 import { join } from 'node:path';
@@ -49,13 +49,13 @@ import { StageTimer } from './stage-timer.ts';
 import { LogReporter, type StartProgress, StatusObserver } from './status-reporter.ts';
 import { VersionSwitcher } from './version-switcher.ts';
 export interface WorkerClock extends DriverClock {
-  /** False for a clock that stands still with the machine: no lease may rest on it (S21). */
+  /** False if the clock stops while the host is suspended. Leases must not rely on such a clock (S21). */
   countsSuspend: boolean;
 }
 
-/** Added to an epoch that is founded, so that both states are told once. */
+/** Added to the number of a founded epoch, so that the epoch's start and its founding are each reported once. */
 const FOUNDED = 0.5;
-/** Answers to an earlier life of the worker name nothing of this one. */
+/** Each start of a worker has its own range of ids, so a late response to an earlier one matches nothing. */
 const PUBLISH_IDS_PER_LIFE = 2 ** 20;
 
 type SnapshotPlace = Pick<
@@ -63,7 +63,7 @@ type SnapshotPlace = Pick<
   'medium' | 'settle' | 'interval' | 'heldBytesMax' | 'crowdedBytes' | 'kept'
 >;
 
-/** Who joined later learns the first epoch like any other that is over. */
+/** A node that joined later does not know the first epoch's members, and learns it like any other past epoch. */
 function firstConfiguration({ memberNodeIds, memberIndex, logs }: WorkerData): Configuration {
   if (memberNodeIds.length > 0) return new Configuration(1, memberNodeIds, memberIndex);
   return Configuration.unknown(1, memberIndex, (logs[0] as HostedLog).log.nodeId);
@@ -71,7 +71,7 @@ function firstConfiguration({ memberNodeIds, memberIndex, logs }: WorkerData): C
 
 export type Post = (message: WorkerMessage) => void;
 
-/** The worker's end of a lane. */
+/** Creates the server side of a lane. */
 export function makeTap({ laneId, lane, completions, doorbell }: LaneData, forwards: boolean): LaneServer {
   const tap = new LaneServer(laneId, lane, completions, forwards);
   if (doorbell !== undefined) tap.doorbell = new Doorbell(doorbell, 0, new AtomicsWaker(doorbell));
@@ -84,19 +84,18 @@ export interface GroupBuilderOptions {
   bulk: BulkCopy;
   clock: WorkerClock;
   createMachine: MachineFactory;
-  /** Wakes the application's thread: a status block says something new. */
+  /** Wakes the application thread after a status block has changed. */
   tellClient: () => void;
   post: Post;
   progress: StartProgress;
-  /** Of snapshot blocks. */
+  /** The checksum of snapshot blocks. */
   checksum: Crc;
-  /** For machines in native code. */
+  /** Needed for native machines. */
   addon: MachineBinding | undefined;
-  /** Where several workers share a thread. */
+  /** Given if several workers share a thread, as in the simulator. */
   replyMemory?: ReplyMemory;
 }
 
-/** Makes the groups of one worker. */
 export class GroupBuilder {
   readonly #data: WorkerData;
   readonly #transport: Transport;
@@ -117,7 +116,7 @@ export class GroupBuilder {
   readonly #versions = new Map<GroupId, number>();
   readonly #sessions = new Map<GroupId, SessionTable>();
   readonly #machines = new Map<GroupId, StateMachine>();
-  /** Epoch of each group that was told as founded; absent while nothing was told of it. */
+  /** The epoch last reported for each group, plus FOUNDED if it was founded. */
   readonly #founded = new Map<GroupId, number>();
 
   constructor(options: GroupBuilderOptions) {
@@ -177,7 +176,10 @@ export class GroupBuilder {
     return driver;
   }
 
-  /** Recovery is over: leaderships won by an earlier life of this worker are never taken for new ones. */
+  /**
+   * Called after recovery. Leadership serials continue from the status block, so one from before a restart is never
+   * mistaken for a new one.
+   */
   makeHost(group: GroupData, driver: GroupDriver, log: Wal, logData: LogData): GroupRunner {
     const { tuning } = this.#data;
     this.progress.goOn();
@@ -262,7 +264,10 @@ export class GroupBuilder {
     });
   }
 
-  /** In the log's memory where it is volatile, as files otherwise; none where there is no place for either. */
+  /**
+   * Snapshots are kept in memory for a volatile log, and otherwise in files. Returns undefined if neither is
+   * configured.
+   */
   #makeSnapshots(group: GroupData, driver: GroupDriver, log: LogData): SnapshotManager | undefined {
     const { snapshots } = this.#data;
     const { groupId } = group;
@@ -352,14 +357,14 @@ export class GroupBuilder {
     return new LogReporter(statuses, name, this.#clock, (message) => this.#post({ kind: 'warning', message }));
   }
 
-  /** For the status blocks, once per tick. */
+  /** Updates the status blocks and writes reply checkpoints. Called once per tick. */
   report(hosts: readonly GroupScheduler[]): void {
     for (let i = 0; i < hosts.length; i++) this.#reportLog(hosts[i] as GroupScheduler);
   }
 
-  /** Log and snapshots, and the leader that a follower hears without a change of its own role. */
+  /** Reports the WAL's figures and the state of each active group. */
   #reportLog({ log, groups, attended }: GroupScheduler): void {
-    // Where nothing happens the figures are those of before; the log's are read in the status of its first group.
+    // Idle groups keep their previous figures. The WAL's figures are stored in the status of its first group.
     const first = this.#status.get((groups[0] as GroupRunner).groupId) as StatusWriter;
     first.setLog(log.submissions, log.appendedPosition);
     first.setLogKept(log.appendedPosition - log.firstPosition);
@@ -386,7 +391,7 @@ export class GroupBuilder {
     if (isRunning) this.#reportEpoch(driver, status);
   }
 
-  /** An epoch is told of when it begins, and again when whoever left it may go. */
+  /** An epoch is reported when it begins, and again once removed members may shut down. */
   #reportEpoch({ groupId, replica, border }: GroupDriver, status: StatusWriter): void {
     const { state, epochs } = replica;
     const isNews = state.hasLeft && status.role !== ROLE_REMOVED;
@@ -402,7 +407,7 @@ export class GroupBuilder {
   }
 }
 
-/** Machines of the first release may have a method of this name that means something else. */
+/** The contract is checked because a machine of the first release may have an unrelated method named `memoryShare`. */
 function isStateFull(machine: StateMachine): boolean {
   return (
     machine.contract === 2 && machine.memoryShare !== undefined && 100 * machine.memoryShare() > MEMORY_PERCENT_MAX

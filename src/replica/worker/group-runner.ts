@@ -1,9 +1,9 @@
 /**
- * One group on its worker: driver, lanes, batches, reads, completions. Knows when to do what; the driver knows how.
+ * Runs one group on its worker: it decides when to batch, propose, apply, read and complete, and the driver does it.
  *
- *   all replicas in one process: lanes come to the leader's worker           one node of several: lanes stay with the local replica
- *   lanes ─▶ batch ─▶ slot ─▶ applied ─▶ completions                         it leads: as on the left, and what others forward
- *                                                                            it follows: lanes ─▶ FORWARD ─▶ leader; applied ─▶ completions
+ *   in-process cluster   lanes ─▶ the leader's worker ─▶ batch ─▶ slot ─▶ applied ─▶ completions
+ *   node, as leader      local lanes and forwarded commands ─▶ batch ─▶ slot ─▶ applied ─▶ completions
+ *   node, as follower    local lanes ─▶ FORWARD ─▶ leader;  applied here ─▶ completions
  * @hot
  */
 import { assert, CONTRACTS, ensures } from '../../base/assert.ts';
@@ -25,10 +25,13 @@ import type { CheckpointWriter } from './replay-check.ts';
 import type { StageTimer } from './stage-timer.ts';
 import type { VersionSwitcher } from './version-switcher.ts';
 
-/** Slots proposed and applied per duty cycle at most: no source starves the others. */
+/** The maximum number of slots proposed and applied per iteration, so that no source of work starves the others. */
 const PROPOSALS_PER_CYCLE = 4;
 const APPLIES_PER_CYCLE = 32;
-/** A machine may need several batches for what is due at one moment. One that is told so often and still waits for the same moment hears once a second. */
+/**
+ * A machine may need several empty batches for the events that are due at one time. If it still waits for the same time
+ * after this many, it gets only one per second.
+ */
 const TELLINGS_MAX = 64;
 const TELLING_PAUSE_MS = 1000;
 /** While anything waits to expire, log time and the calendar are recorded this often. A leader change or restart loses no more. */
@@ -39,40 +42,40 @@ export interface GroupHostOptions {
   sessions: SessionTable;
   log: Wal;
   bulk: BulkCopy;
-  /** Index by which the routes of lanes name this replica. */
+  /** The index by which lane routes refer to this replica. */
   self: MemberIndex;
   batchBytesTarget: number;
   payloadBytesMax: number;
-  /** Monotonic milliseconds, written by the agent once per cycle. */
+  /** Monotonic milliseconds, updated by the event loop once per iteration. */
   clockMs: Float64Array;
-  /** Undefined where the log is volatile. */
+  /** Undefined if there is nowhere to store snapshots. */
   snapshots?: SnapshotManager | undefined;
-  /** One node of several: the lanes of this process stay here, whoever leads. */
+  /** Set on a node, whose lanes stay with the local replica regardless of which member leads. */
   desk?: Forwarding | undefined;
-  /** Of the worker. */
+  /** Shared by all groups of the worker. */
   stages?: StageTimer | undefined;
-  /** Undefined where the members are fixed. */
+  /** Undefined if the membership is fixed. */
   change?: ReconfigurationRequest | undefined;
   /** Undefined unless the machine declares a version. */
   switcher?: VersionSwitcher | undefined;
   checkpoints?: CheckpointWriter | undefined;
 }
 
-/** What a leader does before it hands over to `member`, or where that is -1 to whoever has everything first. */
+/** A pending leadership transfer to `member`, or, if that is -1, to a successor that has every chosen slot. */
 interface Farewell {
   member: MemberIndex;
-  /** Undefined where nothing is added. */
+  /** The final command of this leadership, if there is one. */
   command: Uint8Array | undefined;
-  /** Of the leadership that was asked for it. */
+  /** The serial of the leadership that the request applies to. */
   serial: number;
 }
 
 export class GroupRunner {
   readonly groupId: GroupId;
   readonly driver: GroupDriver;
-  /** False once the group stopped on this replica: it takes no part any more. */
+  /** False once the group has stopped on this replica. */
   isRunning = true;
-  /** Commands completed since the host last looked: the client's doorbell is due. */
+  /** The number of calls completed since the scheduler last rang the client's doorbell. */
   completed = 0;
   readonly snapshots: SnapshotManager | undefined;
   readonly change: ReconfigurationRequest | undefined;
@@ -94,15 +97,15 @@ export class GroupRunner {
   readonly #sources: RunSource[] = [];
   readonly #writers: LaneServer[] = [];
   readonly #reads: ReadQueue[] = [];
-  /** Log time of the next batch, log time when the leadership began, clock at that moment (S19). */
+  /** The next batch's log time, the log time at the start of this leadership, and the clock at that moment (S19). */
   readonly #logTime = new Float64Array(3);
   #timedSerial = 0;
   #farewell: Farewell | undefined;
-  /** Watermark that a leader which leaves told the others last. */
+  /** The commit watermark that a departing leader last announced. */
   #toldCommit: Slot = -1;
-  /** Log time of the last batch without commands in this leadership. */
+  /** The log time of the last empty batch in this leadership. */
   #toldMs = 0;
-  /** What the machine waited for then, and how many such batches in a row there were. */
+  /** The machine's due time at that batch, and the number of consecutive empty batches sent for it. */
   #toldDue = 0;
   #tellings = 0;
 
@@ -161,7 +164,10 @@ export class GroupRunner {
     if (reads >= 0) this.#reads.splice(reads, 1);
   }
 
-  /** Nothing is to be done here before a frame, a lane or an order comes. `hearsLanes`: who writes into a lane says so. */
+  /**
+   * True if there is no work until a frame, a lane write or a control message arrives. `hearsLanes` is true if lane
+   * writers wake the group.
+   */
   isQuiet(hearsLanes: boolean): boolean {
     const { driver, change, snapshots } = this;
     const { isQuiesced, persistedSequence, lastSequence, commitWatermark } = driver.replica.state;
@@ -175,7 +181,7 @@ export class GroupRunner {
     return this.completed === 0;
   }
 
-  /** First half of a turn: commands of the lanes are proposed, or forwarded. Returns the work done. */
+  /** The first half of an iteration: proposes or forwards the lanes' commands. Returns the amount of work done. */
   order(): number {
     if (!this.isRunning) return 0;
     if (this.replayFailure !== undefined) throw this.replayFailure;
@@ -185,7 +191,7 @@ export class GroupRunner {
     return this.#desk === undefined ? 0 : this.#follow(this.#desk);
   }
 
-  /** Second half: what is chosen is applied and answered, and so are reads. */
+  /** The second half of an iteration: applies chosen slots, and answers commands and reads. */
   execute(): number {
     if (!this.isRunning) return 0;
     const driver = this.driver;
@@ -226,7 +232,10 @@ export class GroupRunner {
     return stampBatch(this.#log.stagedWords, this.#batch.offset, length, Date.now());
   }
 
-  /** Hands over to `member`, with a command that no other leader adds: it is the last one of this leadership, or has no effect at all. */
+  /**
+   * Transfers leadership to `member` after proposing `command`. The command is either the last one of this leadership
+   * or has no effect.
+   */
   leaveWith(command: Uint8Array, member: MemberIndex): void {
     const { isLeader, state, rest } = this.driver.replica;
     if (!isLeader || state.isLeaving) return;
@@ -235,8 +244,8 @@ export class GroupRunner {
   }
 
   /**
-   * Hands over before this replica stops. It proposes nothing more, so that its successor has everything that is chosen: one that lacked some would
-   * have to ask for it between two candidacies.
+   * Transfers leadership before this replica stops. It proposes nothing more, so that the successor has every chosen
+   * slot and need not catch up between two campaigns.
    */
   leave(): void {
     const { isLeader, place, state, rest } = this.driver.replica;
@@ -248,7 +257,8 @@ export class GroupRunner {
   }
 
   /**
-   * Its value stands alone, behind everything that was proposed and applied here.
+   * Proposes the final command alone in a slot, after every earlier one has been applied here, and then transfers
+   * leadership.
    *
    * ensures P21: nothing follows it in this ballot
    */
@@ -272,7 +282,7 @@ export class GroupRunner {
     return 1;
   }
 
-  /** Everybody is told what is chosen; who has it all leads. */
+  /** Announces the commit watermark, and transfers leadership once the successor has reached it. */
   #handOver(): number {
     const { driver } = this;
     const { catchUp, commitWatermark, place } = driver.replica;
@@ -287,7 +297,7 @@ export class GroupRunner {
     return 1;
   }
 
-  /** What the machine waits for happens though nobody writes: one batch without commands at a time says that log time has passed. */
+  /** Proposes one empty batch at a time to advance log time, so that timed events happen without any client writing. */
   #tellTime(): number {
     const driver = this.driver;
     const due = driver.applier.dueMs;
@@ -306,7 +316,10 @@ export class GroupRunner {
     return 1;
   }
 
-  /** A command larger than a batch needs more room on its way than others do: without it the value would be lost there, and sent again late. */
+  /**
+   * A command that is larger than a batch needs more room in the peer rings. Without it, the frame would be dropped and
+   * resent only after a delay.
+   */
   #mayPropose(): boolean {
     const { driver } = this;
     if (!driver.canPropose(this.#batchBytes)) return false;
@@ -325,7 +338,7 @@ export class GroupRunner {
     for (let i = 0; i < this.#taps.length; i++) (this.#taps[i] as LaneServer).refresh(this.#self, serial);
   }
 
-  /** Log time goes on from the last applied batch by this leader's own monotonic clock. */
+  /** Log time continues from the last applied batch, at the rate of this leader's monotonic clock. */
   #updateLogTime(): void {
     const time = this.#logTime;
     const serial = this.driver.replica.state.leadershipSerial;
@@ -339,14 +352,17 @@ export class GroupRunner {
     assert(time[0] >= 0, 'log time is never negative');
   }
 
-  /** Log time goes ahead at once, where this replica leads: for tests of programs that wait. */
+  /** Advances log time at once if this replica leads. Application tests use it instead of sleeping. */
   advanceLogTime(ms: number): void {
     if (!this.driver.replica.isLeader) return;
     this.#updateLogTime();
     this.#logTime[1] = this.#logTime[1] + ms;
   }
 
-  /** A leader judges sessions only once everything that was ever acknowledged is applied here: an unknown one is gone then. */
+  /**
+   * A leader completes commands only once it has applied everything that was ever acknowledged. Only then is an unknown
+   * session certain to be closed.
+   */
   #complete(): number {
     const { isLeader, recoveryEnd, state } = this.driver.replica;
     const applied = this.driver.appliedWatermark;
@@ -368,14 +384,14 @@ export class GroupRunner {
     return answered;
   }
 
-  /** The engine's own thread is rung once per turn, for all groups; others at once. */
+  /** The application thread is woken once per iteration for all groups. Other threads are woken at once. */
   #answered(tap: LaneServer, count: number): number {
     if (tap.doorbell === undefined) this.completed += count;
     else if (count > 0) tap.doorbell.ring();
     return count;
   }
 
-  /** Slot at which a stopped group stands. */
+  /** The slot at which the group stopped. */
   get stoppedAt(): Slot {
     return this.driver.appliedWatermark;
   }

@@ -1,9 +1,8 @@
 /**
- * What one worker does in one turn when it hosts several logs: frames are taken once and go to the log of their group; everything else
- * each log does for itself (replica-host).
+ * The scheduler of a worker that hosts several WALs. It polls frames once and dispatches each to its group's WAL. Each
+ * WAL's own scheduler (scheduler.ts) does the rest.
  *
- *   links ─▶ frame ─▶ group ─▶ its log's GroupScheduler          turn: begin all │ frames │ finish all
- *
+ *   links ─▶ frame ─▶ group ─▶ its WAL's GroupScheduler          iteration: begin all │ frames │ finish all
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -19,7 +18,7 @@ export class MultiWalScheduler implements Scheduler {
   readonly #hosts: readonly GroupScheduler[];
   readonly #hostOf: (GroupScheduler | undefined)[] = [];
   readonly #onFrame: FrameHandler;
-  /** Frames that named no group of this worker or were malformed. */
+  /** The number of frames that were malformed or addressed to no group of this worker. */
   refused = 0;
 
   constructor(transport: Transport, hosts: readonly GroupScheduler[]) {

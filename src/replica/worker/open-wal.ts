@@ -1,5 +1,5 @@
 /**
- * Opens one of a worker's logs and recovers it into the drivers of its groups.
+ * Opens one of a worker's WALs and recovers its records into the drivers of its groups.
  *
  *   device ─▶ drivers ─▶ recovery ─▶ groups ─▶ GroupScheduler
  */
@@ -27,19 +27,22 @@ import type { GroupBuilder } from './group-builder.ts';
 import type { HostedLog, WorkerData, WorkerMessage } from './protocol.ts';
 import { GroupScheduler } from './scheduler.ts';
 
-/** A leader must be elected without the member that forgot. */
+/** A leader must be elected without the member that lost its state. */
 const REJOIN_MEMBERS_MIN = 3;
 
 export interface OpenedLog {
   host: GroupScheduler;
   opened: OpenedDevice;
   log: WorkerLog;
-  /** It ends before the place that was noted when its directory was closed: its files alone were put back. */
+  /**
+   * True if the WAL ends before the position recorded at the last shutdown, which means that its files were rolled
+   * back.
+   */
   isShort: boolean;
   close(): void;
 }
 
-/** `index` is its place among the worker's logs. */
+/** `index` is the WAL's index among those of the worker. */
 export function openHostedLog(
   data: WorkerData,
   hosted: HostedLog,
@@ -112,7 +115,7 @@ function recover(
   );
 }
 
-/** The in-memory tail is written from end to end: one fault per 2 MiB instead of one per 4 KiB (ARCHITECTURE.md). */
+/** The in-memory tail is written from end to end, so huge pages cut page faults from one per 4 KiB to one per 2 MiB. */
 function useHugePages(binding: NativeBinding, chunks: readonly SharedArrayBuffer[]): void {
   for (const chunk of chunks) {
     const id = binding.attach(new Uint8Array(chunk));
@@ -121,7 +124,7 @@ function useHugePages(binding: NativeBinding, chunks: readonly SharedArrayBuffer
   }
 }
 
-/** What the worker tells of its logs once all are open: one account for all of them, as cautious as the most cautious. */
+/** Summarizes all of a worker's WALs once they are open. The worker is durable only if all of them are. */
 export function readyMessage(logs: readonly OpenedLog[], native: boolean): WorkerMessage {
   const sum = (figure: (log: WorkerLog) => number): number => logs.reduce((total, { log }) => total + figure(log), 0);
   return {
@@ -145,9 +148,9 @@ export interface WorkerLogOptions {
   clusterId: number;
   nodeId: number;
   logNumber: number;
-  /** Groups that the log may hold records of. */
+  /** The groups whose records the WAL may contain. */
   groupIds: ReadonlySet<GroupId>;
-  /** Enough other members to get back from what is damaged here (S12). */
+  /** True if there are enough other members to supply what is damaged here (S12). */
   mayRejoin: boolean;
   /** The directory is known to be lost or rolled back. */
   isForgotten: boolean;
@@ -157,21 +160,21 @@ export interface WorkerLog {
   log: Wal;
   recoveredRecords: number;
   recoveredBytes: number;
-  /** Everything that passed recovery lies before it. */
+  /** All recovered records are before this position. */
   endPosition: number;
   damage: LogDamage | undefined;
 }
 
-/** Hears of what recovery finds, in log order. */
+/** Receives the results of recovery in WAL order. */
 export interface LogListener {
   onRecord(record: RecoveredRecord): void;
-  /** What durable records said before here may be incomplete, for every group. */
+  /** Reports that the records before this point may be incomplete for every group. */
   onForgotten(): void;
-  /** Bytes of the log scanned so far, of so many at most. */
+  /** Reports the bytes scanned so far, and an upper bound on the total. */
   onProgress?(bytes: number, total: number): void;
 }
 
-/** Opens a log: volatile in the coordinator's memory, or durable on the device that the path allows; tells `listener` what it finds. */
+/** Opens and recovers a WAL, either in the application thread's memory or on a durable device. */
 export function openWorkerLog(options: WorkerLogOptions, listener: LogListener): WorkerLog {
   const visitor = (record: RecoveredRecord): void => {
     if (record.kind === KIND_FLOOR && record.slot === 0) return;
@@ -184,8 +187,8 @@ export function openWorkerLog(options: WorkerLogOptions, listener: LogListener):
 }
 
 /**
- * A process that begins anew has forgotten what an earlier one promised (S4); what this one wrote stands behind that. A log of which something was
- * given up says more: no group of it was on its way back then.
+ * A restarted process has lost the promises of its predecessor (S4), and that loss precedes all records in memory. If
+ * the WAL has been truncated, the loss is not reported again, because no group was rejoining at the truncation.
  */
 function openVolatile(
   options: WorkerLogOptions,

@@ -1,6 +1,6 @@
 /**
- * What a group worker receives at birth. Everything shared is a SharedArrayBuffer that the coordinator owns, so that it
- * outlives the worker (S22).
+ * The startup data and the control messages of a group worker. All shared state is in SharedArrayBuffers that the
+ * application thread owns, so that it outlives the worker (S22).
  */
 
 import type { MessagePort } from 'node:worker_threads';
@@ -11,59 +11,71 @@ import type { PublishTask } from '../../storage/snapshot/file-store.ts';
 import type { PeerLinkData } from '../../transport/transport.ts';
 import type { SharedTurn } from '../snapshot/throttle.ts';
 
-/** How one lane reaches this worker: the shared lane block and the completion ring of this replica. */
+/** One lane as this worker sees it: the shared request ring and this replica's completion ring. */
 export interface LaneData {
   laneId: number;
   groupId: number;
   lane: SharedArrayBuffer;
   completions: SharedArrayBuffer;
-  /** Of the thread that it belongs to, where that is another than the engine's. */
+  /** The doorbell of the lane's thread, if that is not the thread that opened the engine. */
   doorbell?: SharedArrayBuffer;
 }
 
-/** One log of the replica's directory. */
+/** One WAL of the replica. */
 export interface LogData {
   logNumber: number;
-  /** Directory of the log's segments; empty for a volatile log. */
+  /** The directory of the WAL's segments; empty for a volatile log. */
   directory: string;
-  /** Asked for; 'auto' lets the worker probe the path. */
+  /** The requested mode. With 'auto', the worker probes the directory. */
   durability: 'auto' | 'dax' | 'direct' | 'buffered' | 'fs' | 'memory';
   clusterId: number;
   nodeId: number;
-  /** The directory was lost or rolled back: its groups rejoin (S12). */
+  /** The directory was lost or rolled back, so its groups rejoin (S12). */
   isForgotten: boolean;
-  /** The directory may be an old copy, or stands in the place of a lost one (I24). */
+  /** The directory is unverified: it may be a stale copy, or the replacement of a lost one (I24). */
   isInDoubt: boolean;
-  /** Others that forgot nothing know later answers of this member (S12). */
+  /** Members that lost nothing have seen later responses from this member, so it was rolled back (S12). */
   isRefuted?: boolean;
-  /** The log ended there when its directory was closed: one that ends before was put back alone, and is in doubt. 0 = not known. */
+  /**
+   * The position at which the WAL ended when the directory was closed; 0 if unknown. A WAL that ends earlier was
+   * restored on its own, and is unverified.
+   */
   end?: number;
-  /** Chunks of the in-memory tail, LOG_SEGMENT_BYTES each, page-aligned (WebAssembly memories) where the device needs it. */
+  /**
+   * The chunks of the in-memory tail, LOG_SEGMENT_BYTES each. They are page-aligned WebAssembly memories if the device
+   * needs that.
+   */
   chunks: SharedArrayBuffer[];
-  /** Volatile logs: control block that survives a restart of the worker (S4). */
+  /** For a volatile log, the control block that survives a restart of the worker (S4). */
   volatileControl: SharedArrayBuffer;
-  /** Volatile logs: where the snapshots of their groups live, by group; absent: none are taken, and the log is kept. */
+  /**
+   * For a volatile log, the memory for each group's snapshots. Without it no snapshots are taken, and the log is never
+   * truncated.
+   */
   images?: ReadonlyMap<number, ImageMemory>;
 }
 
-/** A log that a worker hosts, with the groups whose records stand in it. A group never changes its log (S15). */
+/** A WAL and the groups that write to it. A group never moves to another WAL (S15). */
 export interface HostedLog {
   log: LogData;
   groups: GroupData[];
 }
 
-/** Snapshots of the replica's groups. */
+/** The snapshot settings of the replica's groups. */
 export interface SnapshotData {
-  /** One directory per group below it; empty where the log is volatile, and its snapshots are in its memory. */
+  /** Contains one directory per group. It is empty for a volatile log, whose snapshots are in memory. */
   directory: string;
-  /** Log bytes and milliseconds after which a group takes one; both 0 = only when asked. */
+  /**
+   * The log bytes and the milliseconds after which a group takes a snapshot. If both are 0, it takes one only on
+   * request.
+   */
   everyBytes: number;
   everyMs: number;
-  /** Published ones kept of each group. */
+  /** The number of published snapshots kept per group. */
   kept: number;
-  /** What a worker sends of them to peers; 0 = as much as there is room for. */
+  /** The worker's rate limit for sending snapshots to peers; 0 means no limit. */
   sendBytesPerSecond: number;
-  /** Whose turn it is among the workers of the process. */
+  /** The permit that lets one worker of the process take a snapshot at a time. */
   turn: SharedTurn;
 }
 
@@ -71,7 +83,7 @@ export interface GroupData {
   groupId: number;
   /** Member index of the replica that should lead when all are healthy. */
   preferredMember: number;
-  /** False where the application wants others to lead. */
+  /** False if the application wants other members to lead. */
   mayLead: boolean;
   status: SharedArrayBuffer;
   lanes: LaneData[];
@@ -98,41 +110,41 @@ export interface MachineSetup {
 }
 
 export interface WorkerData {
-  /** Grows with each task that owned this worker's rings. */
+  /** Increases with each start of this worker. */
   ownerEpoch: number;
   memberIndex: number;
-  /** Index of this replica among those of its process: by it the routes of lanes name it. */
+  /** This replica's index within its process, by which lane routes refer to it. */
   laneReplica: number;
-  /** One node of several: lanes stay with this replica whoever leads, routed by `ownerEpoch`; commands go on to the leader. */
+  /** True on a node: lanes stay with this replica, routed by `ownerEpoch`, and commands are forwarded to the leader. */
   forwards: boolean;
-  /** Of the first epoch, by place; empty where this node joined later. */
+  /** The node ids of the first epoch by member index; empty if this node joined later. */
   memberNodeIds: number[];
-  /** Of the present members those that vote. */
+  /** The number of voting members. */
   memberCount: number;
   standing?: Standing | undefined;
-  /** Of the cluster. */
+  /** The number of shards in the cluster. */
   shards: number;
   block: SharedArrayBuffer;
-  /** The application's doorbell (Atomics.waitAsync): rung after completions. */
+  /** The application thread's doorbell (Atomics.waitAsync), rung after completions. */
   clientDoorbell: SharedArrayBuffer;
   control: MessagePort;
-  /** One or several: as many as the directory was made with, spread over the workers of this start. */
+  /** This worker's share of the WALs, whose total number was fixed when the directory was created. */
   logs: HostedLog[];
   snapshots: SnapshotData;
   peers: PeerLinkData[];
-  /** Goes with the votes of this replica. */
+  /** Attached to this replica's votes. */
   votePayload: number;
-  /** Module URL or ready-made name, and what createMachine gets. */
+  /** The machine's module path, URL or built-in name. */
   machine: string;
   machineSetup?: MachineSetup | undefined;
   seed: number;
   native: 'auto' | 'required' | 'off';
   tuning: Tuning;
-  /** Of the directory, where another process could take it over; looked at while the worker writes. */
+  /** The directory's lock, if another process could take it over. The worker checks it before it writes. */
   lock?: LockOwner | undefined;
 }
 
-/** Settings that a worker obeys; defaults in config.ts. */
+/** The settings that a worker uses. Their defaults are in config/settings.ts. */
 export interface Tuning {
   tickMs: number;
   heartbeatTicks: number;
@@ -147,41 +159,50 @@ export interface Tuning {
   spinUs?: number;
 }
 
-/** Coordinator → worker, on the control port; announced by WORKER_CONTROL_WORD. */
+/**
+ * Messages from the application thread to a worker. They are sent on the control port and signaled by
+ * WORKER_CONTROL_WORD.
+ */
 export type ControlMessage =
   | { kind: 'lane'; lane: LaneData }
   | { kind: 'closeLane'; laneId: number }
   | { kind: 'suspect'; memberIndex: number }
-  /** `isOffer`: only where that member is fit to lead. `last`: command that ends the leadership here. */
+  /**
+   * With `isOffer`, the transfer happens only if that member is fit to lead. `last` is the final command of this
+   * leadership.
+   */
   | { kind: 'transfer'; groupId: number; memberIndex: number; isOffer?: boolean; last?: Uint8Array | undefined }
-  /** The group has no leader: it shall not rest. */
+  /** Records activity, so that the group does not stay quiesced. */
   | { kind: 'stir'; groupId: number }
-  /** Who should lead the group, and whether this replica may. */
+  /** Sets the group's preferred leader, and whether this replica may lead. */
   | { kind: 'leading'; groupId: number; preferredMember: number; mayLead: boolean }
-  /** Goes with the votes of this replica, in all groups. */
+  /** Sets the payload of this replica's votes in all groups. */
   | { kind: 'payload'; payload: number }
-  /** This replica is about to stop: others should lead. */
+  /** This replica is about to stop, so it should transfer its leaderships. */
   | { kind: 'handOver' }
   /** Whether every member runs the same machine, so that leaders may switch to its version. */
   | { kind: 'machineAgreed'; isAgreed: boolean }
-  /** The group's present epoch shall end, and `set` be the next; `isAsking`: its leader is told of it, wherever that is. */
+  /**
+   * Requests that the group's next epoch have the members `set`. With `isAsking`, the request is also sent to a remote
+   * leader.
+   */
   | { kind: 'change'; groupId: number; set: MemberSet; isAsking: boolean }
   | { kind: 'standing'; standing: Standing }
-  /** A member came to a place that had no links. */
+  /** Adds the links for a member index that had none. */
   | { kind: 'peer'; peer: PeerLinkData }
-  /** Log time passes at once: for tests of programs. */
+  /** Advances log time at once, for application tests. */
   | { kind: 'advance'; groupId: number; ms: number }
-  /** The group's leader finds this replica's replies deviating: stop it here. */
+  /** The leader found that this replica's replies diverge, so the group must stop here. */
   | { kind: 'deviates'; groupId: number; slot: number }
-  /** The group takes a snapshot now. */
+  /** Takes a snapshot now. `isFinal` marks the one at close, which must fail rather than lose any state. */
   | { kind: 'snapshot'; groupId: number; isFinal?: boolean }
-  /** Publishing the snapshot ended; `failure` is empty where it succeeded. */
+  /** A snapshot task has finished. `failure` is empty if it succeeded. */
   | { kind: 'published'; id: number; failure: string }
   | { kind: 'allocation'; phase: 'start' | 'stop' }
-  /** A query to this replica's own machine, whatever it has applied so far: for audits, never for clients. */
+  /** Queries this replica's machine at whatever it has applied. It serves audits, not clients. */
   | { kind: 'inspect'; requestId: number; groupId: number; query: Uint8Array };
 
-/** Worker → coordinator, on the control port. */
+/** Messages from a worker to the application thread, on the control port. */
 export type WorkerMessage =
   | {
       kind: 'ready';
@@ -191,25 +212,28 @@ export type WorkerMessage =
       native: boolean;
       recoveredRecords: number;
       recoveredBytes: number;
-      /** A log ends before its noted end. */
+      /** A WAL ends before the position that was recorded at close. */
       isShort?: boolean;
     }
-  /** The worker is not ready yet, and not silent either. */
+  /** The worker is still starting and making progress. */
   | { kind: 'starting' }
   | { kind: 'error'; code: string; message: string; groupId: number | undefined; slot: number | undefined }
   | { kind: 'warning'; message: string }
-  /** A group is in an epoch of these members; `isFounded`: whoever left it may go (M10). Not told of the first epoch. */
+  /**
+   * A group has entered an epoch with these members. `isFounded` means that removed members may shut down (M10). It is
+   * not sent for the first epoch.
+   */
   | { kind: 'members'; groupId: number; set: MemberSet; isFounded: boolean }
-  /** None of the worker's groups is in doubt any more, durably. */
+  /** All of the worker's groups are verified, and that is durable. */
   | { kind: 'sure' }
   /** The group's active machine version has changed on this replica. */
   | { kind: 'machineVersion'; groupId: number; version: number }
-  /** The worker is recovering: bytes of `what` read so far, of `total` at most. */
+  /** Recovery has read `bytes` of `what`, out of at most `total`. */
   | { kind: 'progress'; what: 'log' | 'snapshot'; bytes: number; total: number }
-  /** A written snapshot is to be flushed, verified and named by somebody who may block. */
+  /** Asks a thread that may block to flush, verify and rename a snapshot. */
   | { kind: 'publish'; task: PublishTask }
-  /** A leader's finding: the replies of that member differ from most others'. */
+  /** This leader found that the member's replies differ from those of the majority. */
   | { kind: 'deviates'; groupId: number; memberIndex: number; slot: number }
   | { kind: 'allocation'; bytes: number; commands: number }
-  /** `status` is a REPLY_*; `applied` the watermark at which the machine answered. */
+  /** `status` is a REPLY_* constant, and `applied` is the watermark at which the machine answered. */
   | { kind: 'inspected'; requestId: number; status: number; applied: number; reply: Uint8Array };

@@ -1,11 +1,11 @@
 /**
- * Where the time of a command goes: on its way to the worker that leads, and there. One slot at a time is followed through the turns, a hundred a second at most; so
- * a turn pays a comparison, and the clock is read at the ends of stages alone.
+ * Measures a command's latency by stage at the leader. It samples one slot at a time, and at most 100 per second, so an
+ * iteration costs one comparison and the clock is read only at the end of a stage.
  *
- *   published ── ring ──▶ proposed ── log ──▶ durable here ── quorum ──▶ chosen ── apply ──▶ applied ── reply ──▶ in the rings of the callers
+ *   published ── ring ──▶ proposed ── log ──▶ durable here ── quorum ──▶ chosen ── apply ──▶ applied ── reply ──▶ completed
  *
- * Where a majority is faster than the log here, nobody waits for that: the stage of the log ends with the choice. What other nodes forwarded has no time
- * in the ring here.
+ * If a quorum is faster than the local WAL, the log stage ends when the slot is chosen. Commands forwarded by other
+ * nodes have no ring stage.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -20,19 +20,19 @@ const LOG = 1;
 const QUORUM = 2;
 const APPLY = 3;
 const REPLY = 4;
-/** Milliseconds between two that are followed. */
+/** The minimum time between two samples, in milliseconds. */
 const EACH_MS = 10;
-/** So long a lane has time to say when it published something. */
+/** How long a lane has to report when it published a command. */
 const STAMP_MS = 10;
-/** One that is under way for so long is given up: its group may have stopped. */
+/** A sample is abandoned after this long, because its group may have stopped. */
 const PATIENCE_MS = 10_000;
 
-/** Indexes of #ms: when the stage under way began, when the command did, and how long each stage took. */
+/** Indices into `#ms`: the start of the current stage, the start of the sample, and the duration of each stage. */
 const STAGE_BEGAN = 0;
 const BEGAN = 1;
 const TOOK = 2;
 
-/** A lane, which is asked when it publishes next, and says so once that is taken. */
+/** A lane that can be asked to timestamp its next publication. */
 export interface Stamped {
   readonly reader: { askStamp(): void; takeStamp(): number };
 }
@@ -41,7 +41,7 @@ export class StageTimer {
   readonly #clock: DriverClock;
   readonly #times: StageTimes;
   #followed: GroupDriver | undefined;
-  /** Whose lanes were asked. */
+  /** The group whose lanes were asked for a timestamp. */
   #asked: GroupDriver | undefined;
   #slot = 0 as Slot;
   #sequence = 0 as Sequence;
@@ -53,7 +53,7 @@ export class StageTimer {
     this.#times = times;
   }
 
-  /** The group proposed what it took from these lanes: its newest slot is followed, if it is time for one. */
+  /** Called after the group has proposed commands from these lanes. Samples its newest slot if a sample is due. */
   proposed(driver: GroupDriver, lanes: readonly Stamped[]): void {
     const ms = this.#ms;
     const sinceMs = this.#clock.ms[0] - ms[BEGAN];
@@ -87,7 +87,9 @@ export class StageTimer {
     return published;
   }
 
-  /** A step of the group's turn is over; `isAnswered`: the last one, which gives replies out. */
+  /**
+   * Called after each step of the group's iteration. `isAnswered` is true for the last step, which delivers replies.
+   */
   look(driver: GroupDriver, isAnswered: boolean): void {
     if (driver !== this.#followed) return;
     if (!driver.replica.isLeader) {

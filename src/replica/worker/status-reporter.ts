@@ -1,5 +1,5 @@
 /**
- * What the coordinator sees of one group on one replica: the status block, kept up to date by the driver's reports.
+ * Keeps the status blocks up to date, through which the application thread sees each group of a replica.
  * @hot
  */
 
@@ -20,20 +20,23 @@ const DISPUTES_MAX = 8;
 
 export class StatusObserver implements GroupObserver {
   readonly #status: StatusWriter;
-  /** Those that vote; and who follows without, a bit each. */
+  /** The number of voters, and a bit mask of the non-voting members. */
   #memberCount: number;
   #standbys = 0;
   readonly #self: MemberIndex;
   readonly #ringClient: () => void;
   readonly #onDeviates: (member: MemberIndex, slot: Slot) => void;
-  /** Watermark at which each member first deviated and last agreed, in this leadership; 0 = never. */
+  /**
+   * For each member, the watermarks of its first divergence and last agreement during this leadership; 0 if there was
+   * none.
+   */
   readonly #deviatesAt = new Float64Array(MEMBERS_MAX);
   readonly #agreedAt = new Float64Array(MEMBERS_MAX);
   #blamed = 0;
   #disputes = 0;
   #elections = 0;
 
-  /** `onDeviates` is told of the member whose replies differ; of this one, when most others differ from it. */
+  /** `onDeviates` receives the member whose replies differ. That is this member if most others differ from it. */
   constructor(
     status: StatusWriter,
     memberCount: number,
@@ -80,8 +83,8 @@ export class StatusObserver implements GroupObserver {
   }
 
   /**
-   * A member's replies up to `watermark` equal this leader's, or not. Most of those that vote decide who deviates: with too few
-   * answers nobody is blamed yet.
+   * Records whether a member's replies up to `watermark` equal this leader's. A majority of voters decides which side
+   * diverged, so no member is blamed while there are too few answers.
    */
   onDigest(member: MemberIndex, watermark: Slot, isEqual: boolean): void {
     if (isEqual) this.#agreedAt[member] = watermark;
@@ -116,7 +119,7 @@ export class StatusObserver implements GroupObserver {
   }
 }
 
-/** Tells the coordinator and the operator how a worker's log is doing: the status block of each of its groups, and a warning when it changes. */
+/** Reports a WAL's health in the status block of each of its groups, and warns when it changes. */
 export class LogReporter implements LogObserver {
   readonly #statuses: readonly StatusWriter[];
   readonly #name: string;
@@ -125,7 +128,7 @@ export class LogReporter implements LogObserver {
   readonly #flushStartMs = new Float64Array(1);
   readonly #warn: (text: string) => void;
 
-  /** `name` completes "the log of …". */
+  /** `name` completes the phrase "the log of …". */
   constructor(statuses: readonly StatusWriter[], name: string, clock: DriverClock, warn: (text: string) => void) {
     this.#statuses = statuses;
     this.#name = name;
@@ -165,13 +168,16 @@ function textOf(state: number, device: string): string {
   return 'is sound again.';
 }
 
-/** Messages of a start are so far apart at least. */
+/** The minimum time between progress messages. */
 const PROGRESS_INTERVAL_MS = 200;
 
 type Progress = Extract<WorkerMessage, { kind: 'progress' }>;
 type Sign = Progress | Extract<WorkerMessage, { kind: 'starting' }>;
 
-/** Tells the coordinator how far a starting worker has come: a sign of life that extends its deadline, and a figure for the operator. */
+/**
+ * Reports a starting worker's progress to the application thread, which extends the worker's deadline and informs the
+ * operator.
+ */
 export class StartProgress {
   readonly #post: (message: Sign) => void;
   readonly #now: () => number;
@@ -184,7 +190,7 @@ export class StartProgress {
     this.#wentOnMs = now();
   }
 
-  /** `bytes` of `total` at most are read. */
+  /** Reports that `bytes` of at most `total` have been read. */
   tell(what: Progress['what'], bytes: number, total: number): void {
     assert(bytes >= 0 && bytes <= total, 'nothing is read twice');
     const now = this.#now();
@@ -193,7 +199,7 @@ export class StartProgress {
     this.#post({ kind: 'progress', what, bytes, total });
   }
 
-  /** Nothing is read, but the start goes on: thousands of groups take their time. */
+  /** Signals that startup is progressing without reading, since creating thousands of groups takes a while. */
   goOn(): void {
     const now = this.#now();
     if (now - this.#wentOnMs < PROGRESS_INTERVAL_MS) return;

@@ -1,10 +1,11 @@
 /**
- * Groups that stand still, and where in the log stands what they need: a start with a mended machine, or with the others back, goes on with it.
+ * Tracks groups that make no progress, and rewrites their records at the end of the WAL so that old segments can be
+ * truncated. They need those records to continue with a fixed machine, or when their peers return.
  *
- *   stopped     its machine threw, or it deviates: what it needs never changes again
- *   undecided   it runs, but nobody is left to decide its open slots with: what it needs are their votes
+ *   stopped     its machine threw or diverged, so the records that it needs never change
+ *   undecided   it runs but has no quorum for its open slots, so it needs their votes
  *
- *   │ old records │ … │ … │ the same anew │          everything before `keptFrom` may go once what is anew is durable (S14)
+ *   │ old records │ … │ … │ the same, rewritten │     all before `keptFrom` may go once the copies are durable (S14)
  *                         └─ keptFrom
  */
 
@@ -16,7 +17,7 @@ import { isMovable, RecordRewriter } from '../group/record-rewriter.ts';
 
 const NONE = -1;
 
-/** A running group that needs nothing of the log but votes for slots that are not decided. */
+/** True for a running group that needs only its votes for undecided slots from the WAL. */
 export function isUndecided(driver: GroupDriver): boolean {
   const { truncationPoint, commitWatermark } = driver.replica.state;
   return truncationPoint === commitWatermark && isMovable(driver);
@@ -25,16 +26,16 @@ export function isUndecided(driver: GroupDriver): boolean {
 export class StoppedGroups {
   readonly #log: Wal;
   readonly #stopped: GroupDriver[] = [];
-  /** What a group needs is not known, or cannot be read: nothing goes any more. */
+  /** Set if a group's records are unknown or unreadable. Nothing is truncated from then on. */
   #isHeld = false;
-  /** All that stopped groups need stands at or behind it; NONE: anywhere. */
+  /** Every record that a stopped group needs is at or after this position. NONE means that they may be anywhere. */
   #keptFrom: LogPosition = NONE;
-  /** Those at work, one after the other; none while nothing is moved. */
+  /** The rewriters of the current pass, which run in order; empty between passes. */
   #movers: readonly RecordRewriter[] = [];
   #moved = 0;
-  /** Bytes that the last moving took. */
+  /** The bytes that the last pass wrote. */
   #bytes = 0;
-  /** Where the log stood when the last moving began, and once all was appended. */
+  /** The WAL positions at the start of the last pass and after its last record. */
   #begin: LogPosition = 0;
   #end: LogPosition = NONE;
 
@@ -42,7 +43,7 @@ export class StoppedGroups {
     this.#log = log;
   }
 
-  /** `isWhole`: the group stopped between two steps of its core, so that what it knows is what its records say. */
+  /** `isWhole` is true if the group stopped between two steps of its core, so that its state matches its records. */
   add(driver: GroupDriver, isWhole: boolean): void {
     if (!isWhole || !isMovable(driver)) this.#isHeld = true;
     this.#stopped.push(driver);
@@ -50,7 +51,7 @@ export class StoppedGroups {
     this.#movers = [];
   }
 
-  /** No segment from here on may go. */
+  /** Segments from this position on must be kept. */
   get keptFrom(): LogPosition {
     if (this.#isHeld) return this.#log.firstPosition;
     if (this.#stopped.length === 0) return Number.POSITIVE_INFINITY;
@@ -62,14 +63,15 @@ export class StoppedGroups {
   }
 
   /**
-   * Groups that decide need nothing before `oldest`: what others have there is written anew, by `work`, where that frees more than it took last time.
-   * How much it takes the first time in a life is not known before; a start has read as much.
+   * Starts rewriting the records that stalled groups have before `oldest`, the oldest position that the other groups
+   * need, if that frees more than the last pass wrote. The cost of the first pass is unknown, but recovery has already
+   * read as much.
    */
   moveBehind(oldest: LogPosition, undecided: readonly GroupDriver[]): void {
     const least = Math.max(LOG_SEGMENT_BYTES, this.#bytes);
     if (this.#isHeld || this.isMoving || oldest - this.#begin < least) return;
     const moved = undecided.filter((driver) => oldest - driver.oldestNeeded() >= least);
-    // All that stopped or none: `keptFrom` is one for all of them.
+    // Stopped groups are rewritten all together, because they share `keptFrom`.
     if (moved.length > 0 || oldest - this.keptFrom >= least) moved.push(...this.#stopped);
     if (moved.length === 0) return;
     this.#movers = moved.map((driver) => new RecordRewriter(driver, this.#log));
@@ -78,7 +80,7 @@ export class StoppedGroups {
     this.#end = NONE;
   }
 
-  /** One turn of the moving; returns the work done: none while the log has no room. */
+  /** Continues the current pass, and returns the amount of work done, which is 0 while the WAL is full. */
   work(): number {
     if (!this.isMoving) return 0;
     if (this.#end !== NONE) return this.#finish();
@@ -86,7 +88,7 @@ export class StoppedGroups {
     try {
       if (this.#movers[this.#moved]?.work() === true) this.#moved += 1;
     } catch {
-      // A record that cannot be read back, or is not what it should be, stays where it is, and the log with it.
+      // A record that is unreadable or invalid stays where it is, so the WAL can no longer be truncated.
       this.#isHeld = true;
       this.#movers = [];
       return 1;
@@ -96,7 +98,7 @@ export class StoppedGroups {
     return position > before ? 1 : 0;
   }
 
-  /** The old records are given up when the new ones are durable, and not before. */
+  /** The old records are released only once the new ones are durable. */
   #finish(): number {
     if (this.#log.durablePosition < this.#end) return 0;
     this.#keptFrom = this.#begin;

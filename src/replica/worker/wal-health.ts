@@ -1,16 +1,16 @@
 /**
- * Watches the log of a worker, and the worker itself, and moves leadership away where it is full, slow or failed, or stands still again and again. Once per
- * tick; liveness only.
+ * Monitors a worker and its WAL once per tick, and transfers leadership away if the WAL is full, slow or failed, or the
+ * worker pauses repeatedly. This affects only liveness.
  *
- *   sample: everything appended by tick t ──durable──▶ flush time in ticks
- *   outrun: slots proposed after t were chosen before ▶ the others' logs are faster than this one
+ *   sample: everything appended by tick t, until it is durable
+ *   outrun: slots proposed after t are chosen before that, so the other members' WALs are faster
  *
- *   full, or outrun for SLOW_LOG_TICKS, or the third pause in a row ──▶ burden told to leaders, leadership handed to a member without one (if there is any)
+ *   full, outrun for SLOW_LOG_TICKS, or a third pause in a row ──▶ burdened: leadership moves to an unburdened member
  *
- * Groups that rest are left where they are while the log takes commands: thousands that move, and come back, cost more than a slow first one. Who wakes is
- * handed over within SLOW_LOG_TICKS.
+ * Quiesced groups are not moved while the WAL accepts commands, because moving thousands of them costs more than a slow
+ * first command. A group that wakes is transferred within SLOW_LOG_TICKS.
  *
- * Where all logs are full or all are slow nobody is fit, so nothing moves: no leadership goes round in a circle.
+ * If all members are burdened, none is a successor, so leadership does not circulate.
  */
 import { assert } from '../../base/assert.ts';
 import { HEARTBEAT_TICKS, SLOW_LOG_PAUSE_TICKS, SLOW_LOG_TICKS } from '../../base/limits.ts';
@@ -19,9 +19,9 @@ import { LOG_FAILED, LOG_FULL, LOG_SLOW, LOG_SOUND } from '../../platform/memory
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupRunner } from './group-runner.ts';
 
-/** Told when the state changes, and of every finished sample. */
+/** Receives state changes and flush timings. */
 export interface LogObserver {
-  /** `state` is a LOG_*, `device` the name of the log's. */
+  /** `state` is one of LOG_*, and `device` is the name of the WAL's device. */
   onState(state: number, device: string): void;
   /** A timed flush is about to be submitted. */
   onFlushStart?(): void;
@@ -29,13 +29,13 @@ export interface LogObserver {
   onFlush(): void;
 }
 
-/** Several heartbeats. */
+/** The delay between a change of burden and the transfer, long enough for several heartbeats. */
 const HAND_OVER_TICKS = 4 * HEARTBEAT_TICKS;
 
-/** So many pauses are no chance, each within SLOW_LOG_PAUSE_TICKS of the one before. */
+/** This many pauses, each within SLOW_LOG_PAUSE_TICKS of the previous one, count as a pattern. */
 const PAUSES = 3;
 
-/** Asks the fittest member of every group that is led here to campaign; `isUrgent`: of those that nobody uses too. */
+/** Transfers every group that is led here to its best successor. Quiesced groups are included only if `isUrgent`. */
 export function handOver(groups: readonly GroupRunner[], isUrgent: boolean): void {
   for (const group of groups) {
     const { replica } = group.driver;
@@ -52,17 +52,20 @@ export class WalHealthMonitor {
   readonly #observer: LogObserver;
   #state = LOG_SOUND;
   #tick = 0;
-  /** Tick at which the sample began; -1 while none is taken. */
+  /** The tick at which the current sample began; -1 if there is none. */
   #sampleTick = -1;
-  /** Position that ends the sample, then per group of `#sampled` the first slot that was not proposed yet. */
+  /** The sample's end position, followed by the next unproposed slot of each group in `#sampled`. */
   readonly #sample: Float64Array;
   readonly #attended: readonly GroupRunner[];
-  /** The first `#sampledCount` of them were attended when the sample began. */
+  /** The first `#sampledCount` entries are the groups that were active when the sample began. */
   readonly #sampled: GroupRunner[];
   #sampledCount = 0;
-  /** A log that was slow counts as slow until then. */
+  /** The WAL counts as slow until this tick. */
   #slowUntil = -1;
-  /** When the worker stood still last, how often in a row, and until when it counts as one that does. */
+  /**
+   * The tick of the worker's last pause, the number of consecutive pauses, and the tick until which they count as a
+   * burden.
+   */
   #pauseTick = -SLOW_LOG_PAUSE_TICKS;
   #pauses = 0;
   #haltingUntil = -1;
@@ -71,10 +74,13 @@ export class WalHealthMonitor {
   #mayTime = true;
   #isTiming = false;
   readonly #timedEnd = new Float64Array(1);
-  /** When to hand over next: a while after the state changed, so that the burdens of others are known; again, because a TRANSFER may be lost. */
+  /**
+   * The tick of the next transfer. The first is delayed until the other members' burdens are known, and it is repeated
+   * because a TRANSFER may be lost.
+   */
   #handOverTick = 0;
 
-  /** `attended`: the groups that have something to do; the list changes. */
+  /** `attended` is the live list of active groups. */
   constructor(log: Wal, groups: readonly GroupRunner[], observer: LogObserver, attended = groups) {
     assert(groups.length > 0, 'a log serves groups');
     this.#log = log;
@@ -118,14 +124,14 @@ export class WalHealthMonitor {
     this.#observer.onFlush();
   }
 
-  /** The thread stood still for half an election timeout or longer: a little more, and others lead. */
+  /** Records that the thread was paused for at least half an election timeout, which nearly caused an election. */
   paused(): void {
     this.#pauses = this.#tick - this.#pauseTick <= SLOW_LOG_PAUSE_TICKS ? this.#pauses + 1 : 1;
     this.#pauseTick = this.#tick;
     if (this.#pauses >= PAUSES) this.#haltingUntil = this.#tick + SLOW_LOG_PAUSE_TICKS;
   }
 
-  /** The device latched: others lead before this replica's part of the groups ends. */
+  /** Handles a permanent device failure by transferring leadership before the groups stop here. */
   fail(): void {
     this.#become(LOG_FAILED);
     this.#bear(true);
@@ -159,7 +165,7 @@ export class WalHealthMonitor {
     }
   }
 
-  /** Slots that were proposed here after the sample began are chosen, while what stood before them is not durable here. */
+  /** True if slots proposed after the sample began are already chosen, although the sample is not yet durable here. */
   #isOutrun(): boolean {
     for (let i = 0; i < this.#sampledCount; i++) {
       const { replica } = this.#sampled[i].driver;

@@ -1,9 +1,10 @@
 /**
- * Gives back the segments of a worker's log that no group needs any more, in the order that a crash cannot hurt (S14, S16):
+ * Retires the WAL segments that no group needs any more, in an order that is safe against crashes (S14, S16):
  *
- *   a truncation point moved ──▶ hard state of every group appended anew ──▶ durable ──▶ segments below the oldest record needed retired
+ *   a truncation point moves ──▶ every group appends its hard state ──▶ durable ──▶ segments below the oldest needed record retired
  *
- * A group that stands still moves no truncation point: what it needs is written anew where it is in the way of the others (stopped-groups).
+ * A stopped group's truncation point never moves, so its records are rewritten if they block the others
+ * (stopped-groups.ts).
  */
 
 import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
@@ -12,25 +13,25 @@ import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import { isUndecided, StoppedGroups } from './stopped-groups.ts';
 
-/** A plan looks at every group, so the next one waits a tick for so many of them. */
+/** Planning visits every group, so the next plan waits one tick per this many groups. */
 const GROUPS_PER_TICK = 256;
 
 export class WalTruncator {
   readonly #log: Wal;
-  /** Of the groups that run. */
+  /** The drivers of the running groups. */
   #drivers: readonly GroupDriver[];
   readonly #stopped: StoppedGroups;
-  /** Wakes a group whose hard state is written. */
+  /** Wakes a group so that its hard state is written. */
   readonly #attend: (group: GroupId) => void;
-  /** Truncation points that were looked at, by group. */
+  /** Each group's truncation point at the last plan. */
   readonly #seen: Slot[] = [];
-  /** Something changed that no truncation point tells of. */
+  /** True if a new plan is needed. */
   #isDue = false;
-  /** Position below which segments go once all marks are durable; -1 while none is planned. */
+  /** Segments below this position are retired once all marks are durable; -1 if nothing is planned. */
   #limit: LogPosition = -1;
   #marks: Sequence[] = [];
   #pauseTicks = 0;
-  /** Segments given back since start. */
+  /** The number of segments retired since the start. */
   retired = 0;
 
   constructor(log: Wal, drivers: readonly GroupDriver[], attend: (group: GroupId) => void) {
@@ -41,7 +42,10 @@ export class WalTruncator {
     for (const { groupId } of drivers) this.#seen[groupId] = 0;
   }
 
-  /** A group takes no part any more; `isWhole`: it stopped between two steps of its core. What was planned with it is planned anew. */
+  /**
+   * Removes a stopped group and discards the current plan. `isWhole` means that it stopped between two steps of its
+   * core.
+   */
   stop(driver: GroupDriver, isWhole: boolean): void {
     this.#drivers = this.#drivers.filter((other) => other !== driver);
     this.#seen[driver.groupId] = driver.replica.state.truncationPoint;
@@ -50,7 +54,10 @@ export class WalTruncator {
     this.#stopped.add(driver, isWhole);
   }
 
-  /** One turn; returns the work done. Groups that are not `attended` move no truncation point. */
+  /**
+   * Runs one iteration and returns the amount of work done. Only the `attended` groups can have moved their truncation
+   * points.
+   */
   work(attended: readonly { readonly driver: GroupDriver }[]): number {
     const moved = this.#stopped.isMoving ? this.#move() : 0;
     for (let i = 0; i < attended.length && !this.#isDue; i++) {
@@ -65,14 +72,14 @@ export class WalTruncator {
     if (this.#pauseTicks > 0) this.#pauseTicks -= 1;
   }
 
-  /** What was in the way may be so no more: it is looked at again. */
+  /** Rewrites the records of stopped groups, and plans again once that is finished. */
   #move(): number {
     const work = this.#stopped.work();
     if (!this.#stopped.isMoving) this.#isDue = true;
     return work;
   }
 
-  /** Where a group is on its way back from a loss, the mark of it in the log must stay. */
+  /** Plans a truncation. There is none while a group is rejoining, because the WAL must keep the record of the loss. */
   #plan(): number {
     this.#pauseTicks = Math.floor(this.#drivers.length / GROUPS_PER_TICK);
     const undecided: GroupDriver[] = [];

@@ -1,4 +1,4 @@
-/** Puts what the source tells on the page. What never changes place is made once and only filled after. */
+/** Renders the overviews on the page. Fixed elements are created once and then only updated. */
 import type { Overview } from '../monitor/overview.ts';
 import { byId, element, fill, inside, setSign } from './dom.ts';
 import { ago, clock, hour, milliseconds, short, whole, ZONE } from './format.ts';
@@ -10,7 +10,7 @@ import { buildStages, showStages } from './stages.ts';
 import { remember, state } from './state.ts';
 
 const TITLE_SIGNS = { ok: '✓', wait: '…', warn: '!', bad: '✕' };
-/** Two minutes in the demo, where faults are ordered; a quarter of an hour in operation. */
+/** The plots span two minutes in the demo, and 15 minutes otherwise. */
 const DEMO_SECONDS = 120;
 const PAST_SECONDS = 900;
 
@@ -45,7 +45,7 @@ function show(): void {
   showStages(now);
 }
 
-/** What stays as long as the members do. */
+/** Creates the elements that change only with the members. */
 function build(now: Overview): void {
   buildNodes(now, show);
   buildStages();
@@ -114,7 +114,7 @@ function describeProblem({ level, what, why, where, command }: Overview['problem
   return item;
 }
 
-/** The clipboard is there for https and localhost only; a selection can be copied everywhere. */
+/** The clipboard API works only on HTTPS and localhost, whereas a selection can be copied anywhere. */
 function copyButton(code: HTMLElement): HTMLButtonElement {
   const button = element('button', { type: 'button', textContent: 'Copy' });
   button.addEventListener('click', () => {
@@ -158,7 +158,7 @@ interface Shown {
   p99: readonly (number | null)[];
 }
 
-/** The figures at the left tell the second under the cursor, or now. */
+/** Shows the figures of the second under the cursor, or the current ones. */
 function readMoment(now: Overview, { seconds, from, rate, p99 }: Shown): void {
   const { cursor } = state;
   const input = byId<HTMLInputElement>('moment');

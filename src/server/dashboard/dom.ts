@@ -1,4 +1,4 @@
-/** The few ways in which the page touches the document. All text goes in as text. */
+/** DOM helpers. Text is always inserted as text, never as HTML. */
 import type { Level } from '../monitor/overview.ts';
 
 const SIGNS: Readonly<Record<Level, string>> = {
@@ -8,7 +8,7 @@ const SIGNS: Readonly<Record<Level, string>> = {
   bad: 'M7.8 2h8.4L22 7.8v8.4L16.2 22H7.8L2 16.2V7.8ZM8 8l8 8M16 8l-8 8',
 };
 
-/** An element that index.html has. */
+/** Returns an element that is known to exist in index.html. */
 export function byId<Kind extends Element = HTMLElement>(id: string): Kind {
   return document.getElementById(id) as unknown as Kind;
 }
@@ -24,7 +24,7 @@ export function element<Name extends keyof HTMLElementTagNameMap>(
   return Object.assign(document.createElement(name), properties);
 }
 
-/** Leaves equal text alone, so that screen readers say only what is new. */
+/** Sets the text only if it has changed, so that screen readers announce only changes. */
 export function fill(id: string, text: string): void {
   const target = byId(id);
   if (target.textContent !== text) target.textContent = text;

@@ -1,4 +1,4 @@
-/** Numbers, sizes and times as the page writes them. */
+/** Formats numbers, sizes and times for the page. */
 const zone = new Intl.DateTimeFormat([], { timeZoneName: 'short' })
   .formatToParts()
   .find(({ type }) => type === 'timeZoneName');

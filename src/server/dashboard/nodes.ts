@@ -1,4 +1,4 @@
-/** Nodes by shards: who leads what, and which node is odd. In the demo also the buttons that break something. */
+/** The table of nodes, with their shards and figures. In the demo it also has the fault injection buttons. */
 import type { Level, MemberOverview, Order, Overview } from '../monitor/overview.ts';
 import { byId, element, fill, inside, makeSign, setSign } from './dom.ts';
 import { ago, bytes, milliseconds, short, whole } from './format.ts';
@@ -9,7 +9,7 @@ import { state } from './state.ts';
 
 const FIGURES = ['leads', 'slots behind', 'flush', 'disk free'];
 const COLOURS = ['leads', 'follows', 'away', 'none', 'fresh', 'ink', 'paper'];
-/** From here on a member lags so far that it shows. */
+/** A member that is this many slots behind is highlighted. */
 const BEHIND_SLOTS = 1000;
 
 export function buildNodes(now: Overview, show: () => void): void {
@@ -112,7 +112,7 @@ function explainMap(now: Overview, selected: number | undefined): void {
   fill('shard-says', selected === undefined ? '' : says);
 }
 
-/** The buttons say what they will do, so that one click is enough. */
+/** Labels each button with its exact effect, so that it needs no confirmation. */
 function nameOrders(now: Overview, selected: number | undefined): void {
   const { leaders } = state;
   const leads = (index: number): number => leaders.filter((leader) => leader === index).length;
@@ -138,7 +138,7 @@ function nameOrders(now: Overview, selected: number | undefined): void {
   );
 }
 
-/** The two that lead most are cut apart; the same button joins what is cut. */
+/** The button disconnects the two members that lead the most shards, or reconnects a cut link. */
 function nameCut({ nodes }: Overview, leads: (index: number) => number): void {
   const cut = nodes.findIndex(({ unlinked }) => unlinked.length > 0);
   const other = nodes[cut]?.unlinked[0];

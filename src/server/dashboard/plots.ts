@@ -1,33 +1,35 @@
-/** Two small plots: a value over time (SVG), and who leads which shard (canvas). Nothing here knows where the data comes from. */
+/**
+ * Two plots that are independent of the data source: a value over time (SVG), and the leader of each shard (canvas).
+ */
 import { columnsOf } from './scale.ts';
 
 const SVG = 'http://www.w3.org/2000/svg';
 const CHARACTER_PX = 7;
 
 export interface Mark {
-  /** Place on the axis, 0 to 1. */
+  /** The position on the axis, from 0 to 1. */
   x: number;
   text: string;
   level: string;
 }
 
 interface Line {
-  /** One per second, null where there is none. */
+  /** One value per second; null if it is missing. */
   values: readonly (number | null)[];
   top: number;
   label: string;
   marks: readonly Mark[];
-  /** Index of the moment that is read. */
+  /** The index of the value under the cursor. */
   cursor: number | undefined;
   hasWords: boolean;
 }
 
 interface ShardMap {
-  /** Place of each shard's leader, -1 = none. */
+  /** The index of each shard's leader, or -1 if it has none. */
   leaders: readonly number[];
   self: number;
   isUp: boolean;
-  /** Shards that moved a moment ago. */
+  /** The shards whose leader changed recently. */
   moved: ReadonlyMap<number, number>;
   selected: number | undefined;
   colours: Readonly<Record<string, string>>;
@@ -74,7 +76,7 @@ export function drawLine(svg: SVGElement, { values, top, label, marks, cursor, h
   }
 }
 
-/** The newest have words first; older ones only where there is room. */
+/** Labels the newest marks first, and older ones only if there is space. */
 function drawMarks(
   svg: SVGElement,
   { marks, width, height, hasWords }: Pick<Line, 'marks' | 'hasWords'> & { width: number; height: number },
@@ -111,7 +113,10 @@ export function drawClock(svg: SVGElement, { from, seconds, every, format, end }
   draw(svg, 'text', { class: 'scale', x: width, y: 12, 'text-anchor': 'end' }, end);
 }
 
-/** Filled as far as this node leads, pale where it follows, an empty frame where nobody leads, a line where the node is away. */
+/**
+ * Draws a node's shards: filled if it leads, pale if it follows, outlined if there is no leader, and as a line if the
+ * node is down.
+ */
 export function drawMap(canvas: HTMLCanvasElement, map: ShardMap): void {
   const { leaders, self, isUp, moved, selected, colours } = map;
   const ratio = window.devicePixelRatio || 1;

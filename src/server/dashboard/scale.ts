@@ -1,7 +1,10 @@
-/** How values and shards are spread over the room that there is. */
+/** Fits values and shards into the available space. */
 const SCALE_STEPS = [1, 1.5, 2, 3, 4, 5, 6, 8, 10];
 
-/** A scale that ends at a round number, grows at once and shrinks late, so that the line does not breathe. */
+/**
+ * Returns a round upper limit for the axis. It grows at once and shrinks late, so that the plot does not keep
+ * rescaling.
+ */
 export function scaleFor(values: readonly (number | null)[], before = 0): number {
   const most = values.reduce<number>((max, value) => Math.max(max, value ?? 0), 0) * 1.08 || 1;
   if (most <= before && most > before * 0.45) return before;
@@ -9,7 +12,7 @@ export function scaleFor(values: readonly (number | null)[], before = 0): number
   return power * (SCALE_STEPS.find((step) => step * power >= most) ?? 10);
 }
 
-/** A column per shard; where there are more shards than columns fit, each stands for `size` neighbours. */
+/** Assigns one column per shard, or one per `size` adjacent shards if they do not all fit. */
 export function columnsOf(shards: number, width: number): { size: number; columns: number } {
   const size = Math.ceil(shards / (width < 600 ? 64 : 128));
   return { size, columns: Math.ceil(shards / size) };

@@ -1,10 +1,10 @@
-/** Where the page's news come from: server-sent events of the node that served it. */
+/** The page's data source: server-sent events from the node that served it. */
 import type { Order, Overview, PastOverview } from '../monitor/overview.ts';
 
 export interface News {
   history(past: PastOverview): void;
   overview(now: Overview): void;
-  /** The connection is lost; the browser tries again by itself, and then `history` comes anew. */
+  /** Called when the connection is lost. The browser reconnects automatically, and `history` is then called again. */
   gone(): void;
 }
 
@@ -16,7 +16,7 @@ export function open(news: News): void {
 }
 
 export async function act(order: Order): Promise<void> {
-  // Another type than that of forms, so that no other site's page can give orders.
+  // A form cannot send this content type, which prevents cross-site requests.
   const headers = { 'content-type': 'application/octet-stream' };
   await fetch('orders', { method: 'POST', headers, body: JSON.stringify(order) });
 }

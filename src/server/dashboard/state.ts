@@ -1,19 +1,19 @@
-/** What the page has heard, and what the reader looks at. */
+/** The page's state: the data received and the user's selection. */
 import type { Overview, PastOverview } from '../monitor/overview.ts';
 
 const PAST_SECONDS = 900;
-/** How long a shard that moved is marked. */
+/** How long a shard is highlighted after its leader changed. */
 const FRESH_MS = 6000;
 
 export interface PageState {
   now: Overview | undefined;
   past: PastOverview;
-  /** Place of each shard's leader, -1 = none. */
+  /** The index of each shard's leader, or -1 if it has none. */
   leaders: number[];
   movedAt: Map<number, number>;
-  /** Since when nothing is heard. */
+  /** When the connection was lost. */
   goneAt: number | undefined;
-  /** Second that is read in the plots; undefined = now. */
+  /** The second that is selected in the plots; undefined for the present. */
   cursor: number | undefined;
 }
 
@@ -26,7 +26,7 @@ export const state: PageState = {
   cursor: undefined,
 };
 
-/** One value per second of the clock; a second with several messages keeps its worst, so that a short dip is seen. */
+/** Stores one value per second. The worst of several updates is kept, so that a short dip stays visible. */
 export function remember(told: Overview): void {
   const { past, movedAt } = state;
   if (past.rate.length === 0) past.from = Math.floor(told.at / 1000) * 1000;

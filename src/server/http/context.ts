@@ -9,40 +9,42 @@ export interface RouteContext {
   sessions: HttpSessions;
   payloadBytesMax: number;
   timeoutMs: number;
-  /** The key that a command or query names by itself, where the machine is known to have one. */
+  /** Extracts the key from a command or query. It is set only if the machine's format is known. */
   keyOfCommand?: ((command: Uint8Array) => string | undefined) | undefined;
-  /** Prometheus text of the endpoint itself. */
+  /** Returns the endpoint's own metrics as Prometheus text. */
   ownMetrics(): string;
 }
 
-/** What the client endpoint serves: the part of a cluster or a node that it needs, and no more. */
+/** The part of a cluster or node that the client endpoint uses. */
 export interface ClientTarget {
   propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
   read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
   session?: OpenSession;
   status(): TargetStatus;
   shardOf(key: string): number;
-  /** A promise while a new node has not met the others. */
+  /** A promise until a new node has met its peers. */
   readonly routing: Routing | Promise<Routing>;
-  /** What its monitor saw last, where it has one. */
+  /** The monitor's latest overview, if there is a monitor. */
   readonly overview?: object | undefined;
-  /** Prometheus text. */
+  /** Returns Prometheus text. */
   metrics(): string;
-  /** To a replica of a cluster, or a node by its id. */
+  /** `to` is a replica index in a cluster, and a node id on a node. */
   transferLeadership(shard: number, to: number): void;
   snapshot(shard: number): void;
-  /** A backup of all shards, piece by piece. */
+  /** Yields a backup of all shards in parts. */
   backupParts(options: { timeout: number; signal: AbortSignal }): AsyncGenerator<Uint8Array>;
-  /** Undefined where all members live in one process. */
+  /** Undefined for an in-process cluster. */
   changeMembers?(
     members: string,
     options: { standbys: readonly number[]; epoch: number | undefined; timeout: number },
   ): Promise<void>;
 }
 
-/** What a cluster's and a node's status have in common. */
+/** The fields that the status of a cluster and that of a node have in common. */
 export interface TargetStatus {
-  /** Of a node: its id. Nodes count from 1, so 0 means nobody; replicas of a cluster count from 0, so -1 does. */
+  /**
+   * Set on a node. Node ids start at 1, so `leader` 0 means none. In a cluster, replicas start at 0 and -1 means none.
+   */
   id?: number;
   /** Shards in which a node should vote but does not yet. */
   withoutVote?: readonly number[];
@@ -50,7 +52,7 @@ export interface TargetStatus {
     shard: number;
     leader: number;
     error: string | undefined;
-    /** Why no commands are taken for now. */
+    /** Why the shard currently rejects commands. */
     refusal?: string | undefined;
   }[];
 }

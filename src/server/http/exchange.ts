@@ -1,12 +1,10 @@
-/**
- * One request and its answer at the client endpoint: bounded body, parameters with ranges, typed errors.
- */
+/** One request and its response: a body of bounded size, validated parameters and typed errors. */
 import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
 
-/** Errors by the status that HTTP has for them; others are 500, and 503 where trying again may help. */
+/** HTTP statuses by error code. Other errors get 503 if they are retryable, and otherwise 500. */
 const STATUS_OF: Partial<Record<ErrorCode, number>> = {
   ERR_SYNOD_CONFIG: 400,
   ERR_SYNOD_MEMBERS: 400,
@@ -24,7 +22,9 @@ const STATUS_OF: Partial<Record<ErrorCode, number>> = {
 
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 const MESSAGE_LENGTH_MAX = 1000;
-/** How long a body that nobody wants may go on before the connection is cut: a client that still sends reads no answer. */
+/**
+ * How long the rest of a rejected body is discarded before closing. A client that is still sending reads no response.
+ */
 const UNWANTED_BODY_MS_MAX = 2000;
 
 /** One signal per connection: creating and aborting one per request would cost more than a put. */
@@ -61,10 +61,10 @@ const COMMON_HEADERS = {
   'content-security-policy': "default-src 'self'; img-src data:; frame-ancestors 'none'",
 };
 
-/** A request that nobody can serve; `status` is HTTP's. */
+/** An invalid request, with the HTTP status of its response. */
 export class HttpError extends Error {
   readonly status: number;
-  /** Methods that the path takes, where it was asked with another. */
+  /** The value of the Allow header, for status 405. */
   readonly allow: string | undefined;
   readonly code: ErrorCode = 'ERR_SYNOD_CONFIG';
 
@@ -78,7 +78,7 @@ export class HttpError extends Error {
 
 export class HttpExchange {
   readonly request: IncomingMessage;
-  /** Host and port that the request is meant for: the target's own where it is absolute, else the header's. */
+  /** The host and port from an absolute request target, or else from the Host header. */
   readonly authority: string;
   readonly path: string;
   readonly parameters: URLSearchParams;
@@ -111,13 +111,13 @@ export class HttpExchange {
     this.#stream.abort(reason);
   }
 
-  /** Media type of the body, in lower case and without parameters. */
+  /** The media type of the body, in lower case and without parameters. */
   get mediaType(): string {
     const [type = ''] = (this.request.headers['content-type'] ?? '').split(';');
     return type.trim().toLowerCase();
   }
 
-  /** The body, as far as `bytesMax` allows. */
+  /** Reads the body. Rejects with ERR_SYNOD_PAYLOAD_TOO_LARGE if it exceeds `bytesMax`. */
   body(bytesMax: number): Promise<Uint8Array> {
     const { request } = this;
     if (Number(request.headers['content-length'] ?? 0) > bytesMax) return Promise.reject(tooLarge(bytesMax));
@@ -144,14 +144,14 @@ export class HttpExchange {
     return value;
   }
 
-  /** One of the words; the first where the parameter is absent. */
+  /** Returns a query parameter that must be one of `words`. The first word is the default. */
   word(name: string, words: readonly string[]): string {
     const value = this.parameters.get(name) ?? (words[0] as string);
     if (words.includes(value)) return value;
     throw new HttpError(400, `${name}: ${JSON.stringify(value)} is not allowed; allowed are ${words.join(', ')}`);
   }
 
-  /** A whole number; `preset` where the parameter is absent. */
+  /** Returns an integer query parameter. `preset` is its default; without one, the parameter is required. */
   integer(name: string, min: number, max: number, preset?: number): number {
     const words = this.parameters.get(name);
     if (words === null && preset !== undefined) return preset;
@@ -160,12 +160,12 @@ export class HttpExchange {
     throw new HttpError(400, `${name}: ${JSON.stringify(words)} is not allowed; allowed is ${min} to ${max}`);
   }
 
-  /** Milliseconds that the client is ready to wait. */
+  /** Returns the `timeout` parameter in milliseconds. */
   timeout(preset: number): number {
     return this.integer('timeout', 1, TIMEOUT_MS_MAX, preset);
   }
 
-  /** Begins an answer that has no end of its own. */
+  /** Begins a streaming response with status 200. */
   stream(type: string): ServerResponse {
     // nginx buffers a response unless it has this header.
     this.#response.writeHead(200, { 'content-type': type, 'x-accel-buffering': 'no', ...COMMON_HEADERS });
@@ -184,7 +184,7 @@ export class HttpExchange {
     else response.end(content);
   }
 
-  /** While a client still sends, closing would reset the connection, and the answer be lost with it. */
+  /** Responds while the client is still sending. Closing at once would reset the connection and lose the response. */
   #answerEarly(content: Uint8Array | string): void {
     const { request } = this;
     const response = this.#response;
@@ -202,7 +202,7 @@ export class HttpExchange {
     this.answer(status, 'application/json', `${JSON.stringify(content)}\n`);
   }
 
-  /** Tells what went wrong in the form of a SynodError; with `ownStatus` where a route has another one for it. */
+  /** Sends the error as JSON and returns the status. `ownStatus` overrides the usual status for the error. */
   fail(error: unknown, ownStatus?: number): number {
     const { status: usualStatus, code, message, retryable } = describe(error);
     const status = ownStatus ?? usualStatus;

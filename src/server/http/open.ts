@@ -1,6 +1,6 @@
 /**
- * The client endpoint that a node's settings ask for. Its certificates are the node's own; they and the file that says who may do what are read again when
- * they change.
+ * Opens the HTTP and Redis listeners that a node's settings request. They use the node's certificates. The certificates
+ * and the access file are reloaded when they change.
  */
 import { isLoopback, type NodeConfig, readAccessFile } from '../../config/index.ts';
 import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
@@ -19,14 +19,14 @@ export interface NodeEndpoint {
   /** Empty if only `resp.listen` is set. */
   readonly url: string;
   readonly respUrl: string | undefined;
-  /** Reads the certificate files again now. */
+  /** Reloads the certificate files now. */
   reloadTls(): Promise<void>;
-  /** What it counts, as Prometheus text. */
+  /** Returns the listeners' counters as Prometheus text. */
   metrics(): string;
   close(withinMs: number): Promise<void>;
 }
 
-/** Undefined where none is asked for. Plain on loopback; elsewhere with certificates, unless `client.insecure` goes without. */
+/** Resolves with undefined if no listener is configured. Beyond loopback, listeners use TLS if the node has it. */
 export async function openNodeEndpoint(
   target: ClientTarget,
   config: NodeConfig,
@@ -82,7 +82,7 @@ export async function openNodeEndpoint(
   };
 }
 
-/** The file of `client.access`, and what it said when it was last good. */
+/** The `client.access` file and its last valid content. */
 class AccessFile {
   access: Authorizer;
   readonly #path: string;
@@ -101,7 +101,7 @@ class AccessFile {
     return new AccessFile(path, cluster, version, new Authorizer(await readAccessFile(path), cluster));
   }
 
-  /** True where it says something new. A file that is not good is told once, and not tried again before it changes. */
+  /** Reloads the file if it has changed. An invalid file throws once and is not read again until it changes. */
   async hasChanged(): Promise<boolean> {
     const version = await versionOf(this.#path);
     if (version === this.#version) return false;

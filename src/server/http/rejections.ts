@@ -1,11 +1,16 @@
-/** Who was refused at the client endpoint: every case is counted by its reason, and told in words unless the same was told moments ago. */
+/** Counts access rejections at the client endpoint by reason, and logs them unless the same one was just logged. */
 import { LogThrottle } from '../../base/log-throttle.ts';
 import type { Sample } from '../metrics/prometheus.ts';
 import { HttpError } from './exchange.ts';
 
 /**
- * nobody: neither token nor certificate. token, certificate: not known. role: known, and may not do that. host: a web page with a name of its own for a
- * loopback address. handshake: no connection came about.
+ * Why a request was rejected.
+ *
+ *   nobody               neither a token nor a certificate was presented
+ *   token, certificate   the credential is unknown
+ *   role                 the client's role is insufficient
+ *   host                 the request may come from a web page
+ *   handshake            the TLS handshake failed
  */
 export type RefusalReason = (typeof REASONS)[number];
 const REASONS = ['nobody', 'token', 'certificate', 'role', 'host', 'handshake'] as const;
@@ -30,7 +35,7 @@ export class AccessRejections {
     this.#warn = warn;
   }
 
-  /** `what`: method and path of the request, without keys and other words of the client's. */
+  /** `what` is the request's method and path, without keys or other text chosen by the client. */
   add(reason: RefusalReason, address: string | undefined, what: string, why: string): void {
     this.#counts.set(reason, (this.#counts.get(reason) ?? 0) + 1);
     if (this.#recent.shouldLog(`${reason} ${address} ${what}`))

@@ -1,20 +1,21 @@
 /**
- * What the client endpoint answers.
+ * The routes of the client endpoint.
  *
  *   GET  /healthz    200 while the process runs
- *   GET  /readyz     200 while every shard has a leader that answers and takes commands, else 503
+ *   GET  /readyz     200 if every shard has a leader, accepts commands and has this voter's vote; else 503
  *   GET  /status     status() as JSON
- *   GET  /overview   what the monitor saw last, the sentence of the dashboard included; 404 without a monitor
+ *   GET  /overview   the monitor's latest overview; 404 without a monitor
  *   GET  /metrics    Prometheus text
- *   POST /propose?key=[&timeout=]                  body: command ─▶ reply
- *   POST /read?key=[&consistency=][&timeout=]      body: query ──▶ answer
- *   POST /session, /session/propose, /session/close    server/http/session-routes
- *   GET  /routing    what decides on the shard of a key
- *   GET, PUT, DELETE /kv/<key>, GET /watch         server/http/kv-routes
- *   POST /transfer?shard=&to=                      leadership to a replica or node
- *   POST /snapshot[?shard=]                        of one shard or all
- *   POST /backup[?timeout=]                        all shards, each at one slot (engine/backup/format)
- *   POST /members?members=[&standbys=][&epoch=]    exactly these from now on; answers once they hold
+ *   GET  /routing    how keys map to shards
+ *   POST /propose?key=[&timeout=]                      command ─▶ reply
+ *   POST /read?key=[&consistency=][&timeout=]          query ─▶ reply
+ *   POST /session, /session/propose, /session/close    see session-routes.ts
+ *   GET, PUT, DELETE /kv/<key>                         see kv-routes.ts
+ *   GET  /watch, /news                                 see watch-routes.ts
+ *   POST /transfer?shard=&to=                          transfers leadership to a replica or node
+ *   POST /snapshot[?shard=]                            snapshots one shard or all
+ *   POST /backup[?timeout=]                            all shards, each at one slot (engine/backup/format.ts)
+ *   POST /members?members=[&standbys=][&epoch=]        replaces the members; responds when the change is complete
  */
 import { pipeline } from 'node:stream/promises';
 import type { ReadOptions } from '../../api/options.ts';
@@ -32,13 +33,13 @@ import { tellNews, watchKeys } from './watch-routes.ts';
 export { unreadyShards };
 
 type Route = (exchange: HttpExchange, context: RouteContext) => Promise<void> | void;
-/** By path. */
+/** Routes by path. */
 export type Routes = ReadonlyMap<string, RouteEntry>;
 
 export interface RouteEntry {
   method: 'GET' | 'POST';
   run: Route;
-  /** Who may ask, where `client.access` tells clients apart; operators alone where nothing is said. */
+  /** The role that is required if `client.access` is set. Default: `operate`. */
   role?: RequiredRole;
   /** The request stays open: it counts against `client.streamsMax`, and ends when its access is revoked. */
   isStream?: boolean;
@@ -46,7 +47,7 @@ export interface RouteEntry {
 
 const BINARY = 'application/octet-stream';
 const PROMETHEUS = 'text/plain; version=0.0.4; charset=utf-8';
-/** The first is meant where none is named. */
+/** The first is the default. */
 const CONSISTENCIES = ['linearizable', 'lease', 'session', 'stale'];
 const SHARD_MAX = GROUPS_MAX - 1;
 const NODE_MAX = 2 ** 20 - 1;
@@ -76,7 +77,7 @@ export const ROUTES: Routes = new Map([
   ['/members', { method: 'POST', role: 'operate', run: changeMembers }],
 ]);
 
-/** The route of a request, and the role that it needs. Throws HttpError. */
+/** Returns the handler of a request and the role that it requires. Throws HttpError if no route matches. */
 export function routeOf(
   exchange: HttpExchange,
   routes: Routes = ROUTES,
@@ -92,7 +93,8 @@ export function routeOf(
     const allow = route.method === 'GET' ? 'GET, HEAD' : route.method;
     throw new HttpError(405, `${exchange.path} wants ${route.method}`, allow);
   }
-  // Without this type a web page could send commands to a loopback address unasked: with it, a browser asks first and gets no leave.
+  // A browser sends this content type only after a CORS preflight, which is never granted. Without the check, any web
+  // page could send commands to a loopback address.
   if (route.method === 'POST' && exchange.mediaType !== BINARY) {
     throw new HttpError(415, `${exchange.path} wants content-type: ${BINARY}`);
   }
@@ -138,7 +140,7 @@ async function read(exchange: HttpExchange, context: RouteContext): Promise<void
   exchange.answer(200, BINARY, await KvCalls.of(context.target).readFor(key, query, options).catch(withoutDoubt));
 }
 
-/** The machine of another shard would take it without a word, and nobody who asks for the key would find it. */
+/** Rejects a payload whose key belongs to another shard. That shard would accept it, but no read would find the key. */
 function checkKey({ target, keyOfCommand }: RouteContext, key: string, command: Uint8Array): void {
   const named = keyOfCommand?.(command);
   if (named === undefined || target.shardOf(named) === target.shardOf(key)) return;
@@ -154,7 +156,7 @@ function checkShards({ parameters }: HttpExchange, { target }: RouteContext): vo
   throw new SynodError('ERR_SYNOD_CROSS_SHARD', message);
 }
 
-/** A query changes nothing: there is no outcome to be in doubt about. */
+/** A query changes nothing, so an unknown outcome is reported as a retryable timeout. */
 function withoutDoubt(error: unknown): never {
   if (!(error instanceof SynodError) || error.code !== 'ERR_SYNOD_OUTCOME_UNKNOWN') throw error;
   throw new SynodError('ERR_SYNOD_TIMEOUT', 'No answer in time: has the shard a leader?', { cause: error });
@@ -174,7 +176,7 @@ function snapshot(exchange: HttpExchange, { target }: RouteContext): void {
   exchange.json(202, { shards });
 }
 
-/** What can be refused is refused before the answer begins; one that breaks off later ends without its last line. */
+/** Errors before the first part get an HTTP status. A backup that fails later ends without its final line. */
 async function backup(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {
   const parts = target.backupParts({ timeout: exchange.timeout(timeoutMs), signal: exchange.signal });
   const { value: head } = await parts.next();
@@ -194,7 +196,7 @@ async function changeMembers(exchange: HttpExchange, { target, timeoutMs }: Rout
   exchange.json(200, { done: true });
 }
 
-/** Shards that answer reads and take no commands. */
+/** The shards that serve reads but reject commands. */
 export function fullShards(status: TargetStatus): number[] {
   return status.shards.filter(({ refusal }) => refusal !== undefined).map(({ shard }) => shard);
 }

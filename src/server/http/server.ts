@@ -1,8 +1,8 @@
 /**
- * The HTTP endpoint of a node or cluster: for the command line, probes and metrics. Bounded in connections, requests, headers,
- * bodies and time; loopback, mutual TLS, or a loud option.
+ * The HTTP endpoint of a node or cluster, for clients, the command line, probes and metrics. It limits connections,
+ * requests, headers, bodies and time. Beyond loopback it requires TLS, unless `insecure` is set.
  *
- *   HTTP ─▶ limits ─▶ host? ─▶ route ─▶ access? ─▶ endpoint-routes ─▶ ClientTarget (a Cluster or a Node)
+ *   request ─▶ limits ─▶ Host check ─▶ route ─▶ access check ─▶ handler ─▶ ClientTarget (a Cluster or a Node)
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:https';
@@ -28,21 +28,21 @@ export interface ClientEndpointOptions {
   target: ClientTarget;
   listen: Address;
   payloadBytesMax: number;
-  /** Default deadline of a request. */
+  /** The default deadline of a request, in milliseconds. */
   timeoutMs: number;
-  /** Certificates, wanted beyond loopback unless `insecure`: clients are let in when `ca` signed theirs. */
+  /** Required beyond loopback unless `insecure` is set. Client certificates must be signed by `ca`. */
   tls?: SecureContextOptions | undefined;
   insecure?: boolean | undefined;
-  /** Who may do what; who gets in may do everything where nothing is said. */
+  /** Assigns roles to clients. Without it, every client that can connect has all roles. */
   access?: Authorizer | undefined;
-  /** Gets a line for whoever is refused. */
+  /** Receives log messages about rejected requests. */
   warn?: (text: string) => void;
   keyOfCommand?: RouteContext['keyOfCommand'];
-  /** Prometheus text beside the target's; the endpoint's own where nothing is said. */
+  /** Returns the Prometheus text that is appended to the target's. Default: this endpoint's metrics. */
   ownMetrics?: (() => string) | undefined;
-  /** What it answers; the paths for clients where nothing is said. */
+  /** The routes to serve. Default: the client routes. */
   routes?: Routes;
-  /** Name of the setting that says where it listens, for messages. */
+  /** The name of the setting that holds `listen`, for error messages. */
   setting?: string;
   /** Serves upgraded connections. By default an endpoint for clients creates its own; `false` ignores upgrades. */
   upgrade?: RespServer | false;
@@ -55,13 +55,13 @@ const CALLS_MAX = 1024;
 const STREAMS_MAX = 1024;
 const HEADER_BYTES_MAX = 8192;
 const HEADERS_MS_MAX = 5000;
-/** To send a whole request; and for an answer to be taken. */
+/** The time a client has to send a whole request, and to read a response. */
 const REQUEST_MS_MAX = 30_000;
 const KEEP_ALIVE_MS = 5000;
 const CHECK_MS = 1000;
-/** How long a connection that was refused may take to close. */
+/** How long a rejected connection may take to close before it is destroyed. */
 const LINGER_MS = 1000;
-/** How long `close` lets requests in flight finish, unless told otherwise. */
+/** How long `close` waits for requests in progress by default. */
 const CLOSE_MS = 2000;
 const IDLE_LOOK_MS = 10;
 
@@ -79,10 +79,10 @@ export class HttpServer {
   readonly #options: ClientEndpointOptions;
   readonly #context: RouteContext;
   readonly #routes: Routes;
-  /** By `path status`; paths are those of the table, so there are few. */
+  /** Request counts by `path status`. Only the paths of the route table appear, so the map stays small. */
   readonly #requests = new Map<string, number>();
   readonly #refusals: AccessRejections;
-  /** The last answer on each connection. */
+  /** The latest response on each connection. */
   readonly #answers = new WeakMap<Duplex, ServerResponse>();
   readonly #resp: RespServer | undefined;
   #access: Authorizer | undefined;
@@ -93,7 +93,7 @@ export class HttpServer {
   #calls = 0;
   #malformed = 0;
 
-  /** Rejects with ERR_SYNOD_CONFIG where it may not or cannot listen. */
+  /** Rejects with ERR_SYNOD_CONFIG if the address requires TLS, and with ERR_SYNOD_LISTEN if it cannot be bound. */
   static async open(options: ClientEndpointOptions): Promise<HttpServer> {
     const { listen, tls, insecure, setting = 'client.listen' } = options;
     if (tls === undefined && insecure !== true && !isLoopback(listen.host)) {
@@ -113,7 +113,7 @@ export class HttpServer {
     this.#resp = (options.upgrade ?? (options.routes === undefined && new RespServer(options))) || undefined;
     this.#refusals = this.#resp?.rejections ?? new AccessRejections(options.warn ?? (() => {}));
     this.#access = options.access;
-    // Who has a token needs no certificate; who shows one that the authority did not sign is nobody.
+    // With an access file, a client may use a token instead of a certificate. An unverified certificate is ignored.
     this.#server = makeServer(options.tls, options.access === undefined);
     this.#server.on('connection', (socket: Socket) => this.#connections.add(socket));
     this.#server.on('request', (request: IncomingMessage, response: ServerResponse) => this.#serve(request, response));
@@ -135,12 +135,12 @@ export class HttpServer {
     };
   }
 
-  /** What the endpoint counts, as Prometheus text. */
+  /** Returns the endpoint's counters as Prometheus text. */
   metrics(): string {
     return renderMetrics(this.#samples());
   }
 
-  /** Where it listens; the port is the operating system's where 0 was asked for. */
+  /** The bound address, with the actual port if port 0 was requested. */
   get address(): Address {
     const { address, port } = this.#server.address() as AddressInfo;
     return { host: address, port };
@@ -150,7 +150,7 @@ export class HttpServer {
     return `${this.#options.tls === undefined ? 'http' : 'https'}://${formatAddress(this.address)}`;
   }
 
-  /** New connections are judged by these certificates; the others go on. */
+  /** Uses these certificates for new connections. Existing connections stay open. */
   renewTls(tls: SecureContextOptions): void {
     (this.#server as TlsServer).setSecureContext(tls);
   }
@@ -168,7 +168,7 @@ export class HttpServer {
     }
   }
 
-  /** Takes no more requests and lets those in flight finish for a bounded time. Idempotent. */
+  /** Stops accepting connections, ends streams, and waits up to `withinMs` for other requests. Idempotent. */
   async close(withinMs = CLOSE_MS): Promise<void> {
     if (!this.#server.listening) return;
     const closed = new Promise<void>((resolve) => {
@@ -176,7 +176,7 @@ export class HttpServer {
     });
     const closing = new SynodError('ERR_SYNOD_CLOSED', 'The node is shutting down. Reconnect to another node.');
     for (const exchange of this.#streams.keys()) exchange.endStream(closing);
-    // A connection whose last answer ends later would wait for another request.
+    // A keep-alive connection that becomes idle later would otherwise stay open for another request.
     const idle = setInterval(() => this.#server.closeIdleConnections(), IDLE_LOOK_MS);
     const timer = setTimeout(() => this.#server.closeAllConnections(), withinMs);
     await Promise.all([closed, this.#resp?.close(withinMs)]);
@@ -212,7 +212,7 @@ export class HttpServer {
   }
 
   #serve(request: IncomingMessage, response: ServerResponse): void {
-    // A client that stops sending is ended by requestTimeout; one that stops reading by this.
+    // `requestTimeout` ends a client that stops sending. The socket timeout below ends one that stops reading.
     const { socket } = request;
     this.#answers.set(socket, response);
     socket.setTimeout(0);
@@ -273,13 +273,13 @@ export class HttpServer {
     );
   }
 
-  /** The path without what the client put into it. */
+  /** Returns the path for metrics and logs, without any text chosen by the client. */
   #nameOf(path: string): string {
     if (this.#routes.has(path)) return path;
     return this.#routes === ROUTES && path.startsWith(KV_PATH) ? KV_PATH : 'other';
   }
 
-  /** A web page whose name was made to mean a loopback address still sends its own name. */
+  /** Prevents DNS rebinding: a web page whose name resolves to a loopback address still sends that name as Host. */
   #checkHost(authority: string): void {
     if (this.#options.tls !== undefined || !isLoopback(this.#options.listen.host)) return;
     const host = authority
@@ -294,7 +294,7 @@ export class HttpServer {
     this.#requests.set(key, (this.#requests.get(key) ?? 0) + 1);
   }
 
-  /** What is no HTTP, too long, or too slow. */
+  /** Rejects a request that is malformed, too long or too slow. */
   #refuse(error: NodeJS.ErrnoException, socket: Duplex): void {
     this.#malformed += 1;
     const status = REFUSALS[error.code ?? ''] ?? '400 Bad Request';
@@ -302,11 +302,11 @@ export class HttpServer {
       socket.destroy();
       return;
     }
-    // What is wrong may be the rest of a request that has its answer.
+    // The invalid bytes may be the rest of a request that was already answered. It must not get a second response.
     const answer = this.#answers.get(socket);
     const isAnswered = answer?.headersSent === true && answer.getHeader('connection') === 'close';
     socket.end(isAnswered ? '' : `HTTP/1.1 ${status}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n`);
-    // Who says nothing may not close either, and would keep its place for ever.
+    // A silent peer may never close its side, and would hold the connection forever.
     const timer = setTimeout(() => socket.destroy(), LINGER_MS);
     socket.once('close', () => clearTimeout(timer));
     socket.resume();

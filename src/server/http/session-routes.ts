@@ -1,9 +1,9 @@
 /**
- * Commands that take effect once however often they are sent, for any machine. They have paths of their own: a node of an earlier version would overlook
- * a parameter of `/propose`, and apply the command again.
+ * Exactly-once commands for any machine. They have their own paths because an older node would ignore a new parameter
+ * of `/propose` and apply the command again.
  *
  *   POST /session?key=  or  ?token=          ─▶ { token, lastApplied }
- *   POST /session/propose?token=&number=     body: command ─▶ reply
+ *   POST /session/propose?token=&number=     command ─▶ reply
  *   POST /session/close?token=
  */
 import { type ErrorCode, SynodError } from '../../base/errors.ts';
@@ -11,16 +11,16 @@ import type { RouteContext } from './context.ts';
 import type { HttpExchange } from './exchange.ts';
 import { knownRouting } from './kv-routes.ts';
 
-/** A command is waited for at least so long, whatever its request does: a repeated request then finds its reply. */
+/** The node waits at least this long for a command, even if its request has ended, so that a repeat finds the reply. */
 const AWAITED_MS = 60_000;
-/** Here they are answers that a client expects, not failures of the node. */
+/** On these routes, these errors are expected outcomes and not failures of the node. */
 const STATUS_OF: Partial<Record<ErrorCode, number>> = { ERR_SYNOD_REPLY_EVICTED: 409, ERR_SYNOD_SESSION_EXPIRED: 410 };
 
 export async function openSession(exchange: HttpExchange, context: RouteContext): Promise<void> {
   const { sessions, target, timeoutMs } = context;
   const timeout = exchange.timeout(timeoutMs);
   const token = exchange.parameters.get('token');
-  // The shard of a key must be final.
+  // Throws until the routing is known, because the key's shard must be final.
   knownRouting(target);
   const opening = token === null ? sessions.begin(exchange.text('key'), timeout) : sessions.resume(token, timeout);
   await opening.then(

@@ -1,9 +1,10 @@
 /**
- * Sessions of the engine for clients over HTTP: a request names token and number, and is proposed as that number of that session or not at all. So the
- * log applies it once, whichever nodes it is sent to. What is kept here saves work and remembers a reply; safety rests on none of it.
+ * Engine sessions for HTTP clients. A request names a token and a number, and is proposed under that number of that
+ * session or not at all. The log therefore applies it once, whichever nodes receive it. The cache here saves work and
+ * remembers the last reply; safety does not depend on it.
  *
- *   number ─▶ the last one here? ─▶ its reply
- *          └▶ (resume, where the session went on elsewhere) ─▶ applied already │ the next one: propose │ a gap: refused
+ *   number ─▶ the last one cached here? ─▶ its reply
+ *          └▶ resume if needed ─▶ already applied │ the next number: propose │ a gap: reject
  */
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -16,7 +17,7 @@ export type OpenSession = (options: SessionOptions) => Promise<SessionHandle>;
 export interface NumberedCommand {
   number: number;
   command: Uint8Array;
-  /** Throws where the command does not belong to the session's shard. */
+  /** Throws if the command does not belong to the session's shard. */
   checkShard(shard: number): void;
 }
 
@@ -25,7 +26,7 @@ export interface SessionState {
   lastApplied: number;
 }
 
-/** What this node has of one session. It does one thing at a time. */
+/** This node's state for one session, called a seat below. It serves one request at a time. */
 interface CachedSession {
   isBusy: boolean;
   session?: SessionHandle | undefined;
@@ -33,24 +34,30 @@ interface CachedSession {
 }
 
 const LIMITS = {
-  /** Each takes a lane, and half of those of a shard stay the program's. */
+  /** Each cached session holds a lane. Half of a shard's lanes are left to the application. */
   seats: LANES_PER_GROUP_MAX / 2,
-  /** Opened here and not closed here, too young to give way: clients that forget theirs must not fill the table that all lanes need. */
+  /**
+   * Limits sessions that were opened here, not closed here, and are too young to expire. Otherwise clients that abandon
+   * sessions would fill the session table, which all lanes need.
+   */
   unclosed: SESSIONS_MAX / 16,
   unclosedMs: SESSION_EXPIRY_MS,
 };
-/** Nodes that have the same request take its session from each other, and to the loser it looks gone: it tries again, after pauses that differ and grow. */
+/**
+ * Nodes that receive the same request take the session from each other, and the loser sees it as expired. It retries
+ * with random, growing pauses.
+ */
 const TRIES = 6;
 const PAUSE_MS = 4;
-/** A resumption that two others overtook is never answered. */
+/** A resume needs its own timeout, because one that two others have overtaken is never answered. */
 const RESUME_MS = 5000;
 
 export class HttpSessions {
   readonly #open: OpenSession;
   readonly #limits: typeof LIMITS;
-  /** By token, the one used last at the end. */
+  /** Cached sessions by token, least recently used first. */
   readonly #seats = new Map<string | symbol, CachedSession>();
-  /** When each was opened. */
+  /** The opening time of each unclosed session. */
   readonly #unclosed = new Map<string | symbol, number>();
   #isClosed = false;
 
@@ -59,7 +66,7 @@ export class HttpSessions {
     this.#limits = { ...LIMITS, ...limits };
   }
 
-  /** A new session to the shard of `key`. */
+  /** Opens a new session to the shard of `key`. */
   async begin(key: string, timeout: number): Promise<SessionState> {
     const now = performance.now();
     for (const [name, since] of this.#unclosed) if (now - since >= this.#limits.unclosedMs) this.#unclosed.delete(name);
@@ -83,18 +90,18 @@ export class HttpSessions {
     }
   }
 
-  /** Asks the log where the numbers stand. */
+  /** Resumes a session through the log and returns its last applied number. */
   async resume(token: string, timeout: number): Promise<SessionState> {
     const seat = this.#take(token);
     const { lastApplied } = await this.#work(token, seat, () => this.#attach(seat, { token, timeout }));
     return { token, lastApplied };
   }
 
-  /** Resolves also for one that is gone already. */
+  /** Closes a session. It also resolves if the session no longer exists. */
   async end(token: string, timeout: number): Promise<void> {
     const seat = this.#take(token);
     try {
-      // A handle from before may have lost the session to another node, and would end nothing.
+      // Resume first: another node may have taken the session, and closing the cached handle would then do nothing.
       await this.#work(token, seat, async () => {
         (await this.#attach(seat, { token, timeout })).close();
         this.#seats.delete(token);
@@ -113,7 +120,7 @@ export class HttpSessions {
       if (last.digest === digest) return last.reply;
       throw new SynodError('ERR_SYNOD_CONFIG', `number: ${number} was given to another command: take the next one.`);
     }
-    // One that comes late leaves the newer reply where it is.
+    // A late request must not replace the cached reply of a newer one.
     if (last !== undefined && !isBusy && number < last.number) throw appliedBefore(number);
     const seat = this.#take(token);
     const reply = this.#work(token, seat, () => this.#send(token, seat, request, timeout));
@@ -134,7 +141,7 @@ export class HttpSessions {
     });
   }
 
-  /** Frees the seat afterwards. After a failure nothing is known of the session: the next request asks the log. */
+  /** Runs `attempt` and frees the seat. A failure drops the cached session, so the next request resumes it. */
   async #work<Result>(token: string, seat: CachedSession, attempt: () => Promise<Result>): Promise<Result> {
     for (let tries = 1; ; tries++) {
       try {
@@ -148,7 +155,7 @@ export class HttpSessions {
           continue;
         }
         this.#seats.delete(token);
-        // What an earlier try sent may have come before the other node did.
+        // An earlier attempt may have been applied before the other node took the session.
         throw tries > 1 && (error as SynodError).retryable ? overtaken(error) : error;
       }
     }
@@ -161,7 +168,7 @@ export class HttpSessions {
     return seat.session;
   }
 
-  /** The seat of a session, busy from now on; the one that was idle for longest makes room. */
+  /** Returns the session's seat and marks it busy. The least recently used idle seat is evicted if necessary. */
   #take(name: string | symbol): CachedSession {
     const seat = this.#seats.get(name) ?? { isBusy: false };
     if (seat.isBusy) throw new SynodError('ERR_SYNOD_FULL', 'The session has another request under way: try again.');
@@ -179,7 +186,7 @@ export class HttpSessions {
     return seat;
   }
 
-  /** Gives the lanes back; the sessions go on at other nodes. */
+  /** Releases the lanes. The sessions can be resumed at other nodes. */
   close(): void {
     this.#isClosed = true;
     for (const seat of this.#seats.values()) letGo(seat);
@@ -200,7 +207,7 @@ const appliedBefore = (number: number): SynodError =>
     `Command ${number} was applied once, but this node does not have its reply: read the state, and go on with the next number.`,
   );
 
-/** A command was sent, and its session was taken before the reply came. */
+/** The error for a command whose session was taken by another node before the reply arrived. */
 const overtaken = (cause: unknown): SynodError =>
   new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', 'The session went on at another node: send the same request again.', {
     cause,

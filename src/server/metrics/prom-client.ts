@@ -1,4 +1,4 @@
-/** The metrics of a handle in a registry of prom-client, for programs that have one already. The package itself is not needed here. */
+/** Adds a handle's metrics to an application's prom-client registry, without depending on that package. */
 import { descriptionOf, familiesOf, LATE_METRICS, type Sample, samplesOf } from './prometheus.ts';
 
 /** The part of prom-client's `Registry` that is used. */
@@ -18,7 +18,7 @@ export const healthSamples = new WeakMap<object, () => Sample[]>();
  */
 export function registerMetrics(registry: MetricsRegistry, handle: { status(): object }): void {
   let taken: Map<string, Sample[]> | undefined;
-  // A registry asks for all its metrics in one turn: one status answers them.
+  // A registry collects all its metrics in one turn of the event loop, so one status serves them all.
   const samples = (): Map<string, Sample[]> => {
     if (taken !== undefined) return taken;
     taken = familiesOf([...samplesOf(handle.status()), ...(healthSamples.get(handle)?.() ?? [])]);

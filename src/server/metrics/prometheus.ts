@@ -1,6 +1,6 @@
 /**
- * A status as Prometheus text. Lists become metrics: what identifies an item becomes labels, numbers become values, words become
- * a label of a constant 1, so that whatever a status learns to tell is a metric at once.
+ * Renders a status as Prometheus text. An item's identifying fields become labels, its numbers become values, and its
+ * strings become labels on a constant 1. A new status field is therefore a metric automatically.
  *
  *   shards: [{ shard: 2, leader: 1, replicas: [{ replica: 0, role: 'follower', commands: 7 }] }]
  *   ──▶ synod_shard_leader{shard="2"} 1
@@ -11,7 +11,7 @@ import type { StageHistogram } from '../../base/histogram.ts';
 
 export interface Sample {
   name: string;
-  /** Of the series of a histogram, behind its name. */
+  /** The suffix of a histogram's series, such as `_bucket`. */
   suffix?: string;
   labels: Labels;
   value: number;
@@ -19,9 +19,9 @@ export interface Sample {
 
 type Labels = Readonly<Record<string, string | number>>;
 
-/** Fields that name an item. */
+/** The fields that identify an item. */
 const IDENTITY = ['shard', 'replica', 'worker', 'node', 'stage'];
-/** Names of an item of a list, where dropping the s gives none. */
+/** The item name of each list. For other lists, a final "s" is dropped. */
 const SINGULAR: Readonly<Record<string, string>> = {
   replicas: 'replica',
   shards: 'shard',
@@ -35,7 +35,7 @@ interface Description {
   help: string;
 }
 
-/** What is told about a metric, by the name of its item and field. What is missing here is a gauge without words. */
+/** The type and help text of each metric, by item and field. An unlisted metric is a gauge without help text. */
 export const DESCRIPTIONS: Readonly<Record<string, Description>> = {
   'shard.leader': { type: 'gauge', help: 'replica or node that leads; -1 or 0 = none known' },
   'shard.preferred': { type: 'gauge', help: 'replica or node that should lead' },
@@ -146,7 +146,7 @@ function snapshotDescriptions(kind: string): Record<string, Description> {
   ]);
 }
 
-/** Every number, truth and word of a status. */
+/** Returns a sample for every number, boolean and string of a status. */
 export function samplesOf(status: object): Sample[] {
   const samples: Sample[] = [];
   collect(status, 'status', {}, samples);
@@ -201,7 +201,10 @@ function sampleFields(fields: [string, unknown][], kind: string, labels: Labels,
   }
 }
 
-/** Prometheus counts time in seconds; the names in milliseconds and microseconds stay for those who know them. */
+/**
+ * Adds a sample in seconds, as is conventional in Prometheus. The metrics in milliseconds and microseconds remain for
+ * compatibility.
+ */
 function inSeconds(kind: string, field: string, labels: Labels, value: number | boolean): Sample[] {
   const [unit] = /(?:Ms|Us)$/.exec(field) ?? [];
   if (unit === undefined || Number(value) < 0) return [];
@@ -209,7 +212,7 @@ function inSeconds(kind: string, field: string, labels: Labels, value: number | 
   return [{ name, labels, value: Number(value) / (unit === 'Ms' ? 1e3 : 1e6) }];
 }
 
-/** The item's own number; `leader` of a shard is none, though a number too. */
+/** True if the field identifies the item itself. A shard's `leader`, for example, is a value. */
 function isIdentity(kind: string, field: string): boolean {
   if (kind === 'member') return field === 'id';
   return IDENTITY.includes(field) && (kind === field || (kind === 'worker' && field === 'replica') || kind === 'link');
@@ -219,13 +222,13 @@ function isObject(value: unknown): value is object {
   return typeof value === 'object' && value !== null;
 }
 
-/** Name of the metric of a field. */
+/** Returns the metric name of a field. */
 export function nameOf(kind: string, field: string): string {
   const isCounter = DESCRIPTIONS[`${kind}.${field}`]?.type === 'counter';
   return `synod_${snakeCase(kind)}_${snakeCase(field)}${isCounter ? '_total' : ''}`;
 }
 
-/** Samples by their names. */
+/** Groups samples by metric name. */
 export function familiesOf(samples: readonly Sample[]): Map<string, Sample[]> {
   const byName = new Map<string, Sample[]>();
   for (const sample of samples) {
@@ -236,7 +239,7 @@ export function familiesOf(samples: readonly Sample[]): Map<string, Sample[]> {
   return byName;
 }
 
-/** Samples in the text format of Prometheus, those of one name together. */
+/** Renders samples in the Prometheus text format, grouped by name. */
 export function renderMetrics(samples: readonly Sample[]): string {
   const lines: string[] = [];
   for (const [name, family] of familiesOf(samples)) {
@@ -249,7 +252,7 @@ export function renderMetrics(samples: readonly Sample[]): string {
   return lines.length === 0 ? '' : `${lines.join('\n')}\n`;
 }
 
-/** Type and meaning of a metric by its whole name; of one that nobody described, what the name says. */
+/** Returns a metric's type and help text. The type of an unlisted metric is inferred from its name. */
 export function descriptionOf(name: string): Description {
   return DESCRIBED.get(name) ?? { type: name.endsWith('_total') ? 'counter' : 'gauge', help: '' };
 }
@@ -263,7 +266,7 @@ const DESCRIBED = new Map<string, Description>([
     const words = help.replace(/, milliseconds$|milliseconds /, '').replace(/; -1 = .*/, '');
     return [own, [nameOf(kind, field.replace(/..$/, 'Seconds')), { type, help: `${words}, in seconds` }]];
   }),
-  // Names that every process has.
+  // The standard process metrics.
   ['process_resident_memory_bytes', { type: 'gauge', help: 'resident memory of this process' }],
   ['process_cpu_seconds_total', { type: 'counter', help: 'processor time of this process, in seconds' }],
 ]);

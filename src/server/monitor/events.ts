@@ -1,4 +1,7 @@
-/** What happened between two looks at a cluster, in words. Alike events are one: '21 shards have a new leader'. */
+/**
+ * Describes the changes between two observations of a cluster. Similar events are merged: '21 shards have a new
+ * leader'.
+ */
 import type { HappenedEvent, MemberOverview } from './overview.ts';
 
 export interface Seen {
@@ -35,7 +38,7 @@ function memberChanges(before: MemberOverview | undefined, now: MemberOverview):
   return words;
 }
 
-/** Links between members that are up; each once, whichever end tells it. */
+/** Describes changed links between members that are up. Each link appears once, whichever end reports it. */
 function linkChanges(before: readonly MemberOverview[], now: readonly MemberOverview[]): Words[] {
   const isCut = (nodes: readonly MemberOverview[], one: number, other: number): boolean =>
     nodes[one]?.unlinked.includes(other) === true || nodes[other]?.unlinked.includes(one) === true;

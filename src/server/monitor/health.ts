@@ -1,18 +1,18 @@
 /**
- * The one sentence about a cluster: does it serve, without whom, and may another fail? The dashboard, `synod top`, `synod status` and
- * whoever writes alerts read it here, so that all of them say the same.
+ * Summarizes a cluster's health in one sentence: whether it serves, which members are missing, and how many more may
+ * fail. The dashboard, `synod top`, `synod status` and the alerts all use this assessment, so they agree.
  */
 import type { LogState, MemberOverview, Problem, Verdict } from './overview.ts';
 
 export interface HealthInput {
   kind: 'node' | 'replica';
   nodes: readonly MemberOverview[];
-  /** Shards without a leader, of how many. */
+  /** The number of shards without a leader. */
   leaderless: number;
   shards: number;
-  /** True until every shard had a leader once. */
+  /** True until every shard has had a leader. */
   isStarting: boolean;
-  /** Now: milliseconds since 1970. */
+  /** The current time in milliseconds since 1970. */
   at: number;
 }
 
@@ -53,7 +53,10 @@ export function assessHealth(cluster: HealthInput): Verdict {
   return say('ok', title, `Every shard has a leader, every ${kind} is up. ${spare}`);
 }
 
-/** What is wrong while all are up and every shard has a leader, the worst first; a half of the title, and a sentence. */
+/**
+ * Returns the worst problem of a cluster whose members are all up and whose shards all have leaders, as the end of the
+ * title and a sentence.
+ */
 function troubleOf(nodes: readonly MemberOverview[], at: number): [string, string] | undefined {
   const led = 'Every shard has a leader.';
   const sick = nodes.find(({ log }) => log !== 'sound');
@@ -77,7 +80,7 @@ const LOG_WORDS: Readonly<Record<LogState, string>> = {
   failed: 'a failed disk',
 };
 
-/** A member that can help to make a majority for a write. */
+/** True if the member can count toward a majority for a write. */
 function isVoting({ state, log, votes, isNonVoting }: MemberOverview): boolean {
   return isNonVoting !== true && state === 'up' && votes && log !== 'full' && log !== 'failed';
 }
@@ -96,11 +99,11 @@ function spareSentence(kind: string, spare: number, nodes: readonly MemberOvervi
   if (spare === 0) return `No other ${voter} may fail now.`;
   const bridges = bridgesOf(nodes);
   if (bridges.length > 0) return `Commands wait if ${bridges.join(' or ')} fails.`;
-  // Where links are missing, which two may fail depends on which two.
+  // If links are missing, not every pair of failures is survivable, so only one is promised.
   return spare === 1 || apartOf(nodes).length > 0 ? `Any one ${voter} may fail.` : `Any ${spare} ${voter}s may fail.`;
 }
 
-/** Members that hold the others together: without one of them nobody has links to a majority. */
+/** Returns the members without which no member would have links to a majority. */
 function bridgesOf(nodes: readonly MemberOverview[]): string[] {
   const needed = majorityOf(nodes);
   const voting = nodes.filter(isVoting);
@@ -136,7 +139,7 @@ function problemsOf(member: MemberOverview): Problem[] {
   return advice === undefined ? [] : [{ ...advice, since, what: `${name}: disk ${log}`, where }];
 }
 
-/** Members that are up, and that this one cannot reach. */
+/** Returns the members that are up but unreachable from this one. */
 function partnersOf({ state, unlinked }: MemberOverview, nodes: readonly MemberOverview[]): MemberOverview[] {
   return unlinked.flatMap((other) => (state === 'up' && nodes[other]?.state === 'up' ? [nodes[other]] : []));
 }
@@ -144,7 +147,7 @@ function partnersOf({ state, unlinked }: MemberOverview, nodes: readonly MemberO
 const DAY_MS = 86_400_000;
 const ENDING_DAYS = 14;
 
-/** A certificate that ends soon. */
+/** Reports a certificate that expires soon. */
 function endingOf(node: MemberOverview, at: number): Problem[] {
   const { name, certificateEnd: end } = node;
   if (end === null || end - at > ENDING_DAYS * DAY_MS) return [];
@@ -161,7 +164,7 @@ function endingOf(node: MemberOverview, at: number): Problem[] {
   ];
 }
 
-/** Each broken link once. */
+/** Reports each broken link once. */
 function apartOf(nodes: readonly MemberOverview[]): Problem[] {
   return nodes.flatMap((node, index) =>
     partnersOf(node, nodes).flatMap((other): Problem[] => {

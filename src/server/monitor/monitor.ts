@@ -1,15 +1,15 @@
 /**
- * Looks at a cluster or node once a second, remembers a quarter of an hour, and tells whoever listens.
+ * Turns observations of a cluster or node into overviews, keeps 15 minutes of history, and notifies listeners.
  *
- *   source.observe() ─▶ rates, events, verdict ─▶ Overview ─▶ listeners
+ *   source.observe() ─▶ rates, events, health ─▶ Overview ─▶ listeners
  *
- * It has no timer of its own: whoever owns it calls `look`.
+ * It has no timer: its owner calls `look`, normally once a second.
  */
 import { changesBetween } from './events.ts';
 import { assessHealth } from './health.ts';
 import type { HappenedEvent, MemberOverview, Overview, PastOverview } from './overview.ts';
 
-/** What is to be seen at one moment. Counters grow; the monitor makes rates of them. */
+/** The state at one moment. The monitor derives rates from its cumulative counters. */
 export interface Observation {
   nodes: (Omit<MemberOverview, 'since' | 'logRate'> & { logBytes: number })[];
   /** As in Overview. */
@@ -17,7 +17,7 @@ export interface Observation {
   /** Commands applied since the start, over all shards. */
   commands: number;
   inFlight: number;
-  /** Of the last second, or null. */
+  /** Call latencies of the last second in milliseconds; null if no call was timed. */
   p50: number | null;
   p99: number | null;
   stages: [number, number][] | null;
@@ -31,7 +31,7 @@ export interface MonitorSource {
   readonly kind: 'node' | 'replica';
   readonly self: number;
   readonly canBreak: boolean;
-  /** When it started, milliseconds since 1970; with the first look where nothing is said. */
+  /** The start time in milliseconds since 1970. The default is the time of the first observation. */
   readonly startedAt?: number;
   observe(): Observation;
 }
@@ -40,7 +40,7 @@ export const PAST_SECONDS = 900;
 const EVENTS_KEPT = 64;
 const EVENTS_TOLD = 8;
 const SECOND_MS = 1000;
-/** Who has no leaders after so long does not start, but fails to. */
+/** A cluster that still lacks leaders after this time is reported as failing rather than starting. */
 const START_MS_MAX = 60_000;
 
 type Listener = (overview: Overview) => void;
@@ -63,12 +63,12 @@ export class Monitor {
     return this.#past;
   }
 
-  /** The last look; undefined before the first. */
+  /** The most recent overview; undefined before the first. */
   get overview(): Overview | undefined {
     return this.#seen?.overview;
   }
 
-  /** Returns the function that ends it. */
+  /** Adds a listener, and returns a function that removes it. */
   listen(listener: Listener): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -117,12 +117,12 @@ export class Monitor {
     this.#events.splice(0, Math.max(0, this.#events.length - EVENTS_KEPT));
   }
 
-  /** One value per second of the clock; a second with several looks keeps its worst, so that a short dip is seen. */
+  /** Stores one value per second. The worst of several observations is kept, so that a short dip stays visible. */
   #remember({ at, rate, p99 }: Pick<Overview, 'at' | 'rate' | 'p99'>): void {
     const past = this.#past;
     const second = Math.floor(at / SECOND_MS) * SECOND_MS;
     const isAway = Math.abs(second - past.from) > 2 * PAST_SECONDS * SECOND_MS || second < past.from;
-    // Where the clock was set, what is remembered has no place on its new scale.
+    // If the clock has jumped, the history no longer fits the time axis.
     if (isAway) Object.assign(past, { from: second, rate: [], p99: [] });
     const index = (second - past.from) / SECOND_MS;
     while (past.rate.length <= index) {
@@ -138,7 +138,7 @@ export class Monitor {
   }
 }
 
-/** A member's time begins anew with its state, its log's, or a link's. */
+/** Returns when the member's state, WAL state or links last changed. */
 function sinceOf(
   before: MemberOverview | undefined,
   now: Pick<MemberOverview, 'state' | 'log' | 'unlinked'>,
@@ -154,10 +154,10 @@ function countOf(text: string, letter: string): number {
   return count;
 }
 
-/** A monitor as a handle knows it; it ends with the handle. */
+/** A handle's view of its monitor, which closes with the handle. */
 export interface MonitorHandle {
   readonly url: string;
-  /** The last look. */
+  /** The most recent overview. */
   readonly overview: Overview | undefined;
   close(withinMs: number): Promise<void>;
 }

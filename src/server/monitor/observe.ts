@@ -1,4 +1,4 @@
-/** Makes of `status()` what the monitor looks at: one row per replica of a cluster, or per node. */
+/** Converts `status()` into the monitor's observation, with one row per replica or node. */
 
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
@@ -7,13 +7,13 @@ import type { Observation } from './monitor.ts';
 import type { LogState, Overview } from './overview.ts';
 
 export type Member = Observation['nodes'][number];
-/** What status does not have: latencies of callers, disks, what the demo counts. */
+/** The figures that `status()` lacks: call latencies, free disk space and the demo's count of lost commands. */
 export type Extras = Pick<Observation, 'inFlight' | 'p50' | 'p99' | 'lost'> & { free: number | null };
 
 const LOG_STATES: readonly LogState[] = ['sound', 'slow', 'full', 'failed'];
 const BASE_36 = 36;
 
-/** `unlinkedOf`: replicas that a drill cut off from this one. */
+/** `unlinkedOf` returns the replicas that fault injection has disconnected from the given one. */
 export function observeCluster(
   status: ClusterStatus,
   extras: Extras,
@@ -46,15 +46,17 @@ export function observeCluster(
   };
 }
 
-/** What a node told of itself: its row, and ids of the nodes that it has no link to. */
+/** A peer's report: its row, and the ids of the nodes to which it has no link. */
 export interface PeerStatus {
   member: Partial<Member>;
   unlinked: readonly number[];
 }
 
 /**
- * A node's own part, and what the others told of theirs. `told`: by place in `ids`; undefined where nothing was heard lately. `isSeen`: others reach a node that
- * this one does not.
+ * Combines a node's own status with its peers' reports.
+ *
+ * @param told The reports in the order of `ids`; undefined for a peer without a recent one.
+ * @param isSeen True for a node that this one cannot reach but others can.
  */
 export function observeNode(
   status: NodeStatus,
@@ -95,7 +97,7 @@ export function unlinkedIds({ links }: Pick<NodeStatus, 'links'>): number[] {
   return links.filter(({ state }) => state !== 'up').map(({ node }) => node);
 }
 
-/** Of a node that has told nothing lately. */
+/** The row of a node without a recent report. */
 const SILENT: Member = {
   name: '',
   address: '',
@@ -135,13 +137,16 @@ export function describeMember(workers: readonly WorkerStatus[], parts: readonly
   };
 }
 
-/** A worker that starts does not know its device yet. */
+/** Ignores starting workers, which do not know their device yet. */
 function deviceOf(workers: readonly WorkerStatus[]): { device: string; durable: boolean } {
   const known = workers.filter(({ device }) => device !== 'unknown');
   return { device: known[0]?.device ?? 'unknown', durable: known.every(({ durable }) => durable) };
 }
 
-/** Over the workers that lead: the mean of their medians, and the worst p99. A node of an older version tells none. */
+/**
+ * Combines the leading workers' stage latencies as the mean of the medians and the worst p99. Older versions report
+ * none.
+ */
 function stagesOf(leading: readonly Partial<WorkerStatus>[]): Overview['stages'] {
   const timed = leading.flatMap(({ stages = [] }) => (stages.length > 0 ? [stages] : []));
   const [first] = timed;
@@ -157,7 +162,7 @@ function lettersOf(leaders: readonly number[]): string {
   return leaders.map((leader) => (leader < 0 ? '-' : leader.toString(BASE_36))).join('');
 }
 
-/** What another process tells by its status alone, as `synod status` and `synod top` get it. */
+/** Builds an observation from another process's status alone, for `synod status` and `synod top`. */
 export function observeStatus(status: ClusterStatus | NodeStatus): Observation {
   const unknown = { inFlight: 0, p50: null, p99: null, lost: null, free: null };
   if (!('id' in status)) return observeCluster(status, unknown);
@@ -166,13 +171,16 @@ export function observeStatus(status: ClusterStatus | NodeStatus): Observation {
   return observeNode(status, ids, [], { address: `${host}:${port}` }, unknown);
 }
 
-/** What a monitor told, for another monitor that goes on from there. */
+/** Converts another monitor's overview into an observation. */
 export function observeOverview(overview: Overview): Observation {
   const { acknowledged, nodes, ...rest } = overview;
   return { ...rest, commands: acknowledged, nodes: nodes.map((node) => ({ ...node, logBytes: 0 })) };
 }
 
-/** When a certificate ends, in milliseconds since 1970; null where there is no file, or none that says it. Read anew each time: files are replaced in place. */
+/**
+ * Returns a certificate's expiry in milliseconds since 1970, or null if the file is missing or invalid. The file is
+ * read on every call, because renewals replace it in place.
+ */
 export function certificateEndOf(path: string | undefined): number | null {
   if (path === undefined) return null;
   try {

@@ -1,45 +1,45 @@
 /**
- * What one look at a cluster tells a person: the shape that the dashboard, `synod top` and `synod status` share.
+ * The summary of a cluster that the dashboard, `synod top` and `synod status` share.
  *
  *   status() ─▶ observation ─▶ Monitor ─▶ Overview ─▶ page, terminal
  *
- * Times are milliseconds since 1970; latencies are milliseconds, null where there were no commands.
+ * Times are in milliseconds since 1970. Latencies are in milliseconds, and null if there were no commands.
  */
 
 export type Level = 'ok' | 'wait' | 'warn' | 'bad';
 export type MemberState = 'up' | 'down' | 'starting';
 export type LogState = 'sound' | 'full' | 'slow' | 'failed';
 
-/** A node, or a replica of a cluster in one process. */
+/** A node, or a replica of an in-process cluster. */
 export interface MemberOverview {
   name: string;
-  /** Where the others reach it; '' for a replica. */
+  /** The member's peer address; '' for a replica. */
   address: string;
-  /** Its own page; null where it has none. */
+  /** The URL of the member's dashboard, or null if it has none. */
   url: string | null;
   state: MemberState;
   since: number;
   log: LogState;
-  /** False where it may have forgotten votes and learns first. */
+  /** False while the member is rejoining after it may have lost votes. */
   votes: boolean;
   /** True for a standby or a learner. It counts in no quorum figure. */
   isNonVoting?: boolean;
   flushMs: number | null;
-  /** Slots that it has not applied yet, over all shards; null where it did not say. */
+  /** The slots that the member has not applied yet, over all shards; null if unknown. */
   behind: number | null;
-  /** Members without a link to it, by their place in `nodes`. */
+  /** The indices in `nodes` of the members to which it has no link. */
   unlinked: number[];
-  /** Free bytes of its disk; null where it did not say. */
+  /** The free bytes on its disk; null if unknown. */
   free: number | null;
-  /** Log bytes per second, and log that is kept. */
+  /** The WAL bytes written per second, and the WAL bytes retained. */
   logRate: number;
   kept: number;
-  /** When its certificate ends; null where it has none, or did not say. */
+  /** When its certificate expires; null if it has none or the time is unknown. */
   certificateEnd: number | null;
-  /** False where it has told nothing of itself lately: then its figures say nothing. */
+  /** False if the member has sent no recent report, in which case its figures are placeholders. */
   isHeard: boolean;
   restarts: number;
-  /** Since its newest snapshot; null where there is none. */
+  /** The greatest age among its shards' newest snapshots; null if there is no snapshot. */
   snapshotAgeMs: number | null;
 }
 
@@ -48,7 +48,7 @@ export interface Problem {
   since: number;
   what: string;
   why: string;
-  /** Where the command is to be run. */
+  /** Where to run the command. */
   where: string;
   command: string;
 }
@@ -59,18 +59,18 @@ export interface HappenedEvent {
   level: Level;
 }
 
-/** What the page of a demo may break, and mend; members by their place in `nodes`. */
+/** An action of the demo's page, which injects or repairs a fault. Members are given by their index in `nodes`. */
 export type Order =
   | { kind: 'kill'; node: number }
   | { kind: 'transfer'; shard: number; node: number }
   | { kind: 'cut' | 'join'; node: number; other: number };
 
-/** One true sentence, and what supports it. */
+/** The health summary and the figures behind it. */
 export interface Verdict {
   level: Level;
   title: string;
   text: string;
-  /** Members that vote now, and how many must. */
+  /** The number of members that can vote now, and the size of a majority. */
   voting: number;
   needed: number;
   problems: Problem[];
@@ -78,13 +78,13 @@ export interface Verdict {
 
 export interface Overview extends Verdict {
   at: number;
-  /** Since when the title holds. */
+  /** When the title last changed. */
   since: number;
   cluster: string;
   kind: 'node' | 'replica';
-  /** Place in `nodes` of the node that tells this. */
+  /** The index in `nodes` of the reporting node. */
   self: number;
-  /** True where the page may order faults: in the demo alone. */
+  /** True if the page may inject faults, which only the demo allows. */
   canBreak: boolean;
   device: string;
   durable: boolean;
@@ -93,18 +93,18 @@ export interface Overview extends Verdict {
   p50: number | null;
   p99: number | null;
   acknowledged: number;
-  /** Commands lost, where somebody counts them: the demo does. */
+  /** The number of lost commands. Only the demo counts them; otherwise it is null. */
   lost: number | null;
-  /** Median and p99 of each stage of a command's way, or null. */
+  /** The median and p99 latency of each stage of a command, or null if none was timed. */
   stages: [number, number][] | null;
-  /** A character per shard: place in `nodes` of its leader in base 36, '-' = none. */
+  /** One character per shard: its leader's index in `nodes` in base 36, or '-' if it has no leader. */
   leaders: string;
   nodes: MemberOverview[];
-  /** The last ones, oldest first. */
+  /** The most recent events, oldest first. */
   events: HappenedEvent[];
 }
 
-/** The last minutes, a value per second; null where nothing was measured. */
+/** Recent history with one value per second; null if nothing was measured in that second. */
 export interface PastOverview {
   from: number;
   rate: (number | null)[];

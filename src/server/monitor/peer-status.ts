@@ -1,20 +1,21 @@
 /**
- * What nodes tell each other of themselves, so that the dashboard of one shows all of them. Nobody tells anything before somebody asks: a node with a
- * monitor does, once a second.
+ * Exchanges status reports between nodes, so that one node's dashboard shows all of them. Reports are sent only on
+ * request, and a node with a monitor requests them once a second.
  *
- *   monitor here ── ask ──▶ each other node ── its row ──▶ here
+ *   local monitor ── request ──▶ each other node ── its row ──▶ local monitor
  *
- * JSON, because it is little and seldom. What comes from another node is taken field by field: an older or newer one may say less or more.
+ * The messages are small and rare, so they are JSON. Reports are read field by field, because another version may send
+ * more or fewer fields.
  */
 import type { NodeStatus } from '../../api/status.ts';
 import { describeMember, type Member, type PeerStatus, unlinkedIds } from './observe.ts';
 import type { LogState, MemberState } from './overview.ts';
 
-/** Who was not heard for so long has told nothing. */
+/** A report older than this is ignored. */
 const HEARD_MS_MAX = 3500;
-/** After so long everybody has noticed that a node is gone: who still has a link to it really reaches it. */
+/** By this time every member has noticed a dead node, so a link that is still reported is real. */
 const NOTICED_MS = 2500;
-/** One answer serves all who ask within this time. */
+/** A response is reused for all requests within this time. */
 const FRESH_MS = 500;
 const PORT_MAX = 65_535;
 
@@ -25,16 +26,16 @@ interface Slots {
 }
 
 export interface MemberNewsPorts {
-  /** Number of members, and the place of this node. */
+  /** The number of members, and this node's member index. */
   members: number;
   self: number;
   status(): NodeStatus;
   free(): number | null;
-  /** Milliseconds since 1970. */
+  /** Returns the certificate's expiry in milliseconds since 1970. */
   certificateEnd(): number | null;
-  /** Port of the monitor that others reach; 0 = there is none. */
+  /** Returns the monitor's port if other nodes can reach it, and otherwise 0. */
   monitorPort(): number;
-  /** Address of a member's page. */
+  /** Returns the URL of a member's dashboard. */
   urlOf(member: number, port: number): string;
   send(member: number, bytes: Uint8Array): void;
   /** Monotonic milliseconds. */
@@ -43,7 +44,7 @@ export interface MemberNewsPorts {
 
 interface Heard extends PeerStatus {
   atMs: number;
-  /** How far it is before this node. */
+  /** The number of slots by which the peer is ahead of this node. */
   ahead: number;
 }
 
@@ -51,7 +52,7 @@ export class PeerStatusExchange {
   readonly #ports: MemberNewsPorts;
   readonly #heard: (Heard | undefined)[] = [];
   #asked: Slots = { chosen: 0, applied: 0 };
-  /** Since when this node has no link to another, by id. */
+  /** When this node lost its link to each other node, by id. */
   readonly #apartMs = new Map<number, number>();
   #answer: { atMs: number; bytes: Uint8Array } | undefined;
 
@@ -59,7 +60,7 @@ export class PeerStatusExchange {
     this.#ports = ports;
   }
 
-  /** Asks all others; what they answer is compared with this node's own state of now. */
+  /** Requests a report from every other node. The responses are compared with this node's state at this moment. */
   ask(own: Pick<NodeStatus, 'shards' | 'links'>): void {
     this.#asked = slotsOf(own);
     const apart = unlinkedIds(own);
@@ -70,7 +71,7 @@ export class PeerStatusExchange {
       if (member !== this.#ports.self) this.#ports.send(member, question);
   }
 
-  /** What a member says: a question, or its row. */
+  /** Handles a member's request or report. */
   take(member: number, bytes: Uint8Array): void {
     const said = decode(bytes);
     if (said['ask'] === true) {
@@ -88,17 +89,17 @@ export class PeerStatusExchange {
     };
   }
 
-  /** By member; undefined where nothing was heard lately. */
+  /** Returns the recent report of each member, by member index. */
   told(): (Heard | undefined)[] {
     return Array.from({ length: this.#ports.members }, (_, member) => this.#lately(member));
   }
 
-  /** Slots that others know to be chosen, and this node has not applied. */
+  /** The slots that other nodes know to be chosen and this node has not applied. */
   get behind(): number {
     return Math.max(0, ...this.told().map((heard) => heard?.ahead ?? 0));
   }
 
-  /** True where others reach a node that this one does not. */
+  /** True if other nodes reach a node that this one cannot. */
   isSeen(id: number): boolean {
     const apartMs = this.#apartMs.get(id) ?? Number.POSITIVE_INFINITY;
     return this.told().some(
@@ -131,7 +132,7 @@ export class PeerStatusExchange {
   }
 }
 
-/** How far a node is, over all its shards. */
+/** Returns a node's progress, summed over its shards. */
 function slotsOf({ shards }: Pick<NodeStatus, 'shards'>): Slots {
   const slots = { chosen: 0, applied: 0 };
   for (const { commitWatermark, appliedWatermark } of shards) {
@@ -173,7 +174,7 @@ function rowOf(said: Record<string, unknown>): Partial<Member> {
   };
 }
 
-/** 0 for what is none. */
+/** Returns 0 for anything but a finite, non-negative number. */
 function numberOf(value: unknown): number {
   return typeof value === 'number' && Number.isFinite(value) && value >= 0 ? value : 0;
 }

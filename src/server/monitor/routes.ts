@@ -1,6 +1,6 @@
 /**
- * What the monitor's address answers: the dashboard, its news, and what probes and scrapers read. Nothing of it changes state, but for the
- * orders that the demo's page gives.
+ * The routes of the monitor's address: the dashboard, its event stream, probes and metrics. They are read-only, except
+ * for the demo's fault injection.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -61,14 +61,14 @@ function parse(text: string): Record<string, unknown> {
   }
 }
 
-/** A file of the dashboard's page, read once when the first browser asks. */
+/** A dashboard file, cached on its first request. */
 interface PageFile {
   type: string;
   content: Uint8Array;
 }
 
 const SCRIPTS = ['app', 'dom', 'format', 'nodes', 'plots', 'scale', 'source', 'stages', 'state'];
-/** What needs no compiler stays among the sources. */
+/** Scripts are served from the build output, and files that need no compilation from the sources. */
 const COMPILED = 'dist/src/server/dashboard/';
 const SOURCES = 'src/server/dashboard/';
 

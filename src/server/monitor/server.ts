@@ -1,8 +1,8 @@
 /**
- * The monitor's own address: the dashboard and its news, probes and metrics. Probes and scrapers need no client certificate there, because
- * nothing that it answers changes state.
+ * The monitor's HTTP server: the dashboard, its event stream, probes and metrics. It is read-only, so probes and
+ * scrapers need no client certificate.
  *
- *   timer, events of the engine ─▶ Monitor ─▶ EventStreams ─▶ browsers
+ *   timer, engine events ─▶ Monitor ─▶ EventStreams ─▶ browsers
  */
 import { statfs } from 'node:fs/promises';
 import type { Address } from '../../config/index.ts';
@@ -18,21 +18,21 @@ export interface MonitorServerOptions {
   source: MonitorSource;
   target: ClientTarget;
   listen: Address;
-  /** Carries out what the demo's page orders. */
+  /** Executes an action of the demo's page. */
   obey?: ((order: Order) => void) | undefined;
-  /** Prometheus text beside the target's; what this address counts itself where nothing is said. */
+  /** Returns Prometheus text to add to the target's. The default is this server's own request counters. */
   ownMetrics?: (() => string) | undefined;
 }
 
 const LOOK_MS = 1000;
-/** Changes are told at once, but not more often. */
+/** The delay before a change is reported, which merges bursts of changes. */
 const HURRY_MS = 250;
 const DISK_MS = 10_000;
 const TIMEOUT_MS = 5000;
 
 export class MonitorServer {
   readonly monitor: Monitor;
-  /** Also when it is closed: others may still ask. */
+  /** The server's URL, which remains readable after closing. */
   readonly url: string;
   readonly #streams: EventStreams;
   readonly #endpoint: HttpServer;
@@ -63,14 +63,14 @@ export class MonitorServer {
     this.#timer = setInterval(() => monitor.look(Date.now()), LOOK_MS).unref();
   }
 
-  /** For whoever asks: not older than what watchers see. */
+  /** An overview that is at most HURRY_MS old. */
   get overview(): Overview | undefined {
     const { overview } = this.monitor;
     const now = Date.now();
     return overview !== undefined && Math.abs(now - overview.at) < HURRY_MS ? overview : this.monitor.look(now);
   }
 
-  /** Something changed: whoever watches sees it at once. */
+  /** Schedules an early update after a change. */
   hurry(): void {
     this.#hurried ??= setTimeout(() => {
       this.#hurried = undefined;
@@ -86,7 +86,10 @@ export class MonitorServer {
   }
 }
 
-/** Free bytes of a directory's disk, asked for now and then; null until the first answer, and where there is no directory. */
+/**
+ * Returns a getter for the free bytes of a directory's disk, which refreshes them in the background. It returns null
+ * until the first result, and if there is no directory.
+ */
 export function watchFreeSpace(directory: string | undefined): () => number | null {
   let free: number | null = null;
   let askedAt = Number.NEGATIVE_INFINITY;
@@ -110,11 +113,11 @@ export function watchFreeSpace(directory: string | undefined): () => number | nu
 const LEVELS: readonly Level[] = ['ok', 'wait', 'warn', 'bad'];
 const MS_PER_S = 1000;
 
-/** What the monitor judges as Prometheus samples, so that alerts say the same as the dashboard. */
+/** Converts an overview into Prometheus samples, so that alerts agree with the dashboard. */
 export function overviewSamples(overview: Overview): Sample[] {
   const { level, voting, needed, inFlight, p50, p99, nodes, self, kind } = overview;
   const inSeconds = (ms: number | null | undefined): number | null => (typeof ms === 'number' ? ms / MS_PER_S : null);
-  // Replicas of one process share its disk, and none of them lags for its own reasons.
+  // An in-process cluster has no per-node figures, because its replicas share one process and disk.
   const own = kind === 'node' ? nodes[self] : undefined;
   const figures: [string, string, number | null | undefined][] = [
     ['cluster', 'level', LEVELS.indexOf(level)],

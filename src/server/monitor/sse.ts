@@ -1,6 +1,6 @@
 /**
- * Server-sent events for those who watch a monitor: first the past, then each look. A reader that does not keep up is cut off, so that
- * nothing piles up; browsers come back by themselves.
+ * Streams a monitor's history and then each overview as server-sent events. A slow reader is disconnected so that no
+ * backlog builds up; browsers reconnect automatically.
  */
 import type { Monitor } from './monitor.ts';
 import type { Overview } from './overview.ts';
@@ -30,7 +30,7 @@ export class EventStreams {
     return this.#sinks.size;
   }
 
-  /** True while there is no room for another reader. */
+  /** True if the maximum number of readers is connected. */
   get isFull(): boolean {
     return this.#sinks.size >= STREAMS_MAX;
   }

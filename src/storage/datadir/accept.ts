@@ -1,4 +1,4 @@
-/** Takes a directory as it is: its member votes again without learning from the others what it may lack (T16). */
+/** Accepts a directory as it is: its member votes again without first learning what it may lack (T16). */
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { ExcludedMembers } from './excluded-members.ts';
@@ -12,13 +12,16 @@ import { acceptStamp, hasStamp } from './stamp-file.ts';
 export interface Accepted {
   home: string;
   wasInDoubt: boolean;
-  /** Another member knows more: the next election needs all of them. */
+  /** True if another member knows more, so that the next election needs all members. */
   needsAll: boolean;
-  /** When the member last wrote its stamp; 0 = not known. */
+  /** When the member last wrote its stamp, or 0 if unknown. */
   madeMs: number;
 }
 
-/** Of a node, or of every replica of a cluster. Throws ERR_SYNOD_DIRECTORY_MISMATCH, ERR_SYNOD_DIRECTORY_LOCKED. */
+/**
+ * Accepts a node's directory, or every replica of an in-process cluster. Throws ERR_SYNOD_DIRECTORY_MISMATCH or
+ * ERR_SYNOD_DIRECTORY_LOCKED.
+ */
 export function acceptDirectory(path: string): Accepted[] {
   const directory = resolve(path);
   const homes = homesIn(directory);
@@ -39,7 +42,7 @@ export function acceptDirectory(path: string): Accepted[] {
   }
 }
 
-/** The replicas of a cluster in one process have no `node.json`, and none of them is ever absent. */
+/** The replicas of an in-process cluster have no `node.json`, and none of them is ever absent. */
 function awaitPeers(home: string, hasForgotten: boolean): void {
   const path = join(home, 'node.json');
   if (!existsSync(path)) return;

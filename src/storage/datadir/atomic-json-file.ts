@@ -1,13 +1,13 @@
 /**
- * One small JSON file that this process alone writes. At once, where somebody waits for it; or behind, so that no flush holds up the thread of an
- * application: beside, flushed, and renamed only if nothing newer was written meanwhile.
+ * A small JSON file that only this process writes. `write` is synchronous. `writeBehind` keeps the fsync off the
+ * application thread, and replaces the file only if nothing newer was written in the meantime.
  */
 import { open, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { DIRECTORY_FLUSH_FLAGS, renameOver } from '../../platform/os.ts';
 import { writeDurably } from './files.ts';
 
-/** Gets the descriptor of the new file. */
+/** Produces the content from the descriptor of the new file. */
 type ContentOf<T> = (file: number) => T;
 
 export class AtomicJsonFile<T extends object> {
@@ -23,7 +23,10 @@ export class AtomicJsonFile<T extends object> {
     writeDurably(dirname(this.#path), this.#path, content);
   }
 
-  /** Resolves to true once it is durable; `onNamed` hears when it stands there. `isOurs`: the directory is still this process's. */
+  /**
+   * Resolves with true once the content is durable. `onNamed` is called after the rename. `isOurs` reports whether this
+   * process still holds the directory.
+   */
   async writeBehind(contentOf: ContentOf<T>, isOurs: () => boolean, onNamed: (content: T) => void): Promise<boolean> {
     const writes = ++this.#writes;
     const beside = `${this.#path}.next`;

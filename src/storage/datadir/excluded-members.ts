@@ -33,9 +33,9 @@ export interface Exclusion {
 }
 
 interface AbsentFile {
-  /** Of the accepted directory: a later one at the same path has given up nobody. */
+  /** The incarnation that wrote the file. A later directory at the same path ignores it. */
   incarnation: number;
-  /** So many voters are still to be met before anything can be decided. */
+  /** The number of voters still to be met before the rest is excluded. */
   needed: number;
   awaited: Absentee[];
   givenUp: Absentee[];
@@ -95,7 +95,7 @@ export class ExcludedMembers {
     if (hasAll) this.#keep({ ...this.#file, confirmed: [...confirmed, id] });
   }
 
-  /** The directory is accepted. Who was given up before stays so. */
+  /** Starts waiting for the peers after `synod accept`. Earlier exclusions remain. */
   awaitPeers(node: NodeFile, hasForgotten: boolean): void {
     const voters = voterIdsOf(node);
     const decision = mintId();
@@ -109,12 +109,14 @@ export class ExcludedMembers {
         hasForgotten,
         decision,
       }));
-    // A standby decides nothing, so its consent gives nothing up.
+    // A standby does not vote, so accepting it excludes no member.
     if (voters.includes(node.nodeId))
       this.#keep({ ...this.#file, needed, awaited, confirmations: needed, confirmed: [] });
   }
 
-  /** The link to a member is up. Where the file cannot be written this throws, and `givenUp` is right all the same. */
+  /**
+   * Records a successful handshake with a member. Throws if the file cannot be written; `givenUp` is updated even then.
+   */
   meet(id: number): void {
     const { needed, awaited, givenUp } = this.#file;
     const isOther = (one: Absentee): boolean => one.id !== id;
@@ -130,7 +132,7 @@ export class ExcludedMembers {
     });
   }
 
-  /** Node `by` has given up this very directory. */
+  /** Records that node `by` has continued without this directory. */
   shutOut(by: number): void {
     writeDurably(this.#home, join(this.#home, GIVEN_UP), { incarnation: this.#file.incarnation, by });
   }
@@ -158,7 +160,7 @@ function merged(known: readonly Exclusion[], told: readonly Exclusion[]): Exclus
     .map((one) => ({ ...one, isLifted: all.some((other) => isSame(one, other) && other.isLifted) }));
 }
 
-/** Throws ERR_SYNOD_DIRECTORY_MISMATCH for a directory that was given up. */
+/** Throws ERR_SYNOD_DIRECTORY_MISMATCH if the cluster has continued without this directory. */
 export function checkNotGivenUp(home: string, incarnation: number): void {
   const note = readOwn<{ by: number }>(home, GIVEN_UP, incarnation);
   if (note !== undefined) throw mismatch(`${home}: ${givenUpText(note.by)}`);

@@ -40,10 +40,10 @@ import { setStateAside } from './spare-state.ts';
 import { hasStamp, mintMark } from './stamp-file.ts';
 
 const FORMAT = 1;
-/** Random part of an incarnation: a millisecond's many. */
+/** The range of the random part of an incarnation. */
 const INCARNATION_RANDOM = 2 ** 11;
 
-/** The same for all nodes of a cluster, and for no other name or set of members. */
+/** Derives the cluster id from the name and the first members, so that all nodes of a bootstrap agree on it. */
 export function clusterIdOf(cluster: string, memberIds: readonly number[]): number {
   const moved = movedCluster(cluster);
   if (moved !== undefined) return moved.clusterId;
@@ -52,25 +52,28 @@ export function clusterIdOf(cluster: string, memberIds: readonly number[]): numb
 }
 
 /**
- * Incarnations of one node are ordered by the time at which its directories were made, so that peers know a replacement from a lost
- * directory that was found again: milliseconds, then random bits. Only an operator makes directories; no vote depends on the clock.
+ * Returns a new incarnation that exceeds `above`. Incarnations are ordered by creation time (milliseconds, then random
+ * bits), so that peers can tell a replacement from a lost directory that reappears. No vote depends on the clock.
  */
 function mintIncarnation(above = 0): number {
   return Math.max(Date.now() * INCARNATION_RANDOM, above + 1) + randomInt(INCARNATION_RANDOM);
 }
 
 /**
- * A replacement that was made while the clock was behind looks older than what it replaces, and no peer takes it. As long as none did, nobody knows
- * its incarnation: it gets a later one.
+ * A replacement created while the clock was behind looks older than its predecessor, and peers refuse it. Until one has
+ * accepted it, it gets a later incarnation at each start.
  */
 function presentIncarnation({ isReplacement, incarnation, peers }: NodeFile): number {
   const wasTaken = Object.keys(peers).length > 0;
   return isReplacement && !wasTaken ? Math.max(incarnation, mintIncarnation()) : incarnation;
 }
 
-/** Takes the directory for this process. Throws ERR_SYNOD_DIRECTORY, ERR_SYNOD_DIRECTORY_MISMATCH, ERR_SYNOD_DIRECTORY_LOCKED. */
+/**
+ * Locks and opens the directory. Throws ERR_SYNOD_DIRECTORY, ERR_SYNOD_DIRECTORY_MISMATCH or
+ * ERR_SYNOD_DIRECTORY_LOCKED.
+ */
 export function openNodeDirectory(asked: NodeIdentity): OpenedNodeDirectory {
-  // The process may change its working directory later, and workers begin anew.
+  // The path is made absolute because the process may change its working directory before a worker restarts.
   const identity = { ...asked, directory: resolve(asked.directory) };
   prepareDirectory(identity.directory);
   const held = lockDirectory(identity.directory);
@@ -85,7 +88,7 @@ export function openNodeDirectory(asked: NodeIdentity): OpenedNodeDirectory {
     const said = { ...(machine !== undefined && { machine }), ...(addresses !== undefined && { addresses }) };
     const file = { ...stored, ...said, incarnation: presentIncarnation(stored), boots: stored.boots + 1 };
     for (let log = 0; log < file.logs; log++) makeDirectory(join(identity.directory, `log-${log}`));
-    // A first start that broke off before its stamp was written is one still.
+    // A first start that was interrupted before it wrote its stamp still counts as a first start.
     const isKnown = former !== undefined && (former.isSettled || hasStamp(identity.directory));
     const origin = isKnown ? 'known' : stored.isReplacement || stored.isJoined === true ? 'new' : 'empty';
     const home = new NodeMetadata(identity, path, file, held, origin);
@@ -97,7 +100,10 @@ export function openNodeDirectory(asked: NodeIdentity): OpenedNodeDirectory {
   }
 }
 
-/** A node without a directory: it forgets at exit, so only a bootstrap may begin with votes (S4). */
+/**
+ * The metadata of a node without a directory. It loses its state at exit, so only a bootstrap may start with voting
+ * rights (S4).
+ */
 export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>): OpenedNodeDirectory {
   const { joined } = identity;
   if (joined !== undefined) checkJoined(identity, joined);
@@ -164,7 +170,7 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
   };
 }
 
-/** The home of a replica of a cluster in one process goes on as this node's directory. */
+/** Converts a replica directory of an in-process cluster into this node's directory, if it is one. */
 function adopted(identity: NodeIdentity): NodeFile | undefined {
   const { directory, cluster, memberIds } = identity;
   const replica = readReplica(directory, cluster, memberIds);
@@ -177,10 +183,10 @@ function adopted(identity: NodeIdentity): NodeFile | undefined {
   return agreed(identity, file);
 }
 
-/** No identity stands here: a new cluster by explicit act, or a member that lost what it had. */
+/** Creates the identity of a directory that has none: for a bootstrap, a join or a rejoin. */
 function firstStart(identity: NodeIdentity, path: string): NodeFile {
   const { directory, cluster, id, memberIds, shards, workers, bootstrap, lostReplicas } = identity;
-  // A cluster of the same name and members has the same id: nothing tells its files from those of an earlier one.
+  // Clusters with the same name and members have the same id, so leftover files of an earlier one would go undetected.
   const used = readdirSync(directory).filter(
     (name) =>
       (name.startsWith('log-') && hasSegments(join(directory, name))) ||
@@ -210,12 +216,15 @@ function firstStart(identity: NodeIdentity, path: string): NodeFile {
   };
 }
 
-/** Of a moved cluster its name says it; else the members agree upon it. */
+/** A moved cluster's name determines its routing rule. Otherwise it is null until the members agree. */
 function firstRouting(cluster: string): boolean | null {
   return movedCluster(cluster)?.routesByTag ?? null;
 }
 
-/** Who is new has no vote before the members take it in, by the incarnation that it gets here; who is back none before they gave it back (M16). */
+/**
+ * The identity of a joining or rejoining node. A new node votes only after it is added with this incarnation, and a
+ * rejoining one only after it has caught up (M16).
+ */
 function joining(identity: NodeIdentity, joined: JoinedCluster): NodeFile {
   checkJoined(identity, joined);
   const { id, shards, workers } = identity;
@@ -232,7 +241,7 @@ function joining(identity: NodeIdentity, joined: JoinedCluster): NodeFile {
       isForgotten: isLost,
     },
     ...{ peers: {}, isJoined: isBack !== 'founder', ...(givenName !== undefined && { cluster: givenName }) },
-    // At once: without them it would wait to be taken in as a new node, which it is not.
+    // The members are stored with the identity. Otherwise a restart would wait to be added as a new node.
     ...(place !== undefined && { format: FORMAT_CHANGED, members: set, place }),
   };
 }
@@ -255,7 +264,7 @@ function refusedEmpty(what: string, members: number): SynodError {
   return mismatch(`${what} is empty: set bootstrap: true if this is the first start of a new cluster${rejoin}.`);
 }
 
-/** The identity that stands here must be the one asked for. */
+/** Reads `node.json` and checks it against the requested identity. */
 function checked(identity: NodeIdentity, path: string): NodeFile {
   const file = readJson<NodeFile>(path);
   if (file.format !== FORMAT && file.format !== FORMAT_CHANGED)
@@ -268,7 +277,7 @@ function agreed(identity: NodeIdentity, file: NodeFile): NodeFile {
   const { directory, id, memberIds, shards, lostReplicas } = identity;
   if (file.nodeId !== id)
     throw mismatch(`${directory} belongs to node ${file.nodeId}, not ${id}: put the directories back in order.`);
-  // Once the members have changed the log says who they are, or those who were asked.
+  // After a change of members, the ids in the settings no longer identify the cluster.
   const isFirstEpoch = file.members === undefined && file.isJoined !== true && identity.joined === undefined;
   const known = { ...identity, memberIds: isFirstEpoch ? memberIds : file.memberIds };
   if (
@@ -291,7 +300,7 @@ function agreed(identity: NodeIdentity, file: NodeFile): NodeFile {
   );
 }
 
-/** A log that held something once, and holds nothing now. */
+/** Returns the path of a log that was used and is now empty. */
 function emptyLog(directory: string, file: NodeFile): string | undefined {
   if (!file.isSettled || file.isForgotten) return undefined;
   for (let log = 0; log < file.logs; log++) {

@@ -1,8 +1,8 @@
 /**
- * The directory of a node while its process holds it: what `node.json` and `stamp.json` say, and who may write them.
+ * A node's data directory while its process holds it: the contents of `node.json` and `stamp.json`, and their updates.
  *
- *   a peer shows a new start ─▶ notePeer: durable at once      a beat ─▶ hearBeat: with the next renewal
- *   a peer knows better of this node ─▶ refute: a start above what it was told, without votes
+ *   a peer shows a new start ─▶ notePeer: durable at once      a new beat ─▶ hearBeat: written with the next renewal
+ *   a peer knows a later stamp of this node ─▶ markRolledBack: a higher start, without voting rights
  */
 import { join } from 'node:path';
 import type { GenerationStamp } from '../../base/generation-stamp.ts';
@@ -15,18 +15,18 @@ import type { LockOwner } from './lock-heartbeat.ts';
 import { dropSpareState } from './spare-state.ts';
 import { type Origin, StampStore, timeOf } from './stamp-file.ts';
 
-/** Of a node whose cluster has changed its members: versions that know nothing of that refuse it. */
+/** The format after a change of members. Versions without membership changes refuse it. */
 export const FORMAT_CHANGED = 2;
 export const SNAPSHOTS = 'snapshots';
-/** A leader must be elected without the node that forgot. */
+/** Rejoining needs a leader that is elected without the node that lost its state. */
 export const MEMBERS_TO_REJOIN = 3;
 export const FIRST_START = 'the first start needs every member once';
 
-/** What a peer showed of itself, by node id. */
+/** The identity and newest stamp that a peer has shown. */
 export interface SeenPeer {
   incarnation: number;
   boots: number;
-  /** Of its newest stamp; absent or 0 where it shows none. */
+  /** The nonce of its newest stamp; absent or 0 if its version has no stamps. */
   mark?: number;
   beat?: number;
 }
@@ -40,62 +40,67 @@ export interface NodeFile {
   logs: number;
   incarnation: number;
   boots: number;
-  /** All logs were open once: from then on an empty one has lost something. */
+  /** True once all logs have been opened. From then on an empty log means lost data. */
   isSettled: boolean;
-  /** Made for a member that lost an earlier directory: peers take its incarnation for that one's. */
+  /** True if the directory replaces a lost one. Peers then accept its later incarnation. */
   isReplacement: boolean;
-  /** Votes were lost, and the logs do not say so yet (S12). */
+  /** True if votes were lost and the logs do not record that yet (S12). */
   isForgotten: boolean;
   peers: Record<string, SeenPeer>;
-  /** The part of a key within `{…}` decides on its shard; null: the node is new, and has not met the others. Absent where the directory was made before that counted. */
+  /**
+   * True if a key's hash tag selects its shard. Null until a new node has met the others; absent in directories from
+   * before hash tags.
+   */
   routesByTag?: boolean | null;
-  /** The cluster's name, where its id does not follow from that: it began with a restored state. */
+  /** The cluster's name, stored only for a restored cluster, whose id is not derived from it. */
   cluster?: string;
-  /** As the last start said. */
+  /** The state machine named at the last start. */
   machine?: string;
   addresses?: Readonly<Record<string, string>>;
-  /** The newest members known; absent in the first epoch, whose ids are `memberIds`. A hint: the logs know better. */
+  /** The newest known members; absent in the first epoch, whose ids are `memberIds`. The logs take precedence. */
   members?: MemberSet;
-  /** Who left, while a shard here may be in an epoch that needs them. */
+  /** Departed members that a lagging shard may still need. */
   former?: readonly MemberEntry[];
-  /** Of this node among the members, where they have changed. */
+  /** This node's member index, once the members have changed. */
   place?: number;
   /** The newest epoch that was learned from another node instead of from the log (M26). */
   announcedEpoch?: number;
   /** The sole voter has led without reaching a standby, so no peer has confirmed that its disk is current. */
   hasLedUnconfirmed?: boolean;
-  /** Made to join: the first epoch was not its own. */
+  /** True if the node joined, and so does not know the first epoch's configuration. */
   isJoined?: boolean;
 }
 
 export interface OpenedNodeDirectory {
-  /** The absolute path; absent where logs are volatile. */
+  /** The absolute path; absent for volatile logs. */
   readonly home?: string;
   clusterId: number;
   logs: number;
   incarnation: number;
-  /** Starts of this directory, this one included; durable. Goes up when the disk turns out to have gone back. */
+  /** The durable count of starts, including this one. A detected rollback raises it. */
   readonly boots: number;
-  /** Its stamps, the present one last: what others are shown, and what it must know when they tell it. */
+  /** The directory's stamps, the current one last. A stamp that a peer reports must be among them. */
   readonly starts: readonly GenerationStamp[];
-  /** Came in the place of a directory that was lost: a later incarnation is one to believe. */
+  /** True if the directory replaces a lost one. */
   isReplacement: boolean;
   isForgotten: boolean;
-  /** The directory may be an old copy, or was lost (I24): its groups take part accordingly. False once it is released. */
+  /** True if the directory is unverified: it may be an old copy, or was empty (I24). False after `release`. */
   readonly isInDoubt: boolean;
-  /** Others that forgot nothing know later stamps of it: it has no voice before a leader was elected without it (S12). */
+  /**
+   * True if a verified peer knows a later stamp. The node then votes only after a leader was elected without it (S12).
+   */
   readonly isRefuted: boolean;
-  /** Why, for the user; '' where there is no doubt. */
+  /** Why the directory is unverified, for messages; otherwise ''. */
   readonly doubt: string;
-  /** Every group holds what the others know. */
+  /** Records that every group holds what the other members know. */
   markVerified(): void;
   /** Undefined until the members have agreed. */
   readonly routesByTag: boolean | undefined;
-  /** What other members are told of that. */
+  /** The routing rule as it is sent in hellos. */
   readonly keys: 'tag' | 'plain' | 'open';
-  /** Keeps durably what was agreed. */
+  /** Durably stores the agreed routing rule. */
   decideRouting(byTag: boolean): void;
-  /** The cluster's name, where its id does not follow from that. */
+  /** The name of a restored cluster, whose id is not derived from it. */
   readonly givenName: string | undefined;
   /** Ids of the first epoch's members. */
   readonly memberIds: readonly number[];
@@ -105,33 +110,44 @@ export interface OpenedNodeDirectory {
   announcedEpoch?: number;
   /** See `NodeFile`. Setting it writes the file. */
   hasLedUnconfirmed?: boolean;
-  /** Of this node among the members; the last one where it is none any more. */
+  /** This node's member index, or its last one if it was removed. */
   readonly place: number;
   /** The newest members that are stored; undefined in the first epoch. */
   readonly members: MemberSet | undefined;
-  /** Who left, and may still be needed. */
+  /** Departed members that may still be needed. */
   readonly former: readonly MemberEntry[];
-  /** Keeps durably who the members are now, and who of before may still be needed. */
+  /**
+   * Durably stores the current members and the former ones that may still be needed. Throws on an invalid state
+   * transition.
+   */
   noteMembers(set: MemberSet, former?: readonly MemberEntry[]): void;
-  /** Empty where logs are volatile. */
+  /** Returns '' for volatile logs. */
   logDirectory(log: number): string;
   snapshotDirectory: string;
   peer(nodeId: number): SeenPeer;
-  /** Keeps durably what a peer showed. Where that fails it is tried again with each renewal. */
+  /** Durably stores a peer's stamp. A failed write is retried with each renewal. */
   notePeer(nodeId: number, seen: SeenPeer): void;
-  /** The stamp of a known start was renewed: it is written with the next one of this node. */
+  /** Notes a new beat of a peer's known start. It is written with the next renewal. */
   hearBeat(nodeId: number, beat: number): void;
-  /** Writes what is due, behind: a new beat where the node `worked`, and what peers showed. True: there is a new beat, and it is durable. */
+  /**
+   * Writes the peers' beats in the background, and a new own beat if the node `worked`. Resolves with true once a new
+   * own beat is durable.
+   */
   renew(worked: boolean): Promise<boolean>;
-  /** `by` saw a stamp of this node that it does not know: begins a start above it, without votes. */
+  /**
+   * Records that node `by` knows a stamp that this directory lacks, and begins a higher start without voting rights.
+   */
   markRolledBack(told: GenerationStamp, by: number, isSure: boolean): void;
-  /** Where a log must end at least (T18); 0 = not known. */
+  /** The position that a log must reach (T18), or 0 if unknown. */
   endOf(log: number): number;
-  /** All logs are open: what was forgotten is written where it must be. `short`: not empty where one of them ends before its noted end (T18). */
+  /**
+   * Called once all logs are open and record any lost state. `short` is not empty if a log ends before its recorded end
+   * (T18).
+   */
   settle(short?: readonly number[]): void;
-  /** Whoever writes to the directory looks at it again; undefined where nobody can take it over. */
+  /** The lock that writers must recheck; undefined if no other process can take the directory over. */
   lock: LockOwner | undefined;
-  /** `ends`: where the logs end, after an orderly close. */
+  /** Releases the directory. After an orderly close, `ends` has the end position of each log. */
   release(ends?: readonly number[]): void;
 }
 
@@ -147,10 +163,10 @@ export class NodeMetadata implements OpenedNodeDirectory {
   readonly #stamp: StampStore;
   #doubt: string;
   #isReleased = false;
-  /** Peers showed something that is not written yet. */
+  /** True if a peer's stamp has not been written yet. */
   #isBehind = false;
 
-  /** Counts the start, durably; `path`: of `node.json`. */
+  /** Durably counts this start. `path` is the path of `node.json`. */
   constructor(
     { directory, cluster }: { directory: string; cluster: string },
     path: string,
@@ -335,7 +351,7 @@ export class NodeMetadata implements OpenedNodeDirectory {
     const { nodeId } = this.#file;
     this.#doubt = `the disk of node ${nodeId} went back to ${timeOf({ madeMs: this.#stamp.lastMs })}, node ${by} knows later answers of it`;
     if (!this.#held.isOurs()) return;
-    // With fewer than three members each has every acknowledged command, and none can be elected without the other.
+    // With fewer than three voters each has every acknowledged command, and no leader can be elected without this node.
     const isFinal = isSure && voterIdsOf(this.#file).length >= MEMBERS_TO_REJOIN;
     this.#stamp.doubt(isFinal);
     this.#file.boots = Math.max(this.#file.boots, told.start) + 1;
@@ -363,18 +379,24 @@ export class NodeMetadata implements OpenedNodeDirectory {
     this.#held.release();
   }
 
-  /** Who was suspended while another took over would put back its own count of starts. */
+  /**
+   * Writes only while the lock is held. A process that was suspended during a takeover would otherwise restore an old
+   * boot count.
+   */
   #write(): void {
     if (this.#held.isOurs()) this.#store.write(this.#file);
   }
 }
 
-/** Those that vote now, as far as the file says. */
+/** The ids of the current voters according to the file. */
 export function voterIdsOf({ members, memberIds }: NodeFile): readonly number[] {
   return members?.members.filter(({ isVoter }) => isVoter).map(({ id }) => id) ?? memberIds;
 }
 
-/** Nodes of a moved cluster know it alike, also those of versions that say nothing. */
+/**
+ * The routing rule for hellos. A moved cluster's name determines its rule, so its nodes send 'plain', like earlier
+ * versions.
+ */
 export function keyRuleOf(cluster: string, routesByTag: boolean | null | undefined): 'tag' | 'plain' | 'open' {
   if (routesByTag === null) return 'open';
   return routesByTag === true && movedCluster(cluster) === undefined ? 'tag' : 'plain';
@@ -388,35 +410,35 @@ function doubtOf({ copy, isInDoubt, isRefuted }: StampStore, nodeId: number): st
 
 export interface NodeIdentity {
   directory: string;
-  /** Name of the cluster, and ids of its members: they make the cluster id. */
+  /** The cluster's name. With `memberIds` it determines the cluster id. */
   cluster: string;
   id: number;
   memberIds: readonly number[];
   shards: number;
-  /** Logs of a directory that is made now. */
+  /** The number of logs if the directory is created now. */
   workers: number;
   bootstrap: boolean;
   lostReplicas: 'refuse' | 'rejoin';
-  /** Noted for tools that work on the directory while nobody runs: the state machine, and where the members listen, by id. */
+  /** The state machine and the members' addresses by id are stored for offline tools. */
   machine?: string;
   addresses?: Readonly<Record<string, string>>;
-  /** What the members said of the cluster that a new directory joins. */
+  /** The members' description of the cluster that a new directory joins. */
   joined?: JoinedCluster | undefined;
 }
 
-/** What all nodes of a cluster agree on for ever. */
+/** The identity of a cluster, as a joining or rejoining node learns it. */
 export interface JoinedCluster {
   clusterId: number;
-  /** Of the first epoch: with the name they make the cluster id. */
+  /** The ids of the first epoch. With the name they determine the cluster id. */
   memberIds: readonly number[];
   shards: number;
-  /** Undefined where they have not agreed yet. */
+  /** Undefined if the members have not agreed yet. */
   routesByTag?: boolean;
-  /** Its name, where its id does not follow from that: it began with a restored state. */
+  /** The name of a restored cluster, whose id is not derived from it. */
   givenName?: string;
-  /** This node is a member already, and lost everything: 'founder' where the members are those of the first epoch. */
+  /** Set if this node is already a member and lost its directory: 'founder' in the first epoch, 'member' later. */
   isBack?: 'founder' | 'member';
-  /** Its members, for one of them that is back. */
+  /** The current members, for a rejoining node. */
   set?: MemberSet;
   /** The newest incarnation of this node that any member has seen. A replacement directory must exceed it. */
   lastIncarnation?: number;

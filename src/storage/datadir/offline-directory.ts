@@ -1,6 +1,4 @@
-/**
- * The directory of a node that does not run, for tools that work on it: whose it was, and nobody else in it meanwhile.
- */
+/** Locks and describes the directory of a stopped node, for offline tools. */
 import { appendFileSync, existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { directoryState } from './directory-state.ts';
@@ -13,18 +11,21 @@ import { lastWritten } from './stamp-file.ts';
 export interface OfflineDirectory extends Pick<NodeFile, 'clusterId' | 'nodeId' | 'memberIds' | 'shards' | 'logs'> {
   directory: string;
   routesByTag: boolean;
-  /** The state machine that it ran last; undefined where an earlier version did not note it. */
+  /** The state machine of the last start; undefined if an earlier version did not record it. */
   machine: string | undefined;
-  /** Ids of those that vote now, as far as it knows; `memberIds` are those of the first epoch. */
+  /** The current voters as far as the directory knows. `memberIds` are those of the first epoch. */
   voterIds: readonly number[];
-  /** Where the members listened, by id; none where an earlier version did not note it. */
+  /** The members' addresses by id; empty if an earlier version did not record them. */
   addresses: Readonly<Record<string, string>>;
-  /** Wall-clock milliseconds at which it last noted that it works; 0 = not known. */
+  /** The wall-clock time of the last stamp in milliseconds, or 0 if unknown. */
   workedMs: number;
   release(): void;
 }
 
-/** Throws ERR_SYNOD_DIRECTORY_MISMATCH where it is no node's, ERR_SYNOD_DIRECTORY_LOCKED where it runs. */
+/**
+ * Throws ERR_SYNOD_DIRECTORY_MISMATCH if this is not a node's directory or its state has not arrived, and
+ * ERR_SYNOD_DIRECTORY_LOCKED if the node is running.
+ */
 export function lockOfflineDirectory(path: string): OfflineDirectory {
   const directory = resolve(path);
   const file = join(directory, 'node.json');
@@ -65,7 +66,7 @@ function whatElse(directory: string): string {
     : 'is no directory of a node: check the path';
 }
 
-/** A line for whoever asks later what was done to a directory by hand. */
+/** Appends a line to the audit log of manual operations on the directory. */
 export function appendAuditLine(directory: string, name: string, text: string): void {
   appendFileSync(join(directory, `${name}.log`), `${new Date().toISOString()} ${text}\n`);
 }

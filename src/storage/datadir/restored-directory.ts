@@ -23,11 +23,11 @@ export interface RestoredDirectory {
   clusterId: number;
   shards: number;
   routesByTag: boolean;
-  /** Where the state came from, for people. */
+  /** Where the state came from. It is informational only. */
   origin: object;
 }
 
-/** Id of the cluster that begins with a backup: the same wherever that is restored, and none that a name gives. */
+/** Derives the id of a restored cluster from the backup's id, so that every member that restores it agrees. */
 export function restoredClusterId(backup: number): number {
   const digest = createHash('sha256').update(`synod backup ${backup}`).digest();
   return Number(digest.readBigUInt64LE() >> 11n) || 1;
@@ -41,7 +41,10 @@ export function isRestored(directory: string): boolean {
   return existsSync(join(directory, FILE));
 }
 
-/** Undefined where the directory is none, or has started already. Throws ERR_SYNOD_DIRECTORY_MISMATCH for another number of shards. */
+/**
+ * Returns undefined unless the directory is restored and has not started. Throws ERR_SYNOD_DIRECTORY_MISMATCH for a
+ * different number of shards.
+ */
 export function readRestored(directory: string, shards: number): RestoredDirectory | undefined {
   if (!isRestored(directory)) return undefined;
   const path = join(directory, FILE);
@@ -54,7 +57,7 @@ export function readRestored(directory: string, shards: number): RestoredDirecto
   );
 }
 
-/** What the first start makes of a restored directory: that of this node, in a cluster of its own. */
+/** Returns the node identity that a restored directory gets at its first start. */
 export function restoredNode(identity: NodeIdentity): Omit<NodeFile, 'format' | 'incarnation'> | undefined {
   const { directory, cluster, id, memberIds, shards, workers } = identity;
   const home = readRestored(directory, shards);
@@ -66,14 +69,14 @@ export function restoredNode(identity: NodeIdentity): Omit<NodeFile, 'format' | 
   };
 }
 
-/** Its id does not follow from name and members, so both are compared. */
+/** A restored cluster's id is not derived from its name and members, so both are compared directly. */
 export function isReborn(file: Pick<NodeFile, 'cluster' | 'memberIds'>, asked: NodeIdentity): boolean {
   const isSame =
     asked.memberIds.length === file.memberIds.length && file.memberIds.every((id) => asked.memberIds.includes(id));
   return isSame && file.cluster === asked.cluster;
 }
 
-/** Gives the state to the replica in `home` as well: nothing changes a snapshot, so one file does for all. */
+/** Gives the restored state to the replica in `home`. Snapshots are immutable, so replicas can share the files. */
 export function shareState(directory: string, home: string): void {
   const from = join(directory, SNAPSHOTS);
   for (const group of existsSync(from) ? readdirSync(from) : []) {
@@ -84,13 +87,13 @@ export function shareState(directory: string, home: string): void {
   }
 }
 
-/** What an attempt before left half made is made anew. */
+/** Replaces any partial file left by an earlier attempt. */
 function linkOrCopy(from: string, to: string): void {
   rmSync(to, { force: true });
   try {
     linkSync(from, to);
   } catch {
-    // A file system without links.
+    // The file system has no hard links.
     copyFileSync(from, to);
     syncFile(to);
   }

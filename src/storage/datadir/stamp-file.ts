@@ -1,12 +1,13 @@
 /**
- * `stamp.json`: how a member proves that its disk remembers. It names itself, so a directory that was copied as files knows that it is a copy: copying
- * makes new files, a crash does not. Volumes and virtual machines that went back keep their files: there the others know better (base/generation-stamp).
+ * `stamp.json` holds a member's generation stamp and the file's own inode. Copying a directory creates new files and a
+ * crash does not, so a copy detects itself. A rolled-back volume keeps its inodes; only peers can detect that
+ * (base/generation-stamp.ts).
  *
- *   start ─▶ is the file the one that it names? ─ no ─▶ in doubt, until every group holds what the others know
- *         └▶ a new stamp: start, random mark ─▶ beside, flushed, renamed: a new file again
- *   work ──▶ a new beat every STAMP_RENEWAL_MS: durable here before anybody sees it
+ *   start ─▶ is this the file that it names? ─ no ─▶ unverified, until every group has caught up
+ *         └▶ a new stamp (start, random mark), written atomically to a new file
+ *   work ──▶ a new beat every STAMP_RENEWAL_MS, durable before a peer sees it
  *
- * Doubt is written together with the new stamp: who starts twice is still in doubt (T7).
+ * The unverified state is written together with the new stamp, so it survives a second start (T7).
  */
 import { randomInt } from 'node:crypto';
 import { existsSync, fstatSync, statfsSync, statSync } from 'node:fs';
@@ -18,7 +19,10 @@ import { readJson, writeDurably } from './files.ts';
 const STAMP = 'stamp.json';
 const STARTS_MAX = 64;
 const MARK_MAX = 2 ** 31 - 1;
-/** File systems whose files keep their number and time of birth (ext4, XFS, Btrfs, tmpfs, ZFS, F2FS, bcachefs). Elsewhere nobody notices a copy. */
+/**
+ * File systems with stable inodes and birth times (ext4, XFS, Btrfs, tmpfs, ZFS, F2FS, bcachefs). On others a copy does
+ * not detect itself.
+ */
 const STEADY = new Set([0xef53, 0x58465342, 0x9123683e, 0x01021994, 0x2fc12fc1, 0xf2f52010, 0xca451a4e]);
 
 type StoredStart = [start: number, mark: number, beat?: number];
@@ -27,18 +31,18 @@ interface StampFile {
   start: number;
   mark: number;
   isInDoubt: boolean;
-  /** A member that is sure knows later stamps than this directory: it takes part in no election by all (T10). */
+  /** A verified peer knows a later stamp, so this member takes no part in an election by all (T10). */
   isRefuted?: boolean;
-  /** The doubt has a proof: a later stamp at a peer, or a log that is too short. */
+  /** The loss of state is proven, by a later stamp at a peer or by a log that is too short. */
   hasForgotten?: boolean;
-  /** Number and time of birth of this very file; empty where the file system does not keep them. */
+  /** The inode and birth time of this file; empty if the file system does not keep them stable. */
   file: string;
   writtenMs: number;
-  /** The process closed in order: nothing was acknowledged after this. */
+  /** True after an orderly close: nothing was acknowledged after this write. */
   isClosed: boolean;
-  /** Where each log ended then (T18); kept until the logs were found to be whole. */
+  /** The end of each log at that close (T18). It is kept until the logs have been checked. */
   ends?: readonly number[];
-  /** The last starts, this one included, and those that others told of. */
+  /** The most recent starts, including this one and those reported by peers. */
   starts: StoredStart[];
 }
 
@@ -49,14 +53,14 @@ export class StampStore {
   readonly #home: string;
   readonly #store: AtomicJsonFile<StampFile>;
   #file: StampFile;
-  /** Undefined where the directory is no copy. */
+  /** Undefined unless the directory is a copy. */
   readonly copy: { madeMs: number; isWhole: boolean } | undefined;
-  /** When the start before wrote last; 0 = not known. */
+  /** When the previous start last wrote the file, or 0 if unknown. */
   readonly lastMs: number;
 
   /**
-   * Begins start `start` of the member in `home`. Without a stamp, 'known' is a directory of an earlier version: nobody can tell whether it is a copy, and it
-   * is believed once. 'new' comes with a new cluster and its other members; 'empty' may have been lost (T6).
+   * Begins start number `start` in `home`. Without a stamp file, `origin` decides: 'known' is a directory of an earlier
+   * version and is trusted once, 'new' is trusted, and 'empty' may have been lost (T6).
    */
   constructor(home: string, start: number, origin: Origin) {
     this.#home = home;
@@ -78,7 +82,7 @@ export class StampStore {
     this.#write();
   }
 
-  /** All that is remembered, oldest first; the last one is the present one. */
+  /** The remembered stamps, oldest first. The last one is the current one. */
   get starts(): readonly GenerationStamp[] {
     return this.#file.starts.map(([start, mark, beat = 0]) => ({ start, mark, beat }));
   }
@@ -95,33 +99,39 @@ export class StampStore {
     return this.#file.isRefuted === true;
   }
 
-  /** Where a log must end at least; 0 = not known. */
+  /** The position that a log must reach, or 0 if unknown. */
   endOf(log: number): number {
     return this.#file.ends?.[log] ?? 0;
   }
 
-  /** A log ends before the place that was noted, so its files alone were put back (T18). Or all are whole: what was noted has served. */
+  /**
+   * Records the check of the logs. A short log was rolled back on its own (T18); otherwise the recorded ends are
+   * dropped.
+   */
   checked(isShort: boolean): void {
     if (isShort) this.doubt(false);
     else this.#file.ends = [];
   }
 
-  /** Every group holds what the others know, durably. */
+  /** Marks the directory as verified: every group durably holds what the others know. */
   settle(): void {
     if (this.#file.isInDoubt) this.#change({ isInDoubt: false, isRefuted: false, ends: [] });
   }
 
-  /** Others saw a stamp of this member that it does not know: its disk went back. `isFinal`: who told it forgot nothing itself (T11). */
+  /** Records that the disk was rolled back. `isFinal` is true if a verified peer reported it (T11). */
   doubt(isFinal: boolean): void {
     this.#change({ isInDoubt: true, hasForgotten: true, isRefuted: isFinal || this.isRefuted });
   }
 
-  /** From here on it knows the stamp that it was `told`, and begins start `start`, above it. */
+  /** Remembers the stamp that a peer `told`, and begins the higher start `start`. */
   learn(told: GenerationStamp, start: number): void {
     this.#change(newStart(start, [...this.#file.starts, [told.start, told.mark, told.beat]]));
   }
 
-  /** The member works: a later copy of its disk can be told from this one. Resolves to true once the new beat is durable, and may be shown. */
+  /**
+   * Writes a new beat, so that earlier copies of the disk become detectable. Resolves with true once it is durable and
+   * may be shown.
+   */
   renew(isOurs: () => boolean): Promise<boolean> {
     const [start, mark, beat = 0] = this.#file.starts[this.#file.starts.length - 1];
     const renewed: StampFile = { ...this.#file, starts: [...this.#file.starts.slice(0, -1), [start, mark, beat + 1]] };
@@ -134,13 +144,13 @@ export class StampStore {
     );
   }
 
-  /** The process ends in order; `ends`: where its logs end. */
+  /** Records an orderly close. `ends` has the end position of each log. */
   close(ends: readonly number[] = []): void {
     if (this.#file.isClosed) return;
     try {
       this.#change({ isClosed: true, ends: this.isInDoubt ? [] : ends });
     } catch {
-      // A full disk, say: an end that is not noted counts as a crash, which loses nothing.
+      // The disk may be full. An unrecorded close counts as a crash, which loses nothing.
     }
   }
 
@@ -163,7 +173,7 @@ function newStart(start: number, before: readonly StoredStart[]): Pick<StampFile
   return { start, mark, starts: [...before, [start, mark, 0] as StoredStart].slice(-STARTS_MAX) };
 }
 
-/** Of a start, and of no other. */
+/** Returns the random nonce of a start. */
 export function mintMark(): number {
   return randomInt(1, MARK_MAX);
 }
@@ -173,8 +183,9 @@ export function hasStamp(home: string): boolean {
 }
 
 /**
- * Ends the doubt of a member that is down: the operator answers for what it may lack. One that was refuted is a mere copy afterwards, and `needsAll`: two
- * such would else elect each other, and decide anew what the member that knows better has applied. `beforeVoting` is called before the doubt ends.
+ * Marks a stopped member as verified on the operator's authority. A member that a peer has shown to be rolled back only
+ * becomes an ordinary copy (`needsAll`): two such members would otherwise elect each other and overwrite what that peer
+ * has applied. `beforeVoting` is called before the member becomes verified.
  */
 export function acceptStamp(
   home: string,
@@ -189,17 +200,17 @@ export function acceptStamp(
   return { wasInDoubt, needsAll, madeMs: before.writtenMs };
 }
 
-/** When a member last noted that it works; 0 where nothing says so. */
+/** When the member last wrote its stamp, or 0 if unknown. */
 export function lastWritten(home: string): number {
   return readStamp(home)?.writtenMs ?? 0;
 }
 
-/** When a copy was last written by its original, for people. */
+/** Formats the time at which the original of a copy was last written. */
 export function timeOf({ madeMs }: { madeMs: number }): string {
   return madeMs === 0 ? 'unknown age' : new Date(madeMs).toISOString().slice(0, 16).replace('T', ' ');
 }
 
-/** A stamp that cannot be read is none that anybody could trust: the member is in doubt, and needs no operator. */
+/** An unreadable stamp makes the member unverified, so it recovers without an operator. */
 function readStamp(home: string): StampFile | undefined {
   const path = join(home, STAMP);
   if (!existsSync(path)) return undefined;
@@ -215,7 +226,7 @@ function isItself(home: string, name: string): boolean {
   return name === '' || now === '' || now === name;
 }
 
-/** What makes this file this one, where the file system keeps that. */
+/** Returns a file's inode and birth time, or '' if the file system does not keep them stable. */
 function nameOf(home: string, file: string | number): string {
   if (process.platform !== 'linux' || !STEADY.has(statfsSync(home).type)) return '';
   const { ino, birthtimeNs } =

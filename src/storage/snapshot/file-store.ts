@@ -1,9 +1,9 @@
 /**
- * Snapshots of one group as files. Appending goes to the page cache; flushing, verifying and renaming block for long and are
- * asked of somebody else (`ask`), whose answer comes through `settle`. What is appended is flushed part by part, so that neither the page
- * cache nor the last flush grows with the snapshot.
+ * Stores one group's snapshots as files. Appends go to the page cache. Flushing, verifying and renaming can block for
+ * long, so they are sent to another thread, whose result arrives through `settle`. A file is flushed in parts, so that
+ * neither the dirty pages nor the final fsync grow with the snapshot.
  *
- *   <directory>/<16 hex digits of the watermark>.<id>.tmp  ──published──▶  <watermark>.snap  ──found damaged──▶  <watermark>.snap.damaged
+ *   <directory>/<watermark, 16 hex digits>.snap.<id>.tmp ──published──▶ <watermark>.snap ──damaged──▶ <watermark>.snap.damaged
  */
 import {
   closeSync,
@@ -34,14 +34,17 @@ import {
 const NAME = /^([0-9a-f]{16})\.snap$/;
 const HEX_DIGITS = 16;
 
-/** What somebody who may block does: writes a part of `file` to the disk; or makes it durable, verifies it and names it `final`; or only reads it to its end. */
+/**
+ * A task for a thread that may block. 'flush' writes a part of `file` to disk. 'publish' makes the file durable,
+ * verifies it and renames it to `final`. 'verify' only reads and checks it.
+ */
 export interface PublishTask {
   id: number;
   step: 'flush' | 'publish' | 'verify';
-  /** The part: bytes [from, end); of one that is published, those that were not flushed yet. */
+  /** The byte range [from, end) to flush. For 'publish', it is the range that has not been flushed yet. */
   from: number;
   end: number;
-  /** So much waits to be flushed that the logs do not come first. */
+  /** The task does not yield to WAL writes, because the backlog is large or the snapshot is small. */
   isUrgent: boolean;
   directory: string;
   file: string;
@@ -51,19 +54,21 @@ export interface PublishTask {
   watermark: Slot;
 }
 
-/** Bytes of a part that is flushed; parts on their way at once, so that the disk need not wait for the next; bytes that may wait in all. */
+/**
+ * The size of a flushed part, the number of parts in flight (two keep the disk busy), and the maximum unflushed bytes.
+ */
 const FLUSH_BYTES = 8 << 20;
 const FLUSHES_MAX = 2;
 const BEHIND_BYTES = 4 * FLUSH_BYTES;
-/** More than that waits only where appending could not wait. */
+/** The backlog exceeds this only if the writer had to ignore `mayAppend`. */
 const URGENT_BYTES = 2 * BEHIND_BYTES;
-/** A snapshot of so little holds no log up for long. */
+/** A snapshot of this size does not delay WAL writes for long. */
 const SMALL_BYTES = 2 << 20;
 
 export const snapshotFileName = (watermark: Slot): string =>
   `${watermark.toString(HEX_DIGITS).padStart(HEX_DIGITS, '0')}.snap`;
 
-/** Watermarks of the snapshots in a directory, ascending; none where it is missing. */
+/** Returns the watermarks of the snapshots in a directory in ascending order; none if the directory is missing. */
 export function listSnapshots(directory: string): Slot[] {
   return namesIn(directory)
     .flatMap((name) => NAME.exec(name)?.slice(1) ?? [])
@@ -108,7 +113,7 @@ export class FileSnapshotStore implements SnapshotStore {
   readonly #asked = new Map<number, (failure: string) => void>();
   readonly #nextId: () => number;
 
-  /** `nextId` gives numbers that no other group of the worker uses. */
+  /** `nextId` returns ids that are unique among all groups of the worker. */
   constructor(
     directory: string,
     clusterId: number,
@@ -151,7 +156,7 @@ export class FileSnapshotStore implements SnapshotStore {
     this.#publish({ ...part, id, directory: this.#directory, final, clusterId, group });
   }
 
-  /** What was asked for ended; `failure` is empty where it succeeded. False where the id is of another group. */
+  /** Delivers a task's result; `failure` is empty on success. Returns false if the id belongs to another group. */
   settle(id: number, failure: string): boolean {
     const settled = this.#asked.get(id);
     if (settled === undefined) return false;
@@ -202,7 +207,7 @@ class FileTarget implements SnapshotTarget {
   readonly #ask: Ask;
   #file: number;
   #state = SNAPSHOT_WRITING;
-  /** Bytes that were flushed, and those that will be once the flushes under way end. */
+  /** The bytes that are flushed, and the bytes that will be once the flushes in flight finish. */
   #flushed = 0;
   #asked = 0;
   #flushes = 0;
@@ -232,7 +237,7 @@ class FileTarget implements SnapshotTarget {
       if (failure !== '') this.#settle(failure);
       else if (this.#flushes > 0) return;
       else if (this.#state === SNAPSHOT_PUBLISHING) this.#name();
-      // More may wait than lets anybody append, who would have it flushed.
+      // The backlog may be blocking appends, which would otherwise trigger the next flush.
       else if (this.#file >= 0 && this.size - this.#asked >= FLUSH_BYTES) this.#flush();
     });
   }
@@ -248,7 +253,10 @@ class FileTarget implements SnapshotTarget {
     if (this.#flushes === 0) this.#name();
   }
 
-  /** Once every flush has been answered: the kernel tells of a write that failed once, and fsync would know nothing of it any more. */
+  /**
+   * Called only after every flush has returned. The kernel reports a failed write once, so a later fsync would not see
+   * it.
+   */
   #name(): void {
     const rest = { from: this.#asked, end: this.size, isUrgent: this.size <= SMALL_BYTES };
     this.#ask({ ...wholeOf('publish', this.#temporary, this.watermark), ...rest }, (failure) => this.#settle(failure));

@@ -1,18 +1,18 @@
 /**
- * A snapshot on its medium: a sequence of checked blocks, each bound to its place and its snapshot.
+ * The snapshot format: a sequence of checksummed blocks, each bound to its position and its snapshot.
  *
- *   | HEADER | DATA | DATA | … | END |          a chunk of the image = one or more DATA blocks, the last one says so
+ *   | HEADER | DATA | DATA | … | END |          a chunk of the image is one or more DATA blocks; the last is marked
  *
- * Block: header of SNAPSHOT_BLOCK_HEADER_BYTES, payload, zeros to a multiple of 8.
+ * A block has a header of SNAPSHOT_BLOCK_HEADER_BYTES, a payload, and zeros up to a multiple of 8.
  *
  *   0   MAGIC            4   KIND               1 header, 2 data, 3 data that ends its chunk, 4 end
- *   8   LENGTH           12  CRC                crc32c of the rest of the block, going on from the CRC of the block before
- *   16  INDEX (2)        24  WATERMARK (2)      place in the file; all slots below are in the image
+ *   8   LENGTH           12  CRC                crc32c of the rest of the block, seeded with the previous block's CRC
+ *   16  INDEX (2)        24  WATERMARK (2)      the block's number; the image includes all slots below the watermark
  *
- * The checksums are a chain, so that blocks of two images never make up a third, however alike they are.
+ * The checksums are chained, so that blocks from two snapshots never combine into a valid third one.
  *
- * Payload of HEADER: version, group, cluster id (2), and in version 3 who the members are behind the watermark, where that is not the first epoch (M13).
- * Payload of END: blocks before it (2).
+ * The payload of HEADER is the version, the group and the cluster id (2 words). Version 3, used after the first epoch,
+ * adds the members at the watermark (M13). The payload of END is the number of preceding blocks (2 words).
  */
 import { assert } from '../../base/assert.ts';
 import { align, fromWords, highWord, lowWord } from '../../base/bits.ts';
@@ -24,7 +24,7 @@ import type { GroupId, Slot } from '../../base/types.ts';
 import { decodeMembers, encodeMembers, type MemberSet } from '../../paxos/member-set.ts';
 
 export const SNAPSHOT_FORMAT_VERSION = 2;
-/** The same with members in its header. */
+/** The format version whose header includes the members. */
 const VERSION_WITH_MEMBERS = 3;
 export const SNAPSHOT_BLOCK_HEADER_BYTES = 32;
 const MAGIC = 0x5a7c5d02;
@@ -36,7 +36,7 @@ const PAYLOAD_MAX = SNAPSHOT_BLOCK_BYTES - SNAPSHOT_BLOCK_HEADER_BYTES;
 const CRC_AT = 12;
 const CRC_END = 16;
 const SMALL_PAYLOAD_BYTES = 16;
-/** Read from the medium at once. */
+/** The size of one read from storage. */
 const READ_BYTES = 1 << 20;
 
 export interface SnapshotName {
@@ -47,7 +47,7 @@ export interface SnapshotName {
 
 export type Crc = (bytes: Uint8Array, offset: number, length: number, seed: number) => number;
 
-/** Where the bytes of a published or growing snapshot are read. */
+/** Random access to the bytes of a published or growing snapshot. */
 export interface SnapshotSource {
   readonly size: number;
   read(offset: number, target: Uint8Array, size: number): void;
@@ -55,7 +55,10 @@ export interface SnapshotSource {
 
 const NOTHING = new Uint8Array(0);
 
-/** Memory for blocks: shared, so that the addon can be told of it once, and used again, because it cannot be told for ever. */
+/**
+ * A buffer for blocks. It is shared memory, so that it is registered with the addon once, and it is reused, because the
+ * addon accepts only a limited number of registrations.
+ */
 interface Scratch {
   readonly bytes: Uint8Array;
   readonly words: Int32Array;
@@ -70,7 +73,7 @@ function takeScratch(): Scratch {
   return { bytes: new Uint8Array(memory), words: new Int32Array(memory) };
 }
 
-/** Cuts an image into blocks; each call hands the finished ones to `append`. */
+/** Splits an image into blocks, and passes each finished block to `append`. */
 export class SnapshotEncoder {
   readonly #name: SnapshotName;
   readonly #crc: Crc;
@@ -82,7 +85,7 @@ export class SnapshotEncoder {
   #chained = 0;
   #isClosed = false;
 
-  /** `members`: those of the epoch that goes on behind the image; undefined in the first one. */
+  /** `members` are those of the epoch that continues after the image; undefined in the first epoch. */
   constructor(name: SnapshotName, crc: Crc, append: (block: Uint8Array) => void, members?: MemberSet) {
     this.#name = name;
     this.#crc = crc;
@@ -95,7 +98,7 @@ export class SnapshotEncoder {
     this.#finish(KIND_HEADER, SMALL_PAYLOAD_BYTES + named.length);
   }
 
-  /** Block payloads that a chunk still needs from `from` on; writes one of them. Returns where the next begins. */
+  /** Writes one block of `chunk`, starting at `from`, and returns the offset at which the next block starts. */
   put(chunk: Uint8Array, from: number): number {
     assert(!this.#isClosed, 'nothing follows the end of a snapshot');
     assert(from >= 0 && from <= chunk.length, 'a block begins inside its chunk');
@@ -113,7 +116,7 @@ export class SnapshotEncoder {
     this.close();
   }
 
-  /** Gives its memory back: after `end`, and where there will be none. Idempotent. */
+  /** Releases the buffer. `end` calls it, and so must a caller that abandons the snapshot. It is idempotent. */
   close(): void {
     if (!this.#isClosed) idleScratch.push(this.#scratch);
     this.#isClosed = true;
@@ -132,7 +135,7 @@ export class SnapshotEncoder {
   }
 }
 
-/** Bytes of a snapshot with these chunks, in the first epoch. */
+/** Returns the size of a first-epoch snapshot with these chunks. */
 export function snapshotBytes(chunks: Iterable<Uint8Array>): number {
   const blockOf = (length: number): number => align(SNAPSHOT_BLOCK_HEADER_BYTES + length, 8);
   let bytes = 2 * blockOf(SMALL_PAYLOAD_BYTES);
@@ -143,14 +146,14 @@ export function snapshotBytes(chunks: Iterable<Uint8Array>): number {
   return bytes;
 }
 
-/** Of the block of `size` bytes, padding included, that stands at `at`. */
+/** Returns the checksum of the block at `at`, whose `size` includes its padding. */
 function blockCrc(crc: Crc, bytes: Uint8Array, at: number, size: number, chained: number): number {
   return crc(bytes, at + CRC_END, size - CRC_END, crc(bytes, at, CRC_AT, chained)) | 0;
 }
 
 /**
- * The chunks of a whole, undamaged snapshot, in order. Throws ERR_SYNOD_SNAPSHOT_DAMAGED at the
- * first block that is not what was written there, and ERR_SYNOD_DIRECTORY_MISMATCH where it is sound and another's.
+ * Yields a snapshot's chunks in order. Throws ERR_SYNOD_SNAPSHOT_DAMAGED at the first damaged block, and
+ * ERR_SYNOD_DIRECTORY_MISMATCH if the snapshot is valid but belongs to another cluster or shard.
  */
 export function* readSnapshot(source: SnapshotSource, name: SnapshotName, crc: Crc): Generator<Uint8Array> {
   const scratch = takeScratch();
@@ -168,7 +171,7 @@ export function* readSnapshot(source: SnapshotSource, name: SnapshotName, crc: C
       length += payload.length;
       if (blocks.kind === KIND_DATA) continue;
       yield chunk.subarray(0, length);
-      // Whoever reads may have kept it: that costs a machine's author nothing, and memory used again would cost him his state.
+      // The machine may keep a reference to the chunk, so reusing its memory could corrupt the restored state.
       chunk = NOTHING;
       length = 0;
     }
@@ -178,7 +181,7 @@ export function* readSnapshot(source: SnapshotSource, name: SnapshotName, crc: C
   }
 }
 
-/** Whose snapshot this says to be, by its first block alone; undefined where that is no sound one. */
+/** Returns the cluster, group and watermark from the first block, or undefined if that block is invalid. */
 export function readSnapshotName(source: SnapshotSource): SnapshotName | undefined {
   const words = readFirstBlock(source);
   if (words === undefined) return undefined;
@@ -187,7 +190,10 @@ export function readSnapshotName(source: SnapshotSource): SnapshotName | undefin
   return { clusterId: fromWords(low as number, high as number), group: group as GroupId, watermark };
 }
 
-/** The members of the epoch that goes on behind the image; undefined in the first one. Throws ERR_SYNOD_SNAPSHOT_DAMAGED. */
+/**
+ * Returns the members of the epoch that continues after the image; undefined in the first epoch. Throws
+ * ERR_SYNOD_SNAPSHOT_DAMAGED.
+ */
 export function readSnapshotMembers(source: SnapshotSource): MemberSet | undefined {
   const words = readFirstBlock(source);
   if (words === undefined) throw new SynodError('ERR_SYNOD_SNAPSHOT_DAMAGED', 'The header of a snapshot is damaged.');
@@ -196,7 +202,7 @@ export function readSnapshotMembers(source: SnapshotSource): MemberSet | undefin
   return decodeMembers(bytes.subarray(0, words[2] - SMALL_PAYLOAD_BYTES));
 }
 
-/** Undefined where it is not sound. */
+/** Returns undefined if the block is invalid. */
 function readFirstBlock(source: SnapshotSource): Int32Array | undefined {
   const head = new Int32Array(SNAPSHOT_BLOCK_HEADER_BYTES / 4);
   if (source.size < SNAPSHOT_BLOCK_HEADER_BYTES + SMALL_PAYLOAD_BYTES) return undefined;
@@ -212,7 +218,10 @@ function readFirstBlock(source: SnapshotSource): Int32Array | undefined {
   return isKnown && words[3] === blockCrc(crc32c, bytes, 0, bytes.length, 0) ? words : undefined;
 }
 
-/** Room for `length` bytes, and while more will come for more: most chunks are small, and are one block. */
+/**
+ * Returns a copy with room for `length` bytes, and spare room only if more blocks follow. Most chunks are one small
+ * block.
+ */
 function grown(chunk: Uint8Array<ArrayBuffer>, length: number, isLast: boolean): Uint8Array<ArrayBuffer> {
   const larger = new Uint8Array(isLast ? length : Math.max(4 * SNAPSHOT_BLOCK_BYTES, 2 * length));
   larger.set(chunk);
@@ -220,8 +229,8 @@ function grown(chunk: Uint8Array<ArrayBuffer>, length: number, isLast: boolean):
 }
 
 /**
- * Reads a snapshot that still grows, as far as it is there, and at last to its end; no chunk of it is put together. Throws
- * ERR_SYNOD_SNAPSHOT_DAMAGED like `readSnapshot`.
+ * Verifies a snapshot as it grows, without assembling its chunks. Throws ERR_SYNOD_SNAPSHOT_DAMAGED like
+ * `readSnapshot`.
  */
 export class SnapshotVerifier {
   readonly #source: { size: number; read: SnapshotSource['read'] };
@@ -235,14 +244,16 @@ export class SnapshotVerifier {
     this.#blocks = new BlockReader(this.#source, name, crc, this.#scratch);
   }
 
-  /** All blocks that certainly end within the first `size` bytes; nothing where more of it was seen before. */
+  /**
+   * Verifies the blocks that are certain to end within the first `size` bytes. It does nothing unless `size` has grown.
+   */
   advance(size: number): void {
     if (size <= this.#source.size) return;
     this.#source.size = size;
     while (this.#blocks.end + SNAPSHOT_BLOCK_BYTES <= size) this.#next();
   }
 
-  /** The rest; there are `size` bytes, and no more will come. */
+  /** Verifies the remaining blocks of a snapshot whose final length is `size`. */
   finish(size: number): void {
     this.#source.size = size;
     do this.#next();
@@ -258,21 +269,21 @@ export class SnapshotVerifier {
     this.#isInChunk = blocks.kind === KIND_DATA;
   }
 
-  /** Gives its memory back. Idempotent. */
+  /** Releases the buffer. It is idempotent. */
   close(): void {
     if (!this.#isClosed) idleScratch.push(this.#scratch);
     this.#isClosed = true;
   }
 }
 
-/** Reads block after block, many at once from the medium. */
+/** Iterates over blocks, reading many at a time from storage. */
 class BlockReader {
   readonly #source: SnapshotSource;
   readonly #name: SnapshotName;
   readonly #crc: Crc;
   readonly #bytes: Uint8Array;
   readonly #words: Int32Array;
-  /** Place in the file of the first byte held, bytes held, and where the current block stands among them. */
+  /** The file offset of the buffer, the number of bytes in it, and the current block's offset within it. */
   #base = 0;
   #held = 0;
   #at = 0;
@@ -319,7 +330,7 @@ class BlockReader {
     return length;
   }
 
-  /** Brings the current block, and as many behind it as there is room for, to the front. */
+  /** Moves the current block to the front of the buffer, and fills the rest from storage. */
   #refill(): void {
     this.#bytes.copyWithin(0, this.#at, this.#held);
     this.#base += this.#at;
@@ -337,7 +348,7 @@ class BlockReader {
     return this.#words[(this.#at >> 2) + index];
   }
 
-  /** Place in the file behind the current block. */
+  /** The file offset after the current block. */
   get end(): number {
     return this.#base + this.#at + this.#size;
   }
@@ -348,7 +359,7 @@ class BlockReader {
     return this.#bytes.subarray(from, from + this.#word(2));
   }
 
-  /** The current block is the first of our snapshot. */
+  /** True if the current block is the header of the expected snapshot. */
   isHeader(): boolean {
     const payload = SNAPSHOT_BLOCK_HEADER_BYTES / 4;
     const version = this.#word(payload);
@@ -360,13 +371,13 @@ class BlockReader {
     );
   }
 
-  /** The current block ends the file, and says how many stand before it. */
+  /** True if the current block ends the file and has the right count of preceding blocks. */
   isEnd(): boolean {
     const payload = SNAPSHOT_BLOCK_HEADER_BYTES / 4;
     return this.end === this.#source.size && fromWords(this.#word(payload), this.#word(payload + 1)) === this.#index;
   }
 
-  /** Sound, and another's: no reason to throw it away. */
+  /** The error for a valid snapshot of another cluster or shard, which must not be discarded as damaged. */
   foreign(): SynodError {
     const { group, watermark } = this.#name;
     return new SynodError(
@@ -384,7 +395,10 @@ class BlockReader {
   }
 }
 
-/** The checksum of snapshot blocks: the addon's where there is one. It is told once of each block memory, of which a thread has few. */
+/**
+ * Returns the checksum function for snapshot blocks, using the addon if it is loaded. Each of the thread's few block
+ * buffers is registered with the addon once.
+ */
 export function snapshotChecksum(binding: ChecksumBinding | undefined): Crc {
   if (binding === undefined) return crc32c;
   const native = new NativeChecksum(binding);

@@ -1,7 +1,7 @@
 /**
- * What stands in the snapshot directories below a path, for whoever looks from outside: names and sizes, or every block. Only reads.
+ * Lists or verifies the snapshot files below a path, without changing anything.
  *
- *   <cluster>/replica-<i>/snapshots/group-<g>/<watermark>.snap │ .snap.damaged │ .<id>.tmp        any directory of these may be given
+ *   <cluster>/replica-<i>/snapshots/group-<g>/<watermark>.snap │ .snap.damaged │ .<id>.tmp     start at any level
  */
 import { readdirSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -9,35 +9,35 @@ import { SynodError } from '../../base/errors.ts';
 import { openSnapshotFile } from './file-store.ts';
 import { type Crc, readSnapshot, readSnapshotName } from './format.ts';
 
-/** Directories between a cluster's and its snapshots. */
+/** The maximum number of directory levels between a cluster's directory and its snapshots. */
 const DEPTH_MAX = 4;
 const FILE = /^([0-9a-f]{16})\.snap(\.damaged|\.\d+\.tmp)?$/;
 const GROUP = /^group-(\d+)$/;
 
 export interface SnapshotInspection {
   path: string;
-  /** -1 where neither directory nor file tells. */
+  /** -1 if neither the directory's name nor the file identifies the shard. */
   shard: number;
   watermark: number;
   bytes: number;
-  /** Published, found damaged and set aside, or not finished: being written, or left by a process that ended. */
+  /** 'setAside' is a damaged file. 'unfinished' is being written, or was left by a process that exited. */
   state: 'published' | 'setAside' | 'unfinished';
   publishedAt: string;
   ageMs: number;
-  /** After `verify`: chunks of the image; -1 else. */
+  /** The number of chunks in the image, or -1 if it was not verified. */
   chunks: number;
-  /** What is wrong with it; null where nothing was found. */
+  /** What is wrong with the file, or null if nothing was found. */
   problem: string | null;
 }
 
-/** Every snapshot file below `directory`, by path. Throws ERR_SYNOD_DIRECTORY where it cannot be read. */
+/** Lists every snapshot file below `directory`, sorted by path. Throws ERR_SYNOD_DIRECTORY if it cannot be read. */
 export function inspectSnapshots(directory: string, nowMs: number): SnapshotInspection[] {
   return findFiles(directory, DEPTH_MAX)
     .sort()
     .map((path) => inspectFile(path, nowMs));
 }
 
-/** The same, every block of every published one read. */
+/** Like `inspectSnapshots`, but also reads and checks every block of each published snapshot. */
 export function verifySnapshots(directory: string, nowMs: number, crc: Crc): SnapshotInspection[] {
   return inspectSnapshots(directory, nowMs).map((found) =>
     found.state === 'published' && found.problem === null ? verifyFile(found, crc) : found,

@@ -1,9 +1,9 @@
 /**
- * Snapshots of one group whose log is volatile, in memory that the coordinator owns: a replacement worker finds them as it finds the log (S4), and
- * the log may give up what is in them.
+ * Stores the snapshots of a group with a volatile log in memory that the application thread owns. A restarted worker
+ * finds them as it finds the log (S4), so the log can be truncated behind them.
  *
- *   place     one published, one that is written, one that is received; each grows as far as it must
- *   control   per place: | SIZE | published AT, ms | WATERMARK + 1, 0 = nothing is published here |      the last word makes it count
+ *   place     a buffer that grows on demand: one published, one being written, one being received
+ *   control   per place: | SIZE | AT: when published, ms | WATERMARK + 1, 0 = unpublished |     WATERMARK is written last
  */
 import { assert } from '../../base/assert.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -23,12 +23,12 @@ import {
 const SIZE = 0;
 const AT = 1;
 const WATERMARK = 2;
-/** Memory is taken in such steps: a few system calls per image. */
+/** Buffers grow in steps of this size, so that a snapshot needs only a few system calls. */
 const GROW_BYTES = 1 << 22;
 
 /**
- * Log bytes after which a group takes the next image: as many as two images, so that copying never costs more than a part of writing; `everyBytes` (0 =
- * never) and an eighth of the log at most.
+ * Returns the log bytes after which a group takes its next snapshot. That is twice the image's size, so that copying
+ * stays a fraction of the cost of writing, but at most `everyBytes` (0 means never) and an eighth of the log.
  */
 export function volatileInterval(everyBytes: number, logBytes: number, imageBytes: number): number {
   return Math.min(everyBytes, logBytes / 8, Math.max(VOLATILE_INTERVAL_BYTES, 2 * imageBytes));
@@ -36,9 +36,9 @@ export function volatileInterval(everyBytes: number, logBytes: number, imageByte
 
 interface Place {
   readonly memory: SharedArrayBuffer;
-  /** Follows the memory as it grows. */
+  /** A view that tracks the buffer's length as it grows. */
   readonly bytes: Uint8Array;
-  /** Readers, and the one who writes. */
+  /** The number of readers and writers. */
   users: number;
 }
 
@@ -92,7 +92,7 @@ export class MemorySnapshotStore implements SnapshotStore {
     });
   }
 
-  /** Whoever reads it reads on. */
+  /** Readers that have the snapshot open can finish reading it. */
   remove(watermark: Slot): void {
     this.#control[this.#find(watermark) * IMAGE_NUMBERS + WATERMARK] = 0;
   }
@@ -101,7 +101,9 @@ export class MemorySnapshotStore implements SnapshotStore {
     this.remove(watermark);
   }
 
-  /** What was verified when it was published stands in the memory of this process: if that rots, so does all else. */
+  /**
+   * The snapshot was verified when it was published and has stayed in this process's memory, so it is not read again.
+   */
   verify(watermark: Slot): () => number {
     const state = this.list().includes(watermark) ? SNAPSHOT_PUBLISHED : SNAPSHOT_FAILED;
     return () => state;
@@ -136,7 +138,7 @@ export class MemorySnapshotStore implements SnapshotStore {
   }
 }
 
-/** Verified while it grows: what came from a peer is not trusted before. */
+/** The snapshot is verified as it grows, because data from a peer is not trusted until then. */
 class SharedTarget implements SnapshotTarget {
   readonly watermark: Slot;
   readonly mayAppend = true;
@@ -147,7 +149,7 @@ class SharedTarget implements SnapshotTarget {
   readonly #end: (size: number) => void;
   #state = SNAPSHOT_WRITING;
 
-  /** `end` is told once, of the size that is published, or 0. */
+  /** `end` is called once, with the published size, or with 0 on failure. */
   constructor(
     name: { clusterId: number; group: GroupId; watermark: Slot },
     place: Place,

@@ -1,6 +1,4 @@
-/**
- * Where the images of a shard stand, for whoever reads them from outside its worker: files, or memory that the worker shares.
- */
+/** Reads a shard's snapshots from outside its worker, either from files or from the memory that the worker shares. */
 import { open as openFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -10,23 +8,23 @@ import { listSnapshots, snapshotFileName } from './file-store.ts';
 import { type Crc, SnapshotVerifier } from './format.ts';
 import { MemorySnapshotStore } from './memory-store.ts';
 
-/** Handed on at once. */
+/** The size of the parts in which a snapshot is read. */
 const PART_BYTES = 1 << 20;
 
 export interface OpenImage {
   readonly slot: Slot;
   readonly bytes: number;
-  /** All of it, once. What was given belongs to the receiver. */
+  /** Yields the whole snapshot, once. The caller owns the yielded buffers. */
   parts(): AsyncGenerator<Uint8Array>;
   close(): Promise<void>;
 }
 
 export interface SnapshotReader {
-  /** The newest one, where its slot is at least `from`; undefined while there is none. */
+  /** Opens the newest snapshot if its slot is at least `from`, and otherwise returns undefined. */
   open(from: Slot): Promise<OpenImage | undefined>;
 }
 
-/** Published snapshots are never changed; one that is removed is read to its end. */
+/** Published files never change, and one that is deleted while it is open can still be read to its end. */
 export function fileSnapshotReader(directory: string): SnapshotReader {
   return {
     async open(from) {
@@ -49,12 +47,14 @@ export function fileSnapshotReader(directory: string): SnapshotReader {
   };
 }
 
-/** A newer one took its place a moment ago. */
+/** The file may just have been replaced by a newer snapshot. */
 function gone(error: unknown): undefined {
   if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
 }
 
-/** The worker may give up a place while it is read here: so an image is copied, and counts where its checksums hold. */
+/**
+ * The worker may reuse a buffer while it is being read, so the snapshot is copied and used only if its checksums match.
+ */
 export function memorySnapshotReader(memory: ImageMemory, clusterId: number, group: GroupId, crc: Crc): SnapshotReader {
   return {
     async open(from) {

@@ -1,5 +1,5 @@
 /**
- * Where the snapshots of one group live. Files in production; the simulator and the tests bring their own medium.
+ * The storage interface for one group's snapshots. It is implemented with files, with shared memory, and by tests.
  *
  *   create ──append, while mayAppend──▶ target ──publish──▶ flushed, verified, renamed: listed ──open──▶ source
  */
@@ -11,21 +11,21 @@ export const SNAPSHOT_PUBLISHING = 1;
 export const SNAPSHOT_PUBLISHED = 2;
 export const SNAPSHOT_FAILED = 3;
 
-/** A snapshot that grows. Its medium may refuse any of it: every call may throw. */
+/** A snapshot that is being written. Any call may throw if the storage fails. */
 export interface SnapshotTarget {
   readonly watermark: Slot;
-  /** Bytes appended. */
+  /** The number of bytes appended. */
   readonly size: number;
   append(bytes: Uint8Array): void;
-  /** False while so much of it is on its way to the medium that more would only pile up. */
+  /** False while too much data is waiting to be flushed. */
   readonly mayAppend: boolean;
-  /** Makes it durable and verifies it, without blocking; look at `state` until it says how that ended. */
+  /** Starts making the snapshot durable and verifying it, without blocking. Poll `state` for the result. */
   publish(): void;
-  /** SNAPSHOT_*. SNAPSHOT_FAILED may come at any time. */
+  /** Returns a SNAPSHOT_* constant. It may become SNAPSHOT_FAILED at any time. */
   state(): number;
-  /** Why it failed. */
+  /** The reason for SNAPSHOT_FAILED. */
   readonly failure: string;
-  /** Forgets what was written; idempotent, and without effect once it is published. */
+  /** Discards what was written. It is idempotent, and has no effect once the snapshot is published. */
   abandon(): void;
 }
 
@@ -34,17 +34,20 @@ export interface OpenSnapshot extends SnapshotSource {
 }
 
 export interface SnapshotStore {
-  /** Watermarks of the published snapshots, ascending; what was left half-made is gone. */
+  /** Returns the watermarks of the published snapshots in ascending order. */
   list(): Slot[];
   open(watermark: Slot): OpenSnapshot;
   create(watermark: Slot): SnapshotTarget;
   remove(watermark: Slot): void;
-  /** A damaged one is listed no more; the last one is kept for whoever wants to look. */
+  /** Removes a damaged snapshot from the list. The file store keeps the most recent such file for inspection. */
   setAside(watermark: Slot): void;
-  /** Reads a published one from end to end, without blocking; the answer is SNAPSHOT_PUBLISHING until it is PUBLISHED (sound) or FAILED. */
+  /**
+   * Verifies a published snapshot without blocking. The returned function gives SNAPSHOT_PUBLISHING until the result is
+   * SNAPSHOT_PUBLISHED (valid) or SNAPSHOT_FAILED.
+   */
   verify(watermark: Slot): () => number;
-  /** Bytes that all of this takes up on the medium. */
+  /** Returns the total size of the group's snapshots in bytes. */
   bytes(): number;
-  /** Wall-clock milliseconds at which one was published. */
+  /** Returns the time at which a snapshot was published, in milliseconds since 1970. */
   publishedAt(watermark: Slot): number;
 }

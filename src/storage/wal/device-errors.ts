@@ -1,28 +1,28 @@
-/** What a failed call on the medium means: whether it passes, and what the user is told. Errnos are positive. */
+/** Classifies failed storage calls and turns them into errors for the user. Errnos are positive here. */
 import { constants } from 'node:os';
 import { SynodError } from '../../base/errors.ts';
 
 const { EBUSY, EDQUOT, EIO, EMFILE, ENFILE, ENOMEM, ENOSPC } = constants.errno;
 
-/** True where the same call may succeed later and nothing written so far is in doubt; any other failure latches the log. */
+/** True if the call may succeed later and earlier writes are unaffected. Any other error permanently fails the WAL. */
 export function isTransient(errno: number): boolean {
   return [ENOSPC, EDQUOT, ENOMEM, EMFILE, ENFILE].includes(errno);
 }
 
 /**
- * True where a worker whose log failed may begin again in the same process: recovery and later reads see the medium. Elsewhere the page cache holds,
- * clean, what the failed write never brought there.
+ * True if a worker whose WAL failed may restart in the same process, because this device's reads bypass the page cache.
+ * With other devices, the cache may hold clean pages that the failed write never brought to disk.
  */
 export function startsAnew(device: string): boolean {
   return ['direct', 'dax', 'sim'].includes(device);
 }
 
-/** The errno of what a call of node:fs threw. */
+/** Returns the errno of an error thrown by node:fs, or EIO if it has none. */
 export function errnoOf(error: unknown): number {
   return Math.abs((error as NodeJS.ErrnoException).errno ?? EIO);
 }
 
-/** `what` completes "cannot … the log". */
+/** Builds the error for a failed call. `what` completes the phrase "cannot … the log". */
 export function deviceError(directory: string, what: string, errno: number, cause?: unknown): SynodError {
   if (errno === EBUSY) {
     return new SynodError(

@@ -85,17 +85,17 @@ export const ENTRY_CRC_WORD = 15;
 export const ENTRY_HEADER_BYTES = 64;
 export const ENTRY_ALIGNMENT = 64;
 
-/** A vote with its value. */
+/** A vote, followed by its value. */
 export const KIND_VOTE = 1;
-/** A vote for a value that an earlier record of the same slot holds: equal length, crc and bytes. */
+/** A vote without a value. An earlier record of the same slot holds the identical value. */
 export const KIND_VOTE_AGAIN = 2;
-/** A promise: BALLOT is promised. */
+/** A promise of BALLOT. */
 export const KIND_PROMISE = 3;
-/** A chosen value fetched from a peer: never a vote (S5). */
+/** A chosen value that was fetched from a peer. It never counts as a vote (S5). */
 export const KIND_LEARNED = 4;
-/** Nothing but watermarks and the durable floor; written when a log goes idle. */
+/** A record without a value that carries watermarks and the durable floor. It is written when the WAL becomes idle. */
 export const KIND_FLOOR = 5;
-/** The hard state again: BALLOT is promised, everything below SLOT is in a published snapshot (S14, S16). */
+/** A copy of the hard state: BALLOT is promised, and all slots below SLOT are in a published snapshot (S14, S16). */
 export const KIND_MARK = 6;
-/** The same from the second epoch on: versions that know nothing of epochs refuse the log. */
+/** Replaces KIND_MARK from the second epoch on, so that versions without epochs reject the WAL. */
 export const KIND_EPOCH_MARK = 7;

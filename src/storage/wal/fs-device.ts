@@ -1,6 +1,6 @@
 /**
- * The log device in pure Node: synchronous writes that reach the medium, each way its system has. A submission is durable when `submit` returns.
- * Used where no addon could be built; costs the worker the whole write.
+ * The WAL device that needs no addon. It writes synchronously with node:fs, so a submission is durable when `submit`
+ * returns and the worker blocks for the whole write.
  */
 import * as nodeFs from 'node:fs';
 import { constants as osConstants } from 'node:os';
@@ -18,9 +18,9 @@ import type { WalDevice } from './wal.ts';
 const { constants } = nodeFs;
 const { EIO } = osConstants.errno;
 const ZEROS = new Uint8Array(1 << 20);
-/** Reads go back to old segments one at a time. */
+/** A few descriptors suffice, because old segments are read one at a time. */
 const OPEN_FILES_MAX = 8;
-/** Made full of zeros under this name: a segment is never seen half made. */
+/** A new segment is zeroed under this name and then renamed, so recovery never sees a partly created one. */
 const FILL_NAME = 'fill.tmp';
 
 export class FsDevice implements WalDevice {
@@ -31,7 +31,7 @@ export class FsDevice implements WalDevice {
   readonly #fs: FileCalls;
   readonly #flush: MediumFlush;
   readonly #spares: SegmentPool;
-  /** Descriptors by segment base, the one used longest ago first. */
+  /** Descriptors by segment base, least recently used first. */
   readonly #files = new Map<LogPosition, number>();
   #count = 0;
   #error = 0;
@@ -128,7 +128,7 @@ export class FsDevice implements WalDevice {
     this.#files.clear();
   }
 
-  /** Whatever an earlier attempt left in the file is gone afterwards. */
+  /** Creates a zeroed segment, overwriting anything that an earlier attempt left in the temporary file. */
   #makeZeroed(base: LogPosition): void {
     const path = join(this.#directory, FILL_NAME);
     const file = this.#fs.openSync(path, constants.O_WRONLY | constants.O_CREAT, 0o644);
@@ -169,7 +169,7 @@ export class FsDevice implements WalDevice {
     return join(this.#directory, segmentFileName(base));
   }
 
-  /** Returns when the medium has the bytes. */
+  /** Returns once the bytes are durable. */
   #write(file: number, bytes: Uint8Array, offset: number, size: number, at: number): void {
     this.#put(file, bytes, offset, size, at);
     if (this.#flush.openFlag === 0) this.#fs.fdatasyncSync(file);

@@ -1,10 +1,10 @@
 /**
- * Writes and checks the headers of the log's layouts: records, submissions, segments (drawn in storage/wal/format).
+ * Writes and validates the headers of records, submissions and segments. Their layouts are in format.ts.
  *
- *   log-writer ── write*Header ──▶ in-memory tail ──▶ medium ──▶ recovery, locate ── is*Valid, read*
+ *   WalWriter ── write*Header ──▶ in-memory tail ──▶ disk ──▶ recovery, locate ── is*Valid, read*
  *
- * Everything works on word indices of a view that starts where a segment or block starts, so that a position and its
- * index agree modulo 64 bytes.
+ * All functions take word indices into a view that starts at a segment or block boundary, so a position and its byte
+ * offset in the view agree modulo 64.
  * @hot
  */
 
@@ -26,7 +26,7 @@ import {
 import * as layout from './format.ts';
 import { HEADER_GROUP, type RecoveredRecord } from './wal.ts';
 
-/** Whose log it is; in every segment header. */
+/** Identifies the owner of a WAL. It is stored in every segment header. */
 export interface LogIdentity {
   clusterId: number;
   nodeId: number;
@@ -42,21 +42,21 @@ export interface SegmentHeader {
   incarnation: number;
   base: number;
   cut: number;
-  /** Durable records are missing before this incarnation (S12). */
+  /** True if durable records from before this incarnation were lost (S12). */
   isForgotten: boolean;
 }
 
-/** True for the kinds whose value follows the header. */
+/** True if records of this kind have a value after the header. */
 export function kindHasValue(kind: number): boolean {
   return kind === layout.KIND_VOTE || kind === layout.KIND_LEARNED;
 }
 
-/** Checksum of the record header at `index`, bound to its position. */
+/** Returns the checksum of the record header at `index`. It covers the position, so a misplaced record is invalid. */
 export function recordCrc(words: Int32Array, index: number, positionLow: number, positionHigh: number): number {
   return crc32cPair(positionLow, positionHigh, crc32cWords(words, index, layout.ENTRY_CRC_WORD, 0));
 }
 
-/** Writes the record header at `index`; the value, if any, already stands behind it. */
+/** Writes the record header at `index`. The value, if any, must already follow it. */
 export function writeRecordHeader(
   words: Int32Array,
   index: number,
@@ -82,7 +82,7 @@ export function writeRecordHeader(
   words[index + layout.ENTRY_CRC_WORD] = recordCrc(words, index, positionLow, positionHigh);
 }
 
-/** True where a whole record header for `position` stands at `index`; says nothing about the value's bytes. */
+/** True if `index` holds a valid record header for `position`. The value is not checked. */
 export function isRecordHeaderValid(words: Int32Array, index: number, position: number): boolean {
   const size = words[index + layout.ENTRY_SIZE_WORD];
   if (size < layout.ENTRY_HEADER_BYTES || size > layout.ENTRY_HEADER_BYTES + VALUE_BYTES_MAX) return false;
@@ -107,7 +107,7 @@ export function readRecordHeader(words: Int32Array, index: number, position: num
   record.position = position;
 }
 
-/** A record to read into. */
+/** Creates a record for `readRecordHeader` to fill. */
 export function emptyRecord(): RecoveredRecord {
   return {
     kind: 0,
@@ -123,14 +123,14 @@ export function emptyRecord(): RecoveredRecord {
   };
 }
 
-/** Where a submission stands in its log; indices into a Float64Array, so that no number is boxed on its way here. */
+/** Indices into the Float64Array that locates a submission in the WAL. An array avoids boxing the numbers. */
 export const PLACE_SERIAL = 0;
 export const PLACE_INCARNATION = 1;
 export const PLACE_POSITION = 2;
 export const PLACE_FLOOR = 3;
 export const PLACE_FIELDS = 4;
 
-/** `place` holds PLACE_*. */
+/** Writes the submission header at `index`. `place` is indexed by PLACE_*. */
 export function writeSubmissionHeader(
   words: Int32Array,
   index: number,
@@ -155,7 +155,7 @@ export function writeSubmissionHeader(
   words[index + layout.SUBMISSION_CRC_WORD] = crc32cWords(words, index, layout.SUBMISSION_CRC_WORD, 0);
 }
 
-/** True where a submission header for `position` stands at `index`; says nothing about its records. */
+/** True if `index` holds a valid submission header for `position`. The records are not checked. */
 export function isSubmissionHeaderValid(words: Int32Array, index: number, position: number): boolean {
   if (words[index + layout.SUBMISSION_MAGIC_WORD] !== layout.SUBMISSION_MAGIC) return false;
   const crc = crc32cWords(words, index, layout.SUBMISSION_CRC_WORD, 0);
@@ -166,7 +166,7 @@ export function isSubmissionHeaderValid(words: Int32Array, index: number, positi
   return readPair(words, index + layout.SUBMISSION_POSITION_WORD) === position;
 }
 
-/** Fills `block`, the first block of a segment. */
+/** Writes the segment header into `block`, the segment's first block. */
 export function writeSegmentHeader(
   block: Int32Array,
   identity: LogIdentity,
@@ -193,7 +193,7 @@ export function writeSegmentHeader(
   block[layout.SEGMENT_CRC_WORD] = crc32cWords(block, 0, layout.SEGMENT_CRC_WORD, 0);
 }
 
-/** Reads a segment header from the first words of a segment; undefined where none stands. */
+/** Reads the header from the first words of a segment. Returns undefined if there is no valid header. */
 export function readSegmentHeader(words: Int32Array): SegmentHeader | undefined {
   if (words[layout.SEGMENT_MAGIC_WORD] !== layout.SEGMENT_MAGIC) return undefined;
   if (words[layout.SEGMENT_CRC_WORD] !== crc32cWords(words, 0, layout.SEGMENT_CRC_WORD, 0)) return undefined;

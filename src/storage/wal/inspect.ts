@@ -1,7 +1,8 @@
 /**
- * What stands in a log, told without opening it: segments, records, torn tail, watermarks per group, damage. Reads only.
+ * Reports the contents of a WAL without modifying it: segments, records, a torn tail, each group's watermarks, and
+ * damage.
  *
- *   directory ──findLogs──▶ log directories ──inspectLog──▶ recoverWal over the segments as they are ──▶ LogInspection
+ *   directory ──findLogs──▶ WAL directories ──inspectLog──▶ recoverWal ──▶ LogInspection
  */
 
 import { readdirSync } from 'node:fs';
@@ -34,27 +35,27 @@ export interface SegmentInspection {
   file: string;
   base: LogPosition;
   bytes: number;
-  /** False where no whole header for this place stands: half made, recycled, or rotten. */
+  /** False if the file has no valid header for its position: it is incomplete, recycled or corrupt. */
   hasHeader: boolean;
   generation: number;
   incarnation: number;
   cut: LogPosition;
-  /** Durable records are missing before this incarnation (S12). */
+  /** True if durable records from before this incarnation were lost (S12). */
   isForgotten: boolean;
 }
 
-/** What one group would know after recovery. */
+/** The state that a group would have after recovery. */
 export interface GroupInspection {
   group: GroupId;
   records: number;
-  /** Round and node of the highest promise; 0.0 where there is none. */
+  /** The round and node of the highest promised ballot; "0.0" if there is none. */
   promisedBallot: string;
   commitWatermark: Slot;
   truncationPoint: Slot;
-  /** Of the value records; -1 where there is none. */
+  /** The lowest and highest slots that have a value record; -1 if there is none. */
   firstSlot: Slot;
   lastSlot: Slot;
-  /** It forgot votes, and no promise behind that says that it is back. */
+  /** True if the group lost votes and no later promise or vote shows that it has rejoined. */
   isRejoining: boolean;
 }
 
@@ -64,13 +65,15 @@ export interface LogInspection {
   incarnation: number;
   segments: SegmentInspection[];
   records: number;
-  /** Bytes of the submissions that they stand in. */
+  /** The total size of the submissions that hold these records. */
   bytes: number;
-  /** Records by kind. */
+  /** The number of records of each kind. */
   kinds: Record<string, number>;
-  /** Where the log ends: the cut of the next opening. */
+  /** The end of the WAL, which becomes the cut at the next start. */
   endPosition: LogPosition;
-  /** Bytes stand behind the end: a torn write, or what a recycled segment held before. Never acknowledged here. */
+  /**
+   * True if bytes follow the end: a torn write or the old contents of a recycled segment. They were never acknowledged.
+   */
   tornTail: boolean;
   groups: GroupInspection[];
   damage: LogDamage | undefined;
@@ -91,7 +94,11 @@ export interface DumpedRecord {
   valueBytes: number;
 }
 
-/** Log directories in a log's, a replica's, a node's or a cluster's directory, in order. Throws ERR_SYNOD_DIRECTORY where there is none. */
+/**
+ * Returns the WAL directories in the directory of a WAL, replica, node or cluster, in order.
+ *
+ * @throws {SynodError} `ERR_SYNOD_DIRECTORY` if there is none.
+ */
 export function findLogs(directory: string): string[] {
   const names = namesIn(directory);
   if (names.some((name) => name.endsWith('.seg'))) return [directory];
@@ -106,7 +113,7 @@ export function findLogs(directory: string): string[] {
   );
 }
 
-/** Reads the whole log as recovery would; `onRecord` is shown every record that recovery would take. */
+/** Reads the whole WAL as recovery would, and calls `onRecord` for each record that recovery would accept. */
 export function inspectLog(directory: string, onRecord: (record: DumpedRecord) => void = () => {}): LogInspection {
   const { binding } = loadNative('auto');
   const checksum = binding === undefined ? softwareChecksum : new NativeChecksum(binding);
@@ -166,7 +173,7 @@ function readSegments(
   });
 }
 
-/** What the records say of each group, as recovery adds it up. */
+/** Accumulates each group's state from its records, as recovery does. */
 class GroupLedger {
   readonly #groups = new Map<GroupId, GroupInspection & { ballot: number }>();
   #hasForgotten = false;
@@ -186,7 +193,7 @@ class GroupLedger {
     group.lastSlot = Math.max(group.lastSlot, record.slot);
   }
 
-  /** Groups without any record forget too; they show as soon as one speaks of them. */
+  /** Marks all groups as rejoining, including those whose first record comes later. */
   forget(): void {
     this.#hasForgotten = true;
     for (const group of this.#groups.values()) group.isRejoining = true;

@@ -1,9 +1,10 @@
 /**
- * The memory of a volatile log: which chunk holds which segment. The table stands in the control block, which outlives the worker (S4).
+ * Maps the segments of an in-memory WAL to chunks of memory. The table is in the control block, which outlives the
+ * worker (S4).
  *
  *   control   Float64: | END | FIRST | chunk of segment n at n % chunks | … |
  *
- * A chunk that a retired segment gives back is the next one taken: a log that is given up as it grows stays in few chunks, and costs no fresh memory.
+ * The most recently freed chunk is reused first, so a WAL that is truncated as it grows touches little fresh memory.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -11,7 +12,7 @@ import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 import type { LogPosition } from '../../base/types.ts';
 import { VOLATILE_TABLE } from '../../platform/memory/volatile-memory.ts';
 
-/** Position behind the last whole record. */
+/** The position after the last complete record. */
 const END = 0;
 /** Base of the oldest segment that is kept. */
 const FIRST = 1;
@@ -36,7 +37,10 @@ export class MemoryChunks {
     this.#adopt();
   }
 
-  /** What a predecessor left: segments from FIRST to the one in which END lies. What it entered beyond holds nothing yet. */
+  /**
+   * Takes over the previous worker's segments, from FIRST to the one that contains END. Any later segment is still
+   * empty.
+   */
   #adopt(): void {
     const end = this.#control[END];
     const used = new Set<number>();
@@ -73,17 +77,17 @@ export class MemoryChunks {
     return this.#control[VOLATILE_TABLE + (Math.floor(position / LOG_SEGMENT_BYTES) % this.bytes.length)];
   }
 
-  /** Gives the next segment a chunk, which is returned. */
+  /** Assigns a chunk to the next segment and returns it. */
   enterNext(): number {
     this.#last[0] += LOG_SEGMENT_BYTES;
     return this.#take(this.#last[0]);
   }
 
-  /** The oldest segment is needed no more. */
+  /** Frees the chunk of the oldest segment. */
   retireFirst(): void {
     assert(this.#control[FIRST] < this.#last[0], 'the segment that is being filled stays');
     const chunk = this.chunkOf(this.#control[FIRST]);
-    // A worker that dies between the two leaves a chunk that its successor finds unused.
+    // If the worker dies between these two steps, its successor finds the chunk unused and frees it.
     this.#control[FIRST] += LOG_SEGMENT_BYTES;
     this.#give(chunk);
   }

@@ -1,11 +1,12 @@
 /**
- * The log of one worker without a medium (durability `memory`): the chunks are the log. They and the control block belong
- * to the coordinator, so a replacement worker finds every vote that its predecessor gave (S4).
+ * A worker's WAL for durability `memory`. The application thread owns the chunks and the control block, so a
+ * replacement worker finds every vote of its predecessor (S4).
  *
- *   chunk     | one block unused, as segment headers take it | record | record | … | SIZE 0: goes on in the next chunk
+ *   chunk     | unused block (the place of a segment header) | record | record | … | SIZE 0: continues in the next chunk
  *
- * Records are those of storage/wal/format, incarnation 1, without submissions. A segment goes when all that its groups need of it stands in their
- * snapshots, which are kept as the chunks are (replica/worker/wal-truncator, storage/snapshot/memory-store); its chunk is written again.
+ * Records have the layout of format.ts, with incarnation 1 and without submissions. A segment is retired, and its chunk
+ * reused, once the groups' snapshots cover it (replica/worker/wal-truncator.ts). Those snapshots also outlive the
+ * worker (storage/snapshot/memory-store.ts).
  * @hot
  */
 
@@ -47,13 +48,13 @@ export class MemoryWal implements Wal {
   #staged = NONE;
   #stagedRoom = 0;
   #hasMoved = false;
-  /** Ticks for which values have found no room. */
+  /** The number of ticks for which values have been rejected for lack of space. */
   #fullTicks = 0;
   #isRefusing = false;
   #readChunk = 0;
   #readOffset = 0;
 
-  /** Goes on behind the last whole record, which `recoverVolatileLog` has read. */
+  /** Continues after the last complete record, which `recoverVolatileLog` has read. */
   constructor(device: WalDevice, chunks: MemoryChunks) {
     assert(!device.durable, 'a volatile log stands on no medium');
     this.device = device;
@@ -69,7 +70,7 @@ export class MemoryWal implements Wal {
     return this.#numbers[SEGMENT_BASE] + this.#offset;
   }
 
-  /** There is no device to hand anything to. */
+  /** Always 0, because nothing is submitted to a device. */
   get submissions(): number {
     return 0;
   }
@@ -98,12 +99,12 @@ export class MemoryWal implements Wal {
     return this.#readOffset;
   }
 
-  /** True where values have found no room for a while: a snapshot that would free some is late, or there is none. */
+  /** True if values have been rejected for a while, because no snapshot has freed space. */
   get isFull(): boolean {
     return this.#fullTicks >= VOLATILE_FULL_TICKS;
   }
 
-  /** Header-only appends end the staging; stage again after them. */
+  /** Appending a record without a value cancels the staging, so the caller must stage again. */
   stage(valueBytes: number): number {
     assert(valueBytes >= 0 && valueBytes <= VALUE_BYTES_MAX, 'a staged value is at most VALUE_BYTES_MAX long');
     this.#staged = this.#place(align(ENTRY_HEADER_BYTES + valueBytes, ENTRY_ALIGNMENT), this.reserveBytes);
@@ -114,7 +115,7 @@ export class MemoryWal implements Wal {
     return this.#staged + ENTRY_HEADER_BYTES;
   }
 
-  /** Small enough to be inlined by its caller: the position then travels without a box. */
+  /** This method is small enough to be inlined, so the returned position is not boxed. */
   append(header: Float64Array): LogPosition {
     this.#write(header);
     return this.#numbers[APPENDED];
@@ -137,12 +138,12 @@ export class MemoryWal implements Wal {
     const words = this.#chunks.words[this.#chunk];
     writeRecordHeader(words, start >> 2, header, size, INCARNATION, lowWord(position), highWord(position));
     this.#offset = start + align(size, ENTRY_ALIGNMENT);
-    // Stored after the record is complete: it counts from here on.
+    // The end is stored only after the record is complete, because a successor recovers everything before it.
     this.#chunks.end = this.#numbers[SEGMENT_BASE] + this.#offset;
     this.#numbers[APPENDED] = position;
   }
 
-  /** Nothing to wait for: what was appended counts as durable. */
+  /** Marks everything appended as durable at once. */
   submit(_alone: boolean): number {
     const appended = this.appendedPosition;
     if (appended === this.#numbers[DURABLE]) return 0;
@@ -165,7 +166,7 @@ export class MemoryWal implements Wal {
     return this.#chunks.first;
   }
 
-  /** The segment that is being filled stays. */
+  /** Never retires the segment that is being filled. */
   retire(position: LogPosition): number {
     let retired = 0;
     while (this.#chunks.first + LOG_SEGMENT_BYTES <= position && this.#chunks.first < this.#numbers[SEGMENT_BASE]) {
@@ -189,12 +190,14 @@ export class MemoryWal implements Wal {
     assert(size >= ENTRY_HEADER_BYTES, 'a record stands at the position');
   }
 
-  /** A log without medium owes no floor. */
+  /** An in-memory WAL has no torn writes, so it needs no floor record. */
   writeFloor(): boolean {
     return false;
   }
 
-  /** Offset at which a record of `recordBytes` may begin, in the next chunk if need be; NONE where none is left. */
+  /**
+   * Returns the offset for a record of `recordBytes`, moving to the next chunk if necessary; NONE if there is no space.
+   */
   #place(recordBytes: number, reserve: number): number {
     const hasNext = this.#chunks.hasFree;
     const limit = hasNext ? LOG_SEGMENT_BYTES : LOG_SEGMENT_BYTES - reserve;
@@ -214,7 +217,7 @@ export interface VolatileRecovery {
   bytes: number;
 }
 
-/** Shows the records that a predecessor left in the chunks; memory that does not match its checksums is refused. */
+/** Visits the records that the previous worker left in the chunks. Throws if a record header fails its checksum. */
 export function recoverVolatileLog(chunks: MemoryChunks, visitor: RecordVisitor): VolatileRecovery {
   const { end, first } = chunks;
   const record = emptyRecord();

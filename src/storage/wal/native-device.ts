@@ -1,6 +1,7 @@
 /**
- * The log devices of the addon: asynchronous writes with O_DIRECT + O_DSYNC (io_uring, or threads), write + fdatasync, or stores
- * into persistent memory. A submission costs one call; its completion is a word in the worker block.
+ * The addon's WAL devices: asynchronous O_DIRECT + O_DSYNC writes (by io_uring or threads), write + fdatasync, or
+ * stores to persistent memory. A submission costs one native call, and its completion is reported through a word in the
+ * worker block.
  * @hot
  */
 import { constants } from 'node:os';
@@ -14,7 +15,7 @@ import type { WalDevice } from './wal.ts';
 
 const REFUSED = -constants.errno.EINVAL;
 const AGAIN = -constants.errno.EAGAIN;
-/** Stores reach the medium by cache lines. */
+/** Persistent memory is flushed in cache lines. */
 const LINE_BYTES = 64;
 
 export type NativeMode = 'dax' | 'direct' | 'buffered';
@@ -23,7 +24,7 @@ export class NativeDevice implements WalDevice {
   readonly name: NativeMode;
   readonly durable: boolean;
   readonly unitBytes: number;
-  /** How bytes reach the medium, for people. */
+  /** A description of the write mechanism, for status output. */
   readonly means: string;
   readonly #binding: NativeBinding;
   readonly #words: Int32Array;
@@ -41,7 +42,7 @@ export class NativeDevice implements WalDevice {
     chunks: readonly SharedArrayBuffer[],
     block: SharedArrayBuffer,
     mayUseRing = true,
-    /** Which of its worker's logs this is. */
+    /** The index of this WAL among those of its worker. */
     index = 0,
   ) {
     this.#durableWord = durableWordOf(index);

@@ -1,7 +1,7 @@
 /**
- * Chooses the log device that path and machine allow.
+ * Chooses the best WAL device that the path and the system support.
  *
- *   auto: dax (MAP_SYNC works) → direct (O_DIRECT works) → buffered │ without the addon: fs          memory: volatile, and says so
+ *   auto: dax (MAP_SYNC works) → direct (O_DIRECT works) → buffered; fs without the addon
  */
 import { mkdirSync, statfsSync } from 'node:fs';
 import { SynodError } from '../../base/errors.ts';
@@ -18,19 +18,19 @@ export interface DeviceOptions {
   durability: 'auto' | 'dax' | 'direct' | 'buffered' | 'fs' | 'memory';
   directory: string;
   chunks: readonly SharedArrayBuffer[];
-  /** The worker block: durable count, error, doorbell. */
+  /** The worker block, which holds the durable count, the error and the doorbell. */
   block: SharedArrayBuffer;
-  /** Which of its worker's logs it is; the first where absent. */
+  /** The index of this WAL among those of its worker. The default is 0. */
   index?: number;
   binding: NativeBinding | undefined;
 }
 
 export interface OpenedDevice {
   device: WalDevice;
-  /** True only where a completed submission survives a power cut. */
+  /** True only if a completed submission survives a power cut. */
   durable: boolean;
   reason: string;
-  /** What is missing there, for people. */
+  /** A warning for the operator about a capability that the file system lacks. */
   warning?: string;
 }
 
@@ -74,7 +74,10 @@ function bestMode(probe: PathProbe): NativeMode {
   return probe.direct ? 'direct' : 'buffered';
 }
 
-/** Stores into a volatile file system are no worse than any other way to write there; elsewhere they must be durable. */
+/**
+ * Throws if the path does not support `mode`. dax is allowed on a volatile file system, where no mode is durable
+ * anyway.
+ */
 function refuseUnless(probe: PathProbe, mode: NativeMode, directory: string): void {
   if (mode === 'dax' && !probe.dax && !probe.volatile) {
     throw new SynodError(
@@ -95,7 +98,7 @@ function isVolatile(directory: string): boolean {
   return type === TMPFS_MAGIC || type === RAMFS_MAGIC;
 }
 
-/** The device of a volatile log: there is no medium, and it says so. The log itself keeps everything (storage/wal/memory-wal). */
+/** The placeholder device of an in-memory WAL. It stores nothing; memory-wal.ts keeps the records. */
 export class MemoryDevice implements WalDevice {
   readonly name = 'memory';
   readonly durable = false;

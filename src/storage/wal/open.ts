@@ -1,5 +1,5 @@
 /**
- * Opens a durable log: recovers what stands on the medium, then begins a new incarnation in a segment of its own.
+ * Opens a durable WAL: recovers the records on disk, then begins a new incarnation in a new segment.
  *
  *   SegmentReader ──recoverWal──▶ visitor, report ──cut, incarnation + 1──▶ WalWriter.open (durable before any vote, S11)
  */
@@ -18,19 +18,22 @@ import { WalWriter } from './writer.ts';
 export interface OpenLogOptions {
   device: WalDevice;
   reader: SegmentReader;
-  /** In-memory tail: LOG_SEGMENT_BYTES each, the memory that the device writes from. Before that, recovery reads into the first. */
+  /** The in-memory tail that the device writes from, in chunks of LOG_SEGMENT_BYTES. Recovery borrows the first one. */
   chunks: readonly SharedArrayBuffer[];
   checksum: Checksum;
   identity: LogIdentity;
   visitor: RecordVisitor;
-  /** Records that were durable are missing here: all groups rejoin (S12). Called in log order, before any record behind the loss. */
+  /**
+   * Reports that durable records were lost, so all groups must rejoin (S12). It is called in WAL order, before any
+   * record that follows the loss.
+   */
   onForgotten(): void;
   onProgress?: ScanProgress;
-  /** Others can give back what is damaged here. Without them damage is refused. */
+  /** True if other replicas can supply what is damaged here. Otherwise damage is an error. */
   mayRejoin: boolean;
-  /** The medium is known to have been lost or rolled back, whatever stands on it. */
+  /** True if the disk is known to have been lost or rolled back, regardless of its contents. */
   isForgotten?: boolean;
-  /** Fill of a segment at which the next one is asked for. */
+  /** The offset in a segment at which the next segment is requested. */
   aheadOffset?: number;
 }
 
@@ -40,8 +43,10 @@ export interface OpenedLog {
 }
 
 /**
- * An empty medium is a first start. Damage is never cut silently: what lies before it is kept as knowledge, the next incarnation says that the
- * rest is forgotten, and the segments stay where they are. Throws ERR_SYNOD_LOG_DAMAGED where nobody else could give it back.
+ * Opens the WAL; an empty directory means a first start. Damage is never truncated silently: the records before it are
+ * kept, the new incarnation records the loss, and the segments stay in place.
+ *
+ * @throws {SynodError} `ERR_SYNOD_LOG_DAMAGED` if the WAL is damaged and `mayRejoin` is false.
  */
 export function openWal(options: OpenLogOptions): OpenedLog {
   const { device, reader, chunks, checksum, identity, visitor, onForgotten } = options;

@@ -1,8 +1,8 @@
 /**
- * Finds records by position: in the in-memory tail, in place, or read back from the device and verified.
+ * Finds a record by its position, either in the in-memory tail or by reading it from the device.
  *
- *   locate(position) ──resident──▶ chunk of the entry-store
- *                    ──evicted───▶ WalDevice.read ──▶ scratch, both checksums verified
+ *   locate(position) ──resident──▶ chunk of the TailCache
+ *                    ──evicted───▶ WalDevice.read ──▶ scratch buffer, both checksums verified
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -17,11 +17,11 @@ import { isRecordHeaderValid } from './headers.ts';
 import type { TailCache } from './tail-cache.ts';
 import type { WalDevice } from './wal.ts';
 
-/** A largest record, wherever it starts in its first block. */
+/** Space for the largest record at any offset in its first block. */
 const SCRATCH_BYTES = align(ENTRY_HEADER_BYTES + VALUE_BYTES_MAX, LOG_BLOCK_BYTES) + LOG_BLOCK_BYTES;
 
 export class RecordReader {
-  /** Where the record located last stands: `offset` is that of its header. */
+  /** The memory that holds the most recently located record. `offset` is the offset of its header. */
   bytes: Uint8Array;
   words: Int32Array;
   offset = 0;

@@ -1,14 +1,14 @@
 /**
- * Reads a log back after a stop, a crash or a power cut, and says where it ends (S11).
+ * Reads a WAL after a shutdown, a crash or a power cut, and determines where it ends (S11).
  *
  *   incarnation 1            │ void │ incarnation 2                       │ gap │ discarded
- *   header sub sub sub sub   cut₂   header sub sub │ header sub sub sub   cut   sub (durable, but behind a gap)
+ *   header sub sub sub sub   cut₂   header sub sub │ header sub sub sub   cut   sub (durable, but after a gap)
  *
- * Within an incarnation serials are consecutive, so a gap shows even between segments. An older incarnation must be whole
- * up to the cut that the next one carries. In the newest, whole submissions behind a gap are normal: several were in
- * flight. If one of them says that the gap lay below its durable floor, the gap is damage, reported and never cut;
- * otherwise it was never acknowledged, and the log is cut there. A segment is opened durably before its first submission,
- * so a segment without header that holds submissions is damaged, too.
+ * Serials are consecutive within an incarnation, so a gap is detected even between segments. An older incarnation must
+ * be complete up to the cut that its successor records. In the newest incarnation, complete submissions after a gap are
+ * normal, because several were in flight. If one of them has a durable floor beyond the gap, the gap is damage, which
+ * is reported and never truncated. Otherwise the gap was never acknowledged, and the WAL is cut there. A segment's
+ * header is durable before its first submission, so a segment with submissions but no header is damaged too.
  */
 import { assert } from '../../base/assert.ts';
 import { align } from '../../base/bits.ts';
@@ -21,35 +21,35 @@ import type { LogIdentity, SegmentHeader } from './headers.ts';
 import type { SegmentReader } from './segment-reader.ts';
 import { type RecordVisitor, SegmentScan, type SubmissionView } from './segment-scan.ts';
 
-/** A place where bytes that were durable are gone or changed. */
+/** A position at which durable bytes are missing or corrupt. */
 export interface LogDamage {
   position: LogPosition;
-  /** The segment's name on the medium, and the offset in it. */
+  /** The segment's file name, and the offset in it. */
   segment: string;
   offset: number;
   reason: string;
-  /** The last whole record before it; undefined where none was found. */
+  /** The last valid record before the damage, if there is one. */
   behind: { group: GroupId; slot: Slot } | undefined;
 }
 
 export interface RecoveryReport {
-  /** Valid records, floor records excepted, and the bytes of their submissions. */
+  /** The number of visited records, and the total size of the valid submissions. */
   records: number;
   bytes: number;
   /** Segments found. */
   segments: number;
-  /** The cut: everything that passed recovery lies before it. */
+  /** The cut: all recovered records are before this position. */
   endPosition: LogPosition;
-  /** Base of the oldest segment found; `nextBase` where there is none. */
+  /** The base of the oldest segment, or `nextBase` if there is none. */
   firstBase: LogPosition;
-  /** Where the next incarnation may begin: no live segment stands at or after it. */
+  /** The base for the next incarnation. No live segment begins at or after it. */
   nextBase: LogPosition;
-  /** 0 where the log never held a segment. */
+  /** 0 if the WAL has never had a segment. */
   lastIncarnation: number;
   lastGeneration: number;
-  /** Bytes stand behind the cut: a write was torn, or durable behind a gap. */
+  /** True if bytes follow the cut: a write was torn, or became durable after a gap. */
   isTorn: boolean;
-  /** Records before the damage were visited; the log must not go on. */
+  /** The first damage found. Only the records before it were visited. */
   damage: LogDamage | undefined;
   /** Segments that extend past a cut. Their tails can be released once the next incarnation is durable. */
   unusedTails: UnusedTail[];
@@ -63,16 +63,18 @@ export interface UnusedTail {
 
 interface Segment {
   base: LogPosition;
-  /** Undefined where the header is missing, torn, rotten or from an older time. */
+  /** Undefined if the header is missing, torn, corrupt or left over from an earlier use of the file. */
   header: SegmentHeader | undefined;
 }
 
-/** Told now and then: bytes scanned, of so many at most. */
+/** Called periodically with the bytes scanned so far and an upper bound on the total. */
 export type ScanProgress = (bytes: number, total: number) => void;
 
 /**
- * Shows every valid record to `visitor`, in order, and closes the reader; changes nothing on the medium. `onForgotten` is called where an
- * incarnation begins that had lost records before it. `lent`: LOG_SEGMENT_BYTES to read segments into.
+ * Passes every valid record to `visitor` in order, then closes the reader. Nothing on disk is changed.
+ *
+ * @param onForgotten Called at the start of each incarnation before which records were lost.
+ * @param lent A buffer of LOG_SEGMENT_BYTES to read segments into.
  */
 export function recoverWal(
   reader: SegmentReader,
@@ -98,18 +100,24 @@ class Recovery {
   /** Bytes of all segments. */
   #total = 0;
 
-  /** Of the incarnation being walked. */
+  /** The incarnation being scanned. The following fields describe it. */
   #incarnation = 0;
-  /** End of the whole submissions without gap. */
+  /** The end of the gapless prefix of complete submissions. */
   #prefixEnd = 0;
-  /** Serial that continues the prefix; 0 = any, at the start of the oldest segment (others may be truncated away). */
+  /**
+   * The serial that continues the prefix. 0 accepts any, because segments before the oldest one may have been
+   * truncated.
+   */
   #serial = 0;
-  /** Something other than the next submission stands at `#prefixEnd`: the segment's end or a gap. */
+  /**
+   * True if `#prefixEnd` is followed by something other than the next submission: the unused end of a segment, or a
+   * gap.
+   */
   #isSuspended = false;
-  /** It is a gap: nothing can continue the prefix. */
+  /** True once a gap is certain, so that nothing can continue the prefix. */
   #isEnded = false;
   #floor = 0;
-  /** Of the record shown last; -1 before the first. */
+  /** The group and slot of the last visited record; -1 before the first. */
   #lastGroup = -1;
   #lastSlot = -1;
 
@@ -214,7 +222,7 @@ class Recovery {
     );
   }
 
-  /** An incarnation ends at the lowest cut of those behind it: a later one may have voided all of a former one. */
+  /** Scans each incarnation up to the lowest cut of all later ones, because a later one may have voided it entirely. */
   #walkIncarnations(segments: Segment[]): void {
     let first = 0;
     while (first < segments.length && this.#report.damage === undefined) {
@@ -230,7 +238,10 @@ class Recovery {
     }
   }
 
-  /** Walks the segments of one incarnation; nothing at or after `limit` belongs to it. Serials of an older log may be truncated away. */
+  /**
+   * Scans one incarnation's segments up to `limit`. The oldest incarnation may have lost its first serials to
+   * truncation.
+   */
   #walkIncarnation(segments: Segment[], incarnation: number, limit: LogPosition, isOldest: boolean): void {
     assert(segments.length > 0, 'an incarnation has a segment');
     if (segments[0].base >= limit) return;
@@ -284,7 +295,7 @@ class Recovery {
     }
   }
 
-  /** True for the submission that comes next: behind the last one, or at the start of the segment after it. */
+  /** True if `view` is the next submission: directly after the previous one, or at the start of the next segment. */
   #continuesPrefix(view: SubmissionView): boolean {
     if (this.#isEnded || !view.isWhole) return false;
     if (this.#isSuspended && view.offset !== LOG_BLOCK_BYTES) return false;
@@ -308,7 +319,10 @@ class Recovery {
     });
   }
 
-  /** A segment without header: half-made or void, or its header is rotten, which a submission of `incarnation` or later betrays. */
+  /**
+   * Checks a segment without a header. It is normally incomplete or void, but a submission of `incarnation` or later in
+   * it proves that the header is corrupt.
+   */
   #checkHeaderless(base: LogPosition, incarnation: number): void {
     this.#scan.load(base);
     for (let offset = LOG_BLOCK_BYTES; offset < this.#scan.size; offset += LOG_BLOCK_BYTES) {
@@ -322,7 +336,7 @@ class Recovery {
     this.#damage(base, 'the segment header is destroyed');
   }
 
-  /** The first damage found is reported. */
+  /** Records damage, unless some was found before. */
   #damage(position: LogPosition, reason: string): void {
     if (this.#report.damage !== undefined) return;
     assert(position >= 0, 'damage has a place');
@@ -333,7 +347,10 @@ class Recovery {
   }
 }
 
-/** The incarnation that voided a segment at `base`: submissions of this one or a later one there were never void. */
+/**
+ * Returns the newest incarnation that voided the segment at `base`. Submissions there from it or a later one were never
+ * void.
+ */
 function heirOf(behind: readonly Segment[], base: LogPosition): number {
   return Math.max(
     0,
@@ -345,7 +362,7 @@ function lowestCut(segments: readonly Segment[]): LogPosition {
   return Math.min(...segments.map(({ header }) => header?.cut ?? Number.POSITIVE_INFINITY));
 }
 
-/** Damage of a log in the words of an operator: where, behind what, why. */
+/** Describes damage for an operator: its location, the preceding record and the reason. */
 export function damageText({ segment, offset, position, reason, behind }: LogDamage): string {
   const place =
     behind === undefined ? 'before the first record' : `behind slot ${behind.slot} of shard ${behind.group}`;

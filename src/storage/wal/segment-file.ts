@@ -1,8 +1,8 @@
 /**
- * One segment file as recovery reads it: past the page cache where the file system allows it. After a write that failed the cache may hold,
- * clean, what the medium never got; who starts anew must see the medium.
+ * Reads a segment file for recovery, bypassing the page cache if the file system allows it. After a failed write, the
+ * cache may hold clean pages that never reached the disk, and recovery must not trust them.
  *
- *   O_DIRECT: whole blocks ──▶ page-aligned buffer ──▶ target          elsewhere: straight into the target
+ *   O_DIRECT: whole blocks ──▶ page-aligned buffer ──▶ target          otherwise: directly into the target
  */
 import { closeSync, constants, fstatSync, openSync, readSync } from 'node:fs';
 import { assert } from '../../base/assert.ts';
@@ -10,25 +10,28 @@ import { align } from '../../base/bits.ts';
 import { LOG_BLOCK_BYTES } from '../../base/limits.ts';
 import { alignedMemory } from '../../platform/memory/aligned-memory.ts';
 
-/** Bytes per read: large enough that the medium streams. */
+/** The size of a read, large enough for sequential disk throughput. */
 const BUFFER_BYTES = 1 << 20;
-/** Not on every system. */
+/** Undefined on systems without O_DIRECT. */
 const DIRECT: number | undefined = constants.O_DIRECT;
 
 export class SegmentFile {
   readonly #path: string;
   #descriptor: number;
-  /** Undefined where reads go through the cache. */
+  /** Undefined if reads go through the page cache. */
   #buffer: Uint8Array | undefined;
 
-  /** `buffer`: what `makeBuffer` gave; undefined to read through the cache. Throws errors of node:fs. */
+  /**
+   * Opens the file, and throws the errors of node:fs. `buffer` comes from `makeBuffer`; without it, reads use the page
+   * cache.
+   */
   constructor(path: string, buffer: Uint8Array | undefined) {
     this.#path = path;
     this.#buffer = buffer;
     this.#descriptor = this.#open();
   }
 
-  /** Shared by the files of one reader. */
+  /** Creates the aligned buffer that all files of one reader share. */
   static makeBuffer(): Uint8Array | undefined {
     return DIRECT === undefined ? undefined : new Uint8Array(alignedMemory(BUFFER_BYTES), 0, BUFFER_BYTES);
   }
@@ -37,7 +40,7 @@ export class SegmentFile {
     return fstatSync(this.#descriptor).size;
   }
 
-  /** Reads up to `size` bytes from `offset`; returns how many, 0 at the end of the file. */
+  /** Reads up to `size` bytes from `offset`. Returns the number of bytes read, which is 0 at the end of the file. */
   read(offset: number, target: Uint8Array, targetOffset: number, size: number): number {
     assert(offset >= 0 && size > 0, 'a range of the file is read');
     assert(targetOffset + size <= target.length, 'the target holds what is read');
@@ -67,7 +70,9 @@ export class SegmentFile {
     return count;
   }
 
-  /** The file system takes O_DIRECT when a file is opened, and not when it is read; or its blocks are larger. */
+  /**
+   * Falls back to cached reads. Some file systems accept O_DIRECT on open but reject the read, or have larger blocks.
+   */
   #readThroughCache(): void {
     closeSync(this.#descriptor);
     this.#buffer = undefined;

@@ -1,11 +1,12 @@
 /**
- * Opens the segments of a log on its device, in order and ahead of need, and makes a full disk a state instead of a failure.
+ * Opens the segments of a WAL in order and before they are needed, so that a full disk is a recoverable state.
  *
- *   segment n half full ──ensure(n + 1)──▶ device.openAhead ──true──▶ open: submissions may go there
- *                                                           ──false─▶ under way: ask again next turn
- *                                                           ──no room▶ full: soon no values are taken; asked again every SPACE_RETRY_TICKS
+ *   segment n half full ──ensure(n + 1)──▶ device.openAhead ──true──────▶ open for submissions
+ *                                                           ──false─────▶ in progress: poll in the next iteration
+ *                                                           ──disk full─▶ retry every SPACE_RETRY_TICKS
  *
- * The half segment that is left when the next one finds no room is for what is under way, and then for hard state: elections go on (S14).
+ * If the disk is full, the remaining half segment takes the commands in flight and then only hard state, so elections
+ * continue (S14).
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -15,21 +16,21 @@ import type { LogPosition } from '../../base/types.ts';
 import { type LogIdentity, writeSegmentHeader } from './headers.ts';
 import type { WalDevice } from './wal.ts';
 
-/** What the segments of an incarnation carry in their headers. */
+/** The header fields that all segments of an incarnation share. */
 export interface Incarnation {
   identity: LogIdentity;
   incarnation: number;
   /** Highest segment generation written so far. */
   generation: number;
-  /** Everything of older incarnations at or after it is void (S11). */
+  /** Data of older incarnations at or after this position is void (S11). */
   cut: LogPosition;
-  /** Records that were durable are missing before this incarnation (S12). */
+  /** True if durable records from before this incarnation were lost (S12). */
   isForgotten: boolean;
 }
 
 /** Indices into `#numbers`. */
 const OPENED = 0;
-/** Base that the header block is written for; NONE while none is asked for. */
+/** The base of the segment that has been requested and whose header is in `#block`; NONE if there is no request. */
 const ASKED = 1;
 const GENERATION = 2;
 const NUMBERS = 3;
@@ -56,7 +57,7 @@ export class SegmentOpener {
     this.#numbers[GENERATION] = incarnation.generation;
   }
 
-  /** Makes the first segment of the incarnation durable, and with it the cut; waits for it (S11). */
+  /** Blocks until the incarnation's first segment, and with it the cut, is durable (S11). */
   openFirst(base: LogPosition): void {
     assert(this.#numbers[OPENED] === NONE, 'a log is opened once');
     this.#ask(base, this.#incarnation.isForgotten);
@@ -64,7 +65,7 @@ export class SegmentOpener {
     this.#finish(base);
   }
 
-  /** True once the segment at `base`, the open one or the one behind it, may take submissions. */
+  /** Requests the segment at `base`, which is at most one past the newest open one. Returns true once it is open. */
   ensure(base: LogPosition): boolean {
     if (base <= this.#numbers[OPENED]) return true;
     assert(base === this.#numbers[OPENED] + LOG_SEGMENT_BYTES, 'segments are opened in order');
@@ -75,23 +76,23 @@ export class SegmentOpener {
     return true;
   }
 
-  /** Asks for the segment behind the newest open one, unless that lies ahead of `filling`, the segment being filled. */
+  /** Requests the next segment, unless one is already open beyond `filling`, the base of the segment being filled. */
   goOn(filling: LogPosition): void {
     const opened = this.#numbers[OPENED];
     if (opened <= filling) this.ensure(opened + LOG_SEGMENT_BYTES);
   }
 
-  /** Number of the newest open segment; NONE before the first. */
+  /** The number of the newest open segment; NONE before the first. */
   get openedSegment(): number {
     return this.#openedSegment;
   }
 
-  /** True while the medium has no room for the next segment. */
+  /** True while the disk has no space for the next segment. */
   get isFull(): boolean {
     return this.#isFull;
   }
 
-  /** One unit of logical time has passed: a full medium is asked again now and then. */
+  /** Counts down to the next retry on a full disk. */
   tick(): void {
     if (this.#waitTicks > 0) this.#waitTicks -= 1;
   }
@@ -111,7 +112,9 @@ export class SegmentOpener {
     this.#isFull = false;
   }
 
-  /** What a latched device says is told by its `error()`; whatever else it refuses for may pass. */
+  /**
+   * A permanent failure is reported by the device's `error()`. Any other error is treated as a full disk and retried.
+   */
   #tryAhead(base: LogPosition): boolean {
     try {
       return this.#device.openAhead(base, this.#block);

@@ -1,9 +1,10 @@
 /**
- * Retired segments of a log in pure Node, on their way to be used again: twin of native/src/log/segment_pool.
+ * Recycles retired WAL segments. This is the TypeScript counterpart of native/src/log/segment_pool.cc.
  *
- *   retire ──rename, directory synced──▶ spare-<number>.tmp ──take: rename──▶ segment
+ *   retire ──rename, sync directory──▶ spare-<number>.tmp ──take: rename──▶ segment
  *
- * The old bytes of a spare name another position in every header, so that nothing takes them for new ones (S11).
+ * Every old header in a recycled file names another position, so recovery cannot mistake its contents for new data
+ * (S11).
  */
 import { join } from 'node:path';
 import { LOG_SEGMENT_BYTES, LOG_SPARE_SEGMENTS_MAX } from '../../base/limits.ts';
@@ -11,7 +12,7 @@ import type { LogPosition } from '../../base/types.ts';
 import { DIRECTORY_FLUSH_FLAGS } from '../../platform/os.ts';
 import { segmentFileName } from './segment-reader.ts';
 
-/** What the log needs of node:fs; tests bring a file system that fails, or forgets what was not flushed. */
+/** The calls of node:fs that the WAL uses. Tests substitute a file system that fails or loses unsynced data. */
 export type FileCalls = Pick<
   typeof import('node:fs'),
   | 'closeSync'
@@ -40,7 +41,9 @@ export class SegmentPool {
     this.#adopt();
   }
 
-  /** Gives a spare the name of the segment at `base`; durable after the next sync of the directory. False where there is none. */
+  /**
+   * Renames a spare to the segment at `base`, or returns false if there is none. The caller must sync the directory.
+   */
   take(base: LogPosition): boolean {
     const spare = this.#paths.at(-1);
     if (spare === undefined) return false;
@@ -50,8 +53,8 @@ export class SegmentPool {
   }
 
   /**
-   * The segment is needed no more. It leaves the log durably before anything is written into it, and segments leave in order: a gap among the
-   * rest would be damage. What fails is tried again with the next one.
+   * Removes a segment from the WAL. The removal is durable before the file is reused, and segments are removed in
+   * order, because recovery treats a gap as damage. A failed removal is retried at the next call.
    */
   retire(base: LogPosition): void {
     this.#retired.push(base);
@@ -77,7 +80,7 @@ export class SegmentPool {
     if (isGone && isKept) this.#paths.push(spare);
   }
 
-  /** False where the file was gone before. */
+  /** Returns false if the file was already gone. */
   #remove(action: () => void): boolean {
     try {
       action();
@@ -88,7 +91,7 @@ export class SegmentPool {
     }
   }
 
-  /** What an earlier opening left behind; too many, or of another size, are removed. */
+  /** Adopts the spares of an earlier run, and deletes those that are surplus or have the wrong size. */
   #adopt(): void {
     for (const name of this.#fs.readdirSync(this.#directory)) {
       if (!NAME.test(name)) continue;

@@ -1,6 +1,6 @@
 /**
- * The segments of one log as recovery sees them: a list in order, and reads inside one. Files in production; the
- * simulator and the tests bring their own medium.
+ * Lists and reads the segments of one WAL for recovery. Production uses files; the simulator and tests supply their own
+ * storage.
  *
  *   <directory>/<16 hex digits of base / LOG_SEGMENT_BYTES>.seg
  */
@@ -15,17 +15,19 @@ import { SegmentFile } from './segment-file.ts';
 const SUFFIX = '.seg';
 const NAME = /^[0-9a-f]{16}\.seg$/;
 
-/** What recovery needs of a medium. */
+/** The storage operations that recovery needs. */
 export interface SegmentReader {
-  /** Positions of the first bytes of the segments that exist, ascending. */
+  /** Returns the base positions of the existing segments in ascending order. */
   list(): LogPosition[];
-  /** Bytes that the segment has; what is missing to LOG_SEGMENT_BYTES was never written. */
+  /** Returns the segment's size. The rest up to LOG_SEGMENT_BYTES was never written or has been trimmed. */
   sizeOf(base: LogPosition): number;
-  /** Reads `size` bytes from `offset` of the segment; all of them lie below `sizeOf`. Throws with cause EIO where the medium cannot. */
+  /**
+   * Reads `size` bytes from `offset`, all of which must be below `sizeOf`. A media error is thrown with the cause EIO.
+   */
   read(base: LogPosition, offset: number, target: Uint8Array, targetOffset: number, size: number): void;
-  /** How an operator finds the segment: the path of its file. */
+  /** Returns the segment's name for messages, normally the path of its file. */
   nameOf(base: LogPosition): string;
-  /** Lets go of open files; further calls open them again. Idempotent. */
+  /** Closes open files; later calls reopen them. It is idempotent. */
   close(): void;
   /** Shortens a segment to `size` bytes to release its unused space. Only `openWal` calls it. It never throws. */
   trim?(base: LogPosition, size: number): void;
@@ -37,10 +39,10 @@ export function segmentFileName(base: LogPosition): string {
   return (base / LOG_SEGMENT_BYTES).toString(16).padStart(16, '0') + SUFFIX;
 }
 
-/** Segments in a directory; files of other names are left alone. */
+/** Reads the segments in a directory and ignores all other files. */
 export class FileSegmentReader implements SegmentReader {
   readonly #directory: string;
-  /** The file read last stays open: recovery reads segments one after the other. */
+  /** The most recently read file stays open, because recovery reads segments in sequence. */
   #openBase = -1;
   #file: SegmentFile | undefined;
   #buffer: Uint8Array | undefined;

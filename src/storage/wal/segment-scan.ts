@@ -1,6 +1,6 @@
 /**
- * One segment in memory, and what stands at its blocks: the leaf of recovery. A submission counts only whole: header,
- * every record header, every value.
+ * Loads one segment and parses its submissions for recovery. A submission counts only if its header, all record headers
+ * and all values are valid.
  *
  *   SegmentReader ──read, 1 MiB at a time──▶ SegmentScan ──submissionAt(offset)──▶ recovery
  */
@@ -25,13 +25,13 @@ import {
 import type { SegmentReader } from './segment-reader.ts';
 import type { RecoveredRecord } from './wal.ts';
 
-/** Bytes per read: large enough that the medium streams. */
+/** The size of a read, large enough for sequential disk throughput. */
 const READ_BYTES = 1 << 20;
 
-/** A recovered record; its header stands at `offset` of `bytes`, which are reused after the call. */
+/** Receives a recovered record, whose header is at `offset` of `bytes`. The memory is reused after the call. */
 export type RecordVisitor = (record: RecoveredRecord, bytes: Uint8Array, words: Int32Array, offset: number) => void;
 
-/** What stands at a block. */
+/** A submission found at a block boundary. */
 export interface SubmissionView {
   offset: number;
   /** Bytes without the block padding. */
@@ -40,7 +40,7 @@ export interface SubmissionView {
   incarnation: number;
   floor: number;
   records: number;
-  /** False where the header is whole and a record is not. */
+  /** False if the header is valid but a record is not. */
   isWhole: boolean;
 }
 
@@ -50,19 +50,25 @@ export class SegmentScan {
   readonly #reader: SegmentReader;
   readonly #checksum: Checksum;
   readonly #header = new Int32Array(layout.SEGMENT_HEADER_BYTES / 4);
-  /** Lent by whoever asked; otherwise it holds the largest segment so far: logs that were written for a moment need little. */
+  /**
+   * The caller's buffer if one was lent. Otherwise it grows to the largest segment so far, so short WALs need little
+   * memory.
+   */
   #bytes: Uint8Array = new Uint8Array(0);
   #words: Int32Array = new Int32Array(0);
   readonly #record = emptyRecord();
   #size = 0;
   #loaded = 0;
-  /** Offsets of blocks of the loaded segment that the medium cannot give. */
+  /** The offsets of the loaded segment's unreadable blocks. */
   readonly #unreadable = new Set<number>();
   readonly #onLoaded: (bytes: number) => void;
   readonly #lent: SharedArrayBuffer | undefined;
   #scanned = 0;
 
-  /** `onLoaded` hears how many bytes were loaded so far, of all segments; `lent` is LOG_SEGMENT_BYTES that nobody else uses meanwhile. */
+  /**
+   * `onLoaded` receives the bytes loaded so far from all segments. `lent` is a buffer of LOG_SEGMENT_BYTES for the
+   * scan's exclusive use.
+   */
   constructor(
     reader: SegmentReader,
     checksum: Checksum,
@@ -75,14 +81,14 @@ export class SegmentScan {
     this.#checksum = checksum;
   }
 
-  /** The header of a segment, undefined where none stands; loads nothing. */
+  /** Returns a segment's header, or undefined if it has no valid one. The segment is not loaded. */
   headerOf(base: LogPosition): SegmentHeader | undefined {
     if (this.#reader.sizeOf(base) < layout.SEGMENT_HEADER_BYTES) return undefined;
     const bytes = new Uint8Array(this.#header.buffer);
     return this.#reads(base, 0, bytes, 0, layout.SEGMENT_HEADER_BYTES) ? readSegmentHeader(this.#header) : undefined;
   }
 
-  /** Makes `base` the segment that is scanned; its bytes are read as they are asked for. */
+  /** Selects the segment to scan. Its bytes are read on demand. */
   load(base: LogPosition): void {
     if (this.base === base) return;
     this.#size = Math.min(this.#reader.sizeOf(base), LOG_SEGMENT_BYTES);
@@ -102,19 +108,19 @@ export class SegmentScan {
     this.#checksum.attach(this.#bytes);
   }
 
-  /** Lets go of the memory; `load` makes the scan usable again. */
+  /** Releases the buffer. `load` makes the scan usable again. */
   close(): void {
     this.base = -1;
     this.#checksum.detach(this.#bytes);
     this.#bytes = new Uint8Array(0);
   }
 
-  /** Offset behind the last byte that was ever written. */
+  /** The size of the loaded segment. */
   get size(): number {
     return this.#size;
   }
 
-  /** The submission that begins at `offset`, a multiple of LOG_BLOCK_BYTES; undefined where no header stands. */
+  /** Returns the submission at `offset`, a multiple of LOG_BLOCK_BYTES, or undefined if there is no valid header. */
   submissionAt(offset: number): SubmissionView | undefined {
     assert(offset % LOG_BLOCK_BYTES === 0, 'submissions begin at blocks');
     if (!this.#ensure(offset + layout.SUBMISSION_HEADER_BYTES)) return undefined;
@@ -133,7 +139,7 @@ export class SegmentScan {
     return view;
   }
 
-  /** Shows the records of a whole submission, except floor records that carry no reply checkpoint. */
+  /** Visits the records of a complete submission, except floor records that carry no reply checkpoint. */
   visit(view: SubmissionView, visitor: RecordVisitor): void {
     assert(view.isWhole, 'only whole submissions are shown');
     let at = view.offset + layout.SUBMISSION_HEADER_BYTES;
@@ -146,12 +152,12 @@ export class SegmentScan {
     }
   }
 
-  /** True where the block at `offset` begins with anything but zeros. */
+  /** True if the first word of the block at `offset` is not zero. */
   hasBytesAt(offset: number): boolean {
     return this.#ensure(offset + 4) && this.#words[offset >> 2] !== 0;
   }
 
-  /** True where the medium cannot give one of the blocks from `offset`: no torn write, whatever stood there. */
+  /** True if a block in the range is unreadable. That is damage, never a torn write. */
   isUnreadable(offset: number, size: number): boolean {
     assert(offset % LOG_BLOCK_BYTES === 0, 'the medium is read in blocks');
     for (
@@ -187,7 +193,7 @@ export class SegmentScan {
     return crc === this.#words[index + layout.ENTRY_VALUE_CRC_WORD];
   }
 
-  /** Reads on until `end` is loaded; false where the segment has fewer bytes. */
+  /** Loads the segment up to `end`. Returns false if the segment is shorter. */
   #ensure(end: number): boolean {
     if (end > this.#size) return false;
     while (this.#loaded < end) {
@@ -200,7 +206,7 @@ export class SegmentScan {
     return true;
   }
 
-  /** Block by block, to lose no more than the medium has lost. */
+  /** Reads block by block after a media error, so that only the unreadable blocks are lost. */
   #readBlocks(size: number): void {
     for (let at = this.#loaded; at < this.#loaded + size; at += LOG_BLOCK_BYTES) {
       const length = Math.min(LOG_BLOCK_BYTES, this.#size - at);
@@ -210,7 +216,7 @@ export class SegmentScan {
     }
   }
 
-  /** False where the medium cannot give the bytes; whatever else fails is thrown. */
+  /** Returns false on a media error (EIO), and throws any other error. */
   #reads(base: LogPosition, offset: number, target: Uint8Array, targetOffset: number, size: number): boolean {
     try {
       this.#reader.read(base, offset, target, targetOffset, size);

@@ -1,6 +1,5 @@
 /**
- * Book-keeping of submissions between "closed" and "durable": which bytes wait for the device, which are in flight, and
- * where the durable prefix ends once the device counts one more.
+ * Tracks submissions from when they are closed until they are durable.
  *
  *   open ──push──▶ waiting … waiting ──accept──▶ in flight … in flight ──retire──▶ durable
  * @hot
@@ -13,12 +12,12 @@ import {
   VALUE_BYTES_MAX,
 } from '../../base/limits.ts';
 
-/** Power of two; waiting and in-flight submissions share it. */
+/** The capacity for waiting and in-flight submissions together. It must be a power of two. */
 const ENTRIES = 256;
 const ENTRY_MASK = ENTRIES - 1;
-/** From so many bytes in flight on, more submissions at once buy nothing (native-facts 1.1) … */
+/** With this many bytes in flight, further concurrent submissions do not raise throughput. */
 const BULK_BYTES = 1 << 20;
-/** … than these. */
+/** This many submissions may be in flight regardless of BULK_BYTES. */
 const BULK_IN_FLIGHT_MAX = 2;
 
 assert(SUBMISSIONS_IN_FLIGHT_MAX < ENTRIES / 2, 'the queue must hold what is in flight and what waits');
@@ -45,7 +44,7 @@ export class SubmissionQueue {
     return (this.#pushed - this.#accepted) | 0;
   }
 
-  /** True while the device should get one more: many small submissions at once, or few large ones. */
+  /** True if the device should get another submission. Many small ones may be in flight, but only a few large ones. */
   get canAccept(): boolean {
     const inFlight = this.inFlight;
     if (inFlight >= SUBMISSIONS_IN_FLIGHT_MAX) return false;
@@ -66,7 +65,7 @@ export class SubmissionQueue {
     this.#pushed = (this.#pushed + 1) | 0;
   }
 
-  /** The oldest waiting submission; an index for the accessors below. */
+  /** Returns the index of the oldest waiting submission, for the accessors below. */
   first(): number {
     assert(this.waiting > 0, 'a submission waits');
     return this.#accepted & ENTRY_MASK;
@@ -92,14 +91,14 @@ export class SubmissionQueue {
     return this.#segments[entry];
   }
 
-  /** The device took the first waiting submission. */
+  /** Records that the device has taken the oldest waiting submission. */
   accept(): void {
     assert(this.waiting > 0, 'a submission waits');
     this.#bytesInFlight += this.#sizes[this.#accepted & ENTRY_MASK];
     this.#accepted = (this.#accepted + 1) | 0;
   }
 
-  /** The oldest submission in flight is durable; returns its index. */
+  /** Records that the oldest submission in flight is durable, and returns its index. */
   retire(): number {
     assert(this.inFlight > 0, 'a submission is in flight');
     const entry = this.#retired & ENTRY_MASK;

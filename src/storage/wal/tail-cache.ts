@@ -1,11 +1,11 @@
 /**
- * The log's in-memory tail: the newest segments of the log, in append order, in shared memory (S23). Disk, peers and
- * `apply` read records here, in place.
+ * The in-memory tail of the WAL: its newest segments in shared memory (S23). The device, the transport and `apply` read
+ * records from it without copying.
  *
  *   segment n (positions n * S … (n + 1) * S) ──▶ chunk n % chunks.length        S = LOG_SEGMENT_BYTES
  *
- * A chunk is recycled once every byte in it is durable: older segments are then read from the device. A volatile log has chunks of
- * another kind (storage/wal/memory-chunks).
+ * A chunk is reused only when all of it is durable, and its old segment is then read from the device. An in-memory WAL
+ * uses memory-chunks.ts instead.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -16,9 +16,9 @@ export class TailCache {
   readonly chunks: readonly SharedArrayBuffer[];
   readonly bytes: readonly Uint8Array[];
   readonly words: readonly Int32Array[];
-  /** Position of each chunk's first byte; -1 while it holds nothing. */
+  /** The position of each chunk's first byte; -1 while the chunk is unused. */
   readonly #bases: Float64Array;
-  /** End of the last bytes in each chunk that must become durable. */
+  /** For each chunk, the position up to which the WAL must be durable before the chunk is reused. */
   readonly #ends: Float64Array;
 
   constructor(chunks: readonly SharedArrayBuffer[]) {
@@ -31,24 +31,24 @@ export class TailCache {
     this.#ends = new Float64Array(chunks.length);
   }
 
-  /** Chunk in which `position` lives while it is resident. */
+  /** Returns the chunk that holds `position` while it is resident. */
   chunkOf(position: LogPosition): number {
     return Math.floor(position / LOG_SEGMENT_BYTES) % this.chunks.length;
   }
 
-  /** True while the segment of `position` has not given way to a newer one. */
+  /** True until the segment of `position` is evicted by a newer one. */
   isResident(position: LogPosition): boolean {
     const segment = Math.floor(position / LOG_SEGMENT_BYTES);
     return this.#bases[segment % this.chunks.length] === segment * LOG_SEGMENT_BYTES;
   }
 
-  /** True where the segment at `base` may take its chunk: nothing in it still waits to become durable. */
+  /** True if the chunk for the segment at `base` holds only durable data and can be reused. */
   canEnter(base: LogPosition, durablePosition: LogPosition): boolean {
     const segment = Math.floor(base / LOG_SEGMENT_BYTES);
     return this.#ends[segment % this.chunks.length] <= durablePosition;
   }
 
-  /** Gives the segment at `base` its chunk; whatever was in it is evicted. Returns the chunk's index. */
+  /** Assigns the segment at `base` to its chunk, evicting the previous one. Returns the chunk's index. */
   enter(base: LogPosition, durablePosition: LogPosition): number {
     assert(base % LOG_SEGMENT_BYTES === 0, 'segments begin at multiples of their size');
     assert(this.canEnter(base, durablePosition), 'a chunk is reused only when all of it is durable');
@@ -59,7 +59,7 @@ export class TailCache {
     return chunk;
   }
 
-  /** Says that the first `end` bytes of `chunk` wait to become durable, or are. */
+  /** Records that the first `end` bytes of `chunk` are in use. */
   extend(chunk: number, end: number): void {
     assert(end > 0, "the end lies behind the chunk's beginning");
     assert(end <= LOG_SEGMENT_BYTES, 'the end lies in the chunk');

@@ -1,10 +1,10 @@
 /**
- * The two ports of the log storey.
+ * The two interfaces of the write-ahead log.
  *
- * `WalDevice` is the leaf under a log: it makes byte ranges of the in-memory tail durable. Native, `fs`, memory and
- * simulated devices implement it; a worker sees one implementation.
+ * `WalDevice` makes byte ranges of the in-memory tail durable. It has native, `fs`, in-memory and simulated
+ * implementations, of which a worker uses only one.
  *
- * `Log` (storage/wal/writer) is what a group-driver sees: stage a value, append a record, ask what is durable, read a record back.
+ * `Wal` is what a group's driver uses to stage values, append records, learn what is durable and read records back.
  */
 
 import { ENTRY_RESERVE_BYTES } from '../../base/limits.ts';
@@ -12,81 +12,91 @@ import type { GroupId, LogPosition, Sequence } from '../../base/types.ts';
 import { M_FROM, M_SEQUENCE } from '../../paxos/message.ts';
 import { ENTRY_HEADER_BYTES } from './format.ts';
 
-/** Makes submissions durable, in order of acknowledgement. */
+/** Makes submissions durable, and acknowledges them in the order in which they were submitted. */
 export interface WalDevice {
   /** 'direct' | 'buffered' | 'fs' | 'memory' | 'dax' | 'sim'. */
   readonly name: string;
-  /** True only where a completed submission survives a power cut. */
+  /** True only if a completed submission survives a power cut. */
   readonly durable: boolean;
-  /** Bytes that the medium takes at once: submissions are padded to them with zeros. Absent: LOG_BLOCK_BYTES. */
+  /** The device's write unit, to which submissions are padded with zeros. The default is LOG_BLOCK_BYTES. */
   readonly unitBytes?: number;
   /**
-   * Hands over bytes [offset, offset + size) of chunk `chunkIndex`, for the same offset of segment number `segment` (its base by
-   * LOG_SEGMENT_BYTES: a small integer, no box): from the start of a block, a multiple of `unitBytes`, within the segment. The bytes do not change until the submission is durable. The serials of successive calls are 1, 2, 3, …
-   * (wrapping). Returns false when SUBMISSIONS_IN_FLIGHT_MAX are in flight: try again later. `alone` hints that nothing
-   * else is in flight and the caller has no other work: the device may finish the write before it returns.
+   * Submits the bytes [offset, offset + size) of a chunk for writing at the same offset of a segment. The range starts
+   * at a block boundary, its size is a multiple of `unitBytes`, and it lies within the segment. The caller must not
+   * change the bytes until they are durable. Successive submissions have the serials 1, 2, 3, … (wrapping).
+   *
+   * @param segment The segment's base divided by LOG_SEGMENT_BYTES, a small integer that needs no boxing.
+   * @param alone Hints that the caller has no other work, so the device may finish the write before it returns.
+   * @returns False if SUBMISSIONS_IN_FLIGHT_MAX submissions are in flight; try again later.
    */
   submit(chunkIndex: number, offset: number, size: number, segment: number, alone: boolean): boolean;
-  /** Count of durable submissions since open: the contiguous prefix, wrapping 32 bits. One atomic load. */
+  /**
+   * Returns the length of the durable prefix of submissions since opening, wrapping at 32 bits. It costs one atomic
+   * load.
+   */
   durableCount(): number;
-  /** errno that latched the device, or 0. A latched device never makes anything durable again. */
+  /** Returns the errno that permanently failed the device, or 0. A failed device never makes anything durable again. */
   error(): number;
-  /** Reads durable bytes back into `target`; synchronous. Throws ERR_SYNOD_LOG_FAILED where the medium fails. */
+  /** Synchronously reads durable bytes into `target`. Throws ERR_SYNOD_LOG_FAILED if the disk fails. */
   read(position: LogPosition, target: Uint8Array, targetOffset: number, size: number): void;
   /**
-   * Opens the segment whose first byte is `base` (a multiple of LOG_SEGMENT_BYTES), with `header` (one block) already
-   * durable in it when the call returns. May have been prepared ahead. At start: the call may block.
+   * Opens the segment at `base`, a multiple of LOG_SEGMENT_BYTES, and blocks until `header` (one block) is durable in
+   * it. It is used at startup.
    */
   openSegment(base: LogPosition, header: Uint8Array): void;
   /**
-   * The same for the next segment while the log is at work, without blocking the caller: true once it is open, false while the device is
-   * at it. Ask again with the same arguments, which stay as they are until then. Throws ERR_SYNOD_DISK_FULL, or what else may pass,
-   * while there is no room: ask again later.
+   * Like `openSegment`, but for the next segment of a running WAL. Returns false while the device is still working;
+   * poll with the same, unchanged arguments until it returns true. Throws ERR_SYNOD_DISK_FULL or another transient
+   * error if the caller should retry later.
    */
   openAhead(base: LogPosition, header: Uint8Array): boolean;
-  /** Nothing in the segment that begins at `base` is needed any more: its room may be used again. Never fails: what cannot be removed stays. */
+  /**
+   * Releases the segment at `base`, so that its space can be reused. It never fails: a file that cannot be removed
+   * stays.
+   */
   retireSegment(base: LogPosition): void;
-  /** Waits until nothing is in flight, then lets go of files and threads. Idempotent. */
+  /** Waits for submissions in flight, then releases files and threads. It is idempotent. */
   close(): void;
 }
 
-/** What a group-driver needs of its worker's log. One log serves all groups of the worker. */
+/** The WAL as a group's driver sees it. Several groups of a worker share one WAL. */
 export interface Wal {
   readonly device: WalDevice;
-  /** End of what was appended: later records stand at or behind it. */
+  /** The end of the appended records. Later records are at or after this position. */
   readonly appendedPosition: LogPosition;
-  /** Submissions handed to the device since open. */
+  /** The number of submissions to the device since opening. */
   readonly submissions: number;
-  /** All positions below are durable. */
+  /** All positions below this one are durable. */
   readonly durablePosition: LogPosition;
 
   /**
-   * Reserves room for a record with a value of at most `valueBytes` and returns the byte offset at which the value may be
-   * written into `stagedBytes`; -1 while the in-memory tail or the medium is full. The value's offset is congruent to 0 modulo 64.
-   * At most one value is staged; staging again moves nothing.
+   * Reserves space for a record with a value of at most `valueBytes`. Only one value is staged at a time, and staging
+   * again replaces the reservation.
+   *
+   * @returns The offset in `stagedBytes` at which to write the value, a multiple of 64; or -1 while the in-memory tail
+   * or the disk is full.
    */
   stage(valueBytes: number): number;
-  /** The chunk that `stage` reserved room in. */
+  /** The chunk in which `stage` reserved space. */
   readonly stagedBytes: Uint8Array;
   readonly stagedWords: Int32Array;
 
   /**
-   * Appends a record whose header fields stand in `header` (HEADER_FIELDS; M_KIND: the record's KIND_*), with the staged value
-   * when its kind has one, without otherwise. Returns the record's position. Room is always there for a record
-   * without value (S23).
+   * Appends a record and returns its position. `header` has HEADER_FIELDS fields, with a KIND_* in M_KIND. If that kind
+   * has a value, the staged value is used. There is always space for a record without a value (S23).
    */
   append(header: Float64Array): LogPosition;
-  /** Room that values leave free for such records; see `reserveBytesFor`. */
+  /** The space that values leave free for records without a value; see `reserveBytesFor`. */
   reserveBytes: number;
 
-  /** Hands everything appended since the last call to the device, as far as it takes it. Returns submissions made. */
+  /** Submits as much of the appended data as the device accepts. Returns the number of submissions. */
   submit(alone: boolean): number;
-  /** Reads the device's durable count and moves `durablePosition`. Returns true when it moved. */
+  /** Updates `durablePosition` from the device. Returns true if it advanced. */
   poll(): boolean;
 
   /**
-   * Finds the record at `position` in the in-memory tail, or reads it back from the device. Afterwards `readBytes`,
-   * `readWords` and `readOffset` (byte offset of the record header) show it, until the next `locate` or `append`.
+   * Finds the record at `position` in the in-memory tail, or reads it from the device. Its header is then at
+   * `readOffset` of `readBytes` and `readWords`, until the next `locate` or `append`.
    */
   locate(position: LogPosition): void;
   readonly readBytes: Uint8Array;
@@ -94,33 +104,41 @@ export interface Wal {
   readonly readOffset: number;
 
   /**
-   * Covers the last records by a floor record where nothing is under way, so that their rot can be told from a torn write (S11).
-   * Returns true when it appended one; the caller submits.
+   * Appends a floor record if the WAL is idle, so that recovery can tell corruption of the last records from a torn
+   * write (S11). Returns true if it did; the caller must then submit.
    */
   writeFloor(): boolean;
 
-  /** True while the medium has no room for the next segment: few values more are staged; records without value go to the reserve (S14). */
+  /**
+   * True while the disk has no space for the next segment. Values are soon rejected, and other records use the reserve
+   * (S14).
+   */
   readonly isFull: boolean;
-  /** One unit of logical time has passed: a full medium is asked again now and then. */
+  /** Advances logical time, which drives the retries on a full disk. */
   tick(): void;
 
-  /** Position of the oldest record that may still be located. */
+  /** The position of the oldest record that can still be located. */
   readonly firstPosition: LogPosition;
-  /** Gives back whole segments below `position`; their records are not located any more. Returns how many. */
+  /**
+   * Retires all segments that lie entirely below `position`, and returns their number. Their records can no longer be
+   * located.
+   */
   retire(position: LogPosition): number;
 }
 
-/** A full log still takes two promises and a mark of every group: without the marks no segment could be given back. */
+/**
+ * A full WAL must still accept two promises and a mark per group, because no segment can be retired without the marks.
+ */
 export function reserveBytesFor(groups: number): number {
   return Math.max(ENTRY_RESERVE_BYTES, 3 * groups * ENTRY_HEADER_BYTES);
 }
 
-/** The header that `append` takes: the fields of a message (M_* of paxos/message) up to M_SEQUENCE, of which it reads those that a record has. */
+/** The length of the header that `append` takes. It uses the field indices of a message (M_*), up to M_SEQUENCE. */
 export const HEADER_FIELDS = M_SEQUENCE + 1;
-/** A record names its group where a message names its sender. */
+/** A record stores its group in the field that a message uses for its sender. */
 export const HEADER_GROUP = M_FROM;
 
-/** What recovery hands to a group: one call per valid record, in log order. */
+/** A valid record, as recovery passes it to a group. Records arrive in WAL order. */
 export interface RecoveredRecord {
   kind: number;
   group: GroupId;

@@ -1,14 +1,15 @@
 /**
- * The log of one worker above a durable device: builds submissions in the in-memory tail, hands them to the device, and
- * knows which prefix is durable.
+ * A worker's WAL on a durable device. It builds submissions in the in-memory tail, hands them to the device, and tracks
+ * the durable prefix.
  *
- *   stage, append ──▶ open submission ──close──▶ submission-queue ──submit──▶ WalDevice
- *                     (entry-store chunk)                          ◀──poll── durable count
+ *   stage, append ──▶ open submission ──close──▶ SubmissionQueue ──submit──▶ WalDevice
+ *                     (TailCache chunk)                          ◀──poll── durable count
  *
- * A submission starts on a fresh block, is padded to what the device writes at once, and does not change once the device has it (S11). It is
- * closed by `submit`, by SUBMISSION_BYTES_MAX, or by the end of its segment; until the device takes it, it stays open and
- * gathers more records. A segment is open on the device before its first submission; the next one is asked for when half
- * of this one is filled (storage/wal/segment-opener). Offsets inside a segment are small integers; what exceeds 2^31 lives in `#numbers`.
+ * A submission starts on a new block, is padded to the device's write unit, and never changes once the device has it
+ * (S11). It gathers records until `submit` finds the device ready, it reaches SUBMISSION_BYTES_MAX, or its segment
+ * ends. A segment is opened before its first submission, and the next one is requested when it is half full
+ * (segment-opener.ts). Offsets within a segment are small integers; values that may exceed 2^31 are kept in `#numbers`
+ * to avoid boxing.
  * @hot
  */
 
@@ -45,16 +46,18 @@ import { HEADER_FIELDS, type Wal, type WalDevice } from './wal.ts';
 export interface LogStart extends Incarnation {
   /** First byte of the segment in which this incarnation begins. */
   base: LogPosition;
-  /** Base of the oldest segment on the medium; `base` where there is none. */
+  /** The base of the oldest segment on disk, or `base` if there is none. */
   firstBase: LogPosition;
-  /** The next segment is asked for once this one is filled so far: the rest is the reserve of a full disk (S14). */
+  /**
+   * The offset at which the next segment is requested. The rest of the segment is the reserve for a full disk (S14).
+   */
   aheadOffset: number;
 }
 
 /** Indices into `#numbers`. */
 const SEGMENT_BASE = 0;
 const DURABLE = 1;
-/** Submission serial of the last submission that the device took. */
+/** The serial of the last submission that the device accepted. */
 const SERIAL = 2;
 /** Position of the record appended last. */
 const APPENDED = 3;
@@ -62,10 +65,16 @@ const APPENDED = 3;
 const FIRST = 4;
 const NUMBERS = 5;
 
-/** Records that end a reserve before it need no look at the next segment, however they are aligned. */
+/**
+ * A record that ends at least one reserve before this offset fits however it is aligned, so the next segment need not
+ * be checked.
+ */
 const NEAR_END = LOG_SEGMENT_BYTES - LOG_BLOCK_BYTES - SUBMISSION_HEADER_BYTES;
 
-/** Where the next segment finds no room, values are taken half as far again, so that commands under way are answered. The rest is for hard state (S14). */
+/**
+ * On a full disk, values are accepted up to this multiple of `aheadOffset`, so that commands in flight complete. The
+ * rest of the segment is for hard state (S14).
+ */
 const LAST_VALUES = 1.5;
 
 /** `#open` while no submission is open. */
@@ -87,17 +96,17 @@ export class WalWriter implements Wal {
   readonly #place = new Float64Array(PLACE_FIELDS);
   #deviceCount = 0;
 
-  /** The segment that is being filled, by number, its chunk, and the offset of the next byte in it. */
+  /** The number of the segment being filled, its chunk, and the offset of the next free byte. */
   #segment = 0;
   #chunk = 0;
   #offset = LOG_BLOCK_BYTES;
-  /** Offset of the open submission's header, and the records in it. */
+  /** The offset of the open submission's header, and its number of records. */
   #open = NONE;
   #openRecords = 0;
-  /** Offset at which the staged value's record begins, and room for its value; NONE while nothing is staged. */
+  /** The offset of the staged record (NONE if there is none), and the space reserved for its value. */
   #staged = NONE;
   #stagedRoom = 0;
-  /** True while a record was appended that no floor record covers. */
+  /** True if a record has been appended since the last floor record. */
   #owesFloor = false;
 
   constructor(device: WalDevice, store: TailCache, checksum: Checksum, start: LogStart) {
@@ -121,7 +130,7 @@ export class WalWriter implements Wal {
     this.#chunk = store.enter(start.base, start.base);
   }
 
-  /** Makes the first segment of the incarnation durable, and with it the cut; nothing is valid in it before (S11). */
+  /** Makes the incarnation's first segment durable, and with it the cut. It must precede any submission (S11). */
   open(): void {
     this.#opener.openFirst(this.#numbers[SEGMENT_BASE]);
   }
@@ -134,7 +143,7 @@ export class WalWriter implements Wal {
     this.#opener.tick();
   }
 
-  /** What was staged and never appended leaves a submission without records, which vanishes. */
+  /** An open submission without records, left by staging without appending, does not count. */
   get appendedPosition(): LogPosition {
     const end = this.#open !== NONE && this.#openRecords === 0 ? this.#open : this.#offset;
     return this.#numbers[SEGMENT_BASE] + end;
@@ -168,12 +177,12 @@ export class WalWriter implements Wal {
     return this.#reader.offset;
   }
 
-  /** True while something was appended that is not durable yet. */
+  /** True while an appended record is not durable yet. */
   get isBusy(): boolean {
     return this.#openRecords > 0 || this.#queue.waiting > 0 || this.#queue.inFlight > 0;
   }
 
-  /** Header-only appends and `submit` end the staging; stage again after them. */
+  /** `submit`, or appending a record without a value, cancels the staging, so the caller must stage again. */
   stage(valueBytes: number): number {
     assert(valueBytes >= 0 && valueBytes <= VALUE_BYTES_MAX, 'a staged value is at most VALUE_BYTES_MAX long');
     if (this.#opener.isFull && this.#offset > this.#aheadOffset * LAST_VALUES) return -1;
@@ -184,7 +193,7 @@ export class WalWriter implements Wal {
     return this.#staged + ENTRY_HEADER_BYTES;
   }
 
-  /** Small enough to be inlined by its caller: the position then travels without a box. */
+  /** This method is small enough to be inlined, so the returned position is not boxed. */
   append(header: Float64Array): LogPosition {
     this.#write(header);
     return this.#numbers[APPENDED];
@@ -251,7 +260,7 @@ export class WalWriter implements Wal {
     return this.#numbers[FIRST];
   }
 
-  /** The segment being filled, and whatever is not durable, stay. */
+  /** Never retires the segment being filled or one that is not yet durable. */
   retire(position: LogPosition): number {
     const limit = position < this.#numbers[DURABLE] ? position : this.#numbers[DURABLE];
     let retired = 0;
@@ -269,8 +278,8 @@ export class WalWriter implements Wal {
   }
 
   /**
-   * Appends a floor record if the log is idle and its last records have none: their rot can then be told from a torn
-   * write (S11). Returns true when it did; the caller submits.
+   * Appends a floor record if the WAL is idle and its last records have none, so that recovery can tell their
+   * corruption from a torn write (S11). Returns true if it did; the caller must then submit.
    */
   writeFloor(): boolean {
     if (!this.#owesFloor || this.isBusy || this.device.error() !== 0) return false;
@@ -280,8 +289,8 @@ export class WalWriter implements Wal {
   }
 
   /**
-   * Finds room for a record in the open submission, in a new one, or in the next segment; returns the record's offset in
-   * `#chunk`, or NONE. `reserve` bytes stay free at the end of the tail.
+   * Finds space for a record in the open submission, a new one, or the next segment. Returns its offset in `#chunk`, or
+   * NONE. `reserve` bytes stay free at the end of the tail.
    */
   #findRoom(recordBytes: number, reserve: number): number {
     const isNear = this.#offset + recordBytes > NEAR_END - this.reserveBytes;
@@ -312,14 +321,14 @@ export class WalWriter implements Wal {
     this.#offset = LOG_BLOCK_BYTES;
   }
 
-  /** Closes the open submission: pads it to the block and queues it. An empty one vanishes. */
+  /** Pads and queues the open submission, or discards it if it is empty. */
   #close(): void {
     if (this.#open === NONE) return;
     if (this.#openRecords === 0) {
       this.#offset = this.#open;
     } else {
       const end = align(this.#offset, LOG_BLOCK_BYTES);
-      // V8 fills shared memory element by element.
+      // Fill words rather than bytes, because V8 fills shared memory element by element.
       this.#store.words[this.#chunk].fill(0, this.#offset >> 2, align(this.#offset, this.#unitBytes) >> 2);
       this.#queue.push(this.#chunk, this.#open, this.#offset - this.#open, this.#openRecords, this.#segment);
       this.#store.extend(this.#chunk, end);
@@ -329,7 +338,10 @@ export class WalWriter implements Wal {
     this.#openRecords = 0;
   }
 
-  /** Completes the first waiting submission's header and gives it to the device; false when the device is full. */
+  /**
+   * Writes the header of the oldest waiting submission and submits it. Returns false if the device or the segment is
+   * not ready.
+   */
   #handOver(alone: boolean): boolean {
     const entry = this.#queue.first();
     const segment = this.#queue.segmentAt(entry);

@@ -6,7 +6,7 @@
 import { RECONNECT_MS_MAX, RECONNECT_MS_MIN } from '../../base/limits.ts';
 import type { Prng } from '../../base/prng.ts';
 
-/** A connection that stood for so long was sound. */
+/** A connection that lasted this long resets the back-off. */
 const SOUND_MS = 5000;
 
 export class Backoff {
@@ -36,7 +36,7 @@ export class Backoff {
     this.#dueMs = wasSound ? nowMs : nowMs + step * (0.5 + this.#prng.float() / 2);
   }
 
-  /** Something changed (an address, certificates): the next attempt need not wait. */
+  /** Allows the next attempt at once, after an address or certificate has changed. */
   reset(): void {
     this.#failures = 0;
     this.#dueMs = 0;

@@ -16,7 +16,7 @@ export interface DialAttemptPorts extends Pick<HandshakePorts, 'self' | 'expect'
   dial: Dial;
   onHello: HandshakePorts['onDone'];
   onConnected(lines: readonly [PeerSocket, PeerSocket], linkNumber: number): void;
-  /** `failure` is there where the handshake failed, not the network. */
+  /** `failure` is set if the handshake failed, and undefined if the network did. */
   onFailed(reason: Reason, detail: string, failure: HandshakeFailure | undefined): void;
 }
 
@@ -52,7 +52,7 @@ export class DialAttempt {
     if (this.#isOver) return;
     this.#isOver = true;
     for (const giveUp of this.#giveUps) giveUp();
-    // The handshake that failed says its own farewell.
+    // The handshake that failed sends its own refusal.
     for (const handshake of this.#handshakes) if (handshake.line !== failure?.line) handshake.cancel(reason, detail);
     this.#pair.drop();
     this.#ports.onFailed(reason, detail, failure);

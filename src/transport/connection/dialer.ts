@@ -1,5 +1,6 @@
 /**
- * Opens connections to peers: looks the host up anew every time (addresses of containers move), TLS where the node has certificates.
+ * Opens connections to peers, with TLS if the node has certificates. The host name is resolved on every attempt,
+ * because container addresses change.
  */
 import { connect as connectPlain, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
@@ -14,14 +15,14 @@ export interface Target {
   port: number;
 }
 
-/** Where a member may be found too: the settings of this node and the members' own list need not agree. */
+/** A member's address, and a second one if this node's settings and the member set disagree. */
 export interface Elsewhere {
   host: string;
   port: number;
   elsewhere?: { host: string; port: number } | undefined;
 }
 
-/** The next dial goes to the other address, where there is one. Whoever answers there proves who it is. */
+/** Switches to the other address, if there is one. The handshake verifies which node answers. */
 export function turnElsewhere(member: Elsewhere): void {
   const { host, port, elsewhere } = member;
   if (elsewhere !== undefined) Object.assign(member, elsewhere, { elsewhere: { host, port } });
@@ -32,10 +33,10 @@ export interface DialEvents {
   onFailed(reason: Reason, detail: string): void;
 }
 
-/** Opens one connection; one of the events follows. Returns what gives it up. */
+/** Opens one connection, and later calls exactly one of the events. Returns a function that cancels the attempt. */
 export type Dial = (target: Target, events: DialEvents) => () => void;
 
-/** `material` undefined: plain text, refused to other machines unless `isInsecure`. */
+/** Without `material` connections use plain text, which is refused beyond loopback unless `isInsecure` is set. */
 export function makeDial(material: TlsCertificates | undefined, isInsecure: boolean): Dial {
   return (target, events) => {
     const socket = material === undefined ? openPlain(target) : openTls(target, material);
@@ -60,7 +61,7 @@ export function makeDial(material: TlsCertificates | undefined, isInsecure: bool
       socket.setNoDelay(true);
       events.onLine(lineOf(socket, material, address));
     });
-    // A line that was handed over ends by whoever has it: a refusal may still be on its way out.
+    // A socket that was handed over is closed by its new owner, because a refusal may still be in flight.
     return () => {
       if (isOver) return;
       isOver = true;
@@ -95,7 +96,7 @@ class WrongNode extends Error {
   }
 }
 
-/** A connected socket as a line; at the accepting end too. */
+/** Wraps a connected socket, at either end of the connection. */
 export function lineOf(socket: Socket | TLSSocket, material: TlsCertificates | undefined, address: string): PeerSocket {
   return {
     stream: socket,

@@ -22,13 +22,13 @@ import {
 } from './hello.ts';
 import { describeError, type PeerSocket, reasonOfError } from './peer-socket.ts';
 
-/** What the first bytes must show before the rest is waited for. */
+/** The number of bytes that are checked before the rest of a hello is awaited. */
 const MAGIC_BYTES = 4;
-/** A refusal that the peer does not read is not waited for. */
+/** How long a connection stays open for the peer to read a refusal or an answer. */
 const FAREWELL_MS = 500;
 const ANNOUNCEMENT_BYTES_MAX = 1 << 16;
 
-/** Who the dialler means. */
+/** The node, stream and link that the dialer wants. */
 export interface Dialled {
   nodeId: number;
   lane: number;
@@ -39,15 +39,15 @@ export interface HandshakePorts {
   self: Self;
   /** What is known of a member; undefined when no member has that id. */
   expect(nodeId: number): Expected | undefined;
-  /** Agreed: `hello` is the peer's. The stream is paused, with no listener but one for errors. */
+  /** The handshake succeeded; `hello` is the peer's. The stream is paused and has only an error listener. */
   onDone(line: PeerSocket, hello: Hello): void;
   /** The connection is gone. `nodeId` is who the peer claimed to be, 0 when it said nothing. */
   onFailed(failure: HandshakeFailure): void;
-  /** What whoever only asks is told behind the hello: who the members are. */
+  /** The description of the cluster that follows the hello in the answer to a probe. */
   about?(): string;
   /** An authenticated node of this cluster sent its description with a probe. */
   onAnnouncement?(nodeId: number, text: string): void;
-  /** Only questions are answered for now: who comes for a link comes again. */
+  /** If true, only probes are answered. A peer that wants a link is refused and retries. */
   answersOnly?: boolean;
 }
 
@@ -72,7 +72,7 @@ export class Handshake {
   #peer: Hello | undefined = undefined;
   #isOver = false;
 
-  /** Starts at once; without `dialled` it is the acceptor's. */
+  /** Starts the handshake at once. Without `dialled` this is the accepting side. */
   constructor(line: PeerSocket, ports: HandshakePorts, dialled?: Dialled) {
     this.line = line;
     this.#ports = ports;
@@ -88,7 +88,7 @@ export class Handshake {
     this.#onReadable();
   }
 
-  /** Ends it from outside: its time is up, or nobody needs it any more. */
+  /** Aborts the handshake because it timed out or is no longer needed. */
   cancel(reason: Reason, detail: string): void {
     this.#fail(reason, detail, false);
     this.line.stream.destroy();
@@ -117,7 +117,7 @@ export class Handshake {
     else this.#judge(hello);
   }
 
-  /** First hello of the peer. */
+  /** Checks the peer's first hello. */
   #judge(hello: Hello): void {
     this.#peer = hello;
     if (hello.isQuestion === true && this.#dialled === undefined) {
@@ -135,9 +135,9 @@ export class Handshake {
       (hello.nodeId !== dialled.nodeId || hello.lane !== dialled.lane || hello.linkNumber !== dialled.linkNumber);
     const violation = helloViolation(self, hello, this.#ports.expect(hello.nodeId));
     const isProven = this.line.isNode(hello.nodeId);
-    // It must hear what is known of it, and draws the conclusion itself.
+    // The peer must receive the stamp that is known here, so that it detects its own rollback.
     const isToLearn = violation === 'oldBoot' && this.#step === 1 && hello.stamp !== undefined;
-    // Nobody but a member can make this node believe that it forgot something.
+    // Only an authenticated member may convince this node that it was rolled back.
     const isRefused = violation !== undefined && !isToLearn && (isProven || violation !== 'wentBack');
     if (isRefused) this.#refuse(violation, describeHello(hello, self, violation));
     else if (isOther) this.#refuse('notMember', `node ${hello.nodeId} answered for node ${dialled.nodeId}`);
@@ -150,7 +150,10 @@ export class Handshake {
     }
   }
 
-  /** Tells who it is and who the members are, and ends the connection: that is no refusal that anybody has to hear of. */
+  /**
+   * Answers a probe with this node's identity and description, then closes the connection. This is not reported as a
+   * refusal.
+   */
   #answer({ lane, linkNumber, nodeId, clusterId }: Hello): void {
     const { stream } = this.line;
     const isKnown = this.line.isNode(nodeId);
@@ -175,7 +178,7 @@ export class Handshake {
     read();
   }
 
-  /** Third step: the same sender about the same link. */
+  /** Checks that the third hello comes from the same sender and names the same link. */
   #finishAccepting(hello: Hello): void {
     const peer = this.#peer as Hello;
     assert(peer !== undefined, 'the first hello came before the third');
@@ -199,7 +202,7 @@ export class Handshake {
     this.line.stream.destroy();
   }
 
-  /** Says why, then ends the connection. */
+  /** Sends the reason, then closes the connection. */
   #refuse(reason: Reason, detail: string): void {
     const { stream } = this.line;
     const peer = this.#peer;
@@ -256,7 +259,7 @@ export class Handshake {
   }
 }
 
-/** Both sides of a disagreement. */
+/** Describes both sides of a mismatch for the log. */
 function describeHello(hello: Hello, self: Self, reason: Reason): string {
   const own = { ...self };
   switch (reason) {

@@ -33,15 +33,18 @@ export const HELLO_BYTES = 96;
 const HELLO_MAGIC = 0x684e5953;
 const FLAG_REPLACEMENT = 1;
 const KEYS_WORD = 21;
-/** What this version understands beyond the first release, which says 0: 1 = commands of an upgraded kv machine, 2 = changes of members, 3 = kv version 3. */
+/**
+ * The protocol level of this version: 0 = first release, 1 = commands of an upgraded kv machine, 2 = changes of
+ * members, 3 = kv version 3.
+ */
 export const LEVEL = 3;
 const QUESTION_WORD = 22;
 const CRC_WORD = HELLO_BYTES / 4 - 1;
 const CHECKED_BYTES = CRC_WORD * 4;
 
 /**
- * What decides on the shard of a key, for ever: 'tag': its part within `{…}`, else all of it. 'plain': all of it, or what the name of a moved cluster says. 'open': the
- * node is new, and goes with the others.
+ * The permanent rule that maps a key to its shard. 'tag' uses the hash tag if there is one. 'plain' uses the whole key,
+ * or the rule in a moved cluster's name. 'open' marks a new node that adopts the rule of the others.
  */
 export type KeyRule = 'plain' | 'tag' | 'open';
 const KEY_RULES: readonly KeyRule[] = ['plain', 'tag', 'open'];
@@ -53,19 +56,22 @@ export interface Identity {
   incarnation: number;
   bootCounter: number;
   shards: number;
-  /** Its directory was made for one that was lost: a later incarnation is believed, and the lost one never again (S13). */
+  /**
+   * True if the directory replaces a lost one. Peers accept the later incarnation and refuse the lost one from then on
+   * (S13).
+   */
   isReplacement?: boolean;
-  /** 'plain' where nothing is said. */
+  /** Defaults to 'plain'. */
   keys?: KeyRule;
-  /** Absent: it is of the first release. */
+  /** Absent for a node of the first release. */
   stamp?: ShownStamp;
 }
 
-/** What a member shows of its stamp; the start is its boot counter. */
+/** The stamp in a hello. Its start is the sender's boot counter. */
 export interface ShownStamp {
   mark: number;
   beat: number;
-  /** False while it may have forgotten something. */
+  /** False while the node is unverified or has lost state. */
   isSure: boolean;
 }
 
@@ -77,27 +83,27 @@ export interface Self extends Identity {
   excluded?: readonly number[] | undefined;
 }
 
-/** A stamp of the receiver that the sender saw, and of which directory. */
+/** The newest stamp that the sender has seen of the receiver, and the directory that it belongs to. */
 export interface ToldStamp extends GenerationStamp {
   directory: number;
 }
 
-/** What a node knows of a member, and expects of whoever claims to be it. */
+/** What a node knows of a member. A hello from that id is checked against it. */
 export interface Expected {
   nodeId: number;
-  /** 0 = any: it becomes known by this hello. */
+  /** 0 accepts any incarnation, which the first hello then fixes. */
   incarnation: number;
-  /** Highest seen. */
+  /** The highest boot counter seen. */
   bootCounter: number;
-  /** Of the stamp seen last; 0 = none. */
+  /** The nonce of the last stamp seen, or 0. */
   mark?: number;
   beat?: number;
-  /** A connection to it stands. */
+  /** True if a link to the member is up. */
   isLinked?: boolean;
 }
 
 export interface Hello extends Identity {
-  /** The version that was read; only then are the other fields known to mean what they say. */
+  /** The wire version. The other fields are valid only for a supported version. */
   wireVersion: number;
   step: number;
   lane: number;
@@ -105,10 +111,10 @@ export interface Hello extends Identity {
   receiverId: number;
   /** Why the sender refuses, if it does. */
   refusal: Reason | undefined;
-  /** What the sender understands (LEVEL). */
+  /** The sender's protocol level (LEVEL). */
   level: number;
   told?: ToldStamp;
-  /** It wants an answer, and no connection (ask-node). */
+  /** True for a probe, which wants an answer and no link (probe.ts). */
   isQuestion?: boolean;
 }
 
@@ -158,7 +164,7 @@ function readStamps(words: Int32Array): Pick<Hello, 'stamp' | 'told'> {
   return { stamp, told: { start: words[16], mark: words[17], beat: words[18], directory: words[20] } };
 }
 
-/** Reads HELLO_BYTES bytes; a reason when they are none. */
+/** Decodes HELLO_BYTES bytes, or returns the reason why they are not a valid hello. */
 export function decodeHello(bytes: Uint8Array): Hello | Reason {
   assert(bytes.length === HELLO_BYTES, 'a hello has one length');
   const words = new Int32Array(new Uint8Array(bytes).buffer);
@@ -193,13 +199,16 @@ export function decodeHello(bytes: Uint8Array): Hello | Reason {
   };
 }
 
-/** True where the first bytes of a connection can still become a hello: others are cut off without waiting for the rest. */
+/**
+ * True if the first bytes of a connection can still become a hello. Other connections are closed without waiting for
+ * more.
+ */
 export function canBeHello(bytes: Uint8Array, length: number): boolean {
   for (let i = 0; i < Math.min(length, 4); i++) if (bytes[i] !== ((HELLO_MAGIC >>> (8 * i)) & 0xff)) return false;
   return true;
 }
 
-/** Why `self` does not talk to the sender of `hello`, of whom it expects `expected` (undefined: no member has that id). */
+/** Returns the reason to refuse the sender of `hello`, if any. `expected` is undefined if no member has its id. */
 export function helloViolation(self: Self, hello: Hello, expected: Expected | undefined): Reason | undefined {
   if (hello.clusterId !== self.clusterId) return 'wrongCluster';
   if (hello.receiverId !== self.nodeId) return 'wrongReceiver';
@@ -213,25 +222,28 @@ export function helloViolation(self: Self, hello: Hello, expected: Expected | un
   return isDouble(hello, expected) ? 'runsElsewhere' : disagreement(self, hello);
 }
 
-/** What all nodes of a cluster must have alike: else a key would lie where others do not look. */
+/** Checks the settings that all nodes must share, because they determine the shard of a key. */
 function disagreement(self: Identity, hello: Identity): Reason | undefined {
   if (hello.shards !== self.shards) return 'shards';
   const rules = [self.keys ?? 'plain', hello.keys ?? 'plain'];
   return rules.includes('tag') && rules.includes('plain') ? 'keys' : undefined;
 }
 
-/** What the peer saw of this node is known here. Of another directory in the place of this one nothing need be. */
+/** True if this directory knows the stamp that the peer has seen. A stamp of a previous directory need not be known. */
 function isRemembered({ incarnation, starts = [] }: Self, told: ToldStamp | undefined): boolean {
   return told === undefined || told.directory !== lowWord(incarnation) || remembers(starts, told);
 }
 
-/** This node went on without the sender, which may hold commands that were chosen with votes forgotten here (T16). */
+/** True if this node has excluded the sender, which may hold commands chosen with votes that were lost here (T16). */
 function isGivenUp(self: Self, { incarnation, told }: Hello): boolean {
   const knowsMore = !isRemembered(self, told);
   return (self.givenUp ?? []).some((peer) => peer.incarnation === incarnation && (peer.hasForgotten || knowsMore));
 }
 
-/** It shows an older stamp than the one seen last: its disk went back, or it is the older one of two that run (T15). */
+/**
+ * True if the stamp is older than the last one seen: the sender was rolled back, or is the older of two running copies
+ * (T15).
+ */
 function isOlder({ bootCounter, stamp }: Hello, expected: Expected): boolean {
   if (bootCounter < expected.bootCounter) return true;
   const { mark = 0, beat = 0 } = expected;
@@ -239,19 +251,22 @@ function isOlder({ bootCounter, stamp }: Hello, expected: Expected): boolean {
   return stamp.mark !== mark || stamp.beat < beat;
 }
 
-/** Who may have forgotten something takes nobody's place: a copy was started beside its original (T15). */
+/** True if an unverified copy was started while its original is linked. The copy must not displace it (T15). */
 function isDouble({ stamp }: Hello, { mark, isLinked = false }: Expected): boolean {
   return isLinked && stamp?.isSure === false && stamp.mark !== mark;
 }
 
-/** What is told to a member of its own stamp. */
+/** Returns the hello field that tells a member its last stamp seen here. */
 export function toldStamp(expected: Expected | undefined): Pick<Hello, 'told'> {
   if (expected === undefined || expected.bootCounter === 0) return {};
   const { bootCounter, incarnation, mark = 0, beat = 0 } = expected;
   return { told: { start: bootCounter, mark, beat, directory: lowWord(incarnation) } };
 }
 
-/** Keeps the highest boot counter and its stamp; a peer that comes with a lower one from now on is an old copy (S13). True where anything was new. */
+/**
+ * Records the highest boot counter and its stamp, so that a lower one identifies an old copy (S13). Returns true if
+ * anything was new.
+ */
 export function noteHello(member: Expected, hello: Hello): boolean {
   const { incarnation, bootCounter, stamp } = hello;
   if (replaces(hello, member)) {
@@ -267,7 +282,7 @@ export function noteHello(member: Expected, hello: Hello): boolean {
   return isNew;
 }
 
-/** True where the sender comes with a directory that was made later than the known one, to replace it: its starts are counted anew. */
+/** True if the sender has a later directory that replaces the known one. Its starts are then counted from zero. */
 function replaces(hello: Identity, expected: Pick<Expected, 'incarnation'>): boolean {
   return hello.isReplacement === true && expected.incarnation !== 0 && hello.incarnation > expected.incarnation;
 }

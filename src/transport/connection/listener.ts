@@ -14,7 +14,7 @@ import { lineOf } from './dialer.ts';
 import { describeError, isLoopback, type PeerSocket } from './peer-socket.ts';
 
 export interface ListenerEvents {
-  /** A connection, encrypted where it has to be; `release` once its handshake is over. */
+  /** A connection was accepted, with TLS if configured. Call `release` when its handshake ends. */
   onLine(line: PeerSocket, release: () => void): void;
   onRefused(reason: Reason, detail: string, address: string): void;
 }
@@ -25,7 +25,7 @@ export class Listener {
   readonly #events: ListenerEvents;
   readonly #server: Server;
   readonly #tls: TlsServer | undefined;
-  /** Of connections in their TLS handshake, by the peer's address and port. */
+  /** The release functions of connections in their TLS handshake, by remote address and port. */
   readonly #releases = new Map<string, () => void>();
   readonly #sockets = new Set<Socket>();
   /** Unfinished handshakes by address. */
@@ -81,7 +81,7 @@ export class Listener {
     }
   }
 
-  /** Never listens itself: connections are counted before they cost a handshake. */
+  /** The TLS server does not listen itself, so that connections are counted before they cost a handshake. */
   #makeTls(material: TlsCertificates): TlsServer {
     const server = createTlsServer({
       ...material.options,
@@ -100,7 +100,7 @@ export class Listener {
       const isUnproven = authorizationError !== undefined && authorizationError !== null;
       const reason = isUnproven ? 'certificate' : reasonOfClientError(error);
       const detail = isUnproven ? String(authorizationError) : describeError(error);
-      // Who connects and leaves is nobody's news.
+      // A client that connects and disconnects is not reported.
       if (reason !== 'closed') this.#events.onRefused(reason, detail, socket.remoteAddress ?? '');
       socket.destroy();
     });

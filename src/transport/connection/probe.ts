@@ -1,7 +1,8 @@
 /**
- * Asks a node who it is and who the members are, without a link: before a node joins, and before one is added. A node that waits to be added answers so too.
+ * Probes a node for its identity and members without establishing a link. Probes serve joins, the check of a new node,
+ * and announcements of later members. A node that waits to be added answers them too.
  *
- *   HELLO, a question ─▶ node ─▶ HELLO, which names its cluster, incarnation and shards │ text about the members ─▶ end
+ *   HELLO (question) │ optional announcement ─▶ node ─▶ HELLO │ description of the cluster ─▶ close
  */
 
 import { REASONS, type Reason } from '../../api/link-reasons.ts';
@@ -16,11 +17,11 @@ const ANSWER_BYTES_MAX = 1 << 16;
 
 export interface ProbeResult {
   hello: Hello;
-  /** Empty where the node knows of no members. */
+  /** Empty if the node knows no members. */
   about: string;
 }
 
-/** Why a node did not answer, for people. */
+/** A failed probe, with a readable reason. */
 export class NoAnswer extends Error {
   readonly reason: Reason;
 
@@ -30,7 +31,7 @@ export class NoAnswer extends Error {
   }
 }
 
-/** Answers such questions, and nothing else, until it is closed. Rejects with ERR_SYNOD_LISTEN. */
+/** Answers probes, and nothing else, until it is closed. Rejects with ERR_SYNOD_LISTEN. */
 export async function serveProbes(
   material: TlsCertificates | undefined,
   isInsecure: boolean,
@@ -49,7 +50,7 @@ export async function serveProbes(
   return { port, close: () => listener.close() };
 }
 
-/** How a node with these certificates asks others. */
+/** Returns a function that probes other nodes with the given certificates. */
 export function makeAsk(
   material: TlsCertificates | undefined,
   isInsecure: boolean,

@@ -8,7 +8,7 @@ import { LogThrottle } from '../../base/log-throttle.ts';
 import type { LinkStatusWriter } from '../link-status.ts';
 
 export interface PeerRejection {
-  /** -1 where nobody said to be a member. */
+  /** -1 if the peer did not identify itself as a member. */
   memberIndex: number;
   /** It was the peer that refused. */
   isByPeer: boolean;

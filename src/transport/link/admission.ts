@@ -14,16 +14,16 @@ type Establish = (memberIndex: number, established: Established) => void;
 export class Admission {
   readonly #establish: Establish;
   readonly #waiting = new Map<number, Established>();
-  /** By member: the mark that is not durable here yet. */
+  /** The marks that are not durable here yet, by member index. */
   readonly #unkept = new Map<number, number>();
   /** Members that have not answered since this node started. */
   readonly #unheard: Set<number>;
   #askedMs = -1;
-  /** This node went back: it has no voice until it began anew. */
+  /** True from a detected rollback until the workers have restarted, and after close. */
   #isHeld = false;
   #isPaused = false;
 
-  /** `asked`: members to ask first; none where this start has asked before. */
+  /** `asked` lists the members that must answer, or time out, before any link is established. */
   constructor(asked: readonly number[], establish: Establish) {
     this.#unheard = new Set(asked);
     this.#establish = establish;
@@ -37,7 +37,7 @@ export class Admission {
     return this.#waiting.has(memberIndex);
   }
 
-  /** A member has answered; `mark`: of a start that is new here. */
+  /** A member has answered. `mark` is set if its start is new to this node. */
   heard(memberIndex: number, mark: number | undefined): void {
     this.#unheard.delete(memberIndex);
     if (mark !== undefined) this.#unkept.set(memberIndex, mark);
@@ -56,7 +56,10 @@ export class Admission {
     this.#admit();
   }
 
-  /** `isTalking`: a handshake is under way. Far members need some round trips, and those are waited for. */
+  /**
+   * `isTalking` is true while a handshake is in progress. The wait is then longer, because distant members need several
+   * round trips.
+   */
   onTick(nowMs: number, isTalking: boolean): void {
     if (this.#askedMs < 0) this.#askedMs = nowMs;
     if (nowMs - this.#askedMs >= (isTalking ? HANDSHAKE_MS_MAX : ASK_MS_MAX)) this.#unheard.clear();

@@ -27,12 +27,12 @@ import { Admission } from './admission.ts';
 import { type LinkWorker, PeerLink } from './peer-link.ts';
 import type { LinkReports, OwnStamps } from './worker-protocol.ts';
 
-/** This thread had no turn for so long: what it did not hear meanwhile says nothing about the peers. */
+/** If this thread was stalled for this long, the silence in between says nothing about the peers. */
 const HELD_UP_MS = 1.5 * HOUSEKEEPING_MS_MAX;
 
 export interface PeerMember extends Expected, Elsewhere {
   memberIndex: number;
-  /** Rings of the group workers towards and from it. */
+  /** The rings between the group workers and this member. */
   workers: readonly LinkWorker[];
 }
 
@@ -44,13 +44,13 @@ export interface LinkManagerPorts {
   dial: Dial;
   upgraders: readonly ChannelUpgrader[];
   seed: number;
-  /** Counts the lives of the transport worker within one start of the node. */
+  /** Counts the runs of the transport worker within one start of the node. */
   life: number;
   reports: LinkReports;
   now(): number;
-  /** There is something to do outside of a turn. */
+  /** Schedules an iteration of the event loop. */
   wake(): void;
-  /** What whoever asks for the members is told. */
+  /** The description of the cluster that answers a probe. */
   about?(): string;
 }
 
@@ -59,7 +59,7 @@ interface Peer {
   link: PeerLink;
   status: LinkStatusWriter;
   backOff: Backoff;
-  /** Halves of a connection that the peer makes. */
+  /** Collects the two sockets of a link that the peer dials. */
   accepting: SocketPair;
   attempt: { it: DialAttempt; startedMs: number } | undefined;
   pingMs: number;
@@ -71,7 +71,7 @@ export class LinkManager {
   readonly admission: Admission;
   readonly #peers: Peer[] = [];
   readonly #refusals: PeerRejections;
-  /** Handshakes of connections that others made. */
+  /** The handshakes of inbound connections. */
   readonly #handshakes = new Map<Handshake, { startedMs: number; release: () => void }>();
   readonly #prng: Prng;
   #housekeptMs = 0;
@@ -81,12 +81,13 @@ export class LinkManager {
   constructor(ports: LinkManagerPorts) {
     this.#ports = ports;
     this.#self = { ...ports.self };
-    // They are asked first what they know of this node; one of the first release need not know.
+    // Peers are asked first which stamp of this node they know. A node without a stamp skips that.
     const asked = ports.self.stamp === undefined ? [] : ports.peers.map(({ memberIndex }) => memberIndex);
     this.admission = new Admission(asked, (memberIndex, established) =>
       this.#peerOf(memberIndex)?.link.establish(established),
     );
-    // Of this life alone: numbers of an earlier one do not come again soon, though the seed is the same (S24).
+    // Each run gets its own sequence, so link numbers of an earlier run do not recur although the seed is the same
+    // (S24).
     this.#prng = new Prng(ports.seed).fork(`boot ${ports.self.bootCounter} life ${ports.life}`);
     this.#linkNumber = this.#prng.next32();
     for (const member of ports.peers) this.#peers.push(this.#makePeer(member));
@@ -119,7 +120,7 @@ export class LinkManager {
     for (const { link } of this.#peers) link.retryStalled();
   }
 
-  /** All links stand, and nobody is being met. */
+  /** True if all links are up and no handshake is in progress. */
   get isSettled(): boolean {
     return this.#handshakes.size === 0 && this.#peers.every(({ link, attempt }) => link.isUp && attempt === undefined);
   }
@@ -149,7 +150,7 @@ export class LinkManager {
     }
   }
 
-  /** A connection that somebody made; `release` is called when its handshake is over. */
+  /** Takes an inbound connection. `release` is called when its handshake ends. */
   accept(line: PeerSocket, release: () => void): void {
     if (this.#isClosed || this.admission.isHeld) {
       line.stream.destroy();
@@ -180,12 +181,12 @@ export class LinkManager {
     if (!begun.isOver) this.#handshakes.set(begun.it, { startedMs: this.#ports.now(), release });
   }
 
-  /** Somebody was turned away before there was a line. */
+  /** Reports a connection that was refused before its handshake began. */
   refuseStranger(reason: Reason, detail: string, address: string): void {
     this.#refusals.add({ memberIndex: -1, isByPeer: false, address, reason, detail });
   }
 
-  /** A member came; who had its place before is gone. */
+  /** Adds a member, replacing any previous one at its index. */
   add(member: PeerMember): void {
     const at = this.#peers.findIndex((peer) => peer.member.memberIndex === member.memberIndex);
     if (at >= 0) for (const before of this.#peers.splice(at, 1)) this.#end(before, 'stopping');
@@ -198,7 +199,7 @@ export class LinkManager {
     peer.link.disconnect(reason, '');
   }
 
-  /** The member is found elsewhere. */
+  /** Changes a member's address. */
   readdress(memberIndex: number, host: string, port: number): void {
     const peer = this.#peerOf(memberIndex);
     if (peer === undefined) return;
@@ -206,12 +207,15 @@ export class LinkManager {
     peer.backOff.reset();
   }
 
-  /** What was open is decided: later hellos say so. */
+  /** Sets the agreed routing rule for later hellos. */
   decideKeys(keys: KeyRule): void {
     this.#self.keys = keys;
   }
 
-  /** This node's stamp is renewed, durably: peers with stamps of their own are told. `isAnew`: after its disk had gone back, as one that knows what it was told. */
+  /**
+   * Applies this node's durable stamp and exclusions, and sends the new beat to peers that support stamps. `isAnew` is
+   * true after a rollback, and allows links again.
+   */
   renewStamp({ starts, isSure, givenUp, excluded, isPaused = false }: OwnStamps, isAnew = false): void {
     const { start, mark, beat } = starts[starts.length - 1];
     this.#self.stamp = { mark, beat, isSure };
@@ -232,7 +236,7 @@ export class LinkManager {
     this.#peerOf(memberIndex)?.link.sendNews(bytes);
   }
 
-  /** Ends every connection, so that all prove themselves anew (certificates changed). */
+  /** Closes every link after a change of certificates, so that all peers authenticate again. */
   renew(): void {
     for (const peer of this.#peers) {
       peer.backOff.reset();
@@ -247,7 +251,7 @@ export class LinkManager {
     for (const upgrader of this.#ports.upgraders) upgrader.close();
   }
 
-  /** Ends every connection, however far it came. */
+  /** Closes every connection, including unfinished handshakes. */
   #hangUp(reason: Reason): void {
     this.admission.hold();
     for (const handshake of [...this.#handshakes.keys()]) handshake.cancel(reason, '');
@@ -334,7 +338,7 @@ export class LinkManager {
   #refuseHandshake(failure: HandshakeFailure, dialled = -1): void {
     const { line, reason, detail, nodeId, isByPeer, hello } = failure;
     if (reason === 'wentBack' && !isByPeer && hello?.told !== undefined) this.#onWentBack(hello, hello.told);
-    // Who connects and leaves without a word is nobody's news.
+    // These are ordinary ends of a connection, and are not reported as refusals.
     if (['closed', 'stopping', 'wentBack'].includes(reason)) return;
     const memberIndex = this.#peers.find(({ member }) => member.nodeId === nodeId)?.member.memberIndex ?? dialled;
     this.#refusals.add({ memberIndex, isByPeer, address: line.address, reason, detail });
@@ -358,7 +362,9 @@ export class LinkManager {
     this.admission.agreed(peer.member.memberIndex, { lines, linkNumber: hello.linkNumber, isDialer: false });
   }
 
-  /** The disk of this node is not the newest that the peer knows: nothing more is said under what stands on it. */
+  /**
+   * The peer knows a later state of this node's disk. All links are closed until the node has recorded the rollback.
+   */
   #onWentBack({ nodeId, stamp }: Hello, told: ToldStamp): void {
     const peer = this.#peers.find(({ member }) => member.nodeId === nodeId);
     if (peer === undefined || this.admission.isHeld) return;

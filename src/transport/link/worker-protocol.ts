@@ -1,7 +1,4 @@
-/**
- * What the links of a node are born with: rings between group workers and the transport worker, members, certificates; and what that worker and
- * the coordinator tell each other.
- */
+/** The startup data of the transport worker, and the messages between it and the application thread. */
 import type { MessagePort } from 'node:worker_threads';
 import type { Reason } from '../../api/link-reasons.ts';
 import type { ExcludedMember, GenerationStamp } from '../../base/generation-stamp.ts';
@@ -14,11 +11,11 @@ import type { TlsFiles } from '../tls/checks.ts';
 export interface TransportMember extends Elsewhere {
   memberIndex: number;
   nodeId: number;
-  /** Incarnation that the configuration names (S13); 0 = not known yet: the first one that connects is taken and reported. */
+  /** The expected incarnation (S13). With 0, the first one that connects is accepted and reported. */
   incarnation: number;
-  /** Highest boot counter seen of it, as last reported; a lower one is an old copy of its directory and refused. */
+  /** The highest boot counter seen. A lower one identifies an old copy of the directory and is refused. */
   bootCounter: number;
-  /** Of the stamp seen of it last; absent or 0: none. */
+  /** The nonce of the last stamp seen; absent or 0 if there is none. */
   mark?: number;
   beat?: number;
 }
@@ -42,42 +39,42 @@ export interface TransportWorker {
   links: TransportLink[];
 }
 
-/** What a node remembers of itself, durably. */
+/** The node's durable stamps and exclusions. */
 export interface OwnStamps {
   /** Its starts, oldest first; the last one is the present one. */
   starts: readonly GenerationStamp[];
-  /** False while it may have forgotten something. */
+  /** False while the node is unverified or has lost state. */
   isSure: boolean;
-  /** The peers that it went on without. */
+  /** The peers that this node has excluded. */
   givenUp?: readonly ExcludedMember[];
   /** Incarnations that other members have excluded. */
   excluded?: readonly number[];
   /** Links carry no frames yet: the decision of `synod accept` is not durable on a majority. */
   isPaused?: boolean;
-  /** A peer went on without this node: it links with nobody. */
+  /** True if the cluster has continued without this directory. The node then has no links. */
   isShutOut?: boolean;
 }
 
-/** What a node's transport worker receives at birth. One per node; runs as a piscina task (workers/transport-worker, `run`). */
+/** The startup data of a node's transport worker, which runs as a piscina task (workers/transport-worker.ts). */
 export interface TransportData {
   /** As for group workers: WORKER_OWNER_WORD of `block` holds it before the task starts. */
   ownerEpoch: number;
   memberIndex: number;
   nodeId: number;
   clusterId: number;
-  /** Of this node's directory, minted at its first start. */
+  /** The incarnation of this node's directory, created at its first start. */
   incarnation: number;
-  /** The directory was made for one that was lost (S13). */
+  /** True if the directory replaces a lost one (S13). */
   isReplacement?: boolean;
   /** Durable before this worker starts: counts the starts of this directory. */
   bootCounter: number;
   keys?: KeyRule;
-  /** The stamps of this node; absent: it shows none, as the first release. */
+  /** This node's stamps. Without them it behaves like the first release. */
   stamps?: OwnStamps;
   shards: number;
   /** All members, this one included. */
   members: TransportMember[];
-  /** What whoever asks for the members is told. */
+  /** The description of the cluster that answers a probe. */
   about?: string;
   /** Port 0 lets the system choose; `ready` names what it became. */
   listen: { host: string; port: number };
@@ -101,21 +98,21 @@ export interface TransportData {
 export type TransportControl =
   /** Read the certificate files again now (changed files are noticed by themselves within seconds). */
   | { kind: 'reloadTls' }
-  /** The member is found elsewhere from now on. */
+  /** The member has a new address. */
   | { kind: 'address'; memberIndex: number; host: string; port: number }
-  /** What decides on the shard of a key is agreed upon. */
+  /** The members have agreed on the routing rule. */
   | { kind: 'keys'; keys: KeyRule }
-  /** For the coordinator of that member's node; lost where the link is down. At most NEWS_BYTES_MAX. */
+  /** A message for that member's application thread, of at most NEWS_BYTES_MAX. It is dropped if the link is down. */
   | { kind: 'news'; memberIndex: number; bytes: Uint8Array }
-  /** What was 'seen' with this mark is durable. */
+  /** The stamp reported by 'seen' with this mark is durable. */
   | { kind: 'kept'; memberIndex: number; mark: number }
-  /** The node's stamp was renewed; `isAnew`: after its disk had gone back. */
+  /** The node's stamps or exclusions have changed. `isAnew` is true after a rollback. */
   | { kind: 'stamps'; stamps: OwnStamps; isAnew: boolean }
-  /** A member came to a place that was free, or whose node has left; `links`: of each group worker. */
+  /** A member has taken a free or vacated index. `links` has the rings of each group worker. */
   | { kind: 'member'; member: TransportMember; links: TransportLink[] }
-  /** What whoever asks for the members is told. */
+  /** Replaces the description that answers a probe. */
   | { kind: 'about'; text: string }
-  /** This node is no member any more, and nobody needs it: it falls silent. */
+  /** Closes all links permanently, because this node was removed or has stopped serving. */
   | { kind: 'leave' };
 
 /** Transport worker → coordinator, on the control port. */
@@ -125,35 +122,38 @@ export type TransportMessage =
   | { kind: 'warning'; message: string }
   /** A link came up, or went down; the word in the link status block changed before. */
   | { kind: 'link'; memberIndex: number; isUp: boolean; transport: 'tcp' | 'tls' | 'shm' | 'rdma'; reason: string }
-  /** Somebody was turned away or cut off; `memberIndex` is -1 where nobody proved to be a member. */
+  /** A connection was refused or cut off. `memberIndex` is -1 if the peer was not identified as a member. */
   | { kind: 'refused'; memberIndex: number; isByPeer: boolean; address: string; reason: string; message: string }
-  /** With each hello: what decides on the shard of a key there, and what the member understands (LEVEL of transport/connection/hello). */
+  /** Sent for each hello: the member's routing rule and protocol level. */
   | { kind: 'told'; memberIndex: number; keys: KeyRule; level: number }
-  /** What that member's coordinator says to this one. */
+  /** A message from that member's application thread. */
   | { kind: 'news'; memberIndex: number; bytes: Uint8Array }
   /**
-   * A member shows a new incarnation, boot counter or stamp: keep it durably, give it back in `members` at the next start, and where the mark is new,
-   * answer 'kept': its link waits for that.
+   * A member shows a new incarnation, boot counter or stamp. Store it durably and pass it in `members` at the next
+   * start. If the mark is new, answer with 'kept', for which the link waits.
    */
   | { kind: 'seen'; memberIndex: number; incarnation: number; bootCounter: number; mark: number; beat: number }
-  /** A member saw a stamp of this node that it does not know: its disk went back. No link is established until it began anew. */
+  /**
+   * A member knows a stamp that this node lacks, so its disk was rolled back. No link is established until 'stamps'
+   * arrives with `isAnew`.
+   */
   | { kind: 'wentBack'; memberIndex: number; told: GenerationStamp; isSure: boolean }
   /** A node of this cluster sent its description with a probe. */
   | { kind: 'announced'; nodeId: number; text: string }
-  /** A member went on without this node's directory. All links are closed for good. */
+  /** A member has excluded this node's directory. All links are closed permanently. */
   | { kind: 'givenUp'; memberIndex: number };
 
-/** What the links tell the rest of the transport worker, which passes it on. */
+/** The events that the links report. The transport worker forwards them to the application thread. */
 export interface LinkReports {
   onLink(memberIndex: number, isUp: boolean, kind: 'tcp' | 'tls', reason: Reason | ''): void;
   onRefusal(refusal: PeerRejection, message: string): void;
-  /** With each hello: what decides on the shard of a key there, and what the member understands. */
+  /** Called for each hello with the member's routing rule and protocol level. */
   onTold(memberIndex: number, keys: KeyRule | undefined, level: number): void;
-  /** What a member's coordinator says to this one. */
+  /** A message from a member's application thread. */
   onNews?(memberIndex: number, bytes: Uint8Array): void;
   /** A higher boot counter, a newer stamp, or the incarnation of a member whose incarnation was not known. */
   onSeen(memberIndex: number, incarnation: number, bootCounter: number, mark: number, beat: number): void;
-  /** A member saw a stamp of this node that is not known here. Until `begin` no link is established. */
+  /** A member knows a stamp that this node lacks. No link is established until `renewStamp` is called with `isAnew`. */
   onWentBack(memberIndex: number, told: ToldStamp, isSure: boolean): void;
   onAnnouncement?(nodeId: number, text: string): void;
   onGivenUp(memberIndex: number): void;

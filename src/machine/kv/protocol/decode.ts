@@ -1,9 +1,9 @@
-/** Readers of what an upgraded kv machine answers (machine/kv/protocol/layout). Keys and values are copies. */
+/** Decodes the replies of an upgraded kv machine (machine/kv/protocol/layout). Keys and values are copies. */
 import { fromWords } from '../../../base/bits.ts';
 import { CALENDAR_BASE, ENTRY_HEADER_BYTES, ITEM_RESULT_BYTES, LEASE_ID_MAX, PAGE_HEADER_BYTES } from './layout.ts';
 import { KV_CONFLICT, KV_OK, KV_REPLY_BYTES } from './single-key.ts';
 
-/** Of one operation: KV_OK, KV_NOT_FOUND, KV_CONFLICT or KV_NOT_A_NUMBER. */
+/** The result of one operation. `status` is one of the KV_ statuses. */
 export interface ItemResult {
   status: number;
   revision: number;
@@ -11,10 +11,13 @@ export interface ItemResult {
 }
 
 export interface AtomicAnswer {
-  /** KV_OK, KV_CONFLICT where a check failed, KV_NOT_A_NUMBER, or KV_MALFORMED: also of a machine that was not upgraded. */
+  /**
+   * KV_OK, KV_CONFLICT if a check failed, KV_NOT_A_NUMBER, or KV_MALFORMED, which a machine also answers before the
+   * upgrade.
+   */
   status: number;
   revision: number;
-  /** Places of the checks that did not hold. */
+  /** The indexes of the failed checks. */
   failed: number[];
   results: ItemResult[];
 }
@@ -27,7 +30,7 @@ export interface RangeEntry {
 
 export interface RangeAnswer {
   status: number;
-  /** The machine's last revision at that moment. */
+  /** The machine's last revision when it answered. */
   revision: number;
   count: number;
   hasMore: boolean;
@@ -40,14 +43,14 @@ export interface HistoryChange extends RangeEntry {
 }
 
 export interface HistoryAnswer {
-  /** KV_OK; KV_NOT_FOUND where changes after the revision were forgotten; KV_MALFORMED before the upgrade. */
+  /** KV_OK, KV_NOT_FOUND if the requested changes were dropped, or KV_MALFORMED before the upgrade. */
   status: number;
   revision: number;
   hasMore: boolean;
   changes: HistoryChange[];
 }
 
-/** A text that is kept keeps the stretch alive that it was cut from. */
+/** Short strings are sliced from a decoded stretch of this size, which each of them keeps in memory. */
 const STRETCH_BYTES = 1024;
 
 const padded = (length: number): number => (length + 3) & ~3;
@@ -115,8 +118,8 @@ export function readRange(reply: Uint8Array): RangeAnswer {
 }
 
 /**
- * The same page read in place, entry after entry: a list of texts makes each of them from the answer itself, without a copy between. Begins at the first
- * entry.
+ * A cursor over the reply to a range, starting at the first entry. It decodes strings directly from the reply, without
+ * an intermediate copy.
  */
 export class RangePage {
   readonly status: number;
@@ -139,7 +142,7 @@ export class RangePage {
     this.#measure();
   }
 
-  /** True where there is no entry. */
+  /** True if the cursor is past the last entry. */
   get isAtEnd(): boolean {
     return this.#at >= this.#reply.length;
   }
@@ -183,7 +186,10 @@ export class RangePage {
     return this.#textOf(this.#valueAt, this.#end);
   }
 
-  /** A call of the decoder costs more than a short text does, so those in ASCII are cut from a stretch that is decoded once. */
+  /**
+   * Calling the decoder costs more than decoding a short string, so short ASCII strings are sliced from one decoded
+   * stretch.
+   */
   #textOf(from: number, to: number): string {
     if (to - from > STRETCH_BYTES / 4 || !this.#isAscii(from, to)) return this.#reply.toString('utf8', from, to);
     if (from < this.#stretchAt || to > this.#stretchAt + this.#stretch.length) {
@@ -193,14 +199,14 @@ export class RangePage {
     return this.#stretch.slice(from - this.#stretchAt, to - this.#stretchAt);
   }
 
-  /** Keys and values are padded to whole words. */
+  /** Tests whole words, which is safe because keys and values are padded with zeros. */
   #isAscii(from: number, to: number): boolean {
     let bits = 0;
     for (let at = from; at < to; at += 4) bits |= this.#view.getInt32(at, true);
     return (bits & 0x80808080) === 0;
   }
 
-  /** As `Buffer.compare` of both keys. */
+  /** Compares the current keys of two pages like `Buffer.compare`. */
   compare(other: RangePage): number {
     const [from, to] = [other.#at + ENTRY_HEADER_BYTES, other.#keyEnd];
     return this.#reply.compare(other.#reply, from, to, this.#at + ENTRY_HEADER_BYTES, this.#keyEnd);

@@ -1,4 +1,7 @@
-/** Encoders of the commands and queries that an upgraded kv machine takes (machine/kv/protocol/layout); their answers are read in machine/kv/protocol/decode. */
+/**
+ * Encodes the commands and queries of an upgraded kv machine (machine/kv/protocol/layout). machine/kv/protocol/decode
+ * reads the replies.
+ */
 import { createHash } from 'node:crypto';
 import { highWord, wordAt } from '../../../base/bits.ts';
 import {
@@ -71,10 +74,10 @@ export const item = {
   get: (key: Uint8Array): Item => ({ kind: ITEM_GET, key }),
   delete: (key: Uint8Array): Item => ({ kind: ITEM_DELETE, key }),
   increment: (key: Uint8Array, by: number, ttl = 0): Item => ({ kind: ITEM_INCREMENT, key, operand: by, ttl }),
-  /** Only where the key's revision is this one, unless it is 0. */
+  /** Sets a new TTL. If `revision` is not 0, the key must have that revision. */
   touch: (key: Uint8Array, ttl: number, revision = 0): Item => ({ kind: ITEM_TOUCH, key, operand: revision, ttl }),
   clear: (from: Uint8Array, to: Uint8Array): Item => ({ kind: ITEM_CLEAR, key: from, value: to }),
-  /** In microseconds: what is taken, and what the allowance holds. */
+  /** Takes `costUs` from a rate limiter's allowance, which holds at most `holdsUs`. Both are microseconds. */
   take: (key: Uint8Array, costUs: number, holdsUs: number): Item => ({
     kind: ITEM_TAKE,
     key,
@@ -188,7 +191,7 @@ export function encodeAtomic(
   return bytes;
 }
 
-/** Keys in [from, to); `to` empty: to the last one. Flags: RANGE_…; `limit` 0: as many as fit. */
+/** Queries the keys in [from, to). An empty `to` has no upper bound, and a `limit` of 0 returns as many as fit. */
 export function encodeRange(from: Uint8Array, to: Uint8Array, limit = 0, flags = 0): Uint8Array {
   const bytes = new Uint8Array(16 + padded(from.length) + padded(to.length));
   new Int32Array(bytes.buffer).set([KV_RANGE | (flags << 8), limit, from.length, to.length]);
@@ -197,12 +200,12 @@ export function encodeRange(from: Uint8Array, to: Uint8Array, limit = 0, flags =
   return bytes;
 }
 
-/** Changes after a revision, without the first `skip` of them. */
+/** Queries the changes after a revision, omitting the first `skip`. */
 export function encodeHistory(after: number, skip = 0): Uint8Array {
   return new Uint8Array(Int32Array.of(KV_HISTORY, skip, after, highWord(after)).buffer);
 }
 
-/** A command that may arrive twice, under an id of ONCE_ID_BYTES bytes. */
+/** Wraps a command so that it is applied once per id. The id has ONCE_ID_BYTES bytes. */
 export function encodeOnce(id: Uint8Array, keptMs: number, command: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(ONCE_HEADER_BYTES + command.length);
   new Int32Array(bytes.buffer, 0, 2).set([KV_ONCE, keptMs]);
@@ -255,7 +258,7 @@ export function encodeChanges(
 /** A query for the machine's version, revision and log time. */
 export const encodeInfo = (): Uint8Array => Uint8Array.of(KV_INFO, 0, 0, 0, 0, 0, 0, 0);
 
-/** False for a get, a deletion, and several of them at once, also where such a command may arrive twice. */
+/** False if a command only reads or deletes, including inside a transaction, an idempotent command or a run. */
 export function mayGrow(command: Uint8Array): boolean {
   const op = command[0];
   if (op === KV_GET || op === KV_DELETE) return false;

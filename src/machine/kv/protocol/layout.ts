@@ -107,7 +107,7 @@ export const KV_ONCE = 10;
 export const KV_VERSION = 2;
 export const KV_UPGRADE_KEY = 'synod.kv.version';
 
-/** Of a command of several operations, before its checks; and of one check or operation, before its key. */
+/** The header sizes of an ATOMIC command and of each of its items. */
 export const ATOMIC_HEADER_BYTES = 16;
 export const ITEM_HEADER_BYTES = 24;
 
@@ -122,7 +122,7 @@ export const CHECK_REVISION = 16;
 export const CHECK_PRESENT = 17;
 export const CHECK_EQUALS = 18;
 
-/** TTL_MS of a put that leaves the time that runs alone. */
+/** The TTL_MS that keeps a key's current expiry. */
 export const TTL_KEPT = -1;
 
 export const ITEM_RESULT_BYTES = 16;
@@ -130,14 +130,14 @@ export const ITEM_RESULT_BYTES = 16;
 export const ONCE_ID_BYTES = 16;
 export const ONCE_HEADER_BYTES = 8 + ONCE_ID_BYTES;
 export const ONCE_REPLY_BYTES_MAX = 1 << 16;
-/** Stands before ids among the keys: behind all texts, as the keys of recipes do. */
+/** The key prefix of idempotency records. Like the keys of recipes, it sorts after all UTF-8 keys. */
 export const ONCE_KEY: readonly number[] = [0xff, ...new TextEncoder().encode('synod'), 0, 0];
 
 export const RANGE_REVERSE = 1;
 export const RANGE_COUNT = 2;
 export const RANGE_AFTER = 4;
 
-/** Head of the answer to a range and to history; then head of each entry. */
+/** The header sizes of a range or history reply and of each of its entries. */
 export const PAGE_HEADER_BYTES = 24;
 export const ENTRY_HEADER_BYTES = 16;
 
@@ -145,11 +145,11 @@ export const CHANGE_PUT = 1;
 export const CHANGE_DELETE = 2;
 export const CHANGE_EXPIRY = 3;
 
-/** An answer of some 0.1 ms: longer ones would hold up the commands behind them. */
+/** A reply of this size takes about 0.1 ms. Longer ones would delay commands. */
 export const RANGE_BYTES_MAX = 1 << 17;
-/** Changes remembered per shard. Several largest commands fit. */
+/** The size of a shard's history, which holds several commands of the maximum size. */
 export const HISTORY_BYTES_MAX = 1 << 22;
-/** Keys that go at once because their time is over, or that one CLEAR deletes: some 0.5 ms. */
+/** The most keys that expire in one step or that one CLEAR deletes. This takes about 0.5 ms. */
 export const EXPIRIES_MAX = 1000;
 
 export const IMAGE_VERSION = 3;
@@ -157,7 +157,7 @@ export const IMAGE_HEAD_BYTES = 40;
 export const IMAGE_RECORD_BYTES = 24;
 export const IMAGE_CHUNK_BYTES = 1 << 16;
 
-/** Stands before commands and queries of a kv machine that is beside another one (machine/kv/sidecar). */
+/** The size of the mark that addresses a payload to the kv sidecar of a user machine (machine/kv/sidecar). */
 export const BESIDE_MARK_BYTES = 16;
 
 export function besideMark(): Uint8Array {

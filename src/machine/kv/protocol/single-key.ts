@@ -29,14 +29,14 @@ export const KV_INCREMENT = 5;
 
 export const KV_OK = 0;
 export const KV_NOT_FOUND = 1;
-/** The revision is not the expected one; the reply carries the one that is there. */
+/** The key has another revision than expected. The reply carries the actual one. */
 export const KV_CONFLICT = 2;
-/** The value is no 8-byte number, or the sum would be no safe integer. Nothing changed. */
+/** The value is not an 8-byte number, or the sum is not a safe integer. Nothing changed. */
 export const KV_NOT_A_NUMBER = 3;
 export const KV_MALFORMED = 4;
 
 export const KV_TTL_WORD = 1;
-/** 24 days: what a word holds. */
+/** About 24 days, the most that a signed word holds. */
 export const KV_TTL_MS_MAX = 2 ** 31 - 1;
 /** Expected revision or delta. */
 export const KV_OPERAND_WORD = 2;
@@ -45,18 +45,17 @@ export const KV_OPERAND_BYTES = 8;
 export const KV_REPLY_REVISION_BYTE = 8;
 export const KV_REPLY_BYTES = 16;
 
-/** True for operations with an operand. */
 export function hasOperand(op: number): boolean {
   return op === KV_SWAP || op === KV_INCREMENT;
 }
 
-/** Bytes of a command with these lengths. */
+/** The size of a command in bytes. */
 export function kvCommandBytes(op: number, keyLength: number, valueLength: number): number {
   const key = (keyLength + 3) & ~3;
   return KV_HEADER_BYTES + (hasOperand(op) ? KV_OPERAND_BYTES : 0) + key + valueLength;
 }
 
-/** The key that a command or query names; undefined where it is none of this machine's, or the key is no text. */
+/** The key of a single-key command or query. Undefined for any other payload, or if the key is not UTF-8. */
 export function keyOfKvCommand(command: Uint8Array): string | undefined {
   if (command.length < KV_HEADER_BYTES) return undefined;
   const view = new DataView(command.buffer, command.byteOffset, command.byteLength);
@@ -72,12 +71,11 @@ export function keyOfKvCommand(command: Uint8Array): string | undefined {
 }
 
 export interface KvReply {
-  /** 'ok', 'notFound', 'conflict', 'notANumber' or 'malformed'. */
   status: 'ok' | 'notFound' | 'conflict' | 'notANumber' | 'malformed';
   revision: number;
-  /** get: the value. */
+  /** The value, in the reply to a get. */
   value: Uint8Array | undefined;
-  /** increment: the new number. */
+  /** The new number, in the reply to an increment. */
   number: number | undefined;
 }
 
@@ -86,20 +84,20 @@ const strictDecoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 type Bytes = Uint8Array | string;
 
-/** Commands of the ready-made key-value machine, for `propose` (get also for `read`), and the decoder of its replies. */
+/** Builds commands of the built-in key-value machine for `propose` (`get` also for `read`), and decodes its replies. */
 export const kv = {
-  /** Sets a key. `ttlMs`: removed that much log time later, at most KV_TTL_MS_MAX; 0 = never. */
+  /** Sets a key. It expires after `ttlMs` of log time (at most 2^31 - 1), or never if `ttlMs` is 0. */
   put: (key: Bytes, value: Bytes, ttlMs = 0): Uint8Array => encode(KV_PUT, key, value, ttlMs, 0),
   get: (key: Bytes): Uint8Array => encode(KV_GET, key, '', 0, 0),
   delete: (key: Bytes): Uint8Array => encode(KV_DELETE, key, '', 0, 0),
-  /** Sets a key whose revision is `expected`; 0 = that does not exist. */
+  /** Sets a key if its revision is `expected`. Pass 0 to require that the key does not exist. */
   compareAndSwap: (key: Bytes, expected: number, value: Bytes): Uint8Array => encode(KV_SWAP, key, value, 0, expected),
-  /** Adds to the 8-byte number under a key; a missing key counts from 0. A sum beyond 2^53 is refused: 'notANumber'. */
+  /** Adds to the 8-byte number under a key, starting from 0. A sum beyond 2^53 gets the status 'notANumber'. */
   increment: (key: Bytes, delta = 1): Uint8Array => encode(KV_INCREMENT, key, '', 0, delta),
   decodeReply,
 };
 
-/** The words before the key, written in one go: a view per command would cost more than all the rest. */
+/** Scratch space for a command's header. Creating a view per command would cost more than the rest of the encoding. */
 const head = new Int32Array((KV_HEADER_BYTES + KV_OPERAND_BYTES) / 4);
 const headBytes = new Uint8Array(head.buffer);
 
@@ -130,13 +128,13 @@ function encode(op: number, key: Bytes, value: Bytes, ttlMs: number, operand: nu
   return bytes;
 }
 
-/** Undefined where it is neither a string nor bytes; those may come from another realm. */
+/** Returns undefined unless the argument is a string or bytes, which may come from another realm. */
 function bytesOf(text: Bytes): Uint8Array | undefined {
   if (typeof text === 'string') return encodeUtf8(text);
   return ArrayBuffer.isView(text) && text.BYTES_PER_ELEMENT === 1 ? text : undefined;
 }
 
-/** UTF-8 has no form for half a surrogate pair: all such keys would be one and the same. Short ASCII texts, which are no bytes yet, have none. */
+/** False if the key has a lone surrogate. UTF-8 cannot encode one, so different keys would collide. */
 function isText(part: Bytes, key: Bytes): boolean {
   return typeof part === 'string' || typeof key !== 'string' || !/\p{Surrogate}/u.test(key);
 }

@@ -1,4 +1,4 @@
-/** What commands and queries of a kv machine are called in traces: as the methods of a store, `list` for ranges and `watch` for history. */
+/** Names kv commands and queries in traces after the store's methods: `list` for ranges and `watch` for history. */
 
 import {
   ATOMIC_HEADER_BYTES,
@@ -45,7 +45,9 @@ const ITEM_NAMES = new Map([
   [ITEM_TAKE, 'take'],
 ]);
 
-/** Undefined for what is none of a kv machine's. `isBeside`: another machine has what is not marked. */
+/**
+ * Returns undefined if the payload is not a kv call. With `isBeside`, only payloads with the sidecar mark are kv calls.
+ */
 export function nameOfKvCall(payload: Uint8Array, isBeside: boolean): string | undefined {
   if (!isBeside) return nameOf(payload);
   const isMarked = besideMark().every((byte, at) => payload[at] === byte);
@@ -59,7 +61,7 @@ function nameOf(payload: Uint8Array): string | undefined {
   return op === KV_ATOMIC && payload.length >= ATOMIC_HEADER_BYTES ? nameOfAtomic(payload) : NAMES.get(op);
 }
 
-/** One operation under conditions has its own name. */
+/** A transaction with a single operation is named after that operation. */
 function nameOfAtomic(payload: Uint8Array): string {
   const view = new DataView(payload.buffer, payload.byteOffset, payload.byteLength);
   const [checks, operations, others] = [4, 8, 12].map((at) => view.getInt32(at, true)) as [number, number, number];
