@@ -49,6 +49,7 @@ const test = suite('node');
 test('a new node is ready once it knows by what the others find a key, and tells it on', () =>
   run(async ({ node, statuses, transported }) => {
     for (const status of statuses) status.setLeaderHint(2);
+    for (const status of statuses) status.setRole(ROLE_FOLLOWER);
     assert.is(await codeOf(node.ready(1)), 'ERR_SYNOD_NO_LEADER');
     assert.is(await codeOf(node.propose('{a}b', new Uint8Array(4), { timeout: 1 })), 'ERR_SYNOD_TIMEOUT');
     assert.is(
@@ -101,6 +102,7 @@ test('ready waits until a leader of every shard is known, and no longer than tol
     const leaders: object[] = [];
     node.on('leader', (event) => leaders.push(event));
     statuses[0].setLeaderHint(2);
+    statuses[0].setRole(ROLE_FOLLOWER);
     statuses[1].setRole(ROLE_LEADER);
     await node.ready();
     assert.equal(leaders, [
@@ -202,11 +204,12 @@ test('operations go to the only replica here', () =>
     assert.is(node.id, 20);
   }));
 
-test('a new node is ready once it has learned from the leaders; without them, when the time is over', () =>
+test('an unverified node is ready only once it votes, and ready() rejects at its timeout', () =>
   run(async (fake) => {
     for (const status of fake.statuses) status.setLeaderHint(2);
+    for (const status of fake.statuses) status.setRole(ROLE_FOLLOWER);
     fake.isInDoubt = true;
-    await fake.node.ready(5);
+    assert.is(await codeOf(fake.node.ready(5)), 'ERR_SYNOD_NO_LEADER');
     let isReady = false;
     const ready = fake.node.ready().then(() => {
       isReady = true;
