@@ -1,7 +1,11 @@
 /** A node in a process of its own: its calls, and what can befall a process. */
+
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomInt } from 'node:crypto';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import type {
   ChangeOptions,
   Member,
@@ -168,14 +172,34 @@ export class NodeProcess {
 const PORTS_FROM = 20_000;
 const PORTS_TO = 32_000;
 
-/** Ports of the loopback interface that were free a moment ago. */
+/** Returns loopback ports that are free, and that no other test process will be given while this one runs. */
 export async function freePorts(count: number): Promise<number[]> {
   const ports = new Set<number>();
   while (ports.size < count) {
     const port = randomInt(PORTS_FROM, PORTS_TO);
-    if (await isFree(port)) ports.add(port);
+    if (reserve(port) && (await isFree(port))) ports.add(port);
   }
   return [...ports];
+}
+
+const RESERVATIONS = join(tmpdir(), 'synod-test-ports');
+const reserved: string[] = [];
+process.once('exit', () => {
+  for (const path of reserved) rmSync(path, { force: true });
+});
+
+/** A port is unbound while its node is down or not started yet, so a file marks it as taken. */
+function reserve(port: number): boolean {
+  const path = join(RESERVATIONS, `${port}`);
+  mkdirSync(RESERVATIONS, { recursive: true });
+  try {
+    writeFileSync(path, '', { flag: 'wx' });
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EEXIST') return false;
+    throw error;
+  }
+  reserved.push(path);
+  return true;
 }
 
 function isFree(port: number): Promise<boolean> {
