@@ -23,7 +23,8 @@ test('no increment fails or counts twice, and a watch sees each, while nodes are
       while (isRunning) sums.push(await store.increment('n'));
     };
     const callers = Promise.all(Array.from({ length: 4 }, count));
-    const progress = (goal = sums.length + 100) => Promise.race([callers, watching, until(() => seen.length >= goal)]);
+    const watched = (goal: number) => Promise.race([watching, until(() => seen.length >= goal)]);
+    const progress = () => Promise.race([callers, watched(sums.length + 100)]);
     await progress();
     for (const index of [0, 1, 2]) {
       nodes.node(index).pause();
@@ -41,7 +42,7 @@ test('no increment fails or counts twice, and a watch sees each, while nodes are
       expected,
     );
     assert.is((await store.get('n'))?.value, `${sums.length}`);
-    await progress(sums.length);
+    await watched(sums.length);
     assert.equal(seen, expected);
     await changes[Symbol.asyncDispose]();
   } finally {
