@@ -59,7 +59,7 @@ for (const [valueBytes, callers] of [
     const cluster = await openCluster({
       directory,
       replicas: REPLICAS,
-      shards: SECONDS > 0 ? 4 : 2,
+      shards: 4,
       workers: 1,
       snapshotLogBytes,
       timeoutMs: 120_000,

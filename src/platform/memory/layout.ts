@@ -193,10 +193,12 @@ export const DOORBELL_ASLEEP = 1;
  *
  *   0  HOLDER   the index of the holding worker + 1, or 0 if it is free; changed by compare-and-exchange
  *   4  BEAT     the holder increments it to show progress
+ *   8  BEHIND   a worker increments it while its WAL outruns its snapshots
  */
 export const SNAPSHOT_TURN_HOLDER_WORD = 0;
 export const SNAPSHOT_TURN_BEAT_WORD = 1;
-export const SNAPSHOT_TURN_BYTES = 8;
+export const SNAPSHOT_TURN_BEHIND_WORD = 2;
+export const SNAPSHOT_TURN_BYTES = 12;
 
 /*
  * Each replica has one status block per group. The group's worker writes it, and application threads read it.

@@ -212,6 +212,11 @@ export class SnapshotManager {
     return this.#isAsked || this.#awaitsTurn || this.taker.isBusy || this.receiver.isBusy;
   }
 
+  /** True if leaders must slow down, because a WAL of this process grows faster than its snapshots are written. */
+  get needsBackpressure(): boolean {
+    return this.#options.turn.isBehind;
+  }
+
   /** True if this group delays WAL truncation and calling `work` would end that. */
   isInTheWay(position: LogPosition, first: LogPosition): boolean {
     const { state, isLeader } = this.driver.replica;
@@ -236,6 +241,7 @@ export class SnapshotManager {
     this.#maybeBegin(first, position);
     if (this.driver.replica.state.lacksImage) this.#seek();
     if (this.taker.isTaking) this.#options.turn.use();
+    if (this.#isOutrun(position)) this.#options.turn.reportBehind();
     const logBlocks = this.taker.isTaking ? Math.floor((position - this.#begunAtPosition) / SNAPSHOT_BLOCK_BYTES) : 0;
     const work = this.taker.work(logBlocks) + this.receiver.work() + this.#send();
     if (this.taker.releasable > this.driver.replica.state.truncationPoint) this.#release(position, first);
@@ -288,6 +294,14 @@ export class SnapshotManager {
   #isOverdue(position: LogPosition): boolean {
     const allowed = Math.max(this.#schedule.everyBytes / 4, LOG_SEGMENT_BYTES) + this.#options.turn.stateBytes;
     return this.#schedule.overdueBytes(position) > allowed;
+  }
+
+  /** True if a snapshot is waiting or in progress, and the WAL has used up the room that the manual reserves for it. */
+  #isOutrun(position: LogPosition): boolean {
+    const schedule = this.#schedule;
+    if (schedule.everyBytes === 0 || !(this.taker.isBusy || this.#awaitsTurn)) return false;
+    const grown = this.taker.isBusy ? schedule.grownBytes(position) : schedule.overdueBytes(position);
+    return grown > Math.max(schedule.everyBytes / 2, LOG_SEGMENT_BYTES) + 2 * this.#options.turn.stateBytes;
   }
 
   /**

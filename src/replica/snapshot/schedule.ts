@@ -62,6 +62,11 @@ export class SnapshotSchedule {
     return this.#duePosition < 0 ? 0 : position - this.#duePosition;
   }
 
+  /** Returns how many bytes the WAL has grown since the last snapshot that began became due. */
+  grownBytes(position: LogPosition): number {
+    return position - this.#position;
+  }
+
   /**
    * Records that a snapshot began or was unnecessary. The WAL written while it waited, up to one interval, counts
    * toward the next one.

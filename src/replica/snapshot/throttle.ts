@@ -1,15 +1,16 @@
 /**
  * Serializes snapshots among a worker's groups, so that an iteration of the event loop writes for only one of them, and
  * among the workers of a process, which share its CPUs and disk. It also limits the rate at which a worker sends
- * snapshots to peers.
+ * snapshots to peers, and tells all workers when a WAL grows faster than its snapshots can be written.
  *
- *   shared words   | HOLDER | BEAT |      HOLDER: 1 + the index of the worker that has the turn, or 0. BEAT: counts its use.
+ * The shared words are described in platform/memory/layout.ts.
  */
 import { assert } from '../../base/assert.ts';
 import { SNAPSHOT_BLOCK_BYTES } from '../../base/limits.ts';
 import type { GroupId, LogPosition } from '../../base/types.ts';
 import {
   SNAPSHOT_TURN_BEAT_WORD,
+  SNAPSHOT_TURN_BEHIND_WORD,
   SNAPSHOT_TURN_BYTES,
   SNAPSHOT_TURN_HOLDER_WORD,
 } from '../../platform/memory/layout.ts';
@@ -22,6 +23,8 @@ const PATIENCE_MS = 50;
 const STALE_MS = 10_000;
 /** The first group in the queue loses its place if it has not asked again within this time. */
 const QUEUED_MS = 1000;
+/** A report that snapshots are behind expires after this long, so a worker that dies cannot slow the others down. */
+const BEHIND_MS = 100;
 const NOBODY = -1;
 
 /** The memory that the workers of a process share, and this worker's index. */
@@ -52,6 +55,9 @@ export class SnapshotThrottle {
   /** The waiting group that goes next, where its last snapshot began, and when it last asked. */
   #next: GroupId = NOBODY;
   readonly #nextFigures = new Float64Array(2);
+  /** The last value seen of the BEHIND word, and the time at which that report expires. */
+  #behindReports: number;
+  readonly #behindUntilMs = new Float64Array(1);
 
   /** `clockMs[0]` is the worker's monotonic clock. The burst size is at least `partBytes`. */
   constructor(
@@ -64,6 +70,7 @@ export class SnapshotThrottle {
     this.#words = new Int32Array(shared.block);
     this.#self = shared.worker + 1;
     this.#giveBack();
+    this.#behindReports = Atomics.load(this.#words, SNAPSHOT_TURN_BEHIND_WORD);
     this.#clockMs = clockMs;
     this.#rate = bytesPerSecond / 1000;
     this.#savedMax = Math.max(SAVED_MS * this.#rate, partBytes);
@@ -134,6 +141,21 @@ export class SnapshotThrottle {
   use(): void {
     if (Atomics.load(this.#words, SNAPSHOT_TURN_HOLDER_WORD) !== this.#self) return;
     Atomics.add(this.#words, SNAPSHOT_TURN_BEAT_WORD, 1);
+  }
+
+  /** Reports that this worker's WAL has outrun a snapshot. The report must be repeated for as long as it holds. */
+  reportBehind(): void {
+    Atomics.add(this.#words, SNAPSHOT_TURN_BEHIND_WORD, 1);
+  }
+
+  /** True if any worker of the process has recently reported that its WAL has outrun a snapshot. */
+  get isBehind(): boolean {
+    const reports = Atomics.load(this.#words, SNAPSHOT_TURN_BEHIND_WORD);
+    if (reports !== this.#behindReports) {
+      this.#behindReports = reports;
+      this.#behindUntilMs[0] = this.#clockMs[0] + BEHIND_MS;
+    }
+    return this.#clockMs[0] < this.#behindUntilMs[0];
   }
 
   release(group: GroupId): void {

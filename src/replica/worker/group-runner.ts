@@ -28,6 +28,8 @@ import type { VersionSwitcher } from './version-switcher.ts';
 /** The maximum number of slots proposed and applied per iteration, so that no source of work starves the others. */
 const PROPOSALS_PER_CYCLE = 4;
 const APPLIES_PER_CYCLE = 32;
+/** While snapshots cannot keep up with a WAL, a group proposes one batch per this interval. */
+const BACKPRESSURE_MS = 50;
 /**
  * A machine may need several empty batches for the events that are due at one time. If it still waits for the same time
  * after this many, it gets only one per second.
@@ -100,6 +102,8 @@ export class GroupRunner {
   /** The next batch's log time, the log time at the start of this leadership, and the clock at that moment (S19). */
   readonly #logTime = new Float64Array(3);
   #timedSerial = 0;
+  /** The clock when this group last proposed a batch of commands. */
+  readonly #proposedAtMs = new Float64Array(1);
   #farewell: Farewell | undefined;
   /** The commit watermark that a departing leader last announced. */
   #toldCommit: Slot = -1;
@@ -219,6 +223,7 @@ export class GroupRunner {
       if (length === 0) break;
       driver.propose(this.#batch.offset, this.#stamp(length));
       proposed += 1;
+      this.#proposedAtMs[0] = this.#clockMs[0];
       this.#stages?.proposed(driver, this.#writers);
     }
     if (proposed === 0) proposed = this.#tellTime();
@@ -323,6 +328,8 @@ export class GroupRunner {
   #mayPropose(): boolean {
     const { driver } = this;
     if (!driver.canPropose(this.#batchBytes)) return false;
+    const hasJustProposed = this.#clockMs[0] - this.#proposedAtMs[0] < BACKPRESSURE_MS;
+    if (this.snapshots?.needsBackpressure === true && hasJustProposed) return false;
     return this.#payloadBytesMax <= this.#batchBytes || driver.canPropose(this.#batch.next(this.#sources));
   }
 

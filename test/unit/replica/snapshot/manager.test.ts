@@ -3,6 +3,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
 import { SynodError } from '../../../../src/base/errors.ts';
+import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';
 import { Prng } from '../../../../src/base/prng.ts';
 import { FETCH, SNAPSHOT_FETCH, SNAPSHOT_OFFER, SNAPSHOT_PART } from '../../../../src/paxos/message.ts';
 import {
@@ -395,6 +396,26 @@ test('one that the medium cannot read is damaged; one that the machine refuses i
   };
   assert.throws(() => other.snapshots.start(), /an image of another machine/);
   assert.equal(medium.list(), [3]);
+});
+
+test('backpressure starts when the WAL outruns a snapshot, and ends when the snapshot is published', () => {
+  const kit = new DriverKit(0, 1);
+  kit.lead();
+  const { snapshots, medium, clockMs } = make(kit);
+  apply(kit, 3);
+  const due = 2 * EVERY;
+  while (snapshots.work(due) > 0);
+  snapshots.work(due + LOG_SEGMENT_BYTES);
+  assert.not(snapshots.needsBackpressure);
+  snapshots.work(due + LOG_SEGMENT_BYTES + 1);
+  assert.ok(snapshots.needsBackpressure);
+  medium.settle('');
+  snapshots.work(due + LOG_SEGMENT_BYTES + 1);
+  assert.is(snapshots.figures[SNAPSHOT_PUBLISHED_COUNT], 1);
+  assert.ok(snapshots.needsBackpressure, 'the last report has not expired yet');
+  clockMs[0] = 1000;
+  snapshots.work(due + LOG_SEGMENT_BYTES + 1);
+  assert.not(snapshots.needsBackpressure);
 });
 
 test.run();

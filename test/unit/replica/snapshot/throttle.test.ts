@@ -37,6 +37,18 @@ test('one worker of a process at a time', () => {
   assert.not(one.turn.take(4));
 });
 
+test('all workers see a report that snapshots are behind, until it is no longer repeated', () => {
+  const [one, other] = workers(2) as [ReturnType<typeof workers>[0], ReturnType<typeof workers>[0]];
+  assert.not(other.turn.isBehind);
+  one.turn.reportBehind();
+  assert.equal([one.turn.isBehind, other.turn.isBehind], [true, true]);
+  assert.not(other.begin().isBehind, 'a restarted worker ignores old reports');
+  other.clock[0] = 100;
+  assert.ok(other.turn.isBehind);
+  other.clock[0] = 101;
+  assert.not(other.turn.isBehind);
+});
+
 test('who is patient lets others go first, but not for ever', () => {
   const [leader, follower] = workers(2) as [ReturnType<typeof workers>[0], ReturnType<typeof workers>[0]];
   assert.not(leader.turn.take(1, true));
