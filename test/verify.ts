@@ -40,6 +40,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
     command: ['integration/rolling-upgrade-main.js'],
   },
   installed: { summary: 'installs the package as users do', command: ['platforms/installed/main.js'] },
+  git: { summary: 'installs from a git URL with npm, pnpm and Yarn', command: ['platforms/installed/from-git.js'] },
   ecosystem: {
     summary: 'runs the adapters against the libraries that they serve',
     command: ['platforms/ecosystem/main.js'],

@@ -6,9 +6,8 @@
 import * as assert from 'node:assert/strict';
 import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { useFrameworks } from './frameworks.ts';
-import { install, manual, pack, ROOT, run, Steps, withFolder } from './kit.ts';
+import { install, manual, pack, run, Steps, withFolder } from './kit.ts';
 import { validateManifests } from './schemas.ts';
 
 const RELEASES = ['20', '22', '24', 'latest'];
@@ -47,7 +46,6 @@ function main(releases: readonly string[]): void {
     bundle(steps, folder, app);
     useFrameworks(steps, folder, tarball);
     validateManifests(steps, join(folder, 'schemas'), app);
-    installFromGit(steps, join(folder, 'from-git'));
   });
   steps.finish();
 }
@@ -62,16 +60,6 @@ function usePrebuilt(steps: Steps, app: string): void {
   steps.check('the prebuilt addon of this system runs', () => {
     rmSync(join(synod, 'native', 'build'), { recursive: true, force: true });
     assert.equal(run(app, process.execPath, 'app.mjs', 'required'), 'hello\n');
-  });
-}
-
-/** npm clones the last commit, and builds it. */
-function installFromGit(steps: Steps, app: string): void {
-  steps.check('installed from a git URL it runs, and has its command', () => {
-    install(app, `git+${pathToFileURL(ROOT)}`);
-    writeFileSync(join(app, 'app.mjs'), IMPORTED);
-    assert.equal(run(app, process.execPath, 'app.mjs'), 'hello\n');
-    assert.match(run(app, join(app, 'node_modules', '.bin', 'synod'), '--help'), /manifests/);
   });
 }
 
