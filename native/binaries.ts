@@ -48,7 +48,7 @@ function main(): void {
   const asked = process.argv.slice(2);
   const unknown = asked.find((name) => !Object.hasOwn(TARGETS, name));
   if (unknown !== undefined) {
-    console.error(`${unknown}: no such system; known are ${Object.keys(TARGETS).join(', ')}`);
+    console.error(`Unknown target '${unknown}': expected one of ${Object.keys(TARGETS).join(', ')}`);
     process.exitCode = 2;
     return;
   }
@@ -64,7 +64,7 @@ function main(): void {
 function compile(root: string, work: string, name: string): void {
   const startedMs = Date.now();
   const includes = includeFolders(root);
-  if (includes === undefined) throw new Error('node-addon-api is not installed: npm ci');
+  if (includes === undefined) throw new Error('node-addon-api is not installed. Run npm ci.');
   const sources = join(root, 'native', 'src');
   const made = join(root, 'prebuilds', `${name}.tmp`);
   zig(root, [
@@ -124,7 +124,8 @@ function zig(folder: string, args: string[]): void {
     encoding: 'utf8',
     stdio: ['ignore', 'inherit', 'pipe'],
   });
-  if (error !== undefined) throw new Error(`zig cannot be started (${error.message}): npm run binaries brings it`);
+  if (error !== undefined)
+    throw new Error(`Cannot start zig (${error.message}). Use npm run binaries, which installs it.`);
   if (status !== 0) throw new Error(`zig ${args.slice(0, 3).join(' ')} failed:\n${stderr}`);
 }
 

@@ -68,14 +68,14 @@ function bareOf(root: string, units: string[], headers: string[]): Build {
 }
 
 async function buildAddon({ root, target, units, inputs, flags }: Build): Promise<{ isUsable: boolean; text: string }> {
-  if (units.length === 0) return { isUsable: false, text: 'no sources; TypeScript fallbacks are used, slower' };
+  if (units.length === 0) return { isUsable: false, text: 'no sources; using the slower TypeScript fallbacks' };
   const name = basename(target);
   const program = ['build.ts', 'compile.ts'].map((file) => join(root, 'native', file));
   if (isNewer(target, [...inputs, ...program])) return { isUsable: true, text: `${name} is up to date` };
 
   const includes = includeFolders(root);
   if (includes === undefined)
-    return { isUsable: false, text: 'node-addon-api is not installed; TypeScript fallbacks are used, slower' };
+    return { isUsable: false, text: 'node-addon-api is not installed; using the slower TypeScript fallbacks' };
   const compiler = findCompiler();
   const startedMs = Date.now();
   let errors = '';
@@ -94,7 +94,7 @@ async function buildAddon({ root, target, units, inputs, flags }: Build): Promis
   if (compiler === undefined || errors !== '') {
     rmSync(target, { force: true }); // a stale addon is worse than none
     const reason = compiler === undefined ? 'no compiler' : `${compiler} failed`;
-    return { isUsable: false, text: `${reason}; TypeScript fallbacks are used, slower${errors}` };
+    return { isUsable: false, text: `${reason}; using the slower TypeScript fallbacks${errors}` };
   }
   const seconds = ((Date.now() - startedMs) / 1000).toFixed(1);
   return { isUsable: true, text: `built ${name} with ${compiler} in ${seconds} s` };

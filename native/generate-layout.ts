@@ -18,7 +18,10 @@ function main(): void {
   const isCheck = process.argv.includes('--check');
   if (existsSync(HEADER) && readFileSync(HEADER, 'utf8') === wanted) return;
   if (isCheck) {
-    console.error(`${join('native', 'include', 'layout.generated.h')} differs from the constants it is made of`);
+    console.error(
+      `${join('native', 'include', 'layout.generated.h')} is out of date. Regenerate it with node ` +
+        'dist/native/generate-layout.js.',
+    );
     process.exitCode = 1;
     return;
   }

@@ -1,26 +1,33 @@
 /**
- * Why a connection was refused, cut off or lost. The codes travel in hellos and goodbyes and stand in the link status block, so a
- * code is never given a new meaning; the words are for people.
+ * The reasons why a connection was rejected or closed. The numeric codes are sent in hello and goodbye messages and
+ * stored in the link status block, so a code must never change its meaning. The texts appear in log messages.
+ * `isHostile` marks a reason that points to a misconfigured or foreign peer rather than a normal event.
  */
 
 export const REASONS = {
-  /** The peer closed the connection without a word, or the network did. */
+  /** The peer or the network closed the connection without a goodbye message. */
   closed: { code: 1, text: 'the connection was closed', isHostile: false },
-  /** Nothing was heard for the idle time: half open, paused or cut off one way. */
-  silent: { code: 2, text: 'nothing was heard for too long', isHostile: false },
-  /** A node stops, or replaces the connection by a newer one. */
+  /**
+   * Nothing arrived within the idle timeout: the connection is half open, the peer is paused, or one direction is
+   * blocked.
+   */
+  silent: { code: 2, text: 'no data arrived within the idle timeout', isHostile: false },
   stopping: { code: 3, text: 'the node is stopping', isHostile: false },
-  replaced: { code: 4, text: 'a newer connection took its place', isHostile: false },
-  /** Certificates were read again: every peer proves itself anew. */
-  reloaded: { code: 5, text: 'certificates were read again', isHostile: false },
+  replaced: { code: 4, text: 'a newer connection replaced it', isHostile: false },
+  /** After certificates are reloaded, every peer must authenticate again. */
+  reloaded: { code: 5, text: 'the certificates were reloaded', isHostile: false },
   unreachable: { code: 6, text: 'the address could not be reached', isHostile: false },
-  /** Hello. */
-  slow: { code: 10, text: 'the handshake was not finished in time', isHostile: true },
-  notSynod: { code: 11, text: 'what arrived is not the protocol of this library', isHostile: true },
-  wireVersion: { code: 12, text: 'the wire versions differ', isHostile: false },
+  /** Codes 10 to 25 are handshake failures. */
+  slow: { code: 10, text: 'the handshake timed out', isHostile: true },
+  notSynod: { code: 11, text: 'a client that is not a Synod node connected to the peer port', isHostile: true },
+  wireVersion: { code: 12, text: 'the nodes use different wire protocol versions', isHostile: false },
   wrongCluster: { code: 13, text: 'it belongs to another cluster', isHostile: true },
-  notMember: { code: 14, text: 'the node id is no member of this cluster, or none any more', isHostile: true },
-  wrongReceiver: { code: 15, text: 'another node was meant', isHostile: true },
+  notMember: { code: 14, text: 'the node id is not a member of this cluster, or was removed', isHostile: true },
+  wrongReceiver: {
+    code: 15,
+    text: 'the connection was meant for another node id; check the addresses in members',
+    isHostile: true,
+  },
   wrongIncarnation: {
     code: 16,
     text: 'its data directory is empty, was replaced, or was excluded by synod accept: restore the right one, or start it with an empty directory and --lost-replicas rejoin',
@@ -28,28 +35,35 @@ export const REASONS = {
   },
   oldBoot: {
     code: 17,
-    text: 'its boot counter is lower than one seen before: an old copy of a directory',
+    text: 'its boot counter is lower than one seen before, so its data directory is an old copy',
     isHostile: true,
   },
   shards: { code: 18, text: 'the shard counts differ', isHostile: false },
-  tooMany: { code: 19, text: 'too many connections wait for their handshake', isHostile: true },
-  plainText: { code: 20, text: 'plain text to or from another machine', isHostile: true },
-  certificate: { code: 21, text: 'the certificate is missing, not valid, or names another node', isHostile: true },
+  tooMany: { code: 19, text: 'too many connections are waiting for their handshake', isHostile: true },
+  plainText: { code: 20, text: 'connections between machines need TLS, or the insecure setting', isHostile: true },
+  certificate: { code: 21, text: 'the certificate is missing, is invalid, or names another node', isHostile: true },
   keys: {
     code: 22,
-    text: 'only one of the two goes by the part of a key within {…}: start it with the version that the others have',
+    text: 'only one of the two nodes routes keys by their {hash tag}; run the same version on both',
     isHostile: false,
   },
-  /** Said by a node that learns from the hello that its disk is not the newest: it comes again, as one that forgot. */
-  wentBack: { code: 23, text: 'its disk went back to an earlier state', isHostile: false },
-  runsElsewhere: { code: 24, text: 'a node of this id is linked already: stop one of the two', isHostile: true },
-  givenUp: { code: 25, text: 'the cluster went on without its directory after synod accept', isHostile: false },
-  /** Bursts. */
-  malformed: { code: 30, text: 'a burst or frame makes no sense', isHostile: true },
-  tooLong: { code: 31, text: 'a length beyond its limit', isHostile: true },
+  /**
+   * Sent by a node that learns from the hello that its disk was rolled back. It reconnects as a member that has lost
+   * its state.
+   */
+  wentBack: { code: 23, text: 'its disk was rolled back to an earlier state', isHostile: false },
+  runsElsewhere: {
+    code: 24,
+    text: 'another process with this node id is already connected; stop one of the two',
+    isHostile: true,
+  },
+  givenUp: { code: 25, text: 'its data directory was excluded from the cluster by synod accept', isHostile: false },
+  /** Codes from 30 are errors in the data that follows the handshake. */
+  malformed: { code: 30, text: 'received a malformed burst or frame', isHostile: true },
+  tooLong: { code: 31, text: 'received a length that exceeds the limit', isHostile: true },
   checksum: { code: 32, text: 'a checksum does not match', isHostile: true },
-  wrongLink: { code: 33, text: 'a burst of another connection', isHostile: true },
-  wrongSequence: { code: 34, text: 'a burst is missing or came twice', isHostile: true },
+  wrongLink: { code: 33, text: 'received a burst that belongs to another connection', isHostile: true },
+  wrongSequence: { code: 34, text: 'a burst is missing or arrived twice', isHostile: true },
 } as const;
 
 export type Reason = keyof typeof REASONS;
@@ -58,7 +72,7 @@ const BY_CODE = new Map<number, Reason>(
   (Object.keys(REASONS) as Reason[]).map((reason) => [REASONS[reason].code, reason]),
 );
 
-/** The reason that a peer names; one that this version does not know counts as `closed`. */
+/** Returns the reason for a code from a peer. A code that this version does not know is treated as `closed`. */
 export function reasonOf(code: number): Reason {
   return BY_CODE.get(code) ?? 'closed';
 }

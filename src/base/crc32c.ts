@@ -38,7 +38,7 @@ const WORDS_BYTES_MIN = 32;
 /** TABLE[s * 256 + b] is the contribution of byte b when it is s bytes before the end of a step. */
 const TABLE = buildTable();
 
-assert(new Uint8Array(new Uint32Array([1]).buffer)[0] === 1, 'layouts are little-endian: this machine is not');
+assert(new Uint8Array(new Uint32Array([1]).buffer)[0] === 1, 'Synod needs a little-endian processor');
 
 function buildTable(): Int32Array {
   const table = new Int32Array(SLICES * TABLE_ENTRIES);
@@ -119,8 +119,8 @@ export class SoftwareChecksum implements Checksum {
   #lastWords: Int32Array | undefined;
 
   attach(bytes: Uint8Array): void {
-    assert(bytes.byteOffset === 0, 'attach takes a view from the start of its buffer');
-    assert(bytes.length % 4 === 0, 'attached memory consists of words');
+    assert(bytes.byteOffset === 0, 'an attached view must start at offset 0 of its buffer');
+    assert(bytes.length % 4 === 0, 'attached memory must be a multiple of 4 bytes long');
     this.#views.set(bytes.buffer, new Int32Array(bytes.buffer, 0, bytes.length >> 2));
     this.#lastBuffer = undefined;
   }
@@ -165,8 +165,11 @@ export class NativeChecksum implements Checksum {
   }
 
   attach(bytes: Uint8Array): void {
-    assert(bytes.byteOffset === 0, 'attach takes a view from the start of its buffer');
-    assert(bytes.buffer instanceof SharedArrayBuffer, 'only shared memory stays where it is');
+    assert(bytes.byteOffset === 0, 'an attached view must start at offset 0 of its buffer');
+    assert(
+      bytes.buffer instanceof SharedArrayBuffer,
+      'only shared memory can be attached, because other buffers may move',
+    );
     if (this.#ids.has(bytes.buffer)) return;
     this.#ids.set(bytes.buffer, this.#binding.attach(bytes));
     this.#lastBuffer = undefined;

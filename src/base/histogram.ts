@@ -65,7 +65,7 @@ export class Histogram {
 
   /** Returns the `q` quantile for `q` from 0 to 1, or 0 if the histogram is empty. */
   quantile(q: number): number {
-    assert(q >= 0 && q <= 1, 'a quantile lies in [0, 1]');
+    assert(q >= 0 && q <= 1, 'a quantile must be between 0 and 1');
     const words = this.#words;
     const rank = Math.max(1, Math.ceil(q * this.count));
     let seen = 0;

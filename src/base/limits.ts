@@ -255,30 +255,39 @@ export const IDLE_MS = 1000;
 export const MEMORY_PERCENT_MAX = 94;
 
 assert(ACCEPTOR_WINDOW_SLOTS >= 2 * WINDOW_SLOTS_MAX, 'acceptor window must hold two leader windows (S8)');
-assert(isPowerOfTwo(ACCEPTOR_WINDOW_SLOTS), 'slot windows are indexed by mask');
+assert(isPowerOfTwo(ACCEPTOR_WINDOW_SLOTS), 'slot windows must be powers of two, because they are indexed by mask');
 assert(
   PEER_CONTROL_RING_BYTES >= 2 * FRAME_ALIGNMENT * (ACCEPTOR_WINDOW_SLOTS + 1),
-  'a control ring holds a whole answer of phase 1: one that is cut off is never complete (I9)',
+  'a control ring must hold a whole phase 1 response, because a truncated one never completes (I9)',
 );
-assert(PEER_RING_BYTES >= 2 * VALUE_BYTES_MAX, 'a peer ring must hold two largest values');
+assert(PEER_RING_BYTES >= 2 * VALUE_BYTES_MAX, 'a peer ring must hold two values of the maximum size');
 assert(
   FORWARD_QUEUE_BYTES >= 4 * FORWARD_RUN_BYTES_MAX - PAYLOAD_BYTES_MAX,
-  'a queue holds a largest run wherever it begins',
+  'a queue must hold a run of the maximum size at any offset',
 );
-assert(FORWARD_RUN_BYTES_MAX + 1024 <= VALUE_BYTES_MAX, 'a forwarded run fits one value');
-assert(SUBMISSION_BYTES_MAX >= 2 * VALUE_BYTES_MAX, 'one submission must hold a largest value with its headers');
+assert(FORWARD_RUN_BYTES_MAX + 1024 <= VALUE_BYTES_MAX, 'a forwarded run must fit in one value');
+assert(
+  SUBMISSION_BYTES_MAX >= 2 * VALUE_BYTES_MAX,
+  'one submission must hold a value of the maximum size with its headers',
+);
 assert(LOG_SEGMENT_BYTES >= 4 * SUBMISSION_BYTES_MAX, 'a segment must hold several submissions');
-assert(LOG_SEGMENT_BYTES % LOG_BLOCK_BYTES === 0, 'segments consist of whole blocks');
-assert(HEARTBEAT_TICKS * 4 < ELECTION_TIMEOUT_TICKS, 'several heartbeats may be lost before an election');
-assert(VALUE_BYTES_MAX % FRAME_ALIGNMENT === 0, 'the largest burst holds whole frames');
-assert(PEER_RING_BYTES >= 2 * FRAME_BYTES_MAX, 'a peer ring holds a largest frame wherever its cursor stands');
-assert((MAILBOX_BYTES / 8) * 3 >= BURST_BYTES_MAX + 128, 'a mailbox holds a largest burst');
-assert((CONTROL_MAILBOX_BYTES / 8) * 3 >= CONTROL_BURST_BYTES_MAX + 128, 'a control mailbox holds a largest burst');
-assert(MAILBOX_TAKE_BYTES >= BURST_BYTES_MAX + 128, 'a largest burst can be taken');
-assert(CONTROL_MAILBOX_TAKE_BYTES >= CONTROL_BURST_BYTES_MAX + 128, 'a largest control burst can be taken');
-assert(SEND_BYTES_MAX <= PEER_RING_BYTES / 2, 'a ring has room while bytes of it are in flight');
+assert(LOG_SEGMENT_BYTES % LOG_BLOCK_BYTES === 0, 'a segment must consist of whole blocks');
+assert(HEARTBEAT_TICKS * 4 < ELECTION_TIMEOUT_TICKS, 'the election timeout must span several heartbeats');
+assert(VALUE_BYTES_MAX % FRAME_ALIGNMENT === 0, 'the maximum burst must hold whole frames');
+assert(PEER_RING_BYTES >= 2 * FRAME_BYTES_MAX, 'a peer ring must hold a frame of the maximum size at any offset');
+assert((MAILBOX_BYTES / 8) * 3 >= BURST_BYTES_MAX + 128, 'a mailbox must hold a burst of the maximum size');
+assert(
+  (CONTROL_MAILBOX_BYTES / 8) * 3 >= CONTROL_BURST_BYTES_MAX + 128,
+  'a control mailbox must hold a burst of the maximum size',
+);
+assert(MAILBOX_TAKE_BYTES >= BURST_BYTES_MAX + 128, 'the receive buffer must hold a burst of the maximum size');
+assert(
+  CONTROL_MAILBOX_TAKE_BYTES >= CONTROL_BURST_BYTES_MAX + 128,
+  'the receive buffer must hold a control burst of the maximum size',
+);
+assert(SEND_BYTES_MAX <= PEER_RING_BYTES / 2, 'a ring must be larger than its bytes in flight');
 assert(
   ASK_MS_MAX > RECONNECT_MS_MAX && SILENT_MS_MAX > ASK_MS_MAX,
-  'a member that is up is heard, and does not give up meanwhile',
+  'a running member must have time to reconnect and respond before the silence timeout',
 );
-assert(SILENT_MS_MAX >= 4 * PING_MS, 'several pings may be late before a connection counts as lost');
+assert(SILENT_MS_MAX >= 4 * PING_MS, 'the idle timeout must span several pings');

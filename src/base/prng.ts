@@ -14,7 +14,7 @@ export class Prng {
   readonly #state = new Uint32Array(4);
 
   constructor(seed: number) {
-    assert(Number.isSafeInteger(seed) && seed >= 0, 'a seed is an integer from 0 to 2^53 - 1');
+    assert(Number.isSafeInteger(seed) && seed >= 0, 'a seed must be an integer from 0 to 2^53 - 1');
     this.seed = seed;
     let hash = mix(lowWord(seed), highWord(seed));
     for (let i = 0; i < 4; i++) {
@@ -50,7 +50,7 @@ export class Prng {
   }
 
   pick<T>(items: readonly T[]): T {
-    assert(items.length > 0, 'nothing to pick from');
+    assert(items.length > 0, 'cannot pick from an empty list');
     return items[this.range(0, items.length)] as T;
   }
 

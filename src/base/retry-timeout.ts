@@ -12,7 +12,7 @@ export class RetryTimeout {
   #losses = 0;
 
   constructor(timeMin: number, timeMax: number) {
-    assert(timeMin > 0 && timeMin <= timeMax, 'a wait has two ends');
+    assert(timeMin > 0 && timeMin <= timeMax, 'the minimum timeout must not exceed the maximum');
     this.#timeMin = timeMin;
     this.#timeMax = timeMax;
   }
@@ -31,7 +31,7 @@ export class RetryTimeout {
 
   /** Records a response that arrived `time` after its request was first sent. */
   answered(time: number): void {
-    assert(time >= 0, 'an answer follows its question');
+    assert(time >= 0, 'a round-trip time must not be negative');
     this.#answerTime = time;
     this.#losses = 0;
   }

@@ -1,89 +1,99 @@
-/**
- * The commands of `synod`, in the order in which the help shows them.
- */
+/** The commands of `synod`, in the order in which the help shows them. */
 import type { CommandTable } from './args/dispatch.ts';
 
 export const COMMANDS: CommandTable = {
   demo: {
-    summary: 'a cluster under load, a killed leader, a verified restart',
+    summary: 'run a local cluster under load, kill a leader and verify a restart',
     load: async () => (await import('./demo/demo.ts')).runDemo,
   },
-  node: { summary: 'runs one node of a cluster', load: async () => (await import('./commands/node.ts')).runNode },
-  status: { summary: 'what a running node knows', load: async () => (await import('./commands/status.ts')).runStatus },
+  node: { summary: 'run one node of a cluster', load: async () => (await import('./commands/node.ts')).runNode },
+  status: {
+    summary: "print a running node's health, shards, workers and links",
+    load: async () => (await import('./commands/status.ts')).runStatus,
+  },
   top: {
-    summary: 'the same live, as a dashboard in the terminal',
+    summary: 'show a live dashboard in the terminal',
     load: async () => (await import('./commands/top.ts')).runTop,
   },
-  get: { summary: 'the value of a key (machine kv)', load: async () => (await import('./commands/kv.ts')).runGet },
-  put: { summary: 'sets a key (machine kv)', load: async () => (await import('./commands/kv.ts')).runPut },
-  delete: { summary: 'removes a key (machine kv)', load: async () => (await import('./commands/kv.ts')).runDelete },
+  get: { summary: 'print the value of a key', load: async () => (await import('./commands/kv.ts')).runGet },
+  put: { summary: 'set the value of a key', load: async () => (await import('./commands/kv.ts')).runPut },
+  delete: { summary: 'delete a key', load: async () => (await import('./commands/kv.ts')).runDelete },
   increment: {
-    summary: 'adds to a number (machine kv)',
+    summary: 'add to the number stored at a key',
     load: async () => (await import('./commands/kv.ts')).runIncrement,
   },
-  list: { summary: 'prints the keys with a prefix', load: async () => (await import('./commands/keys.ts')).runList },
-  watch: { summary: 'prints changes of keys', load: async () => (await import('./commands/keys.ts')).runWatch },
-  locks: { summary: 'prints the locks that are held', load: async () => (await import('./commands/keys.ts')).runLocks },
+  list: { summary: 'list the keys that have a prefix', load: async () => (await import('./commands/keys.ts')).runList },
+  watch: {
+    summary: 'print changes to keys as they happen',
+    load: async () => (await import('./commands/keys.ts')).runWatch,
+  },
+  locks: { summary: 'list the locks that are held', load: async () => (await import('./commands/keys.ts')).runLocks },
   propose: {
-    summary: 'hands a command to any machine',
+    summary: 'send a raw command to the state machine',
     load: async () => (await import('./commands/propose.ts')).runPropose,
   },
-  read: { summary: 'asks any machine', load: async () => (await import('./commands/propose.ts')).runRead },
+  read: {
+    summary: 'send a raw query to the state machine',
+    load: async () => (await import('./commands/propose.ts')).runRead,
+  },
   transfer: {
-    summary: 'hands a shard to another node',
+    summary: 'transfer the leadership of a shard to another node',
     load: async () => (await import('./commands/transfer.ts')).runTransfer,
   },
   member: {
-    summary: 'lists, adds, removes and replaces members',
+    summary: 'list, add, remove or replace members',
     load: async () => (await import('./commands/member.ts')).runMember,
   },
-  snapshot: { summary: 'takes snapshots', load: async () => (await import('./commands/snapshot.ts')).runSnapshot },
+  snapshot: {
+    summary: 'take, inspect or verify snapshots',
+    load: async () => (await import('./commands/snapshot.ts')).runSnapshot,
+  },
   log: {
-    summary: 'inspects, verifies or dumps logs, without writing',
+    summary: 'inspect, verify or dump write-ahead logs (read-only)',
     load: async () => (await import('./commands/log.ts')).runLog,
   },
   backup: {
-    summary: 'writes all shards of a running node to a file',
+    summary: 'back up all shards of a running cluster to a file',
     load: async () => (await import('./commands/backup.ts')).runBackup,
   },
   restore: {
-    summary: 'makes the directory of a new cluster out of a backup',
+    summary: 'create the data directory of a new cluster from a backup',
     load: async () => (await import('./commands/restore.ts')).runRestore,
   },
   recover: {
-    summary: 'makes a new cluster of one node, where the majority is lost for good',
+    summary: 'turn one surviving node into a new cluster after the majority is lost',
     load: async () => (await import('./commands/recover.ts')).runRecover,
   },
   accept: {
-    summary: 'lets a member vote whose directory is a copy, without the others',
+    summary: 'let a restored member vote without waiting for absent peers (may lose writes)',
     load: async () => (await import('./commands/accept.ts')).runAccept,
   },
   bench: {
-    summary: 'puts and gets against running nodes (machine kv)',
+    summary: 'measure puts and gets against running nodes',
     load: async () => (await import('./commands/bench.ts')).runBench,
   },
   tune: {
-    summary: 'tries settings on this machine, and says what nodes need',
+    summary: 'measure this machine and recommend settings',
     load: async () => (await import('./tune/tune.ts')).runTune,
   },
   cert: {
-    summary: 'makes development certificates',
+    summary: 'create development certificates',
     load: async () => (await import('./commands/cert.ts')).runCert,
   },
   token: {
-    summary: 'makes a token for a client, and the line that lets it in',
+    summary: 'create a client token and its entry for the access file',
     load: async () => (await import('./commands/token.ts')).runToken,
   },
   manifests: {
-    summary: 'prints files for compose, Kubernetes or systemd',
+    summary: 'generate files for Compose, Kubernetes, systemd or Prometheus',
     load: async () => (await import('./manifests/manifests.ts')).runManifests,
   },
   completion: {
-    summary: 'prints a script that completes commands and flags in a shell',
+    summary: 'print a shell completion script',
     load: async () => (await import('./commands/completion.ts')).runCompletion,
   },
   config: {
-    summary: 'checks or prints the configuration of a node or cluster',
+    summary: 'check or print the configuration of a node or cluster',
     load: async () => (await import('./commands/config.ts')).runConfig,
   },
 };

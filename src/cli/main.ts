@@ -1,17 +1,15 @@
 #!/usr/bin/env node
-/**
- * The `synod` command. Each sub-command is a file of its own, loaded when it is asked for.
- */
+/** The entry point of the `synod` command. Each subcommand is loaded on demand. */
 import { createRequire } from 'node:module';
 import { dispatch } from './args/dispatch.ts';
 import { describeError, exitCodeOf } from './args/exit-codes.ts';
 import { COMMANDS } from './command-list.ts';
 
-// Whoever read the output went away: a node goes on, and any run ends in order and cleans up.
-const GONE = ['EPIPE', 'EIO'];
+// Ignore errors from a closed pipe or terminal, so that a node keeps running and other commands still clean up.
+const CLOSED_OUTPUT_CODES = ['EPIPE', 'EIO'];
 for (const stream of [process.stdout, process.stderr]) {
   stream.on('error', (error: NodeJS.ErrnoException) => {
-    if (!GONE.includes(error.code ?? '')) throw error;
+    if (!CLOSED_OUTPUT_CODES.includes(error.code ?? '')) throw error;
   });
 }
 

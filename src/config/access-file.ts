@@ -30,38 +30,39 @@ const DNS_NAME = /^[\w.*-]{1,253}$/;
 export async function readAccessFile(path: string): Promise<readonly AccessEntry[]> {
   const { content, sourceOf } = await readPlainFile(path);
   if (!isObject(content))
-    throw wrong(path, 'expected a mapping from client names to roles, such as billing: { role: read, token: … }');
+    throw fileError(path, 'expected a mapping from client names to roles, such as billing: { role: read, token: … }');
   const entries = Object.entries(content).map(([name, value]) =>
-    readEntry(name, value, (problem, ...keys) => wrong(sourceOf([name, ...keys]), `${name}: ${problem}`)),
+    readEntry(name, value, (problem, ...keys) => fileError(sourceOf([name, ...keys]), `${name}: ${problem}`)),
   );
   const proofs = new Set<string | undefined>();
   const twice = entries.findIndex(({ token, certificate }) => proofs.size === proofs.add(token ?? certificate).size);
   if (twice >= 0) {
     const { name } = entries[twice] as AccessEntry;
-    throw wrong(sourceOf([name]), `${name}: an earlier entry has the same token or certificate`);
+    throw fileError(sourceOf([name]), `${name}: an earlier entry has the same token or certificate`);
   }
   return entries;
 }
 
 /** Errors leave out the value, because a user may have pasted a token in place of its digest. */
-type Complain = (problem: string, ...keys: string[]) => SynodError;
+type MakeError = (problem: string, ...keys: string[]) => SynodError;
 
-function readEntry(name: string, value: unknown, complain: Complain): AccessEntry {
-  if (!isObject(value)) throw complain('give a role, and a token or a certificate');
+function readEntry(name: string, value: unknown, makeError: MakeError): AccessEntry {
+  if (!isObject(value)) throw makeError('expected a role, and either a token or a certificate');
   const unknown = Object.keys(value).find((field) => !FIELDS.includes(field));
   if (unknown !== undefined)
-    throw complain(`${unknown.slice(0, 40)} is unknown; the fields are ${FIELDS.join(', ')}`, unknown);
+    throw makeError(`${unknown.slice(0, 40)} is unknown; the fields are ${FIELDS.join(', ')}`, unknown);
   const { role, token, certificate } = value;
-  if (!ROLES.includes(role as Role)) throw complain(`role must be one of ${ROLES.join(', ')}`, 'role');
-  if ((token === undefined) === (certificate === undefined)) throw complain('give either a token or a certificate');
+  if (!ROLES.includes(role as Role)) throw makeError(`role must be one of ${ROLES.join(', ')}`, 'role');
+  if ((token === undefined) === (certificate === undefined))
+    throw makeError('expected either a token or a certificate, but not both');
   if (token === undefined) {
     if (typeof certificate !== 'string' || !DNS_NAME.test(certificate))
-      throw complain("certificate must be a DNS name from the client's certificate", 'certificate');
+      throw makeError("certificate must be a DNS name from the client's certificate", 'certificate');
     return { name, role: role as Role, certificate: certificate.toLowerCase() };
   }
   const digest = DIGEST.exec(String(token))?.[1];
   if (digest === undefined)
-    throw complain('token must be the digest that synod token prints, such as sha256:…', 'token');
+    throw makeError('token must be the digest that synod token prints, such as sha256:…', 'token');
   return { name, role: role as Role, token: digest.toLowerCase() };
 }
 
@@ -69,6 +70,6 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-function wrong(where: string, problem: string): SynodError {
+function fileError(where: string, problem: string): SynodError {
   return new SynodError('ERR_SYNOD_CONFIG', `${where}: ${problem}`);
 }

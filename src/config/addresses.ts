@@ -23,15 +23,17 @@ export function address(portMin: 0 | 1): Range {
   return {
     allowed: `host:port, [IPv6]:port, or a port of ${LOOPBACK}; ports ${portMin} to ${PORT_MAX}`,
     read: (value) => readAddress(value, portMin),
-    parse: (words) => words,
+    parse: (text) => text,
   };
 }
 
 export function members(): Range {
   return {
-    allowed: `1 to ${MEMBERS_MAX} of id@host:port or { id, host, port }, each id (1 to ${NODE_ID_MAX}) and address once`,
+    allowed:
+      `1 to ${MEMBERS_MAX} entries of id@host:port or { id, host, port }, with distinct ids (1 to ` +
+      `${NODE_ID_MAX}) and addresses`,
     read: readMembers,
-    parse: (words) => words,
+    parse: (text) => text,
   };
 }
 
@@ -72,8 +74,8 @@ export function readAddress(value: unknown, portMin: 0 | 1): Address | undefined
   return makeAddress(value['host'], value['port'], portMin);
 }
 
-function parseAddress(words: string, portMin: 0 | 1): Address | undefined {
-  const parts = /^(?:(?:\[([0-9A-Fa-f:.%\w]+)\]|([^:[\]@\s/]*)):)?(\d{1,5})$/.exec(words);
+function parseAddress(text: string, portMin: 0 | 1): Address | undefined {
+  const parts = /^(?:(?:\[([0-9A-Fa-f:.%\w]+)\]|([^:[\]@\s/]*)):)?(\d{1,5})$/.exec(text);
   if (parts === null) return undefined;
   const bracketed = parts[1];
   if (bracketed !== undefined && isIP(bracketed) !== 6) return undefined;

@@ -4,7 +4,7 @@
  */
 
 /** UTF-16 without a byte order mark is recognized by a zero among this many leading bytes. */
-const LOOKED_AT = 4;
+const DETECTION_BYTES = 4;
 const REPLACEMENT = '\ufffd';
 
 /** Returns the text without its byte order mark, or a description of the encoding error. */
@@ -13,7 +13,7 @@ export function decodeText(bytes: Uint8Array): { text: string } | { problem: str
   try {
     return { text: new TextDecoder(encoding, { fatal: true }).decode(bytes) };
   } catch {
-    return { problem: encoding === 'utf-8' ? foreignByte(bytes) : 'is broken UTF-16: save it as UTF-8' };
+    return { problem: encoding === 'utf-8' ? describeInvalidByte(bytes) : 'is not valid UTF-16: save it as UTF-8' };
   }
 }
 
@@ -21,13 +21,13 @@ function encodingOf(bytes: Uint8Array): string {
   const [first, second] = bytes;
   if (first === 0xff && second === 0xfe) return 'utf-16le';
   if (first === 0xfe && second === 0xff) return 'utf-16be';
-  const zero = bytes.subarray(0, LOOKED_AT).indexOf(0);
+  const zero = bytes.subarray(0, DETECTION_BYTES).indexOf(0);
   if (zero < 0) return 'utf-8';
   return zero % 2 === 1 ? 'utf-16le' : 'utf-16be';
 }
 
 /** Describes the first byte that is invalid in UTF-8, with its line number. */
-function foreignByte(bytes: Uint8Array): string {
+function describeInvalidByte(bytes: Uint8Array): string {
   const text = Buffer.from(bytes).toString('utf8');
   let [at, offset] = [-1, 0];
   do {

@@ -23,14 +23,17 @@ export async function hiddenWarning(
   const [first] = found;
   if (first === undefined || !found.every(({ address }) => isLoopback(address))) return undefined;
   const open = formatAddress({ host: '0.0.0.0', port });
-  return `listen: ${host} is ${first.address} on this machine, where other machines cannot reach it: correct its line in the hosts file, or set listen to ${open}`;
+  return (
+    `listen: ${host} resolves to ${first.address} on this machine, so other machines cannot connect. Correct its ` +
+    `line in the hosts file, or set listen to ${open}`
+  );
 }
 
 /** Returns the member's address in the settings if it differs from the address that the cluster has stored. */
 export function elsewhereIn(settings: readonly Member[], { id, host, port }: Member): Address | undefined {
-  const said = settings.find((member) => member.id === id);
-  if (said === undefined || (said.host === host && said.port === port)) return undefined;
-  return { host: said.host, port: said.port };
+  const configured = settings.find((member) => member.id === id);
+  if (configured === undefined || (configured.host === host && configured.port === port)) return undefined;
+  return { host: configured.host, port: configured.port };
 }
 
 /**
@@ -39,10 +42,14 @@ export function elsewhereIn(settings: readonly Member[], { id, host, port }: Mem
  */
 export function movedWarning(settings: readonly Member[], known: readonly Member[]): string | undefined {
   const moved = known.flatMap((member) => {
-    const said = elsewhereIn(settings, member);
-    return said === undefined ? [] : [{ id: member.id, ...said }];
+    const configured = elsewhereIn(settings, member);
+    return configured === undefined ? [] : [{ id: member.id, ...configured }];
   });
   const [first] = moved;
   if (first === undefined) return undefined;
-  return `members: the cluster knows ${moved.map(({ id }) => id).join(', ')} at another address than the settings. Both addresses are tried. If the settings are right, update the cluster with: synod member add ${formatMember(first)}`;
+  return (
+    'members: the settings and the cluster have different addresses for node ' +
+    `${moved.map(({ id }) => id).join(', ')}. Both addresses are tried. If the settings are right, update the ` +
+    `cluster with: synod member add ${formatMember(first)}`
+  );
 }

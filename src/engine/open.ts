@@ -1,4 +1,7 @@
-/** What opening a cluster and a node have in common: group workers, their reports, who publishes their snapshots, and cleaning up where a step fails. */
+/**
+ * The steps that opening a cluster and opening a node share: starting the group workers, routing their messages,
+ * publishing their snapshots, and cleaning up after a failure.
+ */
 import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import type { GroupId } from '../base/types.ts';
@@ -14,21 +17,27 @@ import { Supervisor, type WorkerSlot } from './workers/supervisor.ts';
 import { logsOfWorker, routingOf } from './workers/topology.ts';
 import type { WorkerDataFactory } from './workers/worker-data.ts';
 
-/** The parts of a handle that a cluster and a node have alike. `release`: gives the directory back; hears where the logs of each replica end. */
-export function openWorkers(births: WorkerDataFactory, release: (ends: number[][]) => void): EngineParts {
-  const { config, topology, homes, memory, leading } = births;
+/**
+ * Builds the engine's parts. On close, `release` receives the end positions of each replica's WALs and unlocks the
+ * directory.
+ */
+export function openWorkers(factory: WorkerDataFactory, release: (ends: number[][]) => void): EngineParts {
+  const { config, topology, homes, memory, leading } = factory;
   const load = loadNative(config.native);
   const { binding } = load;
   config.logger?.info({}, describeNative(load));
   const publisher = new SnapshotPublisher(config.native);
-  /** Workers none of whose groups is in doubt any more. */
-  const sure = new Set<WorkerSlot>();
-  // A member that is not noted as sure is in doubt again at its next start, and learns once more: no reason to end anything.
+  /** The workers in which every group has confirmed that its state is not a stale copy. */
+  const verified = new Set<WorkerSlot>();
+  // A failure here is only a warning: the replica stays marked as unverified and repeats the check at its next start.
   const trust = (replica: number, warn: (text: string) => void): void => {
     try {
       homes.trust(replica);
     } catch (error) {
-      warn(`replica ${replica} votes, but its directory cannot say so: ${String(error)}`);
+      warn(
+        `Replica ${replica} is verified and votes, but this could not be recorded in its directory: ` +
+          `${String(error)}. It will be verified again at the next start.`,
+      );
     }
   };
   return {
@@ -37,9 +46,9 @@ export function openWorkers(births: WorkerDataFactory, release: (ends: number[][
     routing: routingOf(config, homes.routesByTag),
     memory,
     clusterId: homes.clusterId,
-    machine: births.machine,
+    machine: factory.machine,
     leading,
-    images: (replica, group) => shelfOf(births, replica, group),
+    images: (replica, group) => openSnapshotReader(factory, replica, group),
     release: () => {
       leading.end();
       void publisher.close();
@@ -50,11 +59,12 @@ export function openWorkers(births: WorkerDataFactory, release: (ends: number[][
         memory.workers.map((row) => row.map(({ block }) => block)),
         {
           entry: moduleUrl('workers/group-worker'),
-          birthData: (replica, worker) => births.of(replica, worker, (place, group) => engine.lanesOf(place, group)),
-          // One kind for the whole process, because the kinds do not wake each other.
+          birthData: (replica, worker) => factory.of(replica, worker, (place, group) => engine.lanesOf(place, group)),
+          // The whole process must use one kind of waker, because a native wake-up does not end an `Atomics.wait`, or
+          // vice versa.
           wakerOf: (block) => (binding === undefined ? new AtomicsWaker(block) : new NativeWaker(binding, block)),
           startTimeoutMs: config.startTimeoutMs,
-          // A dead worker's writes still read its memory: wait for them before anybody else writes there (S22).
+          // A dead worker's pending WAL writes still read its memory. Wait for them before that memory is reused (S22).
           closeLog: (replica, worker) => {
             for (const log of logsOfWorker(worker, topology.logs, topology.workers)) {
               const path = homes.logDirectory(replica, log);
@@ -63,9 +73,11 @@ export function openWorkers(births: WorkerDataFactory, release: (ends: number[][
           },
           onMessage: (slot, message) => {
             if (message.kind === 'sure') {
-              sure.add(slot);
-              const those = [...sure].filter(({ replica, isOutdated }) => replica === slot.replica && !isOutdated);
-              if (those.length === topology.workers) trust(slot.replica, (text) => engine.warn(text));
+              verified.add(slot);
+              const current = [...verified].filter(
+                ({ replica, isOutdated }) => replica === slot.replica && !isOutdated,
+              );
+              if (current.length === topology.workers) trust(slot.replica, (text) => engine.warn(text));
             } else if (message.kind !== 'publish') engine.onWorkerMessage(slot, message);
             else {
               const { id } = message.task;
@@ -73,29 +85,36 @@ export function openWorkers(births: WorkerDataFactory, release: (ends: number[][
             }
           },
           onDown: (slot, error) => {
-            // Its next life is in doubt again as long as the directory says so.
-            sure.delete(slot);
+            // The restarted worker is unverified again if the directory is still marked so.
+            verified.delete(slot);
             engine.onWorkerDown(slot, error);
           },
           onUp: (slot) => engine.onWorkerUp(slot),
           onWarning: (text) => engine.warn(text),
         },
       );
-      births.lead(workers, (text) => engine.warn(text));
+      factory.lead(workers, (text) => engine.warn(text));
       return workers;
     },
   };
 }
 
-/** Files where logs are durable, shared memory elsewhere. */
-function shelfOf({ homes, memory, config }: WorkerDataFactory, replica: number, group: GroupId): SnapshotReader {
+/** Reads snapshots from files, or from shared memory if the replica has no directory. */
+function openSnapshotReader(
+  { homes, memory, config }: WorkerDataFactory,
+  replica: number,
+  group: GroupId,
+): SnapshotReader {
   const directory = homes.snapshotDirectory(replica);
   if (directory !== '') return fileSnapshotReader(join(directory, `group-${group}`));
   const images = memory.imagesOf(replica, group);
   return memorySnapshotReader(images, homes.clusterId, group, snapshotChecksum(loadNative(config.native).binding));
 }
 
-/** Makes a handle and starts it; what fails leaves no thread behind and gives the directory back. `join`: what is left to do once its workers run. */
+/**
+ * Creates and starts a handle. `join` runs once the workers are up. If any step fails, all threads are stopped and the
+ * directory is unlocked.
+ */
 export async function openHandle<Handle extends Engine>(
   directory: { settle(short: readonly number[]): void; release(): void },
   make: () => Handle,
@@ -118,14 +137,14 @@ export async function openHandle<Handle extends Engine>(
   }
 }
 
-/** The usual one is eleven times as much. */
+/** V8's default budget is eleven times as large. */
 const INTERRUPT_BUDGET = 6000;
-/** From this V8 on another compiler comes first, whose budgets have other names. */
+/** From this V8 version on, Maglev is the first optimizing tier, and its budgets have other flags. */
 const V8_WITH_MAGLEV = 12;
 
 /**
- * Lets V8 compile sooner what runs often: the first thousand lone commands spend most of their time in code that is not compiled yet.
- * It holds for the whole process, and for isolates that begin from now on.
+ * Makes V8 optimize hot functions sooner, because the first thousand sequential commands otherwise run mostly in
+ * unoptimized code. The flag affects the whole process, including threads that start later.
  */
 export function compileEarly(v8 = process.versions.v8, setFlag = setFlagsFromString): void {
   if (Number.parseInt(v8, 10) < V8_WITH_MAGLEV) setFlag(`--interrupt-budget=${INTERRUPT_BUDGET}`);

@@ -22,7 +22,9 @@ export function moduleUrlFrom(here: string | undefined, path: string): URL {
   if (url !== undefined && existsSync(url)) return url;
   throw new SynodError(
     'ERR_SYNOD_CONFIG',
-    "synod was bundled, and its threads do not find their files: leave it external (esbuild --external:synod; webpack externals: { synod: 'node-commonjs synod' }; Vite ssr.external; Next.js serverExternalPackages).",
+    'synod was bundled, so it cannot find the files of its worker threads. Mark it as external (esbuild ' +
+      "--external:synod; webpack externals: { synod: 'node-commonjs synod' }; Vite ssr.external; Next.js " +
+      'serverExternalPackages).',
   );
 }
 

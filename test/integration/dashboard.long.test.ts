@@ -143,10 +143,10 @@ if (path === undefined) {
       await kv(cluster).put('k', 'kept');
       await page.goto(await openDashboard(cluster, () => ({ inFlight: 0, p50: null, p99: null, lost: 0 }), tmpdir()));
       const trouble = page.locator('#nodes').getByText('no link to').first();
-      await page.getByRole('button', { name: /^Cut / }).press('Enter');
+      await page.getByRole('button', { name: /^Disconnect / }).press('Enter');
       await trouble.waitFor();
       assert.is(cutEnds(), 2);
-      await page.getByRole('button', { name: /^Join / }).press('Space');
+      await page.getByRole('button', { name: /^Reconnect / }).press('Space');
       await trouble.waitFor({ state: 'detached' });
       assert.is(cutEnds(), 0);
       assert.is((await kv(cluster).get('k'))?.value, 'kept');
@@ -162,8 +162,8 @@ if (path === undefined) {
     await page.goto(served.url);
     await page.waitForSelector('#nodes tbody tr');
     await served.close();
-    await page.waitForFunction("document.getElementById('title').textContent === 'No news'");
-    assert.match((await page.textContent('#text')) ?? '', /may well be serving/);
+    await page.waitForFunction("document.getElementById('title').textContent === 'Disconnected'");
+    assert.match((await page.textContent('#text')) ?? '', /may still be serving/);
     await page.close();
   });
 }

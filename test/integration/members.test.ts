@@ -117,7 +117,7 @@ test('a node is replaced under load: no command fails, and nothing acknowledged 
   await until(() => again.every(({ said }) => said.includes('is open')), 60_000);
   await done(4, 'status', '--wait', '60', '--ready');
   assert.is(await done(1, 'get', `key ${written - 1}`), `value ${written - 1}\n`);
-  assert.match(again[0]?.said ?? '', /at another address .*synod member add 1@/);
+  assert.match(again[0]?.said ?? '', /different addresses .*synod member add 1@/);
   assert.match(await done(1, 'member', 'add', memberOf(3)), new RegExp(memberOf(3)));
   assert.equal(await idsAt(3), [1, 3, 4]);
   // One loses its disk, and learns everything from the others.

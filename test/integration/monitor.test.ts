@@ -52,7 +52,7 @@ test('news tell commands, a worker that ended, and that it serves again', async 
     assert.equal([calm.title, calm.kind, calm.nodes.length, calm.durable], ['Serving', 'replica', 3, false]);
     assert.is(calm.stages?.length, 5);
     const restarted = newsUntil(url, ({ events }) =>
-      events.some(({ text }) => /replica 1: a worker was started/.test(text)),
+      events.some(({ text }) => /replica 1: a worker restarted/.test(text)),
     );
     cluster.terminateWorker(1, 0);
     assert.is((await restarted).nodes[1]?.restarts, 1);

@@ -1,4 +1,4 @@
-/** The shell blocks of the manual's three nodes, run exactly as pasted. */
+/** Runs the manual's three-node and TLS examples exactly as written. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { effort } from '../support/effort.ts';
@@ -18,7 +18,7 @@ test('three processes: a value survives the end of a node, and the node comes ba
 });
 
 more('three processes with certificates', async () => {
-  const out = await paste(blocksOf('Three nodes')[1] as string);
+  const out = await paste(blocksOf('TLS')[0] as string);
   assert.match(out, /^certs\/node-3-key\.pem$/m);
   assert.match(out, /^[23] +up +tls /m, out);
   assert.match(out, /^revision 1$/m);

@@ -1,4 +1,4 @@
-/** The lines of the manual about who may do what, as pasted. */
+/** Runs the manual's access control example exactly as written. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { blocksOf, paste } from '../support/pasted-shell.ts';
@@ -6,7 +6,7 @@ import { blocksOf, paste } from '../support/pasted-shell.ts';
 const test = suite('integration/roles');
 
 test('a token lets its owner in as far as its role goes', async () => {
-  const [script] = blocksOf('Who may do what') as [string];
+  const [script] = blocksOf('Access control') as [string];
   const output = await paste(`${script}\necho refused with $?\nkill $!; wait`);
   assert.match(output, /^revision 1$/m);
   assert.match(output, /grafana has the role read, and this takes write\nrefused with 1$/m);

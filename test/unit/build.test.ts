@@ -126,7 +126,7 @@ test('prefers $CXX', ({ root }) => {
 
 test('without a compiler it says so and succeeds, unless NATIVE=required', ({ root }) => {
   const result = build(root, undefined);
-  assert.is(result.stdout, 'native addon: no compiler; TypeScript fallbacks are used, slower\n');
+  assert.is(result.stdout, 'native addon: no compiler; using the slower TypeScript fallbacks\n');
   assert.is(result.status, 0);
   assert.is(build(root, undefined, { NATIVE: 'required' }).status, 1);
 });
@@ -138,7 +138,7 @@ test('a failing compiler leaves no outdated addon, shows its words and succeeds,
   const later = new Date(Date.now() + 60_000);
   utimesSync(join(root, 'native/src/addon.cc'), later, later);
   const result = build(root, BROKEN);
-  assert.match(result.stdout, /c\+\+ failed; TypeScript fallbacks are used, slower\naddon\.cc:1: no such thing/);
+  assert.match(result.stdout, /c\+\+ failed; using the slower TypeScript fallbacks\naddon\.cc:1: no such thing/);
   assert.is(result.status, 0);
   assert.equal(readdirSync(join(root, 'native/build')), []);
   assert.is(build(root, BROKEN, { NATIVE: 'required' }).status, 1);

@@ -17,7 +17,8 @@ async function readAll(input: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
   let length = 0;
   for await (const chunk of input) {
     length += chunk.length;
-    if (length > PAYLOAD_BYTES_MAX) throw new FlagError('-', `the input has more than ${PAYLOAD_BYTES_MAX} bytes`);
+    if (length > PAYLOAD_BYTES_MAX)
+      throw new FlagError('-', `standard input is longer than the limit of ${PAYLOAD_BYTES_MAX} bytes`);
     chunks.push(chunk);
   }
   return Buffer.concat(chunks);
@@ -25,7 +26,7 @@ async function readAll(input: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
 
 function fromHex(word: string): Uint8Array {
   if (word.length % 2 === 0 && /^[0-9a-fA-F]*$/.test(word)) return Buffer.from(word, 'hex');
-  throw new FlagError('--hex', `'${word.slice(0, 100)}' is not hexadecimal: two digits per byte`);
+  throw new FlagError('--hex', `expected hexadecimal with two digits per byte, got '${word.slice(0, 100)}'`);
 }
 
 /** Decodes the bytes, or returns undefined if they are not valid UTF-8. */

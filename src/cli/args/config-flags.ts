@@ -5,9 +5,9 @@ import { FlagError, type FlagSetting, type FlagValues } from './flags.ts';
 export const CONFIG_FLAG: FlagSetting = {
   name: 'config',
   default: undefined,
-  allowed: 'a path of a YAML or JSON file; default SYNOD_CONFIG',
+  allowed: 'the path of a YAML or JSON file; default SYNOD_CONFIG',
   parse: (text) => (text === '' ? undefined : text),
-  doc: 'file with settings',
+  doc: 'configuration file',
 };
 
 /** Returns one flag per setting. Values stay text here and are validated together with the other sources. */
@@ -33,6 +33,7 @@ export function textsOf(settings: readonly Setting[], values: FlagValues): Recor
 /** Returns the path of the configuration file from `--config`, or else from SYNOD_CONFIG. */
 export function configFileOf(values: FlagValues, environment: NodeJS.ProcessEnv): string | undefined {
   const flag = values['config'];
-  if (flag !== undefined && typeof flag !== 'string') throw new FlagError('--config', 'needs a path');
+  if (flag !== undefined && typeof flag !== 'string')
+    throw new FlagError('--config', 'expected the path of a YAML or JSON file');
   return flag ?? (environment['SYNOD_CONFIG'] || undefined);
 }

@@ -33,12 +33,12 @@ export async function dispatch(path: string, table: CommandTable, args: readonly
 export function commandsHelp(path: string, table: CommandTable): string {
   const width = Math.max(...Object.keys(table).map((name) => name.length));
   const lines = Object.entries(table).map(([name, { summary }]) => `  ${path} ${name.padEnd(width)}  ${summary}`);
-  return [...lines, '', `${path} <command> --help tells more.`].join('\n');
+  return [...lines, '', `Run "${path} <command> --help" for details.`].join('\n');
 }
 
 function unknownCommand(table: CommandTable, name: string): FlagError {
   const names = Object.keys(table);
   const near = suggestName(name, names);
-  const hint = near === undefined ? `allowed are ${names.join(', ')}` : `did you mean ${near}?`;
+  const hint = near === undefined ? `the commands are ${names.join(', ')}` : `did you mean ${near}?`;
   return new FlagError(name.slice(0, 100), `unknown command; ${hint}`);
 }

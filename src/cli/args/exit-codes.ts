@@ -11,13 +11,13 @@ export const EXIT_NO = 5;
 export const EXIT_INTERRUPTED = 130;
 
 export const EXIT_CODES: Readonly<Record<number, string>> = {
-  [EXIT_OK]: 'done',
+  [EXIT_OK]: 'success',
   [EXIT_FAILED]: 'failed; the message says why',
-  [EXIT_USAGE]: 'wrong command line, configuration or environment: nothing was tried',
-  [EXIT_RETRY]: 'surely not done, and may succeed later: no leader, no answer in time, no node there',
+  [EXIT_USAGE]: 'invalid command line, configuration or environment; nothing was attempted',
+  [EXIT_RETRY]: 'not executed, and safe to retry: no leader, a timeout, or an unreachable node',
   [EXIT_UNKNOWN]: 'sent, but the outcome is unknown',
-  [EXIT_NO]: 'done, and the answer is no: no such key, another revision, damage found, not ready',
-  [EXIT_INTERRUPTED]: 'interrupted; closed in order',
+  [EXIT_NO]: 'negative result: key not found, revision mismatch, damage found, or not ready',
+  [EXIT_INTERRUPTED]: 'interrupted, after a clean shutdown',
 };
 
 /** Returns the exit code for an error. */

@@ -76,7 +76,7 @@ export function parseCall(
   }
   const missing = wordNames[words.length];
   if (missing !== undefined && !missing.endsWith('?') && values['help'] !== true) {
-    throw new FlagError(`<${missing}>`, 'is missing; --help tells how');
+    throw new FlagError(`<${missing}>`, 'missing argument; run the command with --help for its usage');
   }
   return { values, words };
 }
@@ -94,8 +94,8 @@ function showNumber(arg: string): string {
 }
 
 function unexpected(word: string, table: readonly FlagSetting[], wordNames: readonly string[]): FlagError {
-  const expected = wordNames.length === 0 ? '' : ` beside ${wordNames.map((name) => `<${name}>`).join(' ')}`;
-  return new FlagError(word, `unexpected${expected}; allowed are ${flagNames(table)}`);
+  const expected = wordNames.length === 0 ? '' : ` after ${wordNames.map((name) => `<${name}>`).join(' ')}`;
+  return new FlagError(word, `unexpected argument${expected}; the flags are ${flagNames(table)}`);
 }
 
 function unknownFlag(flag: string, table: readonly FlagSetting[]): FlagError {
@@ -103,7 +103,7 @@ function unknownFlag(flag: string, table: readonly FlagSetting[]): FlagError {
     flag,
     table.map(({ name }) => `--${kebabCase(name)}`),
   );
-  const hint = near === undefined ? `allowed are ${flagNames(table)}` : `did you mean ${near}?`;
+  const hint = near === undefined ? `the flags are ${flagNames(table)}` : `did you mean ${near}?`;
   return new FlagError(flag, `unknown flag; ${hint}`);
 }
 
@@ -116,10 +116,7 @@ function parseValue(setting: FlagSetting, given: string | undefined): FlagValue 
   }
   const value = text === undefined ? undefined : setting.parse(text);
   if (value !== undefined) return value;
-  throw new FlagError(
-    flag,
-    `${text === undefined ? 'value missing' : `'${text}' is out of range`}; allowed is ${setting.allowed}`,
-  );
+  throw new FlagError(flag, `expected ${setting.allowed}, got ${text === undefined ? 'no value' : `'${text}'`}`);
 }
 
 function flagNames(table: readonly FlagSetting[]): string {
@@ -148,7 +145,7 @@ export function integerIn(min: number, max: number): SettingBody {
     const value = /^\d+$/.test(text) ? Number(text) : Number.NaN;
     return value >= min && value <= max ? value : undefined;
   };
-  return { allowed: `${min} to ${max}`, parse };
+  return { allowed: `a whole number from ${min} to ${max}`, parse };
 }
 
 export function numberIn(min: number, max: number): SettingBody {
@@ -156,13 +153,13 @@ export function numberIn(min: number, max: number): SettingBody {
     const value = /^\d+(\.\d+)?$/.test(text) ? Number(text) : Number.NaN;
     return value >= min && value <= max ? value : undefined;
   };
-  return { allowed: `${min} to ${max}`, parse };
+  return { allowed: `a number from ${min} to ${max}`, parse };
 }
 
 export function oddIn(min: number, max: number): SettingBody {
   const { parse } = integerIn(min, max);
   return {
-    allowed: `an odd number, ${min} to ${max}`,
+    allowed: `an odd number from ${min} to ${max}`,
     parse: (text) => {
       const value = parse?.(text);
       return typeof value === 'number' && value % 2 === 1 ? value : undefined;
@@ -171,7 +168,7 @@ export function oddIn(min: number, max: number): SettingBody {
 }
 
 export function oneOf(choices: readonly string[]): SettingBody {
-  return { allowed: choices.join(', '), parse: (text) => (choices.includes(text) ? text : undefined) };
+  return { allowed: `one of ${choices.join(', ')}`, parse: (text) => (choices.includes(text) ? text : undefined) };
 }
 
 export function anyText(allowed: string): SettingBody {
@@ -181,5 +178,5 @@ export function anyText(allowed: string): SettingBody {
 export function parseIndex(name: string, word: string | undefined, max: number): number {
   const value = integerIn(0, max).parse?.(word ?? '');
   if (typeof value === 'number') return value;
-  throw new FlagError(name, `'${word}' is out of range; allowed is 0 to ${max}`);
+  throw new FlagError(name, `expected a whole number from 0 to ${max}, got '${word}'`);
 }

@@ -60,7 +60,7 @@ export async function makeCertificates(
   try {
     mkdirSync(directory, { recursive: true });
     const ca = join(directory, 'ca.pem');
-    const authority = await takeAuthority(ca, join(directory, 'ca-key.pem'));
+    const authority = await loadOrCreateAuthority(ca, join(directory, 'ca-key.pem'));
     const files: CertificateFiles = { ca, nodes: [] };
     for (const nodeId of nodeIds) {
       const folder = hasFolders ? join(directory, `node-${nodeId}`) : directory;
@@ -85,13 +85,17 @@ export async function makeCertificates(
     return files;
   } catch (cause) {
     if (cause instanceof SynodError) throw cause;
-    throw new SynodError('ERR_SYNOD_TLS', `Certificates cannot be written to ${directory}: ${String(cause)}.`, {
-      cause,
-    });
+    throw new SynodError(
+      'ERR_SYNOD_TLS',
+      `Cannot write certificates to ${directory}: ${String(cause)}. Check the path and its permissions.`,
+      {
+        cause,
+      },
+    );
   }
 }
 
-async function takeAuthority(certificatePath: string, keyPath: string): Promise<Signed> {
+async function loadOrCreateAuthority(certificatePath: string, keyPath: string): Promise<Signed> {
   if (existsSync(certificatePath) && existsSync(keyPath)) {
     return { certificate: readFileSync(certificatePath, 'utf8'), key: readFileSync(keyPath, 'utf8') };
   }
@@ -165,7 +169,8 @@ async function loadGenerator(): Promise<typeof import('selfsigned').generate> {
   } catch (cause) {
     throw new SynodError(
       'ERR_SYNOD_TLS',
-      'Making certificates needs the package selfsigned, which is not installed here: npm install selfsigned, or use an authority of your own.',
+      'Creating certificates needs the package selfsigned, which is not installed. Run npm install selfsigned, ' +
+        'or use your own certificate authority.',
       { cause },
     );
   }

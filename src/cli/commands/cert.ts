@@ -1,6 +1,4 @@
-/**
- * `synod cert`: development certificates for the nodes of a cluster and for its clients (cert-authority.ts makes them).
- */
+/** `synod cert` creates development certificates for the nodes and clients of a cluster, using cert-authority.ts. */
 import { isIP } from 'node:net';
 import { NODE_ID_MAX } from '../../base/limits.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
@@ -10,10 +8,11 @@ import { makeCertificates } from './cert-authority.ts';
 
 const HELP: CommandHelp = {
   usage: 'synod cert <directory> [flags]',
-  summary: 'Writes an authority, and a certificate and key for each node, into a directory.',
+  summary: 'Writes a certificate authority (CA), and a certificate and key for each node, into a directory.',
   details: [
-    'An authority that is there already signs further nodes. Each node gets ca.pem, its own node-<id>.pem and node-<id>-key.pem;',
-    'ca-key.pem stays with you: whoever has it can join. For trials; in production an authority of your own signs the same names.',
+    'An existing CA in the directory is reused. Give each node ca.pem, its node-<id>.pem and its ' +
+      'node-<id>-key.pem.',
+    'Keep ca-key.pem secret: anyone who has it can join the cluster. In production, sign with your own CA.',
   ],
   examples: ['synod cert certs --nodes 1,2,3 --cluster orders', 'synod cert certs --client billing'],
   flags: [
@@ -35,12 +34,12 @@ const HELP: CommandHelp = {
       ...anyText('DNS names, separated by commas'),
       doc: 'clients that get a certificate, client-<name>.pem',
     },
-    { name: 'cluster', default: 'synod', ...anyText('a name'), doc: 'as in the setting cluster of the nodes' },
+    { name: 'cluster', default: 'synod', ...anyText('a name'), doc: 'must equal the cluster setting of the nodes' },
     {
       name: 'folders',
       default: false,
       allowed: '',
-      doc: 'a folder node-<id> for each node, with just its three files',
+      doc: 'put the three files of each node into a folder node-<id>',
     },
     JSON_FLAG,
     HELP_FLAG,

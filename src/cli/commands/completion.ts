@@ -1,6 +1,6 @@
 /**
- * `synod completion`: a script that lets a shell complete commands and flags. Flags come from each command's own help when they are asked
- * for, so the script never grows old.
+ * `synod completion` prints a shell script that completes commands and flags. The script reads them from `--help` at
+ * completion time, so it stays correct after an upgrade.
  */
 import { type CommandHelp, commandHelp, HELP_FLAG } from '../args/client-flags.ts';
 import { EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
@@ -8,13 +8,13 @@ import { FlagError, parseCall } from '../args/flags.ts';
 
 const HELP: CommandHelp = {
   usage: 'synod completion <bash|zsh|fish>',
-  summary: 'Prints a script that completes commands and flags.',
+  summary: 'Prints a shell script that completes commands and flags.',
   examples: ['synod completion bash > ~/.local/share/bash-completion/completions/synod'],
   flags: [HELP_FLAG],
   exits: [EXIT_OK, EXIT_USAGE],
 };
 
-/** Words of the help: commands stand behind the name, flags begin with two dashes. */
+/** In the help text, a command follows the word "synod", and a flag begins with two dashes. */
 const BASH = `_synod() {
   local word=\${COMP_WORDS[COMP_CWORD]} words
   if [ "$COMP_CWORD" -eq 1 ]; then
@@ -43,7 +43,7 @@ export async function runCompletion(args: readonly string[]): Promise<number> {
   }
   const shell = words[0] ?? '';
   if (!Object.hasOwn(SCRIPTS, shell)) {
-    throw new FlagError('<shell>', `'${shell.slice(0, 40)}' is unknown; known are ${Object.keys(SCRIPTS).join(', ')}`);
+    throw new FlagError('<shell>', `expected one of ${Object.keys(SCRIPTS).join(', ')}, got '${shell.slice(0, 40)}'`);
   }
   process.stdout.write(SCRIPTS[shell] as string);
   return EXIT_OK;

@@ -1,5 +1,6 @@
 /**
- * `synod config check|print`: what a node or cluster would be told by file, environment and flags, and where each value comes from.
+ * `synod config check|print` resolves the settings of a node or cluster from the file, the environment and the flags,
+ * and reports the source of each value.
  */
 
 import { type Address, formatAddress, formatMember, type Member } from '../../config/addresses.ts';
@@ -14,14 +15,17 @@ import { type FlagSetting, type FlagValues, oneOf, parseCall } from '../args/fla
 
 const OWN_FLAGS: readonly FlagSetting[] = [
   CONFIG_FLAG,
-  { name: 'for', default: 'node', ...oneOf(['node', 'cluster']), doc: 'whose settings: of a node or of openCluster' },
-  { name: 'json', default: false, allowed: '', doc: 'one line of JSON' },
-  { name: 'help', default: false, allowed: '', doc: 'this text' },
+  { name: 'for', default: 'node', ...oneOf(['node', 'cluster']), doc: 'use the settings of a node or of openCluster' },
+  { name: 'json', default: false, allowed: '', doc: 'print one line of JSON' },
+  { name: 'help', default: false, allowed: '', doc: 'show this help' },
 ];
 
 const COMMANDS: CommandTable = {
-  check: { summary: 'says whether file, environment and flags make a valid configuration', load: async () => runCheck },
-  print: { summary: 'prints every setting with its value and where it comes from', load: async () => runPrint },
+  check: {
+    summary: 'check that the file, environment and flags form a valid configuration',
+    load: async () => runCheck,
+  },
+  print: { summary: 'print every setting with its value and its source', load: async () => runPrint },
 };
 
 export async function runConfig(args: readonly string[]): Promise<number> {
@@ -38,7 +42,7 @@ async function runCheck(args: readonly string[]): Promise<number> {
     console.log(JSON.stringify({ ok: true, file: file ?? null, ...(missing.length === 0 ? {} : { missing }) }));
     return EXIT_OK;
   }
-  const left = missing.length === 0 ? '' : `; each ${LEFT_TO[kind]} still has to give ${missing.join(', ')}`;
+  const left = missing.length === 0 ? '' : `; each ${SUPPLIER[kind]} must still set ${missing.join(', ')}`;
   console.log(`${file ?? 'environment and flags'}: valid${left}`);
   return EXIT_OK;
 }
@@ -73,22 +77,22 @@ function parse(args: readonly string[]): { values: FlagValues; words: string[] }
   return parseCall([...OWN_FLAGS, ...settingFlags(settings)], args, ['file?']);
 }
 
-/** Who gives what a shared file leaves out. */
-const LEFT_TO = { node: 'node', cluster: 'program' } as const;
+/** The party that must supply the settings that a shared file omits. */
+const SUPPLIER = { node: 'node', cluster: 'program' } as const;
 
-interface Asked {
+interface ConfigRequest {
   kind: 'cluster' | 'node';
   sources: Pick<ConfigSources<object>, 'flags' | 'environment' | 'file'>;
 }
 
-function sourcesOf(values: FlagValues, [word]: string[]): Asked {
+function sourcesOf(values: FlagValues, [word]: string[]): ConfigRequest {
   const file = word ?? configFileOf(values, process.env);
   const kind = values['for'] === 'cluster' ? 'cluster' : 'node';
   const flags = textsOf(kind === 'cluster' ? CLUSTER_SETTINGS : NODE_SETTINGS, values);
   return { kind, sources: { flags, environment: process.env, file } };
 }
 
-/** As one writes it in a file. */
+/** Converts a resolved value to the form that is written in a configuration file. */
 function plain(value: unknown): unknown {
   if (Array.isArray(value))
     return value.map((one) => (typeof one === 'number' ? one : formatMember(one as Member))).join(',');
@@ -106,7 +110,7 @@ function help(name: 'check' | 'print', values: FlagValues): number {
     '',
     ...settings.filter(({ parse: fromText }) => fromText !== undefined).map(settingHelp),
     '',
-    'Exit codes: 0 valid, 2 not valid; the message names setting, source, value and what is allowed.',
+    'Exit codes: 0 valid, 2 invalid. The error names the setting, its source, the value and the allowed range.',
   ];
   console.log(lines.join('\n'));
   return EXIT_OK;

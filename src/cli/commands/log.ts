@@ -12,25 +12,39 @@ import { describeFlags, type FlagSetting, type FlagValues, integerIn, parseCall 
 import { Progress } from '../output/progress.ts';
 
 const COMMANDS: CommandTable = {
-  inspect: { summary: 'segments, records, torn tail, watermarks of every shard, damage', load: async () => runInspect },
-  verify: { summary: 'reads everything and says whether it is sound', load: async () => runVerify },
-  dump: { summary: 'every record, one a line', load: async () => runDump },
+  inspect: {
+    summary: 'print the segments, record counts, shard watermarks and any damage',
+    load: async () => runInspect,
+  },
+  verify: { summary: 'read every record and verify its checksums', load: async () => runVerify },
+  dump: { summary: 'print every record on its own line', load: async () => runDump },
 };
 
 const FLAGS: readonly FlagSetting[] = [
-  { name: 'json', default: false, allowed: '', doc: 'one line of JSON; dump: one per record' },
-  { name: 'help', default: false, allowed: '', doc: 'this text' },
+  { name: 'json', default: false, allowed: '', doc: 'print one line of JSON (dump: one per record)' },
+  { name: 'help', default: false, allowed: '', doc: 'show this help' },
 ];
 const DUMP_FLAGS: readonly FlagSetting[] = [
   ...FLAGS,
-  { name: 'shard', default: undefined, ...integerIn(0, Number.MAX_SAFE_INTEGER), doc: 'of this shard only' },
-  { name: 'from', default: 0, ...integerIn(0, Number.MAX_SAFE_INTEGER), doc: 'from this log position on' },
-  { name: 'limit', default: undefined, ...integerIn(1, Number.MAX_SAFE_INTEGER), doc: 'so many records per log' },
+  {
+    name: 'shard',
+    default: undefined,
+    ...integerIn(0, Number.MAX_SAFE_INTEGER),
+    doc: 'print only the records of this shard',
+  },
+  { name: 'from', default: 0, ...integerIn(0, Number.MAX_SAFE_INTEGER), doc: 'start at this log position' },
+  {
+    name: 'limit',
+    default: undefined,
+    ...integerIn(1, Number.MAX_SAFE_INTEGER),
+    doc: 'maximum number of records per log',
+  },
 ];
 
 /** The advice for a damaged WAL, which this command does not repair. */
 const REPAIR =
-  'The replica gets what is missing from the others by itself when it is started, if there are three or more. Otherwise restore the file, or replace the replica.';
+  'With three or more replicas, start this one: it fetches the missing data from the others. Otherwise restore ' +
+  'the file, or replace the replica.';
 
 export async function runLog(args: readonly string[]): Promise<number> {
   return await dispatch('synod log', COMMANDS, args);
@@ -45,9 +59,9 @@ async function runInspect(args: readonly string[]): Promise<number> {
 async function runVerify(args: readonly string[]): Promise<number> {
   return inspectAll('verify', args, (log) => {
     const { directory, records, segments, damage } = log;
-    if (segments.length === 0) console.log(`${directory}: no segments: the log is new, or lost`);
+    if (segments.length === 0) console.log(`${directory}: no segments: the log is new, or its files were deleted`);
     else if (damage === undefined)
-      console.log(`${directory}: sound, ${records} records in ${segments.length} segments`);
+      console.log(`${directory}: healthy, ${records} records in ${segments.length} segments`);
     else console.log(`${damageText(damage)}\n${REPAIR}`);
   });
 }
@@ -70,14 +84,14 @@ function inspectAll(command: string, args: readonly string[], show: (log: LogIns
 async function runDump(args: readonly string[]): Promise<number> {
   const { values, words } = parseCall(DUMP_FLAGS, args, ['directory']);
   if (values['help'] === true) return help('dump', DUMP_FLAGS);
-  let isSound = true;
+  let isHealthy = true;
   for (const directory of findLogs(words[0] as string)) {
     const { damage } = inspectLog(directory, filtered(values));
     if (damage === undefined) continue;
-    isSound = false;
+    isHealthy = false;
     console.error(`synod: ${damageText(damage)}`);
   }
-  return isSound ? EXIT_OK : EXIT_NO;
+  return isHealthy ? EXIT_OK : EXIT_NO;
 }
 
 function filtered(values: FlagValues): (record: DumpedRecord) => void {
@@ -109,7 +123,7 @@ function overviewOf(log: LogInspection): string[] {
       const header = hasHeader ? `incarnation ${incarnation}, generation ${generation}, cut ${cut}` : 'no header';
       return `  ${file}  ${bytes} bytes, ${header}${isForgotten ? ', records before it are missing' : ''}`;
     }),
-    `  ${log.records} records (${counted.join(', ') || 'none'}), ${log.bytes} bytes, end at ${log.endPosition}${log.tornTail ? ', a torn or stale tail behind it' : ''}`,
+    `  ${log.records} records (${counted.join(', ') || 'none'}), ${log.bytes} bytes, end at ${log.endPosition}${log.tornTail ? ', followed by a torn or stale tail' : ''}`,
     ...log.groups.map((group) => {
       const { promisedBallot, commitWatermark, truncationPoint, firstSlot, lastSlot, isRejoining } = group;
       const slots = firstSlot < 0 ? 'no values' : `values of slots ${firstSlot} to ${lastSlot}`;
@@ -125,7 +139,8 @@ function help(command: string, flags: readonly FlagSetting[]): number {
     [
       `synod log ${command} <directory>: ${COMMANDS[command]?.summary}`,
       '',
-      'The directory of a cluster, a node, a replica or a log. Never writes. Exit codes: 0 sound, 1 cannot be read, 2 wrong command line, 5 damage found.',
+      'Pass the directory of a cluster, node, replica or log. Nothing is written.\nExit codes: 0 healthy, 1 ' +
+        'unreadable, 2 invalid command line, 5 damage found.',
       '',
       ...exampleLines([`synod log ${command} node-1${command === 'dump' ? ' --shard 0 --limit 20' : ''}`]),
       '',

@@ -1,7 +1,7 @@
 /**
- * `synod node`: runs one node until it is told to stop, and closes it in order.
+ * `synod node` runs one node until it receives a stop signal, and then shuts it down cleanly.
  *
- *   flags, environment, file ─▶ openNode ─▶ one line ─▶ a signal to stop ─▶ close
+ *   flags, environment, file ─▶ openNode ─▶ print addresses ─▶ stop signal ─▶ close
  */
 
 import { loadNodeConfig } from '../../config/load.ts';
@@ -31,10 +31,10 @@ export async function runNode(args: readonly string[]): Promise<number> {
     file: configFileOf(values, process.env),
   });
   const opening = openNode({ ...config, logger: stderrLogger(isJson) });
-  // A node that waits for the members has nothing to close yet.
+  // While a node waits to join or rejoin, there is no handle to close, so a signal exits the process directly.
   const mayWait = config.join || (config.lostReplicas === 'rejoin' && !config.bootstrap);
-  const isOver = mayWait && (await Promise.race([opening.then(() => false), stop.then(() => true)]));
-  if (isOver) process.exit((await stop) === 'SIGTERM' ? EXIT_OK : EXIT_INTERRUPTED);
+  const wasStopped = mayWait && (await Promise.race([opening.then(() => false), stop.then(() => true)]));
+  if (wasStopped) process.exit((await stop) === 'SIGTERM' ? EXIT_OK : EXIT_INTERRUPTED);
   const node = await opening;
   console.log(isJson ? JSON.stringify(openedJson(node)) : openedLine(node));
   const signal = await stop;
@@ -42,15 +42,15 @@ export async function runNode(args: readonly string[]): Promise<number> {
   return signal === 'SIGTERM' ? EXIT_OK : EXIT_INTERRUPTED;
 }
 
-/** SIGHUP and SIGBREAK: the terminal or window was closed, which is all that Windows tells. */
+/** On Windows, SIGHUP and SIGBREAK are the only notice that the console is closing. */
 const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGBREAK'];
 
-/** The first signal to stop; a second one ends the process at once. */
+/** Resolves with the first stop signal. A second signal exits the process immediately. */
 function stopSignal(): Promise<NodeJS.Signals> {
   return new Promise((resolve) => {
     let isStopping = false;
     const onSignal = (signal: NodeJS.Signals): void => {
-      // A terminal that closes may say so more than once.
+      // A closing terminal may send SIGHUP more than once.
       if (isStopping && signal === 'SIGHUP') return;
       if (isStopping) process.exit(EXIT_INTERRUPTED);
       isStopping = true;
@@ -86,7 +86,7 @@ function openedLine(node: Node): string {
   return `node ${node.id} is open: nodes at ${listen?.host}:${listen?.port}, ${client}${redis}${dashboard}, log device ${device}`;
 }
 
-/** Diagnostics to the error stream, a line each. */
+/** Writes each log message to stderr as one line. */
 function stderrLogger(isJson: boolean): Logger {
   const write =
     (level: string) =>
@@ -101,9 +101,9 @@ function help(): string {
   return [
     'synod node [--config file] [--bootstrap] [settings] [--json]',
     '',
-    'Runs one node of a cluster until SIGTERM, SIGINT or the end of its terminal, then closes it in order; a second signal ends it at once.',
-    'Precedence: flags, then environment, then file, then default. --bootstrap belongs to the one start',
-    'that makes a new cluster, at every member.',
+    'Runs one node of a cluster. SIGTERM, SIGINT or SIGHUP shuts it down cleanly; a second signal exits at ' + 'once.',
+    'Precedence, highest first: flags, environment, file, default.',
+    'To create a new cluster, pass --bootstrap to every member at its first start.',
     '',
     ...exampleLines([
       'synod node --id 1 --members 1@127.0.0.1:7101 --directory data --client-listen 7200 --bootstrap',
@@ -112,8 +112,9 @@ function help(): string {
     '',
     '  --config <file>  (SYNOD_CONFIG)\n      YAML or JSON',
     ...NODE_SETTINGS.filter(({ parse }) => parse !== undefined).map(settingHelp),
-    '  --json\n      the line at the start, and diagnostics, as JSON',
+    '  --json\n      print the startup line and log messages as JSON',
     '',
-    'Exit codes: 0 closed after SIGTERM, 130 after another signal, 1 failed, 2 wrong configuration, 3 may succeed later.',
+    'Exit codes: 0 stopped by SIGTERM, 130 stopped by another signal, 1 failed, 2 invalid configuration, 3 ' +
+      'retry later.',
   ].join('\n');
 }

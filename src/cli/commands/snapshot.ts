@@ -22,7 +22,7 @@ import { Progress, sizeOf } from '../output/progress.ts';
 
 const SNAPSHOT: CommandHelp = {
   usage: 'synod snapshot take [shard] [flags]',
-  summary: 'Asks a node to take a snapshot of a shard, or of all. The status shows when it has.',
+  summary: 'Asks a node to take a snapshot of one shard, or of all. Check synod status --json for the result.',
   examples: ['synod snapshot take', 'synod snapshot take 3'],
   flags: CLIENT_FLAGS,
   exits: REQUEST_EXITS,
@@ -35,7 +35,7 @@ export async function runSnapshotTake(args: readonly string[]): Promise<number> 
   const answer = Buffer.from(await clientOf(values).post('/snapshot', { shard }, new Uint8Array(0))).toString();
   const { shards } = JSON.parse(answer) as { shards: number[] };
   console.log(
-    values['json'] === true ? JSON.stringify({ shards }) : `asked for a snapshot of shards ${shards.join(', ')}`,
+    values['json'] === true ? JSON.stringify({ shards }) : `requested a snapshot of shards ${shards.join(', ')}`,
   );
   return EXIT_OK;
 }
@@ -43,15 +43,15 @@ export async function runSnapshotTake(args: readonly string[]): Promise<number> 
 /** The subcommands of `synod snapshot`. */
 const SNAPSHOT_COMMANDS: CommandTable = {
   inspect: {
-    summary: 'lists the snapshots in a directory',
+    summary: 'list the snapshots in a directory',
     load: () => Promise.resolve(runSnapshotInspect),
   },
   verify: {
-    summary: 'reads every block of the snapshots in a directory',
+    summary: 'verify the checksums of the snapshots in a directory',
     load: () => Promise.resolve(runSnapshotVerify),
   },
   take: {
-    summary: 'asks a running node for a snapshot',
+    summary: 'ask a running node to take a snapshot',
     load: () => Promise.resolve(runSnapshotTake),
   },
 };
@@ -63,13 +63,13 @@ export async function runSnapshot(args: readonly string[]): Promise<number> {
 const EXITS = [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_NO];
 const FLAGS = [JSON_FLAG, HELP_FLAG];
 const DETAILS = [
-  'The directory is that of a cluster, a node, a replica, or of its snapshots. Nothing is written.',
-  'A damaged one costs nothing by itself: the replica starts from the one before it, or gets one from another replica.',
+  "Pass the directory of a cluster, a node, a replica, or a replica's snapshots. Nothing is written.",
+  'If a snapshot is damaged, the replica starts from the previous one or fetches one from another replica.',
 ];
 
 const INSPECT: CommandHelp = {
   usage: 'synod snapshot inspect <directory> [flags]',
-  summary: 'Lists every snapshot: shard, slot, size, age, state. Reads the first block of each.',
+  summary: 'Lists the shard, slot, size, age and state of every snapshot. Reads only the first block of each.',
   details: DETAILS,
   examples: ['synod snapshot inspect node-1'],
   flags: FLAGS,
@@ -77,7 +77,7 @@ const INSPECT: CommandHelp = {
 };
 const VERIFY: CommandHelp = {
   usage: 'synod snapshot verify <directory> [flags]',
-  summary: 'Reads every block of every published snapshot and says whether it is what was written.',
+  summary: 'Reads every block of every published snapshot and verifies its checksum.',
   details: DETAILS,
   examples: ['synod snapshot verify node-1'],
   flags: FLAGS,
@@ -89,7 +89,7 @@ const MINUTE_MS = 60 * SECOND_MS;
 const HOUR_MS = 60 * MINUTE_MS;
 
 export async function runSnapshotInspect(args: readonly string[]): Promise<number> {
-  return look(INSPECT, args, (directory) => inspectSnapshots(directory, Date.now()));
+  return report(INSPECT, args, (directory) => inspectSnapshots(directory, Date.now()));
 }
 
 export async function runSnapshotVerify(args: readonly string[]): Promise<number> {
@@ -101,13 +101,13 @@ export async function runSnapshotVerify(args: readonly string[]): Promise<number
     return crc32c(bytes, offset, length, seed);
   };
   try {
-    return look(VERIFY, args, (directory) => verifySnapshots(directory, Date.now(), checksum));
+    return report(VERIFY, args, (directory) => verifySnapshots(directory, Date.now(), checksum));
   } finally {
     progress.end();
   }
 }
 
-function look(help: CommandHelp, args: readonly string[], read: (directory: string) => SnapshotInspection[]): number {
+function report(help: CommandHelp, args: readonly string[], read: (directory: string) => SnapshotInspection[]): number {
   const { values, words } = parseCall(help.flags, args, ['directory']);
   if (values['help'] === true) {
     console.log(commandHelp(help));
@@ -117,21 +117,21 @@ function look(help: CommandHelp, args: readonly string[], read: (directory: stri
   const snapshots = read(directory);
   const ok = snapshots.every(({ problem }) => problem === null);
   if (values['json'] === true) console.log(JSON.stringify({ ok, snapshots }));
-  else if (snapshots.length === 0) console.log(`no snapshots below ${directory}`);
+  else if (snapshots.length === 0) console.log(`no snapshots in ${directory}`);
   else for (const snapshot of snapshots) console.log(lineOf(snapshot));
   return ok ? EXIT_OK : EXIT_NO;
 }
 
 function lineOf({ path, shard, watermark, bytes, state, ageMs, chunks, problem }: SnapshotInspection): string {
-  const found = problem === null ? wordsOf(state, chunks) : `DAMAGED: ${problem}`;
+  const found = problem === null ? describeState(state, chunks) : `DAMAGED: ${problem}`;
   const size = sizeOf(bytes).padStart(10);
   return `shard ${shard}  slot ${String(watermark).padStart(12)}  ${size}  ${ageOf(ageMs).padStart(8)}  ${found}  ${path}`;
 }
 
-function wordsOf(state: SnapshotInspection['state'], chunks: number): string {
+function describeState(state: SnapshotInspection['state'], chunks: number): string {
   if (state === 'setAside') return 'set aside as damaged';
   if (state === 'unfinished') return 'not finished';
-  return chunks < 0 ? 'published' : `sound, ${chunks} chunks`;
+  return chunks < 0 ? 'published' : `healthy, ${chunks} chunks`;
 }
 
 function ageOf(ms: number): string {

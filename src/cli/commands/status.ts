@@ -27,12 +27,12 @@ const OWN_FLAGS: readonly FlagSetting[] = [
     allowed: '',
     doc: 'only report whether the node is ready: every shard has a leader, and the node votes in each',
   },
-  { name: 'metrics', default: false, allowed: '', doc: 'Prometheus text instead' },
+  { name: 'metrics', default: false, allowed: '', doc: 'print the metrics in Prometheus format' },
 ];
 
 const HELP: CommandHelp = {
   usage: 'synod status [flags]',
-  summary: 'Prints what a running node knows: shards and leaders, watermarks, workers, links.',
+  summary: "Prints a running node's view of the cluster: health, shards, leaders, workers and links.",
   examples: [
     'synod status --wait 30',
     'synod status --json | jq .shards',
@@ -52,7 +52,7 @@ export async function runStatus(args: readonly string[]): Promise<number> {
   const isJson = values['json'] === true;
   const wait = values['wait'] as number | undefined;
   if (wait !== undefined) await waitUntilReady(client, wait * MS_PER_S);
-  if (values['ready'] === true) return await tellReady(client, isJson);
+  if (values['ready'] === true) return await printReadiness(client, isJson);
   if (values['metrics'] === true) {
     process.stdout.write(await client.get('/metrics'));
     return EXIT_OK;
@@ -66,7 +66,7 @@ export async function runStatus(args: readonly string[]): Promise<number> {
   return EXIT_OK;
 }
 
-async function tellReady(client: HttpClient, isJson: boolean): Promise<number> {
+async function printReadiness(client: HttpClient, isJson: boolean): Promise<number> {
   const failure = await whyNotReady(client);
   if (failure?.code === 'ERR_SYNOD_UNREACHABLE') throw failure;
   if (isJson) console.log(JSON.stringify({ ready: failure === undefined }));

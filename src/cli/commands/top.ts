@@ -9,7 +9,7 @@ import { type FlagSetting, parseCall } from '../args/flags.ts';
 import { monitorOf, viewOf } from '../output/node-view.ts';
 import { screenOf } from '../output/top-screen.ts';
 
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 const WIDTH_DEFAULT = 100;
 const HEIGHT_DEFAULT = 40;
 const HOME = '\x1b[H\x1b[J';
@@ -27,7 +27,7 @@ const OWN_FLAGS: readonly FlagSetting[] = [
 
 const HELP: CommandHelp = {
   usage: 'synod top [flags]',
-  summary: 'Shows a cluster live: does it serve, what may still fail, who leads what. Press q or Ctrl-C to quit.',
+  summary: "Shows a live view of a cluster's health, throughput, latency and leaders. Press q or Ctrl-C to quit.",
   examples: ['synod top --url http://10.0.0.1:7201,http://10.0.0.2:7201'],
   flags: [...OWN_FLAGS, ...CLIENT_FLAGS],
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY],
@@ -63,7 +63,7 @@ async function live(monitor: Monitor, refresh: () => Promise<void>): Promise<voi
   try {
     while (!end.signal.aborted) {
       process.stdout.write(HOME + screen(monitor));
-      await delay(LOOK_MS, undefined, { signal: end.signal }).catch(() => undefined);
+      await delay(POLL_MS, undefined, { signal: end.signal }).catch(() => undefined);
       if (end.signal.aborted) break;
       const failure = await refresh().then(
         () => undefined,

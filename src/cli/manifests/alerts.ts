@@ -22,22 +22,27 @@ export const ALERTS: readonly Alert[] = [
   {
     name: 'SynodNotServing',
     expression: 'max(synod_cluster_level) == 3',
-    ...{ for: '15s', severity: 'page', meaning: 'no majority, or no leader: writes wait', command: 'synod status' },
+    ...{
+      for: '15s',
+      severity: 'page',
+      meaning: 'there is no majority or no leader, so writes are blocked',
+      command: 'synod status',
+    },
   },
   {
     name: 'SynodNoSpare',
     expression: 'min(synod_cluster_voting - synod_cluster_needed) < 1 and max(synod_cluster_needed) > 1',
-    ...{ for: '5m', severity: 'page', meaning: 'no other member may fail', command: 'synod top' },
+    ...{ for: '5m', severity: 'page', meaning: 'one more member failure would stop writes', command: 'synod top' },
   },
   {
     name: 'SynodShardStopped',
     expression: 'max by (shard) (synod_shard_failed) > 0',
-    ...{ for: '0s', severity: 'page', meaning: "a node's part of a shard stopped", command: 'synod status' },
+    ...{ for: '0s', severity: 'page', meaning: 'a shard has stopped on one node', command: 'synod status' },
   },
   {
     name: 'SynodLogSick',
     expression: 'max by (instance, log) (synod_worker_log{log!="sound"}) == 1',
-    ...{ for: '1m', severity: 'page', meaning: 'a log is full, slow or failed', command: 'synod top' },
+    ...{ for: '1m', severity: 'page', meaning: 'a write-ahead log is full, slow or failed', command: 'synod top' },
   },
   {
     name: 'SynodDiskFills',
@@ -52,7 +57,7 @@ export const ALERTS: readonly Alert[] = [
   {
     name: 'SynodBehind',
     expression: 'synod_node_behind_slots > 100000',
-    ...{ for: '5m', severity: 'ticket', meaning: 'a node does not keep up', command: 'synod top' },
+    ...{ for: '5m', severity: 'ticket', meaning: 'a node lags behind the others', command: 'synod top' },
   },
   {
     name: 'SynodRestarts',
@@ -102,7 +107,7 @@ export function alertsFile({ name }: Deployment): string {
     expr: selectCluster(expression, name),
     for: held,
     labels: { severity, cluster: name },
-    annotations: { summary: meaning, description: `Begin with: ${command}` },
+    annotations: { summary: meaning, description: `First run: ${command}` },
   }));
   return `# Prometheus rules for the cluster "${name}". Give each of its scrape targets this label:
 #   static_configs:

@@ -30,10 +30,10 @@ export function composeFile(deployment: Deployment): string {
 
 const headOf = (
   deployment: Deployment,
-): string => `# Certificates first. Each node sees only its own folder; certs/ca-key.pem stays with you.
+): string => `# Create the certificates first. Each node sees only its own folder. Keep certs/ca-key.pem secret.
 #   ${certCommandOf(deployment)} --folders --client admin
 #   sudo chgrp -R ${NOBODY} certs/node-*/ && chmod -R g+rX certs/node-*/
-# The same commands renew them while the nodes run. The first start needs every node once. Then:
+# The same commands renew them while the nodes run. Every node must be up for the first start. Then check:
 #   synod status ${connectionFlags('certs', 'client-admin')}
 `;
 

@@ -36,7 +36,7 @@ function headOf(deployment: Deployment): string {
   const ids = allIdsOf(deployment);
   const next = Math.max(...ids) + 1;
   return `# Build the image "${image}" (synod manifests container), and push or load it where the pods can get it.
-# Create the certificates. Keep certs/ca-key.pem to yourself.
+# Create the certificates. Keep certs/ca-key.pem secret.
 #   ${certCommandOf(deployment, [`${name}-client`])}
 #   kubectl create secret generic ${name}-tls ${files.join(' ')}
 # To renew them or add a node's, repeat both, and end the second with: --dry-run=client -o yaml | kubectl replace -f -
@@ -47,7 +47,7 @@ function headOf(deployment: Deployment): string {
 # Grow: generate this file with --join ${[...join, next]} (use a higher id if ${next} was ever a member). Update the certificates
 # as its header says, apply it, and run: synod member add ${next}@${name}-${ids.length}.${name}:${PEER_PORT}
 # Shrink: run "synod member remove <id>" for the last id of --join. Generate this file without that id, apply it, and
-# delete the claim of the pod that has gone: kubectl delete pvc data-${name}-<ordinal>
+# delete the claim of the removed pod: kubectl delete pvc data-${name}-<ordinal>
 # Replace a volume (needs three voters): generate this file with --rejoin <id> and apply it. Then run
 # "kubectl delete pvc data-${name}-<ordinal> --wait=false" and "kubectl delete pod ${name}-<ordinal>". When the new pod is
 # ready, apply the file without --rejoin. Node 1 has ordinal 0.

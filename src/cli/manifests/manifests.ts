@@ -22,29 +22,39 @@ const KINDS: Readonly<Record<string, (deployment: Deployment) => string>> = {
 };
 const SHARDS_MAX = 2 ** 14;
 
-const fitting = (pattern: RegExp, allowed: string) => ({
+const matching = (pattern: RegExp, allowed: string) => ({
   allowed,
   parse: (text: string) => (pattern.test(text) ? text : undefined),
 });
 
 const HELP: CommandHelp = {
   usage: `synod manifests <${Object.keys(KINDS).join('|')}> [flags]`,
-  summary: 'Prints a file that runs a cluster. Look it over, save it, and change it as you like.',
+  summary: 'Prints a deployment file. Save it, review it, and edit it as needed.',
   examples: ['synod manifests k8s --name orders --nodes 3 > orders.yaml'],
   flags: [
     {
       name: 'name',
       default: 'synod',
-      ...fitting(
+      ...matching(
         /^[a-z]([a-z0-9-]{0,38}[a-z0-9])?$/,
         'a DNS label of at most 40 lowercase letters, digits and hyphens that starts with a letter',
       ),
       doc: 'name of the cluster',
     },
-    { name: 'nodes', default: 3, ...oddIn(1, 15), doc: 'nodes at the first start' },
-    { name: 'shards', default: 16, ...integerIn(1, SHARDS_MAX), doc: 'fixed once the cluster was started' },
-    { name: 'image', default: 'synod', ...fitting(/^[\w./:@-]+$/, 'the name of an image'), doc: 'that the nodes run' },
-    { name: 'storage', default: '20Gi', ...fitting(/^\d+[KMGT]i?$/, 'a size as 20Gi'), doc: 'volume of a node' },
+    { name: 'nodes', default: 3, ...oddIn(1, 15), doc: 'number of nodes at the first start' },
+    { name: 'shards', default: 16, ...integerIn(1, SHARDS_MAX), doc: 'number of shards' },
+    {
+      name: 'image',
+      default: 'synod',
+      ...matching(/^[\w./:@-]+$/, 'the name of an image'),
+      doc: 'container image of the nodes',
+    },
+    {
+      name: 'storage',
+      default: '20Gi',
+      ...matching(/^\d+[KMGT]i?$/, 'a size such as 20Gi'),
+      doc: "size of each node's volume",
+    },
     { name: 'join', default: undefined, ...anyText('ids, separated by commas'), doc: 'k8s: nodes added later' },
     { name: 'rejoin', default: undefined, ...integerIn(1, NODE_ID_MAX), doc: 'k8s: node whose volume is replaced' },
     HELP_FLAG,
@@ -60,7 +70,7 @@ export async function runManifests(args: readonly string[]): Promise<number> {
   }
   const kind = words[0] ?? '';
   if (!Object.hasOwn(KINDS, kind)) {
-    throw new FlagError('<kind>', `'${kind.slice(0, 40)}' is unknown; known are ${Object.keys(KINDS).join(', ')}`);
+    throw new FlagError('<kind>', `expected one of ${Object.keys(KINDS).join(', ')}, got '${kind.slice(0, 40)}'`);
   }
   process.stdout.write(KINDS[kind]?.(parseDeployment(kind, values)) ?? '');
   return EXIT_OK;
@@ -84,7 +94,7 @@ function parseDeployment(kind: string, values: FlagValues): Deployment {
 
 /** The image runs as the user `nobody` and works with a read-only root file system. */
 export function containerFile(): string {
-  return `# Build it beside the packed package: npm run binaries && npm pack, then docker build -t synod -f Containerfile .
+  return `# Build it in the directory of the package tarball: npm run binaries && npm pack, then docker build -t synod -f Containerfile .
 FROM node:22-bookworm-slim
 COPY synod-*.tgz /tmp/
 RUN npm install --global --omit=optional /tmp/synod-*.tgz && rm -rf /tmp/* \\
@@ -102,7 +112,7 @@ CMD ["node"]
  */
 export function systemdFile({ name }: Deployment): string {
   return `# Save it as /etc/systemd/system/synod@.service. /etc/synod/synod.yaml is the same on all machines: cluster, members, shards, tls.ca.
-# Each machine gets ca.pem and its own two files; ca-key.pem stays with you. On the machine of node 1:
+# Each machine gets ca.pem and its own two files; keep ca-key.pem secret. On the machine of node 1:
 #   groupadd --system --force synod-tls
 #   install -D -g synod-tls -m 640 -t /etc/synod ca.pem node-1.pem node-1-key.pem
 #   systemctl enable --now synod@1

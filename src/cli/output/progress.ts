@@ -18,7 +18,7 @@ export interface ProgressPorts {
 export class Progress {
   readonly #ports: ProgressPorts;
   readonly #startMs: number;
-  #toldMs = 0;
+  #lastWriteMs = 0;
 
   constructor(ports: ProgressPorts = { stream: process.stderr, now: () => performance.now() }) {
     this.#ports = ports;
@@ -33,15 +33,15 @@ export class Progress {
     const { stream, now } = this.#ports;
     if (stream.isTTY !== true) return;
     const ms = now();
-    if (ms - this.#startMs < QUIET_MS || ms - this.#toldMs < EACH_MS) return;
-    this.#toldMs = ms;
+    if (ms - this.#startMs < QUIET_MS || ms - this.#lastWriteMs < EACH_MS) return;
+    this.#lastWriteMs = ms;
     const line = `${Math.floor((ms - this.#startMs) / 1000)} s: ${what()}`;
     stream.write(`${CLEARED}${line.slice(0, Math.max(0, (stream.columns || WIDTH_DEFAULT) - 1))}`);
   }
 
   end(): void {
-    if (this.#toldMs > 0) this.#ports.stream.write(CLEARED);
-    this.#toldMs = 0;
+    if (this.#lastWriteMs > 0) this.#ports.stream.write(CLEARED);
+    this.#lastWriteMs = 0;
   }
 }
 

@@ -46,7 +46,7 @@ export function screenOf(now: Overview, past: PastOverview, { width, height, has
 function stagesOf({ stages }: Pick<Overview, 'stages'>): string[] {
   if (stages === null) return [];
   const medians = Object.fromEntries(stages.map(([median], stage) => [STAGE_NAMES[stage], median]));
-  return [`${'of that'.padEnd(NAME_WIDTH)}${figuresOf(medians)}`];
+  return [`${'by stage'.padEnd(NAME_WIDTH)}${figuresOf(medians)}`];
 }
 
 function figuresOf(milliseconds: Readonly<Record<string, number | null>>): string {
@@ -64,19 +64,19 @@ function rowOf(node: MemberOverview, index: number, { leaders }: Overview, width
   const figures = [node.state, leads, node.behind ?? '–', flush, node.isHeard ? node.log : '–']
     .map((value) => String(value).padStart(7))
     .join(' ');
-  const room = Math.max(0, width - NAME_WIDTH - FIGURES_WIDTH - 4);
+  const mapWidth = Math.max(0, width - NAME_WIDTH - FIGURES_WIDTH - 4);
   return `${clean(node.name)
     .slice(0, NAME_WIDTH - 1)
-    .padEnd(NAME_WIDTH)}${figures}  ${mapOf(leaders, own, room)}`;
+    .padEnd(NAME_WIDTH)}${figures}  ${mapOf(leaders, own, mapWidth)}`;
 }
 
 /**
  * Draws one cell per shard or run of adjacent shards: full if this node leads all of them, and half if it leads some.
  */
-function mapOf(leaders: string, own: string, room: number): string {
-  const size = Math.max(1, Math.ceil(leaders.length / Math.max(1, room)));
+function mapOf(leaders: string, own: string, mapWidth: number): string {
+  const size = Math.max(1, Math.ceil(leaders.length / Math.max(1, mapWidth)));
   let map = '';
-  for (let from = 0; from < leaders.length && room > 0; from += size) {
+  for (let from = 0; from < leaders.length && mapWidth > 0; from += size) {
     const group = leaders.slice(from, from + size);
     const led = Array.from(group).filter((letter) => letter === own).length;
     map += led === group.length ? '█' : led > 0 ? '▒' : group.includes('-') ? '✕' : '·';

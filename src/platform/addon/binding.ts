@@ -292,12 +292,13 @@ export function linuxPart(binding: NativeBinding | undefined): NativeBinding | u
 
 /** Loads the addon once per thread. With 'required', it throws ERR_SYNOD_CONFIG if that fails. */
 export function loadNative(mode: 'auto' | 'required' | 'off'): NativeLoad {
-  if (mode === 'off') return { binding: undefined, reason: 'switched off' };
+  if (mode === 'off') return { binding: undefined, reason: "disabled by native: 'off'" };
   const load = tryLoad();
   if (load.binding === undefined && mode === 'required') {
     throw new SynodError(
       'ERR_SYNOD_CONFIG',
-      `native: 'required', but the addon cannot be loaded (${load.reason}): run npm run build with a C++17 compiler, or use 'auto'.`,
+      `native is 'required', but the addon cannot be loaded (${load.reason}). Run npm run build with a C++17 ` +
+        "compiler, or set native to 'auto'.",
     );
   }
   return load;
@@ -306,14 +307,14 @@ export function loadNative(mode: 'auto' | 'required' | 'off'): NativeLoad {
 function tryLoad(): NativeLoad {
   const root = packageRoot();
   const require = createRequire(import.meta.url);
-  let reason = `there is no ${ADDON_NAME}`;
+  let reason = `${ADDON_NAME} was not found`;
   for (const file of [join(root, 'native', 'build', ADDON_NAME), join(root, 'prebuilds', ADDON_NAME)]) {
     if (!existsSync(file)) continue;
     try {
       const binding = require(file) as NativeBinding;
       const mismatch = mismatchOf(binding);
       if (mismatch === '') return { binding, reason: file };
-      reason = `${file} ${mismatch}: build it anew`;
+      reason = `${file} ${mismatch}: rebuild it`;
     } catch (error) {
       reason = String(error);
     }
@@ -324,14 +325,14 @@ function tryLoad(): NativeLoad {
 /** Describes in one line whether the addon or the TypeScript paths are in use. */
 export function describeNative({ binding, reason }: NativeLoad): string {
   if (binding !== undefined) return `native addon ${basename(reason)}`;
-  return `TypeScript paths, slower (native addon: ${reason})`;
+  return `using the slower TypeScript fallbacks (native addon: ${reason})`;
 }
 
 /** Returns why a loaded addon is incompatible, or '' if it is compatible. */
 export function mismatchOf(binding: Pick<NativeBinding, 'abi' | 'layoutVersion'>): string {
   const abi = binding.abi();
-  if (abi !== ABI) return `has ABI ${abi}, ${ABI} is needed`;
-  return binding.layoutVersion() === layoutVersion(NATIVE_LAYOUT) ? '' : 'was compiled with other constants';
+  if (abi !== ABI) return `has ABI ${abi}, but ${ABI} is needed`;
+  return binding.layoutVersion() === layoutVersion(NATIVE_LAYOUT) ? '' : 'was compiled with different constants';
 }
 
 /** Returns a non-negative fingerprint of a layout: FNV-1a over its names and values. */

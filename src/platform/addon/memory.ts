@@ -21,16 +21,16 @@ export class NativeWaker implements Waker {
     this.binding = binding;
     this.id = binding.attach(new Uint8Array(block));
     this.#words = block.byteLength >> 2;
-    assert(this.id >= 0, 'the addon takes any shared memory');
+    assert(this.id >= 0, 'the addon must accept shared memory');
   }
 
   park(word: number, expected: number, timeoutUs: number): void {
-    assert(word >= 0 && word < this.#words, 'a word to park on lies in its block');
+    assert(word >= 0 && word < this.#words, 'the word to park on must be inside its block');
     this.binding.park(this.id, word, expected, timeoutUs);
   }
 
   wake(word: number): void {
-    assert(word >= 0 && word < this.#words, 'a word to wake lies in its block');
+    assert(word >= 0 && word < this.#words, 'the word to wake must be inside its block');
     this.binding.wake(this.id, word, 1);
   }
 }
@@ -77,8 +77,8 @@ class NativeBulk implements BulkCopy {
       this.#targetView = target;
     }
     const to = this.#target as Attached;
-    assert(sourceOffset >= 0 && size >= 0 && sourceOffset + size <= from.length, 'a copy reads inside its source');
-    assert(targetOffset >= 0 && targetOffset + size <= to.length, 'a copy writes inside its target');
+    assert(sourceOffset >= 0 && size >= 0 && sourceOffset + size <= from.length, 'a copy must stay inside its source');
+    assert(targetOffset >= 0 && targetOffset + size <= to.length, 'a copy must stay inside its target');
     if (size <= WORDS_BYTES_MAX && ((sourceOffset | targetOffset | size) & 3) === 0 && from.id !== to.id) {
       copyWords(from.words, sourceOffset >> 2, to.words, targetOffset >> 2, size >> 2);
     } else {
@@ -88,7 +88,7 @@ class NativeBulk implements BulkCopy {
 
   crc32c(bytes: Uint8Array, offset: number, size: number): number {
     const from = this.#sourceOf(bytes);
-    assert(offset >= 0 && size >= 0 && offset + size <= from.length, 'a checksum reads inside its bytes');
+    assert(offset >= 0 && size >= 0 && offset + size <= from.length, 'a checksum range must be inside its bytes');
     return this.#binding.crc32c(from.id, from.start + offset, size, 0);
   }
 
@@ -115,9 +115,9 @@ class NativeBulk implements BulkCopy {
   #idOf(buffer: ArrayBufferLike): number {
     const known = this.#ids.get(buffer);
     if (known !== undefined) return known;
-    assert(buffer instanceof SharedArrayBuffer, 'only shared memory stays where it is');
+    assert(buffer instanceof SharedArrayBuffer, 'only shared memory can be attached, because other buffers may move');
     const id = this.#binding.attach(new Uint8Array(buffer), true);
-    assert(id >= 0, 'the addon takes any shared memory');
+    assert(id >= 0, 'the addon must accept shared memory');
     if (buffer.byteLength >= LARGE_BYTES) this.#binding.adviseHuge(id);
     this.#ids.set(buffer, id);
     return id;
@@ -125,7 +125,7 @@ class NativeBulk implements BulkCopy {
 }
 
 function describe(view: Uint8Array, id: number): Attached {
-  assert((view.byteOffset & 3) === 0, 'views of shared memory begin at words');
+  assert((view.byteOffset & 3) === 0, 'a view of shared memory must be word-aligned');
   const words = new Int32Array(view.buffer, view.byteOffset, view.length >> 2);
   return { id, start: view.byteOffset, length: view.length, words };
 }

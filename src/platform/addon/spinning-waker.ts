@@ -34,7 +34,7 @@ export class SpinningWaker extends NativeWaker {
 
   constructor(binding: NativeBinding, block: SharedArrayBuffer, spinUs: number) {
     super(binding, block);
-    assert(spinUs > 0, 'a spin takes some time');
+    assert(spinUs > 0, 'the spin time must be positive');
     this.#spinUs = spinUs;
   }
 

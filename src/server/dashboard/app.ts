@@ -33,7 +33,7 @@ open({
 function show(): void {
   const { now } = state;
   if (now === undefined) {
-    if (state.goneAt !== undefined) fill('text', `${location.host} does not answer; trying again.`);
+    if (state.goneAt !== undefined) fill('text', `Cannot reach ${location.host}. Retrying.`);
     return;
   }
   if (byId<HTMLTableElement>('nodes').tBodies[0]?.rows.length !== now.nodes.length) build(now);
@@ -57,13 +57,16 @@ function build(now: Overview): void {
   const links = now.nodes.flatMap(({ name, url }, index) =>
     index !== now.self && url !== null && /^https?:/.test(url) ? [element('a', { href: url, textContent: name })] : [],
   );
-  byId('others').replaceChildren('Ask another: ', ...links.flatMap((link, index) => [index > 0 ? ', ' : '', link]));
+  byId('others').replaceChildren(
+    'Other dashboards: ',
+    ...links.flatMap((link, index) => [index > 0 ? ', ' : '', link]),
+  );
 }
 
 function showVerdict(now: Overview): void {
   const { goneAt } = state;
   const level = goneAt === undefined ? now.level : 'warn';
-  const title = goneAt === undefined ? now.title : 'No news';
+  const title = goneAt === undefined ? now.title : 'Disconnected';
   document.body.dataset['level'] = level;
   document.body.classList.toggle('gone', goneAt !== undefined);
   document.title = `${TITLE_SIGNS[level]} ${title} · ${now.cluster}`;
@@ -71,17 +74,19 @@ function showVerdict(now: Overview): void {
   fill('title', title);
   const isFresh = goneAt !== undefined || level === 'ok' || now.at - now.since < 1000;
   fill('for', isFresh ? '' : `for ${ago(now.at - now.since)}`);
-  const silence = `${location.host} does not answer this page since ${clock.format(goneAt)}. The cluster may well be serving.`;
+  const silence =
+    `This page has had no response from ${location.host} since ${clock.format(goneAt)}. The cluster may still be ` +
+    'serving.';
   fill('text', goneAt === undefined ? now.text : silence);
   const size = `${now.nodes.length} ${now.kind}s · ${whole.format(now.leaders.length)} shards`;
   fill('cluster', `${now.cluster} · ${size} · ${now.durable ? 'durable' : 'not durable'} (${now.device})`);
-  fill('live', goneAt === undefined ? `live ${clock.format(now.at)} ${ZONE}` : 'not connected, trying again');
+  fill('live', goneAt === undefined ? `live ${clock.format(now.at)} ${ZONE}` : 'reconnecting');
   for (const [index, text] of proofOf(now).entries()) fill(['proof', 'proof-of', 'proof-from'][index] ?? '', text);
   byId('others').hidden = goneAt === undefined;
 }
 
 function proofOf(now: Overview): [string, string, string] {
-  if (state.goneAt !== undefined) return [ago(Date.now() - now.at), 'without news', 'all below is old'];
+  if (state.goneAt !== undefined) return [ago(Date.now() - now.at), 'without updates', 'the figures below are stale'];
   if (now.lost === null) {
     return [`${now.voting} of ${now.nodes.length}`, `${now.kind}s vote`, `${now.needed} needed to serve`];
   }

@@ -76,10 +76,10 @@ function showName(row: HTMLTableRowElement, node: MemberOverview, now: Overview)
 
 function showFigures(row: HTMLTableRowElement, node: MemberOverview, leads: number): void {
   const { snapshotAgeMs, flushMs, free, behind } = node;
-  const isTold = node.state === 'up' && node.isHeard;
-  const whenUp = (text: string | null): string => (isTold && text !== null ? text : '–');
+  const hasReport = node.state === 'up' && node.isHeard;
+  const whenUp = (text: string | null): string => (hasReport && text !== null ? text : '–');
   const figures: [boolean, string, string][] = [
-    [false, whole.format(leads), isTold ? String(node.restarts) : '–'],
+    [false, whole.format(leads), hasReport ? String(node.restarts) : '–'],
     [
       (behind ?? 0) > BEHIND_SLOTS,
       behind === null ? '–' : short(behind),
@@ -103,8 +103,8 @@ function explainMap(now: Overview, selected: number | undefined): void {
   const { size } = columnsOf(leaders.length, inside(document, 'canvas').clientWidth);
   const legend =
     size === 1
-      ? 'a column per shard, filled where its leader is'
-      : `a column per ${size} shards, filled as far as they are led here`;
+      ? 'one column per shard, filled at its leader'
+      : `one column per ${size} shards, filled by the share led here`;
   const missing = `${whole.format(without)} ${without === 1 ? 'shard' : 'shards'} without a leader`;
   fill('legend', without > 0 ? missing : legend);
   const leader = selected === undefined ? undefined : now.nodes[leaders[selected] ?? -1];
@@ -126,15 +126,15 @@ function nameOrders(now: Overview, selected: number | undefined): void {
   const target = up.findLast(({ index }) => index !== leaders[shard]);
   setOrder(
     'kill',
-    'It comes back…',
+    'Restarting…',
     isWhole && busiest && [`Kill ${busiest.name}`, { kind: 'kill', node: busiest.index }],
   );
   nameCut(now, leads);
   const canTransfer = target !== undefined && (leaders[shard] ?? -1) >= 0;
   setOrder(
     'transfer',
-    'Hand over a shard',
-    canTransfer && [`Hand shard ${shard} to ${target.name}`, { kind: 'transfer', shard, node: target.index }],
+    'Transfer a shard',
+    canTransfer && [`Transfer shard ${shard} to ${target.name}`, { kind: 'transfer', shard, node: target.index }],
   );
 }
 
@@ -143,13 +143,16 @@ function nameCut({ nodes }: Overview, leads: (index: number) => number): void {
   const cut = nodes.findIndex(({ unlinked }) => unlinked.length > 0);
   const other = nodes[cut]?.unlinked[0];
   if (other !== undefined) {
-    const words = `Join ${nodes[cut]?.name} and ${nodes[other]?.name}`;
+    const words = `Reconnect ${nodes[cut]?.name} and ${nodes[other]?.name}`;
     setOrder('cut', '', [words, { kind: 'join', node: cut, other }]);
     return;
   }
   const [one, two] = nodes.map((_, index) => index).sort((left, right) => leads(right) - leads(left));
   if (one === undefined || two === undefined) return;
-  setOrder('cut', '', [`Cut ${nodes[one]?.name} from ${nodes[two]?.name}`, { kind: 'cut', node: one, other: two }]);
+  setOrder('cut', '', [
+    `Disconnect ${nodes[one]?.name} from ${nodes[two]?.name}`,
+    { kind: 'cut', node: one, other: two },
+  ]);
 }
 
 function setOrder(name: string, waiting: string, order: [string, Order] | false | undefined): void {

@@ -4,11 +4,11 @@ import { byId, element } from './dom.ts';
 import { milliseconds } from './format.ts';
 
 const STAGES: readonly [string, string][] = [
-  ['ring', 'until the leader took it'],
-  ['log', 'on the disk here'],
-  ['quorum', 'a majority has it too'],
-  ['apply', 'the machine ran it'],
-  ['reply', 'it waits for its caller'],
+  ['ring', 'queued for the leader'],
+  ['log', "written to the leader's log"],
+  ['quorum', 'replicated to a majority'],
+  ['apply', 'applied by the state machine'],
+  ['reply', 'reply ready for the caller'],
 ];
 
 const table = byId<HTMLTableElement>('stages');

@@ -27,23 +27,23 @@ export const state: PageState = {
 };
 
 /** Stores one value per second. The worst of several updates is kept, so that a short dip stays visible. */
-export function remember(told: Overview): void {
+export function remember(overview: Overview): void {
   const { past, movedAt } = state;
-  if (past.rate.length === 0) past.from = Math.floor(told.at / 1000) * 1000;
-  const index = Math.max(0, Math.floor(told.at / 1000) - Math.floor(past.from / 1000));
-  put(past.rate, index, told.rate, Math.min);
-  put(past.p99, index, told.p99, Math.max);
+  if (past.rate.length === 0) past.from = Math.floor(overview.at / 1000) * 1000;
+  const index = Math.max(0, Math.floor(overview.at / 1000) - Math.floor(past.from / 1000));
+  put(past.rate, index, overview.rate, Math.min);
+  put(past.p99, index, overview.p99, Math.max);
   const surplus = Math.max(0, past.rate.length - PAST_SECONDS);
   past.from += surplus * 1000;
   past.rate.splice(0, surplus);
   past.p99.splice(0, surplus);
-  const next = Array.from(told.leaders, (letter) => (letter === '-' ? -1 : Number.parseInt(letter, 36)));
+  const next = Array.from(overview.leaders, (letter) => (letter === '-' ? -1 : Number.parseInt(letter, 36)));
   for (const [shard, leader] of next.entries()) {
-    if (leader !== (state.leaders[shard] ?? leader)) movedAt.set(shard, told.at);
+    if (leader !== (state.leaders[shard] ?? leader)) movedAt.set(shard, overview.at);
   }
-  for (const [shard, at] of movedAt) if (told.at - at > FRESH_MS) movedAt.delete(shard);
+  for (const [shard, at] of movedAt) if (overview.at - at > FRESH_MS) movedAt.delete(shard);
   state.leaders = next;
-  state.now = told;
+  state.now = overview;
   state.goneAt = undefined;
 }
 

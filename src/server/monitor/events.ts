@@ -21,38 +21,41 @@ export function changesBetween(before: Seen, after: Seen): HappenedEvent[] {
   ];
 }
 
-type Words = [HappenedEvent['level'], string];
+type Change = [HappenedEvent['level'], string];
 
-function memberChanges(before: MemberOverview | undefined, now: MemberOverview): Words[] {
+function memberChanges(before: MemberOverview | undefined, now: MemberOverview): Change[] {
   if (before === undefined) return [];
-  const words: Words[] = [];
+  const words: Change[] = [];
   if (before.state !== now.state) words.push([now.state === 'down' ? 'bad' : 'ok', `${now.name} is ${now.state}`]);
   if (before.log !== now.log) {
     words.push(
-      now.log === 'sound' ? ['ok', `${now.name}: disk is sound again`] : ['warn', `${now.name}: disk ${now.log}`],
+      now.log === 'sound' ? ['ok', `${now.name}: disk is healthy again`] : ['warn', `${now.name}: disk ${now.log}`],
     );
   }
   if (before.votes !== now.votes)
-    words.push([now.votes ? 'ok' : 'warn', `${now.name} ${now.votes ? 'votes again' : 'learns before it votes'}`]);
-  if (now.restarts > before.restarts) words.push(['warn', `${now.name}: a worker was started again`]);
+    words.push([
+      now.votes ? 'ok' : 'warn',
+      `${now.name} ${now.votes ? 'votes again' : 'is catching up and does not vote'}`,
+    ]);
+  if (now.restarts > before.restarts) words.push(['warn', `${now.name}: a worker restarted`]);
   return words;
 }
 
 /** Describes changed links between members that are up. Each link appears once, whichever end reports it. */
-function linkChanges(before: readonly MemberOverview[], now: readonly MemberOverview[]): Words[] {
+function linkChanges(before: readonly MemberOverview[], now: readonly MemberOverview[]): Change[] {
   const isCut = (nodes: readonly MemberOverview[], one: number, other: number): boolean =>
     nodes[one]?.unlinked.includes(other) === true || nodes[other]?.unlinked.includes(one) === true;
   const isUp = (place: number): boolean => now[place]?.state === 'up' && before[place]?.state === 'up';
   return now.flatMap((node, one) =>
-    now.flatMap((partner, other): Words[] => {
+    now.flatMap((partner, other): Change[] => {
       if (other <= one || !isUp(one) || !isUp(other) || isCut(before, one, other) === isCut(now, one, other)) return [];
       const words = `${node.name} and ${partner.name}`;
-      return [isCut(now, one, other) ? ['warn', `${words} lost their link`] : ['ok', `${words} are linked again`]];
+      return [isCut(now, one, other) ? ['warn', `${words} lost their link`] : ['ok', `${words} are connected again`]];
     }),
   );
 }
 
-function leaderChanges(before: string, now: string): Words[] {
+function leaderChanges(before: string, now: string): Change[] {
   let gained = 0;
   let lost = 0;
   let shard = -1;
@@ -62,7 +65,7 @@ function leaderChanges(before: string, now: string): Words[] {
     if (now[index] === '-') lost += 1;
     else gained += 1;
   }
-  const words: Words[] = [];
+  const words: Change[] = [];
   if (lost > 0) words.push(['warn', lost === 1 ? 'a shard lost its leader' : `${lost} shards lost their leader`]);
   if (gained > 0) {
     words.push([

@@ -20,7 +20,11 @@ export function assessHealth(cluster: HealthInput): Verdict {
   const { nodes, kind, leaderless, shards, at } = cluster;
   const voting = nodes.filter(isVoting).length;
   const needed = majorityOf(nodes);
-  const problems = [...nodes.flatMap(problemsOf), ...apartOf(nodes), ...nodes.flatMap((node) => endingOf(node, at))];
+  const problems = [
+    ...nodes.flatMap(problemsOf),
+    ...findBrokenLinks(nodes),
+    ...nodes.flatMap((node) => checkCertificateExpiry(node, at)),
+  ];
   problems.sort((left, right) => right.since - left.since);
   const say = (level: Verdict['level'], title: string, text: string): Verdict => ({
     level,
@@ -35,7 +39,7 @@ export function assessHealth(cluster: HealthInput): Verdict {
     return say(
       'wait',
       'Starting',
-      `${shards - leaderless} of ${shards} shards have a leader. Commands wait until theirs has one.`,
+      `${shards - leaderless} of ${shards} shards have a leader. Commands for the others wait.`,
     );
   }
   if (voting < needed) return say('bad', 'Not serving', withoutQuorum(cluster, needed - voting));
@@ -44,11 +48,11 @@ export function assessHealth(cluster: HealthInput): Verdict {
   if (leaderless === shards)
     return say('bad', 'Not serving', `No shard has a leader, although ${voting} ${kind}s vote.`);
   if (leaderless > 0) {
-    return say('warn', title, `${leaderless} of ${shards} shards choose a new leader, the others go on.`);
+    return say('warn', title, `${leaderless} of ${shards} shards are electing a leader. The others are serving.`);
   }
-  const spare = nodes.length === 1 ? `It is the only ${kind}.` : spareSentence(kind, voting - needed, nodes);
+  const spare = nodes.length === 1 ? `It is the only ${kind}.` : describeFaultTolerance(kind, voting - needed, nodes);
   if (missing.length > 0) return say('warn', title, `Every shard has a leader. ${spare}`);
-  const trouble = troubleOf(nodes, at);
+  const trouble = describeWorstProblem(nodes, at);
   if (trouble !== undefined) return say('warn', `Serving, ${trouble[0]}`, `${trouble[1]} ${spare}`);
   return say('ok', title, `Every shard has a leader, every ${kind} is up. ${spare}`);
 }
@@ -57,19 +61,19 @@ export function assessHealth(cluster: HealthInput): Verdict {
  * Returns the worst problem of a cluster whose members are all up and whose shards all have leaders, as the end of the
  * title and a sentence.
  */
-function troubleOf(nodes: readonly MemberOverview[], at: number): [string, string] | undefined {
+function describeWorstProblem(nodes: readonly MemberOverview[], at: number): [string, string] | undefined {
   const led = 'Every shard has a leader.';
   const sick = nodes.find(({ log }) => log !== 'sound');
   if (sick !== undefined) return [`${sick.name} has ${LOG_WORDS[sick.log]}`, led];
   const learning = nodes.find(({ votes }) => !votes);
   if (learning !== undefined)
-    return [`${learning.name} learns`, 'It votes again once it has learned everything from the others.'];
-  const apart = nodes.find((node) => partnersOf(node, nodes).length > 0);
+    return [`${learning.name} is catching up`, 'It will vote again once it has caught up with the others.'];
+  const apart = nodes.find((node) => unreachablePeers(node, nodes).length > 0);
   if (apart !== undefined) {
-    const others = joined(partnersOf(apart, nodes).map(({ name }) => name));
+    const others = joined(unreachablePeers(apart, nodes).map(({ name }) => name));
     return [`${apart.name} has no link to ${others}`, led];
   }
-  const [ending] = nodes.flatMap((node) => endingOf(node, at));
+  const [ending] = nodes.flatMap((node) => checkCertificateExpiry(node, at));
   return ending === undefined ? undefined : [`${ending.what}`, led];
 }
 
@@ -90,21 +94,23 @@ function majorityOf(nodes: readonly MemberOverview[]): number {
 }
 
 function withoutQuorum({ kind }: HealthInput, missing: number): string {
-  const more = missing === 1 ? `One more ${kind}` : `${missing} more ${kind}s`;
-  return `Writes wait, stale reads go on, nothing acknowledged is lost. ${more} and it serves again.`;
+  const more = missing === 1 ? `one more ${kind} is` : `${missing} more ${kind}s are`;
+  return `Writes are blocked until ${more} available. Stale reads still work, and no acknowledged write is lost.`;
 }
 
-function spareSentence(kind: string, spare: number, nodes: readonly MemberOverview[]): string {
+function describeFaultTolerance(kind: string, spare: number, nodes: readonly MemberOverview[]): string {
   const voter = nodes.some(({ isNonVoting }) => isNonVoting) ? `voting ${kind}` : kind;
   if (spare === 0) return `No other ${voter} may fail now.`;
-  const bridges = bridgesOf(nodes);
-  if (bridges.length > 0) return `Commands wait if ${bridges.join(' or ')} fails.`;
+  const bridges = findSinglePointsOfFailure(nodes);
+  if (bridges.length > 0) return `Writes will block if ${bridges.join(' or ')} fails.`;
   // If links are missing, not every pair of failures is survivable, so only one is promised.
-  return spare === 1 || apartOf(nodes).length > 0 ? `Any one ${voter} may fail.` : `Any ${spare} ${voter}s may fail.`;
+  return spare === 1 || findBrokenLinks(nodes).length > 0
+    ? `Any one ${voter} may fail.`
+    : `Any ${spare} ${voter}s may fail.`;
 }
 
 /** Returns the members without which no member would have links to a majority. */
-function bridgesOf(nodes: readonly MemberOverview[]): string[] {
+function findSinglePointsOfFailure(nodes: readonly MemberOverview[]): string[] {
   const needed = majorityOf(nodes);
   const voting = nodes.filter(isVoting);
   const reaches = (one: MemberOverview, other: MemberOverview): boolean =>
@@ -132,7 +138,7 @@ function problemsOf(member: MemberOverview): Problem[] {
   const { name, state, log, since } = member;
   const where = whereOf(member);
   if (state === 'down') {
-    const why = 'No answer on any link. Start it again: it gets what it missed by itself.';
+    const why = 'No other member can reach it. Start it again, and it will catch up automatically.';
     return [{ level: 'bad', since, what: `${name} is down`, why, where, command: probeCommand(member) }];
   }
   const advice = LOG_ADVICE[log];
@@ -140,24 +146,24 @@ function problemsOf(member: MemberOverview): Problem[] {
 }
 
 /** Returns the members that are up but unreachable from this one. */
-function partnersOf({ state, unlinked }: MemberOverview, nodes: readonly MemberOverview[]): MemberOverview[] {
+function unreachablePeers({ state, unlinked }: MemberOverview, nodes: readonly MemberOverview[]): MemberOverview[] {
   return unlinked.flatMap((other) => (state === 'up' && nodes[other]?.state === 'up' ? [nodes[other]] : []));
 }
 
 const DAY_MS = 86_400_000;
-const ENDING_DAYS = 14;
+const EXPIRY_WARNING_DAYS = 14;
 
 /** Reports a certificate that expires soon. */
-function endingOf(node: MemberOverview, at: number): Problem[] {
+function checkCertificateExpiry(node: MemberOverview, at: number): Problem[] {
   const { name, certificateEnd: end } = node;
-  if (end === null || end - at > ENDING_DAYS * DAY_MS) return [];
+  if (end === null || end - at > EXPIRY_WARNING_DAYS * DAY_MS) return [];
   const days = Math.max(0, Math.floor((end - at) / DAY_MS));
   return [
     {
       level: days < 2 ? 'bad' : 'warn',
-      since: end - ENDING_DAYS * DAY_MS,
-      what: `the certificate of ${name} ends in ${days} ${days === 1 ? 'day' : 'days'}`,
-      why: 'Nodes refuse each other then. Replace the file: it is read again by itself.',
+      since: end - EXPIRY_WARNING_DAYS * DAY_MS,
+      what: `the certificate of ${name} expires in ${days} ${days === 1 ? 'day' : 'days'}`,
+      why: 'After that, other nodes will reject its connections. Replace the file; it is reloaded automatically.',
       where: whereOf(node),
       command: 'synod config print | grep tls',
     },
@@ -165,9 +171,9 @@ function endingOf(node: MemberOverview, at: number): Problem[] {
 }
 
 /** Reports each broken link once. */
-function apartOf(nodes: readonly MemberOverview[]): Problem[] {
+function findBrokenLinks(nodes: readonly MemberOverview[]): Problem[] {
   return nodes.flatMap((node, index) =>
-    partnersOf(node, nodes).flatMap((other): Problem[] => {
+    unreachablePeers(node, nodes).flatMap((other): Problem[] => {
       const place = nodes.indexOf(other);
       if (other.unlinked.includes(index) && place < index) return [];
       return [
@@ -175,7 +181,7 @@ function apartOf(nodes: readonly MemberOverview[]): Problem[] {
           level: 'warn',
           since: Math.max(node.since, other.since),
           what: `${node.name} has no link to ${other.name}`,
-          why: 'Both are up, and the others carry what they have for each other. Look at the network between them.',
+          why: 'Both are up, and other members relay their traffic. Check the network between them.',
           where: whereOf(node),
           command: probeCommand(other),
         },
@@ -187,17 +193,21 @@ function apartOf(nodes: readonly MemberOverview[]): Problem[] {
 const LOG_ADVICE: Readonly<Partial<Record<LogState, Pick<Problem, 'level' | 'why' | 'command'>>>> = {
   full: {
     level: 'warn',
-    why: 'It takes no commands and gave its leaders away. Reads go on. Room that you make is used at once.',
+    why:
+      'It rejects commands and has transferred its leaderships, but still serves reads. Free some disk space; no ' +
+      'restart is needed.',
     command: 'df -h .',
   },
   slow: {
     level: 'warn',
-    why: 'Its flushes take much longer than those of the others. Its leaders moved away.',
+    why:
+      'Its log flushes are much slower than those of the others, so it has transferred its leaderships. Check ' +
+      'the disk.',
     command: 'iostat -x 1 5',
   },
   failed: {
     level: 'bad',
-    why: 'A write or flush failed, so its log takes nothing more. Check the medium, then start it again.',
+    why: 'A write or fsync failed, so its log rejects all writes. Check the disk, then restart the process.',
     command: 'dmesg | tail',
   },
 };

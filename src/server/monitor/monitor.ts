@@ -38,7 +38,7 @@ export interface MonitorSource {
 
 export const PAST_SECONDS = 900;
 const EVENTS_KEPT = 64;
-const EVENTS_TOLD = 8;
+const EVENTS_SHOWN = 8;
 const SECOND_MS = 1000;
 /** A cluster that still lacks leaders after this time is reported as failing rather than starting. */
 const START_MS_MAX = 60_000;
@@ -108,7 +108,7 @@ export class Monitor {
       ...{ cluster, kind, self, canBreak, device, durable, inFlight, p50, p99, stages, leaders, nodes, lost },
       rate: perSecond(commands - (before?.observation.commands ?? commands)),
       acknowledged: commands,
-      events: this.#events.slice(-EVENTS_TOLD),
+      events: this.#events.slice(-EVENTS_SHOWN),
     };
   }
 

@@ -25,7 +25,7 @@ interface Slots {
   applied: number;
 }
 
-export interface MemberNewsPorts {
+export interface PeerStatusPorts {
   /** The number of members, and this node's member index. */
   members: number;
   self: number;
@@ -49,14 +49,14 @@ interface Heard extends PeerStatus {
 }
 
 export class PeerStatusExchange {
-  readonly #ports: MemberNewsPorts;
+  readonly #ports: PeerStatusPorts;
   readonly #heard: (Heard | undefined)[] = [];
   #asked: Slots = { chosen: 0, applied: 0 };
   /** When this node lost its link to each other node, by id. */
-  readonly #apartMs = new Map<number, number>();
+  readonly #linkLostMs = new Map<number, number>();
   #answer: { atMs: number; bytes: Uint8Array } | undefined;
 
-  constructor(ports: MemberNewsPorts) {
+  constructor(ports: PeerStatusPorts) {
     this.#ports = ports;
   }
 
@@ -64,8 +64,8 @@ export class PeerStatusExchange {
   ask(own: Pick<NodeStatus, 'shards' | 'links'>): void {
     this.#asked = slotsOf(own);
     const apart = unlinkedIds(own);
-    for (const id of this.#apartMs.keys()) if (!apart.includes(id)) this.#apartMs.delete(id);
-    for (const id of apart) if (!this.#apartMs.has(id)) this.#apartMs.set(id, this.#ports.now());
+    for (const id of this.#linkLostMs.keys()) if (!apart.includes(id)) this.#linkLostMs.delete(id);
+    for (const id of apart) if (!this.#linkLostMs.has(id)) this.#linkLostMs.set(id, this.#ports.now());
     const question = encode({ ask: true });
     for (let member = 0; member < this.#ports.members; member++)
       if (member !== this.#ports.self) this.#ports.send(member, question);
@@ -73,25 +73,25 @@ export class PeerStatusExchange {
 
   /** Handles a member's request or report. */
   take(member: number, bytes: Uint8Array): void {
-    const said = decode(bytes);
-    if (said['ask'] === true) {
+    const message = decode(bytes);
+    if (message['ask'] === true) {
       this.#ports.send(member, this.#row());
       return;
     }
-    const { chosen, applied } = { chosen: numberOf(said['chosen']), applied: numberOf(said['applied']) };
-    const port = numberOf(said['monitorPort']);
+    const { chosen, applied } = { chosen: numberOf(message['chosen']), applied: numberOf(message['applied']) };
+    const port = numberOf(message['monitorPort']);
     const url = port > 0 && port <= PORT_MAX ? this.#ports.urlOf(member, port) : null;
     this.#heard[member] = {
       atMs: this.#ports.now(),
       ahead: Math.max(0, chosen - this.#asked.applied),
-      unlinked: Array.isArray(said['unlinked']) ? said['unlinked'].map(numberOf) : [],
-      member: { ...rowOf(said), url, behind: Math.max(0, this.#asked.chosen - applied), isHeard: true },
+      unlinked: Array.isArray(message['unlinked']) ? message['unlinked'].map(numberOf) : [],
+      member: { ...rowOf(message), url, behind: Math.max(0, this.#asked.chosen - applied), isHeard: true },
     };
   }
 
   /** Returns the recent report of each member, by member index. */
   told(): (Heard | undefined)[] {
-    return Array.from({ length: this.#ports.members }, (_, member) => this.#lately(member));
+    return Array.from({ length: this.#ports.members }, (_, member) => this.#recentReport(member));
   }
 
   /** The slots that other nodes know to be chosen and this node has not applied. */
@@ -101,13 +101,13 @@ export class PeerStatusExchange {
 
   /** True if other nodes reach a node that this one cannot. */
   isSeen(id: number): boolean {
-    const apartMs = this.#apartMs.get(id) ?? Number.POSITIVE_INFINITY;
+    const linkLostMs = this.#linkLostMs.get(id) ?? Number.POSITIVE_INFINITY;
     return this.told().some(
-      (other) => other !== undefined && other.atMs - apartMs > NOTICED_MS && !other.unlinked.includes(id),
+      (other) => other !== undefined && other.atMs - linkLostMs > NOTICED_MS && !other.unlinked.includes(id),
     );
   }
 
-  #lately(member: number): Heard | undefined {
+  #recentReport(member: number): Heard | undefined {
     const heard = this.#heard[member];
     return heard !== undefined && this.#ports.now() - heard.atMs <= HEARD_MS_MAX ? heard : undefined;
   }
@@ -148,8 +148,8 @@ function encode(news: object): Uint8Array {
 
 function decode(bytes: Uint8Array): Record<string, unknown> {
   try {
-    const said: unknown = JSON.parse(new TextDecoder().decode(bytes));
-    return typeof said === 'object' && said !== null ? (said as Record<string, unknown>) : {};
+    const message: unknown = JSON.parse(new TextDecoder().decode(bytes));
+    return typeof message === 'object' && message !== null ? (message as Record<string, unknown>) : {};
   } catch {
     return {};
   }
@@ -158,19 +158,19 @@ function decode(bytes: Uint8Array): Record<string, unknown> {
 const STATES: readonly MemberState[] = ['up', 'starting'];
 const LOGS: readonly LogState[] = ['sound', 'full', 'slow', 'failed'];
 
-function rowOf(said: Record<string, unknown>): Partial<Member> {
-  const figure = (name: string): number | null => (typeof said[name] === 'number' ? numberOf(said[name]) : null);
+function rowOf(message: Record<string, unknown>): Partial<Member> {
+  const figure = (name: string): number | null => (typeof message[name] === 'number' ? numberOf(message[name]) : null);
   return {
-    state: STATES.find((state) => state === said['state']) ?? 'up',
-    log: LOGS.find((log) => log === said['log']) ?? 'sound',
-    votes: said['votes'] !== false,
+    state: STATES.find((state) => state === message['state']) ?? 'up',
+    log: LOGS.find((log) => log === message['log']) ?? 'sound',
+    votes: message['votes'] !== false,
     flushMs: figure('flushMs'),
     free: figure('free'),
     snapshotAgeMs: figure('snapshotAgeMs'),
     certificateEnd: figure('certificateEnd'),
-    logBytes: numberOf(said['logBytes']),
-    kept: numberOf(said['kept']),
-    restarts: numberOf(said['restarts']),
+    logBytes: numberOf(message['logBytes']),
+    kept: numberOf(message['kept']),
+    restarts: numberOf(message['restarts']),
   };
 }
 

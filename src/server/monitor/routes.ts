@@ -16,21 +16,21 @@ const ORDER_BYTES_MAX = 1000;
 export function monitorRoutes(streams: EventStreams, obey?: (order: Order) => void): Routes {
   const orders = obey === undefined ? [] : [['/orders', { method: 'POST', run: ordering(obey) }] as const];
   return new Map<string, RouteEntry>([
-    ...PAGE_PATHS.map((path) => [path, { method: 'GET', run: givePage }] as const),
-    ['/events', { method: 'GET', run: (exchange) => giveEvents(exchange, streams) }],
+    ...PAGE_PATHS.map((path) => [path, { method: 'GET', run: servePage }] as const),
+    ['/events', { method: 'GET', run: (exchange) => serveEvents(exchange, streams) }],
     ...[...ROUTES].filter(([path]) => READ_ONLY.includes(path)),
     ...orders,
   ]);
 }
 
-function givePage(exchange: HttpExchange): void {
+function servePage(exchange: HttpExchange): void {
   const file = pageFile(exchange.path);
-  if (file === undefined) throw new HttpError(404, 'no such page');
+  if (file === undefined) throw new HttpError(404, 'The dashboard has no such file.');
   exchange.answer(200, file.type, file.content);
 }
 
-function giveEvents(exchange: HttpExchange, streams: EventStreams): void {
-  if (streams.isFull) throw new HttpError(503, 'too many pages are open: close some');
+function serveEvents(exchange: HttpExchange, streams: EventStreams): void {
+  if (streams.isFull) throw new HttpError(503, 'Too many dashboard pages are open. Close some of them.');
   streams.add(exchange.stream('text/event-stream'));
 }
 
@@ -38,7 +38,10 @@ function ordering(obey: (order: Order) => void): (exchange: HttpExchange) => Pro
   return async (exchange) => {
     const order = readOrder(new TextDecoder().decode(await exchange.body(ORDER_BYTES_MAX)));
     if (order === undefined)
-      throw new HttpError(400, 'an order is kill { node }, transfer { shard, node }, or cut and join { node, other }');
+      throw new HttpError(
+        400,
+        'Invalid action: expected kill { node }, transfer { shard, node }, or cut or join { node, other }.',
+      );
     obey(order);
     exchange.json(202, order);
   };

@@ -24,7 +24,7 @@ export interface MonitorServerOptions {
   ownMetrics?: (() => string) | undefined;
 }
 
-const LOOK_MS = 1000;
+const POLL_MS = 1000;
 /** The delay before a change is reported, which merges bursts of changes. */
 const HURRY_MS = 250;
 const DISK_MS = 10_000;
@@ -44,12 +44,12 @@ export class MonitorServer {
     const streams = new EventStreams(monitor);
     const routes = monitorRoutes(streams, obey);
     const limits = { payloadBytesMax: 0, timeoutMs: TIMEOUT_MS, insecure: true };
-    const judged = (): string =>
+    const healthMetrics = (): string =>
       monitor.overview === undefined ? '' : renderMetrics(overviewSamples(monitor.overview));
     const options = { target, listen, routes, setting: 'monitorListen', ...limits };
     const endpoint: HttpServer = await HttpServer.open({
       ...options,
-      ownMetrics: () => (ownMetrics?.() ?? endpoint.metrics()) + judged(),
+      ownMetrics: () => (ownMetrics?.() ?? endpoint.metrics()) + healthMetrics(),
     });
     return new MonitorServer(monitor, streams, endpoint);
   }
@@ -60,7 +60,7 @@ export class MonitorServer {
     this.#streams = streams;
     this.#endpoint = endpoint;
     monitor.look(Date.now());
-    this.#timer = setInterval(() => monitor.look(Date.now()), LOOK_MS).unref();
+    this.#timer = setInterval(() => monitor.look(Date.now()), POLL_MS).unref();
   }
 
   /** An overview that is at most HURRY_MS old. */

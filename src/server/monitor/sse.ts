@@ -23,7 +23,7 @@ export class EventStreams {
 
   constructor(monitor: Monitor) {
     this.#monitor = monitor;
-    monitor.listen((overview) => this.#tell(overview));
+    monitor.listen((overview) => this.#broadcast(overview));
   }
 
   get count(): number {
@@ -48,7 +48,7 @@ export class EventStreams {
     this.#sinks.clear();
   }
 
-  #tell(overview: Overview): void {
+  #broadcast(overview: Overview): void {
     if (this.#sinks.size === 0) return;
     const message = messageOf(overview);
     for (const sink of this.#sinks) {

@@ -27,18 +27,22 @@ export function deviceError(directory: string, what: string, errno: number, caus
   if (errno === EBUSY) {
     return new SynodError(
       'ERR_SYNOD_DIRECTORY_LOCKED',
-      `${directory} is open already, in this process or in another one: close it there first.`,
+      `${directory} is already open in this process or another one. Close it there first.`,
     );
   }
   if (errno === ENOSPC || errno === EDQUOT) {
-    return new SynodError('ERR_SYNOD_DISK_FULL', `${directory}: no space left to ${what} the log: free some.`, {
-      cause,
-    });
+    return new SynodError(
+      'ERR_SYNOD_DISK_FULL',
+      `${directory}: no space left to ${what} the log. Free some disk space.`,
+      {
+        cause,
+      },
+    );
   }
   const isOutOfFiles = errno === EMFILE || errno === ENFILE;
   const remedy = isOutOfFiles
     ? 'too many files are open in this process or system: raise the limit (ulimit -n, LimitNOFILE)'
-    : 'check the medium, then restart this process';
+    : 'check the disk, then restart this process';
   return new SynodError('ERR_SYNOD_LOG_FAILED', `${directory}: cannot ${what} the log (errno ${errno}): ${remedy}.`, {
     cause,
   });

@@ -53,9 +53,9 @@ export class FsDevice implements WalDevice {
   }
 
   submit(chunkIndex: number, offset: number, size: number, segment: number, _alone: boolean): boolean {
-    assert(offset % LOG_BLOCK_BYTES === 0 && size % LOG_BLOCK_BYTES === 0, 'submissions are whole blocks');
-    assert(segment >= 0, 'segments count from 0');
-    assert(offset + size <= LOG_SEGMENT_BYTES, 'a submission stays in its segment');
+    assert(offset % LOG_BLOCK_BYTES === 0 && size % LOG_BLOCK_BYTES === 0, 'a submission must consist of whole blocks');
+    assert(segment >= 0, 'a segment number must not be negative');
+    assert(offset + size <= LOG_SEGMENT_BYTES, 'a submission must not cross a segment boundary');
     if (this.#error !== 0 || this.#isClosed) return false;
     try {
       this.#write(
@@ -96,7 +96,7 @@ export class FsDevice implements WalDevice {
   }
 
   openSegment(base: LogPosition, header: Uint8Array): void {
-    assert(!this.#isClosed, 'a closed device opens nothing');
+    assert(!this.#isClosed, 'cannot open a segment on a closed device');
     const what = 'open a segment of';
     if (this.#error !== 0) throw deviceError(this.#directory, what, this.#error);
     try {
@@ -178,7 +178,7 @@ export class FsDevice implements WalDevice {
   #put(file: number, bytes: Uint8Array, offset: number, size: number, at: number): void {
     for (let done = 0; done < size; ) {
       const count = this.#fs.writeSync(file, bytes, offset + done, size - done, at + done);
-      if (count === 0) throw Object.assign(new Error('the medium took nothing'), { errno: -EIO });
+      if (count === 0) throw Object.assign(new Error('the disk accepted no bytes of the write'), { errno: -EIO });
       done += count;
     }
   }

@@ -66,8 +66,8 @@ export function writeRecordHeader(
   positionLow: number,
   positionHigh: number,
 ): void {
-  assert(size >= layout.ENTRY_HEADER_BYTES, 'a record holds at least its header');
-  if (CONTRACTS) requires((positionLow & (layout.ENTRY_ALIGNMENT - 1)) === 0, 'records stand at multiples of 64');
+  assert(size >= layout.ENTRY_HEADER_BYTES, 'a record must be at least as long as its header');
+  if (CONTRACTS) requires((positionLow & (layout.ENTRY_ALIGNMENT - 1)) === 0, 'a record must be aligned to 64 bytes');
   words[index + layout.ENTRY_SIZE_WORD] = size;
   words[index + layout.ENTRY_KIND_WORD] = header[M_KIND];
   words[index + layout.ENTRY_GROUP_WORD] = header[HEADER_GROUP];
@@ -140,9 +140,9 @@ export function writeSubmissionHeader(
 ): void {
   assert(
     size > layout.SUBMISSION_HEADER_BYTES && size <= SUBMISSION_BYTES_MAX,
-    'a submission holds records, not too many',
+    'a submission must hold between one record and the maximum number',
   );
-  assert(place[PLACE_FLOOR] <= place[PLACE_POSITION], 'the durable floor lies before the submission');
+  assert(place[PLACE_FLOOR] <= place[PLACE_POSITION], 'the durable floor must not be after the submission');
   words[index + layout.SUBMISSION_MAGIC_WORD] = layout.SUBMISSION_MAGIC;
   words[index + layout.SUBMISSION_SIZE_WORD] = size;
   writePair(words, index + layout.SUBMISSION_SERIAL_WORD, place[PLACE_SERIAL]);
@@ -176,9 +176,9 @@ export function writeSegmentHeader(
   cut: number,
   isForgotten: boolean,
 ): void {
-  assert(block.length * 4 === LOG_BLOCK_BYTES, 'a segment header takes one block');
-  assert(base % LOG_SEGMENT_BYTES === 0, 'segments begin at multiples of their size');
-  assert(cut <= base, 'the cut lies before the segments of its incarnation');
+  assert(block.length * 4 === LOG_BLOCK_BYTES, 'a segment header must fit in one block');
+  assert(base % LOG_SEGMENT_BYTES === 0, 'a segment must start at a multiple of the segment size');
+  assert(cut <= base, 'the cut must precede the segments of its incarnation');
   block.fill(0);
   block[layout.SEGMENT_MAGIC_WORD] = layout.SEGMENT_MAGIC;
   block[layout.SEGMENT_VERSION_WORD] = layout.LOG_FORMAT_VERSION;

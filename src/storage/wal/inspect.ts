@@ -109,7 +109,7 @@ export function findLogs(directory: string): string[] {
   if (found.length > 0) return found;
   throw new SynodError(
     'ERR_SYNOD_DIRECTORY',
-    `${directory} holds no log: name the directory of a cluster, a node, a replica or a log.`,
+    `${directory} contains no log. Pass the directory of a cluster, a node, a replica or a log.`,
   );
 }
 
@@ -206,7 +206,7 @@ class GroupLedger {
   }
 
   #of(group: GroupId): GroupInspection & { ballot: number } {
-    assert(group >= 0, 'groups count from 0');
+    assert(group >= 0, 'a group number must not be negative');
     const known = this.#groups.get(group);
     if (known !== undefined) return known;
     const fresh = {
@@ -228,7 +228,7 @@ class GroupLedger {
 function dumped(record: RecoveredRecord, kind: string, reader: SegmentReader): DumpedRecord {
   const { position, group, epoch, ballot, slot, sequence, commitWatermark, valueLength } = record;
   const offset = position % LOG_SEGMENT_BYTES;
-  assert(offset >= 0, 'a record stands in its segment');
+  assert(offset >= 0, 'a record must be inside its segment');
   const valueBytes = record.kind === KIND_VOTE || record.kind === KIND_LEARNED ? bytesOfValue(valueLength) : 0;
   const file = reader.nameOf(position - offset);
   return {
@@ -259,6 +259,8 @@ function namesIn(directory: string): string[] {
   try {
     return readdirSync(directory);
   } catch (cause) {
-    throw new SynodError('ERR_SYNOD_DIRECTORY', `${directory} cannot be read: check path and rights.`, { cause });
+    throw new SynodError('ERR_SYNOD_DIRECTORY', `${directory} cannot be read. Check the path and its permissions.`, {
+      cause,
+    });
   }
 }

@@ -27,8 +27,11 @@ export class MemoryChunks {
   readonly #last = new Float64Array(1);
 
   constructor(chunks: readonly SharedArrayBuffer[], control: SharedArrayBuffer) {
-    assert(chunks.length >= 1, 'a volatile log has a chunk');
-    assert(control.byteLength >= (VOLATILE_TABLE + chunks.length) * 8, 'the control block has a place for each chunk');
+    assert(chunks.length >= 1, 'an in-memory log needs at least one chunk');
+    assert(
+      control.byteLength >= (VOLATILE_TABLE + chunks.length) * 8,
+      'the control block must have an entry for each chunk',
+    );
     for (const chunk of chunks) assert(chunk.byteLength >= LOG_SEGMENT_BYTES, 'a chunk must hold one segment');
     this.bytes = chunks.map((chunk) => new Uint8Array(chunk, 0, LOG_SEGMENT_BYTES));
     this.words = chunks.map((chunk) => new Int32Array(chunk, 0, LOG_SEGMENT_BYTES / 4));
@@ -85,7 +88,7 @@ export class MemoryChunks {
 
   /** Frees the chunk of the oldest segment. */
   retireFirst(): void {
-    assert(this.#control[FIRST] < this.#last[0], 'the segment that is being filled stays');
+    assert(this.#control[FIRST] < this.#last[0], 'the current segment must not be released');
     const chunk = this.chunkOf(this.#control[FIRST]);
     // If the worker dies between these two steps, its successor finds the chunk unused and frees it.
     this.#control[FIRST] += LOG_SEGMENT_BYTES;

@@ -56,7 +56,7 @@ export class MemoryWal implements Wal {
 
   /** Continues after the last complete record, which `recoverVolatileLog` has read. */
   constructor(device: WalDevice, chunks: MemoryChunks) {
-    assert(!device.durable, 'a volatile log stands on no medium');
+    assert(!device.durable, 'an in-memory log must not have a disk device');
     this.device = device;
     this.#chunks = chunks;
     const end = Math.max(chunks.end, LOG_BLOCK_BYTES);
@@ -106,7 +106,7 @@ export class MemoryWal implements Wal {
 
   /** Appending a record without a value cancels the staging, so the caller must stage again. */
   stage(valueBytes: number): number {
-    assert(valueBytes >= 0 && valueBytes <= VALUE_BYTES_MAX, 'a staged value is at most VALUE_BYTES_MAX long');
+    assert(valueBytes >= 0 && valueBytes <= VALUE_BYTES_MAX, 'a staged value must not exceed VALUE_BYTES_MAX');
     this.#staged = this.#place(align(ENTRY_HEADER_BYTES + valueBytes, ENTRY_ALIGNMENT), this.reserveBytes);
     this.#isRefusing = this.#staged === NONE;
     if (this.#isRefusing) return -1;
@@ -126,12 +126,11 @@ export class MemoryWal implements Wal {
     const size = ENTRY_HEADER_BYTES + valueBytes;
     let start = this.#staged;
     if (valueBytes > 0) {
-      assert(start !== NONE, 'stage comes before append of a value');
-      assert(valueBytes <= this.#stagedRoom, 'the value fits what was staged');
+      assert(start !== NONE, 'a value must be staged before it is appended');
+      assert(valueBytes <= this.#stagedRoom, 'the value must fit the staged space');
     } else {
       start = this.#place(size, 0);
-      if (start === NONE)
-        throw new SynodError('ERR_SYNOD_FULL', 'The volatile log is full: give it more memory (memoryLogBytes).');
+      if (start === NONE) throw new SynodError('ERR_SYNOD_FULL', 'The in-memory log is full. Increase memoryLogBytes.');
     }
     this.#staged = NONE;
     const position = this.#numbers[SEGMENT_BASE] + start;
@@ -181,13 +180,13 @@ export class MemoryWal implements Wal {
   }
 
   locate(position: LogPosition): void {
-    assert(position % ENTRY_ALIGNMENT === 0, 'records stand at multiples of 64');
+    assert(position % ENTRY_ALIGNMENT === 0, 'a record must be aligned to 64 bytes');
     assert(position < this.appendedPosition, 'only appended records can be located');
-    assert(position >= this.#chunks.first, 'what was given back is not located');
+    assert(position >= this.#chunks.first, 'a truncated record cannot be located');
     this.#readChunk = this.#chunks.chunkOf(position);
     this.#readOffset = position % LOG_SEGMENT_BYTES;
     const size = this.readWords[(this.#readOffset >> 2) + ENTRY_SIZE_WORD];
-    assert(size >= ENTRY_HEADER_BYTES, 'a record stands at the position');
+    assert(size >= ENTRY_HEADER_BYTES, 'a record must start at the position');
   }
 
   /** An in-memory WAL has no torn writes, so it needs no floor record. */
@@ -236,7 +235,7 @@ export function recoverVolatileLog(chunks: MemoryChunks, visitor: RecordVisitor)
       if (!isRecordHeaderValid(words, offset >> 2, position)) {
         throw new SynodError(
           'ERR_SYNOD_LOG_DAMAGED',
-          `The memory of the log is damaged at position ${position}: start anew.`,
+          `The in-memory log is damaged at position ${position}. Restart the process.`,
         );
       }
       readRecordHeader(words, offset >> 2, position, record);

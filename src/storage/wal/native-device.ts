@@ -69,7 +69,7 @@ export class NativeDevice implements WalDevice {
 
   submit(chunkIndex: number, offset: number, size: number, segment: number, alone: boolean): boolean {
     const result = this.#binding.logSubmit(this.#log, chunkIndex, offset, size, segment, alone);
-    assert(result !== REFUSED, 'submissions are whole blocks of a chunk and its segment');
+    assert(result !== REFUSED, 'a submission must consist of whole blocks inside one chunk and one segment');
     return result === 0;
   }
 

@@ -38,27 +38,33 @@ export function openDevice(options: DeviceOptions): OpenedDevice {
   const { durability, directory, chunks, block } = options;
   const binding = linuxPart(options.binding);
   if (durability === 'memory')
-    return { device: new MemoryDevice(), durable: false, reason: 'asked for: nothing is kept' };
+    return {
+      device: new MemoryDevice(),
+      durable: false,
+      reason: 'set by the durability option: nothing is written to disk',
+    };
   mkdirSync(directory, { recursive: true });
   const durable = !isVolatile(directory);
   const where = durable ? '' : '; the file system is volatile';
   if (durability === 'fs' || (durability === 'auto' && binding === undefined)) {
-    const absence = options.binding === undefined ? 'no addon is loaded' : 'this system has no other';
-    const why = durability === 'fs' ? 'asked for' : absence;
+    const absence =
+      options.binding === undefined ? 'the native addon is not loaded' : 'the only mode on this operating system';
+    const why = durability === 'fs' ? 'set by the durability option' : absence;
     const reason = `${why} (${MEDIUM_FLUSH.means})${where}`;
     return { device: new FsDevice(directory, chunks, durable), durable, reason };
   }
   if (binding === undefined) {
     throw new SynodError(
       'ERR_SYNOD_DURABILITY',
-      `durability '${durability}' needs the native addon on Linux: build it (npm run build), or use 'fs' or 'auto'.`,
+      `durability '${durability}' needs the native addon on Linux. Build it with npm run build, or use 'fs' or ` +
+        "'auto'.",
     );
   }
   const probe = binding.probePath(directory);
   const mode = durability === 'auto' ? bestMode(probe) : durability;
   refuseUnless(probe, mode, directory);
   const device = new NativeDevice(binding, directory, mode, durable, chunks, block, true, options.index);
-  const why = durability === 'auto' ? `the path allows ${mode}` : 'asked for';
+  const why = durability === 'auto' ? `the file system supports ${mode}` : 'set by the durability option';
   const reason = `${why} (${device.means})${where}`;
   return probe.locks === false
     ? { device, durable, reason, warning: withoutLocks(directory) }
@@ -66,7 +72,10 @@ export function openDevice(options: DeviceOptions): OpenedDevice {
 }
 
 function withoutLocks(directory: string): string {
-  return `${directory} has no flock: another process there is noticed by its pulse alone, some seconds late. Mount the volume with locks.`;
+  return (
+    `${directory} does not support flock, so a second process that opens it is detected only after some seconds, ` +
+    'by the lock heartbeat. Mount the volume with locking enabled.'
+  );
 }
 
 function bestMode(probe: PathProbe): NativeMode {
@@ -82,13 +91,15 @@ function refuseUnless(probe: PathProbe, mode: NativeMode, directory: string): vo
   if (mode === 'dax' && !probe.dax && !probe.volatile) {
     throw new SynodError(
       'ERR_SYNOD_DURABILITY',
-      `${directory} is not on persistent memory (no MAP_SYNC): mount its file system with -o dax, or use 'direct' or 'auto'.`,
+      `${directory} is not on persistent memory (no MAP_SYNC). Mount its file system with -o dax, or set ` +
+        "durability to 'direct' or 'auto'.",
     );
   }
   if (mode === 'direct' && !probe.direct) {
     throw new SynodError(
       'ERR_SYNOD_DURABILITY',
-      `${directory} does not take O_DIRECT writes: use 'buffered' or 'auto', or another file system.`,
+      `${directory} does not support O_DIRECT writes. Set durability to 'buffered' or 'auto', or use another ` +
+        'file system.',
     );
   }
 }
@@ -118,7 +129,7 @@ export class MemoryDevice implements WalDevice {
   }
 
   read(): void {
-    throw new SynodError('ERR_SYNOD_LOG_FAILED', 'A volatile log has no medium to read from.');
+    throw new SynodError('ERR_SYNOD_LOG_FAILED', 'An in-memory log has no disk to read from.');
   }
 
   openSegment(): void {}

@@ -54,7 +54,7 @@ export function openWal(options: OpenLogOptions): OpenedLog {
   const isForgotten = recovery.damage !== undefined || options.isForgotten === true;
   if (recovery.damage !== undefined && !options.mayRejoin) throw damageError(recovery.damage);
   if (isForgotten) onForgotten();
-  assert(recovery.endPosition <= recovery.nextBase, 'a new incarnation begins behind the cut');
+  assert(recovery.endPosition <= recovery.nextBase, 'a new incarnation must begin after the cut');
   const store = new TailCache(chunks);
   for (const bytes of store.bytes) checksum.attach(bytes);
   const log = new WalWriter(device, store, checksum, {
@@ -76,7 +76,7 @@ export function openWal(options: OpenLogOptions): OpenedLog {
 export function damageError(damage: LogDamage): SynodError {
   return new SynodError(
     'ERR_SYNOD_LOG_DAMAGED',
-    `${damageText(damage)}. Nothing was cut. ` +
-      'Restore the file if only the medium failed to read it; otherwise replace this replica by a new one.',
+    `${damageText(damage)}. The log was left unchanged. Restore the file if you have an intact copy; otherwise ` +
+      'replace this replica.',
   );
 }

@@ -44,7 +44,7 @@ export class RecordReader {
   }
 
   locate(position: LogPosition): void {
-    assert(position % ENTRY_ALIGNMENT === 0, 'records stand at multiples of 64');
+    assert(position % ENTRY_ALIGNMENT === 0, 'a record must be aligned to 64 bytes');
     if (this.#store.isResident(position)) {
       const chunk = this.#store.chunkOf(position);
       this.bytes = this.#store.bytes[chunk];
@@ -53,7 +53,10 @@ export class RecordReader {
     } else {
       this.#readBack(position);
     }
-    assert(this.words[(this.offset >> 2) + ENTRY_SIZE_WORD] >= ENTRY_HEADER_BYTES, 'a record stands at the position');
+    assert(
+      this.words[(this.offset >> 2) + ENTRY_SIZE_WORD] >= ENTRY_HEADER_BYTES,
+      'a record must start at the position',
+    );
   }
 
   /** Reads the record's first block, then the rest of it. */
@@ -79,8 +82,8 @@ export class RecordReader {
   #refuse(position: LogPosition): never {
     throw new SynodError(
       'ERR_SYNOD_LOG_DAMAGED',
-      `The log is damaged: the record at position ${position} does not match its checksums. ` +
-        'Check the medium; replace the replica if it stays so.',
+      `The log is damaged: the record at position ${position} does not match its checksums. Check the disk, ` +
+        'and replace the replica if the error persists.',
     );
   }
 }

@@ -88,7 +88,7 @@ export function recoverWal(
   return new Recovery(reader, identity, checksum, visitor, onForgotten, onProgress, lent).run();
 }
 
-const UNREADABLE = 'the medium cannot read it';
+const UNREADABLE = 'the disk returned a read error';
 
 class Recovery {
   readonly #reader: SegmentReader;
@@ -170,7 +170,7 @@ class Recovery {
     if (report.damage === undefined) report.unusedTails = this.#findUnusedTails(segments);
     this.#scan.close();
     this.#reader.close();
-    assert(report.endPosition <= report.nextBase, 'the cut lies before the next segment');
+    assert(report.endPosition <= report.nextBase, 'the cut must precede the next segment');
     return report;
   }
 
@@ -211,14 +211,15 @@ class Recovery {
     if (header.version !== LOG_FORMAT_VERSION) {
       throw new SynodError(
         'ERR_SYNOD_DIRECTORY_MISMATCH',
-        `${name} has log format ${header.version}, this version reads ${LOG_FORMAT_VERSION}: open it with the version that wrote it.`,
+        `${name} has log format ${header.version}, but this version reads format ${LOG_FORMAT_VERSION}. Open ` +
+          'it with the version that wrote it.',
       );
     }
     if (header.clusterId === clusterId && header.nodeId === nodeId && header.logNumber === logNumber) return;
     throw new SynodError(
       'ERR_SYNOD_DIRECTORY_MISMATCH',
-      `${name} belongs to cluster ${header.clusterId}, node ${header.nodeId}, log ${header.logNumber}, not to cluster ${clusterId}, ` +
-        `node ${nodeId}, log ${logNumber}: give each replica its own directory.`,
+      `${name} belongs to cluster ${header.clusterId}, node ${header.nodeId}, log ${header.logNumber}, not to ` +
+        `cluster ${clusterId}, node ${nodeId}, log ${logNumber}. Give each replica its own directory.`,
     );
   }
 
@@ -243,7 +244,7 @@ class Recovery {
    * truncation.
    */
   #walkIncarnation(segments: Segment[], incarnation: number, limit: LogPosition, isOldest: boolean): void {
-    assert(segments.length > 0, 'an incarnation has a segment');
+    assert(segments.length > 0, 'an incarnation must have a segment');
     if (segments[0].base >= limit) return;
     if (segments[0].header?.isForgotten === true) this.#onForgotten();
     this.#incarnation = incarnation;
@@ -256,16 +257,19 @@ class Recovery {
     for (const { base, header } of segments) {
       if (base >= limit) break;
       if (base !== expectedBase) this.#damage(expectedBase, 'a segment is missing');
-      else if (header === undefined) this.#damage(base, 'the segment header is destroyed');
+      else if (header === undefined) this.#damage(base, 'the segment header is corrupt');
       if (this.#report.damage !== undefined) return;
       this.#walkSegment(base, limit);
       expectedBase += LOG_SEGMENT_BYTES;
     }
     if (limit === Number.POSITIVE_INFINITY) {
       if (this.#floor > this.#prefixEnd)
-        this.#damage(this.#prefixEnd, 'a submission below the durable floor is not whole');
+        this.#damage(this.#prefixEnd, 'a write that was already durable is incomplete');
     } else if (this.#prefixEnd !== limit) {
-      this.#damage(this.#prefixEnd, `a submission below the cut at position ${limit} is not whole`);
+      this.#damage(
+        this.#prefixEnd,
+        `a write before position ${limit}, up to which the log was last recovered, is incomplete`,
+      );
     }
   }
 
@@ -304,8 +308,8 @@ class Recovery {
   }
 
   #take(view: SubmissionView, base: LogPosition): void {
-    assert(view.isWhole && !this.#isEnded, 'only whole submissions without gap before them count');
-    assert(view.incarnation === this.#incarnation, 'an incarnation consists of its own submissions');
+    assert(view.isWhole && !this.#isEnded, 'only complete, contiguous submissions may be replayed');
+    assert(view.incarnation === this.#incarnation, 'a submission must belong to the incarnation of its segment');
     this.#isSuspended = false;
     this.#report.isTorn = false;
     this.#serial = view.serial + 1;
@@ -333,13 +337,13 @@ class Recovery {
 
   #loseHeader(base: LogPosition, incarnation: number): void {
     if (incarnation > this.#report.lastIncarnation) this.#report.lastIncarnation = incarnation;
-    this.#damage(base, 'the segment header is destroyed');
+    this.#damage(base, 'the segment header is corrupt');
   }
 
   /** Records damage, unless some was found before. */
   #damage(position: LogPosition, reason: string): void {
     if (this.#report.damage !== undefined) return;
-    assert(position >= 0, 'damage has a place');
+    assert(position >= 0, 'damage must have a position');
     const offset = position % LOG_SEGMENT_BYTES;
     const segment = this.#reader.nameOf(position - offset);
     const behind = this.#lastGroup < 0 ? undefined : { group: this.#lastGroup, slot: this.#lastSlot };
@@ -364,7 +368,6 @@ function lowestCut(segments: readonly Segment[]): LogPosition {
 
 /** Describes damage for an operator: its location, the preceding record and the reason. */
 export function damageText({ segment, offset, position, reason, behind }: LogDamage): string {
-  const place =
-    behind === undefined ? 'before the first record' : `behind slot ${behind.slot} of shard ${behind.group}`;
+  const place = behind === undefined ? 'before the first record' : `after slot ${behind.slot} of shard ${behind.group}`;
   return `${segment} is damaged at offset ${offset} (position ${position}), ${place}: ${reason}`;
 }

@@ -42,8 +42,8 @@ export class SegmentFile {
 
   /** Reads up to `size` bytes from `offset`. Returns the number of bytes read, which is 0 at the end of the file. */
   read(offset: number, target: Uint8Array, targetOffset: number, size: number): number {
-    assert(offset >= 0 && size > 0, 'a range of the file is read');
-    assert(targetOffset + size <= target.length, 'the target holds what is read');
+    assert(offset >= 0 && size > 0, 'the range to read must be valid');
+    assert(targetOffset + size <= target.length, 'the target must hold the range to read');
     if (this.#buffer !== undefined) {
       try {
         return this.#readBlocks(this.#buffer, offset, target, targetOffset, size);
@@ -62,7 +62,7 @@ export class SegmentFile {
   #readBlocks(buffer: Uint8Array, offset: number, target: Uint8Array, targetOffset: number, size: number): number {
     const from = offset - (offset % LOG_BLOCK_BYTES);
     const end = Math.min(from + BUFFER_BYTES, align(offset + size, LOG_BLOCK_BYTES));
-    assert(end > from && end - from <= buffer.length, 'the buffer holds what is read');
+    assert(end > from && end - from <= buffer.length, 'the buffer must hold the range to read');
     const got = readSync(this.#descriptor, buffer, 0, end - from, from) - (offset - from);
     const count = Math.min(got, size);
     if (count <= 0) return 0;

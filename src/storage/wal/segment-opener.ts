@@ -59,7 +59,7 @@ export class SegmentOpener {
 
   /** Blocks until the incarnation's first segment, and with it the cut, is durable (S11). */
   openFirst(base: LogPosition): void {
-    assert(this.#numbers[OPENED] === NONE, 'a log is opened once');
+    assert(this.#numbers[OPENED] === NONE, 'a log must be opened only once');
     this.#ask(base, this.#incarnation.isForgotten);
     this.#device.openSegment(base, this.#block);
     this.#finish(base);
@@ -68,7 +68,7 @@ export class SegmentOpener {
   /** Requests the segment at `base`, which is at most one past the newest open one. Returns true once it is open. */
   ensure(base: LogPosition): boolean {
     if (base <= this.#numbers[OPENED]) return true;
-    assert(base === this.#numbers[OPENED] + LOG_SEGMENT_BYTES, 'segments are opened in order');
+    assert(base === this.#numbers[OPENED] + LOG_SEGMENT_BYTES, 'segments must be opened in order');
     if (this.#waitTicks > 0) return false;
     if (this.#numbers[ASKED] !== base) this.#ask(base, false);
     if (!this.#tryAhead(base)) return false;

@@ -35,7 +35,7 @@ export interface SegmentReader {
 
 /** File name of the segment that begins at `base`. */
 export function segmentFileName(base: LogPosition): string {
-  assert(base % LOG_SEGMENT_BYTES === 0, 'segments begin at multiples of their size');
+  assert(base % LOG_SEGMENT_BYTES === 0, 'a segment must start at a multiple of the segment size');
   return (base / LOG_SEGMENT_BYTES).toString(16).padStart(16, '0') + SUFFIX;
 }
 
@@ -70,7 +70,7 @@ export class FileSegmentReader implements SegmentReader {
         this.#open(base).read(offset + done, target, targetOffset + done, size - done),
       );
       if (count === 0)
-        throw new SynodError('ERR_SYNOD_DIRECTORY', `${this.nameOf(base)} became shorter while it was read.`);
+        throw new SynodError('ERR_SYNOD_DIRECTORY', `${this.nameOf(base)} was truncated while it was being read.`);
       done += count;
     }
   }
@@ -106,7 +106,7 @@ export class FileSegmentReader implements SegmentReader {
     try {
       return action();
     } catch (error) {
-      const text = `Cannot ${what} the log in ${this.#directory}: check that it exists and may be read.`;
+      const text = `Cannot ${what} the log in ${this.#directory}. Check that the directory exists and is readable.`;
       throw new SynodError('ERR_SYNOD_DIRECTORY', text, { cause: error });
     }
   }

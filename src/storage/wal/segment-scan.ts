@@ -102,7 +102,7 @@ export class SegmentScan {
     this.close();
     const room = align(Math.max(READ_BYTES / 16, this.#size), LOG_BLOCK_BYTES);
     const memory = this.#lent ?? new SharedArrayBuffer(Math.min(LOG_SEGMENT_BYTES, room));
-    assert(memory.byteLength >= this.#size, 'a segment fits the memory that it is read into');
+    assert(memory.byteLength >= this.#size, 'a segment must fit in the read buffer');
     this.#bytes = new Uint8Array(memory);
     this.#words = new Int32Array(memory);
     this.#checksum.attach(this.#bytes);
@@ -122,7 +122,7 @@ export class SegmentScan {
 
   /** Returns the submission at `offset`, a multiple of LOG_BLOCK_BYTES, or undefined if there is no valid header. */
   submissionAt(offset: number): SubmissionView | undefined {
-    assert(offset % LOG_BLOCK_BYTES === 0, 'submissions begin at blocks');
+    assert(offset % LOG_BLOCK_BYTES === 0, 'a submission must start at a block boundary');
     if (!this.#ensure(offset + layout.SUBMISSION_HEADER_BYTES)) return undefined;
     const index = offset >> 2;
     if (!isSubmissionHeaderValid(this.#words, index, this.base + offset)) return undefined;
@@ -141,7 +141,7 @@ export class SegmentScan {
 
   /** Visits the records of a complete submission, except floor records that carry no reply checkpoint. */
   visit(view: SubmissionView, visitor: RecordVisitor): void {
-    assert(view.isWhole, 'only whole submissions are shown');
+    assert(view.isWhole, 'only complete submissions may be visited');
     let at = view.offset + layout.SUBMISSION_HEADER_BYTES;
     for (let left = view.records; left > 0; left--) {
       readRecordHeader(this.#words, at >> 2, this.base + at, this.#record);
@@ -159,7 +159,7 @@ export class SegmentScan {
 
   /** True if a block in the range is unreadable. That is damage, never a torn write. */
   isUnreadable(offset: number, size: number): boolean {
-    assert(offset % LOG_BLOCK_BYTES === 0, 'the medium is read in blocks');
+    assert(offset % LOG_BLOCK_BYTES === 0, 'reads must be block-aligned');
     for (
       let at = offset;
       at < offset + size && this.#ensure(Math.min(at + LOG_BLOCK_BYTES, this.#size));

@@ -20,9 +20,9 @@ const BULK_BYTES = 1 << 20;
 /** This many submissions may be in flight regardless of BULK_BYTES. */
 const BULK_IN_FLIGHT_MAX = 2;
 
-assert(SUBMISSIONS_IN_FLIGHT_MAX < ENTRIES / 2, 'the queue must hold what is in flight and what waits');
-assert(LOG_SEGMENT_BYTES >= 4 * SUBMISSION_BYTES_MAX, 'few submissions are closed while they wait');
-assert(SUBMISSION_BYTES_MAX >= 2 * VALUE_BYTES_MAX, 'few submissions are closed while they wait');
+assert(SUBMISSIONS_IN_FLIGHT_MAX < ENTRIES / 2, 'the queue must hold all in-flight and waiting submissions');
+assert(LOG_SEGMENT_BYTES >= 4 * SUBMISSION_BYTES_MAX, 'too many closed submissions are waiting');
+assert(SUBMISSION_BYTES_MAX >= 2 * VALUE_BYTES_MAX, 'too many closed submissions are waiting');
 
 export class SubmissionQueue {
   /** Serials, counted from 0 and wrapping: retired <= accepted <= pushed. */
@@ -53,9 +53,9 @@ export class SubmissionQueue {
 
   /** Adds a closed submission: `size` bytes without padding at `offset` of `chunk` and of segment number `segment`. */
   push(chunk: number, offset: number, size: number, records: number, segment: number): void {
-    assert(((this.#pushed - this.#retired) | 0) < ENTRIES, 'the submission queue holds all closed submissions');
-    assert(records > 0, 'a submission holds records');
-    assert(segment >= 0, 'segments count from 0');
+    assert(((this.#pushed - this.#retired) | 0) < ENTRIES, 'the submission queue must hold all closed submissions');
+    assert(records > 0, 'a submission must hold at least one record');
+    assert(segment >= 0, 'a segment number must not be negative');
     const entry = this.#pushed & ENTRY_MASK;
     this.#chunks[entry] = chunk;
     this.#offsets[entry] = offset;
@@ -67,7 +67,7 @@ export class SubmissionQueue {
 
   /** Returns the index of the oldest waiting submission, for the accessors below. */
   first(): number {
-    assert(this.waiting > 0, 'a submission waits');
+    assert(this.waiting > 0, 'a submission must be waiting');
     return this.#accepted & ENTRY_MASK;
   }
 
@@ -93,14 +93,14 @@ export class SubmissionQueue {
 
   /** Records that the device has taken the oldest waiting submission. */
   accept(): void {
-    assert(this.waiting > 0, 'a submission waits');
+    assert(this.waiting > 0, 'a submission must be waiting');
     this.#bytesInFlight += this.#sizes[this.#accepted & ENTRY_MASK];
     this.#accepted = (this.#accepted + 1) | 0;
   }
 
   /** Records that the oldest submission in flight is durable, and returns its index. */
   retire(): number {
-    assert(this.inFlight > 0, 'a submission is in flight');
+    assert(this.inFlight > 0, 'a submission must be in flight');
     const entry = this.#retired & ENTRY_MASK;
     this.#bytesInFlight -= this.#sizes[entry];
     this.#retired = (this.#retired + 1) | 0;

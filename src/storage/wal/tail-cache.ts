@@ -22,7 +22,7 @@ export class TailCache {
   readonly #ends: Float64Array;
 
   constructor(chunks: readonly SharedArrayBuffer[]) {
-    assert(chunks.length >= 2, 'a tail needs two chunks at least');
+    assert(chunks.length >= 2, 'the tail cache needs at least two chunks');
     for (const chunk of chunks) assert(chunk.byteLength >= LOG_SEGMENT_BYTES, 'a chunk must hold one segment');
     this.chunks = chunks;
     this.bytes = chunks.map((chunk) => new Uint8Array(chunk, 0, LOG_SEGMENT_BYTES));
@@ -50,10 +50,10 @@ export class TailCache {
 
   /** Assigns the segment at `base` to its chunk, evicting the previous one. Returns the chunk's index. */
   enter(base: LogPosition, durablePosition: LogPosition): number {
-    assert(base % LOG_SEGMENT_BYTES === 0, 'segments begin at multiples of their size');
-    assert(this.canEnter(base, durablePosition), 'a chunk is reused only when all of it is durable');
+    assert(base % LOG_SEGMENT_BYTES === 0, 'a segment must start at a multiple of the segment size');
+    assert(this.canEnter(base, durablePosition), 'a chunk may be reused only when all of it is durable');
     const chunk = this.chunkOf(base);
-    assert(this.#bases[chunk] < base, 'segments are entered in order');
+    assert(this.#bases[chunk] < base, 'segments must be entered in order');
     this.#bases[chunk] = base;
     this.#ends[chunk] = base;
     return chunk;
@@ -61,8 +61,8 @@ export class TailCache {
 
   /** Records that the first `end` bytes of `chunk` are in use. */
   extend(chunk: number, end: number): void {
-    assert(end > 0, "the end lies behind the chunk's beginning");
-    assert(end <= LOG_SEGMENT_BYTES, 'the end lies in the chunk');
+    assert(end > 0, 'the end must not precede the start of the chunk');
+    assert(end <= LOG_SEGMENT_BYTES, 'the end must be inside the chunk');
     this.#ends[chunk] = this.#bases[chunk] + end;
   }
 }

@@ -110,8 +110,8 @@ export class WalWriter implements Wal {
   #owesFloor = false;
 
   constructor(device: WalDevice, store: TailCache, checksum: Checksum, start: LogStart) {
-    assert(start.incarnation > 0, 'log incarnations count from 1');
-    assert(start.cut <= start.base, 'the cut lies before the first segment of the incarnation');
+    assert(start.incarnation > 0, 'a log incarnation must be at least 1');
+    assert(start.cut <= start.base, 'the cut must precede the first segment of the incarnation');
     this.device = device;
     this.incarnation = start.incarnation;
     this.#store = store;
@@ -184,12 +184,12 @@ export class WalWriter implements Wal {
 
   /** `submit`, or appending a record without a value, cancels the staging, so the caller must stage again. */
   stage(valueBytes: number): number {
-    assert(valueBytes >= 0 && valueBytes <= VALUE_BYTES_MAX, 'a staged value is at most VALUE_BYTES_MAX long');
+    assert(valueBytes >= 0 && valueBytes <= VALUE_BYTES_MAX, 'a staged value must not exceed VALUE_BYTES_MAX');
     if (this.#opener.isFull && this.#offset > this.#aheadOffset * LAST_VALUES) return -1;
     this.#staged = this.#findRoom(align(ENTRY_HEADER_BYTES + valueBytes, ENTRY_ALIGNMENT), this.reserveBytes);
     if (this.#staged === NONE) return -1;
     this.#stagedRoom = valueBytes;
-    if (CONTRACTS) ensures(this.#staged % ENTRY_ALIGNMENT === 0, 'staged values stand at multiples of 64');
+    if (CONTRACTS) ensures(this.#staged % ENTRY_ALIGNMENT === 0, 'a staged value must be aligned to 64 bytes');
     return this.#staged + ENTRY_HEADER_BYTES;
   }
 
@@ -204,8 +204,8 @@ export class WalWriter implements Wal {
     const size = ENTRY_HEADER_BYTES + valueBytes;
     let start = this.#staged;
     if (valueBytes > 0) {
-      assert(start !== NONE, 'stage comes before append of a value');
-      assert(valueBytes <= this.#stagedRoom, 'the value fits what was staged');
+      assert(start !== NONE, 'a value must be staged before it is appended');
+      assert(valueBytes <= this.#stagedRoom, 'the value must fit the staged space');
     } else {
       start = this.#findRoom(size, 0);
       if (start === NONE) this.#refuse();
@@ -246,7 +246,10 @@ export class WalWriter implements Wal {
     const count = this.device.durableCount();
     const fresh = (count - this.#deviceCount) | 0;
     if (fresh === 0) return false;
-    assert(fresh > 0 && fresh <= this.#queue.inFlight, 'the device counts what is in flight');
+    assert(
+      fresh > 0 && fresh <= this.#queue.inFlight,
+      'the device and the writer must agree on the submissions in flight',
+    );
     for (let index = 0; index < fresh; index++) {
       const entry = this.#queue.retire();
       const end = align(this.#queue.offsetAt(entry) + this.#queue.sizeAt(entry), LOG_BLOCK_BYTES);
@@ -345,7 +348,7 @@ export class WalWriter implements Wal {
   #handOver(alone: boolean): boolean {
     const entry = this.#queue.first();
     const segment = this.#queue.segmentAt(entry);
-    assert(segment <= this.#segment, 'what waits stands in a segment that was entered');
+    assert(segment <= this.#segment, 'a waiting submission must be in a segment that was entered');
     if (segment > this.#opener.openedSegment && !this.#opener.ensure(segment * LOG_SEGMENT_BYTES)) return false;
     const chunk = this.#queue.chunkAt(entry);
     const offset = this.#queue.offsetAt(entry);
@@ -354,7 +357,7 @@ export class WalWriter implements Wal {
     place[PLACE_SERIAL] = this.#numbers[SERIAL] + 1;
     place[PLACE_POSITION] = segment * LOG_SEGMENT_BYTES + offset;
     place[PLACE_FLOOR] = this.#numbers[DURABLE];
-    if (CONTRACTS) requires(place[PLACE_FLOOR] <= place[PLACE_POSITION], 'durable blocks are never rewritten');
+    if (CONTRACTS) requires(place[PLACE_FLOOR] <= place[PLACE_POSITION], 'durable blocks must never be rewritten');
     writeSubmissionHeader(this.#store.words[chunk], offset >> 2, size, this.#queue.recordsAt(entry), place);
     if (!this.device.submit(chunk, offset, align(size, this.#unitBytes), segment, alone)) return false;
     this.#numbers[SERIAL] += 1;
@@ -364,16 +367,16 @@ export class WalWriter implements Wal {
 
   #requireValueCrc(bytes: Uint8Array, offset: number, header: Float64Array): void {
     const crc = this.#checksum.crc32c(bytes, offset, bytesOfValue(header[M_VALUE_LENGTH]), 0);
-    requires(crc === (header[M_VALUE_CRC] | 0), 'valueCrc is the checksum of the staged value');
+    requires(crc === (header[M_VALUE_CRC] | 0), 'valueCrc must be the checksum of the staged value');
   }
 
   #refuse(): never {
     if (this.device.error() !== 0) {
-      throw new SynodError('ERR_SYNOD_LOG_FAILED', 'The log is closed after a failed write: restart the replica.');
+      throw new SynodError('ERR_SYNOD_LOG_FAILED', 'The log is closed after a failed write. Restart the replica.');
     }
     throw new SynodError(
       'ERR_SYNOD_FULL',
-      'The reserve of the in-memory tail is used up: wait until the log is durable.',
+      'The write buffer of the log is full. Wait until pending writes are durable.',
     );
   }
 }

@@ -136,9 +136,9 @@ function bundle(steps: Steps, folder: string, app: string): void {
   });
   steps.check('and else says so', () => {
     build('app.cjs', '--format=cjs', '--outfile=out/inside.cjs');
-    assert.match(run(app, process.execPath, 'out/inside.cjs'), /leave it external/);
+    assert.match(run(app, process.execPath, 'out/inside.cjs'), /Mark it as external/);
     build('app.mjs', '--format=esm', '--outfile=out/inside.mjs');
-    assert.throws(() => run(app, process.execPath, 'out/inside.mjs'), /leave it external/);
+    assert.throws(() => run(app, process.execPath, 'out/inside.mjs'), /Mark it as external/);
   });
 }
 

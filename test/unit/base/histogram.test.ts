@@ -59,7 +59,7 @@ test('refuses negative values and NaN', () => {
   const histogram = new Histogram();
   for (const value of [-1, Number.NaN]) assert.throws(() => histogram.record(value), /must not be negative/);
   assert.is(histogram.count, 0);
-  for (const q of [-0.1, 1.1, Number.NaN]) assert.throws(() => histogram.quantile(q), /a quantile lies/);
+  for (const q of [-0.1, 1.1, Number.NaN]) assert.throws(() => histogram.quantile(q), /a quantile must be/);
 });
 
 test('merge equals recording everything in one', () => {

@@ -22,7 +22,7 @@ test('both words of a seed count', () => {
 });
 
 test('refuses seeds that a number cannot hold exactly', () => {
-  for (const seed of [-1, 0.5, 2 ** 53, Number.NaN]) assert.throws(() => new Prng(seed), /a seed is an integer/);
+  for (const seed of [-1, 0.5, 2 ** 53, Number.NaN]) assert.throws(() => new Prng(seed), /a seed must be an integer/);
 });
 
 test('range is half-open, reaches both ends and is uniform', () => {
@@ -72,7 +72,7 @@ test('pick gives every item', () => {
   const prng = new Prng(5);
   const seen = new Set(Array.from({ length: 100 }, () => prng.pick(['a', 'b', 'c'])));
   assert.is(seen.size, 3);
-  assert.throws(() => prng.pick([]), /nothing to pick/);
+  assert.throws(() => prng.pick([]), /cannot pick/);
 });
 
 test('a fork depends on seed and label, not on what was drawn', () => {

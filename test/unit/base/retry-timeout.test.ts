@@ -30,8 +30,8 @@ test('longer each time that none comes, until one does or something else is aske
 });
 
 test('an answer does not come before its question', () => {
-  assert.throws(() => new RetryTimeout(5, 128).answered(-1), /follows/);
-  assert.throws(() => new RetryTimeout(9, 5), /two ends/);
+  assert.throws(() => new RetryTimeout(5, 128).answered(-1), /must not be negative/);
+  assert.throws(() => new RetryTimeout(9, 5), /must not exceed the maximum/);
 });
 
 test.run();

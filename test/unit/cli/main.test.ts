@@ -14,7 +14,7 @@ const test = suite('synod command');
 test('--help tells the commands and succeeds', () => {
   const { status, stdout } = run('--help');
   assert.is(status, 0);
-  assert.match(stdout, /synod demo +a cluster under load/);
+  assert.match(stdout, /synod demo +run a local cluster under load/);
 });
 
 test('--version is that of the package', () => {
@@ -44,10 +44,10 @@ test('a reader of the error stream that went away changes nothing', async () => 
 test('an unknown command, flag or value ends with exit code 2 and one line that names it', () => {
   for (const [args, pattern] of [
     [['dmeo'], /^synod: dmeo: unknown command; did you mean demo\?$/m],
-    [['brew'], /^synod: brew: unknown command; allowed are /],
+    [['brew'], /^synod: brew: unknown command; the commands are /],
     [['demo', '--replica', '3'], /^synod: --replica: unknown flag; did you mean --replicas\?$/m],
-    [['demo', '--colour'], /^synod: --colour: unknown flag; allowed are --replicas/],
-    [['demo', '--replicas', '2'], /^synod: --replicas: '2' is out of range; allowed is an odd number, 1 to 15/],
+    [['demo', '--colour'], /^synod: --colour: unknown flag; the flags are --replicas/],
+    [['demo', '--replicas', '2'], /^synod: --replicas: expected an odd number from 1 to 15, got '2'/],
   ] as const) {
     const { status, stdout, stderr } = run(...args);
     assert.is(status, 2);

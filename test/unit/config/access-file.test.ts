@@ -42,7 +42,7 @@ test('tokens by their digest, certificates by a name in them', async () => {
 test('what is wrong is told with its line', async () => {
   for (const [text, pattern] of [
     ['- a', /^\/access.yaml: expected a mapping/],
-    ['a: write', /access.yaml:1: a: give a role/],
+    ['a: write', /access.yaml:1: a: expected a role/],
     ['\na: { role: admin, certificate: b }', /access.yaml:2: a: role must be one of read, write, operate$/],
     ['a: { role: read }', /either a token or a certificate/],
     [`a: { role: read, certificate: b, token: 'sha256:${DIGEST}' }`, /either a token or a certificate/],

@@ -108,11 +108,14 @@ test('a missing, unreadable or endless file is told', async () => {
       },
     );
   }
-  assert.match(await refusal('big.yaml', `# ${'x'.repeat(1 << 20)}`), /^big.yaml: has more than 1048576 bytes/);
+  assert.match(
+    await refusal('big.yaml', `# ${'x'.repeat(1 << 20)}`),
+    /^big.yaml: the file is larger than the limit of 1048576 bytes/,
+  );
   await layerOfFile(NODE_SETTINGS, '/dev/zero').then(
     () => assert.unreachable(),
     (error: Error) => {
-      assert.match(error.message, /more than 1048576 bytes/);
+      assert.match(error.message, /the limit of 1048576 bytes/);
     },
   );
 });

@@ -31,7 +31,7 @@ test('another encoding is refused with line and byte, wherever it shows', () => 
   assert.match(problemOf(`${saved}b: \u00fc\n`), /line 2, byte 0xfc/);
   assert.equal(decodeText(Buffer.from('\ufffd')), { text: '\ufffd' });
   const half = decodeText(Buffer.from([0xff, 0xfe, 0x00, 0xd8])) as { problem: string };
-  assert.match(half.problem, /broken UTF-16/);
+  assert.match(half.problem, /not valid UTF-16/);
 });
 
 test.run();

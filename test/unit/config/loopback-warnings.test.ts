@@ -24,7 +24,7 @@ function warning(members: string, listen?: string): Promise<string | undefined> 
 
 test("a machine's own name that means 127.0.1.1 there is told", async () => {
   const text = await warning('1@node-a:7101,2@node-b:7101');
-  assert.match(text ?? '', /^listen: node-a is 127\.0\.1\.1 on this machine.*set listen to 0\.0\.0\.0:7101$/);
+  assert.match(text ?? '', /^listen: node-a resolves to 127\.0\.1\.1 on this machine.*set listen to 0\.0\.0\.0:7101$/);
 });
 
 test('names and addresses that others reach are not, nor names that nobody knows', async () => {
@@ -44,7 +44,7 @@ test('members that the settings find elsewhere are named, with what tells the cl
     { id: 3, host: 'a', port: 4 },
     { id: 7, host: 'c', port: 1 },
   ];
-  assert.match(movedWarning(settings, known) ?? '', /knows 2, 3 at another .*member add 2@b:2$/);
+  assert.match(movedWarning(settings, known) ?? '', /different addresses for node 2, 3. .*member add 2@b:2$/);
 });
 
 test.run();

@@ -21,7 +21,7 @@ test('inside a bundle it says what to do', () => {
   for (const here of [undefined, 'file:///app/dist/server/main.mjs']) {
     assert.throws(
       () => moduleUrlFrom(here, 'workers/group-worker'),
-      (error: SynodError) => error.code === 'ERR_SYNOD_CONFIG' && /leave it external/.test(error.message),
+      (error: SynodError) => error.code === 'ERR_SYNOD_CONFIG' && /Mark it as external/.test(error.message),
     );
   }
 });

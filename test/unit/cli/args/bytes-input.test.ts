@@ -34,7 +34,7 @@ test('without a word, or with a dash, the input is read, as far as a command may
   assert.is((await readBytes('-', false, chunks(half, half))).length, PAYLOAD_BYTES_MAX);
   await readBytes('-', false, chunks(half, half, Uint8Array.of(1))).then(
     () => assert.unreachable(),
-    (error: Error) => assert.match(error.message, /more than 1048576 bytes/),
+    (error: Error) => assert.match(error.message, /the limit of 1048576 bytes/),
   );
 });
 

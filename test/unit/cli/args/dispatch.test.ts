@@ -41,7 +41,7 @@ test('an unknown command is refused with the one that was meant', async () => {
 });
 
 test('the help names every command with its summary', () => {
-  assert.match(commandsHelp('synod', TABLE), /^ {2}synod status {2}what a node knows\n\nsynod <command> --help/);
+  assert.match(commandsHelp('synod', TABLE), /^ {2}synod status {2}what a node knows\n\nRun "synod <command> --help"/);
 });
 
 test.run();

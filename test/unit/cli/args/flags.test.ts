@@ -54,15 +54,15 @@ test('kebab-case flags set camelCase names, with a space or an equals sign', () 
 test('a negative number is a word or a value, never a flag', () => {
   assert.equal(parseCall(TABLE, ['c', '-12', '--json'], ['key', 'delta']).words, ['c', '-12']);
   assert.equal(parseCall(TABLE, ['-1.5', '--', '-2'], ['one', 'other']).words, ['-1.5', '-2']);
-  assert.is(refusal('--in-flight', '-5').message, "--in-flight: '-5' is out of range; allowed is 1 to 100");
-  assert.match(refusal('-5').message, /^-5: unexpected; allowed are /);
+  assert.is(refusal('--in-flight', '-5').message, "--in-flight: expected a whole number from 1 to 100, got '-5'");
+  assert.match(refusal('-5').message, /^-5: unexpected argument; the flags are /);
   assert.match(refusal('-x').message, /^-x: unknown flag/);
 });
 
 test('a value out of range is told with flag, value and range', () => {
   const error = refusal('--in-flight', '101');
   assert.is(error.flag, '--in-flight');
-  assert.is(error.message, "--in-flight: '101' is out of range; allowed is 1 to 100");
+  assert.is(error.message, "--in-flight: expected a whole number from 1 to 100, got '101'");
 });
 
 test('values that are no numbers are refused', () => {
@@ -71,23 +71,23 @@ test('values that are no numbers are refused', () => {
 });
 
 test('even counts of replicas are refused', () => {
-  assert.match(refusal('--replicas', '4').message, /'4'.*an odd number, 1 to 7/);
+  assert.match(refusal('--replicas', '4').message, /expected an odd number from 1 to 7, got '4'/);
   assert.is(parseFlags(TABLE, ['--replicas', '7'])['replicas'], 7);
 });
 
 test('a choice outside the list is told with the list', () => {
-  assert.match(refusal('--device', 'tape').message, /'tape'.*auto, fs/);
+  assert.match(refusal('--device', 'tape').message, /auto, fs, got 'tape'/);
 });
 
 test('a missing value, a value for a switch and an empty path are refused', () => {
-  assert.match(refusal('--seconds').message, /--seconds: value missing; allowed is 0.5 to 9/);
-  assert.match(refusal('--seconds', '--json').message, /'--json' is out of range/);
+  assert.match(refusal('--seconds').message, /--seconds: expected a number from 0.5 to 9, got no value/);
+  assert.match(refusal('--seconds', '--json').message, /got '--json'/);
   assert.match(refusal('--json=yes').message, /--json: takes no value, got 'yes'/);
   refusal('--directory=');
 });
 
 test('unknown flags and stray words are told with the known ones', () => {
-  assert.match(refusal('--speed', '5').message, /^--speed: unknown flag; allowed are --in-flight --seconds/);
+  assert.match(refusal('--speed', '5').message, /^--speed: unknown flag; the flags are --in-flight --seconds/);
   assert.match(refusal('-x').message, /^-x: unknown flag/);
   assert.match(refusal('fast').message, /^fast: unexpected/);
   assert.is(refusal('--inFlight', '5').message, '--inFlight: unknown flag; did you mean --in-flight?');
@@ -98,20 +98,23 @@ test('words beside the flags are named, and as many as asked for', () => {
   assert.equal(words, ['a', '--b']);
   assert.is(values['json'], true);
   assert.equal(parseCall(TABLE, ['a'], ['key', 'value?']).words, ['a']);
-  assert.throws(() => parseCall(TABLE, [], ['key', 'value?']), /^<key>: is missing; --help tells how$/);
-  assert.throws(() => parseCall(TABLE, ['a', 'b'], ['key']), /^b: unexpected beside <key>; allowed are /);
+  assert.throws(
+    () => parseCall(TABLE, [], ['key', 'value?']),
+    /^<key>: missing argument; run the command with --help for its usage$/,
+  );
+  assert.throws(() => parseCall(TABLE, ['a', 'b'], ['key']), /^b: unexpected argument after <key>; the flags are /);
 });
 
 test('a flag that may stand alone takes its bare value, or the one behind an equals sign', () => {
   const table = [{ name: 'insecure', default: undefined, ...oneOf(['true', 'false']), bare: 'true', doc: 'open' }];
   assert.is(parseFlags(table, ['--insecure'])['insecure'], 'true');
   assert.is(parseFlags(table, ['--insecure=false'])['insecure'], 'false');
-  assert.throws(() => parseFlags(table, ['--insecure=maybe']), /'maybe' is out of range/);
+  assert.throws(() => parseFlags(table, ['--insecure=maybe']), /got 'maybe'/);
 });
 
 test('help names every flag with range and default', () => {
   const help = describeFlags(TABLE);
-  assert.match(help, /--in-flight {4}commands in flight \(1 to 100, default 8\)/);
+  assert.match(help, /--in-flight {4}commands in flight \(a whole number from 1 to 100, default 8\)/);
   assert.match(help, /--directory {4}place \(a path\)/);
   assert.match(help, /--json {9}one line$/);
 });

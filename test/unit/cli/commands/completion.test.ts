@@ -34,7 +34,7 @@ test('bash completes commands, and the flags of a command', async () => {
 
 test('zsh and fish have theirs, other shells are named', async () => {
   for (const shell of ['zsh', 'fish']) assert.is((await runCli(['completion', shell])).code, 0);
-  assert.match((await runCli(['completion', 'tcsh'])).stderr, /known are bash, zsh, fish/);
+  assert.match((await runCli(['completion', 'tcsh'])).stderr, /expected one of bash, zsh, fish/);
 });
 
 test.run();

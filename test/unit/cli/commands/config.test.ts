@@ -38,10 +38,10 @@ test('check says valid, or what is wrong and where', () => {
   });
 });
 
-test('a file for all nodes is valid, and check says what each still has to give', () => {
+test('a file for all nodes is valid, and check says what each must still set', () => {
   const { status, stdout } = run(['check', 'good.yaml']);
   assert.is(status, 0);
-  assert.is(stdout, 'good.yaml: valid; each node still has to give id\n');
+  assert.is(stdout, 'good.yaml: valid; each node must still set id\n');
   const { missing } = JSON.parse(run(['check', '--members', '1@127.0.0.1:1', '--json']).stdout);
   assert.equal(missing, ['id', 'directory']);
 });

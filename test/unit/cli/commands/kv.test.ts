@@ -94,7 +94,7 @@ test('help and a missing key', async () => {
     const { code, stdout } = await run([command, '--help']);
     assert.is(code, 0);
     assert.match(stdout, new RegExp(`^synod ${command} <key>[\\s\\S]*Exit codes:`));
-    assert.match((await run([command])).stderr, /^synod: <key>: is missing/);
+    assert.match((await run([command])).stderr, /^synod: <key>: missing argument/);
   }
 });
 

@@ -92,7 +92,7 @@ test('what is no log, and what is no command, is refused', async () => {
   assert.is((await run('inspect')).code, 2);
   assert.is((await run('mend', directory)).code, 2);
   assert.is((await run('dump', directory, '--limit', '0')).code, 2);
-  assert.match((await run('verify', '--help')).stdout, /Exit codes: 0 sound, .* 5 damage found/);
+  assert.match((await run('verify', '--help')).stdout, /Exit codes: 0 healthy, .* 5 damage found/);
 });
 
 test.run();

@@ -31,7 +31,7 @@ test('sound ones: exit code 0, one line each, or one of JSON', async () => {
   const { code, stdout } = await runCli(['snapshot', 'inspect', root]);
   assert.is(code, 0);
   assert.match(stdout, /^shard 3 +slot +16 +5\.0 KiB +\d s +published +\/.*0000000000000010\.snap\n$/);
-  assert.match((await runCli(['snapshot', 'verify', root])).stdout, /sound, 1 chunks/);
+  assert.match((await runCli(['snapshot', 'verify', root])).stdout, /healthy, 1 chunks/);
   const { ok, snapshots } = JSON.parse((await runCli(['snapshot', 'verify', root, '--json'])).stdout);
   assert.is(ok, true);
   const { shard, watermark, state, chunks, problem } = snapshots[0];
@@ -54,7 +54,7 @@ test('an empty directory has none; a missing one is an error; both have help', a
   const empty = join(root, 'empty');
   mkdirSync(empty);
   const { code, stdout } = await runCli(['snapshot', 'inspect', empty]);
-  assert.equal([code, stdout], [0, `no snapshots below ${empty}\n`]);
+  assert.equal([code, stdout], [0, `no snapshots in ${empty}\n`]);
   assert.is((await runCli(['snapshot', 'inspect', join(root, 'none')])).code, 1);
   assert.is((await runCli(['snapshot', 'verify'])).code, 2);
   assert.match((await runCli(['snapshot', 'verify', '--help'])).stdout, /^synod snapshot verify <directory>/);

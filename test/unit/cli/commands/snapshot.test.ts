@@ -29,7 +29,7 @@ test('a shard is handed over', async () => {
 });
 
 test('a snapshot is taken of one shard, or of all', async () => {
-  assert.is((await run('snapshot', 'take', '0')).stdout, 'asked for a snapshot of shards 0\n');
+  assert.is((await run('snapshot', 'take', '0')).stdout, 'requested a snapshot of shards 0\n');
   assert.equal(JSON.parse((await run('snapshot', 'take', '--json')).stdout), { shards: [0] });
   assert.equal(target.calls, ['snapshot 0', 'snapshot 0']);
 });

@@ -33,7 +33,11 @@ function alertsTable(): string {
     ({ name, expression, for: held, severity, meaning, command }) =>
       `| \`${name}\` | \`${expression}\`${held === '0s' ? '' : ` for ${held}`} | ${severity} | ${meaning} | \`${command}\` |`,
   );
-  return ['| alert | when | | meaning | begin with |', '| --- | --- | --- | --- | --- |', ...rows].join('\n');
+  return [
+    '| alert | condition | severity | meaning | first command |',
+    '| --- | --- | --- | --- | --- |',
+    ...rows,
+  ].join('\n');
 }
 
 test('the table of the manual is this one', () => {

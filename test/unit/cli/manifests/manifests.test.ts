@@ -10,7 +10,7 @@ const test = suite('cli/manifests/manifests');
 
 test('what no file can be made of is refused with what is known', async () => {
   const calls: [string[], RegExp][] = [
-    [['swarm'], /known are compose, k8s, systemd, container, alerts/],
+    [['swarm'], /expected one of compose, k8s, systemd, container, alerts/],
     [['k8s', '--nodes', '2'], /odd/],
     [['k8s', '--name', 'My Cluster'], /DNS label/],
     [['k8s', '--join', '3'], /ids above 3/],

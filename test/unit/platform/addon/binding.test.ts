@@ -14,18 +14,18 @@ const test = suite('native-binding');
 const { binding, reason } = loadNative('auto');
 
 test('off loads nothing and says so', () => {
-  assert.equal(loadNative('off'), { binding: undefined, reason: 'switched off' });
+  assert.equal(loadNative('off'), { binding: undefined, reason: "disabled by native: 'off'" });
 });
 
 test('says where the addon came from, or why there is none', () => {
-  if (binding === undefined) assert.match(reason, /there is no|ABI|constants|Error/);
+  if (binding === undefined) assert.match(reason, /was not found|ABI|constants|Error/);
   else assert.match(reason, /\.node$/);
 });
 
 test('one line says which code runs', () => {
   if (binding !== undefined) assert.match(describeNative({ binding, reason }), /^native addon [\w-]+\.node$/);
   const line = describeNative(loadNative('off'));
-  assert.is(line, 'TypeScript paths, slower (native addon: switched off)');
+  assert.is(line, "using the slower TypeScript fallbacks (native addon: disabled by native: 'off')");
 });
 
 test('required throws exactly where auto finds nothing', () => {
@@ -33,14 +33,14 @@ test('required throws exactly where auto finds nothing', () => {
   else assert.ok(loadNative('required').binding !== undefined);
 });
 
-test('refuses an addon of another ABI or with other constants', () => {
+test('refuses an addon of another ABI or with different constants', () => {
   const layout = layoutVersion(NATIVE_LAYOUT);
   const other = layoutVersion({ ...NATIVE_LAYOUT, LOG_BLOCK_BYTES: 512 });
   if (binding !== undefined) assert.is(mismatchOf(binding), '');
   assert.match(mismatchOf({ abi: () => 0, layoutVersion: () => layout }), /ABI 0/);
-  const abi = Number(/ABI 0, (\d+)/.exec(mismatchOf({ abi: () => 0, layoutVersion: () => layout }))?.[1]);
+  const abi = Number(/ABI 0, but (\d+)/.exec(mismatchOf({ abi: () => 0, layoutVersion: () => layout }))?.[1]);
   assert.is(mismatchOf({ abi: () => abi, layoutVersion: () => layout }), '');
-  assert.match(mismatchOf({ abi: () => abi, layoutVersion: () => other }), /other constants/);
+  assert.match(mismatchOf({ abi: () => abi, layoutVersion: () => other }), /different constants/);
 });
 
 test('layouts differ by a value, by a name, and by which name has which value', () => {

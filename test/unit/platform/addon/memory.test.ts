@@ -127,14 +127,14 @@ function testRefusals(binding: NativeBinding): void {
   test('refuses ranges that leave a view, although its buffer goes on', () => {
     const inner = noise().subarray(64, 128);
     const target = shared(64);
-    assert.throws(() => bulk.copy(inner, 8, target, 0, 57), /reads inside/);
-    assert.throws(() => bulk.copy(inner, -4, target, 0, 8), /reads inside/);
-    assert.throws(() => bulk.copy(target, 0, inner, 60, 8), /writes inside/);
-    assert.throws(() => bulk.crc32c(inner, 60, 5), /reads inside/);
+    assert.throws(() => bulk.copy(inner, 8, target, 0, 57), /inside its source/);
+    assert.throws(() => bulk.copy(inner, -4, target, 0, 8), /inside its source/);
+    assert.throws(() => bulk.copy(target, 0, inner, 60, 8), /inside its target/);
+    assert.throws(() => bulk.crc32c(inner, 60, 5), /inside its bytes/);
   });
 
   test('refuses memory that may move', () => {
-    assert.throws(() => bulk.crc32c(new Uint8Array(8), 0, 8), /stays where it is/);
+    assert.throws(() => bulk.crc32c(new Uint8Array(8), 0, 8), /only shared memory/);
   });
 
   test.run();
@@ -186,8 +186,8 @@ function testParking(binding: NativeBinding): void {
 
   test('parks and wakes inside its block only', () => {
     const waker = new NativeWaker(binding, new SharedArrayBuffer(64));
-    assert.throws(() => waker.park(16, DOORBELL_ASLEEP, 1), /lies in its block/);
-    assert.throws(() => waker.wake(-1), /lies in its block/);
+    assert.throws(() => waker.park(16, DOORBELL_ASLEEP, 1), /inside its block/);
+    assert.throws(() => waker.wake(-1), /inside its block/);
   });
 
   test.run();

@@ -45,7 +45,7 @@ for (const native of NATIVE_MODES) {
       deviceReason,
       isShort: false,
     });
-    assert.match(deviceReason, 'asked for');
+    assert.match(deviceReason, 'set by the durability option');
     assert.is(status.role, ROLE_FOLLOWER);
     lead(worker, status);
     assert.equal(add(parts, [5, 7, 30]), [5, 12, 42]);

@@ -31,8 +31,8 @@ test('members: state, disk, votes, restarts, at the time of the second look', ()
     [
       '7 bad node 1 is down',
       '7 warn node 1: disk full',
-      '7 warn node 1 learns before it votes',
-      '7 warn node 1: a worker was started again',
+      '7 warn node 1 is catching up and does not vote',
+      '7 warn node 1: a worker restarted',
     ],
   );
 });
@@ -46,7 +46,7 @@ test('a link is lost once, whichever end tells it, and only between members that
   const [whole, cut] = [of([], []), of([1], [0])];
   assert.equal(words(whole, cut), ['node 1 and node 1 lost their link']);
   assert.equal(words(whole, of([], [0])), ['node 1 and node 1 lost their link']);
-  assert.equal(words(cut, whole), ['node 1 and node 1 are linked again']);
+  assert.equal(words(cut, whole), ['node 1 and node 1 are connected again']);
   const gone = { ...cut, nodes: [node({ unlinked: [1] }), node({ state: 'down' })] };
   assert.equal(words(whole, gone), ['node 1 is down']);
 });

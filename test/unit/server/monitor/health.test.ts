@@ -64,19 +64,19 @@ test('without a majority it does not serve: down, full, failed or learning membe
   for (const loss of losses) {
     const verdict = assessHealth(cluster({}, loss, { state: 'down' }));
     assert.equal([verdict.level, verdict.title, verdict.voting], ['bad', 'Not serving', 1], JSON.stringify(loss));
-    assert.match(verdict.text, /One more node and it serves again/);
+    assert.match(verdict.text, /blocked until one more node is available/);
   }
 });
 
 test('shards without a leader are told: at the start, while some elect, and where none has one', () => {
   assert.is(assessHealth(cluster({ leaderless: 4, isStarting: true })).title, 'Starting');
-  assert.match(assessHealth(cluster({ leaderless: 1 })).text, /1 of 4 shards choose a new leader/);
+  assert.match(assessHealth(cluster({ leaderless: 1 })).text, /1 of 4 shards are electing a leader/);
   assert.is(assessHealth(cluster({ leaderless: 4 })).level, 'bad');
 });
 
 test('a sick disk and a learning member are told while all are up', () => {
   assert.is(assessHealth(cluster({}, {}, { log: 'slow' })).title, 'Serving, node 2 has a slow disk');
-  assert.is(assessHealth(cluster({}, { votes: false })).title, 'Serving, node 1 learns');
+  assert.is(assessHealth(cluster({}, { votes: false })).title, 'Serving, node 1 is catching up');
 });
 
 test('of five with a missing link any one may fail, but not any two', () => {
@@ -89,7 +89,7 @@ test('of five with a missing link any one may fail, but not any two', () => {
 test('two that are up and have no link are told once; one that is down has none anyway', () => {
   const verdict = assessHealth(cluster({}, { unlinked: [2] }, {}, { unlinked: [0] }));
   assert.equal([verdict.level, verdict.title], ['warn', 'Serving, node 1 has no link to node 3']);
-  assert.match(verdict.text, /Commands wait if node 2 fails\.$/);
+  assert.match(verdict.text, /Writes will block if node 2 fails\.$/);
   assert.equal(
     verdict.problems.map(({ what, command }) => [what, command]),
     [['node 1 has no link to node 3', 'nc -vz 10.0.0.3 7101']],
@@ -101,7 +101,7 @@ test('two that are up and have no link are told once; one that is down has none 
 test('a certificate that ends within a fortnight is told', () => {
   const day = 86_400_000;
   const verdict = assessHealth(cluster({}, { certificateEnd: 15 * day }, { certificateEnd: 6.5 * day }));
-  assert.is(verdict.title, 'Serving, the certificate of node 2 ends in 6 days');
+  assert.is(verdict.title, 'Serving, the certificate of node 2 expires in 6 days');
   assert.equal(
     verdict.problems.map(({ level }) => level),
     ['warn'],

@@ -31,7 +31,7 @@ test('each failure has its code, names the directory, and keeps its cause', () =
 
 test('where files run out the limit is named, not the medium', () => {
   for (const errno of [EMFILE, ENFILE]) assert.match(deviceError('/d', 'open', errno).message, /ulimit -n/);
-  assert.match(deviceError('/d', 'open', EIO).message, /check the medium/);
+  assert.match(deviceError('/d', 'open', EIO).message, /check the disk/);
 });
 
 test('a worker begins again by itself only where it would see the medium', () => {

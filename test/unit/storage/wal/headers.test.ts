@@ -130,7 +130,7 @@ test('a submission header is bound to its position and its size', () => {
   write(4096);
   assert.ok(isSubmissionHeaderValid(words, 0, POSITION));
   assert.not(isSubmissionHeaderValid(words, 0, POSITION + LOG_BLOCK_BYTES));
-  assert.throws(() => write(64), /holds records/);
+  assert.throws(() => write(64), /must hold between one record/);
   const late = Float64Array.of(1, 5, POSITION, POSITION + 64);
   assert.throws(() => writeSubmissionHeader(words, 0, 128, 1, late), /floor/);
   const bytes = new Uint8Array(words.buffer);

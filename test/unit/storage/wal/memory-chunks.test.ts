@@ -21,7 +21,7 @@ test('a chunk that was given back is the next one taken: the others stay untouch
   assert.equal(taken, [0, 1, 0, 1, 0, 1, 0, 1, 0]);
   assert.is(chunks.first, 8 * S);
   assert.is(chunks.last, 8 * S);
-  assert.throws(() => chunks.retireFirst(), /being filled/);
+  assert.throws(() => chunks.retireFirst(), /current segment/);
 });
 
 test('a successor finds the segments where they were, and takes only what is free', () => {
@@ -51,9 +51,9 @@ test('a segment that was entered and held nothing yet is no loss', () => {
   assert.is(next.enterNext(), 1);
 });
 
-test('refuses chunks that hold no segment, and a control block without a place for each', () => {
+test('refuses chunks that hold no segment, and a control block without an entry for each', () => {
   assert.throws(() => new MemoryChunks([new SharedArrayBuffer(S - 1)], makeVolatileControl(1)), /one segment/);
-  assert.throws(() => new MemoryChunks(MEMORY, makeVolatileControl(2)), /a place for each/);
+  assert.throws(() => new MemoryChunks(MEMORY, makeVolatileControl(2)), /an entry for each/);
 });
 
 test.run();

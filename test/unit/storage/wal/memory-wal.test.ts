@@ -159,7 +159,7 @@ test('a full log takes values again once a segment is given back', () => {
   assert.is(log.retire(log.appendedPosition), 1, 'the one that is being filled stays');
   assert.not(log.isFull);
   assert.ok(appendVote(log, slot, LARGEST) > 0);
-  assert.throws(() => log.locate(LOG_BLOCK_BYTES), /given back/);
+  assert.throws(() => log.locate(LOG_BLOCK_BYTES), /truncated record/);
 });
 
 test('memory that does not match its checksums is refused', () => {

@@ -48,14 +48,17 @@ test('memory makes no directory and is not durable', ({ directory }) => {
   const { device, durable, reason } = opened(directory, 'memory');
   assert.is(device.name, 'memory');
   assert.not(durable);
-  assert.match(reason, /nothing is kept/);
+  assert.match(reason, /nothing is written to disk/);
   assert.not(existsSync(directory));
 });
 
 withAddon('a volume without locks is said to have none', ({ directory }) => {
   assert.is(opened(directory, 'buffered').warning, undefined);
   const addon: NativeBinding = { ...binding!, probePath: (path) => ({ ...binding!.probePath(path), locks: false }) };
-  assert.match(opened(directory, 'buffered', addon).warning ?? '', /has no flock: .* Mount the volume with locks/);
+  assert.match(
+    opened(directory, 'buffered', addon).warning ?? '',
+    /does not support flock, .* Mount the volume with locking/,
+  );
 });
 
 test('fs needs no addon, and auto without one is fs', ({ directory }) => {
@@ -66,7 +69,7 @@ test('fs needs no addon, and auto without one is fs', ({ directory }) => {
     assert.is(durable, device.durable);
     assert.ok(existsSync(directory));
   }
-  assert.is(opened(directory, 'fs').reason.split(';')[0], `asked for (${MEDIUM_FLUSH.means})`);
+  assert.is(opened(directory, 'fs').reason.split(';')[0], `set by the durability option (${MEDIUM_FLUSH.means})`);
 });
 
 test('what only the addon can do is refused without it, with advice', ({ directory }) => {
@@ -92,7 +95,7 @@ withAddon('direct where the path does not allow it is refused, not replaced', ({
 withAddon('buffered is what was asked for, although direct would work', ({ directory }) => {
   const { device, reason } = opened(directory, 'buffered');
   assert.is(device.name, 'buffered');
-  assert.match(reason, /^asked for \(write \+ fdatasync/);
+  assert.match(reason, /^set by the durability option \(write \+ fdatasync/);
 });
 
 withAddon('persistent memory is the first choice, and refused where stores are not durable', ({ directory }) => {
@@ -140,6 +143,6 @@ test('counts every submission at once', () => {
   assert.is(device.durableCount(), 3);
 });
 
-test('has no medium to read from', () => assert.throws(() => new MemoryDevice().read(), /no medium/));
+test('has no medium to read from', () => assert.throws(() => new MemoryDevice().read(), /no disk/));
 
 test.run();

@@ -32,7 +32,7 @@ test('records of every size and place are read back from the device', () => {
     );
     assert.is(reader.words[reader.offset >> 2], 64 + size);
   }
-  assert.throws(() => reader.locate(placed[0].position + 1), /multiples of 64/);
+  assert.throws(() => reader.locate(placed[0].position + 1), /aligned to 64/);
   assert.throws(() => reader.locate(placed[2].position + 64), /damaged/);
 });
 

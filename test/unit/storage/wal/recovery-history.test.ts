@@ -94,7 +94,7 @@ test('S12: a rotten segment header is damage once: the incarnation behind it has
     const { medium } = threeSegments();
     medium.flip(segment * LOG_SEGMENT_BYTES + 20);
     const second = open(medium, true);
-    assert.match(second.report.damage?.reason ?? '', 'header is destroyed', `segment ${segment}`);
+    assert.match(second.report.damage?.reason ?? '', 'header is corrupt', `segment ${segment}`);
     appendDurably(second, 77, 'learned since');
     const third = open(medium, true);
     assert.is(third.report.damage, undefined, `segment ${segment}`);

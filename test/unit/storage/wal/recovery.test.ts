@@ -189,13 +189,13 @@ test('a block that the medium cannot read is damage, also where a torn write wou
     assert.is(before.length, 2 + last);
     fixture.medium.unreadable.add(fixture.log.durablePosition - LOG_BLOCK_BYTES);
     const { report, records } = recover(fixture.medium);
-    assert.match(report.damage?.reason ?? '', 'cannot read it');
+    assert.match(report.damage?.reason ?? '', 'read error');
     assert.equal(report.damage?.behind, { group: 5, slot: 0 });
     assert.is(records.length, 1);
     const header = open(new TestMedium());
     appendDurably(header, 0, 'x');
     header.medium.unreadable.add(0);
-    assert.match(recover(header.medium).report.damage?.reason ?? '', 'header is destroyed');
+    assert.match(recover(header.medium).report.damage?.reason ?? '', 'header is corrupt');
   }
 });
 
@@ -226,7 +226,7 @@ test('a new incarnation protects all that the older one held', () => {
   const last = appendDurably(fixture, 2, 'last');
   open(fixture.medium);
   fixture.medium.flip(last);
-  assert.throws(() => open(fixture.medium), isDamaged('below the cut'));
+  assert.throws(() => open(fixture.medium), isDamaged('last recovered'));
 });
 
 test('a block written to the wrong place is not taken for what belongs there', () => {
@@ -345,7 +345,7 @@ const DAMAGE = { position: 20480, segment: '/data/0.seg', offset: 4096, reason: 
 test('damage is told with file, offset, position, the slot before it, and the reason', () => {
   assert.is(
     damageText({ ...DAMAGE, behind: { group: 3, slot: 77 } }),
-    '/data/0.seg is damaged at offset 4096 (position 20480), behind slot 77 of shard 3: gone',
+    '/data/0.seg is damaged at offset 4096 (position 20480), after slot 77 of shard 3: gone',
   );
   assert.match(damageText({ ...DAMAGE, behind: undefined }), 'before the first record');
 });

@@ -36,7 +36,7 @@ function save(medium: TestMedium, directory: string): void {
 test('file names count segments in 16 hex digits', () => {
   assert.is(segmentFileName(0), '0000000000000000.seg');
   assert.is(segmentFileName(LOG_SEGMENT_BYTES * 0x1abcdef0), '000000001abcdef0.seg');
-  assert.throws(() => segmentFileName(64), /multiples/);
+  assert.throws(() => segmentFileName(64), /multiple of/);
 });
 
 test('lists segments by position and leaves other files alone', ({ directory }) => {

@@ -38,7 +38,7 @@ test('a submission with a changed value has a header and is not whole', () => {
   const scan = scanOf(fixture.medium);
   const view = scan.submissionAt(LOG_BLOCK_BYTES);
   assert.is(view?.isWhole, false);
-  if (view !== undefined) assert.throws(() => scan.visit(view, () => {}), /whole/);
+  if (view !== undefined) assert.throws(() => scan.visit(view, () => {}), /complete/);
 });
 
 test('a block that cannot be read is missed alone; what is no failure of the medium is thrown', () => {

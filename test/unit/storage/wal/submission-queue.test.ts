@@ -44,10 +44,10 @@ test('many small or two large ones are in flight', () => {
 
 test('refuses to hand out what is not there and to take what is empty', () => {
   const queue = new SubmissionQueue();
-  assert.throws(() => queue.first(), /waits/);
-  assert.throws(() => queue.accept(), /waits/);
+  assert.throws(() => queue.first(), /waiting/);
+  assert.throws(() => queue.accept(), /waiting/);
   assert.throws(() => queue.retire(), /in flight/);
-  assert.throws(() => queue.push(0, 0, 64, 0, 0), /holds records/);
+  assert.throws(() => queue.push(0, 0, 64, 0, 0), /at least one record/);
 });
 
 test.run();

@@ -377,9 +377,9 @@ test('what was staged before submit must be staged again', () => {
   const header = new Float64Array(HEADER_FIELDS);
   header[M_KIND] = KIND_VOTE;
   header[M_VALUE_LENGTH] = 10;
-  assert.throws(() => log.append(header), /stage comes before/);
+  assert.throws(() => log.append(header), /must be staged before/);
   log.stage(9);
-  assert.throws(() => log.append(header), /fits what was staged/);
+  assert.throws(() => log.append(header), /fit the staged space/);
 });
 
 test('small submissions pipeline again once the large ones are durable', () => {
