@@ -38,7 +38,7 @@ test('help tells usage, meaning, flags and exit codes', () => {
     'Twice.',
     'Example:\n  synod x --url http://a\n',
     '--url',
-    '  0  done',
+    '  0  success',
     '  4  sent, but the outcome is unknown',
   ]) {
     assert.ok(help.includes(part), part);

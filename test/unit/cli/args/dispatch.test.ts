@@ -26,9 +26,9 @@ test('a command gets the words behind its name, and its exit code counts', async
 test('an unknown command is refused with the one that was meant', async () => {
   for (const [word, hint] of [
     ['statsu', 'did you mean status?'],
-    ['colour', 'allowed are status'],
-    ['toString', 'allowed are status'],
-    ['__proto__', 'allowed are status'],
+    ['colour', 'the commands are status'],
+    ['toString', 'the commands are status'],
+    ['__proto__', 'the commands are status'],
   ] as const) {
     await dispatch('synod', TABLE, [word]).then(
       () => assert.unreachable(),
