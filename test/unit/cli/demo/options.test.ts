@@ -42,7 +42,10 @@ test('no lane gets more in flight than its session remembers', () => {
 });
 
 test('help names flags and exit codes', () => {
-  assert.match(demoHelp(), /--durability {3}log device \(one of auto, dax, direct, buffered, fs, memory, default auto\)/);
+  assert.match(
+    demoHelp(),
+    /--durability {3}log device \(one of auto, dax, direct, buffered, fs, memory, default auto\)/,
+  );
   assert.match(demoHelp(), /Exit codes: 0 .* 130/);
 });
 
