@@ -192,6 +192,14 @@ const latestCheck = fc.oneof(
   anyKey.map((name) => item.not(item.expiryIs(name, 0))),
   anyKey.map((name) => item.expiresWithin(name, 10)),
 );
+const QUEUE = Buffer.from('q');
+const jobKey = fc
+  .tuple(fc.constantFrom('wait/', 'wait/', 'wait/', 'job/', 'taken/', 'later/'), fc.constantFrom('', '1', '22', '333'))
+  .map(([kind, place]): Uint8Array => Buffer.from(`q${kind}${place}`));
+const jobValue = fc.oneof(
+  digits,
+  fc.constantFrom('{"attempt":0}', '{"attempt":99}', '}').map((text) => Buffer.from(text)),
+);
 const latestOperation = fc.oneof(
   { weight: 4, arbitrary: fc.tuple(anyKey, digits, ttl).map(([name, text, ms]) => item.put(name, text, ms)) },
   fc.tuple(anyKey, ttl).map(([name, ms]) => item.touch(name, ms)),
@@ -199,7 +207,11 @@ const latestOperation = fc.oneof(
   fc.tuple(end, end, fc.constantFrom(item.first, item.last, item.clear)).map(([from, to, make]) => make(from, to)),
   fc.tuple(latestCheck, fc.nat(2)).map(([condition, count]) => item.guard(condition, count)),
   fc.tuple(anyKey, digits, ttl).map(([name, text, ms]) => item.append(name, text, ms)),
-  fc.tuple(end, end, ttl).map(([from, to, ms]) => item.claim(from, to, 1, ms)),
+  fc
+    .tuple(anyKey, digits, fc.nat(6))
+    .map(([name, text, at]) => item.stamp(name, Buffer.concat([text, Buffer.alloc(20)]), at)),
+  { weight: 4, arbitrary: fc.tuple(jobKey, jobValue, ttl).map(([name, text, ms]) => item.put(name, text, ms)) },
+  fc.tuple(fc.nat(3), fc.constantFrom(3, 50)).map(([count, ms]) => item.claim(QUEUE, count, ms)),
   fc
     .tuple(anyKey, fc.integer({ min: -1, max: 99 }), digits)
     .map(([name, at, text]) => item.splice(name, at, text, 110)),

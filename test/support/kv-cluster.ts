@@ -9,6 +9,8 @@ import { SynodError } from '../../src/base/errors.ts';
 import type { ByteHost } from '../../src/client/store/kv-calls.ts';
 import { CounterMachine } from '../../src/machine/counter.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
+import { encodeUpgrade } from '../../src/machine/kv/protocol/encode.ts';
+import { KV_VERSION_LATEST } from '../../src/machine/kv/protocol/layout.ts';
 import { KvSidecar } from '../../src/machine/kv/sidecar.ts';
 import { MachineCalls } from './machine-calls.ts';
 
@@ -29,6 +31,12 @@ export class KvCluster {
     const make = () => (isKvBeside ? new KvSidecar(new CounterMachine()) : new KvMachine());
     this.machines = Array.from({ length: shards }, make);
     this.#calls = this.machines.map((machine) => new MachineCalls(machine));
+  }
+
+  /** Brings every shard to the latest kv version. Without this call, the recipes use the commands of version 2. */
+  upgrade(): this {
+    for (const calls of this.#calls) calls.apply(encodeUpgrade(KV_VERSION_LATEST), this.logTimeMs);
+    return this;
   }
 
   get logTimeMs(): number {
@@ -61,6 +69,16 @@ export class KvCluster {
   process(): KvProcess {
     return new KvProcess(this);
   }
+}
+
+/** Defines a test twice: for a shard at kv version 2, as during a rolling upgrade, and for an upgraded one. */
+export function atBothVersions(
+  test: (title: string, run: () => Promise<void>) => void,
+): (title: string, run: (cluster: KvCluster) => Promise<void>) => void {
+  return (title, run) => {
+    test(`${title} (kv version 2)`, () => run(new KvCluster()));
+    test(`${title} (kv version 3)`, () => run(new KvCluster().upgrade()));
+  };
 }
 
 /** The handle of one process. */

@@ -5,6 +5,8 @@
 #include <cstdio>
 #include <limits>
 
+#include "kv_job_scan.h"
+
 namespace synod {
 namespace {
 
@@ -32,14 +34,15 @@ enum ItemKind : int32_t {
   kAdd = 38,
   kCopy = 39,
   kMove = 40,
-  kClock = 41
+  kClock = 41,
+  kStamp = 42
 };
 
 constexpr int32_t kGuard = 0x40;
 constexpr int32_t kNot = 0x80;
 // Version 2 accepts this kind and gives it no result.
 constexpr int32_t kUnusedKind = 4;
-constexpr int32_t kSequenceBytes = 18;
+constexpr int32_t kSequenceBytes = 14;
 constexpr int32_t kClaimBytesMax = 60000;
 constexpr int32_t kSpliceBytesMax = (1 << 20) - 4096;
 constexpr int32_t kHeaderBytes = 16;
@@ -84,9 +87,11 @@ bool readInt64(const Text& text, int64_t* number) {
   return size <= uint64_t{INT64_MAX} + static_cast<uint64_t>(first);
 }
 
-// Writes the last `digits` hexadecimal digits of a number.
-void writeHex(int64_t number, uint8_t* to, int32_t digits) {
-  for (int32_t i = digits - 1; i >= 0; i--, number >>= 4) to[i] = static_cast<uint8_t>("0123456789abcdef"[number & 15]);
+// Writes a revision as kSequenceBytes hexadecimal digits, `offset` bytes after the start of `words`.
+void writeHex(double revision, int32_t* words, int32_t offset) {
+  uint8_t* to = reinterpret_cast<uint8_t*>(words) + offset;
+  auto rest = static_cast<int64_t>(revision);
+  for (int32_t i = kSequenceBytes - 1; i >= 0; i--, rest >>= 4) to[i] = static_cast<uint8_t>("0123456789abcdef"[rest & 15]);
 }
 
 // The decimal text of a safe integer.
@@ -140,7 +145,7 @@ bool KvItems::next() {
   return key.length > 0 || hasRange() || kind == kClock;
 }
 
-bool KvItems::hasRange() const { return kind == kClear || kind == kEmpty || (kind >= kFirst && kind <= kClaim); }
+bool KvItems::hasRange() const { return kind == kClear || kind == kEmpty || kind == kFirst || kind == kLast; }
 
 bool KvItems::isCheck() const { return kind >= kRevision && kind <= kUniform; }
 
@@ -153,6 +158,8 @@ bool KvItems::isKnown() const {
   if (isCheck()) return true;
   if (hasFlags || kind == kUnusedKind) return false;
   if (kind == kAppend) return key.length + kSequenceBytes <= kKeyBytesMax;
+  if (kind == kStamp) return operand >= 0 && operand <= value.length - kSequenceBytes && ttl == 0;
+  if (kind == kClaim) return ttl > 0;
   if (kind == kSplice) return operand >= -1;
   if (kind == kClock) return operand >= 0 && operand <= kTtlMax;
   if (kind == kCopy || kind == kMove) return value.length > 0 && value.length <= kKeyBytesMax;
@@ -164,7 +171,6 @@ bool KvAtomic::apply(const int32_t* words, int32_t length, double logTimeMs, Rep
   logTimeMs_ = logTimeMs;
   hasChanged_ = false;
   isQuery_ = isQuery;
-  hasClaimed_ = false;
   reply->length = kReplyBytes;
   if (!items_.open(words, length, isQuery || records_.isLatest, isQuery)) {
     writeHead(reply->words, kMalformed, 0);
@@ -186,7 +192,7 @@ bool KvAtomic::apply(const int32_t* words, int32_t length, double logTimeMs, Rep
     if (i < skipTo) {
       answer(kSkipped, 0, false);
     } else if (!items_.isGuard) {
-      operate(i);
+      operate();
     } else if (holds() != items_.isNegated) {
       answer(kOk, 0, false);
     } else {
@@ -286,7 +292,7 @@ bool KvAtomic::areNumbers(int32_t skipped, int32_t count) {
 
 double KvAtomic::numberIn(int32_t block) const { return block == 0 ? 0 : readDecimal(records_.store.value(block)); }
 
-void KvAtomic::operate(int32_t position) {
+void KvAtomic::operate() {
   const int32_t kind = items_.kind;
   if (kind == kClock) {
     records_.calendarOffset = items_.operand - logTimeMs_;
@@ -297,8 +303,8 @@ void KvAtomic::operate(int32_t position) {
   if (kind == kLast) return entry(last(), 0);
   if (kind == kCopy || kind == kMove) return copy();
   if (!mayBind(items_.ttl, items_.key)) return answer(kNoLease, 0, false);
-  if (kind == kClaim) return claim(first());
-  if (kind == kAppend) return append(position);
+  if (kind == kClaim) return claim();
+  if (kind == kAppend) return append();
   operateOn(find());
 }
 
@@ -315,38 +321,64 @@ double KvAtomic::expiry(double ttl, double kept) const {
   return ttl > 0 ? logTimeMs_ + ttl : ttl;
 }
 
-void KvAtomic::append(int32_t position) {
+void KvAtomic::append() {
   int32_t words[kKeyBytesMax / 4] = {};
   const Text key{words, items_.key.length + kSequenceBytes};
   const double revision = change();
   copyText(items_.key, words);
-  uint8_t* digits = reinterpret_cast<uint8_t*>(words) + items_.key.length;
-  writeHex(static_cast<int64_t>(revision), digits, kSequenceBytes - 4);
-  writeHex(position, digits + kSequenceBytes - 4, 4);
+  writeHex(revision, words, items_.key.length);
   const int32_t block = records_.write(key, items_.value, expiry(items_.ttl));
   if (block == 0) return;
   records_.remember(block);
   write(kOk, revision, key);
 }
 
-void KvAtomic::claim(int32_t source) {
-  KvStore& store = records_.store;
-  if (source == 0) return answer(kNotFound, 0, false);
-  const Text value = store.value(source);
-  const int32_t length = 4 * kParkedWords + store.key(source).length;
-  const bool isFull = hasClaimed_ && reply_->length + length + value.length > kClaimBytesMax;
-  if (isFull || length > kKeyBytesMax) return answer(kTooLarge, 0, false);
-  const auto tag = static_cast<int32_t>(static_cast<int64_t>(items_.operand) & 0xff);
-  int32_t key[kKeyBytesMax / 4] = {kReservedWord, reservedWord(kReservedParked), tag};
-  copyText(store.key(source), key + kParkedWords);
-  change();
-  hasClaimed_ = true;
-  const int32_t block = records_.write(Text{key, length}, value, expiry(items_.ttl));
+void KvAtomic::stamp() {
+  const double revision = change();
+  const int32_t block = records_.write(items_.key, items_.value, 0);
   if (block == 0) return;
-  if (value.length >= 4) *store.valueAt(block) = static_cast<int32_t>(static_cast<uint32_t>(value.words[0]) + 1);
+  writeHex(revision, records_.store.valueAt(block), static_cast<int32_t>(items_.operand));
   records_.remember(block);
-  entry(block, kParkedWords);
-  remove(source, KvStore::hashOf(store.key(source)));
+  answer(kOk, block, false);
+}
+
+void KvAtomic::claim() {
+  KvStore& store = records_.store;
+  KvJobScan jobs(&records_, items_.key, logTimeMs_);
+  for (int32_t steps = 0, claimed = 0; claimed < items_.operand && steps < KvRecords::kExpiriesMax; steps++) {
+    if (records_.isOutOfMemory) return;
+    const int32_t waiting = jobs.next();
+    if (waiting == 0) return answer(kNotFound, 0, false);
+    if (parkIfDelayed(&jobs, waiting)) continue;
+    const int32_t payload = jobs.find("job/");
+    const int32_t size = store.key(waiting).length + store.value(waiting).length + (payload == 0 ? 0 : store.value(payload).length);
+    if (claimed > 0 && reply_->length + size > kClaimBytesMax) break;
+    change();
+    const int32_t taken = jobs.parkTaken(waiting, expiry(items_.ttl));
+    if (taken == 0) return;
+    records_.remember(taken);
+    entry(taken, kParkedWords);
+    answer(payload == 0 ? kNotFound : kOk, payload, true);
+    remove(waiting, KvStore::hashOf(store.key(waiting)));
+    claimed += 1;
+  }
+  answer(kOk, 0, false);
+}
+
+// Parks a job that a later/ key delays, so that no further claim has to pass over it.
+bool KvAtomic::parkIfDelayed(KvJobScan* jobs, int32_t waiting) {
+  KvStore& store = records_.store;
+  const int32_t later = jobs->find("later/");
+  if (later == 0) return false;
+  change();
+  const int32_t parked = jobs->parkDelayed(waiting, store.expiry(later));
+  if (parked == 0) return true;
+  records_.remember(parked);
+  remove(waiting, KvStore::hashOf(store.key(waiting)));
+  // The key is looked up again, because a removal can take other keys with it.
+  const int32_t left = jobs->find("later/");
+  if (left != 0) remove(left, KvStore::hashOf(store.key(left)));
+  return true;
 }
 
 // Answers with KEY_LENGTH | key | value, without the first `skipped` words of the key.
@@ -418,6 +450,9 @@ void KvAtomic::operateOn(int32_t block) {
   switch (items_.kind) {
     case kInspect:
       inspect(block);
+      break;
+    case kStamp:
+      stamp();
       break;
     case kSplice:
       splice(block);

@@ -46,6 +46,8 @@ class KvItems {
   const int32_t* next_ = nullptr;
 };
 
+class KvJobScan;
+
 class KvAtomic {
  public:
   explicit KvAtomic(KvRecords* records) : records_(*records) {}
@@ -62,12 +64,14 @@ class KvAtomic {
   int32_t last();
   bool areNumbers(int32_t skipped, int32_t count);
   double numberIn(int32_t block) const;
-  void operate(int32_t position);
+  void operate();
   void operateOn(int32_t block);
   bool mayBind(double ttl, const Text& key) const;
   double expiry(double ttl, double kept = 0) const;
-  void append(int32_t position);
-  void claim(int32_t source);
+  void append();
+  void stamp();
+  void claim();
+  bool parkIfDelayed(KvJobScan* jobs, int32_t waiting);
   void entry(int32_t block, int32_t skipped);
   void copy();
   void inspect(int32_t block);
@@ -90,7 +94,6 @@ class KvAtomic {
   int32_t hash_ = 0;
   bool hasChanged_ = false;
   bool isQuery_ = false;
-  bool hasClaimed_ = false;
 };
 
 }  // namespace synod

@@ -51,20 +51,24 @@ async function* leaders(
   line: RecipeStore<QueueTicket>,
   { signal }: { signal?: AbortSignal },
 ): AsyncGenerator<Leader | undefined> {
-  const all = new Map<string, Leader>();
-  let told: number | undefined;
+  // After the initial listing is sorted, the map stays in token order, because each new ticket has the highest token.
+  let all = new Map<string, Leader>();
+  let reported: number | undefined;
   let isListed = false;
   for await (const change of line.store.watch('', { initial: true, ...(signal === undefined ? {} : { signal }) })) {
     if (change.type === 'reset') {
       all.clear();
       isListed = false;
-    } else if (change.type === 'ready') isListed = true;
-    else if (change.type === 'put') all.set(change.key, { value: change.value.value ?? '', token: change.revision });
+    } else if (change.type === 'ready') {
+      all = new Map([...all].sort(([, a], [, b]) => a.token - b.token));
+      isListed = true;
+    } else if (change.type === 'put') all.set(change.key, { value: change.value.value ?? '', token: change.revision });
     else all.delete(change.key);
-    const leader = firstOf(all.values());
+    if (!isListed) continue;
+    const leader: Leader | undefined = all.values().next().value;
     const token = leader?.token ?? 0;
-    if (!isListed || token === told) continue;
-    told = token;
+    if (token === reported) continue;
+    reported = token;
     yield leader;
   }
 }

@@ -4,23 +4,33 @@
  *
  *   id/<id>          the place; kept for `idsKeptMs` after the job is done
  *   job/<place>      the payload
- *   wait/<place>     { id, attempt }; exists until the job is done or has failed
+ *   wait/<place>     { id, attempt }
+ *   failed/<place>   { id, error }
+ *
+ * At kv version 3 the place is made from the revision of the add, so jobs sort in log order. The `wait/` key of a job
+ * that is running or delayed is parked (machine/kv/protocol/reserved-keys), and returns when the claim or delay expires.
+ *
+ * Workers of the previous release, and all workers on an older shard, leave the `wait/` key in place and mark the job
+ * with one of the following keys. Both kinds of worker can serve a queue together.
+ *
  *   taken/<place>    renewed by the worker that runs the job
  *   later/<place>    expires when the job is due
- *   failed/<place>   { id, error }
  */
 
 import { type Codec, json } from '../../api/codecs.ts';
-import type { ProposeOptions } from '../../api/options.ts';
-import { SynodError } from '../../base/errors.ts';
-import { checkOptions, invalid } from '../store/check-options.ts';
+import { type Item, item } from '../../machine/kv/protocol/encode.ts';
+import { PARKED_DELAYED, PARKED_TAKEN, RANGE_COUNT, SEQUENCE_BYTES } from '../../machine/kv/protocol/layout.ts';
+import { parkedKey } from '../../machine/kv/protocol/reserved-keys.ts';
+import { checkFunction, checkInteger, checkOptions, invalid } from '../store/check-options.ts';
+import type { Keyspace } from '../store/keyspace.ts';
 import type { Host } from '../store/kv-calls.ts';
 import { wholeMs } from '../store/operations.ts';
-import type { HoldOptions, Store } from '../store/types.ts';
-import { recipeStore } from './namespace.ts';
+import type { GuardOptions, HoldOptions, Store } from '../store/types.ts';
+import { type RecipeStore, recipeStore } from './namespace.ts';
 import { QueueWorkers, type TakenJob } from './queue-workers.ts';
 
 export interface QueueOptions<Job> {
+  /** Encodes the payload of a job. Default: `json`. */
   codec?: Codec<Job>;
   /** The number of attempts after which a job counts as failed. Default: 10. */
   attemptsMax?: number;
@@ -29,8 +39,11 @@ export interface QueueOptions<Job> {
 }
 
 export interface Queue<Job> {
-  /** Adds a job, and resolves with its id once it is durable. A known `id` is not added again, so retrying is safe. */
-  add(job: Job, options?: ProposeOptions & { id?: string; delayMs?: number }): Promise<string>;
+  /**
+   * Adds a job, and resolves with its id once it is durable.
+   * @param options A known `id` is not added again, so retrying is safe. `delayMs` postpones the start.
+   */
+  add(job: Job, options?: GuardOptions & { id?: string; delayMs?: number }): Promise<string>;
   /**
    * Runs jobs until `signal` is aborted, then finishes those in progress. A job is done when `work` resolves, and is
    * retried after a pause when it rejects.
@@ -39,6 +52,7 @@ export interface Queue<Job> {
     work: (job: TakenJob<Job>) => Promise<void>,
     options?: Partial<HoldOptions> & { concurrency?: number },
   ): Promise<void>;
+  /** Counts the jobs by state. `waiting` includes delayed jobs. */
   status(): Promise<{ waiting: number; taken: number; failed: number }>;
   /** Lists the failed jobs, oldest first. */
   failed(): AsyncIterable<{ id: string; value: Job; error: string }>;
@@ -54,16 +68,57 @@ const ATTEMPTS_MAX = 10;
 const IDS_KEPT_MS = 86_400_000;
 const TIME_DIGITS = 14;
 
+/** Starts a place that is made from a revision. It sorts after the digits with which older places start. */
+const LOG_ORDER = 'r';
+const PLACE_TEMPLATE = json.encode(LOG_ORDER + '0'.repeat(SEQUENCE_BYTES));
+const TEMPLATE_DIGITS_AT = `"${LOG_ORDER}`.length;
+
+interface NewJob {
+  id: string;
+  payload: Uint8Array;
+  delayMs: number;
+}
+
+function addByRevision(keys: Keyspace, { id, payload, delayMs }: NewJob): Item[] {
+  const wait = keys.encode(`wait/${LOG_ORDER}`);
+  return [
+    item.stamp(keys.encode(`id/${id}`), PLACE_TEMPLATE, TEMPLATE_DIGITS_AT),
+    item.append(keys.encode(`job/${LOG_ORDER}`), payload),
+    item.append(delayMs === 0 ? wait : parkedKey(PARKED_DELAYED, wait), json.encode({ id, attempt: 0 }), delayMs),
+  ];
+}
+
+let lastAddedMs = 0;
 let placesMade = 0;
 
 /**
- * A job's place starts with the time at which it is due, so that a scan meets ready jobs before delayed ones. Workers
- * order the jobs that they have loaded by revision, not by place.
+ * Adds a job below kv version 3. Its place starts with the time at which it is due, so that a worker's listing meets
+ * ready jobs first. The jobs of this process keep their order, even if the clock steps back.
  */
-function newPlace(delayMs: number): string {
-  const due = String(Math.min(Date.now() + delayMs, 10 ** TIME_DIGITS - 1)).padStart(TIME_DIGITS, '0');
+function addByClock(keys: Keyspace, { id, payload, delayMs }: NewJob): Item[] {
+  lastAddedMs = Math.max(lastAddedMs, Date.now());
   placesMade += 1;
-  return `${due}-${placesMade.toString(36).padStart(8, '0')}${crypto.randomUUID().slice(-17)}`;
+  const due = String(Math.min(lastAddedMs + delayMs, 10 ** TIME_DIGITS - 1)).padStart(TIME_DIGITS, '0');
+  const place = `${due}-${placesMade.toString(36).padStart(8, '0')}${crypto.randomUUID().slice(-17)}`;
+  return [
+    item.put(keys.encode(`id/${id}`), json.encode(place)),
+    item.put(keys.encode(`job/${place}`), payload),
+    item.put(keys.encode(`wait/${place}`), json.encode({ id, attempt: 0 })),
+    ...(delayMs === 0 ? [] : [item.put(keys.encode(`later/${place}`), json.encode(0), delayMs)]),
+  ];
+}
+
+/** Counts the jobs that have a key of this kind or are parked with this tag. */
+async function countMarked(
+  { calls, handle, name, store }: RecipeStore<unknown>,
+  kind: string,
+  tag: number,
+): Promise<number> {
+  const [{ from, to }] = handle.keys.ranges('wait/');
+  const range = { from: parkedKey(tag, from), to: parkedKey(tag, to), flags: RANGE_COUNT };
+  // A claim may replace a mark with a parked key. Reading in this order never counts that job twice.
+  const { count } = await calls.range(name, range);
+  return count + (await store.count(kind));
 }
 
 /** Defers decoding, so that a payload that cannot be decoded affects only its own job. */
@@ -71,33 +126,40 @@ function unread<Job>(codec: Codec<Job>): Codec<unknown> {
   return { encode: (job) => codec.encode(job as Job), decode: (value) => () => codec.decode(value) };
 }
 
+/**
+ * Opens a durable job queue. All processes that use the same name share it.
+ * @throws {SynodError} `ERR_SYNOD_CONFIG`: an option is invalid.
+ * @example
+ * const mails = queue<Mail>(cluster, 'mails');
+ * await mails.add(mail, { id: order.id });
+ * await mails.process(({ value }) => send(value), { concurrency: 10, signal });
+ */
 export function queue<Job>(host: Host, name: string, options: QueueOptions<Job> = {}): Queue<Job> {
   checkOptions('queue', options);
   const { codec = json, attemptsMax = ATTEMPTS_MAX, idsKeptMs = IDS_KEPT_MS } = options;
-  if (!Number.isSafeInteger(attemptsMax) || attemptsMax < 1)
-    throw new SynodError('ERR_SYNOD_CONFIG', `attemptsMax is a whole number from 1 on, not ${attemptsMax}.`);
+  checkInteger('attemptsMax', attemptsMax, 1);
   wholeMs('idsKeptMs', idsKeptMs);
   const line = recipeStore<unknown>(host, 'queue', name, { '': json, 'job/': unread(codec) });
-  const { store } = line;
+  const { store, calls, handle } = line;
   return {
     async add(job, adding = {}) {
       checkOptions('queue.add', adding);
       const { id = crypto.randomUUID(), delayMs = 0, ...calling } = adding;
       if (id === '' || (typeof id !== 'string' && typeof id !== 'number'))
         throw invalid('id', 'a non-empty string', id);
-      const place = newPlace(delayMs === 0 ? 0 : wholeMs('delayMs', delayMs));
-      const command = store.atomic().check(`id/${id}`, 'absent').put(`id/${id}`, place).put(`job/${place}`, job);
-      if (delayMs !== 0) command.put(`later/${place}`, 0, { ttlMs: delayMs });
-      await command.put(`wait/${place}`, { id, attempt: 0 }).commit(calling);
+      if (delayMs !== 0) wholeMs('delayMs', delayMs);
+      const added = { id, payload: codec.encode(job), delayMs };
+      const isCurrent = calls.knownCurrent(name) || (await calls.isCurrentWithin(name, calling));
+      const checks = [item.revision(handle.keys.encode(`id/${id}`), 0)];
+      const operations = (isCurrent ? addByRevision : addByClock)(handle.keys, added);
+      await handle.guarded(name, { checks, operations }, calling);
       return id;
     },
     async process(work, working = {}) {
       checkOptions('queue.process', working);
       const { concurrency = 1, ...holding } = working;
-      if (!Number.isSafeInteger(concurrency) || concurrency < 1)
-        throw new SynodError('ERR_SYNOD_CONFIG', `concurrency is a whole number from 1 on, not ${concurrency}.`);
-      if (typeof work !== 'function')
-        throw new SynodError('ERR_SYNOD_CONFIG', 'A queue is processed by a function, which gets one job at a time.');
+      checkInteger('concurrency', concurrency, 1);
+      checkFunction('work', work);
       await new QueueWorkers(
         line,
         { attemptsMax, idsKeptMs, decode: (value) => codec.decode(value) },
@@ -106,12 +168,13 @@ export function queue<Job>(host: Host, name: string, options: QueueOptions<Job> 
       ).run(concurrency);
     },
     async status() {
-      const counts = ['wait/', 'taken/', 'failed/'].map((kind) => store.count(kind));
-      const [waiting, taken, failed] = (await Promise.all(counts)) as [number, number, number];
-      return { waiting: Math.max(0, waiting - taken), taken, failed };
+      // The payload exists in every state, so a job that changes its state between the counts is not missed.
+      const counts = [store.count('job/'), countMarked(line, 'taken/', PARKED_TAKEN), store.count('failed/')];
+      const [all, taken, failed] = await Promise.all(counts);
+      return { waiting: Math.max(0, all - taken - failed), taken, failed };
     },
     failed: () => failedJobs<Job>(store),
-    delayed: () => store.count('later/'),
+    delayed: () => countMarked(line, 'later/', PARKED_DELAYED),
     async remove(id) {
       const place = (await store.get(`id/${id}`))?.value;
       const command = store.atomic().check(`failed/${place}`, 'present').delete(`failed/${place}`);

@@ -209,7 +209,7 @@ export class KeepAlive implements Lease, Lock {
     clearTimeout(this.#timer);
   }
 
-  /** Ends the renewals after the holder has deleted the keys with a command of its own. */
+  /** Ends the renewals without deleting the keys. */
   settle(): void {
     this.#end();
   }

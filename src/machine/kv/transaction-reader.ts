@@ -23,9 +23,11 @@ import {
   ITEM_FIRST,
   ITEM_GUARD,
   ITEM_HEADER_BYTES,
+  ITEM_LAST,
   ITEM_MOVE,
   ITEM_PUT,
   ITEM_SPLICE,
+  ITEM_STAMP,
   ITEM_TAKE,
   SEQUENCE_BYTES,
   TTL_KEPT,
@@ -111,7 +113,7 @@ export class TransactionReader {
   /** True if key and value are the ends of a range. */
   get hasRange(): boolean {
     const { kind } = this;
-    return kind === ITEM_CLEAR || kind === CHECK_EMPTY || (kind >= ITEM_FIRST && kind <= ITEM_CLAIM);
+    return kind === ITEM_CLEAR || kind === CHECK_EMPTY || kind === ITEM_FIRST || kind === ITEM_LAST;
   }
 
   get #isCheck(): boolean {
@@ -128,6 +130,8 @@ export class TransactionReader {
     if (this.#isCheck) return true;
     if (hasFlags || kind === UNUSED_KIND) return false;
     if (kind === ITEM_APPEND) return this.keyLength + SEQUENCE_BYTES <= KEY_BYTES_MAX;
+    if (kind === ITEM_STAMP) return isCount(operand, this.valueLength - SEQUENCE_BYTES) && ttl === 0;
+    if (kind === ITEM_CLAIM) return ttl > 0;
     if (kind === ITEM_SPLICE) return operand >= -1;
     if (kind === ITEM_CLOCK) return isCount(operand, TTL_MAX);
     if (kind === ITEM_COPY || kind === ITEM_MOVE) return this.valueLength > 0 && this.valueLength <= KEY_BYTES_MAX;

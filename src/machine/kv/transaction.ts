@@ -11,6 +11,7 @@ import { ARENA_PAGE_MASK } from './arena.ts';
 import { areEqual, BLOCK_HEADER_WORDS, byteAt, compareKeys, copyWords, lastWord, setByte } from './block.ts';
 import { DECIMAL_WORDS, Int64Sum, readDecimal, writeDecimal } from './decimal.ts';
 import { keyAt } from './hash-table.ts';
+import { JobScan, LATER, PAYLOAD } from './job-scan.ts';
 import {
   CHANGE_DELETE,
   CHECK_EMPTY,
@@ -37,6 +38,7 @@ import {
   ITEM_PUT,
   ITEM_RESULT_BYTES,
   ITEM_SPLICE,
+  ITEM_STAMP,
   ITEM_TAKE,
   ITEM_TOUCH,
   KV_NO_LEASE,
@@ -56,7 +58,7 @@ import {
   KV_OK,
   KV_REPLY_BYTES,
 } from './protocol/single-key.ts';
-import { type KvRecords, PARKED_PREFIX, PARKED_WORDS } from './records.ts';
+import { type KvRecords, PARKED_WORDS } from './records.ts';
 import { TransactionReader } from './transaction-reader.ts';
 
 const US_PER_MS = 1000;
@@ -68,8 +70,8 @@ export class KvTransaction {
   /** A key that an operation composes. */
   readonly #key = new Int32Array(KEY_BYTES_MAX / 4);
   readonly #sum = new Int64Sum();
+  readonly #jobs: JobScan;
   #isQuery = false;
-  #hasClaimed = false;
   #reply: Reply | undefined;
   #logTimeMs = 0;
   #hash = 0;
@@ -81,11 +83,11 @@ export class KvTransaction {
 
   constructor(records: KvRecords) {
     this.#records = records;
+    this.#jobs = new JobScan(records);
   }
 
   apply(command: Command, reply: Reply, isQuery = false): void {
     this.#isQuery = isQuery;
-    this.#hasClaimed = false;
     const items = this.#items;
     const words = reply.words;
     const word = reply.offset >> 2;
@@ -109,7 +111,7 @@ export class KvTransaction {
     for (let i = 0, skipTo = 0; i < count; i++) {
       items.next();
       if (i < skipTo) this.#answer(KV_SKIPPED, 0, false);
-      else if (!items.isGuard) this.#operate(i);
+      else if (!items.isGuard) this.#operate();
       else if (this.#holds() !== items.isNegated) this.#answer(KV_OK, 0, false);
       else {
         this.#answer(KV_CONFLICT, 0, false);
@@ -230,7 +232,7 @@ export class KvTransaction {
     return block === 0 ? 0 : readDecimal(store.page(block), store.valueAt(block), store.valueLength(block));
   }
 
-  #operate(position: number): void {
+  #operate(): void {
     const { kind, ttl, words, keyAt, keyLength } = this.#items;
     if (kind === ITEM_CLEAR) this.#clear();
     else if (kind === ITEM_FIRST) this.#entry(this.#first(), 0);
@@ -238,8 +240,8 @@ export class KvTransaction {
     else if (kind === ITEM_CLOCK) this.#setCalendar();
     else if (kind === ITEM_COPY || kind === ITEM_MOVE) this.#copy();
     else if (!this.#mayBind(ttl, words, keyAt, keyLength)) this.#answer(KV_NO_LEASE, 0, false);
-    else if (kind === ITEM_CLAIM) this.#claim(this.#first());
-    else if (kind === ITEM_APPEND) this.#append(position);
+    else if (kind === ITEM_CLAIM) this.#claim();
+    else if (kind === ITEM_APPEND) this.#append();
     else this.#operateOn(this.#find());
   }
 
@@ -263,15 +265,14 @@ export class KvTransaction {
     this.#answer(KV_OK, 0, false);
   }
 
-  #append(position: number): void {
+  #append(): void {
     const items = this.#items;
     const { store } = this.#records;
     const key = this.#key;
     const length = items.keyLength + SEQUENCE_BYTES;
     const revision = this.#change();
     copyWords(items.words, items.keyAt, (items.keyLength + 3) >> 2, key, 0);
-    writeHex(revision, key, items.keyLength, SEQUENCE_BYTES - 4);
-    writeHex(position, key, length - 4, 4);
+    writeHex(revision, key, 0, items.keyLength);
     const hash = store.hash(key, 0, length);
     const block = this.#records.prepare(key, 0, length, hash, items.valueLength);
     copyWords(items.words, items.valueAt, (items.valueLength + 3) >> 2, store.page(block), store.valueAt(block));
@@ -280,31 +281,56 @@ export class KvTransaction {
     this.#write(KV_OK, revision);
   }
 
-  #claim(source: number): void {
+  #stamp(): void {
+    const items = this.#items;
     const { store } = this.#records;
-    if (source === 0) {
-      this.#answer(KV_NOT_FOUND, 0, false);
-      return;
+    const revision = this.#change();
+    const block = this.#records.prepare(items.words, items.keyAt, items.keyLength, this.#hash, items.valueLength);
+    copyWords(items.words, items.valueAt, (items.valueLength + 3) >> 2, store.page(block), store.valueAt(block));
+    writeHex(revision, store.page(block), store.valueAt(block), items.operand);
+    const stored = store.setExpiry(block, this.#hash, 0);
+    this.#records.remember(stored);
+    this.#answer(KV_OK, stored, false);
+  }
+
+  #claim(): void {
+    const items = this.#items;
+    const { store } = this.#records;
+    const jobs = this.#jobs;
+    let status = KV_OK;
+    jobs.open(items.words, items.keyAt, items.keyLength, this.#logTimeMs);
+    for (let steps = 0, claimed = 0; claimed < items.operand && steps < EXPIRIES_MAX; steps++) {
+      const waiting = jobs.next();
+      if (waiting === 0) {
+        status = KV_NOT_FOUND;
+        break;
+      }
+      if (this.#parkIfDelayed(waiting)) continue;
+      const payload = jobs.find(PAYLOAD);
+      const size = store.keyLength(waiting) + store.valueLength(waiting) + (payload && store.valueLength(payload));
+      if (claimed > 0 && (this.#reply as Reply).length + size > CLAIM_BYTES_MAX) break;
+      this.#change();
+      const taken = jobs.parkTaken(waiting, this.#expiry(items.ttl));
+      this.#records.remember(taken);
+      this.#entry(taken, PARKED_WORDS);
+      this.#answer(payload === 0 ? KV_NOT_FOUND : KV_OK, payload, true);
+      this.#remove(waiting, this.#records.hashOf(waiting));
+      claimed += 1;
     }
-    const length = 4 * PARKED_WORDS + store.keyLength(source);
-    const isFull =
-      this.#hasClaimed && (this.#reply as Reply).length + length + store.valueLength(source) > CLAIM_BYTES_MAX;
-    if (isFull || length > KEY_BYTES_MAX) {
-      this.#answer(KV_TOO_LARGE, 0, false);
-      return;
-    }
-    const key = this.#key;
-    copyWords(PARKED_PREFIX, 0, 2, key, 0);
-    key[2] = this.#items.operand & 0xff;
-    copyWords(store.page(source), keyAt(source), (store.keyLength(source) + 3) >> 2, key, PARKED_WORDS);
+    this.#answer(status, 0, false);
+  }
+
+  /** Parks a job that a `later/` key delays, so that no further claim has to pass over it. */
+  #parkIfDelayed(waiting: number): boolean {
+    const later = this.#jobs.find(LATER);
+    if (later === 0) return false;
     this.#change();
-    this.#hasClaimed = true;
-    const block = this.#records.copy(source, key, 0, length, this.#expiry(this.#items.ttl));
-    const page = store.page(block);
-    if (store.valueLength(block) >= 4) page[store.valueAt(block)] = page[store.valueAt(block)] + 1;
-    this.#records.remember(block);
-    this.#entry(block, PARKED_WORDS);
-    this.#remove(source, this.#records.hashOf(source));
+    this.#records.remember(this.#jobs.parkDelayed(waiting, this.#records.store.expiry(later)));
+    this.#remove(waiting, this.#records.hashOf(waiting));
+    // The key is looked up again, because a removal can take other keys with it.
+    const left = this.#jobs.find(LATER);
+    if (left !== 0) this.#remove(left, this.#records.hashOf(left));
+    return true;
   }
 
   /** Answers with KEY_LENGTH | key | value, without the first `skipped` words of the key. */
@@ -400,6 +426,9 @@ export class KvTransaction {
     switch (items.kind) {
       case ITEM_INSPECT:
         this.#inspect(block);
+        break;
+      case ITEM_STAMP:
+        this.#stamp();
         break;
       case ITEM_SPLICE:
         this.#splice(block);
@@ -574,10 +603,10 @@ export class KvTransaction {
   }
 }
 
-/** Writes the last `digits` hexadecimal digits of a number, starting at byte `at`. */
-function writeHex(number: number, words: Int32Array, at: number, digits: number): void {
-  for (let i = digits - 1, rest = number; i >= 0; i--, rest = Math.floor(rest / 16)) {
+/** Writes a revision as SEQUENCE_BYTES hexadecimal digits, `offset` bytes after the word `at`. */
+function writeHex(revision: number, words: Int32Array, at: number, offset: number): void {
+  for (let i = SEQUENCE_BYTES - 1, rest = revision; i >= 0; i--, rest = Math.floor(rest / 16)) {
     const digit = rest % 16;
-    setByte(words, 0, at + i, digit < 10 ? 48 + digit : 87 + digit);
+    setByte(words, at, offset + i, digit < 10 ? 48 + digit : 87 + digit);
   }
 }

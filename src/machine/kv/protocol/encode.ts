@@ -35,6 +35,7 @@ import {
   ITEM_MOVE,
   ITEM_PUT,
   ITEM_SPLICE,
+  ITEM_STAMP,
   ITEM_TAKE,
   ITEM_TOUCH,
   KV_ATOMIC,
@@ -98,16 +99,26 @@ export const item = {
   not: (check: Item): Item => ({ ...check, kind: check.kind ^ CHECK_NOT }),
   /** Evaluates a check among the operations. If it fails, the next `count` items answer KV_SKIPPED. */
   guard: (check: Item, count = 1): Item => ({ ...check, kind: check.kind | ITEM_GUARD, ttl: count }),
-  /** Puts a value under the prefix plus SEQUENCE_BYTES digits that sort in log order, and returns that key. */
+  /** Puts a value under the prefix followed by the command's revision in SEQUENCE_BYTES digits. Returns that key. */
   append: (prefix: Uint8Array, value: Uint8Array, ttl = 0): Item => ({ kind: ITEM_APPEND, key: prefix, value, ttl }),
+  /** Puts a value in which the digits of the command's revision overwrite the bytes from `offset` on. */
+  stamp: (key: Uint8Array, value: Uint8Array, offset: number): Item => ({
+    kind: ITEM_STAMP,
+    key,
+    value,
+    operand: offset,
+  }),
   first: (from: Uint8Array, to: Uint8Array): Item => ({ kind: ITEM_FIRST, key: from, value: to }),
   last: (from: Uint8Array, to: Uint8Array): Item => ({ kind: ITEM_LAST, key: from, value: to }),
-  /** Moves the first key of the range to `parkedKey(tag, key)` and increments the uint32 that starts its value. */
-  claim: (from: Uint8Array, to: Uint8Array, tag: number, ttl: number): Item => ({
+  /**
+   * Claims the first `count` free jobs of the queue with this key prefix: it parks their `wait/` keys for `ttl` ms and
+   * counts an attempt. Unlike other items, it has several results: for each job the entry of its `wait/` key and its
+   * payload, and then KV_NOT_FOUND if no job is left or KV_OK if there may be more.
+   */
+  claim: (prefix: Uint8Array, count: number, ttl: number): Item => ({
     kind: ITEM_CLAIM,
-    key: from,
-    value: to,
-    operand: tag,
+    key: prefix,
+    operand: count,
     ttl,
   }),
   inspect: (key: Uint8Array): Item => ({ kind: ITEM_INSPECT, key }),

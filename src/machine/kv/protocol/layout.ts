@@ -186,6 +186,7 @@ export const ITEM_ADD = 38;
 export const ITEM_COPY = 39;
 export const ITEM_MOVE = 40;
 export const ITEM_CLOCK = 41;
+export const ITEM_STAMP = 42;
 /** Flags in the kind of a check. */
 export const ITEM_GUARD = 0x40;
 export const CHECK_NOT = 0x80;
@@ -205,8 +206,8 @@ export const RANGE_KEYS = 8;
 export const LEASE_ID_MAX = 2 ** 52 - 1;
 export const CALENDAR_BASE = -(2 ** 53);
 
-/** Hexadecimal digits that APPEND adds to its key: 14 for the revision and 4 for the position in the command. */
-export const SEQUENCE_BYTES = 18;
+/** The number of hexadecimal digits in which APPEND and STAMP write the revision. */
+export const SEQUENCE_BYTES = 14;
 /** Claims stop at this reply size, so that an idempotency record or a run record can hold the reply. */
 export const CLAIM_BYTES_MAX = 60_000;
 /** The longest value that SPLICE produces. It still fits a reply. */
@@ -222,3 +223,7 @@ export const RESERVED_LEASE = 1;
 export const RESERVED_PARKED = 2;
 export const RESERVED_RUN = 3;
 export const RESERVED_BYTES = 8;
+
+/** The tags under which CLAIM parks the `wait/` keys of jobs. */
+export const PARKED_TAKEN = 1;
+export const PARKED_DELAYED = 2;

@@ -8,12 +8,13 @@ import { barrier } from '../../../../src/client/recipes/barrier.ts';
 import { election } from '../../../../src/client/recipes/election.ts';
 import { liveConfig } from '../../../../src/client/recipes/live-config.ts';
 import { lock } from '../../../../src/client/recipes/lock.ts';
+import { recipeStore } from '../../../../src/client/recipes/namespace.ts';
 import { queue } from '../../../../src/client/recipes/queue.ts';
 import { rateLimiter } from '../../../../src/client/recipes/rate-limiter.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import type { Lock } from '../../../../src/client/store/types.ts';
 import { codeOf } from '../../../support/code-of.ts';
-import { KvCluster, type KvProcess } from '../../../support/kv-cluster.ts';
+import { atBothVersions, type KvCluster, type KvProcess } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
 
 /** No timer of a test comes to it: leases run out where log time is moved. */
@@ -34,8 +35,7 @@ const test = suite('recipes: faults');
 
 function each(recipe: string, play: (scene: Scene) => Promise<void>): void {
   for (const fault of ['killed', 'paused', 'cut off'])
-    test(`${recipe}: a process is ${fault}`, async () => {
-      const cluster = new KvCluster();
+    atBothVersions(test)(`${recipe} recovers when a process is ${fault}`, async (cluster) => {
       const [host, other] = [cluster.process(), cluster.process()];
       const strike = (ttlMs = TTL_MS): void => {
         host.isCut = fault !== 'paused';
@@ -125,7 +125,7 @@ each('barrier', async ({ cluster, host, other, strike, comesBack }) => {
   let passed = 0;
   const wait = (process: KvProcess) => barrier(process, 'start', { parties: 2, ttlMs }).then(() => (passed += 1));
   const first = wait(host);
-  await until(() => cluster.commands > 1);
+  await until(async () => (await recipeStore(other, 'barrier', 'start').store.count('')) === 1);
   strike(ttlMs);
   const second = wait(other);
   const before = cluster.queries;

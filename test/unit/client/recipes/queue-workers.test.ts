@@ -4,13 +4,13 @@ import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { queue } from '../../../../src/client/recipes/queue.ts';
 import type { TakenJob } from '../../../../src/client/recipes/queue-workers.ts';
-import { KvCluster } from '../../../support/kv-cluster.ts';
+import { atBothVersions } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
 
 const test = suite('client/recipes/queue-workers');
+const both = atBothVersions(test);
 
-test('many workers of many processes do each job once while all is well', async () => {
-  const cluster = new KvCluster();
+both('many workers of many processes do each job once while all is well', async (cluster) => {
   const jobs = queue<number>(cluster.process(), 'jobs');
   for (let n = 0; n < 40; n++) await jobs.add(n);
   const done: number[] = [];
@@ -26,8 +26,7 @@ test('many workers of many processes do each job once while all is well', async 
   assert.equal(await jobs.status(), { waiting: 0, taken: 0, failed: 0 });
 });
 
-test('a job whose worker is cut off or paused goes to another, with a higher token', async () => {
-  const cluster = new KvCluster();
+both('a job whose worker is cut off or paused goes to another, with a higher token', async (cluster) => {
   const lost = cluster.process();
   await queue<string>(lost, 'jobs').add('report');
   const taken: TakenJob<string>[] = [];
@@ -56,8 +55,7 @@ test('a job whose worker is cut off or paused goes to another, with a higher tok
   assert.equal(await queue(lost, 'jobs').status(), { waiting: 0, taken: 0, failed: 0 });
 });
 
-test('workers outlast a time without a leader, and lost answers', async () => {
-  const cluster = new KvCluster();
+both('workers outlast a time without a leader, and lost answers', async (cluster) => {
   const host = cluster.process();
   const jobs = queue<string>(host, 'jobs');
   await jobs.add('report');

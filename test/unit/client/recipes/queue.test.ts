@@ -4,13 +4,14 @@ import * as assert from 'uvu/assert';
 import { type Codec, json } from '../../../../src/api/codecs.ts';
 import { queue } from '../../../../src/client/recipes/queue.ts';
 import { codeOf } from '../../../support/code-of.ts';
-import { KvCluster } from '../../../support/kv-cluster.ts';
+import { atBothVersions } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
 
 const test = suite('client/recipes/queue');
+const both = atBothVersions(test);
 
-test('a repeated add is one job, also after it was done', async () => {
-  const mails = queue<string>(new KvCluster(4).process(), 'mails');
+both('a repeated add is one job, also after it was done', async (cluster) => {
+  const mails = queue<string>(cluster.process(), 'mails');
   await mails.add('hello', { id: 'order-17' });
   await mails.add('hello', { id: 'order-17' });
   assert.equal(await mails.status(), { waiting: 1, taken: 0, failed: 0 });
@@ -26,8 +27,7 @@ test('a repeated add is one job, also after it was done', async () => {
   assert.is(done.filter((id) => id === 'order-17').length, 1);
 });
 
-test('a delayed job comes when log time says so', async () => {
-  const cluster = new KvCluster();
+both('a delayed job comes when log time says so', async (cluster) => {
   const mails = queue<string>(cluster.process(), 'mails');
   await mails.add('later', { delayMs: 60_000 });
   await mails.add('now');
@@ -43,8 +43,8 @@ test('a delayed job comes when log time says so', async () => {
   assert.equal(done, ['now', 'later']);
 });
 
-test('a job that cannot be read fails alone', async () => {
-  const host = new KvCluster().process();
+both('a job that cannot be read fails alone', async (cluster) => {
+  const host = cluster.process();
   await queue<number>(host, 'sums').add(1, { id: 'old' });
   const word: Codec<string> = {
     encode: json.encode,
@@ -65,18 +65,18 @@ test('a job that cannot be read fails alone', async () => {
   await working;
 });
 
-test('a job that fails too often is put aside with its error, and can be tried again', async () => {
-  const mails = queue<string>(new KvCluster().process(), 'mails', { attemptsMax: 1 });
+both('a job that fails too often is put aside with its error, and can be tried again', async (cluster) => {
+  const mails = queue<string>(cluster.process(), 'mails', { attemptsMax: 1 });
   await mails.add('broken', { id: 'b' });
   const controller = new AbortController();
-  let isMended = false;
+  let isFixed = false;
   const work = async (): Promise<void> => {
-    if (!isMended) throw new Error('no such address');
+    if (!isFixed) throw new Error('no such address');
   };
   const working = mails.process(work, { signal: controller.signal });
   await until(async () => (await mails.status()).failed === 1);
   for await (const job of mails.failed()) assert.equal(job, { id: 'b', value: 'broken', error: 'no such address' });
-  isMended = true;
+  isFixed = true;
   assert.is(await mails.retry('b'), true);
   assert.is(await mails.retry('unknown'), false);
   await until(async () => Object.values(await mails.status()).every((count) => count === 0));
@@ -84,7 +84,7 @@ test('a job that fails too often is put aside with its error, and can be tried a
   await working;
   assert.is(await codeOf(mails.process(work, { concurrency: 0 })), 'ERR_SYNOD_CONFIG');
   assert.is(await codeOf(mails.process(undefined as never)), 'ERR_SYNOD_CONFIG');
-  assert.throws(() => queue(new KvCluster().process(), 'mails', { attemptsMax: 0 }), /attemptsMax is/);
+  assert.throws(() => queue(cluster.process(), 'mails', { attemptsMax: 0 }), /Invalid attemptsMax/);
 });
 
 test.run();

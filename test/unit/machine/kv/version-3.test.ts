@@ -33,6 +33,7 @@ import {
   KV_OVERFLOW,
   KV_REPLY_EVICTED,
   KV_SKIPPED,
+  PARKED_DELAYED,
   RANGE_COUNT,
 } from '../../../../src/machine/kv/protocol/layout.ts';
 import { leaseKey, parkedKey } from '../../../../src/machine/kv/protocol/reserved-keys.ts';
@@ -80,23 +81,58 @@ test('one renewal keeps 100,000 keys, and all vanish when the lease expires', ()
   const count = (timeMs: number) => readRange(calls.query(encodeRange(A, B, 0, RANGE_COUNT), timeMs)).count;
   assert.equal(statuses(0, item.put(A, B, leased(7))), [KV_NO_LEASE]);
   run(0, item.put(leaseKey(7), NONE, 10));
-  for (let i = 0; i < 100; i++) run(0, ...Array.from({ length: 1000 }, () => item.append(A, NONE, leased(7))));
+  for (let i = 0; i < 100; i++)
+    run(0, ...Array.from({ length: 1000 }, (_, n) => item.append(bytes(`a${n}/`), NONE, leased(7))));
   run(9, item.touch(leaseKey(7), 10));
   assert.equal([count(18), count(19)], [100_000, 0]);
   assert.equal(statuses(19, item.touch(leaseKey(7), 10)), [KV_NOT_FOUND]);
   assert.is(count(0), 0);
 });
 
-test('jobs are claimed in log order, and delayed or abandoned ones return to their place', () => {
+/** Claims jobs of the queue with the prefix `q`, and returns the place, `wait/` value and payload of each. */
+function claim(run: ReturnType<typeof open>['run'], timeMs: number, count: number): string[] {
+  const results = run(timeMs, item.claim(bytes('q'), count, 10));
+  return Array.from({ length: results.length >> 1 }, (_, i) => {
+    const { key, value } = readEntry(results[2 * i]);
+    return `${text(key).slice('qwait/'.length)} ${text(value)} ${text(results[2 * i + 1].value)}`;
+  });
+}
+
+const job = (place: string, payload = 'x'): Item[] => [
+  item.put(bytes(`qwait/${place}`), bytes('{9}')),
+  item.put(bytes(`qjob/${place}`), bytes(payload)),
+];
+
+test('append and stamp write the revision of their command into a key and a value', () => {
   const { run } = open();
-  const job = (name: string) => bytes(`\0\0\0\0${name}`);
-  const claim = (timeMs: number) => {
-    const [result] = run(timeMs, item.claim(A, B, 1, 10));
-    return result.status === KV_OK ? text(readEntry(result).value) : undefined;
-  };
-  run(0, item.append(parkedKey(2, A), job('late'), 5), item.append(A, job('one')), item.append(A, job('two')));
-  assert.equal([claim(0), claim(1), claim(4)], ['\x01\0\0\0one', '\x01\0\0\0two', undefined]);
-  assert.equal([claim(5), claim(10)], ['\x01\0\0\0late', '\x02\0\0\0one']);
+  for (let i = 0; i < 25; i++) run(0, item.put(B, B));
+  const [appended, , read] = run(0, item.append(A, B), item.stamp(B, bytes('"--------------"'), 1), item.get(B));
+  assert.equal([text(appended.value), text(read.value)], ['a0000000000001a', '"0000000000001a"']);
+  assert.equal(run(0, item.stamp(B, bytes('"--------------"'), 3)), [], 'digits beyond the value are malformed');
+});
+
+test('a claim takes jobs in key order and counts attempts; delayed and abandoned jobs return to their place', () => {
+  const { run, statuses } = open();
+  const delayed = item.put(parkedKey(PARKED_DELAYED, bytes('qwait/0')), bytes('{0}'), 5);
+  run(0, delayed, item.put(bytes('qjob/0'), A), ...job('1'), ...job('2', 'y'), ...job('3'));
+  assert.equal([claim(run, 0, 2), claim(run, 4, 2)], [['1 {10} x', '2 {10} y'], ['3 {10} x']]);
+  assert.equal(statuses(4, item.claim(bytes('q'), 1, 10)), [KV_NOT_FOUND]);
+  assert.equal(claim(run, 10, 9), ['0 {1} a', '1 {11} x', '2 {11} y']);
+});
+
+test('a claim respects the taken/ and later/ keys that workers of the previous release write', () => {
+  const { run, statuses } = open();
+  run(0, ...job('1'), ...job('2'), ...job('3'), item.put(bytes('qtaken/1'), A, 7), item.put(bytes('qlater/2'), A, 5));
+  assert.equal(claim(run, 0, 9), ['3 {10} x']);
+  assert.equal(statuses(0, item.get(bytes('qwait/2')), item.get(bytes('qlater/2'))), [KV_NOT_FOUND, KV_NOT_FOUND]);
+  assert.equal([claim(run, 4, 9), claim(run, 5, 9), claim(run, 7, 9)], [[], ['2 {10} x'], ['1 {10} x']]);
+});
+
+test('a claim stops before its reply gets too long to be stored, but always takes one job', () => {
+  const { run, statuses } = open();
+  run(0, ...job('1', 'x'.repeat(62_000)), ...job('2'));
+  assert.equal(statuses(0, item.claim(bytes('q'), 2, 10)), [KV_OK, KV_OK, KV_OK]);
+  assert.equal(claim(run, 0, 2), ['2 {10} x']);
 });
 
 test('a calendar expiry follows the clock and a TTL does not', () => {

@@ -1,0 +1,166 @@
+/**
+ * Claims the jobs of a queue and waits for new ones. At kv version 3 the machine picks the oldest free jobs, so one
+ * command claims many, and workers in different processes never compete for the same job. On an older shard, during a
+ * rolling upgrade, the worker lists the queue and claims each job with a conditional command.
+ */
+import { json } from '../../api/codecs.ts';
+import { type HistoryAnswer, readEntry } from '../../machine/kv/protocol/decode.ts';
+import { item } from '../../machine/kv/protocol/encode.ts';
+import { CHANGE_PUT, PARKED_TAKEN } from '../../machine/kv/protocol/layout.ts';
+import { parkedKey } from '../../machine/kv/protocol/reserved-keys.ts';
+import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
+import { ChangeFeeds, type Filter, filterOf, type Listener } from '../store/change-feed.ts';
+import { KeepAlive } from '../store/keep-alive.ts';
+import { contains } from '../store/keyspace.ts';
+import { currentRevision, type RecipeStore } from './namespace.ts';
+
+/** The value of a `wait/` key. The machine increments `attempt`, which must therefore come last. */
+export interface Waiting {
+  id: string;
+  attempt: number;
+}
+
+export interface Claim extends Waiting {
+  place: string;
+  payload: Uint8Array;
+  /** True if the held key is the parked `wait/` key, and false if it is a `taken/` key. */
+  isParked: boolean;
+  hold: KeepAlive;
+}
+
+export interface Claims {
+  claims: Claim[];
+  /** The revision at which no further job was free. Undefined if there may be more. */
+  emptyAt: number | undefined;
+}
+
+const WAIT = 'wait/';
+const PAGE = 500;
+
+export class JobClaims {
+  readonly #line: RecipeStore<unknown>;
+  readonly #ttlMs: number;
+  /** Covers later/, taken/ and wait/, and leaves out the payloads. */
+  readonly #filter: Filter;
+
+  constructor(line: RecipeStore<unknown>, ttlMs: number) {
+    this.#line = line;
+    this.#ttlMs = ttlMs;
+    this.#filter = filterOf(line.handle.keys.ranges({ from: 'later/' }));
+  }
+
+  /** Claims up to `count` jobs. Each claim counts as an attempt, so that a job that kills its workers fails in the end. */
+  async claim(count: number): Promise<Claims> {
+    const { calls, handle, name } = this.#line;
+    if (!calls.knownCurrent(name) && !(await calls.isCurrent(name))) return this.#claimListed(count);
+    const since = performance.now();
+    const operations = [item.claim(handle.keys.encode(''), count, this.#ttlMs)];
+    const { results, revision } = await calls.atomic(name, { operations });
+    const claims: Claim[] = [];
+    for (let at = 0; at + 1 < results.length; at += 2) {
+      const { key, value } = readEntry(results[at]);
+      const { id, attempt } = json.decode(value) as Waiting;
+      const place = (handle.keys.decode(key) as string).slice(WAIT.length);
+      const hold = this.#hold(id, parkedKey(PARKED_TAKEN, key), revision, since);
+      claims.push({ place, id, attempt, payload: results[at + 1].value, isParked: true, hold });
+    }
+    return { claims, emptyAt: results.at(-1)?.status === KV_OK ? undefined : revision };
+  }
+
+  #hold(id: string, key: Uint8Array, revision: number, since: number): KeepAlive {
+    const { calls, name } = this.#line;
+    return new KeepAlive(calls, `${name}/${id}`, { route: name, key, revision }, this.#ttlMs, since);
+  }
+
+  async #claimListed(count: number): Promise<Claims> {
+    const { store } = this.#line;
+    const revision = await currentRevision(this.#line);
+    const limit = Math.min(PAGE, count);
+    for (let after: string | undefined, size = limit; ; size = PAGE) {
+      const page = await store.list(WAIT, { limit: size, after }).toArray();
+      const jobs = page.map((entry) => ({ ...entry, place: entry.key.slice(WAIT.length) }));
+      const busy = await this.#busyPlaces(jobs[0]?.place, jobs.at(-1)?.place);
+      const free = jobs.filter(({ place }) => !busy.has(place)).slice(0, limit);
+      const tries = await Promise.allSettled(free.map((job) => this.#claimOne(job.place, job)));
+      const claims = tries.flatMap((one) => (one.status === 'fulfilled' && one.value) || []);
+      // Jobs that were claimed are already being renewed, so an error must not discard them.
+      const failure = tries.find((one) => one.status === 'rejected');
+      if (claims.length === 0 && failure !== undefined) throw failure.reason;
+      if (free.length > 0) return { claims, emptyAt: undefined };
+      if (page.length < size) return { claims, emptyAt: revision };
+      after = page.at(-1)?.key;
+    }
+  }
+
+  /** The places from `first` to `last` whose jobs are taken or delayed. */
+  async #busyPlaces(first: string | undefined, last: string | undefined): Promise<Set<string>> {
+    if (first === undefined) return new Set();
+    const lists = ['taken/', 'later/'].map((kind) =>
+      this.#line.store.list({ from: kind + first, to: `${kind}${last}\0` }, { keysOnly: true }).toArray(),
+    );
+    return new Set((await Promise.all(lists)).flat().map(({ key }) => key.slice(key.indexOf('/') + 1)));
+  }
+
+  /** Resolves with undefined if another worker was faster. */
+  async #claimOne(place: string, listed: { value: unknown; revision: number }): Promise<Claim | undefined> {
+    const { calls, handle, name } = this.#line;
+    const [wait, taken, later, job] = [WAIT, 'taken/', 'later/', 'job/'].map((kind) =>
+      handle.keys.encode(kind + place),
+    );
+    const { id, attempt: before } = listed.value as Waiting;
+    const attempt = before + 1;
+    const checks = [item.revision(wait, listed.revision), item.revision(taken, 0), item.revision(later, 0)];
+    const operations = [
+      item.put(taken, json.encode(id), this.#ttlMs),
+      item.put(wait, json.encode({ id, attempt })),
+      item.get(job),
+    ];
+    const since = performance.now();
+    const { status, revision, results } = await calls.atomic(name, { checks, operations });
+    if (status !== KV_OK) return undefined;
+    const hold = this.#hold(id, taken, revision, since);
+    return { place, id, attempt, payload: results[2].value, isParked: false, hold };
+  }
+
+  /** Resolves when a job may have become free after a revision, or when `signal` is aborted. */
+  async waitForJob(revision: number, signal: AbortSignal): Promise<void> {
+    for (let after = revision; !signal.aborted; ) {
+      const page = await this.#nextChanges(after, signal);
+      // If history is lost or long, another claim is cheaper than finding out what has happened.
+      if (page?.status !== KV_OK || page.hasMore || this.#freesJob(page)) return;
+      after = page.revision;
+    }
+  }
+
+  #nextChanges(after: number, signal: AbortSignal): Promise<HistoryAnswer | undefined> {
+    const { calls, name } = this.#line;
+    return new Promise((resolve, reject) => {
+      const listener: Listener = {
+        hear(page, error) {
+          signal.removeEventListener('abort', leave);
+          if (page === undefined) reject(error);
+          else resolve(page);
+        },
+      };
+      const poll = ChangeFeeds.of(calls.host).next(name, { after, skip: 0 }, listener, this.#filter);
+      const leave = (): void => {
+        poll.leave(listener);
+        resolve(undefined);
+      };
+      signal.addEventListener('abort', leave);
+    });
+  }
+
+  /** True if the changes add or release a job and do not remove it again. */
+  #freesJob({ changes }: HistoryAnswer): boolean {
+    const free = new Set<string>();
+    for (const change of changes) {
+      if (!contains(this.#filter.ranges, change.key)) continue;
+      const key = this.#line.handle.keys.decode(change.key) as string;
+      const place = key.slice(key.indexOf('/') + 1);
+      if (key.startsWith(WAIT) === (change.kind === CHANGE_PUT)) free.add(place);
+      else free.delete(place);
+    }
+    return free.size > 0;
+  }
+}
