@@ -34,8 +34,10 @@ export class KeyvSynod extends EventEmitter {
     return (await this.#store.get(this.#prefix() + key))?.value as Value | undefined;
   }
 
-  getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
-    return Promise.all(keys.map((key) => this.get<Value>(key)));
+  async getMany<Value>(keys: string[]): Promise<(Value | undefined)[]> {
+    const prefix = this.#prefix();
+    const entries = await this.#store.getMany(keys.map((key) => prefix + key));
+    return entries.map((entry) => entry?.value as Value | undefined);
   }
 
   /** `value` is the string that Keyv's serializer produced. `ttl` is in milliseconds. */

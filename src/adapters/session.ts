@@ -3,7 +3,7 @@ import { json } from '../api/codecs.ts';
 import { SynodError } from '../base/errors.ts';
 import type { Host } from '../client/store/kv-calls.ts';
 import { kv } from '../client/store/open.ts';
-import { type AdapterOptions, checkAdapterOptions, expiryAfter } from './options.ts';
+import { type AdapterOptions, checkAdapterOptions } from './options.ts';
 
 const TTL_MS_DEFAULT = 86_400_000;
 /** Errors with which a lookup rejects an id that no session can have, such as one that is too long. */
@@ -51,8 +51,6 @@ export function fastifySessionStore(host: Host, options: SessionStoreOptions = {
       `Invalid ttlMs: expected a positive number of milliseconds, got ${ttlMs}.`,
     );
   const store = kv<StoredSession>(host, { ...checkAdapterOptions(shared, 'session/'), codec: json });
-  const remainingMs = ({ cookie }: StoredSession): number =>
-    cookie?.expires == null ? ttlMs : new Date(cookie.expires).getTime() - Date.now();
   const find = async (id: string): Promise<StoredSession | null> => {
     try {
       return (await store.get(id))?.value ?? null;
@@ -62,11 +60,17 @@ export function fastifySessionStore(host: Host, options: SessionStoreOptions = {
     }
   };
   const save = async (id: string, session: StoredSession, isTouch: boolean): Promise<void> => {
-    const ms = remainingMs(session);
-    if (ms <= 0) await store.delete(id);
-    else if (isTouch) await store.touch(id, { ttlMs: ms });
-    // The frameworks pass class instances. JSON.stringify applies their `toJSON` methods.
-    else await store.put(id, JSON.parse(JSON.stringify(session)), expiryAfter(ms));
+    const expires = session.cookie?.expires;
+    const expiresAt = expires == null ? Date.now() + ttlMs : new Date(expires).getTime();
+    const write = (expiry: { expiresAt: number } | { ttlMs: number }): Promise<unknown> =>
+      // The frameworks pass class instances. JSON.stringify applies their `toJSON` methods.
+      isTouch ? store.touch(id, expiry) : store.put(id, JSON.parse(JSON.stringify(session)), expiry);
+    if (expiresAt <= Date.now()) return void (await store.delete(id));
+    await write({ expiresAt }).catch((error: SynodError) => {
+      // During a rolling upgrade the shard has no calendar yet, so the session counts log time.
+      if (error.code !== 'ERR_SYNOD_UPGRADING') throw error;
+      return write({ ttlMs: Math.max(1, expiresAt - Date.now()) });
+    });
   };
   const all = async (): Promise<StoredSession[]> =>
     (await store.list('').toArray()).map(({ key, value }) => ({ ...value, id: key }));

@@ -57,6 +57,8 @@ export class Proposer {
    * The end of the slots that phase 1 recovered. No new value is proposed below it, and no read index is lower (S20).
    */
   recoveryEnd: Slot = 0;
+  /** The lowest read index of this leadership. It is at least `recoveryEnd`. */
+  readFloor: Slot = 0;
   /** True once this leader has proposed a stop-sign, after which it proposes nothing (M2). */
   hasProposedStop = false;
   /** The number of values that must be proposed again but have not been fetched yet. */
@@ -101,6 +103,7 @@ export class Proposer {
     this.hasProposedStop = false;
     this.#ledger.begin(state.lastAttempt + 1);
     this.recoveryEnd = state.commitWatermark;
+    this.readFloor = this.recoveryEnd;
     this.#movedTick = state.tick;
     this.#setRole(CANDIDATE);
     state.leaderHint = -1;
@@ -181,6 +184,7 @@ export class Proposer {
     let slot = state.commitWatermark;
     for (; slot < end && !this.hasProposedStop; slot++) this.#recoverSlot(slot);
     this.recoveryEnd = slot;
+    this.readFloor = slot;
     if (CONTRACTS) ensures(this.hasProposedStop || slot >= state.window.nextSlot, 'P6: the whole suffix was looked at');
     if (CONTRACTS) ensures(!this.hasProposedStop || !this.canPropose, 'P19: nothing follows a stop-sign');
   }

@@ -385,8 +385,13 @@ export class Replica {
 
   /** Reads confirmed by a round that starts now must wait until all slots below this are applied (S20). */
   get readIndex(): Slot {
-    const end = this.#proposer.recoveryEnd;
+    const end = this.#proposer.readFloor;
     return this.state.commitWatermark > end ? this.state.commitWatermark : end;
+  }
+
+  /** Makes the later reads of this leadership wait for everything that it has proposed so far. */
+  holdReads(): void {
+    this.#proposer.readFloor = this.state.window.nextSlot;
   }
 
   /** Requests a read index from the leader for the reads that are waiting. Returns the request's serial number. */

@@ -5,11 +5,12 @@ import type { ClusterOptions } from '../config/index.ts';
 import type { Opened } from '../engine/calls/typed-handle.ts';
 import type { Cluster } from '../engine/cluster.ts';
 import { openCluster } from '../engine/open-cluster.ts';
+import { encodeAtomic, item } from '../machine/kv/protocol/encode.ts';
 
 export interface TimeMachine {
   /**
    * Advances log time by `ms` milliseconds without sleeping, so that TTLs and leases expire. The holder of a lock or
-   * lease notices this as it would after a long pause.
+   * lease notices this as it would after a long pause. A key with `expiresAt` expires if its date is at most `ms` away.
    */
   advance(ms: number): Promise<void>;
 }
@@ -26,8 +27,11 @@ export async function openTestCluster<M = unknown>(
 
 async function advanceAll(cluster: Cluster, ms: number): Promise<void> {
   const routing = await cluster.routing;
+  const calls = KvCalls.of(cluster as ByteHost);
+  // The shard's calendar must be set before it can move with log time. A shard below kv version 3 ignores this command.
+  const setCalendar = encodeAtomic([], [item.clock(Date.now())]);
+  await Promise.all(keysOfShards(routing).map((key) => calls.propose(key, setCalendar)));
   await Promise.all(Array.from({ length: routing.shards }, (_, shard) => cluster.advanceLogTime(shard, ms)));
   // An empty command carries the new time to every replica, and due keys expire before it is applied.
-  const calls = KvCalls.of(cluster as ByteHost);
   await Promise.all(keysOfShards(routing).map((key) => calls.atomic(key, { operations: [] })));
 }

@@ -10,6 +10,7 @@ import { kv, openCluster } from '../../src/index.ts';
 import { readInfo } from '../../src/machine/kv/protocol/decode.ts';
 import { calendar, encodeInfo, item } from '../../src/machine/kv/protocol/encode.ts';
 import { unpackFixture } from '../support/stored-directory.ts';
+import { until } from '../support/until.ts';
 
 const test = suite('kv version 3: stored data');
 
@@ -73,5 +74,32 @@ test('a date that passed expires its key without any clock from the caller, and 
     rmSync(directory, { recursive: true, force: true });
   }
 });
+
+/** Writes keys with a date and with a time to live, stops the cluster, and returns when the dates have passed. */
+async function outliveDates(directory: string, isSnapshotted: boolean): Promise<void> {
+  const cluster = await openCluster({ directory, shards: 1, replicas: 3, spinUs: 0 });
+  const store = kv(cluster);
+  await store.put('counted', 'v', { ttlMs: 600_000 });
+  await store.put('next year', 'v', { expiresAt: Date.now() + 3e10 });
+  const expiresAt = Date.now() + 400;
+  await Promise.all(['read', 'touched'].map((key) => store.put(key, 'v', { expiresAt })));
+  if (isSnapshotted) await cluster.snapshot(0);
+  await cluster.close();
+  await until(() => Date.now() > expiresAt);
+}
+
+for (const isSnapshotted of [false, true])
+  test(`the first calls after downtime find no key whose date has passed (${isSnapshotted ? 'snapshot' : 'log'})`, async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'synod-kv3-'));
+    try {
+      await outliveDates(directory, isSnapshotted);
+      await using cluster = await openCluster({ directory, shards: 1, replicas: 3, spinUs: 0 });
+      const store = kv(cluster);
+      const first = [store.get('read'), store.touch('touched', { ttlMs: 600_000 }), store.count('')];
+      assert.equal(await Promise.all(first), [undefined, false, 2]);
+    } finally {
+      rmSync(directory, { recursive: true, force: true });
+    }
+  });
 
 test.run();

@@ -130,6 +130,11 @@ export class Applier {
     return this.isRestoring ? Number.POSITIVE_INFINITY : (this.#machine.dueMs?.() ?? Number.POSITIVE_INFINITY);
   }
 
+  /** True if the machine expires keys by the calendar time that batches without commands carry. */
+  get takesCalendar(): boolean {
+    return this.#machine.setCalendar !== undefined;
+  }
+
   /** The reply to the last query: the first `queryLength` bytes. */
   get queryBytes(): Uint8Array {
     return this.#queryReply.bytes;

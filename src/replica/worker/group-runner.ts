@@ -109,6 +109,8 @@ export class GroupRunner {
   #toldCommit: Slot = -1;
   /** The log time of the last empty batch in this leadership. */
   #toldMs = 0;
+  /** The last leadership for which `#openWithTime` has decided. */
+  #openedSerial = -1;
   /** The machine's due time at that batch, and the number of consecutive empty batches sent for it. */
   #toldDue = 0;
   #tellings = 0;
@@ -216,7 +218,7 @@ export class GroupRunner {
     this.#followRoutes();
     if (this.#farewell !== undefined) return this.#leave(this.#farewell);
     if (this.#switcher?.admitsCommands() === false) return 0;
-    let proposed = 0;
+    let proposed = this.#openWithTime();
     while (proposed < PROPOSALS_PER_CYCLE && this.#mayPropose()) {
       this.#updateLogTime();
       const length = this.#batch.build(this.#sources, this.#logTime);
@@ -312,13 +314,37 @@ export class GroupRunner {
     const wanted = Math.min(due, this.#toldMs + TIME_CHECKPOINT_MS);
     const next = this.#toldMs + (this.#tellings < TELLINGS_MAX ? 1 : TELLING_PAUSE_MS);
     if (this.#logTime[0] < wanted || this.#logTime[0] < next || driver.applier.logTimeMs < this.#toldMs) return 0;
-    const length = this.#batch.buildEmpty(this.#logTime);
-    if (length === 0) return 0;
-    driver.propose(this.#batch.offset, stampBatch(this.#log.stagedWords, this.#batch.offset, length, Date.now()));
-    this.#toldMs = this.#logTime[0];
+    if (!this.#proposeTime()) return 0;
     this.#toldDue = due;
     if (this.#logTime[0] >= due) this.#tellings += 1;
     return 1;
+  }
+
+  #proposeTime(): boolean {
+    const length = this.#batch.buildEmpty(this.#logTime);
+    if (length === 0) return false;
+    this.driver.propose(this.#batch.offset, stampBatch(this.#log.stagedWords, this.#batch.offset, length, Date.now()));
+    this.#toldMs = this.#logTime[0];
+    return true;
+  }
+
+  /**
+   * Starts a leadership with the calendar time, ahead of all commands and reads. Otherwise they could still find a key
+   * whose date passed while the group was down. Slots that are not applied yet may contain such a key too.
+   */
+  #openWithTime(): number {
+    const { applier, replica, appliedWatermark } = this.driver;
+    if (replica.state.leadershipSerial === this.#openedSerial) return 0;
+    const hasUnapplied = replica.recoveryEnd > 1 && appliedWatermark < replica.recoveryEnd;
+    const isNeeded = applier.takesCalendar && (hasUnapplied || applier.dueMs !== Number.POSITIVE_INFINITY);
+    if (isNeeded) {
+      if (!this.driver.canPropose(this.#batchBytes)) return 0;
+      this.#updateLogTime();
+      if (!this.#proposeTime()) return 0;
+      replica.holdReads();
+    }
+    this.#openedSerial = replica.state.leadershipSerial;
+    return isNeeded ? 1 : 0;
   }
 
   /**
@@ -353,7 +379,7 @@ export class GroupRunner {
       this.#timedSerial = serial;
       time[1] = this.driver.applier.logTimeMs;
       time[2] = this.#clockMs[0];
-      this.#toldMs = 0;
+      this.#toldMs = this.driver.applier.takesCalendar ? Number.NEGATIVE_INFINITY : 0;
     }
     time[0] = Math.floor(time[1] + this.#clockMs[0] - time[2]);
     assert(time[0] >= 0, 'log time is never negative');
