@@ -2,15 +2,18 @@
  * Decides which member should lead each shard, and whether the local replica may lead it.
  *
  *   at worker startup and every second   canLead(shard, node), voting members ─ if changed ─▶ worker
- *   every ten seconds                    command rate of each shard ─▶ planTransfer ─▶ at most one transfer
+ *   every second, at a node              moderate load ─▶ busy shards prefer the leader of shard 0
+ *   otherwise every ten seconds          command rate of each shard ─▶ planTransfer ─▶ at most one transfer
  */
 
 import { assert } from '../../base/assert.ts';
+import { LOG_BLOCK_BYTES } from '../../base/limits.ts';
 import type { GroupId, MemberIndex } from '../../base/types.ts';
 import type { CommonConfig } from '../../config/index.ts';
 import { ROLE_LEADER } from '../../platform/memory/layout.ts';
 import { StatusReader } from '../../platform/memory/status-block.ts';
 import type { ControlMessage } from '../../replica/worker/protocol.ts';
+import { LeaderGathering } from './leader-gathering.ts';
 import { preferredMember, type Topology } from './topology.ts';
 
 const ASK_MS = 1000;
@@ -37,6 +40,11 @@ export class LeaderBalancer {
   /** The settings last sent to the workers, by replica and then by shard. */
   readonly #told: Place[][];
   readonly #commands: Float64Array;
+  readonly #gathering = new LeaderGathering();
+  /** The member that should lead the gathered shards, or -1. */
+  #gatherer = -1;
+  /** The counters at the last sample for `#gathering`. */
+  #sampled: { commands: number[]; bytes: number; flushes: number } | undefined;
   #timer: NodeJS.Timeout | undefined;
   #asked = 0;
   #logBytes = -1;
@@ -77,12 +85,53 @@ export class LeaderBalancer {
   /** Runs once a second. */
   turn(): void {
     const voters = String(this.#topology.voters);
-    if (this.#config.canLead !== undefined || voters !== this.#voters) this.#tellAll();
+    const hasMoved = this.#gather();
+    if (hasMoved || this.#config.canLead !== undefined || voters !== this.#voters) this.#tellAll();
     this.#voters = voters;
     // Preferred nodes in the settings take precedence over balancing by load.
     const isDue = this.#asked % LOOK_EVERY === 0 && this.#topology.preferredNodes === undefined;
-    if (isDue && this.#hasLogGrown()) this.#evenOut(this.#asked > 0);
+    if (isDue && this.#hasLogGrown()) this.#evenOut(this.#asked > 0 && this.#gatherer < 0);
     this.#asked += 1;
+  }
+
+  /** Samples the load. Returns true if the gathered shards or their leader have changed. */
+  #gather(): boolean {
+    const { isNode, preferredNodes, hosted } = this.#topology;
+    if (isNode !== true || preferredNodes !== undefined || this.#config.shards === 1) return false;
+    const { shards } = this.#gathering;
+    const [size, gatherer] = [shards.size, this.#gatherer];
+    this.#sample();
+    const [first] = this.#statuses[0];
+    const leader = first.role === ROLE_LEADER ? hosted[0] : first.leaderHint;
+    if (shards.size === 0) this.#gatherer = -1;
+    else if (leader >= 0) this.#gatherer = leader;
+    return shards.size !== size || this.#gatherer !== gatherer;
+  }
+
+  #sample(): void {
+    const statuses = this.#statuses[0];
+    const logs = statuses.slice(0, this.#topology.logs);
+    const bytes = logs.reduce((sum, { logBytes }) => sum + logBytes, 0);
+    const flushes = logs.reduce((sum, log) => sum + log.flushes, 0);
+    const before = this.#sampled;
+    if (before?.bytes === bytes) {
+      this.#gathering.sample([], 0);
+      return;
+    }
+    const commands = statuses.map((status) => status.commands);
+    this.#sampled = { commands, bytes, flushes };
+    if (before === undefined) return;
+    // Each WAL write is padded to whole blocks, and the padding is not sent to other nodes.
+    const logged = bytes - before.bytes - (flushes - before.flushes) * LOG_BLOCK_BYTES;
+    this.#gathering.sample(
+      commands.map((count, shard) => count - before.commands[shard]),
+      logged,
+    );
+  }
+
+  /** Shard 0 keeps its own preferred leader, and the others follow it. */
+  #isGathered(shard: GroupId): boolean {
+    return shard !== 0 && this.#gatherer >= 0 && this.#gathering.shards.has(shard);
   }
 
   /**
@@ -105,13 +154,19 @@ export class LeaderBalancer {
     const place = this.#look(replica, shard);
     if (before?.mayLead === place.mayLead && before.preferredMember === place.preferredMember) return;
     this.#told[replica][shard] = place;
-    this.#ports?.post(replica, shard, { kind: 'leading', groupId: shard, ...place });
+    this.#ports?.post(replica, shard, {
+      kind: 'leading',
+      groupId: shard,
+      ...place,
+      ...(this.#isGathered(shard) && { isUrgent: true }),
+    });
   }
 
   #look(replica: number, shard: GroupId): Place {
     const { nodeIds, hosted } = this.#topology;
     const node = nodeIds[hosted[replica]];
-    return { preferredMember: preferredMember(shard, this.#topology), mayLead: this.#mayLead(shard, node) };
+    const member = this.#isGathered(shard) ? this.#gatherer : preferredMember(shard, this.#topology);
+    return { preferredMember: member, mayLead: this.#mayLead(shard, node) };
   }
 
   /** If `canLead` throws, the answer counts as false, so another node leads. */
@@ -127,8 +182,8 @@ export class LeaderBalancer {
     }
   }
 
-  /** `isKnown` is false on the first call, when there is no earlier count from which to compute rates. */
-  #evenOut(isKnown: boolean): void {
+  /** Without `mayMove`, it only records the counts from which the next call computes rates. */
+  #evenOut(mayMove: boolean): void {
     const { hosted, nodeIds, voters = nodeIds.map((_, member) => member) } = this.#topology;
     const leaders: number[] = [];
     const rates: number[] = [];
@@ -138,7 +193,7 @@ export class LeaderBalancer {
       rates.push((commands - this.#commands[shard]) / (LOOK_EVERY * (ASK_MS / 1000)));
       this.#commands[shard] = commands;
     }
-    if (!isKnown) return;
+    if (!mayMove) return;
     for (const [replica, self] of hosted.entries()) {
       const found = planTransfer(self, voters, leaders, rates);
       if (found === undefined) continue;

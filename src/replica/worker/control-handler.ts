@@ -107,12 +107,14 @@ export class ControlHandler {
     else if (isOffer !== true || (isLeader && place.isFit(memberIndex))) driver.transfer(memberIndex, true);
   }
 
-  #place({ groupId, preferredMember, mayLead }: Extract<ControlMessage, { kind: 'leading' }>): void {
-    const replica = this.#worker.host.group(groupId)?.driver.replica;
-    if (replica === undefined) return;
-    replica.state.preferred = preferredMember;
-    replica.state.mayLead = mayLead;
-    replica.rest.recordActivity();
+  #place({ groupId, preferredMember, mayLead, isUrgent }: Extract<ControlMessage, { kind: 'leading' }>): void {
+    const driver = this.#worker.host.group(groupId)?.driver;
+    if (driver === undefined) return;
+    const { state, rest, isLeader, place } = driver.replica;
+    state.preferred = preferredMember;
+    state.mayLead = mayLead;
+    rest.recordActivity();
+    if (isUrgent === true && isLeader && mayLead && place.isMoving) driver.transfer(preferredMember);
   }
 
   /** The snapshot at close is optional, so it must not lose what replaying the log would restore. */

@@ -174,8 +174,8 @@ export type ControlMessage =
   | { kind: 'transfer'; groupId: number; memberIndex: number; isOffer?: boolean; last?: Uint8Array | undefined }
   /** Records activity, so that the group does not stay quiesced. */
   | { kind: 'stir'; groupId: number }
-  /** Sets the group's preferred leader, and whether this replica may lead. */
-  | { kind: 'leading'; groupId: number; preferredMember: number; mayLead: boolean }
+  /** Sets the group's preferred leader, and whether this replica may lead. With `isUrgent`, it moves at once. */
+  | { kind: 'leading'; groupId: number; preferredMember: number; mayLead: boolean; isUrgent?: boolean }
   /** Sets the payload of this replica's votes in all groups. */
   | { kind: 'payload'; payload: number }
   /** This replica is about to stop, so it should transfer its leaderships. */

@@ -2,7 +2,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LeaderBalancer } from '../../../../src/engine/workers/leader-balancer.ts';
-import { ROLE_LEADER } from '../../../../src/platform/memory/layout.ts';
+import { ROLE_FOLLOWER, ROLE_LEADER } from '../../../../src/platform/memory/layout.ts';
 import { createStatusBlock, StatusWriter } from '../../../../src/platform/memory/status-block.ts';
 import type { ControlMessage } from '../../../../src/replica/worker/protocol.ts';
 
@@ -14,7 +14,7 @@ function make(canLead?: (shard: number, node: number) => boolean, preferredNodes
   const blocks = Array.from({ length: SHARDS }, () => createStatusBlock());
   const writers = blocks.map((block) => new StatusWriter(block));
   for (const writer of writers) writer.setRole(ROLE_LEADER);
-  const topology = { logs: 1, workers: 1, nodeIds: [10, 20, 30], hosted: [1], voters, preferredNodes };
+  const topology = { logs: 1, workers: 1, nodeIds: [10, 20, 30], hosted: [1], voters, preferredNodes, isNode: true };
   const leading = new LeaderBalancer({ shards: SHARDS, canLead }, topology, [blocks]);
   const posted: ControlMessage[] = [];
   const warnings: string[] = [];
@@ -80,6 +80,54 @@ test('where the settings say who leads, load moves no shard', () => {
   for (const writer of writers) writer.setCommands(1e6);
   writers[0].setLog(1, 1e8);
   assert.equal(Array.from({ length: 10 }, () => turn()).flat(), []);
+});
+
+/** Runs `seconds` of load at a node, and returns `[shard, preferred member, is urgent]` for each message. */
+function loaded(preferredNodes?: number[]) {
+  const { writers, turn } = make(undefined, preferredNodes);
+  const totals = { commands: writers.map(() => 0), bytes: 0, flushes: 0 };
+  const run = (seconds: number, rates: number[], bytes = 1e6, flushes = 0): unknown[] =>
+    Array.from({ length: seconds }, () => {
+      for (const [shard, rate] of rates.entries()) totals.commands[shard] += rate;
+      for (const [shard, writer] of writers.entries()) writer.setCommands(totals.commands[shard]);
+      totals.flushes += flushes;
+      totals.bytes += bytes;
+      writers[0].setLog(totals.flushes, totals.bytes);
+      return turn();
+    })
+      .flat()
+      .map((sent) =>
+        sent.kind === 'leading' ? [sent.groupId, sent.preferredMember, sent.isUrgent === true] : sent.kind,
+      );
+  run(1, [0, 0, 0]);
+  return { writers, run };
+}
+
+test('under a lasting moderate load, busy shards follow the leader of shard 0 and return when it ends', () => {
+  const { writers, run } = loaded();
+  assert.equal([...run(2, [5000, 0, 5000]), ...run(1, [0, 0, 0])], [], 'a burst moves nothing');
+  assert.equal(run(3, [5000, 0, 5000]), [[2, 1, true]]);
+  assert.equal(run(30, [5000, 0, 5000]), [], 'no shard is offered to an idle node meanwhile');
+  assert.equal(run(30, [300, 0, 300]), [], 'a load just below the limit changes nothing');
+  writers[0].setRole(ROLE_FOLLOWER);
+  assert.equal(run(1, [5000, 0, 5000]), [], 'shard 0 has no known leader');
+  writers[0].setLeaderHint(0);
+  assert.equal(run(1, [5000, 5000, 5000]), [
+    [1, 0, true],
+    [2, 0, true],
+  ]);
+  assert.equal(run(9, [0, 0, 0], 0), []);
+  assert.equal(run(1, [0, 0, 0], 0), [
+    [1, 1, false],
+    [2, 2, false],
+  ]);
+});
+
+test('a heavy load or preferredNodes keeps leaders spread, and the padding of WAL writes is no load', () => {
+  const rates = [5000, 5000, 5000];
+  assert.equal(loaded([20, 30]).run(8, rates), []);
+  assert.equal(loaded().run(8, rates, 41e6, 100), []);
+  assert.equal(loaded().run(8, rates, 41e6, 10_000), [[2, 1, true]]);
 });
 
 test.run();
