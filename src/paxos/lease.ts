@@ -123,6 +123,28 @@ export class Lease {
     return holds;
   }
 
+  /**
+   * Writes to `end[at]` a whole millisecond before which `holds` stays true, unless a message or a transfer intervenes.
+   * Writes 0 if it is false now.
+   */
+  writeEnd(end: Float64Array, at: number): void {
+    end[at] = 0;
+    if (!this.holds()) return;
+    const { clock, configuration, selfBit } = this.#state;
+    const count = configuration.nodeIds.length;
+    // The lease lasts from the newest send time at which a quorum granted it. A sole voter needs no grant.
+    let from = configuration.quorums.meetsEveryPrepareQuorum(selfBit) ? clock[0] : Number.NEGATIVE_INFINITY;
+    for (let m = 0; m < count; m++) {
+      if (this.#grantedMs[m] <= from) continue;
+      let members = 0;
+      for (let other = 0; other < count; other++)
+        if (this.#grantedMs[other] >= this.#grantedMs[m]) members |= 1 << other;
+      if (configuration.quorums.meetsEveryPrepareQuorum((members & ~this.doubtedMembers) | selfBit))
+        from = this.#grantedMs[m];
+    }
+    end[at] = Math.floor(from + this.#terms.leaseMs);
+  }
+
   /** Gives up the lease for the rest of this leadership, as is required before a transfer (S21). */
   revoke(): void {
     this.#isRevoked = true;

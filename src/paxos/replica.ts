@@ -360,6 +360,11 @@ export class Replica {
     return this.#contact.lease.holds();
   }
 
+  /** See `Lease.writeEnd`. */
+  writeLeaseEnd(end: Float64Array, at: number): void {
+    this.#contact.lease.writeEnd(end, at);
+  }
+
   /**
    * Starts a heartbeat round that confirms all earlier reads, and returns its number (S20). Only the leader may call
    * it.

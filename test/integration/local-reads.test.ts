@@ -1,15 +1,18 @@
 /** Gets that the calling thread answers itself: when they are used, and that their histories are linearizable. */
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { type Cluster, type Consistency, kv, openCluster, openPort } from '../../src/index.ts';
+import { type Cluster, type Consistency, kv, type Node, openCluster, openPort } from '../../src/index.ts';
 import { loadNative } from '../../src/platform/addon/binding.ts';
 import { openTestCluster } from '../../src/testing/index.ts';
 import { judgeUniqueWrites, type RegisterOperation } from '../sim/linearizability.ts';
 import { effort } from '../support/effort.ts';
+import { openLocalNodes } from '../support/local-nodes.ts';
+import { until } from '../support/until.ts';
 
 type Reader = Pick<Cluster, 'sendQuery'>;
 
@@ -69,22 +72,27 @@ test('a loop that polls a key lets the event loop run', async () => {
   assert.is(found.revision, await written);
 });
 
-/** Two writers and two handles with readers share one register, while `disturb` runs. */
-async function record(cluster: Cluster, history: History, disturb: () => Promise<void>): Promise<void> {
-  await using other = await openPort(cluster.port());
+/** Writers and readers share one register while `disturb` runs. */
+async function record(
+  history: History,
+  writers: readonly (Cluster | Node)[],
+  readers: readonly Reader[],
+  consistency: Consistency,
+  disturb: () => Promise<void>,
+): Promise<void> {
   let isOver = false;
-  const write = async (): Promise<void> => {
+  const write = async (handle: Cluster | Node): Promise<void> => {
     while (!isOver) {
       const operation = { isRead: false, value: ++history.writes, invokedAt: ++history.tick, respondedAt: Infinity };
       history.operations.push(operation);
-      await kv(cluster).put('register', `${operation.value}`, { timeout: 60_000 });
+      await kv(handle).put('register', `${operation.value}`, { timeout: 60_000 });
       operation.respondedAt = ++history.tick;
     }
   };
   const read = async (handle: Reader): Promise<void> => {
     for (let n = 1; !isOver; n++) {
       const invokedAt = ++history.tick;
-      const { isLocal, value } = get(handle, 'register', 'linearizable');
+      const { isLocal, value } = get(handle, 'register', consistency);
       history.operations.push({ isRead: true, value: await value, invokedAt, respondedAt: ++history.tick });
       if (isLocal) history.localReads += 1;
       if (n % 4 === 0) await nextTurn();
@@ -93,7 +101,7 @@ async function record(cluster: Cluster, history: History, disturb: () => Promise
   const disturbed = disturb().finally(() => {
     isOver = true;
   });
-  await Promise.all([read(cluster), read(other), write(), write(), disturbed]);
+  await Promise.all([...readers.map(read), ...writers.map(write), disturbed]);
 }
 
 interface History {
@@ -103,27 +111,29 @@ interface History {
   localReads: number;
 }
 
+async function progress(history: History): Promise<void> {
+  const [writes, reads] = [history.writes + 40, history.localReads + 40];
+  while (history.writes < writes || history.localReads < reads) await nextTurn();
+}
+
 withAddon('histories are linearizable under snapshots, transfers, killed workers and a restart', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'synod-local-reads-'));
   const history: History = { operations: [], tick: 0, writes: 0, localReads: 0 };
-  const progress = async (): Promise<void> => {
-    const [writes, reads] = [history.writes + 40, history.localReads + 40];
-    while (history.writes < writes || history.localReads < reads) await nextTurn();
-  };
   try {
     for (let run = 0; run < 2; run++) {
       await using cluster = await openCluster({ directory, shards: 1, timeoutMs: 60_000 });
       const leader = (): number => cluster.status().shards[0].leader ?? 0;
-      await record(cluster, history, async () => {
+      await using other = await openPort(cluster.port());
+      await record(history, [cluster, cluster], [cluster, other], 'linearizable', async () => {
         for (let round = 0; round < effort(1, 5); round++) {
-          await progress();
+          await progress(history);
           cluster.snapshot(0);
-          await progress();
+          await progress(history);
           const restarted = new Promise((resolve) => cluster.once('restart', resolve));
           cluster.terminateWorker(Math.max(0, leader()), 0);
-          await Promise.all([restarted, progress()]);
+          await Promise.all([restarted, progress(history)]);
           cluster.transferLeadership(0, (leader() + 1) % 3);
-          await progress();
+          await progress(history);
         }
       });
     }
@@ -131,6 +141,54 @@ withAddon('histories are linearizable under snapshots, transfers, killed workers
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }
+});
+
+withAddon('a node answers stale and session gets at once, and lease gets while it leads', async () => {
+  await using cluster = await openLocalNodes({ shards: 1, preferredNodes: [1] });
+  const { nodes } = cluster;
+  await kv(nodes[1]).put('a', '1');
+  const isLocalAt = async (node: Reader, consistency: Consistency): Promise<boolean> => {
+    const { isLocal, value } = get(node, 'a', consistency);
+    assert.is(await value, 1);
+    return isLocal;
+  };
+  for (const node of nodes) {
+    for (let i = 0; i < 3; i++) assert.not(await isLocalAt(node, 'linearizable'));
+    for (const consistency of ['session', 'stale'] as const) await until(() => isLocalAt(node, consistency));
+  }
+  await until(async () => (await Promise.all(nodes.map((node) => isLocalAt(node, 'lease')))).includes(true));
+  // A lease cannot outlast the members that granted it.
+  const leader = nodes.find((node) => node.status().shards[0].leader === node.id) ?? nodes[0];
+  await Promise.all(nodes.map((node) => node === leader || node.close()));
+  const isGone = ({ code }: { code: string }): boolean => code === 'ERR_SYNOD_TIMEOUT';
+  await until(() =>
+    kv(leader)
+      .get('a', { consistency: 'lease', timeout: 50 })
+      .then(() => false, isGone),
+  );
+  assert.ok(await isLocalAt(leader, 'stale'));
+});
+
+withAddon('lease gets at nodes are linearizable under transfers and killed workers', async () => {
+  await using cluster = await openLocalNodes({ shards: 1, timeoutMs: 60_000 });
+  const { nodes } = cluster;
+  const history: History = { operations: [], tick: 0, writes: 0, localReads: 0 };
+  const leader = async (): Promise<Node> => {
+    await progress(history);
+    return nodes[Math.max(1, nodes[0].status().shards[0].leader) - 1];
+  };
+  await record(history, nodes, nodes, 'lease', async () => {
+    for (let round = 0; round < effort(1, 4); round++) {
+      const old = await leader();
+      old.transferLeadership(0, (old.id % 3) + 1);
+      const next = await leader();
+      const restarted = once(next, 'restart');
+      next.terminateWorker(0);
+      await restarted;
+      await progress(history);
+    }
+  });
+  assert.is(judgeUniqueWrites(history.operations), 'linearizable');
 });
 
 test.run();

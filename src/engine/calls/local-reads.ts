@@ -11,15 +11,20 @@
  *   shard and consistency before the first local one.
  * - A published slot is chosen, so a later linearizable or lease read through the lane includes it (S20, S21). A later
  *   session read includes it because a local read raises the lane's floor.
+ *
+ * At a node, a `lease` read is local while this node leads the shard, holds the lease and has applied the read index
+ * (W5 in platform/memory/lane-lease). A follower has to ask the leader, which takes a round trip anyway.
  */
 import { types } from 'node:util';
 import type { Receiver } from '../../api/calls.ts';
 import type { ProposeOptions } from '../../api/options.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { KV_GET, KV_HEADER_BYTES } from '../../machine/kv/protocol/single-key.ts';
-import type { MachineBinding, NativeReader } from '../../platform/addon/binding.ts';
-import { LANE_READS_SESSION, LANE_READS_STALE } from '../../platform/memory/layout.ts';
-import { windowIdOf } from '../../platform/memory/status-block.ts';
+import type { NativeBinding, NativeReader } from '../../platform/addon/binding.ts';
+import { LEASE_END, LEASE_INDEX, loadLease } from '../../platform/memory/lane-lease.ts';
+import { LANE_READS, LANE_READS_LEASE } from '../../platform/memory/layout.ts';
+import { StatusReader, windowIdOf } from '../../platform/memory/status-block.ts';
+import type { LaneClient } from './lane-client.ts';
 import type { Proposals } from './proposals.ts';
 import type { Callee } from './tracing.ts';
 import { validateCallOptions } from './validate.ts';
@@ -34,19 +39,23 @@ const ANSWER_BYTES = 1 << 15;
 const READS_PER_TURN = 2048;
 
 export class LocalReads {
-  readonly #addon: MachineBinding;
+  readonly #addon: NativeBinding;
   /** By replica and shard. */
   readonly #status: readonly (readonly SharedArrayBuffer[])[];
   readonly #hasAllReplicas: boolean;
   /** The query, followed by the answer. */
   readonly #bytes = new Uint8Array(new SharedArrayBuffer(QUERY_BYTES + ANSWER_BYTES));
   readonly #callees = new WeakMap<Proposals, Callee>();
+  readonly #lease = new Float64Array(2);
+  /** The addon writes the time here, from the clock that workers use for leases. */
+  readonly #clock = new Float64Array(new SharedArrayBuffer(8));
+  #clockId: number | undefined;
   #readsLeft = READS_PER_TURN;
   readonly #refill = (): void => {
     this.#readsLeft = READS_PER_TURN;
   };
 
-  constructor(addon: MachineBinding, status: readonly (readonly SharedArrayBuffer[])[], hasAllReplicas: boolean) {
+  constructor(addon: NativeBinding, status: readonly (readonly SharedArrayBuffer[])[], hasAllReplicas: boolean) {
     this.#addon = addon;
     this.#status = status;
     this.#hasAllReplicas = hasAllReplicas;
@@ -54,8 +63,7 @@ export class LocalReads {
 
   /** Returns a callee that answers gets locally if it can, and passes everything else to `lane`. */
   calleeFor(lane: Proposals): Callee {
-    const { kind } = lane.lane;
-    if (!this.#hasAllReplicas && kind !== LANE_READS_SESSION && kind !== LANE_READS_STALE) return lane;
+    if (!this.#hasAllReplicas && lane.lane.kind === LANE_READS) return lane;
     return this.#callees.get(lane) ?? this.#open(lane);
   }
 
@@ -64,15 +72,29 @@ export class LocalReads {
     const ids = this.#status.map((replica) => windowIdOf(replica[shard]));
     // The reader keeps the windows alive, so it is opened before the first read through the lane.
     const reader = this.#addon.readerOpen(this.#bytes, QUERY_BYTES, lane.lane.seen, ids);
+    const needsLease = !this.#hasAllReplicas && lane.lane.kind === LANE_READS_LEASE;
+    const status = new StatusReader(this.#status[0][shard]);
     const callee: Callee = {
       shard,
       send: (query, receiver, context, options) => {
-        if (!lane.hasAnswered || !this.#tryRead(reader, query, receiver, context, options))
+        const mayRead = lane.hasAnswered && (!needsLease || this.#holdsLease(lane.lane, status));
+        if (!mayRead || !this.#tryRead(reader, query, receiver, context, options))
           lane.send(query, receiver, context, options);
       },
     };
     this.#callees.set(lane, callee);
     return callee;
+  }
+
+  /** True if the lease is valid now. The lane's floor is then at least the read index. */
+  #holdsLease({ words, seen }: LaneClient, status: StatusReader): boolean {
+    const lease = this.#lease;
+    if (!loadLease(words, lease) || status.applied < lease[LEASE_INDEX]) return false;
+    this.#clockId ??= this.#addon.attach(new Uint8Array(this.#clock.buffer), true);
+    this.#addon.clockMs(this.#clockId, 0);
+    if (this.#clock[0] >= lease[LEASE_END]) return false;
+    seen[0] = Math.max(seen[0], lease[LEASE_INDEX]);
+    return true;
   }
 
   #tryRead<C>(reader: NativeReader, query: Uint8Array, to: Receiver<C>, context: C, options?: ProposeOptions): boolean {

@@ -95,6 +95,7 @@ export const BATCH_HEADER_BYTES = 16;
  *        LANE_STAMP      a worker requests a timestamp (STAMP_ASKED); the next publish provides it (STAMP_GIVEN)
  *        LANE_STAMP_TAIL client: ring position of the first record of that publish
  *        LANE_STAMP_MS   client: the time of that publish, a Float64 on the clock of `processMs`
+ *        LANE_LEASE_HELD, _END, _INDEX   worker: the leader's lease, for local reads (platform/memory/lane-lease)
  *   384  DATA            capacity bytes of command records
  */
 export const LANE_TAIL_WORD = 0;
@@ -114,6 +115,9 @@ export const LANE_ATTEMPT_WORD = 2 * LINE_WORDS + 6;
 export const LANE_STAMP_WORD = 2 * LINE_WORDS + 8;
 export const LANE_STAMP_TAIL_WORD = 2 * LINE_WORDS + 9;
 export const LANE_STAMP_MS_WORD = 2 * LINE_WORDS + 10;
+export const LANE_LEASE_HELD_WORD = 2 * LINE_WORDS + 12;
+export const LANE_LEASE_END_WORD = 2 * LINE_WORDS + 13;
+export const LANE_LEASE_INDEX_WORD = 2 * LINE_WORDS + 15;
 export const STAMP_ASKED = 1;
 export const STAMP_GIVEN = 2;
 export const LANE_DATA_BYTES = 3 * LINE_BYTES;

@@ -272,6 +272,8 @@ export class GroupDriver {
     this.border.onApplied(slot, length);
   }
 
+  /** Called after each step of the core, before any of its actions is executed. */
+  beforeActions: (() => void) | undefined = undefined;
   /** Receives snapshot offers, requests and parts. */
   onSnapshotFrame: SideFrameHandler = () => {};
   /** Receives commands that another node forwards. */
@@ -364,6 +366,7 @@ export class GroupDriver {
 
   #drain(): void {
     const outbox = this.replica.outbox;
+    this.beforeActions?.();
     for (let index = 0; index < outbox.count; index++) this.#execute(outbox.words, outbox.at(index));
     outbox.clear();
     if (this.replica.state.nextEpochSlot === 0 || !this.canMark) return;

@@ -10,7 +10,7 @@ import { assert, CONTRACTS, ensures } from '../../base/assert.ts';
 import type { GroupId, MemberIndex, Slot } from '../../base/types.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { countShared } from '../../platform/memory/gc-pressure.ts';
-import { BATCH_HEADER_BYTES } from '../../platform/memory/layout.ts';
+import { BATCH_HEADER_BYTES, LANE_READS_LEASE } from '../../platform/memory/layout.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import { stampBatch } from '../apply/calendar-stamp.ts';
 import type { SessionTable } from '../apply/session-table.ts';
@@ -19,6 +19,7 @@ import type { ReconfigurationRequest } from '../group/reconfiguration.ts';
 import { BatchBuilder, type RunSource } from '../requests/batch-builder.ts';
 import type { Forwarding } from '../requests/forwarding.ts';
 import type { LaneServer } from '../requests/lane-server.ts';
+import { LeasePublisher } from '../requests/lease-publisher.ts';
 import { ReadQueue } from '../requests/read-queue.ts';
 import type { SnapshotManager } from '../snapshot/manager.ts';
 import type { CheckpointWriter } from './replay-check.ts';
@@ -101,6 +102,8 @@ export class GroupRunner {
   readonly #reads: ReadQueue[] = [];
   /** The next batch's log time, the log time at the start of this leadership, and the clock at that moment (S19). */
   readonly #logTime = new Float64Array(3);
+  /** Created at a node with the first lane of lease reads. */
+  #leases: LeasePublisher | undefined;
   #timedSerial = 0;
   /** The clock when this group last proposed a batch of commands. */
   readonly #proposedAtMs = new Float64Array(1);
@@ -148,6 +151,10 @@ export class GroupRunner {
   addLane(tap: LaneServer): void {
     this.driver.replica.rest.recordActivity();
     this.#taps.push(tap);
+    if (this.#desk !== undefined && tap.reader.kind === LANE_READS_LEASE) {
+      this.#leases ??= new LeasePublisher(this.driver);
+      this.#leases.add(tap.reader.words);
+    }
     if (tap.isReads) this.#reads.push(new ReadQueue(tap, this.driver, this.#bulk, this.#payloadBytesMax, this.#log));
     else {
       this.#writers.push(tap);
@@ -160,6 +167,7 @@ export class GroupRunner {
     if (at < 0) return;
     const [tap] = this.#taps.splice(at, 1);
     (tap as LaneServer).leave(this.#sessions);
+    this.#leases?.remove((tap as LaneServer).reader.words);
     countShared((tap as LaneServer).reader.bytes.length + (tap as LaneServer).completions.bytes.length);
     const writer = this.#writers.indexOf(tap as LaneServer);
     if (writer >= 0) {

@@ -1,4 +1,5 @@
 /** The leader's end of a lease: from when it counts, whose grants it needs, and which clocks it believes. */
+import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Lease } from '../../../src/paxos/lease.ts';
@@ -163,6 +164,26 @@ test('an answer to an old round that comes late says nothing against a clock', (
 test('terms that bound nothing are refused', () => {
   assert.throws(() => make(3, { ...LEASE, driftPpm: 1e6 }), /bounds nothing/);
   assert.throws(() => make(3, { ...LEASE, leaseMs: -1 }), /negative/);
+});
+
+test('writeEnd gives the last whole millisecond up to which the lease holds, and 0 without a lease', () => {
+  const grants = fc.array(fc.tuple(fc.integer({ min: 1, max: 4 }), fc.nat(60), fc.constantFrom(0, 0, 0, 500)));
+  fc.assert(
+    fc.property(grants, (steps) => {
+      const { state, lease, at, grant } = make(5);
+      const end = new Float64Array(1);
+      at(1000);
+      for (const [round, [from, ms, ahead]] of steps.entries())
+        grant(from, round + 1, state.clock[0] + ms, state.clock[0] + ms, ahead);
+      lease.writeEnd(end, 0);
+      assert.is(end[0] > 0, lease.holds());
+      if (end[0] === 0) return;
+      at(end[0] - 0.01);
+      assert.ok(lease.holds());
+      at(end[0]);
+      assert.not(lease.holds());
+    }),
+  );
 });
 
 test.run();

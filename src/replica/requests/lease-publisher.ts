@@ -1,0 +1,40 @@
+/**
+ * Publishes a group's lease in its lanes of lease reads (W5 in platform/memory/lane-lease). It runs before the actions
+ * of every step. Otherwise a follower could learn of a commit and acknowledge it, or win an election, while this node's
+ * threads still read under the earlier values.
+ * @hot
+ */
+import { clearLease, LEASE_END, LEASE_INDEX, publishLease } from '../../platform/memory/lane-lease.ts';
+import type { GroupDriver } from '../group/driver.ts';
+
+export class LeasePublisher {
+  readonly #driver: GroupDriver;
+  readonly #lanes: Int32Array[] = [];
+  readonly #lease = new Float64Array(2);
+
+  constructor(driver: GroupDriver) {
+    this.#driver = driver;
+    driver.beforeActions = () => this.#publish();
+  }
+
+  /** The lane may still show the lease of a worker that died. */
+  add(lane: Int32Array): void {
+    clearLease(lane);
+    this.#lanes.push(lane);
+  }
+
+  /** Does nothing for a lane that was not added. */
+  remove(lane: Int32Array): void {
+    const at = this.#lanes.indexOf(lane);
+    if (at < 0) return;
+    clearLease(lane);
+    this.#lanes.splice(at, 1);
+  }
+
+  #publish(): void {
+    const { replica } = this.#driver;
+    replica.writeLeaseEnd(this.#lease, LEASE_END);
+    this.#lease[LEASE_INDEX] = replica.readIndex;
+    for (let i = 0; i < this.#lanes.length; i++) publishLease(this.#lanes[i] as Int32Array, this.#lease);
+  }
+}
