@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { Histogram } from '../src/base/histogram.ts';
 import { LOG_SEGMENT_BYTES } from '../src/base/limits.ts';
 import { type Cluster, openCluster } from '../src/index.ts';
-import { collectGarbage } from '../src/platform/allocation-meter.ts';
+import { collectGarbage } from '../src/platform/memory/gc-pressure.ts';
 import { PromiseLoad } from './promise-load.ts';
 import type { Figures } from './row.ts';
 import { nap } from './state-cluster.ts';

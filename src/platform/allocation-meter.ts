@@ -2,8 +2,7 @@
  * Measures the bytes that this thread allocates: the growth of the used heap, plus what each collection freed
  * meanwhile. The growth alone is wrong as soon as one collection runs.
  */
-import { GCProfiler, getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { GCProfiler, getHeapStatistics } from 'node:v8';
 
 /** Also counts the commands of the interval, for a figure per command. */
 export class AllocationMeter {
@@ -56,15 +55,4 @@ export function freedBytes(collections: readonly Collection[]): number {
     freed += beforeGC.heapStatistics.usedHeapSize - afterGC.heapStatistics.usedHeapSize;
   }
   return freed;
-}
-
-/** Runs a full garbage collection in this thread, without requiring a command-line flag. */
-let collect: (() => void) | undefined;
-
-export function collectGarbage(): void {
-  if (collect === undefined) {
-    setFlagsFromString('--expose-gc');
-    collect = runInNewContext('gc') as () => void;
-  }
-  collect();
 }

@@ -2,7 +2,7 @@
  * `npm run verify -- endurance`: a simulated cluster at full load for a day (default 24 virtual hours), with
  * disk and memory sampled. Exits 1 where either grew, or members differ.
  */
-import { collectGarbage } from '../../src/platform/allocation-meter.ts';
+import { collectGarbage } from '../../src/platform/memory/gc-pressure.ts';
 import { JSON_FLAG, runCommand, whole } from './arguments.ts';
 import { Endurance, type EnduranceSample, TICKS_PER_HOUR } from './endurance.ts';
 import { gitCommit } from './git-commit.ts';

@@ -27,18 +27,26 @@ export function countShared(bytes: number): void {
   if (counted < COLLECT_BYTES) return;
   counted = 0;
   if (getHeapStatistics().used_heap_size > SMALL_HEAP_BYTES) return;
-  collect ??= findCollector();
-  collect();
+  collectGarbage();
 }
 
-/** The flag affects only contexts that are created while it is set. Runtimes without it get a no-op. */
-function findCollector(): () => void {
+/** Runs a full garbage collection in this thread without a command-line flag. It does nothing if V8 refuses. */
+export function collectGarbage(): void {
+  collect ??= findCollector();
+  collect?.();
+}
+
+/**
+ * The flag affects only contexts that are created while it is set. It is shared by all threads, so another one may
+ * clear it too early, and the next call then tries again.
+ */
+function findCollector(): (() => void) | undefined {
   try {
     setFlagsFromString('--expose-gc');
     const gc = runInNewContext('gc') as () => void;
     setFlagsFromString('--no-expose-gc');
     return gc;
   } catch {
-    return () => {};
+    return undefined;
   }
 }

@@ -1,7 +1,8 @@
 /** Bytes allocated in between, whatever the collector did. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { AllocationMeter, collectGarbage } from '../../../src/platform/allocation-meter.ts';
+import { AllocationMeter } from '../../../src/platform/allocation-meter.ts';
+import { collectGarbage } from '../../../src/platform/memory/gc-pressure.ts';
 
 /** Bytes that one array of doubles takes on the heap; small enough not to be a large object. */
 const ARRAY_BYTES = 8 * 1000;

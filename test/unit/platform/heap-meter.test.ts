@@ -1,7 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { collectGarbage, freedBytes, HeapMeter } from '../../../src/platform/allocation-meter.ts';
+import { freedBytes, HeapMeter } from '../../../src/platform/allocation-meter.ts';
+import { collectGarbage } from '../../../src/platform/memory/gc-pressure.ts';
 
 const test = suite('heap meter');
 
