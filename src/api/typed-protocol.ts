@@ -6,10 +6,11 @@
  *   reply            0 | value      1 | text (unreadable)      16 (undefined)      17 | text (rejected)
  */
 import { SynodError } from '../base/errors.ts';
-import { encodeUtf8 } from '../base/utf8.ts';
 import { copyBytes, readUtf8 } from './calls.ts';
 import { type Codec, json, type Schema } from './codecs.ts';
 import { tagOf } from './routing.ts';
+import { StagingBuffer } from './staging-buffer.ts';
+import { textFormOf } from './text-form.ts';
 
 export const TYPED_OK = 0;
 export const TYPED_REFUSED = 1;
@@ -45,9 +46,22 @@ export function decodeAt(codec: Codec<unknown>, bytes: Uint8Array, from: number,
   return codec.decode(copyBytes(bytes, from, to - from));
 }
 
-export function typedProtocol({ codec = json, command: schema, state }: CallerDefinition): TypedProtocol {
-  const encodeQuery = (key: string, value: unknown): Uint8Array =>
-    state === 'store' ? withKey(key, codec.encode(value)) : codec.encode(value);
+const staging = new StagingBuffer();
+
+/** With `isStaged`, an encoded payload is valid only until the next one is encoded, which is enough for a `Sender`. */
+export function typedProtocol(
+  { codec = json, command: schema, state }: CallerDefinition,
+  isStaged = false,
+): TypedProtocol {
+  const form = textFormOf(codec);
+  const encodeQuery = (key: string, value: unknown): Uint8Array => {
+    const field = form?.toText(value) ?? codec.encode(value);
+    if (state !== 'store' && typeof field !== 'string') return field;
+    staging.begin();
+    const at = state === 'store' ? writeKey(key) : 0;
+    const payload = staging.view(at + staging.write(field, at));
+    return isStaged ? payload : payload.slice();
+  };
   return {
     encodeQuery,
     encodeCommand: schema === undefined ? encodeQuery : (key, command) => encodeQuery(key, validate(schema, command)),
@@ -70,19 +84,18 @@ function validate(schema: Schema<unknown>, command: unknown): unknown {
   throw new SynodError('ERR_SYNOD_VALUE', `The command does not match the machine's schema: ${issues}`);
 }
 
-function withKey(key: string, value: Uint8Array): Uint8Array {
+/** Stages the header of a store-backed machine's payload, and returns its length. */
+function writeKey(key: string): number {
   const tag = typeof key === 'string' ? tagOf(key) : '';
   // The keys `{tag}name` would otherwise be routed to another shard than the command.
   if (tag === '' || tag.includes('}')) {
     const text = `Invalid routing key ${JSON.stringify(key)}: a store-backed machine needs a string without a stray '}'.`;
     throw new SynodError('ERR_SYNOD_KEY', text);
   }
-  const tagBytes = encodeUtf8(tag);
-  const bytes = new Uint8Array(KEYED_HEADER_BYTES + tagBytes.length + value.length);
+  const length = staging.write(tag, KEYED_HEADER_BYTES);
+  const { bytes } = staging;
   bytes[0] = KEYED;
-  bytes[1] = tagBytes.length;
-  bytes[2] = tagBytes.length >> 8;
-  bytes.set(tagBytes, KEYED_HEADER_BYTES);
-  bytes.set(value, KEYED_HEADER_BYTES + tagBytes.length);
-  return bytes;
+  bytes[1] = length;
+  bytes[2] = length >> 8;
+  return KEYED_HEADER_BYTES + length;
 }

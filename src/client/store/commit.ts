@@ -4,6 +4,7 @@
  * At kv version 3 the machine binds a key to its lease, and the holder renews one record per shard. Below that, during
  * a rolling upgrade, each key has the lease's time to live, and the holder renews it by its revision.
  */
+import type { Routing } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { AtomicAnswer } from '../../machine/kv/protocol/decode.ts';
 import { encodeAtomic, type Item, item, leased } from '../../machine/kv/protocol/encode.ts';
@@ -25,34 +26,51 @@ export interface Command {
 
 const EMPTY = new Uint8Array();
 
-/** Throws ERR_SYNOD_LOST if the lock in `options.held` is not held any more. */
-export async function commit(
+/**
+ * Resolves with what `finish` makes of the answer. Rejects with ERR_SYNOD_LOST if the lock in `options.held` is no
+ * longer held. The command is sent before this function returns, unless the routing or the shard's version is unknown.
+ */
+export function commit<Value>(
   { calls, idsKeptMs }: { calls: KvCalls; idsKeptMs: number | undefined },
   route: string,
-  command: Command,
+  { checks, operations, others = [] }: Command,
   options: (GuardOptions & Named) | undefined,
-): Promise<AtomicAnswer> {
-  const { checks, operations, others = [] } = command;
-  const guard = guardOf(options ?? {});
-  const named = naming(options, idsKeptMs);
-  // A repetition is the same request even if it is made under a new lock.
-  if (named?.id !== undefined) named.request = encodeAtomic(checks, operations, others);
-  if (guard !== undefined) sameShard(await calls.host.routing, route, guard.route);
-  // The guard is the last check, so that the caller's checks keep their positions.
-  const guarded = { checks: guard === undefined ? checks : [...checks, guard.check], operations, others };
-  const hasDate = operations.some(isDated) || others.some(isDated);
-  if (hasDate && !calls.knownCurrent(route) && !(await calls.isCurrentWithin(route, named)))
-    throw new SynodError('ERR_SYNOD_UPGRADING', 'expiresAt needs every node at this version. Nothing was written.');
-  const hasLease = operations.some(isLeased) || others.some(isLeased);
-  const isBound = hasLease && (calls.knownCurrent(route) || (await calls.isCurrentWithin(route, named)));
-  const answer = await (isBound ? sendBound : sendTracked)(calls, route, guarded, named);
-  if (guard !== undefined && answer.failed.includes(checks.length))
-    throw lost(guard.name, 'it expired or was released');
-  if (answer.status !== KV_OK && answer.status !== KV_CONFLICT) return answer;
-  const { length } = answer.status === KV_OK ? operations : others;
-  if (answer.results.length < length) throw replyEvicted(named?.id);
-  // The results of operations that were added in front are dropped.
-  return { ...answer, results: answer.results.slice(answer.results.length - length) };
+  finish: (answer: AtomicAnswer) => Value,
+): Promise<Value> {
+  try {
+    const guard = guardOf(options ?? {});
+    const named = naming(options, idsKeptMs);
+    // A repetition is the same request even if it is made under a new lock.
+    if (named?.id !== undefined) named.request = encodeAtomic(checks, operations, others);
+    // The guard is the last check, so that the caller's checks keep their positions.
+    const guarded = { checks: guard === undefined ? checks : [...checks, guard.check], operations, others };
+    const hasDate = operations.some(isDated) || others.some(isDated);
+    const hasLease = operations.some(isLeased) || others.some(isLeased);
+    const onAnswer = (answer: AtomicAnswer): Value => {
+      if (guard !== undefined && answer.failed.includes(checks.length))
+        throw lost(guard.name, 'it expired or was released');
+      if (answer.status !== KV_OK && answer.status !== KV_CONFLICT) return finish(answer);
+      const added = answer.results.length - (answer.status === KV_OK ? operations : others).length;
+      if (added < 0) throw replyEvicted(named?.id);
+      // The results of operations that were added in front are dropped.
+      answer.results.splice(0, added);
+      return finish(answer);
+    };
+    const send = (isCurrent: boolean): Promise<Value> => {
+      if (hasDate && !isCurrent)
+        throw new SynodError('ERR_SYNOD_UPGRADING', 'expiresAt needs every node at this version. Nothing was written.');
+      return (hasLease && isCurrent ? sendBound : sendTracked)(calls, route, guarded, named, onAnswer);
+    };
+    const start = (routing?: Routing): Promise<Value> => {
+      if (guard !== undefined) sameShard(routing as Routing, route, guard.route);
+      if ((!hasDate && !hasLease) || calls.knownCurrent(route)) return send(true);
+      return calls.isCurrentWithin(route, named).then(send);
+    };
+    const routing = guard === undefined ? undefined : calls.host.routing;
+    return routing instanceof Promise ? routing.then(start) : start(routing);
+  } catch (error) {
+    return Promise.reject(error);
+  }
 }
 
 /** Before leases are bound, only a calendar expiry is below TTL_KEPT. */
@@ -63,12 +81,13 @@ const leasesOf = (branch: readonly Operation[]): KeepAlive[] => [
 ];
 
 /** Each branch first writes the records of its leases, so a shard needs no separate command to learn of a lease. */
-async function sendBound(
+function sendBound<Value>(
   calls: KvCalls,
   route: string,
   command: Required<Command>,
-  options?: NamedOptions,
-): Promise<AtomicAnswer> {
+  options: NamedOptions | undefined,
+  finish: (answer: AtomicAnswer) => Value,
+): Promise<Value> {
   const bind = (branch: readonly Operation[]): Item[] => [
     ...leasesOf(branch).map(({ id, ttlMs }) => item.put(leaseKey(id), EMPTY, ttlMs)),
     ...branch.map((one) => (one.lease === undefined ? one : { ...one, ttl: leased(one.lease.hold.id) })),
@@ -79,25 +98,35 @@ async function sendBound(
   // Before, for a release that overlaps the command; and after, since renewals forget a record that does not exist yet.
   register();
   const bound = { checks: command.checks, operations: bind(command.operations), others: bind(command.others) };
-  return calls.atomic(route, bound, options).finally(register);
+  const call = calls.atomic(route, bound, options, (answer) => {
+    register();
+    return finish(answer);
+  });
+  // A command that failed may still take effect.
+  return call.catch((error) => {
+    register();
+    throw error;
+  });
 }
 
 /** Tells leases the new revisions of their keys. A write that keeps a key's expiry first reads the one it replaces. */
-async function sendTracked(
+function sendTracked<Value>(
   calls: KvCalls,
   route: string,
   command: Required<Command>,
-  options?: NamedOptions,
-): Promise<AtomicAnswer> {
+  options: NamedOptions | undefined,
+  finish: (answer: AtomicAnswer) => Value,
+): Promise<Value> {
   const kept = command.operations
     .filter(({ kind, ttl }) => kind === ITEM_INCREMENT || ttl === TTL_KEPT)
     .flatMap(({ key }) => KeepAlive.renewing(calls, key).map((lease) => ({ key, lease })));
   const operations = [...kept.map(({ key }) => item.get(key)), ...command.operations];
-  const answer = await calls.atomic(route, { ...command, operations }, options);
-  const { status, revision, results } = answer;
-  if (status === KV_OK)
-    for (const [at, { key, lease }] of kept.entries()) lease.follow(key, results[at]?.revision, revision);
-  for (const { key, lease } of status === KV_OK ? command.operations : status === KV_CONFLICT ? command.others : [])
-    lease?.hold.add({ route: lease.route, key, revision });
-  return answer;
+  return calls.atomic(route, { checks: command.checks, operations, others: command.others }, options, (answer) => {
+    const { status, revision, results } = answer;
+    if (status === KV_OK)
+      for (const [at, { key, lease }] of kept.entries()) lease.follow(key, results[at]?.revision, revision);
+    for (const { key, lease } of status === KV_OK ? command.operations : status === KV_CONFLICT ? command.others : [])
+      lease?.hold.add({ route: lease.route, key, revision });
+    return finish(answer);
+  });
 }

@@ -14,9 +14,10 @@ import {
 } from '../../api/calls.ts';
 import type { Codec } from '../../api/codecs.ts';
 import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
+import type { Field } from '../../api/staging-buffer.ts';
 import { type TextForm, textFormOf } from '../../api/text-form.ts';
 import { fromWords, wordAt } from '../../base/bits.ts';
-import { commandWriter, type Field, type InlineItem } from '../../machine/kv/protocol/command-writer.ts';
+import { commandWriter, type InlineItem } from '../../machine/kv/protocol/command-writer.ts';
 import {
   ITEM_DELETE,
   ITEM_INCREMENT,

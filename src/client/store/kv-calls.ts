@@ -7,14 +7,20 @@ import {
   BYTES_RECEIVER,
   callCommand,
   callQuery,
+  copyBytes,
+  type Decode,
   forward,
+  newPromise,
+  PromiseReceiver,
   type Receiver,
   type Sender,
   senderOf,
+  takeResolve,
 } from '../../api/calls.ts';
 import type { ProposeOptions, ReadOptions } from '../../api/options.ts';
 import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
+import { commandWriter } from '../../machine/kv/protocol/command-writer.ts';
 import {
   type AtomicAnswer,
   type HistoryAnswer,
@@ -25,14 +31,7 @@ import {
   readInfo,
   readRange,
 } from '../../machine/kv/protocol/decode.ts';
-import {
-  encodeAtomic,
-  encodeHistory,
-  encodeInfo,
-  encodeRange,
-  encodeUpgrade,
-  type Item,
-} from '../../machine/kv/protocol/encode.ts';
+import { encodeHistory, encodeInfo, encodeUpgrade, type Item } from '../../machine/kv/protocol/encode.ts';
 import { BESIDE_MARK_BYTES, besideMark, KV_INFO, KV_VERSION_LATEST } from '../../machine/kv/protocol/layout.ts';
 import { KV_MALFORMED, KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { nameOfKvCall } from '../../machine/kv/protocol/trace-names.ts';
@@ -64,6 +63,22 @@ const BESIDE_MARK = besideMark();
 const MEET_MS = 1000;
 const MEET_RETRY_MS = 50;
 const VERSION_RECHECK_MS = 1000;
+const NO_ITEMS: readonly Item[] = [];
+
+function notKv(): SynodError {
+  return new SynodError('ERR_SYNOD_CONFIG', 'The machine of this cluster is not `kv`, or takes no such command.');
+}
+
+function atomicReceiver<Value>(finish: (answer: AtomicAnswer) => Value): PromiseReceiver<Value> {
+  return new PromiseReceiver((bytes, offset, length) => {
+    if (bytes[offset] === KV_MALFORMED) throw notKv();
+    return finish(readAtomic(bytes, offset, length));
+  });
+}
+
+const ATOMIC = atomicReceiver<unknown>((answer) => answer);
+const decodePage: Decode<RangePage> = (bytes, offset, length) => new RangePage(copyBytes(bytes, offset, length));
+const decodeHistory: Decode<HistoryAnswer> = (bytes, offset, length) => readHistory(copyBytes(bytes, offset, length));
 
 /** `route` is any key of the shard that is meant. One object serves a handle. */
 export class KvCalls {
@@ -287,48 +302,79 @@ export class KvCalls {
     return true;
   }
 
-  async atomic(
+  /** Sends a transaction. `finish` runs as soon as the reply is decoded, and builds the result. */
+  atomic<Value = AtomicAnswer>(
     route: string,
-    items: { checks?: readonly Item[]; operations: readonly Item[]; others?: readonly Item[] },
+    {
+      checks = NO_ITEMS,
+      operations,
+      others = NO_ITEMS,
+    }: { checks?: readonly Item[]; operations: readonly Item[]; others?: readonly Item[] },
     options?: NamedOptions,
-  ): Promise<AtomicAnswer> {
-    const command = encodeAtomic(items.checks ?? [], items.operations, items.others);
-    const propose = async (): Promise<AtomicAnswer> => readAtomic(await this.propose(route, command, options));
-    return this.#upgraded(route, propose);
+    finish?: (answer: AtomicAnswer) => Value,
+  ): Promise<Value> {
+    const receiver = finish === undefined ? (ATOMIC as PromiseReceiver<Value>) : atomicReceiver(finish);
+    const promise = newPromise<Value>();
+    const resolve = takeResolve<Value>();
+    try {
+      this.sendUpgraded(route, commandWriter.atomic(checks, operations, others), receiver, resolve, options);
+    } catch (error) {
+      receiver.fail(resolve, error);
+    }
+    return promise;
   }
 
   /** A command that a machine knows only once it is upgraded. */
   async proposeUpgraded(route: string, command: Uint8Array, options?: NamedOptions): Promise<Uint8Array> {
-    const ask = async () => {
-      const reply = await this.propose(route, command, options);
-      return { status: reply[0], reply };
-    };
-    return (await this.#upgraded(route, ask)).reply;
+    const reply = await this.propose(route, command, options);
+    return reply[0] === KV_MALFORMED ? this.#afterUpgrade(route, () => this.propose(route, command, options)) : reply;
   }
 
   range(route: string, range: AskedRange, options?: ReadOptions): Promise<RangeAnswer> {
-    const query = encodeRange(range.from, range.to, range.limit, range.flags);
-    return this.#upgraded(route, async () => readRange(await this.read(route, query, options)));
+    return this.#query(
+      route,
+      () => commandWriter.range(range.from, range.to, range.limit, range.flags),
+      readRange,
+      options,
+    );
   }
 
-  /** The same, to be read in place. */
+  /** Like `range`, with a cursor that decodes the entries on demand. */
   page(route: string, range: AskedRange, options?: ReadOptions): Promise<RangePage> {
-    const query = encodeRange(range.from, range.to, range.limit, range.flags);
-    return this.#upgraded(route, async () => new RangePage(await this.read(route, query, options)));
+    return this.#query(
+      route,
+      () => commandWriter.range(range.from, range.to, range.limit, range.flags),
+      decodePage,
+      options,
+    );
   }
 
   history(route: string, after: number, skip: number, options?: ReadOptions): Promise<HistoryAnswer> {
-    const query = encodeHistory(after, skip);
-    return this.#upgraded(route, async () => readHistory(await this.read(route, query, options)));
+    return this.#query(route, () => encodeHistory(after, skip), decodeHistory, options);
   }
 
-  async #upgraded<Answer extends { status: number }>(route: string, ask: () => Promise<Answer>): Promise<Answer> {
-    const answer = await ask();
-    if (answer.status !== KV_MALFORMED) return answer;
-    const upgrade = readAtomic(await this.#upgrade(route));
-    const again = upgrade.status === KV_OK ? await ask() : answer;
-    if (again.status !== KV_MALFORMED) return again;
-    throw new SynodError('ERR_SYNOD_CONFIG', 'The machine of this cluster is not `kv`, or takes no such command.');
+  /** Sends a query that needs the first upgrade. If the machine rejects it, it is encoded again after the upgrade. */
+  #query<Answer>(
+    route: string,
+    encode: () => Uint8Array,
+    decode: Decode<Answer>,
+    options?: ReadOptions,
+  ): Promise<Answer> {
+    const retry = async (): Promise<Answer> => {
+      const reply = await this.#afterUpgrade(route, () => this.read(route, encode(), options));
+      return decode(reply, 0, reply.length);
+    };
+    const receiver = new PromiseReceiver((bytes, offset, length) =>
+      bytes[offset] === KV_MALFORMED ? retry() : decode(bytes, offset, length),
+    );
+    return callQuery(this, route, encode(), receiver as PromiseReceiver<Answer>, options);
+  }
+
+  /** Upgrades the shard, and repeats a call that it has rejected. */
+  async #afterUpgrade(route: string, repeat: () => Promise<Uint8Array>): Promise<Uint8Array> {
+    const reply = (await this.#upgrade(route))[0] === KV_OK ? await repeat() : undefined;
+    if (reply === undefined || reply[0] === KV_MALFORMED) throw notKv();
+    return reply;
   }
 
   /** The query of a program over HTTP, as it came. Where that needs the upgrade it is brought here: the program may have no right to write. */

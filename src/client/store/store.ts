@@ -120,38 +120,33 @@ export class StoreHandle implements StoreContext {
       checkOptions('put', options);
       if (options?.lease === undefined && options?.held === undefined && options?.expiresAt === undefined)
         return this.#keyCalls.put(key, value, options ?? undefined);
-      return this.#putHeld(key, value, options);
+      return this.#write(key, putOf(this, key, value, options), options.if, options, revisionOf);
     } catch (error) {
       return Promise.reject(error);
     }
   }
 
-  /** A put that depends on a lease, a lock or the calendar. */
-  async #putHeld(key: AnyKey, value: unknown, options: PutOptions & Conditional): Promise<number | undefined> {
-    const { status, revision } = await this.write(key, [putOf(this, key, value, options)], options.if, options);
-    return status === KV_OK ? revision : undefined;
-  }
-
-  /** Sends one command on a key, subject to a condition and to the lock in `options.held`. */
-  async write(
+  /** Sends one operation on a key, subject to a condition and to the lock in `options.held`. */
+  #write<Value>(
     key: AnyKey,
-    operations: readonly MachineItem[],
+    operation: MachineItem,
     expected: Expected<unknown> | undefined,
     options: (GuardOptions & Named) | undefined,
-  ): Promise<AtomicAnswer> {
+    finish: (answer: AtomicAnswer) => Value,
+  ): Promise<Value> {
     const checks = expected === undefined ? [] : [checkOf(this, key, expected)];
-    return this.guarded(this.keys.route(key), { checks, operations }, options);
+    return commit(this, this.keys.route(key), { checks, operations: [operation] }, options, finish);
   }
 
   guarded(route: string, command: Command, options: (GuardOptions & Named) | undefined): Promise<AtomicAnswer> {
-    return commit(this, route, command, options);
+    return commit(this, route, command, options, (answer) => answer);
   }
 
   delete(key: AnyKey, options?: GuardOptions & Conditional): Promise<boolean> {
     try {
       checkOptions('delete', options);
       if (options?.held === undefined) return this.#keyCalls.delete(key, options ?? undefined);
-      return this.write(key, [item.delete(this.keys.encode(key))], options.if, options).then(isDone);
+      return this.#write(key, item.delete(this.keys.encode(key)), options.if, options, isDone);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -163,7 +158,7 @@ export class StoreHandle implements StoreContext {
       if (options?.held === undefined && !KeepAlive.renewsKeys(this.calls))
         return this.#keyCalls.increment(key, checkAddend(by), options ?? undefined);
       const operation = item.increment(this.keys.encode(key), checkAddend(by), checkTtl(options?.ttlMs));
-      return this.write(key, [operation], options?.if, options).then(({ status, results }) => {
+      return this.#write(key, operation, options?.if, options, ({ status, results }) => {
         if (status === KV_NOT_A_NUMBER) throw notANumber(key);
         return status === KV_CONFLICT ? undefined : Number(new TextDecoder().decode(results[0]?.value));
       });
@@ -178,7 +173,7 @@ export class StoreHandle implements StoreContext {
       const ttlMs = options?.expiresAt === undefined ? wholeMs('ttlMs', options?.ttlMs) : expiryOf(options);
       if (options.held === undefined && options.expiresAt === undefined)
         return this.#keyCalls.touch(key, ttlMs, options);
-      return this.write(key, [item.touch(this.keys.encode(key), ttlMs)], options.if, options).then(isDone);
+      return this.#write(key, item.touch(this.keys.encode(key), ttlMs), options.if, options, isDone);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -195,8 +190,8 @@ export class StoreHandle implements StoreContext {
       const bytes = encodeChanged(codec, stored, change);
       const operation = putBytes(this, key, bytes, options ?? {}, true);
       const expected = stored === undefined ? 'absent' : revisionIn(reply);
-      const { status, revision } = await this.write(key, [operation], expected, { ...options, ...attempt });
-      if (status !== KV_OK) return CONFLICT;
+      const revision = await this.#write(key, operation, expected, { ...options, ...attempt }, revisionOf);
+      if (revision === undefined) return CONFLICT;
       return { value: codec.decode(bytes), revision };
     });
   }
@@ -256,6 +251,10 @@ export class StoreHandle implements StoreContext {
     if (!(routing instanceof Promise)) return shardOf(this.keys.route(key), routing);
     throw new SynodError('ERR_SYNOD_CONFIG', 'This client has not heard of its cluster yet: ask after a first call.');
   }
+}
+
+function revisionOf({ status, revision }: AtomicAnswer): number | undefined {
+  return status === KV_OK ? revision : undefined;
 }
 
 function isDone({ status, results }: AtomicAnswer): boolean {

@@ -43,7 +43,7 @@ interface ByteCalls {
 export function typedHandle<Handle extends ByteCalls>(handle: Handle, definition: unknown): Handle {
   if (definition === undefined) return handle;
   const calls: Record<PropertyKey, unknown> = {
-    ...callsOf(handle, typedProtocol(definition as CallerDefinition)),
+    ...callsOf(handle, typedProtocol(definition as CallerDefinition, true)),
     inBytes: handle,
   };
   // The handle has private fields, so its methods must be bound to it rather than to the proxy.

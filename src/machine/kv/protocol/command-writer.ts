@@ -3,14 +3,12 @@
  * result is valid until the next command is written, and a `Sender` copies it before it returns. The formats are in
  * single-key.ts and layout.ts.
  */
+import { type Field, StagingBuffer } from '../../../api/staging-buffer.ts';
 import { highWord } from '../../../base/bits.ts';
 import { SynodError } from '../../../base/errors.ts';
 import { KEY_BYTES_MAX } from '../../../base/limits.ts';
-import { ATOMIC_HEADER_BYTES, ITEM_HEADER_BYTES, ITEM_PUT, KV_ATOMIC } from './layout.ts';
+import { ATOMIC_HEADER_BYTES, ITEM_HEADER_BYTES, ITEM_PUT, KV_ATOMIC, KV_RANGE } from './layout.ts';
 import { KV_HEADER_BYTES } from './single-key.ts';
-
-/** Bytes, or a string that stands for its UTF-8 encoding. */
-export type Field = Uint8Array | string;
 
 /** An `Item` whose key and value may be strings. */
 export interface InlineItem {
@@ -21,52 +19,66 @@ export interface InlineItem {
   ttl?: number;
 }
 
-const INITIAL_BYTES = 1 << 16;
-/** A buffer that grew beyond this size for one command is released by the next. */
-const KEPT_BYTES_MAX = 1 << 22;
-/** Views up to this length are cached. For a longer command, creating the view is a small part of the cost. */
-const CACHED_VIEW_BYTES = 2048;
-/** Up to this length, a loop is faster than a call into Node. */
-const LOOP_LENGTH_MAX = 24;
-const UTF8_BYTES_PER_UNIT = 3;
+const RANGE_HEADER_BYTES = 16;
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
-class CommandWriter {
-  #bytes = new Uint8Array(0);
-  #buffer = Buffer.alloc(0);
-  #words = new Int32Array(0);
-  #views: (Uint8Array | undefined)[] = [];
+export class CommandWriter {
+  readonly #out = new StagingBuffer();
 
   /** A put, get or delete without a TTL. Throws ERR_SYNOD_KEY for an invalid key. */
   singleKey(op: number, key: Field, value: Field): Uint8Array {
-    this.#begin();
-    const keyLength = this.#key(key, KV_HEADER_BYTES);
-    const valueAt = this.#pad(KV_HEADER_BYTES + keyLength);
-    const valueLength = this.#field(value, valueAt);
-    this.#words[0] = op | (keyLength << 8);
-    this.#words[1] = 0;
-    return this.#view(valueAt + valueLength);
+    const out = this.#out;
+    out.begin();
+    const keyLength = checkKey(key, out.write(key, KV_HEADER_BYTES));
+    const valueAt = out.pad(KV_HEADER_BYTES + keyLength);
+    const valueLength = out.write(value, valueAt);
+    out.words[0] = op | (keyLength << 8);
+    out.words[1] = 0;
+    return out.view(valueAt + valueLength);
   }
 
   /** One operation, applied if `check` is absent or holds. Throws ERR_SYNOD_KEY for an invalid key. */
   conditional(check: InlineItem | undefined, operation: InlineItem): Uint8Array {
-    this.#begin();
-    const at = check === undefined ? ATOMIC_HEADER_BYTES : this.#item(check, ATOMIC_HEADER_BYTES);
-    const end = this.#item(operation, at);
-    const words = this.#words;
-    words[0] = KV_ATOMIC;
-    words[1] = check === undefined ? 0 : 1;
-    words[2] = 1;
-    words[3] = 0;
-    return this.#view(end);
+    this.#begin(KV_ATOMIC, check === undefined ? 0 : 1, 1, 0);
+    const at = check === undefined ? ATOMIC_HEADER_BYTES : this.#item(check, ATOMIC_HEADER_BYTES, true);
+    return this.#out.view(this.#item(operation, at, true));
   }
 
-  /** Returns the offset after the item. */
-  #item({ kind, key, value, operand = 0, ttl = 0 }: InlineItem, at: number): number {
-    const keyLength = this.#key(key, at + ITEM_HEADER_BYTES);
-    const valueAt = this.#pad(at + ITEM_HEADER_BYTES + keyLength);
-    const valueLength = this.#field(kind === ITEM_PUT ? (value as Field) : (value ?? ''), valueAt);
-    const words = this.#words;
+  /** A transaction. Its keys are not validated, because some items take an empty range bound. */
+  atomic(checks: readonly InlineItem[], operations: readonly InlineItem[], others: readonly InlineItem[]): Uint8Array {
+    this.#begin(KV_ATOMIC, checks.length, operations.length, others.length);
+    let at = ATOMIC_HEADER_BYTES;
+    for (const check of checks) at = this.#item(check, at, false);
+    for (const operation of operations) at = this.#item(operation, at, false);
+    for (const other of others) at = this.#item(other, at, false);
+    return this.#out.view(at);
+  }
+
+  /** Queries the keys in [from, to). An empty `to` has no upper bound, and a `limit` of 0 returns as many as fit. */
+  range(from: Uint8Array, to: Uint8Array, limit = 0, flags = 0): Uint8Array {
+    const out = this.#out;
+    this.#begin(KV_RANGE | (flags << 8), limit, from.length, to.length);
+    const at = out.pad(RANGE_HEADER_BYTES + out.write(from, RANGE_HEADER_BYTES));
+    return out.view(out.pad(at + out.write(to, at)));
+  }
+
+  #begin(first: number, second: number, third: number, fourth: number): void {
+    this.#out.begin();
+    const { words } = this.#out;
+    words[0] = first;
+    words[1] = second;
+    words[2] = third;
+    words[3] = fourth;
+  }
+
+  /** Returns the offset after the item. With `isChecked`, it needs a valid key, and a put needs a value. */
+  #item({ kind, key, value, operand = 0, ttl = 0 }: InlineItem, at: number, isChecked: boolean): number {
+    const out = this.#out;
+    const keyLength = out.write(key, at + ITEM_HEADER_BYTES);
+    if (isChecked) checkKey(key, keyLength);
+    const valueAt = out.pad(at + ITEM_HEADER_BYTES + keyLength);
+    const valueLength = out.write(isChecked && kind === ITEM_PUT ? (value as Field) : (value ?? ''), valueAt);
+    const { words } = out;
     const word = at >> 2;
     words[word] = kind | (keyLength << 8);
     words[word + 1] = valueLength;
@@ -74,72 +86,19 @@ class CommandWriter {
     words[word + 3] = highWord(operand);
     words[word + 4] = ttl;
     words[word + 5] = highWord(ttl);
-    return this.#pad(valueAt + valueLength);
-  }
-
-  #key(key: Field, at: number): number {
-    const length = this.#field(key, at);
-    if (length === 0 || length > KEY_BYTES_MAX)
-      throw new SynodError('ERR_SYNOD_KEY', `A key has 1 to ${KEY_BYTES_MAX} bytes; this one has ${length}.`);
-    // UTF-8 encodes every lone surrogate as U+FFFD, so distinct keys would collide.
-    if (length !== key.length && LONE_SURROGATE.test(key as string))
-      throw new SynodError('ERR_SYNOD_KEY', 'Invalid key: it contains half of a surrogate pair.');
-    return length;
-  }
-
-  /** Returns the number of bytes written. */
-  #field(field: Field, at: number): number {
-    if (typeof field !== 'string') {
-      if (!ArrayBuffer.isView(field) || field.BYTES_PER_ELEMENT !== 1)
-        throw new SynodError('ERR_SYNOD_CONFIG', 'Invalid value: a codec must return a Uint8Array.');
-      this.#reserve(at + field.length);
-      this.#bytes.set(field, at);
-      return field.length;
-    }
-    const { length } = field;
-    this.#reserve(at + UTF8_BYTES_PER_UNIT * length);
-    if (length > LOOP_LENGTH_MAX) return this.#buffer.write(field, at);
-    const bytes = this.#bytes;
-    for (let i = 0; i < length; i++) {
-      const code = field.charCodeAt(i);
-      if (code > 0x7f) return this.#buffer.write(field, at);
-      bytes[at + i] = code;
-    }
-    return length;
-  }
-
-  /** Writes zeros up to the next multiple of 4, and returns that offset. */
-  #pad(from: number): number {
-    let at = from;
-    while ((at & 3) !== 0) this.#bytes[at++] = 0;
-    return at;
-  }
-
-  #begin(): void {
-    if (this.#bytes.length > KEPT_BYTES_MAX) this.#replace(new Uint8Array(INITIAL_BYTES));
-  }
-
-  /** Ensures capacity up to `end` and its padding, and keeps what is written. */
-  #reserve(end: number): void {
-    if (end + 4 <= this.#bytes.length) return;
-    const bytes = new Uint8Array(INITIAL_BYTES * (Math.floor((end + 4) / INITIAL_BYTES) + 1));
-    bytes.set(this.#bytes);
-    this.#replace(bytes);
-  }
-
-  #replace(bytes: Uint8Array<ArrayBuffer>): void {
-    this.#bytes = bytes;
-    this.#buffer = Buffer.from(bytes.buffer);
-    this.#words = new Int32Array(bytes.buffer);
-    this.#views = new Array(CACHED_VIEW_BYTES + 1).fill(undefined);
-  }
-
-  #view(length: number): Uint8Array {
-    if (length > CACHED_VIEW_BYTES) return this.#bytes.subarray(0, length);
-    this.#views[length] ??= this.#bytes.subarray(0, length);
-    return this.#views[length];
+    return out.pad(valueAt + valueLength);
   }
 }
 
-/** The writer of this thread. */
+/** Returns `length`, which is the size of the key in bytes. */
+function checkKey(key: Field, length: number): number {
+  if (length === 0 || length > KEY_BYTES_MAX)
+    throw new SynodError('ERR_SYNOD_KEY', `A key has 1 to ${KEY_BYTES_MAX} bytes; this one has ${length}.`);
+  // UTF-8 encodes every lone surrogate as U+FFFD, so distinct keys would collide.
+  if (length !== key.length && LONE_SURROGATE.test(key as string))
+    throw new SynodError('ERR_SYNOD_KEY', 'Invalid key: it contains half of a surrogate pair.');
+  return length;
+}
+
+/** The writer of this thread's calls. */
 export const commandWriter = new CommandWriter();

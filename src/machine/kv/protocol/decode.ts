@@ -1,5 +1,6 @@
 /** Decodes the replies of an upgraded kv machine (machine/kv/protocol/layout). Keys and values are copies. */
-import { fromWords } from '../../../base/bits.ts';
+import { copyBytes } from '../../../api/calls.ts';
+import { fromWords, wordAt } from '../../../base/bits.ts';
 import { CALENDAR_BASE, ENTRY_HEADER_BYTES, ITEM_RESULT_BYTES, LEASE_ID_MAX, PAGE_HEADER_BYTES } from './layout.ts';
 import { KV_CONFLICT, KV_OK, KV_REPLY_BYTES } from './single-key.ts';
 
@@ -56,13 +57,12 @@ const STRETCH_BYTES = 1024;
 const padded = (length: number): number => (length + 3) & ~3;
 
 class Words {
-  readonly #view: DataView;
   readonly #bytes: Uint8Array;
-  at = 0;
+  at: number;
 
-  constructor(bytes: Uint8Array) {
+  constructor(bytes: Uint8Array, at = 0) {
     this.#bytes = bytes;
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    this.at = at;
   }
 
   get isAtEnd(): boolean {
@@ -70,8 +70,9 @@ class Words {
   }
 
   word(): number {
+    if (this.at + 4 > this.#bytes.length) throw new RangeError('The reply is too short for a kv machine.');
     this.at += 4;
-    return this.#view.getInt32(this.at - 4, true);
+    return wordAt(this.#bytes, this.at - 4);
   }
 
   number(): number {
@@ -82,35 +83,37 @@ class Words {
   bytes(length: number): Uint8Array {
     const at = this.at;
     this.at += padded(length);
-    return this.#bytes.slice(at, at + length);
+    return copyBytes(this.#bytes, at, Math.min(length, this.#bytes.length - at));
   }
 }
 
-export function readAtomic(reply: Uint8Array): AtomicAnswer {
-  const words = new Words(reply);
+/** The reply is `reply[offset, offset + size)`. */
+export function readAtomic(reply: Uint8Array, offset = 0, size = reply.length): AtomicAnswer {
+  const words = new Words(reply, offset);
   const status = words.word();
   const count = words.word();
   const revision = words.number();
-  const failed = Array.from({ length: count }, () => words.word());
+  const failed: number[] = [];
+  while (failed.length < count) failed.push(words.word());
   const results: ItemResult[] = [];
   if (status !== KV_OK && status !== KV_CONFLICT) return { status, revision, failed: [], results };
-  while (words.at + ITEM_RESULT_BYTES <= reply.length) {
+  while (words.at + ITEM_RESULT_BYTES <= offset + size) {
     const [one, length] = [words.word(), words.word()];
     results.push({ status: one, revision: words.number(), value: words.bytes(length) });
   }
   return { status, revision, failed, results };
 }
 
-export function readRange(reply: Uint8Array): RangeAnswer {
-  const words = new Words(reply);
+export function readRange(reply: Uint8Array, offset = 0, size = reply.length): RangeAnswer {
+  const words = new Words(reply, offset);
   const status = words.word();
   const count = words.word();
   const revision = words.number();
-  if (reply.length <= KV_REPLY_BYTES) return { status, revision, count: 0, hasMore: false, entries: [] };
+  if (size <= KV_REPLY_BYTES) return { status, revision, count: 0, hasMore: false, entries: [] };
   const hasMore = words.word() !== 0;
-  words.at = PAGE_HEADER_BYTES;
+  words.at = offset + PAGE_HEADER_BYTES;
   const entries: RangeEntry[] = [];
-  while (words.at + ENTRY_HEADER_BYTES <= reply.length) {
+  while (words.at + ENTRY_HEADER_BYTES <= offset + size) {
     const [keyLength, length] = [words.word(), words.word()];
     entries.push({ revision: words.number(), key: words.bytes(keyLength), value: words.bytes(length) });
   }

@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { highWord, wordAt } from '../../../base/bits.ts';
+import { CommandWriter } from './command-writer.ts';
 import {
   ATOMIC_HEADER_BYTES,
   BESIDE_MARK_BYTES,
@@ -44,7 +45,6 @@ import {
   KV_IDEMPOTENT,
   KV_INFO,
   KV_ONCE,
-  KV_RANGE,
   KV_RUN,
   KV_UPGRADE,
   KV_UPGRADE_KEY,
@@ -155,6 +155,8 @@ export const isReadOnly = (items: readonly Item[]): boolean => items.every(({ ki
 const padded = (length: number): number => (length + 3) & ~3;
 
 const encoder = new TextEncoder();
+/** A separate writer, so that encoding cannot overwrite a command that a call has staged. */
+const writer = new CommandWriter();
 
 export function encodeUpgrade(version = KV_VERSION): Uint8Array {
   const key = encoder.encode(KV_UPGRADE_KEY);
@@ -186,29 +188,12 @@ export function encodeAtomic(
   operations: readonly Item[],
   others: readonly Item[] = [],
 ): Uint8Array {
-  const items = [...checks, ...operations, ...others];
-  const sizes = items.map(({ key, value }) => ITEM_HEADER_BYTES + padded(key.length) + padded(value?.length ?? 0));
-  const bytes = new Uint8Array(sizes.reduce((sum, size) => sum + size, ATOMIC_HEADER_BYTES));
-  const words = new Int32Array(bytes.buffer);
-  words.set([KV_ATOMIC, checks.length, operations.length, others.length]);
-  let at = ATOMIC_HEADER_BYTES;
-  items.forEach(({ kind, key, value, operand = 0, ttl = 0 }, i) => {
-    const head = [kind | (key.length << 8), value?.length ?? 0, operand, highWord(operand), ttl, highWord(ttl)];
-    words.set(head, at / 4);
-    bytes.set(key, at + ITEM_HEADER_BYTES);
-    if (value !== undefined) bytes.set(value, at + ITEM_HEADER_BYTES + padded(key.length));
-    at += sizes[i];
-  });
-  return bytes;
+  return writer.atomic(checks, operations, others).slice();
 }
 
 /** Queries the keys in [from, to). An empty `to` has no upper bound, and a `limit` of 0 returns as many as fit. */
 export function encodeRange(from: Uint8Array, to: Uint8Array, limit = 0, flags = 0): Uint8Array {
-  const bytes = new Uint8Array(16 + padded(from.length) + padded(to.length));
-  new Int32Array(bytes.buffer).set([KV_RANGE | (flags << 8), limit, from.length, to.length]);
-  bytes.set(from, 16);
-  bytes.set(to, 16 + padded(from.length));
-  return bytes;
+  return writer.range(from, to, limit, flags).slice();
 }
 
 /** Queries the changes after a revision, omitting the first `skip`. */
