@@ -204,6 +204,7 @@ export type EngineConfig = Pick<
   | 'shards'
   | 'machine'
   | 'native'
+  | 'spinUs'
   | 'payloadBytesMax'
   | 'laneBytes'
   | 'completionBytes'

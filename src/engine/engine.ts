@@ -120,10 +120,10 @@ export class Engine<_Router = unknown> extends Handle {
 
   #birth(routing: Routing): ThreadInit {
     const { shards, machine, payloadBytesMax, laneBytes, completionBytes } = this.#config;
-    const { timeoutMs, waitersMax, closeTimeoutMs, native } = this.#config;
+    const { timeoutMs, waitersMax, closeTimeoutMs, native, spinUs } = this.#config;
     const limits = { payloadBytesMax, laneBytes, completionBytes, timeoutMs, waitersMax, closeTimeoutMs };
     return {
-      config: { shards, machine, native, ...limits },
+      config: { shards, machine, native, spinUs, ...limits },
       topology: this.topology,
       routing,
       status: this.#memory.status,

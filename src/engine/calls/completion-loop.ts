@@ -1,6 +1,10 @@
 /**
  * The asynchronous loop of an application thread. It updates routes, delivers replies and sleeps on the client
  * doorbell. Its wait on shared memory does not keep the process alive; the running workers do.
+ *
+ * Waking from that sleep takes about a fifth of a single write. The loop therefore polls the doorbell first, but only
+ * for a sequential caller: one that reacts to its last reply with exactly one new call. Polling blocks the event loop,
+ * so a call that an I/O event or a timer started, such as an HTTP request's, never causes it.
  */
 import { IDLE_MS } from '../../base/limits.ts';
 import type { Sleeper } from '../../platform/memory/doorbell.ts';
@@ -8,10 +12,23 @@ import type { Sleeper } from '../../platform/memory/doorbell.ts';
 /** The longest sleep while calls are pending. Routes and deadlines are checked at least this often. */
 const SLEEP_MS = 20;
 
+export interface SequentialSpin {
+  /** The number of calls that wait for a reply. */
+  inFlight(): number;
+  /** Polls the doorbell for a bounded time, and returns true if it rang. */
+  spin(): boolean;
+}
+
 export class CompletionLoop {
   readonly #sleeper: Sleeper;
   readonly #turn: () => number;
   readonly #isAwaited: () => boolean;
+  readonly #sequential: SequentialSpin | undefined;
+  /** True if the last reply was followed at once by a single call. */
+  #isSequential = false;
+  readonly #checkSequential = (): void => {
+    this.#isSequential = this.#sequential?.inFlight() === 1;
+  };
   #timer: NodeJS.Timeout | undefined;
   #sleepMs = 0;
   #waiters: (() => void)[] = [];
@@ -19,7 +36,8 @@ export class CompletionLoop {
   #done: Promise<void> | undefined;
 
   /** `isAwaited` returns whether calls are pending. It is called on every timer tick. */
-  constructor(sleeper: Sleeper, turn: () => number, isAwaited = (): boolean => true) {
+  constructor(sleeper: Sleeper, turn: () => number, isAwaited = (): boolean => true, sequential?: SequentialSpin) {
+    this.#sequential = sequential;
     this.#sleeper = sleeper;
     this.#turn = turn;
     this.#isAwaited = isAwaited;
@@ -64,16 +82,27 @@ export class CompletionLoop {
 
   async #run(): Promise<void> {
     while (!this.#isStopped) {
-      if (this.#turn() > 0) {
-        this.#wakeWaiters();
-        await nextTurn();
-        continue;
+      let work = this.#turn();
+      if (work === 0) {
+        this.#sleeper.prepare();
+        work = this.#turn();
+        if (work === 0 && !this.#spin()) await this.#sleeper.asyncWait(Number.POSITIVE_INFINITY);
+        this.#sleeper.cancel();
       }
-      this.#sleeper.prepare();
-      if (this.#turn() === 0) await this.#sleeper.asyncWait(Number.POSITIVE_INFINITY);
-      this.#sleeper.cancel();
       this.#wakeWaiters();
+      if (work === 0) continue;
+      this.#isSequential = false;
+      // This loop runs in a microtask, so the tick comes after the callers' continuations and before any I/O event.
+      if (work === 1 && this.#sequential?.inFlight() === 0) process.nextTick(this.#checkSequential);
+      await nextTurn();
     }
+  }
+
+  /** Spins at most once per reply. Returns true if the doorbell rang. */
+  #spin(): boolean {
+    if (!this.#isSequential) return false;
+    this.#isSequential = false;
+    return this.#sequential?.inFlight() === 1 && this.#sequential.spin();
   }
 
   #wakeWaiters(): void {

@@ -17,13 +17,14 @@ import { watchOf } from '../../client/store/open.ts';
 import type { Store } from '../../client/store/types.ts';
 import type { EngineConfig } from '../../config/types.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
+import { Spinner } from '../../platform/addon/spinning-waker.ts';
 import { AtomicsWaker, type Doorbell, Sleeper } from '../../platform/memory/doorbell.ts';
-import { LANE_READS_STALE, LANE_WRITES } from '../../platform/memory/layout.ts';
+import { DOORBELL_ASLEEP, LANE_READS_STALE, LANE_WRITES } from '../../platform/memory/layout.ts';
 import { GroupDoorbell } from '../../platform/memory/wakeup-bitmap.ts';
 import { mintId } from '../../storage/datadir/files.ts';
 import { isWhole, type Topology, workerOfGroup } from '../workers/topology.ts';
 import { ApplySignals } from './apply-signals.ts';
-import { CompletionLoop } from './completion-loop.ts';
+import { CompletionLoop, type SequentialSpin } from './completion-loop.ts';
 import { closed, publishedBefore, unknown } from './errors.ts';
 import { Lane, type LaneHost } from './lane.ts';
 import type { LaneClient } from './lane-client.ts';
@@ -38,6 +39,8 @@ import { laneKindOf, resolveTimeout, validatePayload } from './validate.ts';
 
 /** How long `close` waits for the log to end the sessions. Sessions that remain expire later. */
 const ENDING_MS = 500;
+/** A caller waits for a whole write, and a worker only for one step of it. */
+const CALLER_SPIN_FACTOR = 2;
 
 export interface HandleParts {
   config: EngineConfig;
@@ -118,7 +121,17 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
       new Sleeper(clientDoorbell, 0, new AtomicsWaker(clientDoorbell)),
       () => this.#turn(),
       () => this.#putAsideIdle(),
+      this.#sequentialSpin(clientDoorbell),
     );
+  }
+
+  #sequentialSpin(doorbell: SharedArrayBuffer): SequentialSpin | undefined {
+    const { binding } = loadNative(this.#config.spinUs === 0 ? 'off' : this.#config.native);
+    if (binding === undefined) return undefined;
+    // The loop's sleeper keeps the doorbell alive.
+    const id = binding.attach(new Uint8Array(doorbell), true);
+    const spinner = new Spinner(binding, id, CALLER_SPIN_FACTOR * this.#config.spinUs);
+    return { inFlight: () => this.inFlight, spin: () => spinner.spin(0, DOORBELL_ASLEEP) };
   }
 
   protected abstract slot(replica: number, group: GroupId): WorkerView;
@@ -458,7 +471,9 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
 
   /** The number of calls that wait for a reply. */
   get inFlight(): number {
-    return [...this.#polled].reduce((count, proposals) => count + proposals.pending, 0);
+    let count = 0;
+    for (const proposals of this.#polled) count += proposals.pending;
+    return count;
   }
 
   /** Returns the median and p99 latency in milliseconds of a sample of calls since the previous invocation. */

@@ -155,10 +155,15 @@ export class LaneClient {
 
   /** Makes all claimed records visible to the routed worker, and wakes it. */
   publish(): void {
+    this.publishSilently();
+    this.ring();
+  }
+
+  /** `publish` without waking the worker. The caller must call `ring`. */
+  publishSilently(): void {
     if (this.kind === LANE_READS_SESSION) this.writer.setFloor(this.seen[0]);
     if (this.writer.words[LANE_STAMP_WORD] === STAMP_ASKED) this.writer.stamp(processMs());
     this.writer.publish();
-    this.ring();
   }
 
   /** Discards everything claimed since the last publish. */

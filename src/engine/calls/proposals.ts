@@ -50,6 +50,7 @@ export class Proposals {
   readonly #queueMax: number;
   readonly #refusal: () => SynodError | undefined;
   readonly #flush = (): void => this.#publish();
+  readonly #ring = (): void => this.lane.ring();
   readonly #onCompleted = (number: number, status: number, bytes: Uint8Array, offset: number, length: number): void => {
     this.hasAnswered ||= status === REPLY_OK;
     if (status === REPLY_OK) this.#pending.reply(number, bytes, offset, length);
@@ -178,12 +179,16 @@ export class Proposals {
     return deadline;
   }
 
-  /** Reads the clock once for all calls that are published together. */
+  /**
+   * Reads the clock once for all calls that are published together. The worker is woken after the other lanes of this
+   * job have published too, so that their commands share one WAL write.
+   */
   #publish(): void {
     assert(this.#claimed > 0, 'only a claim schedules a flush');
     this.#pending.published(this.lane.lastNumber + 1, this.#claimed, this.#deadlineIn(this.#timeoutMs));
     this.#claimed = 0;
-    this.lane.publish();
+    this.lane.publishSilently();
+    void RESOLVED.then(this.#ring);
   }
 
   /** Delivers replies and admits queued calls; returns the work done. An exception ends this session and no other. */

@@ -25,28 +25,30 @@ const IN_VAIN_SKIPS_MAX = 128;
 const DISPLACED_SKIPS_MAX = 8192;
 const DISPLACED_GROWTH = 8;
 
-export class SpinningWaker extends NativeWaker {
-  readonly #spinUs: number;
-  /** `#skips` counts the parks until the next spin. The other two are its next values after each kind of failure. */
+/** Polls a word of the attached block `id`, unless recent spins have failed. */
+export class Spinner {
+  readonly spinUs: number;
+  readonly #binding: NativeBinding;
+  readonly #id: number;
+  /** `#skips` counts the waits until the next spin. The other two are its next values after each kind of failure. */
   #skips = 0;
   #inVainSkips = 0;
   #displacedSkips = 0;
 
-  constructor(binding: NativeBinding, block: SharedArrayBuffer, spinUs: number) {
-    super(binding, block);
-    assert(spinUs > 0, 'the spin time must be positive');
-    this.#spinUs = spinUs;
+  constructor(binding: NativeBinding, id: number, spinUs: number) {
+    assert(spinUs > 0, 'the spin time is positive');
+    this.#binding = binding;
+    this.#id = id;
+    this.spinUs = spinUs;
   }
 
-  override park(word: number, expected: number, timeoutUs: number): void {
-    if (this.#skips > 0) this.#skips -= 1;
-    else if (timeoutUs > this.#spinUs && this.#spin(word, expected)) return;
-    super.park(word, expected, timeoutUs);
-  }
-
-  /** Returns true if the doorbell rang. */
-  #spin(word: number, expected: number): boolean {
-    const result = this.binding.spin(this.id, word, expected, this.#spinUs);
+  /** Returns true if the word stopped being `expected`. On false, the caller should sleep. */
+  spin(word: number, expected: number): boolean {
+    if (this.#skips > 0) {
+      this.#skips -= 1;
+      return false;
+    }
+    const result = this.#binding.spin(this.#id, word, expected, this.spinUs);
     if (result === SPIN_RUNG) {
       this.#inVainSkips >>= 1;
       this.#displacedSkips -= Math.ceil(this.#displacedSkips / DISPLACED_GROWTH);
@@ -58,5 +60,19 @@ export class SpinningWaker extends NativeWaker {
       this.#displacedSkips = Math.min(DISPLACED_GROWTH * (this.#displacedSkips + 1), DISPLACED_SKIPS_MAX);
     }
     return result === SPIN_RUNG;
+  }
+}
+
+export class SpinningWaker extends NativeWaker {
+  readonly #spinner: Spinner;
+
+  constructor(binding: NativeBinding, block: SharedArrayBuffer, spinUs: number) {
+    super(binding, block);
+    this.#spinner = new Spinner(binding, this.id, spinUs);
+  }
+
+  override park(word: number, expected: number, timeoutUs: number): void {
+    if (timeoutUs > this.#spinner.spinUs && this.#spinner.spin(word, expected)) return;
+    super.park(word, expected, timeoutUs);
   }
 }

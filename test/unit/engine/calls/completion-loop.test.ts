@@ -3,7 +3,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { CompletionLoop } from '../../../../src/engine/calls/completion-loop.ts';
 import { AtomicsWaker, Doorbell, Sleeper } from '../../../../src/platform/memory/doorbell.ts';
-import { DOORBELL_WORDS } from '../../../../src/platform/memory/layout.ts';
+import { DOORBELL_ASLEEP, DOORBELL_WORDS } from '../../../../src/platform/memory/layout.ts';
+import { until } from '../../../support/until.ts';
 
 interface Fixture {
   pump: CompletionLoop;
@@ -88,5 +89,45 @@ test('who waits when it is stopped is let go, and so is who waits later', () =>
     await loopTurn();
     assert.is(fixture.turns, turns);
   }));
+
+/** Answers 20 calls, one at a time, and returns the number of spins. `schedule` starts each caller's next call. */
+async function spinsOf(schedule: (call: () => void) => void, callsPerReply = 1): Promise<number> {
+  const block = new SharedArrayBuffer(DOORBELL_WORDS * 4);
+  const waker = new AtomicsWaker(block);
+  const words = new Int32Array(block);
+  const state = { inFlight: 1, isAnswered: false, spins: 0 };
+  const turn = (): number => {
+    if (!state.isAnswered) return 0;
+    Object.assign(state, { inFlight: 0, isAnswered: false });
+    schedule(() => {
+      state.inFlight = callsPerReply;
+    });
+    return 1;
+  };
+  const spin = (): boolean => ++state.spins < 0;
+  const pump = new CompletionLoop(new Sleeper(block, 0, waker), turn, undefined, {
+    inFlight: () => state.inFlight,
+    spin,
+  });
+  const isWaiting = (): boolean => !state.isAnswered && state.inFlight > 0 && words[0] === DOORBELL_ASLEEP;
+  pump.start();
+  for (let call = 0; call < 20; call++) {
+    await until(isWaiting);
+    state.isAnswered = true;
+    new Doorbell(block, 0, waker).ring();
+  }
+  await until(isWaiting);
+  await pump.stop();
+  return state.spins;
+}
+
+test('the loop spins once per call of a caller that continues directly from its reply', async () => {
+  assert.is(await spinsOf((call) => void Promise.resolve().then().then().then(call)), 20);
+});
+
+test('the loop never spins for a call that an event started, or for several calls', async () => {
+  assert.is(await spinsOf(setImmediate), 0);
+  assert.is(await spinsOf(queueMicrotask, 2), 0);
+});
 
 test.run();
