@@ -120,7 +120,7 @@ const ringViews = new WeakMap<Uint8Array, Buffer>();
 
 /** Decodes `bytes[from, to)` as UTF-8. A leading byte order mark is kept. */
 export function readUtf8(bytes: Uint8Array, from: number, to: number): string {
-  let view = ringViews.get(bytes);
+  let view = bytes instanceof Buffer ? bytes : ringViews.get(bytes);
   if (view === undefined) {
     view = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     if (bytes.buffer instanceof SharedArrayBuffer) ringViews.set(bytes, view);

@@ -141,21 +141,21 @@ export class PushReader {
 }
 
 /**
- * Decodes the body of a `run` push: a reply or an error for each record of the request, in order. Replies are plain
- * `Uint8Array` views of `body`.
+ * Decodes the body of a `run` push: a reply or an error for each record of the request, in order. Replies are views
+ * of `body`.
  *
  * @throws {SynodError} `ERR_SYNOD_UNREACHABLE` if the body is malformed.
  */
 export function readRunReplies(body: Buffer): (Uint8Array | SynodError)[] {
   const replies: (Uint8Array | SynodError)[] = [];
-  const { buffer, byteOffset } = body;
   for (let at = 0; at < body.length; ) {
     const from = at + RECORD_HEADER_BYTES;
     const header = from <= body.length ? body.readInt32LE(at) : 0;
     const length = header & ~RECORD_ERROR_BIT;
     at = from + length;
     if (at > body.length) throw notAPush('a truncated run');
-    replies.push(header < 0 ? readError(body.subarray(from, at)) : new Uint8Array(buffer, byteOffset + from, length));
+    const record = body.subarray(from, at);
+    replies.push(header < 0 ? readError(record) : record);
   }
   return replies;
 }

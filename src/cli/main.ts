@@ -9,7 +9,9 @@ import { COMMANDS } from './command-list.ts';
 const CLOSED_OUTPUT_CODES = ['EPIPE', 'EIO'];
 for (const stream of [process.stdout, process.stderr]) {
   stream.on('error', (error: NodeJS.ErrnoException) => {
-    if (!CLOSED_OUTPUT_CODES.includes(error.code ?? '')) throw error;
+    if (CLOSED_OUTPUT_CODES.includes(error.code ?? '')) return;
+    if (stream === process.stdout) console.error(`synod: the output is incomplete: ${error.message}`);
+    process.exit(1);
   });
 }
 

@@ -47,6 +47,14 @@ test('pipelines keep their order on every node, share keys with the store, and s
     assert.is((await kv(nodes[0]).get('counter'))?.value, '6000');
     await kv(nodes[1]).put('{é}ü', 'from the store');
     assert.is(await clients[2].get('{é}ü'), 'from the store');
+    // These replies exceed the size limit of one query.
+    const large = 'x'.repeat(60_000);
+    await clients[0].set('large', large);
+    const reads = await clients[0].pipeline(Array.from({ length: 40 }, () => ['get', 'large'])).exec();
+    assert.equal(
+      reads?.map(([error, value]) => error ?? value === large),
+      new Array(40).fill(true),
+    );
     await clients[0].set('brief', '1', 'PX', 50);
     await until(async () => (await clients[1].exists('brief')) === 0);
 

@@ -9,7 +9,7 @@ test('a token lets its owner in as far as its role goes', async () => {
   const [script] = blocksOf('Access control') as [string];
   const output = await paste(`${script}\necho refused with $?\nkill $!; wait`);
   assert.match(output, /^revision 1$/m);
-  assert.match(output, /grafana has the role read, and this takes write\nrefused with 1$/m);
+  assert.match(output, /"grafana" has the role read, but this requires the role write\.\nrefused with 1$/m);
 });
 
 test.run();

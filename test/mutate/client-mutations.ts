@@ -26,7 +26,7 @@ export const CLIENT_MUTATIONS: readonly Mutation[] = [
     'plain HTTP beyond loopback, unasked',
     ['client-endpoint'],
   ),
-  m('server/http/routes', '.catch(withoutDoubt)', '', 'a query is told to be in doubt', ['client-endpoint']),
+  m('server/http/routes', '.catch(asTimeout)', '', 'a query is told to be in doubt', ['client-endpoint']),
   m(
     'client/http/http-client',
     "kind: 'write'",

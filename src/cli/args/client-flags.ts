@@ -10,15 +10,15 @@ const URL_DEFAULT = 'http://127.0.0.1:7200';
 const TIMEOUT_MS_DEFAULT = 10_000;
 const TIMEOUT_MS_MAX = 2 ** 31 - 2000;
 
-export const JSON_FLAG: FlagSetting = { name: 'json', default: false, allowed: '', doc: 'one line of JSON' };
-export const HELP_FLAG: FlagSetting = { name: 'help', default: false, allowed: '', doc: 'this text' };
+export const JSON_FLAG: FlagSetting = { name: 'json', default: false, allowed: '', doc: 'print one line of JSON' };
+export const HELP_FLAG: FlagSetting = { name: 'help', default: false, allowed: '', doc: 'show this help' };
 
 /** For commands that replay the log of a stopped node. */
 export const MACHINE_FLAG: FlagSetting = {
   name: 'machine',
   default: undefined,
-  ...anyText("'kv', 'counter', 'audit', or a path or URL; default: what the directory says"),
-  doc: 'the state machine that it ran',
+  ...anyText("'kv', 'counter', 'audit', or a path or URL; default: the one recorded in the directory"),
+  doc: 'the state machine that the node ran',
 };
 
 export const CLIENT_FLAGS: readonly FlagSetting[] = [
@@ -26,17 +26,22 @@ export const CLIENT_FLAGS: readonly FlagSetting[] = [
     name: 'url',
     default: undefined,
     ...anyText(`comma-separated; default SYNOD_URL, or ${URL_DEFAULT}`),
-    doc: 'client endpoints of nodes; the next is asked where one surely did nothing',
+    doc: 'client endpoints of nodes; the next is tried if one definitely did nothing',
   },
-  { name: 'timeout', default: TIMEOUT_MS_DEFAULT, ...integerIn(1, TIMEOUT_MS_MAX), doc: 'milliseconds' },
-  { name: 'tlsCa', default: undefined, ...anyText('a path'), doc: 'certificates that sign the nodes, for https' },
+  { name: 'timeout', default: TIMEOUT_MS_DEFAULT, ...integerIn(1, TIMEOUT_MS_MAX), doc: 'deadline in milliseconds' },
+  {
+    name: 'tlsCa',
+    default: undefined,
+    ...anyText('a path'),
+    doc: "the authority that signed the nodes' certificates, for https",
+  },
   { name: 'tlsCert', default: undefined, ...anyText('a path'), doc: "this client's certificate" },
-  { name: 'tlsKey', default: undefined, ...anyText('a path'), doc: 'its private key' },
+  { name: 'tlsKey', default: undefined, ...anyText('a path'), doc: "this client's private key" },
   {
     name: 'tokenFile',
     default: undefined,
     ...anyText('a path; default: the token in SYNOD_TOKEN'),
-    doc: 'token of synod token, for nodes that tell clients apart',
+    doc: 'a token from synod token, for nodes with client.access',
   },
   JSON_FLAG,
   HELP_FLAG,
@@ -63,7 +68,7 @@ export function clientOptionsOf(values: FlagValues, environment: NodeJS.ProcessE
 function tokenOf(path: string | undefined, environment: NodeJS.ProcessEnv): string | undefined {
   const token = path === undefined ? (environment['SYNOD_TOKEN'] ?? '') : readToken(path);
   if (/^[\x21-\x7e]*$/.test(token.trim())) return token.trim() || undefined;
-  throw new FlagError('--token-file', 'holds no token: one line that synod token made');
+  throw new FlagError('--token-file', 'holds no token: expected the single line that synod token saved');
 }
 
 function readToken(path: string): string {
@@ -81,7 +86,7 @@ function readToken(path: string): string {
 function parseUrl(text: string): URL {
   const url = URL.canParse(text) ? new URL(text) : undefined;
   if (url?.protocol === 'http:' || url?.protocol === 'https:') return url;
-  throw new FlagError('--url', `'${text.slice(0, 100)}' is no address; write http://host:port or https://host:port`);
+  throw new FlagError('--url', `expected http://host:port or https://host:port, got '${text.slice(0, 100)}'`);
 }
 
 export interface CommandHelp {

@@ -12,16 +12,16 @@ import { Progress, sizeOf } from '../output/progress.ts';
 
 const HELP: CommandHelp = {
   usage: 'synod backup <file> [flags]',
-  summary: 'Writes the state of every shard of a running node to a file, or to the standard output where it is -.',
+  summary: 'Writes the state of every shard of a running node to a file, or to the standard output if the file is -.',
   details: [
-    'Everything acknowledged before the call is in it; each shard stands at one moment of its own. Commands go on meanwhile.',
-    'The file gets its name once it is whole. synod restore makes a new cluster of it.',
-    'With --directory the node does not run: its log is read to the end, or to the slots of --until, as long as it is kept.',
+    'The backup holds every write acknowledged before it began. Each shard is captured at its own moment, while writes continue.',
+    'The file gets its final name only when it is complete. synod restore creates a new cluster from it.',
+    'With --directory, the log of a stopped node is replayed to its end, or to the slots of --until if it still holds them.',
   ],
   examples: ['synod backup nightly.synod', "synod backup - | ssh store 'cat > nightly.synod'"],
   flags: [
-    { name: 'directory', default: undefined, ...anyText('a path'), doc: 'of a node that does not run' },
-    { name: 'until', default: undefined, ...anyText('shard:slot, comma-separated'), doc: 'stops before these slots' },
+    { name: 'directory', default: undefined, ...anyText('a path'), doc: 'the data directory of a stopped node' },
+    { name: 'until', default: undefined, ...anyText('shard:slot, comma-separated'), doc: 'stop before these slots' },
     MACHINE_FLAG,
     ...CLIENT_FLAGS,
   ],
@@ -45,7 +45,7 @@ export async function runBackup(args: readonly string[]): Promise<number> {
 async function partsOf(values: FlagValues): Promise<AsyncIterable<Uint8Array>> {
   const { directory, until, machine } = values as { directory?: string; until?: string; machine?: string };
   if (directory !== undefined) return backupStopped(directory, { machine, until: slotsOf(until ?? '') });
-  if (until !== undefined) throw new FlagError('--until', 'goes with --directory only');
+  if (until !== undefined) throw new FlagError('--until', 'requires --directory');
   const client = clientOf(values);
   return await client.stream('/backup', { timeout: client.timeoutMs });
 }
@@ -54,9 +54,8 @@ function slotsOf(text: string): Map<number, Slot> {
   const pairs = text.split(',').filter((pair) => pair !== '');
   return new Map(
     pairs.map((pair) => {
-      const [, shard, slot] = /^(\d{1,4}):([1-9]\d{0,14})$/.exec(pair.trim()) ?? [];
-      if (slot === undefined)
-        throw new FlagError('--until', `'${pair.slice(0, 100)}' is not allowed; write shard:slot`);
+      const [, shard, slot] = /^(\d{1,5}):([1-9]\d{0,14})$/.exec(pair.trim()) ?? [];
+      if (slot === undefined) throw new FlagError('--until', `expected shard:slot, got '${pair.slice(0, 100)}'`);
       return [Number(shard), Number(slot) as Slot];
     }),
   );

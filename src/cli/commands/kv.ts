@@ -1,10 +1,12 @@
-/** `synod get | put | delete | increment`: single-key commands for the built-in kv machine of a running node. */
+/** `synod get | put | delete | increment`: single-key commands for the store of a running node. */
+import type { Consistency } from '../../api/options.ts';
+import type { Routing } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { type ByteHost, KvCalls } from '../../client/store/kv-calls.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
 import { KV_OK, KV_TTL_MS_MAX, type KvReply, kv } from '../../machine/kv/protocol/single-key.ts';
 import { jsonBytes, readBytes, textOf } from '../args/bytes-input.ts';
-import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp } from '../args/client-flags.ts';
+import { CLIENT_FLAGS, type CommandHelp, clientOf, printHelp } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_RETRY, EXIT_UNKNOWN, EXIT_USAGE } from '../args/exit-codes.ts';
 import { type Call, FlagError, type FlagSetting, integerIn, oneOf, parseCall } from '../args/flags.ts';
 
@@ -12,10 +14,15 @@ export const CONSISTENCY_FLAG: FlagSetting = {
   name: 'consistency',
   default: 'linearizable',
   ...oneOf(['linearizable', 'lease', 'session', 'stale']),
-  doc: 'what the answer must reflect',
+  doc: 'read consistency',
 };
 const HEX_FLAG: FlagSetting = { name: 'hex', default: false, allowed: '', doc: 'the value is hexadecimal' };
-const RAW_FLAG: FlagSetting = { name: 'raw', default: false, allowed: '', doc: 'the bytes alone, without a line end' };
+const RAW_FLAG: FlagSetting = {
+  name: 'raw',
+  default: false,
+  allowed: '',
+  doc: 'print only the bytes, without a newline',
+};
 
 const READ_EXITS = [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY, EXIT_NO];
 const WRITE_EXITS = [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY, EXIT_UNKNOWN, EXIT_NO];
@@ -29,7 +36,7 @@ const GET: CommandHelp = {
 };
 const PUT: CommandHelp = {
   usage: 'synod put <key> [value] [flags]',
-  summary: 'Sets a key; without a value, or with -, to what the standard input says.',
+  summary: 'Sets a key. If the value is omitted or is -, it is read from the standard input.',
   examples: ['synod put account-7 hello', 'synod put session-3 open --ttl 60000', 'synod put photo < photo.jpg'],
   flags: [
     HEX_FLAG,
@@ -38,13 +45,13 @@ const PUT: CommandHelp = {
       default: 0,
       ...integerIn(0, KV_TTL_MS_MAX),
       allowed: `0 to ${KV_TTL_MS_MAX} milliseconds, such as 10000`,
-      doc: 'milliseconds until it is removed; 0 = never',
+      doc: 'milliseconds until the key expires; 0 = never',
     },
     {
       name: 'ifRevision',
       default: undefined,
       ...integerIn(0, Number.MAX_SAFE_INTEGER),
-      doc: 'only if this is its revision; 0 = only if it does not exist',
+      doc: 'write only if the key has this revision; 0 = only if it does not exist',
     },
     ...CLIENT_FLAGS,
   ],
@@ -60,7 +67,7 @@ const DELETE: CommandHelp = {
 const INCREMENT: CommandHelp = {
   usage: 'synod increment <key> [delta] [flags]',
   summary:
-    'Adds to the number under a key, 1 where no delta is given, and prints the sum. Not safe to repeat after exit code 4.',
+    'Adds delta (default 1) to the number under a key and prints the sum. It is not safe to repeat after exit code 4.',
   examples: ['synod increment visits', 'synod increment stock-7 -3'],
   flags: CLIENT_FLAGS,
   exits: WRITE_EXITS,
@@ -68,12 +75,11 @@ const INCREMENT: CommandHelp = {
 
 export async function runGet(args: readonly string[]): Promise<number> {
   const call = parseCall(GET.flags, args, ['key']);
-  if (call.values['help'] === true) return help(GET);
+  if (call.values['help'] === true) return printHelp(GET);
   const key = keyOf(call);
-  const consistency = call.values['consistency'] as string;
-  const client = clientOf(call.values);
-  const bytes = await client.query('/read', { key, consistency, timeout: client.timeoutMs }, kv.get(key));
-  const reply = decode(bytes);
+  const consistency = call.values['consistency'] as Consistency;
+  const query = kv.get(key);
+  const reply = decode(await (await connect(call)).read(key, query, { consistency }));
   const value = reply.status === 'ok' ? (reply.value ?? new Uint8Array(0)) : undefined;
   if (call.values['json'] === true) {
     const shown = value === undefined ? null : jsonBytes(value);
@@ -89,48 +95,64 @@ export async function runGet(args: readonly string[]): Promise<number> {
 
 export async function runPut(args: readonly string[]): Promise<number> {
   const call = parseCall(PUT.flags, args, ['key', 'value?']);
-  if (call.values['help'] === true) return help(PUT);
+  if (call.values['help'] === true) return printHelp(PUT);
   const { ttl, ifRevision } = call.values as { ttl: number; ifRevision?: number };
-  if (ifRevision !== undefined && ttl > 0) throw new FlagError('--ttl', 'goes without --if-revision only');
+  if (ifRevision !== undefined && ttl > 0) throw new FlagError('--ttl', 'cannot be combined with --if-revision');
   const key = keyOf(call);
   const value = await readBytes(call.words[1], call.values['hex'] === true);
   const command = ifRevision === undefined ? kv.put(key, value, ttl) : kv.compareAndSwap(key, ifRevision, value);
-  return await change(call, key, command);
+  return await change(call, await connect(call), command);
 }
 
 export async function runDelete(args: readonly string[]): Promise<number> {
   const call = parseCall(DELETE.flags, args, ['key']);
-  if (call.values['help'] === true) return help(DELETE);
-  const key = keyOf(call);
-  return await change(call, key, kv.delete(key));
+  if (call.values['help'] === true) return printHelp(DELETE);
+  const command = kv.delete(keyOf(call));
+  return await change(call, await connect(call), command);
 }
 
 export async function runIncrement(args: readonly string[]): Promise<number> {
   const call = parseCall(INCREMENT.flags, args, ['key', 'delta?']);
-  if (call.values['help'] === true) return help(INCREMENT);
+  if (call.values['help'] === true) return printHelp(INCREMENT);
   const delta = call.words[1] ?? '1';
-  if (!/^-?\d{1,15}$/.test(delta)) throw new FlagError('<delta>', `'${delta.slice(0, 100)}' is no whole number`);
+  if (!/^-?\d{1,15}$/.test(delta))
+    throw new FlagError('<delta>', `expected an integer of up to 15 digits, got '${delta.slice(0, 100)}'`);
   const key = keyOf(call);
-  const sum = await addToText(call, key, Number(delta));
-  return sum === undefined ? await change(call, key, kv.increment(key, Number(delta))) : tell(call, key, sum);
+  const binary = kv.increment(key, Number(delta));
+  const calls = await connect(call);
+  const sum = await addToText(calls, key, Number(delta));
+  return sum === undefined ? await change(call, calls, binary) : tell(call, key, sum);
+}
+
+/** Asks for the routing first, because commands for the store need a mark if the node runs a user's machine. */
+async function connect(call: Call): Promise<KvCalls> {
+  const client = clientOf(call.values);
+  await client.findReadyNode();
+  const timeout = client.timeoutMs;
+  const routing = await client.get('/routing').then(
+    (body) => JSON.parse(Buffer.from(body).toString()) as Routing,
+    (error: SynodError) => {
+      // The first release has no such path, and no store beside a user's machine.
+      if (error.code !== 'ERR_SYNOD_CONFIG') throw error;
+    },
+  );
+  const host: ByteHost = {
+    propose: (key, command) => client.post('/propose', { key, timeout }, command),
+    read: (key, query, options) => client.query('/read', { key, consistency: options?.consistency, timeout }, query),
+    // The node routes each key itself.
+    routing: { shards: 1, byTag: false, isKvBeside: routing?.isKvBeside === true },
+  };
+  return KvCalls.of(host);
 }
 
 /**
  * Increments a decimal number, as the store does. Returns undefined if the value is not one or the nodes are too old.
  * The caller then tries the original increment command, which uses 8-byte binary numbers.
  */
-async function addToText(call: Call, key: string, delta: number): Promise<KvReply | undefined> {
-  const client = clientOf(call.values);
-  await client.findReadyNode();
-  const timeout = client.timeoutMs;
-  const host: ByteHost = {
-    propose: (route, command) => client.post('/propose', { key: route, timeout }, command),
-    read: (route, query) => client.query('/read', { key: route, timeout }, query),
-    routing: { shards: 1, byTag: false },
-  };
+async function addToText(calls: KvCalls, key: string, delta: number): Promise<KvReply | undefined> {
   try {
     const operations = [item.increment(new TextEncoder().encode(key), delta)];
-    const { status, revision, results } = await KvCalls.of(host).atomic(key, { operations });
+    const { status, revision, results } = await calls.atomic(key, { operations });
     if (status !== KV_OK) return undefined;
     return { status: 'ok', revision, value: undefined, number: Number(new TextDecoder().decode(results[0]?.value)) };
   } catch (error) {
@@ -141,10 +163,8 @@ async function addToText(call: Call, key: string, delta: number): Promise<KvRepl
 }
 
 /** Proposes a kv command, prints its result and returns the exit code. */
-async function change(call: Call, key: string, command: Uint8Array): Promise<number> {
-  const client = clientOf(call.values);
-  await client.findReadyNode();
-  return tell(call, key, decode(await client.post('/propose', { key, timeout: client.timeoutMs }, command)));
+async function change(call: Call, calls: KvCalls, command: Uint8Array): Promise<number> {
+  return tell(call, keyOf(call), decode(await calls.propose(keyOf(call), command)));
 }
 
 function tell(call: Call, key: string, reply: KvReply): number {
@@ -155,15 +175,15 @@ function tell(call: Call, key: string, reply: KvReply): number {
   } else if (status === 'ok') {
     console.log(reply.number === undefined ? `revision ${reply.revision}` : String(reply.number));
   } else {
-    console.error(`synod: ${key}: ${REFUSALS[status]} (revision ${reply.revision})`);
+    console.error(`synod: ${key}: ${REFUSALS[status]}${status === 'conflict' ? ` (revision ${reply.revision})` : ''}`);
   }
   return status === 'ok' ? EXIT_OK : EXIT_NO;
 }
 
 const REFUSALS: Readonly<Record<Exclude<KvReply['status'], 'ok'>, string>> = {
   notFound: 'no such key',
-  conflict: 'has another revision',
-  notANumber: 'the value is not a number, or the result overflows',
+  conflict: 'has a different revision',
+  notANumber: 'the value is not a number, or it or the result is beyond ±(2^53 - 1)',
   malformed: 'the machine did not understand the command',
 };
 
@@ -175,16 +195,11 @@ function decode(bytes: Uint8Array): KvReply {
     const shown = textOf(bytes.subarray(0, 40)) ?? Buffer.from(bytes.subarray(0, 20)).toString('hex');
     throw new SynodError(
       'ERR_SYNOD_CONFIG',
-      `The node's machine is not kv: it answered '${shown}'. Use synod propose and read.`,
+      `The node's machine is not kv: it answered '${shown}'. Use synod propose and synod read.`,
     );
   }
 }
 
 function keyOf({ words }: Call): string {
   return words[0] as string;
-}
-
-function help(of: CommandHelp): number {
-  console.log(commandHelp(of));
-  return EXIT_OK;
 }

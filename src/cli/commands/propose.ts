@@ -1,21 +1,22 @@
 /** `synod propose | read`: sends raw bytes to the machine of a running node and prints the reply. */
 import { jsonBytes, readBytes } from '../args/bytes-input.ts';
-import { CLIENT_FLAGS, type CommandHelp, clientOf, commandHelp } from '../args/client-flags.ts';
+import { CLIENT_FLAGS, type CommandHelp, clientOf, printHelp } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_RETRY, EXIT_UNKNOWN, EXIT_USAGE } from '../args/exit-codes.ts';
 import { type FlagSetting, type FlagValues, parseCall } from '../args/flags.ts';
 import { CONSISTENCY_FLAG } from './kv.ts';
 
 const BYTES_FLAGS: readonly FlagSetting[] = [
-  { name: 'hex', default: false, allowed: '', doc: 'the bytes are given, and the answer printed, in hexadecimal' },
+  { name: 'hex', default: false, allowed: '', doc: 'take the input and print the reply in hexadecimal' },
   ...CLIENT_FLAGS,
 ];
 
 const PROPOSE: CommandHelp = {
   usage: 'synod propose <key> [command] [flags]',
-  summary:
-    "Hands a command to the machine of the key's shard; without one, or with -, the standard input. Prints the reply.",
+  summary: "Sends a command to the machine of the key's shard and prints the reply.",
   details: [
-    'A command whose outcome is unknown (exit code 4) may have been applied: repeat only what may happen twice.',
+    'If the command is omitted or is -, it is read from the standard input.',
+    'Exit code 0 means that the machine replied, even if its reply is a rejection.',
+    'After exit code 4 the command may have been applied. Repeat it only if applying it twice is harmless.',
   ],
   examples: ['synod propose account-7 deposit:30', 'synod propose account-7 --hex 0100ff'],
   flags: BYTES_FLAGS,
@@ -23,7 +24,8 @@ const PROPOSE: CommandHelp = {
 };
 const READ: CommandHelp = {
   usage: 'synod read <key> [query] [flags]',
-  summary: "Asks the machine of the key's shard; without a query, or with -, the standard input. Prints the answer.",
+  summary: "Sends a query to the machine of the key's shard and prints the reply.",
+  details: ['If the query is omitted or is -, it is read from the standard input.'],
   examples: ['synod read account-7 balance --consistency stale'],
   flags: [CONSISTENCY_FLAG, ...BYTES_FLAGS],
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY],
@@ -31,7 +33,7 @@ const READ: CommandHelp = {
 
 export async function runPropose(args: readonly string[]): Promise<number> {
   const { values, words } = parseCall(PROPOSE.flags, args, ['key', 'command?']);
-  if (values['help'] === true) return help(PROPOSE);
+  if (values['help'] === true) return printHelp(PROPOSE);
   const client = clientOf(values);
   const command = await readBytes(words[1], values['hex'] === true);
   await client.findReadyNode();
@@ -41,7 +43,7 @@ export async function runPropose(args: readonly string[]): Promise<number> {
 
 export async function runRead(args: readonly string[]): Promise<number> {
   const { values, words } = parseCall(READ.flags, args, ['key', 'query?']);
-  if (values['help'] === true) return help(READ);
+  if (values['help'] === true) return printHelp(READ);
   const client = clientOf(values);
   const query = await readBytes(words[1], values['hex'] === true);
   const consistency = values['consistency'] as string;
@@ -49,13 +51,12 @@ export async function runRead(args: readonly string[]): Promise<number> {
   return EXIT_OK;
 }
 
+/** A binary reply is shown in hexadecimal at a terminal, which would otherwise execute its control characters. */
+const isControl = (byte: number): boolean => byte < 0x20 && byte !== 0x0a && byte !== 0x09;
+
 function print(values: FlagValues, reply: Uint8Array): void {
   if (values['json'] === true) console.log(JSON.stringify({ reply: jsonBytes(reply) }));
-  else if (values['hex'] === true) console.log(Buffer.from(reply).toString('hex'));
+  else if (values['hex'] === true || (process.stdout.isTTY && reply.some(isControl)))
+    console.log(Buffer.from(reply).toString('hex'));
   else process.stdout.write(reply);
-}
-
-function help(of: CommandHelp): number {
-  console.log(commandHelp(of));
-  return EXIT_OK;
 }

@@ -16,7 +16,7 @@ const OWNER_ONLY = 0o600;
 
 const HELP: CommandHelp = {
   usage: 'synod token <name> [flags]',
-  summary: 'Makes a token, and prints the line that lets its owner in. The token itself is shown once, or saved.',
+  summary: 'Creates a token and prints its line for the client.access file. The token itself is shown once, or saved.',
   examples: ['synod token billing --role write --save billing.token >> access.yaml'],
   flags: [
     {
@@ -25,7 +25,12 @@ const HELP: CommandHelp = {
       ...oneOf(ROLES),
       doc: 'read: values and status; write: commands too; operate: everything',
     },
-    { name: 'save', default: undefined, ...anyText('a path'), doc: 'file for the token, for its owner alone' },
+    {
+      name: 'save',
+      default: undefined,
+      ...anyText('a path'),
+      doc: 'save the token to this new file, readable only by its owner',
+    },
     JSON_FLAG,
     HELP_FLAG,
   ],
@@ -37,7 +42,7 @@ function save(path: string, token: string): void {
   try {
     writeFileSync(path, `${token}\n`, { mode: OWNER_ONLY, flag: 'wx' });
   } catch (error) {
-    throw new FlagError('--save', `${path} cannot be made (${(error as NodeJS.ErrnoException).code})`);
+    throw new FlagError('--save', `${path} cannot be created (${(error as NodeJS.ErrnoException).code})`);
   }
 }
 
@@ -48,7 +53,11 @@ export async function runToken(args: readonly string[]): Promise<number> {
     return EXIT_OK;
   }
   const name = words[0] as string;
-  if (!/^[A-Za-z][\w.-]{0,99}$/.test(name)) throw new FlagError('<name>', 'is letters, digits, dots and dashes');
+  if (!/^[A-Za-z][\w.-]{0,99}$/.test(name))
+    throw new FlagError(
+      '<name>',
+      'must start with a letter, followed by up to 99 letters, digits, dots, dashes or underscores',
+    );
   const role = String(values['role']);
   // The prefix lets secret scanners recognize a leaked token.
   const token = `synod_${randomBytes(TOKEN_BYTES).toString('base64url')}`;
@@ -60,6 +69,6 @@ export async function runToken(args: readonly string[]): Promise<number> {
     return EXIT_OK;
   }
   console.log(`${name}: { role: ${role}, token: '${digest}' }`);
-  if (path === undefined) console.error(`The token, shown this once: ${token}`);
+  if (path === undefined) console.error(`The token, which is not shown again: ${token}`);
   return EXIT_OK;
 }

@@ -6,7 +6,7 @@ import { parseCall, parseIndex } from '../args/flags.ts';
 
 const TRANSFER: CommandHelp = {
   usage: 'synod transfer <shard> <node> [flags]',
-  summary: 'Asks the node that leads a shard to hand it over to another node. The status shows when that has happened.',
+  summary: 'Asks the leader of a shard to transfer leadership to another node. synod status shows the result.',
   examples: ['synod transfer 0 2'],
   flags: CLIENT_FLAGS,
   exits: REQUEST_EXITS,
@@ -18,6 +18,8 @@ export async function runTransfer(args: readonly string[]): Promise<number> {
   const shard = parseIndex('<shard>', words[0], GROUPS_MAX - 1);
   const to = parseIndex('<node>', words[1], NODE_ID_MAX);
   await clientOf(values).post('/transfer', { shard, to }, new Uint8Array(0));
-  console.log(values['json'] === true ? JSON.stringify({ shard, to }) : `shard ${shard}: asked to go to ${to}`);
+  console.log(
+    values['json'] === true ? JSON.stringify({ shard, to }) : `shard ${shard}: requested a transfer to node ${to}`,
+  );
   return EXIT_OK;
 }

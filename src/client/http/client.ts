@@ -6,13 +6,11 @@
  * While some nodes are too old for runs, each kv command carries an id instead, so that it can still be repeated.
  */
 import { randomBytes } from 'node:crypto';
-import { types } from 'node:util';
 import { BYTES_RECEIVER, callCommand, callQuery, forward, type Receiver } from '../../api/calls.ts';
 import type { ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
 import { RUN_MODES } from '../../api/resp-runs.ts';
 import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
-import { PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
 import { encodeOnce, encodeUpgrade } from '../../machine/kv/protocol/encode.ts';
 import {
   BESIDE_MARK_BYTES,
@@ -30,17 +28,27 @@ import { type Limits, type Result, remaining, type Target, Transport } from '../
 import type { ByteHost } from '../store/kv-calls.ts';
 import { watchOf } from '../store/open.ts';
 import type { Store } from '../store/types.ts';
-import { type ClientTls, HttpClient } from './http-client.ts';
+import {
+  checkCallOptions,
+  checkClientOptions,
+  checkPayload,
+  checkSignal,
+  checkTimeout,
+  checkToken,
+  parseUrls,
+} from './check-options.ts';
+import { HttpClient } from './http-client.ts';
 import { type ClientSession, openClientSession } from './kv-session.ts';
 import { type MachineSession, openMachineSession, type Post } from './machine-session.ts';
 import { TIMEOUT_MS_MAX } from './node-pool.ts';
+import type { ClientTls } from './tls-options.ts';
 import { type ClientMachine, typedClient } from './typed-client.ts';
 import { WatchPoller } from './watch-poller.ts';
 
 export interface ClientOptions {
   /** The client endpoints of some or all nodes, as an array or separated by commas. A path prefix is kept. */
-  url: string | readonly string[];
-  /** Paths of PEM files, for `https:` URLs. */
+  url: string | URL | readonly (string | URL)[];
+  /** The authority and the client's certificate, for `https:` URLs. It has no effect on `http:` URLs. */
   tls?: ClientTls;
   /** A token from `synod token`, for nodes with `client.access`. Surrounding white space is ignored. */
   token?: string | undefined;
@@ -69,12 +77,14 @@ export class Client implements ByteHost, AsyncDisposable {
   readonly #targets: Target[] = [];
   readonly #writers = new WeakMap<Target, RunWriter>();
   #routingRequest: Promise<Routing> | undefined;
+  /** The calls that wait for the first handshake, in the order in which they were made. */
+  readonly #routingWaiters = new Set<(routing: Routing) => void>();
   readonly #news = new WatchPoller((after, signal) => this.#poll(after, signal));
 
-  constructor({ url, tls = {}, token, timeout = TIMEOUT_MS }: ClientOptions) {
-    const texts = typeof url === 'string' ? url.split(',') : (url ?? []);
-    if (texts.length === 0) throw new SynodError('ERR_SYNOD_CONFIG', 'url: pass the address of at least one node.');
-    const urls = texts.map((text) => parseUrl(String(text).trim()));
+  constructor(options: ClientOptions) {
+    checkClientOptions(options);
+    const { url, tls = {}, token, timeout = TIMEOUT_MS } = options;
+    const urls = parseUrls(url);
     this.#timeoutMs = checkTimeout(timeout);
     this.#http = new HttpClient({ urls, timeoutMs: timeout, tls, token: checkToken(token), connections: CONNECTIONS });
     this.#transport = new Transport(this.#http);
@@ -89,8 +99,25 @@ export class Client implements ByteHost, AsyncDisposable {
     return this.#routingRequest;
   }
 
-  async #fetchRouting(limits: Limits): Promise<Routing> {
-    return (await this.#transport.connect(limits)).routing;
+  /** The protocol of the most recent connection: 'http' if a proxy or an older node did not allow the faster one. */
+  get protocol(): 'resp' | 'http' | undefined {
+    return this.#transport.protocol;
+  }
+
+  /** @internal `routing` under the timeout and signal of one call. */
+  async routingWithin(options: ProposeOptions | undefined): Promise<Routing> {
+    return this.#transport.routing ?? this.#fetchRouting(this.#limits(options));
+  }
+
+  #fetchRouting(limits: Limits): Promise<Routing> {
+    return new Promise((resolve, reject) => {
+      const waiters = this.#routingWaiters.add(resolve);
+      const release = ({ routing }: { routing: Routing }): void => {
+        for (const waiter of waiters) waiter(routing);
+        waiters.clear();
+      };
+      this.#transport.connect(limits).then(release, (error) => waiters.delete(resolve) && reject(error));
+    });
   }
 
   /**
@@ -101,6 +128,7 @@ export class Client implements ByteHost, AsyncDisposable {
    */
   async propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
     checkPayload(command);
+    checkCallOptions(options);
     const limits = this.#limits(options);
     const known = this.#transport.routing;
     const routing = known ?? (await this.#fetchRouting(limits));
@@ -197,21 +225,24 @@ export class Client implements ByteHost, AsyncDisposable {
   }
 
   async #writeWithId(target: Target, command: Uint8Array, limits: Limits): Promise<Uint8Array> {
+    let copies = 0;
     const send = (kind: 'read' | 'idempotent' | 'write', bytes: Uint8Array): Promise<Uint8Array> =>
-      this.#transport.write(target, withMark(target, bytes), kind, limits);
+      this.#transport.write(target, withMark(target, bytes), kind, limits, () => copies++);
     const isRepeatable = [KV_ONCE, KV_IDEMPOTENT, KV_RUN, KV_UPGRADE].includes(command[0]);
     const once = isRepeatable ? command : this.#withId(command, limits);
     const reply = await send('idempotent', once);
     if (reply[0] !== KV_MALFORMED || isRepeatable) return reply;
     // A machine that has not been upgraded knows no ids and has done nothing. Repeating the upgrade is harmless.
+    const hasOtherCopies = copies > 1;
     try {
       await send('read', encodeUpgrade());
-    } catch (error) {
+      return await send('idempotent', once);
+    } catch (cause) {
+      if (hasOtherCopies) throw copyInTransit(cause);
+      if ((cause as SynodError).code !== 'ERR_SYNOD_UPGRADING') throw cause;
       // While some nodes run the first release, commands go without an id.
-      if ((error as SynodError).code === 'ERR_SYNOD_UPGRADING') return send('write', command);
-      throw error;
+      return send('write', command);
     }
-    return send('idempotent', once);
   }
 
   #withId(command: Uint8Array, { deadline }: Limits): Uint8Array {
@@ -249,6 +280,7 @@ export class Client implements ByteHost, AsyncDisposable {
   /** Opens a session for numbered commands of any machine. Each number takes effect once, at whichever node. */
   machineSession(options?: SessionOptions): Promise<MachineSession> {
     const post: Post = async (path, parameters, body, calling) => {
+      checkPayload(body);
       const limits = remaining(this.#limits(calling));
       return this.#http.send({
         method: 'POST',
@@ -264,7 +296,8 @@ export class Client implements ByteHost, AsyncDisposable {
   }
 
   /** Runs a query in the shard of `key`. With several URLs, a `session` read is linearizable, because a node may lag. */
-  read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
+  async read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
+    checkCallOptions(options);
     return callQuery(this, key, query, BYTES_RECEIVER, options);
   }
 
@@ -283,10 +316,9 @@ export class Client implements ByteHost, AsyncDisposable {
   }
 }
 
-function checkPayload(bytes: Uint8Array): void {
-  if (!types.isUint8Array(bytes)) throw new SynodError('ERR_SYNOD_CONFIG', 'A command or query must be a Uint8Array.');
-  if (bytes.length <= PAYLOAD_BYTES_MAX) return;
-  throw new SynodError('ERR_SYNOD_PAYLOAD_TOO_LARGE', `${bytes.length} bytes exceed payloadBytesMax. Send less.`);
+function copyInTransit(cause: unknown): SynodError {
+  const message = 'A copy of the command is still at another node. It may be applied once the shard is upgraded.';
+  return new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', message, { cause });
 }
 
 function hasMark(command: Uint8Array): boolean {
@@ -294,46 +326,15 @@ function hasMark(command: Uint8Array): boolean {
   return true;
 }
 
-/** As for an embedded handle, 0 means no deadline. */
-function checkTimeout(timeout: number): number {
-  if (typeof timeout === 'number' && !Number.isNaN(timeout)) return Math.min(timeout || TIMEOUT_MS_MAX, TIMEOUT_MS_MAX);
-  throw new SynodError(
-    'ERR_SYNOD_CONFIG',
-    `Invalid timeout: expected a number of milliseconds, got ${String(timeout)}.`,
-  );
-}
-
-function checkSignal(signal: AbortSignal | null | undefined): AbortSignal | undefined {
-  if (signal === undefined || signal === null || typeof signal.addEventListener === 'function')
-    return signal ?? undefined;
-  throw new SynodError('ERR_SYNOD_CONFIG', 'Invalid signal: expected an AbortSignal.');
-}
-
 function optionsWithin({ deadline, signal }: Limits): ProposeOptions {
   return { timeout: Math.max(1, deadline - performance.now()), ...(signal && { signal }) };
 }
 
-function checkToken(token: string | undefined): string | undefined {
-  const trimmed = String(token ?? '').trim();
-  if (/^[\x21-\x7e]*$/.test(trimmed)) return trimmed || undefined;
-  throw new SynodError(
-    'ERR_SYNOD_CONFIG',
-    'Invalid token: expected the single line that `synod token` printed or saved.',
-  );
-}
-
-function parseUrl(text: string): URL {
-  const url = URL.canParse(text) ? new URL(text) : undefined;
-  if (url?.protocol === 'http:' || url?.protocol === 'https:') return url;
-  throw new SynodError(
-    'ERR_SYNOD_CONFIG',
-    `Invalid url: expected an address such as http://127.0.0.1:7200, got ${JSON.stringify(text)}.`,
-  );
-}
-
-export type TypedClient<Command, Query, Reply> = Omit<Client, 'propose' | 'read'> & {
+export type TypedClient<Command, Query, Reply> = Omit<Client, 'propose' | 'read' | 'machineSession'> & {
   propose(key: string, command: Command, options?: ProposeOptions): Promise<Reply>;
   read(key: string, query: Query, options?: ReadOptions): Promise<Reply>;
+  /** Opens or resumes a session for numbered commands. For a store-backed machine, also pass `key` when resuming. */
+  machineSession(options?: SessionOptions): Promise<MachineSession<Command, Reply>>;
   /** The same client with commands and replies as bytes. */
   readonly inBytes: Client;
 };

@@ -2,20 +2,12 @@
  * HTTP requests to the client endpoints of a cluster, shared by `synod/client` and the command line. This file makes
  * single attempts and classifies their failures; `NodePool` chooses the node, retries and keeps the deadline.
  */
-import { readFileSync } from 'node:fs';
 import { type IncomingMessage, Agent as PlainAgent, request as plainRequest } from 'node:http';
 import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
 import type { Socket } from 'node:net';
-import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { ERROR_CODES, type ErrorCode, SynodError } from '../../base/errors.ts';
-import { NodePool, type PoolRequest } from './node-pool.ts';
-
-/** Paths of PEM files. */
-export interface ClientTls {
-  ca?: string | undefined;
-  cert?: string | undefined;
-  key?: string | undefined;
-}
+import { type Cancellation, NodePool, type PoolRequest } from './node-pool.ts';
+import { type ClientTls, handshakeFailure, isAlert, readTls } from './tls-options.ts';
 
 export interface HttpClientOptions {
   urls: readonly URL[];
@@ -114,7 +106,7 @@ export class HttpClient {
   }
 
   /** Makes one attempt at one node, for a caller that runs the retry loop itself. */
-  attempt(url: URL, request: HttpRequest, signal: AbortSignal): Promise<Uint8Array> {
+  attempt(url: URL, request: HttpRequest, signal: Cancellation): Promise<Uint8Array> {
     return this.#exchange(url, request, signal, request.timeoutMs, collect);
   }
 
@@ -147,7 +139,7 @@ export class HttpClient {
   #exchange<T>(
     base: URL,
     { method, kind, path, parameters = {}, body, passesTimeout, upgrade, isBackground }: HttpRequest,
-    signal: AbortSignal,
+    signal: Cancellation,
     remainingMs: number,
     take: (response: IncomingMessage) => Promise<T>,
   ): Promise<T> {
@@ -162,7 +154,7 @@ export class HttpClient {
         ...(upgrade && { connection: 'upgrade', upgrade: upgrade.protocol }),
       };
       const request = (isTls ? tlsRequest : plainRequest)(url, { method, headers, agent: this.#agent(isTls) });
-      signal.addEventListener('abort', () => request.destroy(), { once: true });
+      signal.addEventListener('abort', () => request.destroy());
       let isConnected = false;
       request.once('upgrade', (_response, socket: Socket, head: Buffer) => {
         if (head.length > 0) socket.unshift(head);
@@ -187,7 +179,8 @@ export class HttpClient {
       });
       request.on('error', (error: NodeJS.ErrnoException) => {
         const isRefused = !isConnected || (isAlert(error.code) && !request.reusedSocket);
-        reject(isRefused ? noNodeAt(base, error.code ?? error.message) : broken());
+        if (isRefused) reject(handshakeFailure(base, error) ?? noNodeAt(base, error.code ?? error.message));
+        else reject(broken());
       });
       request.end(body);
     });
@@ -204,34 +197,6 @@ function urlAt(base: URL, path: string, parameters: Parameters): URL {
     if (value !== undefined) url.searchParams.set(name, String(value));
   }
   return url;
-}
-
-/** True if the server rejected the handshake. With TLS 1.3, the alert arrives after the client considers it done. */
-function isAlert(code: string | undefined): boolean {
-  return code?.startsWith('ERR_SSL') === true && code.includes('_ALERT_');
-}
-
-function readTls({ ca, cert, key }: ClientTls): object {
-  const read = (path: string | undefined): Buffer | undefined => (path === undefined ? undefined : readPem(path));
-  const options = { ca: read(ca), cert: read(cert), key: read(key), minVersion: 'TLSv1.3' };
-  return ca === undefined ? options : { ...options, checkServerIdentity: checkNodeName };
-}
-
-/** A node's certificate names the node, not its address. A client that trusts the cluster's CA accepts any node. */
-function checkNodeName(host: string, certificate: PeerCertificate): Error | undefined {
-  const isNode = /(^|, )DNS:synod-node-\d+(\.|,|$)/i.test(certificate.subjectaltname ?? '');
-  return isNode ? undefined : checkServerIdentity(host, certificate);
-}
-
-function readPem(path: string): Buffer {
-  try {
-    return readFileSync(path);
-  } catch (cause) {
-    const why = (cause as NodeJS.ErrnoException).code;
-    throw new SynodError('ERR_SYNOD_CONFIG', `${path} cannot be read (${why}). Check the path and its permissions.`, {
-      cause,
-    });
-  }
 }
 
 async function* readOn(response: IncomingMessage): AsyncGenerator<Uint8Array> {
@@ -267,7 +232,7 @@ function failureOf(url: URL, status: number, bytes: Uint8Array, broken: (what: s
   // These come from a proxy, which may already have forwarded the request.
   if (status >= 500) return broken(`answered with status ${status} instead of a node's response`);
   if (status === 408 || status === 429) return noNodeAt(url, `status ${status}`);
-  const message = `${url.origin} answered with status ${status}. Check that the URL leads to a node's client.listen.`;
+  const message = `${url.origin}${url.pathname} answered with status ${status}. Check that the URL leads to a node's client.listen.`;
   return new SynodError('ERR_SYNOD_CONFIG', message);
 }
 

@@ -144,7 +144,7 @@ export class ClientSession {
     this.#isOver = true;
     this.#failure = new SynodError(
       'ERR_SYNOD_CLOSED',
-      'The session is closed: resume it by its token, or open another.',
+      'The session is closed. Resume it with its token, or open a new one.',
     );
   }
 }
@@ -165,7 +165,7 @@ function placeOf(token: string): Place {
     return { key: Buffer.from(key, 'base64url').toString(), nonce: Buffer.from(nonce, 'hex') };
   throw new SynodError(
     'ERR_SYNOD_CONFIG',
-    'token: that is no token of a client session; allowed is what session.token gave.',
+    'Invalid session token. Pass the value of session.token from client.session().',
   );
 }
 
@@ -228,5 +228,5 @@ const nameOf = (id: Uint8Array): Uint8Array => Buffer.concat([Uint8Array.from(ON
 const expired = (): SynodError =>
   new SynodError(
     'ERR_SYNOD_SESSION_EXPIRED',
-    'The session is unknown: it was closed, went on elsewhere, or was idle for a day. What it had in flight may or may not have taken effect: read before you repeat it in a new session.',
+    'The session was closed, was resumed elsewhere, or has been idle for a day. Its unanswered commands may have been applied: read the state before you repeat them in a new session.',
   );

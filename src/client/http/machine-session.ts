@@ -14,7 +14,7 @@ export type Post = (
   options?: ProposeOptions,
 ) => Promise<Uint8Array>;
 
-export interface MachineSession {
+export interface MachineSession<Command = Uint8Array, Reply = Uint8Array> {
   /** Resumes the session in any process. */
   readonly token: string;
   /**
@@ -29,7 +29,7 @@ export interface MachineSession {
    * @throws {SynodError} `ERR_SYNOD_OUTCOME_UNKNOWN`: repeat the same call.
    * @throws {SynodError} `ERR_SYNOD_REPLY_EVICTED`: the command was applied, but the answering node lacks the reply.
    */
-  propose(number: number, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
+  propose(number: number, command: Command, options?: ProposeOptions): Promise<Reply>;
   /** Closes the session permanently and frees its entry in the shard's session table. */
   close(options?: ProposeOptions): Promise<void>;
 }

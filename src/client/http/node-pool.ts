@@ -16,9 +16,44 @@ export interface PoolNode {
   failure: number;
 }
 
+/** The part of an AbortSignal that an attempt needs. Creating a real one would cost more than sending the request. */
+export interface Cancellation {
+  readonly aborted: boolean;
+  addEventListener(type: 'abort', listener: () => void): void;
+  removeEventListener(type: 'abort', listener: () => void): void;
+}
+
+class Attempt implements Cancellation {
+  aborted = false;
+  readonly #listeners = new Set<() => void>();
+
+  addEventListener(_type: 'abort', listener: () => void): void {
+    this.#listeners.add(listener);
+  }
+
+  removeEventListener(_type: 'abort', listener: () => void): void {
+    this.#listeners.delete(listener);
+  }
+
+  abort(): void {
+    this.aborted = true;
+    for (const listener of this.#listeners) listener();
+  }
+}
+
+/** A node cannot be reached with these TLS settings. Other nodes are tried, but waiting does not help. */
+export class HandshakeError extends SynodError {
+  /** `instanceof` cannot tell subclasses of SynodError apart. */
+  readonly isHandshake = true;
+
+  constructor(message: string) {
+    super('ERR_SYNOD_UNREACHABLE', message);
+  }
+}
+
 export interface PoolRequest<T> {
   /** Makes one attempt. Rejects with `ERR_SYNOD_OUTCOME_UNKNOWN` if a write may have taken effect. */
-  send(node: PoolNode, signal: AbortSignal, remainingMs: number): Promise<T>;
+  send(node: PoolNode, signal: Cancellation, remainingMs: number): Promise<T>;
   /** A `write` may be sent again only after a definite rejection. An `idempotent` write may be sent at any time. */
   kind: 'read' | 'idempotent' | 'write';
   timeoutMs: number;
@@ -55,7 +90,7 @@ export class NodePool {
   }
 
   get stallMs(): number {
-    return Math.max(STALL_MS, STALL_LATENCIES * this.#latencyMs);
+    return Math.max(STALL_MS, Math.ceil(STALL_LATENCIES * this.#latencyMs));
   }
 
   /** The healthiest node outside `excluded`. Ties go to the order of the URLs. */
@@ -113,11 +148,12 @@ class PoolCall<T> {
   readonly #outcome: Outcome<T>;
   readonly #deadline: number;
   /** The open attempts, oldest first. */
-  readonly #attempts = new Map<PoolNode, AbortController>();
+  readonly #attempts = new Map<PoolNode, Attempt>();
   /** The nodes that failed since the last pause. */
   readonly #failed = new Set<PoolNode>();
-  #deadlineTimer: NodeJS.Timeout | undefined;
-  #nextTimer: NodeJS.Timeout | undefined;
+  /** One timer serves the next step and the deadline, whichever comes first. */
+  #timer: NodeJS.Timeout | undefined;
+  #hasOnlyHandshakeErrors = true;
   #retryMs = RETRY_MS_MIN;
   #lastError: SynodError | undefined;
   #unknown: SynodError | undefined;
@@ -132,8 +168,17 @@ class PoolCall<T> {
 
   start(): void {
     this.#request.signal?.addEventListener('abort', this.#onAbort);
-    this.#deadlineTimer = setTimeout(this.#onDeadline, Math.max(1, this.#deadline - performance.now()));
     this.#next();
+  }
+
+  #schedule(step: () => void, delayMs: number): void {
+    clearTimeout(this.#timer);
+    const remainingMs = Math.max(1, Math.ceil(this.#deadline - performance.now()));
+    this.#timer = delayMs < remainingMs ? setTimeout(step, delayMs) : setTimeout(this.#onDeadline, remainingMs);
+  }
+
+  #awaitDeadline(): void {
+    this.#schedule(this.#onDeadline, Number.POSITIVE_INFINITY);
   }
 
   /** Rejects with `reason`, or with an unknown outcome if a write may have taken effect or is still under way. */
@@ -151,7 +196,10 @@ class PoolCall<T> {
     // A deadline that is shorter than the stall limit must still steer later calls away from a silent node.
     const [oldest] = this.#attempts.keys();
     if (oldest !== undefined) this.#pool.demote(oldest);
-    this.end(this.#lastError ?? new SynodError('ERR_SYNOD_TIMEOUT', message));
+    // A node that is down is not the cause if another one accepted the request and did not answer it.
+    const isSilence = oldest !== undefined && this.#lastError?.code === 'ERR_SYNOD_UNREACHABLE';
+    const timeout = new SynodError('ERR_SYNOD_TIMEOUT', isSilence ? `${message} ${this.#lastError?.message}` : message);
+    this.end(isSilence ? timeout : (this.#lastError ?? timeout));
   };
 
   #waitingFor(): string {
@@ -159,12 +207,12 @@ class PoolCall<T> {
   }
 
   readonly #next = (): void => {
-    clearTimeout(this.#nextTimer);
     const node = this.#pool.best((one) => this.#attempts.has(one) || this.#failed.has(one));
+    const isLastPass = this.#request.isSinglePass || this.#hasOnlyHandshakeErrors;
     if (node !== undefined) this.#attempt(node);
-    else if (this.#request.isSinglePass) {
-      if (this.#attempts.size === 0) this.end(this.#lastError as SynodError);
-    } else if (this.#failed.size > 0) this.#pause();
+    else if (isLastPass && this.#attempts.size === 0) this.end(this.#lastError as SynodError);
+    else if (isLastPass || this.#failed.size === 0) this.#awaitDeadline();
+    else this.#pause();
   };
 
   #pause(): void {
@@ -176,19 +224,21 @@ class PoolCall<T> {
       return;
     }
     this.#failed.clear();
-    this.#nextTimer = setTimeout(this.#next, jittered);
+    this.#schedule(this.#next, jittered);
   }
 
   #attempt(node: PoolNode): void {
     const { kind, holdMs = 0 } = this.#request;
-    const controller = new AbortController();
+    const attempt = new Attempt();
     const start = performance.now();
-    this.#attempts.set(node, controller);
-    if (this.#pool.nodes.length > 1) {
-      const onStall = kind === 'write' ? () => this.#pool.demote(node) : this.#next;
-      this.#nextTimer = setTimeout(onStall, holdMs + this.#pool.stallMs);
-    }
-    this.#request.send(node, controller.signal, this.#deadline - start).then(
+    this.#attempts.set(node, attempt);
+    const onStall = (): void => {
+      this.#pool.demote(node);
+      this.#awaitDeadline();
+    };
+    if (this.#pool.nodes.length === 1) this.#awaitDeadline();
+    else this.#schedule(kind === 'write' ? onStall : this.#next, holdMs + this.#pool.stallMs);
+    this.#request.send(node, attempt, this.#deadline - start).then(
       (value) => this.#onAnswer(node, value, performance.now() - start),
       (error) => this.#onError(node, error),
     );
@@ -224,18 +274,21 @@ class PoolCall<T> {
       this.end(error);
       return;
     }
-    this.#lastError = error;
+    // What a running node reports explains more than the fact that another node is down.
+    const isUnreachable = (one: SynodError): boolean => one.code === 'ERR_SYNOD_UNREACHABLE';
+    if (this.#lastError === undefined || isUnreachable(this.#lastError) || !isUnreachable(error))
+      this.#lastError = error;
+    this.#hasOnlyHandshakeErrors &&= 'isHandshake' in error;
     this.#failed.add(node);
     this.#next();
   }
 
   #settle(): void {
     this.#isSettled = true;
-    clearTimeout(this.#deadlineTimer);
-    clearTimeout(this.#nextTimer);
+    clearTimeout(this.#timer);
     this.#request.signal?.removeEventListener('abort', this.#onAbort);
     this.#outcome.forget();
-    for (const controller of this.#attempts.values()) controller.abort();
+    for (const attempt of this.#attempts.values()) attempt.abort();
   }
 }
 

@@ -10,9 +10,9 @@ import {
   PushReader,
   type RunMode,
   readError,
-  readRunReplies,
 } from '../../api/resp-runs.ts';
 import { SynodError } from '../../base/errors.ts';
+import type { Cancellation } from '../http/node-pool.ts';
 
 /** While watches wait, the node is pinged at this interval. They fail if it sends nothing until the next ping. */
 const PING_MS = 500;
@@ -59,10 +59,16 @@ export class RespLink {
     return JSON.parse((await this.#request('read', encodeHello, signal)).toString()) as NodeHello;
   }
 
-  /** Resolves with a reply or an error for each payload. */
-  async run(shard: number, mode: RunMode, timeoutMs: number, payloads: readonly Uint8Array[], signal: AbortSignal) {
+  /** Resolves with the body of the `run` push. */
+  run(
+    shard: number,
+    mode: RunMode,
+    timeoutMs: number,
+    payloads: readonly Uint8Array[],
+    signal: Cancellation,
+  ): Promise<Buffer> {
     const encode = (tag: number): Buffer => encodeRunRequest(tag, shard, mode, timeoutMs, payloads);
-    return readRunReplies(await this.#request(mode === 'write' ? 'write' : 'read', encode, signal));
+    return this.#request(mode === 'write' ? 'write' : 'read', encode, signal);
   }
 
   /** Resolves when the shard's revision passes `after`. Rejects if the node falls silent or has no leader. */
@@ -98,7 +104,7 @@ export class RespLink {
     this.#pinger = undefined;
   }
 
-  #request(kind: Pending['kind'], encode: (tag: number) => Buffer | string, signal?: AbortSignal): Promise<Buffer> {
+  #request(kind: Pending['kind'], encode: (tag: number) => Buffer | string, signal?: Cancellation): Promise<Buffer> {
     if (!this.isUsable || signal?.aborted) return Promise.reject(this.#lost(false));
     this.#tag += 1;
     const tag = this.#tag;
@@ -130,7 +136,7 @@ export class RespLink {
   #onPush(kind: PushKind, tag: number, body: Buffer): void {
     // Tag 0 announces a shutdown or a revoked token. The node then closes the connection.
     if (tag === 0) this.isUsable = false;
-    else if (kind === 'error') this.#pending.get(tag)?.reject(readError(body));
+    else if (kind === 'error') this.#pending.get(tag)?.reject(asNodeFailure(readError(body)));
     else this.#pending.get(tag)?.resolve(body);
   }
 
@@ -139,4 +145,9 @@ export class RespLink {
     if (isWrite) return new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', `${what} The command may or may not take effect.`);
     return new SynodError('ERR_SYNOD_UNREACHABLE', `${what} Try again.`);
   }
+}
+
+/** To a caller, ERR_SYNOD_CLOSED means that its own handle is closed. */
+export function asNodeFailure(error: SynodError): SynodError {
+  return error.code === 'ERR_SYNOD_CLOSED' ? new SynodError('ERR_SYNOD_UNREACHABLE', error.message) : error;
 }

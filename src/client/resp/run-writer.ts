@@ -48,14 +48,10 @@ export class RunWriter {
 
   /** Resolves with a result per command, or with undefined if the shard does not take runs and nothing was done. */
   async write(commands: readonly Uint8Array[], limits: Limits): Promise<Result[] | undefined> {
-    if (this.#clockOffset === undefined && performance.now() >= this.#probeAt) {
-      this.#probe ??= this.#learnLogTime(limits.deadline).finally(() => {
-        this.#probe = undefined;
-      });
-      // Only the first check delays a write.
-      if (this.#probeAt === 0) await waitWithin(this.#probe, limits);
-      else this.#probe.catch(() => {});
-    }
+    // Only the first check delays a write.
+    while (this.#probeAt === 0) await this.#awaitFirstProbe(limits);
+    if (this.#clockOffset === undefined && performance.now() >= this.#probeAt)
+      this.#startProbe({ deadline: performance.now() + PROBE_MS, signal: undefined }).catch(() => {});
     if (this.#clockOffset === undefined) return undefined;
     const slot = this.#freeSlots.pop() ?? (this.#usedSlots < SLOTS ? this.#usedSlots++ : await this.#awaitSlot(limits));
     try {
@@ -65,6 +61,22 @@ export class RunWriter {
       if (this.#waiters.delete(waiter)) waiter(slot);
       else this.#freeSlots.push(slot);
     }
+  }
+
+  #startProbe(limits: Limits): Promise<void> {
+    this.#probe ??= this.#learnLogTime(limits).finally(() => {
+      this.#probe = undefined;
+    });
+    return this.#probe;
+  }
+
+  /** The probe has the limits of the write that started it, so its failure does not fail the other writes. */
+  #awaitFirstProbe(limits: Limits): Promise<void> {
+    if (this.#probe === undefined) return this.#startProbe(limits);
+    return waitWithin(
+      this.#probe.catch(() => {}),
+      limits,
+    );
   }
 
   #awaitSlot(limits: Limits): Promise<number> {
@@ -77,9 +89,8 @@ export class RunWriter {
   }
 
   /** The query makes a node upgrade the shard if it may. A run with deadline 0 only reports the log time. */
-  async #learnLogTime(deadline: number): Promise<void> {
+  async #learnLogTime(limits: Limits): Promise<void> {
     const target = this.#target;
-    const limits = { deadline: Math.max(deadline, performance.now() + PROBE_MS), signal: undefined };
     const [info] = await this.#transport.read(target, 'linearizable', [withMark(target, encodeInfo())], limits);
     if (!(info instanceof Uint8Array)) throw info;
     if (readInfo(info).version >= RUN_VERSION) {

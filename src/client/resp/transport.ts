@@ -2,15 +2,14 @@
  * Carries payloads to a shard over the best protocol that each node offers: the pipelined one after an HTTP Upgrade,
  * or plain HTTP for older nodes and for proxies that drop the Upgrade. It also learns the routing.
  */
-import { setMaxListeners } from 'node:events';
 import type { Socket } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
-import { type RunMode, UPGRADE_PROTOCOL } from '../../api/resp-runs.ts';
+import { type RunMode, readRunReplies, UPGRADE_PROTOCOL } from '../../api/resp-runs.ts';
 import type { Routing } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { type HttpClient, NODE_SHARE } from '../http/http-client.ts';
-import type { PoolNode, PoolRequest } from '../http/node-pool.ts';
-import { RespLink } from './link.ts';
+import type { Cancellation, PoolNode, PoolRequest } from '../http/node-pool.ts';
+import { asNodeFailure, RespLink } from './link.ts';
 
 /** The deadline and signal of one call, shared by all the requests that it makes. */
 export interface Limits {
@@ -53,6 +52,7 @@ export const remaining = ({ deadline, signal }: Limits) => ({
 export class Transport {
   /** The routing that a node last reported. A change replaces the object. */
   routing: Routing | undefined;
+  protocol: 'resp' | 'http' | undefined;
   readonly #http: HttpClient;
   readonly #routes = new Map<PoolNode, Route>();
   readonly #opening = new Map<PoolNode, Promise<Route>>();
@@ -84,7 +84,7 @@ export class Transport {
       if (result instanceof Uint8Array) return result;
       throw result;
     };
-    return this.#http.pool.run({ kind, ...remaining(limits), send });
+    return this.#http.pool.run({ kind, send, ...remaining(limits) });
   }
 
   /** Sends queries, and repeats those that failed because of their node. */
@@ -104,7 +104,7 @@ export class Transport {
       if (failure !== undefined) throw failure;
       return results;
     };
-    return this.#http.pool.run({ kind: 'read', ...remaining(limits), send });
+    return this.#http.pool.run({ kind: 'read', send, ...remaining(limits) });
   }
 
   /** Waits until the shard may have changed. Resolves with false at once if the node cannot push. */
@@ -133,10 +133,10 @@ export class Transport {
     target: Target,
     mode: RunMode,
     payloads: Uint8Array[],
-    signal: AbortSignal,
+    signal: Cancellation,
     remainingMs: number,
-  ) {
-    if (signal.aborted) throw signal.reason;
+  ): Promise<Result[]> {
+    if (signal.aborted) throw new SynodError('ERR_SYNOD_ABORTED', 'The call ended before this attempt was sent.');
     if (route.routing.shards !== target.routing.shards) throw reshardedError(route.routing);
     if (mode === 'write' && payloads[0].length > route.payloadBytesMax) {
       const message = `${payloads[0].length} bytes exceed payloadBytesMax (${route.payloadBytesMax}). Send less or raise it.`;
@@ -144,8 +144,8 @@ export class Transport {
     }
     if (route.link === undefined) return this.#sendOverHttp(route, target, mode, payloads, signal, remainingMs);
     if (performance.now() > this.#leaderCheckAt) this.#preferLeader(route).catch(() => {});
-    const timeoutMs = mode === 'write' ? Math.max(1, Math.floor(NODE_SHARE * remainingMs)) : 0;
-    const results = await route.link.run(target.shard, mode, timeoutMs, payloads, signal).catch(throwAsNodeFailure);
+    const timeoutMs = Math.max(1, Math.floor(NODE_SHARE * remainingMs));
+    const results = readRunReplies(await route.link.run(target.shard, mode, timeoutMs, payloads, signal));
     return results.map((result) => (result instanceof Uint8Array ? result : asNodeFailure(result)));
   }
 
@@ -154,10 +154,9 @@ export class Transport {
     target: Target,
     mode: RunMode,
     payloads: Uint8Array[],
-    signal: AbortSignal,
+    signal: Cancellation,
     timeoutMs: number,
-  ) {
-    setMaxListeners(0, signal);
+  ): Promise<Result[]> {
     const isWrite = mode === 'write';
     const parameters = { key: target.key, shards: target.routing.shards, consistency: isWrite ? undefined : mode };
     const request = { method: 'POST', kind: isWrite ? 'write' : 'read', path: isWrite ? '/propose' : '/read' } as const;
@@ -247,13 +246,14 @@ export class Transport {
       if (answer instanceof Uint8Array) routing = parseRouting(answer, node.url);
       else {
         link = new RespLink(answer, node.url.origin);
-        ({ routing, payloadBytesMax } = await link.hello(controller.signal).catch(throwAsNodeFailure));
+        ({ routing, payloadBytesMax } = await link.hello(controller.signal));
       }
       if (routing === null || this.#http.pool.isClosed)
         throw new SynodError('ERR_SYNOD_NO_LEADER', `${node.url.origin} has not met its peers yet. Try again.`);
       if (JSON.stringify(routing) !== JSON.stringify(this.routing)) this.routing = routing;
       const route = { node, link, routing, payloadBytesMax, openedAt: performance.now() };
       this.#routes.set(node, route);
+      this.protocol = link === undefined ? 'http' : 'resp';
       return route;
     } catch (error) {
       link?.close();
@@ -270,15 +270,6 @@ function parseRouting(body: Uint8Array, url: URL): Routing {
     if (routing.shards >= 1) return routing;
   } catch {}
   throw new SynodError('ERR_SYNOD_CONFIG', `${url.href} is not a Synod endpoint. Use the client.listen of a node.`);
-}
-
-/** To a caller, ERR_SYNOD_CLOSED means that its own handle is closed. */
-function asNodeFailure(error: SynodError): SynodError {
-  return error.code === 'ERR_SYNOD_CLOSED' ? new SynodError('ERR_SYNOD_UNREACHABLE', error.message) : error;
-}
-
-function throwAsNodeFailure(error: SynodError): never {
-  throw asNodeFailure(error);
 }
 
 function reshardedError({ shards }: Routing): SynodError {

@@ -43,6 +43,8 @@ export interface ByteHost {
   read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
   /** A promise where it must be asked for first. */
   readonly routing: Routing | Promise<Routing>;
+  /** `routing` under the timeout and signal of one call. Only a remote client has it. */
+  routingWithin?(options: ProposeOptions | undefined): Promise<Routing>;
   /** Where each question is a request: resolves once a shard has moved on from a revision, or after a while. Who waits there need not ask again and again. */
   moved?(shard: number, after: number, signal: AbortSignal): Promise<void>;
 }
@@ -113,15 +115,22 @@ export class KvCalls {
     this.#open(routing);
   }
 
-  /** Undefined where nothing needs to be waited for. */
-  #opened(): Promise<void> | undefined {
+  /** Returns undefined once the routing is known. Otherwise resolves with `options`, less the time spent waiting. */
+  #opened<Options extends ProposeOptions>(options?: Options): Promise<Options | undefined> | undefined {
     if (this.#isOpen) return undefined;
+    const since = performance.now();
+    const within = this.host.routingWithin?.(options).then((routing) => {
+      this.#open(routing);
+      if (!options?.timeout) return options;
+      return { ...options, timeout: Math.max(1, options.timeout - (performance.now() - since)) };
+    });
+    if (within !== undefined) return within;
     this.#opening ??= Promise.resolve(this.host.routing)
       .then((routing) => this.#open(routing))
       .finally(() => {
         this.#opening = undefined;
       });
-    return this.#opening;
+    return this.#opening.then(() => options);
   }
 
   #open(routing: Routing): void {
@@ -156,10 +165,10 @@ export class KvCalls {
 
   /** `propose` without a promise; see `Sender`. */
   sendCommand<C>(route: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: NamedOptions): void {
-    const opened = this.#opened();
+    const opened = this.#opened(options);
     if (opened !== undefined) {
-      sendAfter(opened, command, receiver, context, (copy) =>
-        this.sendCommand(route, copy, receiver, context, options),
+      sendAfter(opened, command, receiver, context, (copy, rest) =>
+        this.sendCommand(route, copy, receiver, context, rest),
       );
       return;
     }
@@ -204,7 +213,7 @@ export class KvCalls {
   /** `isCurrent` within the deadline of a call. */
   async isCurrentWithin(route: string, options: ProposeOptions | undefined): Promise<boolean> {
     if (this.knownCurrent(route)) return true;
-    await this.#opened();
+    await this.#opened(options);
     this.#awaitVersion(route);
     await this.#barrier.pass(route, options);
     return this.knownCurrent(route);
@@ -245,9 +254,10 @@ export class KvCalls {
 
   /** `read` without a promise; see `Sender`. */
   sendQuery<C>(route: string, query: Uint8Array, receiver: Receiver<C>, context: C, options?: ReadOptions): void {
-    const opened = this.#opened();
+    const opened = this.#opened(options);
     if (opened === undefined) this.#sender.sendQuery(route, this.#marked(query), receiver, context, options);
-    else sendAfter(opened, query, receiver, context, (copy) => this.sendQuery(route, copy, receiver, context, options));
+    else
+      sendAfter(opened, query, receiver, context, (copy, rest) => this.sendQuery(route, copy, receiver, context, rest));
   }
 
   #marked(payload: Uint8Array): Uint8Array {

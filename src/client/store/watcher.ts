@@ -118,6 +118,8 @@ export class Watcher implements Watch<Event> {
   /** True while the starting positions or the initial listing are awaited. */
   #isBusy = false;
   #isOver = false;
+  /** The shards whose position may have changed since `takeMoves`. */
+  readonly #moved = new Set<Shard>();
 
   constructor(store: StoreContext, keys: Keys<AnyKey>, options: WatchOptions) {
     this.#store = store;
@@ -146,6 +148,13 @@ export class Watcher implements Watch<Event> {
       return writeCursor(new Map(this.#placed.map(({ number, place }) => [number, place])));
     const isWhole = this.#shards.length > 0 && !this.#begins && this.#shards.every(({ listed }) => listed.length === 0);
     return isWhole ? writeCursor(new Map(this.#shards.map(({ number, place }) => [number, place]))) : this.#unread();
+  }
+
+  /** @internal The parts of `cursor` that may have changed since the last call. Its cost is independent of the shard count. */
+  takeMoves(): string {
+    const moves = writeCursor(new Map([...this.#moved].map(({ number, place }) => [number, place])));
+    this.#moved.clear();
+    return moves;
   }
 
   /** The cursor while there is no position yet: the one that was passed in, or BEGIN. */
@@ -302,6 +311,7 @@ export class Watcher implements Watch<Event> {
         this.#beginAgain(shard);
         return undefined;
       }
+      this.#moved.add(shard);
       const event = this.#readPage(shard, shard.page);
       if (event !== undefined) return event;
       this.#open(this.#waiting.shift());

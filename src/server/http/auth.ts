@@ -47,7 +47,7 @@ export class Authorizer {
     if (token !== undefined) {
       const entry = token === '' ? undefined : this.#tokens.get(digestOf(token));
       if (entry !== undefined) return entry;
-      throw new AccessDenied(401, 'token', 'the token is not one of those that are known here');
+      throw new AccessDenied(401, 'token', "The token is not in the node's client.access file.");
     }
     const names = this.#names.get(socket) ?? namesOf(socket);
     this.#names.set(socket, names);
@@ -56,8 +56,13 @@ export class Authorizer {
     const node = names.find((name) => this.#isNode(name));
     // A node's private key already allows more than any role does.
     if (node !== undefined) return { name: node, role: 'operate' };
-    if (names.length > 0) throw new AccessDenied(401, 'certificate', `nobody here is known as ${names.join(', ')}`);
-    throw new AccessDenied(401, 'nobody', 'give a token, or a certificate');
+    if (names.length > 0)
+      throw new AccessDenied(401, 'certificate', `The certificate of ${names.join(', ')} is not in client.access.`);
+    throw new AccessDenied(
+      401,
+      'nobody',
+      'Authentication required. Send a bearer token (the token option, --token-file or SYNOD_TOKEN) or a certificate.',
+    );
   }
 
   #isNode(name: string): boolean {
@@ -69,7 +74,11 @@ export class Authorizer {
 /** @throws {AccessDenied} Unless the client has this role or a higher one. */
 export function requireRole({ name, role }: Identity, needed: Role): void {
   if (ROLES.indexOf(role) >= ROLES.indexOf(needed)) return;
-  throw new AccessDenied(403, 'role', `${name} has the role ${role}, and this takes ${needed}`);
+  throw new AccessDenied(
+    403,
+    'role',
+    `The client "${name}" has the role ${role}, but this requires the role ${needed}.`,
+  );
 }
 
 /** Returns undefined without an Authorization header, and '' if the header holds no bearer token. */

@@ -134,13 +134,13 @@ export class HttpExchange {
         void endOfTurn().then(() => resolve(body));
       });
       request.on('error', reject);
-      request.on('close', () => request.readableEnded || reject(new HttpError(400, 'the body ended early')));
+      request.on('close', () => request.readableEnded || reject(new HttpError(400, 'The request body ended early.')));
     });
   }
 
   text(name: string): string {
     const value = this.parameters.get(name);
-    if (value === null) throw new HttpError(400, `${name}: missing; write ?${name}=…`);
+    if (value === null) throw new HttpError(400, `Missing parameter ${name}. Add ?${name}=… to the URL.`);
     return value;
   }
 
@@ -148,7 +148,7 @@ export class HttpExchange {
   word(name: string, words: readonly string[]): string {
     const value = this.parameters.get(name) ?? (words[0] as string);
     if (words.includes(value)) return value;
-    throw new HttpError(400, `${name}: ${JSON.stringify(value)} is not allowed; allowed are ${words.join(', ')}`);
+    throw new HttpError(400, `Invalid ${name}: expected one of ${words.join(', ')}, got ${JSON.stringify(value)}.`);
   }
 
   /** Returns an integer query parameter. `preset` is its default; without one, the parameter is required. */
@@ -157,7 +157,10 @@ export class HttpExchange {
     if (words === null && preset !== undefined) return preset;
     const value = /^\d{1,15}$/.test(words ?? '') ? Number(words) : Number.NaN;
     if (value >= min && value <= max) return value;
-    throw new HttpError(400, `${name}: ${JSON.stringify(words)} is not allowed; allowed is ${min} to ${max}`);
+    throw new HttpError(
+      400,
+      `Invalid ${name}: expected an integer from ${min} to ${max}, got ${JSON.stringify(words)}.`,
+    );
   }
 
   /** Returns the `timeout` parameter in milliseconds. */

@@ -39,14 +39,14 @@ export async function serveKey(exchange: HttpExchange, context: RouteContext): P
   if (method === 'GET' || method === 'HEAD') await get(exchange, context, key);
   else if (method === 'PUT') await put(exchange, context, key);
   else if (method === 'DELETE') await remove(exchange, context, key);
-  else throw new HttpError(405, `${KV_PATH}<key> wants ${METHODS}`, METHODS);
+  else throw new HttpError(405, `${KV_PATH}<key> accepts only ${METHODS}.`, METHODS);
 }
 
 function keyOf(path: string): string {
   try {
     return decodeURIComponent(path.slice(KV_PATH.length));
   } catch {
-    throw new HttpError(400, 'the key is not percent-encoded UTF-8');
+    throw new HttpError(400, 'Invalid key: expected percent-encoded UTF-8.');
   }
 }
 
@@ -119,5 +119,5 @@ const preconditionFailed = (): SynodError =>
 
 export function knownRouting({ routing }: ClientTarget): Routing {
   if (!(routing instanceof Promise)) return routing;
-  throw new SynodError('ERR_SYNOD_NO_LEADER', 'This new node has not met the others yet: try again.');
+  throw new SynodError('ERR_SYNOD_NO_LEADER', 'This new node has not met its peers yet. Try again.');
 }

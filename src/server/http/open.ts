@@ -61,12 +61,12 @@ export async function openNodeEndpoint(
     try {
       if (await material?.hasChanged()) await reload();
     } catch (error) {
-      warn(`client endpoint: the certificates stay as they were: ${String(error)}`);
+      warn(`client endpoint: keeping the previous certificates: ${String(error)}`);
     }
     try {
       if (await file?.hasChanged()) (endpoint ?? resp).renewAccess((file as AccessFile).access);
     } catch (error) {
-      warn(`client endpoint: who may do what stays as it was: ${String(error)}`);
+      warn(`client endpoint: keeping the previous access rules: ${String(error)}`);
     }
   };
   const timer = setInterval(() => void check(), FILES_CHECK_MS).unref();

@@ -1,4 +1,5 @@
 /** The OpenAPI 3.1 description of the client endpoint. A test compares it with the server. */
+import { BOOLEAN, INTEGER, INTEGERS, object, ref, SCHEMAS, STRING } from './schemas.ts';
 
 const text = (name: string, description: string, isRequired = false) => ({
   name,
@@ -18,36 +19,28 @@ const ROUTED = text('key', 'Selects the shard.', true);
 const TIMEOUT = number('timeout', 'Milliseconds that the caller waits.');
 const CONSISTENCY = {
   ...text('consistency', 'What the answer must reflect.'),
-  schema: { enum: ['linearizable', 'lease', 'session', 'stale'], default: 'linearizable' },
+  schema: { type: 'string', enum: ['linearizable', 'lease', 'session', 'stale'], default: 'linearizable' },
 };
 const REPEATED = header('Idempotency-Key', 'A unique name. For a day, a repeated request gets the first response.');
 const TOKEN = text('token', 'The token of the session.', true);
 const MATCH = header('If-Match', 'Entity tags of which the key must have one, or * if it must exist.');
 const NONE_MATCH = header('If-None-Match', 'Entity tags that the key must not have, or * if it must not exist.');
 
-const [STRING, INTEGER, BOOLEAN] = ['string', 'integer', 'boolean'].map((type) => ({ type }));
-const INTEGERS = { type: 'array', items: INTEGER };
 const BINARY = { type: 'string', format: 'binary' };
-const object = (properties: Record<string, object>, optional: Record<string, object> = {}) => ({
-  type: 'object',
-  required: Object.keys(properties),
-  properties: { ...properties, ...optional },
-});
 const ANY_OBJECT = { type: 'object', additionalProperties: true };
-const ERROR = object({ error: object({ code: STRING, message: STRING, retryable: BOOLEAN }) });
-const READINESS = object({ ready: BOOLEAN, withoutLeader: INTEGERS, withoutSpace: INTEGERS });
-const SHARDS = { type: 'array', items: { ...object({ shard: INTEGER, leader: INTEGER }), additionalProperties: true } };
+const READINESS = ref('Readiness');
 
 const content = (description: string, type: string, schema: object) => ({
   description,
   content: { [type]: { schema } },
 });
 const json = (description: string, schema: object) => content(description, 'application/json', schema);
-const failure = (description: string) => json(description, { $ref: '#/components/schemas/Error' });
+const failure = (description: string) => json(description, ref('Error'));
 const bytes = (description: string) => content(description, 'application/octet-stream', BINARY);
 const GONE = failure('The session was closed or has expired. Unanswered commands may have been applied.');
 const NOT_FOUND = failure('The key does not exist.');
 const PRECONDITION = failure('If-Match or If-None-Match does not hold.');
+const REUSED = failure('The Idempotency-Key was used for a different request. Nothing was changed.');
 const etag = { headers: { ETag: { description: 'The revision, in quotes.', schema: STRING } } };
 const BODY = { required: true, content: { 'application/octet-stream': { schema: BINARY } } };
 const FAILED = { default: failure('Nothing was done, unless the code is ERR_SYNOD_OUTCOME_UNKNOWN.') };
@@ -70,7 +63,7 @@ export const OPENAPI = {
   servers: [{ url: '.' }],
   security: [{ token: [] }, { certificate: [] }, {}],
   components: {
-    schemas: { Error: ERROR },
+    schemas: SCHEMAS,
     securitySchemes: { token: { type: 'http', scheme: 'bearer' }, certificate: { type: 'mutualTLS' } },
   },
   paths: {
@@ -85,12 +78,17 @@ export const OPENAPI = {
         'putKey',
         'Write a key',
         [KEY, number('ttlMs', 'Milliseconds until the key expires.'), TIMEOUT, ...CONDITIONS, REPEATED],
-        { 200: { ...json('The key was written.', object({ revision: INTEGER })), ...etag }, 412: PRECONDITION },
+        {
+          200: { ...json('The key was written.', object({ revision: INTEGER })), ...etag },
+          412: PRECONDITION,
+          422: REUSED,
+        },
       ).post,
       delete: operation('deleteKey', 'Delete a key', [KEY, TIMEOUT, ...CONDITIONS, REPEATED], {
         200: json('The key was deleted.', object({ deleted: BOOLEAN })),
         404: NOT_FOUND,
         412: PRECONDITION,
+        422: REUSED,
       }),
     },
     '/watch': get(
@@ -123,13 +121,12 @@ export const OPENAPI = {
       503: json('The node is not ready.', READINESS),
     }),
     '/status': get('getStatus', 'Read the state of shards and replicas', [], {
-      200: json('The result of status().', {
-        ...object({ shards: SHARDS }, { id: INTEGER }),
-        additionalProperties: true,
+      200: json('The status of a node, or of an in-process cluster.', {
+        oneOf: [ref('NodeStatus'), ref('ClusterStatus')],
       }),
     }),
     '/overview': get('getOverview', 'Read what the dashboard shows', [], {
-      200: json('Health, problems and figures.', ANY_OBJECT),
+      200: json('Health, problems and figures.', ref('Overview')),
       404: failure('monitorListen is not set.'),
     }),
     '/metrics': get('getMetrics', 'Read the metrics', [], { 200: content('Prometheus text.', 'text/plain', STRING) }),

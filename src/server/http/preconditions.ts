@@ -33,7 +33,7 @@ function parseTags(name: string, header: string | undefined, acceptsWeak: boolea
       const expected = `* or up to ${TAGS_MAX} entity tags in quotes, such as "7"`;
       throw new HttpError(400, `Invalid ${name}: expected ${expected}, got ${header.slice(0, 100)}`);
     }
-    if ((acceptsWeak || weak === undefined) && /^(?:0|[1-9]\d{0,14})$/.test(opaque)) revisions.add(Number(opaque));
+    if ((acceptsWeak || weak === undefined) && /^[1-9]\d{0,14}$/.test(opaque)) revisions.add(Number(opaque));
   } while (tag.lastIndex < header.length);
   return [...revisions].sort((one, other) => one - other);
 }

@@ -39,7 +39,7 @@ export class AccessRejections {
   add(reason: RefusalReason, address: string | undefined, what: string, why: string): void {
     this.#counts.set(reason, (this.#counts.get(reason) ?? 0) + 1);
     if (this.#recent.shouldLog(`${reason} ${address} ${what}`))
-      this.#warn(`client endpoint: ${what} of ${address ?? 'somebody who left'} was refused: ${why}`);
+      this.#warn(`client endpoint: rejected ${what} from ${address ?? 'a disconnected client'}: ${why}`);
   }
 
   samples(): Sample[] {

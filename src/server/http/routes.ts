@@ -87,16 +87,20 @@ export function routeOf(
     return { run: serveKey, role: isRead ? 'read' : 'write' };
   }
   const route = routes.get(exchange.path);
-  if (route === undefined) throw new HttpError(404, `no such path; known are ${[...routes.keys()].join(', ')}`);
+  if (route === undefined) {
+    const paths = [...(routes === ROUTES ? [`${KV_PATH}<key>`] : []), ...routes.keys()].join(', ');
+    const shown = JSON.stringify(exchange.path.slice(0, KEY_SHOWN_MAX));
+    throw new HttpError(404, `Unknown path ${shown}. Check the URL and its prefix. The paths are ${paths}.`);
+  }
   const { method } = exchange.request;
   if (method !== route.method && !(method === 'HEAD' && route.method === 'GET')) {
     const allow = route.method === 'GET' ? 'GET, HEAD' : route.method;
-    throw new HttpError(405, `${exchange.path} wants ${route.method}`, allow);
+    throw new HttpError(405, `${exchange.path} accepts only ${allow}.`, allow);
   }
   // A browser sends this content type only after a CORS preflight, which is never granted. Without the check, any web
   // page could send commands to a loopback address.
   if (route.method === 'POST' && exchange.mediaType !== BINARY) {
-    throw new HttpError(415, `${exchange.path} wants content-type: ${BINARY}`);
+    throw new HttpError(415, `${exchange.path} requires the header content-type: ${BINARY}.`);
   }
   return { run: route.run, role: route.role ?? 'operate', isStream: route.isStream === true };
 }
@@ -112,7 +116,7 @@ function ready(exchange: HttpExchange, { target }: RouteContext): void {
 }
 
 function overview(exchange: HttpExchange, { target }: RouteContext): void {
-  if (target.overview === undefined) throw new HttpError(404, 'there is no monitor here: set monitorListen');
+  if (target.overview === undefined) throw new HttpError(404, 'This node has no monitor. Set monitorListen.');
   exchange.json(200, target.overview);
 }
 
@@ -137,7 +141,7 @@ async function read(exchange: HttpExchange, context: RouteContext): Promise<void
   checkKey(context, key, query);
   checkShards(exchange, context);
   const options = { consistency, timeout, signal: exchange.signal } as ReadOptions;
-  exchange.answer(200, BINARY, await KvCalls.of(context.target).readFor(key, query, options).catch(withoutDoubt));
+  exchange.answer(200, BINARY, await KvCalls.of(context.target).readFor(key, query, options).catch(asTimeout));
 }
 
 /** Rejects a payload whose key belongs to another shard. That shard would accept it, but no read would find the key. */
@@ -145,7 +149,10 @@ function checkKey({ target, keyOfCommand }: RouteContext, key: string, command: 
   const named = keyOfCommand?.(command);
   if (named === undefined || target.shardOf(named) === target.shardOf(key)) return;
   const [wanted, given] = [named, key].map((text) => JSON.stringify(text.slice(0, KEY_SHOWN_MAX)));
-  throw new SynodError('ERR_SYNOD_KEY', `The body names the key ${wanted}, ?key= names ${given}, of another shard.`);
+  throw new SynodError(
+    'ERR_SYNOD_KEY',
+    `The body names the key ${wanted}, which is not in the shard of ?key=${given}.`,
+  );
 }
 
 /** `synod/client` groups keys by shard, and says which shard count it assumed. */
@@ -157,9 +164,9 @@ function checkShards({ parameters }: HttpExchange, { target }: RouteContext): vo
 }
 
 /** A query changes nothing, so an unknown outcome is reported as a retryable timeout. */
-function withoutDoubt(error: unknown): never {
+function asTimeout(error: unknown): never {
   if (!(error instanceof SynodError) || error.code !== 'ERR_SYNOD_OUTCOME_UNKNOWN') throw error;
-  throw new SynodError('ERR_SYNOD_TIMEOUT', 'No answer in time: has the shard a leader?', { cause: error });
+  throw new SynodError('ERR_SYNOD_TIMEOUT', 'The read timed out. Check that the shard has a leader.', { cause: error });
 }
 
 function transfer(exchange: HttpExchange, { target }: RouteContext): void {
@@ -189,7 +196,10 @@ async function backup(exchange: HttpExchange, { target, timeoutMs }: RouteContex
 
 async function changeMembers(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {
   if (target.changeMembers === undefined)
-    throw new SynodError('ERR_SYNOD_CONFIG', 'A cluster in one process keeps its replicas: move it to several nodes.');
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      'An in-process cluster has a fixed set of replicas. Only nodes can change their members.',
+    );
   const standbys = (exchange.parameters.get('standbys') ?? '').split(',').filter(Boolean).map(Number);
   const epoch = exchange.parameters.has('epoch') ? exchange.integer('epoch', 1, Number.MAX_SAFE_INTEGER) : undefined;
   await target.changeMembers(exchange.text('members'), { standbys, epoch, timeout: exchange.timeout(timeoutMs) });

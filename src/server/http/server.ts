@@ -12,6 +12,7 @@ import type { SecureContextOptions } from 'node:tls';
 import { SynodError } from '../../base/errors.ts';
 import { LogThrottle } from '../../base/log-throttle.ts';
 import { type Address, formatAddress, isLoopback } from '../../config/index.ts';
+import { CertifiedSockets } from '../certified-sockets.ts';
 import { renderMetrics, type Sample } from '../metrics/prometheus.ts';
 import { RespServer } from '../resp/server.ts';
 import { acceptUpgrade, UpgradableRequest } from '../resp/upgrade.ts';
@@ -20,6 +21,7 @@ import { Connections } from './connections.ts';
 import type { ClientTarget, RouteContext } from './context.ts';
 import { HttpError, HttpExchange } from './exchange.ts';
 import { KV_PATH } from './kv-routes.ts';
+import { checkParameterNames } from './parameter-names.ts';
 import { AccessDenied, AccessRejections } from './rejections.ts';
 import { ROUTES, type RouteEntry, type Routes, routeOf } from './routes.ts';
 import { HttpSessions } from './sessions.ts';
@@ -76,6 +78,7 @@ const SERVER_OPTIONS = {
 
 export class HttpServer {
   readonly #server: Server | TlsServer;
+  readonly #certified: CertifiedSockets | undefined;
   readonly #options: ClientEndpointOptions;
   readonly #context: RouteContext;
   readonly #routes: Routes;
@@ -99,7 +102,7 @@ export class HttpServer {
     if (tls === undefined && insecure !== true && !isLoopback(listen.host)) {
       throw new SynodError(
         'ERR_SYNOD_CONFIG',
-        `${setting}: ${formatAddress(listen)} is reached from other machines: give tls, or client.insecure to let anybody in.`,
+        `${setting}: ${formatAddress(listen)} is reachable from other machines. Configure tls, or set client.insecure to accept unencrypted connections.`,
       );
     }
     const endpoint = new HttpServer(options);
@@ -115,6 +118,7 @@ export class HttpServer {
     this.#access = options.access;
     // With an access file, a client may use a token instead of a certificate. An unverified certificate is ignored.
     this.#server = makeServer(options.tls, options.access === undefined);
+    this.#certified = options.tls && new CertifiedSockets(this.#server as TlsServer);
     this.#server.on('connection', (socket: Socket) => this.#connections.add(socket));
     this.#server.on('request', (request: IncomingMessage, response: ServerResponse) => this.#serve(request, response));
     if (this.#resp !== undefined) this.#serveUpgrades(this.#resp);
@@ -126,7 +130,8 @@ export class HttpServer {
     this.#context = {
       target,
       sessions: new HttpSessions(
-        (place) => target.session?.(place) ?? Promise.reject(new HttpError(404, 'there are no sessions here')),
+        (place) =>
+          target.session?.(place) ?? Promise.reject(new HttpError(404, 'This endpoint does not support sessions.')),
       ),
       payloadBytesMax,
       timeoutMs,
@@ -150,9 +155,10 @@ export class HttpServer {
     return `${this.#options.tls === undefined ? 'http' : 'https'}://${formatAddress(this.address)}`;
   }
 
-  /** Uses these certificates for new connections. Existing connections stay open. */
+  /** Uses these certificates for new connections, and closes the connections of revoked clients. */
   renewTls(tls: SecureContextOptions): void {
     (this.#server as TlsServer).setSecureContext(tls);
+    this.#certified?.closeRevoked(tls);
   }
 
   /** Applies new access rules to future requests, and ends the open streams that they no longer allow. */
@@ -190,7 +196,7 @@ export class HttpServer {
     const { host, port } = listen;
     return new Promise((resolve, reject) => {
       const fail = (cause: Error): void => {
-        const message = `${setting}: ${formatAddress(listen)} cannot be taken (${(cause as NodeJS.ErrnoException).code}): choose another.`;
+        const message = `${setting}: cannot listen on ${formatAddress(listen)} (${(cause as NodeJS.ErrnoException).code}). Choose another address.`;
         reject(new SynodError('ERR_SYNOD_LISTEN', message, { cause }));
       };
       this.#server.once('error', fail);
@@ -233,6 +239,7 @@ export class HttpServer {
       this.#checkHost(exchange.authority);
       const { run, role, isStream } = routeOf(exchange, this.#routes);
       this.#access?.admit(request, role);
+      if (this.#routes === ROUTES) checkParameterNames(exchange, path);
       if (role === 'anybody') await run(exchange, this.#context);
       else if (isStream) await this.#runStream(exchange, role, run);
       else {
@@ -286,7 +293,7 @@ export class HttpServer {
       .toLowerCase()
       .replace(/:\d*$/, '')
       .replace(/^\[(.*)\]$/, '$1');
-    const message = 'this endpoint answers to loopback names only; a proxy must send the header Host: localhost';
+    const message = 'This endpoint accepts only loopback host names. A proxy must send the header Host: localhost.';
     if (!isLoopback(host)) throw new AccessDenied(403, 'host', message);
   }
 

@@ -38,7 +38,7 @@ export async function proposeInSession(exchange: HttpExchange, context: RouteCon
   const checkShard = (shard: number): void => {
     const key = keyOfCommand?.(command);
     if (key === undefined || target.shardOf(key) === shard) return;
-    throw new SynodError('ERR_SYNOD_KEY', "The body names a key of another shard than the session's.");
+    throw new SynodError('ERR_SYNOD_KEY', "The body names a key that is not in the session's shard.");
   };
   const timer = timeout === 0 ? undefined : setTimeout(() => exchange.fail(late()), timeout);
   try {
@@ -63,4 +63,4 @@ function refuse(exchange: HttpExchange, error: unknown): void {
 }
 
 const late = (): SynodError =>
-  new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', 'No reply in time: send the same command under the same number again.');
+  new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', 'The command timed out. Send it again with the same number.');

@@ -73,7 +73,7 @@ export class HttpSessions {
     if (this.#unclosed.size >= this.#limits.unclosed)
       throw new SynodError(
         'ERR_SYNOD_SESSIONS_FULL',
-        `${this.#limits.unclosed} sessions were opened here within an hour and not closed: close them, or use them again.`,
+        `${this.#limits.unclosed} sessions were opened at this node within an hour and not closed. Close or reuse them.`,
       );
     const unnamed = Symbol();
     const seat = this.#take(unnamed);
@@ -118,7 +118,7 @@ export class HttpSessions {
     const { last, isBusy } = this.#seats.get(token) ?? {};
     if (last?.number === number) {
       if (last.digest === digest) return last.reply;
-      throw new SynodError('ERR_SYNOD_CONFIG', `number: ${number} was given to another command: take the next one.`);
+      throw new SynodError('ERR_SYNOD_CONFIG', `Number ${number} was used for another command. Use the next number.`);
     }
     // A late request must not replace the cached reply of a newer one.
     if (last !== undefined && !isBusy && number < last.number) throw appliedBefore(number);
@@ -134,7 +134,8 @@ export class HttpSessions {
     const session = isNext ? (seat.session as SessionHandle) : await this.#attach(seat, { token, timeout: RESUME_MS });
     const next = session.lastNumber + 1;
     if (number < next) throw appliedBefore(number);
-    if (number > next) throw new SynodError('ERR_SYNOD_CONFIG', `number: ${number} leaves a gap; the next is ${next}.`);
+    if (number > next)
+      throw new SynodError('ERR_SYNOD_CONFIG', `Number ${number} leaves a gap. The next number is ${next}.`);
     checkShard(session.shard);
     return session.propose(command, { timeout }).catch((error) => {
       throw isExpired(error) ? overtaken(error) : error;
@@ -171,7 +172,7 @@ export class HttpSessions {
   /** Returns the session's seat and marks it busy. The least recently used idle seat is evicted if necessary. */
   #take(name: string | symbol): CachedSession {
     const seat = this.#seats.get(name) ?? { isBusy: false };
-    if (seat.isBusy) throw new SynodError('ERR_SYNOD_FULL', 'The session has another request under way: try again.');
+    if (seat.isBusy) throw new SynodError('ERR_SYNOD_FULL', 'The session has another request in progress. Try again.');
     this.#seats.delete(name);
     for (const [other, one] of this.#seats) {
       if (this.#seats.size < this.#limits.seats) break;
@@ -180,7 +181,10 @@ export class HttpSessions {
       this.#seats.delete(other);
     }
     if (this.#seats.size >= this.#limits.seats)
-      throw new SynodError('ERR_SYNOD_FULL', `${this.#limits.seats} sessions have requests under way here: try again.`);
+      throw new SynodError(
+        'ERR_SYNOD_FULL',
+        `${this.#limits.seats} sessions have requests in progress at this node. Try again.`,
+      );
     seat.isBusy = true;
     this.#seats.set(name, seat);
     return seat;
@@ -204,11 +208,11 @@ const isExpired = (error: unknown): boolean => (error as SynodError | undefined)
 const appliedBefore = (number: number): SynodError =>
   new SynodError(
     'ERR_SYNOD_REPLY_EVICTED',
-    `Command ${number} was applied once, but this node does not have its reply: read the state, and go on with the next number.`,
+    `Command ${number} was applied once, but this node does not have its reply. Read the state, and continue with the next number.`,
   );
 
 /** The error for a command whose session was taken by another node before the reply arrived. */
 const overtaken = (cause: unknown): SynodError =>
-  new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', 'The session went on at another node: send the same request again.', {
+  new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', 'The session was resumed at another node. Send the same request again.', {
     cause,
   });

@@ -2,7 +2,7 @@
  * The routes that wait for changes.
  *
  *   GET /news?after=<shard>:<revision>,…[&timeout=]     long poll; answers { "<shard>": <revision> }, or {} in time
- *   GET /watch[?prefix=][&cursor=][&initial=true]       server-sent events, whose ids are cursors
+ *   GET /watch[?prefix=][&cursor=][&initial=true]       server-sent events, whose ids are cursors (event-ids.ts)
  */
 import { isUtf8 } from 'node:buffer';
 import { once } from 'node:events';
@@ -11,8 +11,10 @@ import { keysOfShards } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { BEGIN, ChangeFeeds } from '../../client/store/change-feed.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
+import type { Watcher } from '../../client/store/watcher.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { type ClientTarget, type RouteContext, unreadyShards } from './context.ts';
+import { CursorRecords, EventIds } from './event-ids.ts';
 import { HttpError, type HttpExchange } from './exchange.ts';
 import { knownRouting, storeOf } from './kv-routes.ts';
 
@@ -21,7 +23,6 @@ const KEEP_ALIVE_MS = 15_000;
 const CHECK_MS = 1000;
 /** A stream ends if one of its shards has no leader at this many checks in a row, which is longer than an election. */
 const LEADERLESS_CHECKS_MAX = 3;
-const START_POLL_MS = 2;
 
 export async function tellNews(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {
   const keys = keysOfShards(knownRouting(target));
@@ -58,60 +59,105 @@ function parsePlace(place: string, shards: number): [shard: number, after: numbe
   );
 }
 
-export async function watchKeys(exchange: HttpExchange, { target }: RouteContext): Promise<void> {
-  const after =
-    String(exchange.request.headers['last-event-id'] || exchange.parameters.get('cursor') || '') || undefined;
-  const initial = exchange.word('initial', ['false', 'true']) === 'true';
-  const { streamSignal: signal } = exchange;
-  const prefix = exchange.parameters.get('prefix') ?? '';
-  const changes = storeOf(target).watch(prefix, { signal, after, ...(initial ? { initial } : {}) });
-  const iterator = changes[Symbol.asyncIterator]();
-  let response: ServerResponse | undefined;
-  const leaders = checkLeaders(exchange, target, () => changes.cursor);
-  const keepAlive = setInterval(() => response?.write(`id: ${changes.cursor}\n\n`), KEEP_ALIVE_MS);
+export async function watchKeys(exchange: HttpExchange, context: RouteContext): Promise<void> {
+  const stream = new EventStream(exchange);
   try {
-    const start = after ?? (initial ? BEGIN : undefined);
-    let next = iterator.next();
-    if (start === undefined) {
+    await followKeys(exchange, context, stream);
+  } catch (error) {
+    const { code, message, retryable } = error as SynodError;
+    // An EventSource gives up on any status but 200, so a transient failure is reported as an event.
+    const isTransient = retryable || code === 'ERR_SYNOD_CLOSED' || code === 'ERR_SYNOD_OUTCOME_UNKNOWN';
+    if (!stream.isOpen && !isTransient) throw error;
+    // EventSource uses the name `error` itself. That event remains for existing readers.
+    const data = JSON.stringify({ code, message });
+    stream.open().write(`event: error\ndata: ${data}\n\nevent: failure\ndata: ${data}\n\n`);
+  } finally {
+    stream.end();
+  }
+}
+
+/** A response that begins when it is first needed, so that an earlier error can still set the status. */
+class EventStream {
+  readonly #exchange: HttpExchange;
+  #response: ServerResponse | undefined;
+  #last: Promise<void> = Promise.resolve();
+
+  constructor(exchange: HttpExchange) {
+    this.#exchange = exchange;
+  }
+
+  get isOpen(): boolean {
+    return this.#response !== undefined;
+  }
+
+  open(): ServerResponse {
+    this.#response ??= this.#exchange.stream('text/event-stream');
+    return this.#response;
+  }
+
+  /** Writes in the order of the calls. Resolves when the reader has caught up or the stream has ended. */
+  send(id: Promise<string>, fields: string): Promise<void> {
+    const { streamSignal: signal } = this.#exchange;
+    this.#last = Promise.all([id, this.#last]).then(
+      async ([text]) => {
+        if (signal.aborted || this.open().write(`id: ${text}\n${fields}\n`)) return;
+        await once(this.open(), 'drain', { signal }).catch(() => {});
+      },
+      (error) => this.#exchange.endStream(error),
+    );
+    return this.#last;
+  }
+
+  end(): void {
+    this.#exchange.endStream(new SynodError('ERR_SYNOD_ABORTED', 'The stream has ended.'));
+    if (this.#response?.writableNeedDrain) this.#response.destroy();
+    else this.#response?.end();
+  }
+}
+
+async function followKeys(exchange: HttpExchange, context: RouteContext, stream: EventStream): Promise<void> {
+  const { target, payloadBytesMax } = context;
+  const { streamSignal: signal, parameters } = exchange;
+  const initial = exchange.word('initial', ['false', 'true']) === 'true';
+  const id = String(exchange.request.headers['last-event-id'] || parameters.get('cursor') || '');
+  const after = id === '' ? undefined : await resolveId(target, id, initial);
+  const options = { signal, after, ...(initial ? { initial } : {}) };
+  const changes = storeOf(target).watch(parameters.get('prefix') ?? '', options) as unknown as Watcher;
+  const ids = new EventIds(changes, CursorRecords.of(target), payloadBytesMax);
+  const iterator = changes[Symbol.asyncIterator]();
+  const leaders = checkLeaders(exchange, target, () => changes.cursor);
+  const keepAlive = setInterval(() => stream.isOpen && stream.send(ids.next(), ''), KEEP_ALIVE_MS);
+  try {
+    if (after === undefined && !initial) {
       // Without an id, a reader that reconnects before the first change would start from "now" again and miss changes.
-      const cursor = await startCursor(changes, next);
-      response = exchange.stream('text/event-stream');
-      if (cursor !== undefined) response.write(`id: ${cursor}\nevent: cursor\ndata: {}\n\n`);
-    } else {
-      if (start !== BEGIN) await checkCursor(target, start, next);
-      response = exchange.stream('text/event-stream');
+      await changes.started.catch((error) => Promise.reject(signal.reason ?? error));
+      await stream.send(ids.next(), 'event: cursor\ndata: {}\n');
     }
+    let next = iterator.next();
+    if (after !== undefined && after !== BEGIN) await checkCursor(target, after, next);
+    stream.open();
     for (let result = await next; result.done !== true; result = await next) {
       const { type, value, ...rest } = result.value as { type: string; value?: Uint8Array };
       const data = JSON.stringify(value === undefined ? rest : { ...rest, ...encodeValue(value) });
-      if (!response.write(`id: ${changes.cursor}\nevent: ${type}\ndata: ${data}\n\n`)) await drained(response, signal);
+      if (type === 'reset') ids.reset();
+      await stream.send(ids.next(), `event: ${type}\ndata: ${data}\n`);
       next = iterator.next();
     }
     signal.throwIfAborted();
-  } catch (error) {
-    const { code, message, retryable } = error as SynodError;
-    // An EventSource gives up on any status but 200, so a passing failure is reported as an event.
-    if (response === undefined && !retryable && code !== 'ERR_SYNOD_CLOSED') throw error;
-    response ??= exchange.stream('text/event-stream');
-    // EventSource uses the name `error` itself. That event remains for existing readers.
-    const data = JSON.stringify({ code, message });
-    response.write(`event: error\ndata: ${data}\n\nevent: failure\ndata: ${data}\n\n`);
   } finally {
     clearInterval(leaders);
     clearInterval(keepAlive);
     void iterator.return?.();
-    if (response?.writableNeedDrain) response.destroy();
-    else response?.end();
   }
 }
 
-/** Resolves with the watch's start position, or with undefined if its first event came first and carries the id. */
-function startCursor(changes: { cursor: string }, first: Promise<unknown>): Promise<string | undefined> {
-  let timer: NodeJS.Timeout;
-  return new Promise<string | undefined>((resolve, reject) => {
-    first.then(() => resolve(undefined), reject);
-    timer = setInterval(() => changes.cursor !== BEGIN && resolve(changes.cursor), START_POLL_MS);
-  }).finally(() => clearInterval(timer));
+async function resolveId(target: ClientTarget, id: string, initial: boolean): Promise<string> {
+  const cursor = (await CursorRecords.of(target).cursorOf(id)) ?? (initial ? BEGIN : undefined);
+  if (cursor !== undefined) return cursor;
+  throw new SynodError(
+    'ERR_SYNOD_REVISION_GONE',
+    'The event id has expired. Watch with initial=true to reload the keys.',
+  );
 }
 
 /** Rejects if the watch fails at once, because its cursor is malformed or its history is gone. */
@@ -146,11 +192,6 @@ function checkLeaders(exchange: HttpExchange, target: ClientTarget, cursor: () =
     if (checks < LEADERLESS_CHECKS_MAX) return;
     exchange.endStream(new SynodError('ERR_SYNOD_NO_LEADER', 'This node has no leader. Reconnect to another node.'));
   }, CHECK_MS);
-}
-
-/** Resolves when the reader has caught up or the stream has ended. */
-async function drained(response: ServerResponse, signal: AbortSignal): Promise<void> {
-  await once(response, 'drain', { signal }).catch(() => {});
 }
 
 /** UTF-8 is sent as text, anything else in base64. */

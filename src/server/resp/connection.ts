@@ -2,7 +2,7 @@
  * The part of a RESP connection that does not depend on its commands: parsing, backpressure, deadlines, identity and
  * shutdown. There is no request queue. A request that must wait stays in the parser, and the socket is paused.
  *
- *   socket ─▶ parser ─▶ execute ─▶ engine ─▶ wake ─▶ (end of the tick) writeReady ─▶ socket
+ *   socket ─▶ parser ─▶ (end of the turn) execute ─▶ engine ─▶ wake ─▶ (end of the tick) writeReady ─▶ socket
  */
 import type { Socket } from 'node:net';
 import { REQUEST_SLACK_BYTES } from '../../api/resp-runs.ts';
@@ -25,6 +25,18 @@ const LINGER_MS = 1000;
 const KEEP_ALIVE_MS = 60_000;
 const ANYONE: Identity = { name: 'default', role: 'operate' };
 
+/**
+ * The connections that received input in this turn of the event loop. Their requests are executed together, so that
+ * they share one consensus round and wake the worker once.
+ */
+let withInput: (() => void)[] = [];
+
+function executeInput(): void {
+  const due = withInput;
+  withInput = [];
+  for (const execute of due) execute();
+}
+
 export abstract class Connection {
   readonly context: RespContext;
   readonly socket: Socket;
@@ -38,6 +50,7 @@ export abstract class Connection {
   #accountedBytes = 0;
   #isBlocked = false;
   #isFlushDue = false;
+  #isInputDue = false;
   #isInputEnded = false;
   /** No further request is executed. The socket is closed once the accepted ones are answered. */
   #isEnding = false;
@@ -76,6 +89,9 @@ export abstract class Connection {
 
   /** True if every accepted request has been answered and written. */
   protected abstract get isIdle(): boolean;
+
+  /** Called after the available requests have been offered to `execute`. */
+  protected onExecuted(): void {}
 
   protected onClose(): void {}
 
@@ -162,6 +178,21 @@ export abstract class Connection {
   #onData(chunk: Buffer): void {
     if (this.#isEnding) return;
     this.#parser.push(chunk);
+    // One turn can deliver many chunks. Only the first waits, so that the limits apply before more is buffered.
+    if (this.#isInputDue) {
+      this.#executeInput();
+      return;
+    }
+    this.#isInputDue = true;
+    const count = withInput.push(() => {
+      this.#isInputDue = false;
+      this.#executeInput();
+      if (this.#isInputEnded) this.wake();
+    });
+    if (count === 1) setImmediate(executeInput);
+  }
+
+  #executeInput(): void {
     this.#advance();
     this.#account();
     if (this.#isBlocked || !this.isServerFull || this.#parser.bytes.length <= 2 * SHARE_BYTES) return;
@@ -175,6 +206,7 @@ export abstract class Connection {
     } catch (error) {
       this.#fail('protocol', error instanceof ProtocolError ? error : new ProtocolError(String(error)));
     }
+    this.onExecuted();
     if (this.#isBlocked) this.socket.pause();
     else if (wasBlocked) this.socket.resume();
   }
@@ -199,7 +231,7 @@ export abstract class Connection {
     this.writeReady();
     if (this.#isBlocked) this.#advance();
     this.#account();
-    const isDone = this.#isEnding || (this.#isInputEnded && !this.#isBlocked);
+    const isDone = this.#isEnding || (this.#isInputEnded && !this.#isBlocked && !this.#isInputDue);
     if (!isDone || !this.isIdle || !this.socket.writable) return;
     this.#isEnding = true;
     this.socket.end(() => {

@@ -4,6 +4,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { createServer as createTlsServer, type SecureContextOptions, type Server as TlsServer } from 'node:tls';
 import { SynodError } from '../../base/errors.ts';
 import { type Address, formatAddress } from '../../config/index.ts';
+import { CertifiedSockets } from '../certified-sockets.ts';
 import { RedisBackend } from './redis-backend.ts';
 import { RedisConnection } from './redis-connection.ts';
 import type { RespServer } from './server.ts';
@@ -16,7 +17,8 @@ export class RedisListener {
   readonly #resp: RespServer;
   readonly #backend: RedisBackend;
   readonly #server: Server;
-  readonly #isTls: boolean;
+  /** Undefined without TLS. */
+  readonly #certified: CertifiedSockets | undefined;
   readonly #sockets = new Set<Socket>();
 
   /** @throws {SynodError} `ERR_SYNOD_LISTEN` if the address is not available. */
@@ -34,7 +36,6 @@ export class RedisListener {
   private constructor(resp: RespServer, tls: SecureContextOptions | undefined) {
     this.#resp = resp;
     this.#backend = new RedisBackend(resp);
-    this.#isTls = tls !== undefined;
     const accept = (socket: Socket): void => this.#accept(socket);
     // With an access file, a client that has a token needs no certificate.
     const mutual = { requestCert: true, rejectUnauthorized: resp.access === undefined, minVersion: 'TLSv1.3' } as const;
@@ -42,6 +43,7 @@ export class RedisListener {
       tls === undefined
         ? createServer(accept)
         : createTlsServer({ ...mutual, handshakeTimeout: resp.limits.authMs, ...tls }, accept);
+    this.#certified = tls && new CertifiedSockets(this.#server as TlsServer);
     this.#server.maxConnections = resp.limits.connectionsMax + SPARE_SOCKETS;
     this.#server.on('error', () => {});
     this.#server.on('connection', (socket: Socket) => {
@@ -59,12 +61,14 @@ export class RedisListener {
   }
 
   get url(): string {
-    return `${this.#isTls ? 'rediss' : 'redis'}://${formatAddress(this.address)}`;
+    return `${this.#certified === undefined ? 'redis' : 'rediss'}://${formatAddress(this.address)}`;
   }
 
-  /** New connections use these certificates. */
+  /** Uses these certificates for new connections, and closes the connections of revoked clients. */
   renewTls(tls: SecureContextOptions): void {
-    if (this.#isTls) (this.#server as TlsServer).setSecureContext(tls);
+    if (this.#certified === undefined) return;
+    (this.#server as TlsServer).setSecureContext(tls);
+    this.#certified.closeRevoked(tls);
   }
 
   async close(withinMs: number): Promise<void> {

@@ -14,9 +14,10 @@ import {
 import { KV_HEADER_BYTES, KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { checkKey, type Plan } from './command.ts';
 import type { RespContext } from './context.ts';
+import { GetPack } from './get-pack.ts';
 import { shardOfBytes } from './key-routing.ts';
 import { Keyspace } from './keyspace.ts';
-import { LOADING, reject } from './replies.ts';
+import { CommandError, LOADING, reject } from './replies.ts';
 
 /** One transaction of a plan. `indexes` are the places of its results among those of a plan that was split. */
 export interface Part {
@@ -62,6 +63,11 @@ export class RedisBackend {
     return routing;
   }
 
+  /** Starts a pack of GETs whose keys are in `input`. */
+  newPack(shard: number, input: Buffer): GetPack {
+    return new GetPack(shard, input, this.#markBytes === 0 ? NO_MARK : MARK, this.#context.payloadBytesMax);
+  }
+
   routeOf(shard: number): string {
     return this.#routes[shard];
   }
@@ -74,7 +80,9 @@ export class RedisBackend {
     if (known !== undefined && performance.now() < known.until) throw known.error;
     const attempt = this.#proposeUpgrade(this.#routes[shard])
       .then(() => void this.#upgraded.add(shard))
-      .catch((error: unknown) => void this.#upgrades.set(shard, { error, until: performance.now() + RETRY_MS }));
+      .catch((cause: SynodError) => {
+        this.#upgrades.set(shard, { error: notSent(shard, cause), until: performance.now() + RETRY_MS });
+      });
     this.#upgrades.set(shard, attempt);
     return attempt;
   }
@@ -150,3 +158,10 @@ export class RedisBackend {
 }
 
 const MARK = besideMark();
+const NO_MARK = new Uint8Array(0);
+
+/** The version check failed, so the client's own command was never sent. */
+function notSent(shard: number, cause: SynodError): Error {
+  if (cause instanceof CommandError) return cause;
+  return new CommandError(`TRYAGAIN the command was not sent, because shard ${shard} is not ready. ${cause.message}`);
+}

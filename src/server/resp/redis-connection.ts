@@ -6,6 +6,7 @@
 import type { Socket } from 'node:net';
 import type { Receiver } from '../../api/calls.ts';
 import { REQUEST_SLACK_BYTES } from '../../api/resp-runs.ts';
+import type { SynodError } from '../../base/errors.ts';
 import { type ItemResult, readAtomic } from '../../machine/kv/protocol/decode.ts';
 import { isReadOnly } from '../../machine/kv/protocol/encode.ts';
 import {
@@ -16,10 +17,12 @@ import {
   KV_PUT,
   KV_REPLY_BYTES,
 } from '../../machine/kv/protocol/single-key.ts';
+import { AccessDenied } from '../http/rejections.ts';
 import { type Client, type Command, checkKey, type Plan, type Steps, word } from './command.ts';
 import { COMMANDS } from './command-table.ts';
 import { Connection, replyDropped } from './connection.ts';
 import type { RespContext } from './context.ts';
+import { formatValues, type GetPack } from './get-pack.ts';
 import { shardOfBytes } from './key-routing.ts';
 import type { RequestParser } from './parser.ts';
 import type { Part, RedisBackend } from './redis-backend.ts';
@@ -50,6 +53,12 @@ export class RedisConnection extends Connection implements Client {
   /** Unanswered calls that go through the log, and that bypass it. */
   #logged = 0;
   #queries = 0;
+  /** The GETs that have been accepted and not sent yet. */
+  #pack: GetPack | undefined;
+  /** The unanswered GETs that share a slot with an earlier one. */
+  #packed = 0;
+  /** False once a pack had to be repeated key by key, so that large values are not read twice again. */
+  #mayPack = true;
   #isHeld = false;
   #transaction = new Transaction();
   readonly #onSet = this.#shortReceiver(true, true);
@@ -86,14 +95,16 @@ export class RedisConnection extends Connection implements Client {
   }
 
   protected execute(request: RequestParser): boolean {
-    if (this.#isHeld || this.#replies.length >= WINDOW || this.requestBytes >= REQUEST_BYTES_MAX) return false;
+    if (this.#isHeld || this.#replies.length + this.#packed >= WINDOW || this.requestBytes >= REQUEST_BYTES_MAX)
+      return false;
     const { bytes, count } = request;
     const at = request.starts[0];
     const code = request.ends[0] - at === 3 ? (bytes[at] | (bytes[at + 1] << 8) | (bytes[at + 2] << 16)) & 0xdfdfdf : 0;
     const role = this.#transaction.queued === undefined ? this.identity?.role : undefined;
     try {
-      if (code === GET && count === 2 && role !== undefined) return this.#getOrSet(request, false);
-      if (code === SET && count === 3 && role !== undefined && role !== 'read') return this.#getOrSet(request, true);
+      if (code === GET && count === 2 && role !== undefined) return this.#get(request);
+      this.#sendPack();
+      if (code === SET && count === 3 && role !== undefined && role !== 'read') return this.#set(request);
       return this.#dispatch(request);
     } catch (error) {
       if (this.#transaction.queued !== undefined) this.#transaction.isAborted = true;
@@ -101,25 +112,103 @@ export class RedisConnection extends Connection implements Client {
     }
   }
 
-  /** The fast path, which creates no argument list and no plan. */
-  #getOrSet({ bytes, starts, ends, size }: RequestParser, isSet: boolean): boolean {
+  // --- plain GET and SET, which create no argument list and no plan ---------------------------------------------------
+
+  #set({ bytes, starts, ends, size }: RequestParser): boolean {
     const backend = this.#backend;
     checkKey(bytes, starts[1], ends[1]);
     const shard = shardOfBytes(bytes, starts[1], ends[1], backend.routing);
-    if (isSet && (this.#queries > 0 || !this.#isUpgraded(shard))) return false;
-    const payload = isSet
-      ? backend.encodeShort(KV_PUT, bytes, starts[1], ends[1], starts[2], ends[2])
-      : backend.encodeShort(KV_GET, bytes, starts[1], ends[1], 0, 0);
-    const isLogged = isSet || this.#logged > 0;
-    const receiver = isSet ? this.#onSet : isLogged ? this.#onLoggedGet : this.#onGet;
-    this.#send(shard, payload, isLogged, receiver, this.#reserve(size));
+    if (this.#queries > 0 || !this.#isUpgraded(shard)) return false;
+    const payload = backend.encodeShort(KV_PUT, bytes, starts[1], ends[1], starts[2], ends[2]);
+    this.#send(shard, payload, true, this.#onSet, this.#reserve(size));
     return true;
   }
 
-  #shortReceiver(isSet: boolean, isLogged: boolean): Receiver<number> {
+  #get({ bytes, starts, ends, size }: RequestParser): true {
+    const backend = this.#backend;
+    const [from, to] = [starts[1], ends[1]];
+    checkKey(bytes, from, to);
+    const shard = shardOfBytes(bytes, from, to, backend.routing);
+    if (this.#pack?.shard === shard && this.#pack.add(from, to, size)) {
+      this.#packed += 1;
+      return true;
+    }
+    this.#sendPack();
+    const payload = backend.encodeShort(KV_GET, bytes, from, to, 0, 0);
+    const isLogged = this.#logged > 0;
+    if (isLogged || !this.#mayPack) {
+      this.#send(shard, payload, isLogged, isLogged ? this.#onLoggedGet : this.#onGet, this.#reserve(size));
+      return true;
+    }
+    this.#pack = backend.newPack(shard, bytes);
+    this.#pack.add(from, to, size);
+    return true;
+  }
+
+  protected override onExecuted(): void {
+    this.#sendPack();
+  }
+
+  #sendPack(): void {
+    const pack = this.#pack;
+    if (pack === undefined) return;
+    this.#pack = undefined;
+    const slot = this.#reserve(pack.size);
+    if (pack.count === 1) {
+      this.#sendKey(pack, 0, this.#onGet, slot);
+      return;
+    }
+    const receiver: Receiver<number> = {
+      reply: (_slot, bytes, offset, length) => {
+        // A shard of the first release has no transactions.
+        if (bytes[offset] !== KV_OK) this.#unpack(pack, slot);
+        else if (this.canHoldReply(length)) this.#fillPack(pack, slot, formatValues(bytes, offset, length, this.nil));
+        else receiver.fail(slot, replyDropped(false));
+      },
+      fail: (_slot, error) => {
+        // The values may exceed the size limit of a reply only together.
+        if ((error as SynodError).retryable === false) this.#unpack(pack, slot);
+        else this.#fillPack(pack, slot, errorReply(error, false).repeat(pack.count));
+      },
+    };
+    this.#send(pack.shard, pack.encode(), false, receiver, slot);
+  }
+
+  #sendKey({ shard, input, bounds }: GetPack, index: number, receiver: Receiver<number>, context: number): void {
+    const payload = this.#backend.encodeShort(KV_GET, input, bounds[2 * index], bounds[2 * index + 1], 0, 0);
+    this.#send(shard, payload, false, receiver, context);
+  }
+
+  /** Reads the keys of a pack one by one. The pack counts as unanswered meanwhile, so later writes still wait. */
+  #unpack(pack: GetPack, slot: number): void {
+    this.#mayPack = false;
+    const replies = new Array<string>(pack.count);
+    let [left, held] = [pack.count, 0];
+    const receiver = this.#shortReceiver(false, false, (index, reply) => {
+      replies[index] = this.#affordable(reply, false);
+      held += replies[index].length;
+      this.replyBytes += replies[index].length;
+      if (--left > 0) return;
+      this.replyBytes -= held;
+      this.#fillPack(pack, slot, replies.join(''));
+    });
+    for (let index = 0; index < pack.count; index++) this.#sendKey(pack, index, receiver, index);
+  }
+
+  #fillPack(pack: GetPack, slot: number, replies: string): void {
+    this.#countAnswer(false);
+    this.#packed -= pack.count - 1;
+    this.#store(slot, replies);
+  }
+
+  #shortReceiver(
+    isSet: boolean,
+    isLogged: boolean,
+    take = (slot: number, reply: string): void => this.#fill(slot, reply, isSet),
+  ): Receiver<number> {
     const done = (slot: number, reply: string): void => {
       this.#countAnswer(isLogged);
-      this.#fill(slot, reply, isSet);
+      take(slot, reply);
     };
     return {
       reply: (slot, bytes, offset, length) => {
@@ -294,16 +383,23 @@ export class RedisConnection extends Connection implements Client {
     return this.#first + this.#replies.push(size) - 1;
   }
 
+  #affordable(reply: string, isWrite: boolean): string {
+    return this.canHoldReply(reply.length) || reply[0] === '-' ? reply : errorReply(replyDropped(isWrite), isWrite);
+  }
+
   #fill(slot: number, reply: string, isWrite: boolean): void {
-    const kept =
-      this.canHoldReply(reply.length) || reply[0] === '-' ? reply : errorReply(replyDropped(isWrite), isWrite);
+    this.#store(slot, this.#affordable(reply, isWrite));
+  }
+
+  #store(slot: number, reply: string): void {
     this.requestBytes -= this.#replies[slot - this.#first] as unknown as number;
-    this.#replies[slot - this.#first] = kept;
-    this.replyBytes += kept.length;
+    this.#replies[slot - this.#first] = reply;
+    this.replyBytes += reply.length;
     this.wake();
   }
 
   #reply(reply: string): true {
+    this.#sendPack();
     this.#replies.push(reply);
     this.replyBytes += reply.length;
     this.wake();
@@ -322,6 +418,7 @@ export class RedisConnection extends Connection implements Client {
   }
 
   protected sendFatal(error: Error): void {
-    this.#reply(errorReply(error, false));
+    // An error that answers no command makes ioredis throw outside of any call, so the connection only closes.
+    if (!(error instanceof AccessDenied)) this.#reply(errorReply(error, false));
   }
 }

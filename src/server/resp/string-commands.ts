@@ -4,7 +4,7 @@ import { type Item, item } from '../../machine/kv/protocol/encode.ts';
 import { KV_OVERFLOW, TTL_KEPT } from '../../machine/kv/protocol/layout.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { type Client, type Command, command, durationMs, int64, isTimeUnit, MANY, type Plan, word } from './command.ts';
-import { array, bulk, errorLine, integer, latin1, NOT_AN_INTEGER, OK, reject, SYNTAX } from './replies.ts';
+import { array, bulk, errorLine, errorReply, integer, latin1, NOT_AN_INTEGER, OK, reject, SYNTAX } from './replies.ts';
 
 export const isOk = ({ status }: ItemResult): boolean => status === KV_OK;
 /** Replies 1 if the last operation took effect, and otherwise 0. */
@@ -63,7 +63,12 @@ function getex([key, ...options]: Buffer[], client: Client): Plan {
   const option = word(options[0]);
   if (option === 'persist' && options.length === 1) return getThen(client, key, item.touch(key, 0));
   if (!isTimeUnit(option) || options.length !== 2) reject(SYNTAX);
-  return getThen(client, key, expireIn(key, durationMs(options[1], option, 'getex', true)));
+  try {
+    return getThen(client, key, expireIn(key, durationMs(options[1], option, 'getex', true)));
+  } catch (error) {
+    // Redis looks for the key before it checks the time.
+    return onKey(key, [item.inspect(key)], ([result]) => (isOk(result) ? errorReply(error, false) : client.nil));
+  }
 }
 
 function add(key: Buffer, delta: bigint): Plan {

@@ -2,48 +2,48 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
-import { HttpServer } from '../../../../src/server/http/server.ts';
+import { kv } from '../../../../src/client/store/open.ts';
+import { serve } from '../../../support/kv-endpoint.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
-import { FakeTarget } from '../../engine/fake-target.ts';
 
 const test = suite('cli/commands/bench');
 
-let target: FakeTarget;
-let endpoint: HttpServer;
+let served: Awaited<ReturnType<typeof serve>>;
 test.before.each(async () => {
-  target = new FakeTarget();
-  const listen = { host: '127.0.0.1', port: 0 };
-  endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 10_000, timeoutMs: 1000 });
+  served = await serve();
 });
-test.after.each(() => endpoint.close());
+test.after.each(() => served.endpoint.close());
 
 const run = (...args: string[]): Promise<CliResult> =>
-  runCli(['bench', '--seconds', '0.1', '--url', endpoint.url, ...args]);
+  runCli(['bench', '--seconds', '0.1', '--url', served.url, ...args]);
 
 test('puts and gets are sent, answered and counted', async () => {
-  const { code, stdout, stderr } = await run('--json', '--in-flight', '4', '--reads', '50', '--value', '100');
+  const { code, stdout, stderr } = await run('--json', '--in-flight', '4', '--keys', '1', '--value', '100');
   assert.is(code, 0);
   assert.is(stderr, '', 'kept connections gather no listeners');
   const report = JSON.parse(stdout);
-  assert.is(report.operations, target.calls.length);
+  const entry = await kv(served.target).get('synod-bench-0');
+  assert.equal([report.transport, entry?.value.length], ['resp', 100]);
   assert.ok(report.operations > 0 && report.operationsPerSecond > 0 && report.latencyUs.p50 > 0);
   assert.equal(report.errors, {});
-  for (const kind of ['propose', 'read'])
-    assert.ok(target.calls.some((call) => call.startsWith(`${kind} synod-bench-`)));
+  const reads = JSON.parse((await run('--json', '--keys', '1', '--reads', '100')).stdout);
+  assert.ok(reads.operations > 0);
+  assert.equal(await kv(served.target).get('synod-bench-0'), entry);
 });
 
 test('what fails is counted by its code; nothing done is a failure', async () => {
-  target.answer = () => Promise.reject(new SynodError('ERR_SYNOD_FULL', 'Full.'));
-  const { code, stdout } = await run('--json', '--in-flight', '1');
+  let calls = 0;
+  served.target.read = () => Promise.reject(new SynodError('ERR_SYNOD_MACHINE_FAILED', `Call ${++calls} failed.`));
+  const { code, stdout } = await run('--json', '--in-flight', '1', '--reads', '100');
   assert.is(code, 1);
-  assert.is(JSON.parse(stdout).errors.ERR_SYNOD_FULL, target.calls.length);
+  assert.is(JSON.parse(stdout).errors.ERR_SYNOD_MACHINE_FAILED, calls);
 });
 
 test('nothing is measured of nodes that are not there or not ready', async () => {
-  target.state = { shards: [{ shard: 0, leader: -1, error: undefined }] };
+  Object.assign(served.target, { status: () => ({ shards: [{ shard: 0, leader: -1 }] }) });
   assert.is((await run()).code, 3);
   assert.is((await runCli(['bench', '--url', 'http://127.0.0.1:1'])).code, 3);
-  assert.equal(target.calls, []);
+  assert.is(served.cluster.commands, 0);
   assert.match((await run('--help')).stdout, /--in-flight/);
 });
 

@@ -4,6 +4,8 @@ import * as assert from 'uvu/assert';
 import { createMachine } from '../../../../src/machine/kv/machine.ts';
 import { kv } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
+import { serve } from '../../../support/kv-endpoint.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { type CliResult, runCli } from '../../../support/run-cli.ts';
 import { FakeTarget } from '../../engine/fake-target.ts';
@@ -63,7 +65,7 @@ test('a value comes from the standard input, and may be empty', async () => {
 test('compare-and-swap says no with the revision that is there', async () => {
   assert.is((await run(['put', 'k', 'a', '--if-revision', '0'])).code, 0);
   const again = await run(['put', 'k', 'b', '--if-revision', '0']);
-  assert.equal(again, { code: 5, stdout: '', stderr: 'synod: k: has another revision (revision 1)\n' });
+  assert.equal(again, { code: 5, stdout: '', stderr: 'synod: k: has a different revision (revision 1)\n' });
   assert.is((await run(['put', 'k', 'b', '--if-revision', '1'])).stdout, 'revision 2\n');
   assert.is((await run(['put', 'k', 'b', '--if-revision', '2', '--ttl', '5'])).code, 2);
 });
@@ -87,6 +89,19 @@ test('another machine than kv is noticed', async () => {
   const { code, stderr } = await run(['get', 'k']);
   assert.is(code, 2);
   assert.match(stderr, /machine is not kv/);
+});
+
+test("the commands reach the store beside a user's machine, and never that machine", async () => {
+  const beside = await serve(new KvCluster(2, true, true));
+  const own = (): Uint8Array[] =>
+    ['0', '1', 'k', 'n'].map((key) => beside.cluster.query(key, new Uint8Array(1)).slice());
+  const before = own();
+  const outputs: string[] = [];
+  for (const line of ['put k v', 'get k', 'increment n 5', 'delete k'])
+    outputs.push((await runCli([...line.split(' '), '--url', beside.url])).stdout.replace(/revision \d+/, 'ok'));
+  await beside.endpoint.close();
+  assert.equal(outputs, ['ok\n', 'v\n', '5\n', 'ok\n']);
+  assert.equal(own(), before);
 });
 
 test('help and a missing key', async () => {

@@ -20,7 +20,11 @@ test.after.each(() => endpoint.close());
 const run = (...args: string[]): Promise<CliResult> => runCli([...args, '--url', endpoint.url]);
 
 test('a shard is handed over', async () => {
-  assert.equal(await run('transfer', '3', '2'), { code: 0, stdout: 'shard 3: asked to go to 2\n', stderr: '' });
+  assert.equal(await run('transfer', '3', '2'), {
+    code: 0,
+    stdout: 'shard 3: requested a transfer to node 2\n',
+    stderr: '',
+  });
   assert.equal(JSON.parse((await run('transfer', '3', '2', '--json')).stdout), { shard: 3, to: 2 });
   assert.equal(target.calls, ['transfer 3 2', 'transfer 3 2']);
   assert.is((await run('transfer', '-1', '2')).code, 2);

@@ -34,9 +34,12 @@ test('the file gets a digest, the owner a token, and both fit', async () => {
   assert.is((await ask('propose', 'k', 'x', '--token-file', 'billing.token')).stdout, 'x');
   const refused = await ask('transfer', '0', '1', '--token-file', 'billing.token');
   assert.is(refused.code, 1);
-  assert.match(refused.stderr, /ERR_SYNOD_ACCESS: billing has the role write, and this takes operate/);
+  assert.match(
+    refused.stderr,
+    /ERR_SYNOD_ACCESS: The client "billing" has the role write, but this requires the role operate/,
+  );
   const nobody = await ask('status');
-  assert.match(nobody.stderr, /ERR_SYNOD_ACCESS: give a token/);
+  assert.match(nobody.stderr, /ERR_SYNOD_ACCESS: Authentication required/);
   const client = openClient({ url: endpoint.url, token });
   assert.equal(await client.routing, target.routing);
   await client.close();

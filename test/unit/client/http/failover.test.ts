@@ -8,8 +8,10 @@ import { SynodError } from '../../../../src/base/errors.ts';
 import { openClient } from '../../../../src/client/http/client.ts';
 import { HttpClient } from '../../../../src/client/http/http-client.ts';
 import { kv } from '../../../../src/client/store/open.ts';
+import { KV_UPGRADE } from '../../../../src/machine/kv/protocol/layout.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
+import { freePorts } from '../../../support/node-process.ts';
 import { until } from '../../../support/until.ts';
 
 const test = suite('client/http/failover');
@@ -87,6 +89,48 @@ test('a proxy that rejects the Upgrade or never answers it is used over plain HT
     await using client = openClient({ url, timeout: 60_000 });
     assert.is(Buffer.from(await client.read('k', new Uint8Array(1))).toString(), 'reply');
   }
+});
+
+test("a store's first call waits for the routing under its own timeout and signal", async () => {
+  const url = await proxy(() => {});
+  await using client = openClient({ url, timeout: 0 });
+  const store = kv(client);
+  assert.is(await codeOf(store.get('a', { timeout: 20 })), 'ERR_SYNOD_TIMEOUT');
+  assert.is(await codeOf(store.put('a', 'x', { timeout: 20 })), 'ERR_SYNOD_TIMEOUT');
+  assert.is(await codeOf(store.increment('a', 1, { signal: AbortSignal.abort() })), 'ERR_SYNOD_ABORTED');
+});
+
+test('the error of a running node takes precedence over that of a node that is down', async () => {
+  const { target, endpoint, url } = await serve();
+  cleanups.push(() => endpoint.close(10));
+  target.read = () => Promise.reject(new SynodError('ERR_SYNOD_NO_LEADER', 'No majority.'));
+  const urls = [new URL(url), new URL(`http://127.0.0.1:${(await freePorts(1))[0]}`)];
+  const client = new HttpClient({ urls, timeoutMs: 60_000, tls: {} });
+  assert.is(await codeOf(client.query('/read', { key: 'a' }, kv.get('a'))), 'ERR_SYNOD_NO_LEADER');
+});
+
+test('a write is not sent without its id while a copy with the id is still at another node', async () => {
+  const nodes = [await serve(), await serve()];
+  cleanups.push(() => Promise.all(nodes.map(({ endpoint }) => endpoint.close(10))));
+  let copies = 0;
+  for (const { target, cluster } of nodes)
+    target.propose = async (key, command) => {
+      if (command[0] === KV_UPGRADE) throw new SynodError('ERR_SYNOD_UPGRADING', 'A node is too old.');
+      return ++copies === 1 ? new Promise(() => {}) : cluster.apply(key, command);
+    };
+  await using client = openClient({ url: nodes.map(({ url }) => url), timeout: 60_000 });
+  assert.is(await codeOf(client.propose('n', kv.increment('n'))), 'ERR_SYNOD_OUTCOME_UNKNOWN');
+  assert.is(copies, 2);
+});
+
+test('misspelled options and values of the wrong type are rejected with a typed error', async () => {
+  const url = new URL(await proxy(() => {}));
+  assert.throws(() => openClient({ url, timeoutMs: 5 } as never), /Did you mean timeout\?/);
+  assert.throws(() => openClient(undefined as never), /Invalid options/);
+  await using client = openClient({ url, poolName: 'unrelated' } as { url: URL });
+  const bytes = new Uint8Array(1);
+  assert.is(await codeOf(client.propose('k', bytes, { id: 'a' } as never)), 'ERR_SYNOD_CONFIG');
+  assert.is(await codeOf(client.read('k', bytes, { consistncy: 'stale' } as never)), 'ERR_SYNOD_CONFIG');
 });
 
 test.run();

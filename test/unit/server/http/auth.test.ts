@@ -78,14 +78,14 @@ test('a refusal says what to do, and the log has neither token nor key', async (
   assert.equal(await response.json(), {
     error: {
       code: 'ERR_SYNOD_ACCESS',
-      message: 'reader has the role read, and this takes write',
+      message: 'The client "reader" has the role read, but this requires the role write.',
       retryable: false,
     },
   });
   const unknown = await fetch(`${endpoint.url}/kv/secret`, { headers: { authorization: 'Bearer hidden' } });
   assert.is(unknown.headers.get('www-authenticate'), 'Bearer');
   assert.is(said.length, 2);
-  assert.match(said[0] ?? '', /PUT \/kv\/ of 127.0.0.1 was refused: reader has the role read/);
+  assert.match(said[0] ?? '', /rejected PUT \/kv\/ from 127.0.0.1: The client "reader" has the role read/);
   for (const line of said) assert.not.match(line, /secret|hidden/);
   await endpoint.close(0);
 });

@@ -1,10 +1,13 @@
 /** The typed store over HTTP: values, ETags, conditions, and changes as events. */
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { readRange } from '../../../../src/machine/kv/protocol/decode.ts';
-import { encodeRange } from '../../../../src/machine/kv/protocol/encode.ts';
+import { encodeRange, encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
 import { KV_OK } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { KvCluster } from '../../../support/kv-cluster.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
 import { until } from '../../../support/until.ts';
 
@@ -38,6 +41,7 @@ test('conditions are those of HTTP', () =>
     const put = async (headers: Record<string, string>, method = 'PUT') =>
       (await fetch(`${url}/kv/a`, { method, headers, ...(method === 'PUT' ? { body: 'x' } : {}) })).status;
     assert.is(await put({ 'if-match': '*' }), 412);
+    assert.is(await put({ 'if-match': '"0"' }), 412);
     assert.is(await put({ 'if-none-match': '*' }), 200);
     assert.is(await put({ 'if-none-match': '*' }), 412);
     assert.is(await put({ 'if-match': '"1"' }), 200);
@@ -79,6 +83,40 @@ test('a repeated request is answered as the first one, and changes nothing', () 
     assert.is(await (await fetch(`${url}/kv/b`)).text(), 'z');
     assert.equal(await send('DELETE', 'a', 'order-18'), [200, { deleted: true }]);
     assert.equal(await send('DELETE', 'a', 'order-18'), [200, { deleted: true }]);
+  }));
+
+test('an Idempotency-Key that is reused for a different request gets 422 and changes nothing', async () => {
+  const cluster = new KvCluster(1);
+  cluster.apply('a', encodeUpgrade(3));
+  const { endpoint, url } = await serve(cluster);
+  const headers = { 'idempotency-key': 'order-17' };
+  const statuses: number[] = [];
+  for (const [method, query, body] of [
+    ['PUT', '', 'x'],
+    ['PUT', '', 'y'],
+    ['PUT', '?ttlMs=5', 'x'],
+    ['DELETE', ''],
+    ['PUT', '', 'x'],
+  ])
+    statuses.push((await fetch(`${url}/kv/a${query}`, { method, headers, body: body ?? null })).status);
+  const value = await (await fetch(`${url}/kv/a`)).text();
+  await endpoint.close(10);
+  assert.equal([statuses, value], [[200, 422, 422, 422, 200], 'x']);
+});
+
+test('a misspelled parameter is rejected, and an unrelated one is ignored', () =>
+  withServer(async (url) => {
+    assert.match(await (await fetch(`${url}/kv/a?ttl=5`, { method: 'PUT' })).text(), 'Did you mean ttlMs?');
+    assert.is((await fetch(`${url}/watch?prefx=a`)).status, 400);
+    assert.is((await fetch(`${url}/kv/a?_=1&nocache=2&t=3`)).status, 404);
+  }));
+
+test('a long poll times out even if garbage is collected while it waits', () =>
+  withServer(async (url) => {
+    setFlagsFromString('--expose-gc');
+    const collector = setInterval(runInNewContext('gc'), 40);
+    const response = await fetch(`${url}/news?after=0:0&timeout=150`).finally(() => clearInterval(collector));
+    assert.equal(await response.json(), {});
   }));
 
 test('who waits for news is answered when a shard has moved on, or when its time is over', () =>

@@ -22,8 +22,8 @@ test('equal ones are counted, and told once', () => {
     ],
   );
   assert.equal(said, [
-    'client endpoint: POST /propose of 10.0.0.5 was refused: unknown',
-    'client endpoint: POST /transfer of somebody who left was refused: a lesser role',
+    'client endpoint: rejected POST /propose from 10.0.0.5: unknown',
+    'client endpoint: rejected POST /transfer from a disconnected client: a lesser role',
   ]);
 });
 

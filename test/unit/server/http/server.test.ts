@@ -92,11 +92,12 @@ test('leadership and snapshots on demand', async () => {
 
 test('what is missing, out of range, unknown or of another method is told', async () => {
   for (const [path, pattern] of [
-    ['/propose', /^key: missing/],
-    ['/propose?key=k&timeout=0', /^timeout: "0" is not allowed; allowed is 1 to/],
-    ['/read?key=k&consistency=eventual', /^consistency: "eventual" .*linearizable, lease, session, stale/],
-    ['/transfer?shard=x&to=1', /^shard: "x" is not allowed; allowed is 0 to 16383/],
-    ['/transfer?shard=1', /^to: null is not allowed/],
+    ['/propose', /^Missing parameter key/],
+    ['/propose?key=k&timeout=0', /^Invalid timeout: expected an integer from 1 to \d+, got "0"/],
+    ['/read?key=k&consistency=eventual', /^Invalid consistency: .*lease, session, stale, got "eventual"/],
+    ['/transfer?shard=x&to=1', /^Invalid shard: expected an integer from 0 to 16383, got "x"/],
+    ['/transfer?shard=1', /^Invalid to: .* got null/],
+    ['/read?key=k&consistncy=stale', /Did you mean consistency\?/],
   ] as const) {
     const response = await post(path);
     assert.is(response.status, 400);
@@ -226,7 +227,7 @@ test('beyond loopback it wants tls or a loud word', async () => {
     () => assert.unreachable(),
     (error: SynodError) => {
       assert.is(error.code, 'ERR_SYNOD_CONFIG');
-      assert.match(error.message, /^client.listen: 0.0.0.0:0 is reached from other machines/);
+      assert.match(error.message, /^client.listen: 0.0.0.0:0 is reachable from other machines/);
     },
   );
   await (await HttpServer.open({ ...open, insecure: true })).close();
@@ -235,7 +236,7 @@ test('beyond loopback it wants tls or a loud word', async () => {
 test('an address in use is told', async () => {
   await HttpServer.open({ target, listen: endpoint.address, payloadBytesMax: 1, timeoutMs: 1 }).then(
     () => assert.unreachable(),
-    (error: Error) => assert.match(error.message, /cannot be taken \(EADDRINUSE\)/),
+    (error: Error) => assert.match(error.message, /cannot listen on .* \(EADDRINUSE\)/),
   );
 });
 

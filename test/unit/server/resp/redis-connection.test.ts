@@ -12,6 +12,7 @@ import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { SynodError } from '../../../../src/base/errors.ts';
 import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
 import { RedisListener } from '../../../../src/server/resp/listener.ts';
 import { ProtocolError, RequestParser } from '../../../../src/server/resp/parser.ts';
@@ -60,7 +61,7 @@ const WORDS: Record<string, string[]> = {
 };
 const FORMS =
   `GET k|SET k v|SET k v o|SET k v o o|SET k v EX t|SET k v EXAT 1|SETNX k v|SETEX k t v|GETSET k v|GETDEL k|
-GETEX k PERSIST|MGET k k|MSET k v k v|MSETNX k v k v|STRLEN k|APPEND k v|SETRANGE k n v|GETRANGE k n n|INCR k|DECRBY k v|
+GETEX k PERSIST|GETEX k EX t|MGET k k|MSET k v k v|MSETNX k v k v|STRLEN k|APPEND k v|SETRANGE k n v|GETRANGE k n n|INCR k|DECRBY k v|
 DEL k k|EXISTS k k|TYPE k|RENAME k k|RENAMENX k k|COPY k k|COPY k k REPLACE|EXPIRE k t|EXPIRE k t NX|EXPIRE k t XX|
 EXPIRE k 1000 GT|EXPIRE k 900000000 LT|PERSIST k|PING|GET`.split(/\|\n?/);
 
@@ -80,7 +81,8 @@ withRedis('seeded pipelines get the same replies as from redis-server', async ()
   const transaction = fc.array(commandLine(FORMS), { maxLength: 5 }).map((lines) => ['MULTI', ...lines, 'EXEC']);
   // DBSIZE is left out, because Redis also counts expired keys that it has not reclaimed yet.
   const single = commandLine([...FORMS, 'KEYS p']).map((line) => [line]);
-  const steps = fc.array(fc.oneof({ arbitrary: single, weight: 5 }, { arbitrary: transaction, weight: 1 }), {
+  const gets = fc.array(commandLine(['GET k']), { minLength: 2, maxLength: 5 }).map((lines) => ['KEYS none', ...lines]);
+  const steps = fc.array(fc.oneof({ arbitrary: single, weight: 5 }, transaction, gets), {
     minLength: 30,
     maxLength: 60,
   });
@@ -155,6 +157,40 @@ test('conditional deletes, absolute expiry, reserved keys and large key lists', 
   await close();
 });
 
+test('pipelined GETs share one query and keep their order among other replies', async () => {
+  const { port, target } = await serve();
+  const values = Array.from({ length: 300 }, (_, length) => 'v'.repeat(length));
+  await exchange(port, pipeline(...values.map((value, i) => `SET k${i} ${value}`)));
+  const read = target.read.bind(target);
+  let queries = 0;
+  target.read = (...call) => read(...call).finally(() => queries++);
+  const gets = values.map((_, i) => `GET k${i}`);
+  const bulks = values.map((value) => `$${value.length}\r\n${value}\r\n`).join('');
+  const replies = await exchange(port, pipeline(...gets, 'GET none', 'GET ', 'GET k1', 'SET k1 x', 'GET k1'));
+  assert.is(replies.replace(/-ERR .*/, '-ERR'), `${bulks}$-1\r\n-ERR\r\n$1\r\nv\r\n+OK\r\n$1\r\nx\r\n+OK\r\n`);
+  assert.ok(queries < 20, `${queries}`);
+  target.read = () => Promise.reject(new SynodError('ERR_SYNOD_TIMEOUT', 'Late.'));
+  assert.is(await exchange(port, pipeline('GET a', 'GET b')), '-TRYAGAIN Late.\r\n-TRYAGAIN Late.\r\n+OK\r\n');
+});
+
+test('clients that do not read share the limit of the server, and others are still served', async () => {
+  const limits = { serverBytesMax: 1 << 22 };
+  const { port, server } = await serve(1, { limits });
+  await exchange(port, pipeline(`SET big ${'x'.repeat(60_000)}`));
+  let peak = 0;
+  const sockets = Array.from({ length: 8 }, () => connect(port, host).on('error', () => {}));
+  // Without the limit, each of them would hold 60 MB.
+  for (const socket of sockets) socket.write(encode(['GET', 'big']).repeat(1000));
+  await until(() => (peak = Math.max(peak, server.heldBytes)) > limits.serverBytesMax);
+  for (let i = 1; i <= 20; i++) {
+    assert.is(await exchange(port, pipeline('INCR n')), `:${i}\r\n+OK\r\n`);
+    peak = Math.max(peak, server.heldBytes);
+  }
+  assert.ok(peak < 3 * limits.serverBytesMax, `${peak}`);
+  for (const socket of sockets) socket.destroy();
+  await until(() => server.heldBytes === 0);
+});
+
 test('a lost answer is reported as unknown, and the connection stays open', async () => {
   const { port, target, close } = await serve();
   await exchange(port, pipeline('SET n 1'));
@@ -174,7 +210,7 @@ test('AUTH and roles apply, and revoking a token closes its connection', async (
   socket.write(encode(['AUTH', 'secret']));
   await once(socket, 'data');
   server.renewAccess(new Authorizer([], 'test'));
-  assert.match((await socket.toArray()).join(''), /^-NOAUTH .* revoked/);
+  assert.is((await socket.toArray()).join(''), '', 'an error that answers no command would crash ioredis');
   await close();
 });
 
@@ -240,7 +276,8 @@ test('many clients are served up to the connection limit, and a silent one must 
   for (const socket of sockets) socket.destroy();
   await close();
   const guarded = await serve(1, { access: new Authorizer([], ''), limits: { sweepMs: 10, authMs: 50 } });
-  assert.match(await exchange(guarded.port, ''), /^-NOAUTH/);
+  assert.is(await exchange(guarded.port, ''), '');
+  assert.equal(guarded.server.samples().at(-1)?.labels, { reason: 'unauthenticated' });
   await guarded.close();
 });
 

@@ -1,0 +1,69 @@
+/** Validates the options of `openClient` and the arguments of a client's calls. */
+import { types } from 'node:util';
+import { SynodError } from '../../base/errors.ts';
+import { PAYLOAD_BYTES_MAX } from '../../base/limits.ts';
+import { suggestName } from '../../base/suggest.ts';
+import { TIMEOUT_MS_MAX } from './node-pool.ts';
+
+const CLIENT_OPTIONS = ['url', 'tls', 'token', 'timeout', 'machine'];
+const TLS_OPTIONS = ['ca', 'cert', 'key'];
+const CALL_OPTIONS = ['timeout', 'signal', 'consistency'];
+
+const invalid = (message: string): SynodError => new SynodError('ERR_SYNOD_CONFIG', message);
+
+/** Rejects misspelled names only, because programs pass configuration objects that have other fields too. */
+function checkNames(options: object, known: readonly string[]): void {
+  for (const [name, value] of Object.entries(options)) {
+    if (known.includes(name) || value === undefined) continue;
+    const near = suggestName(name, known);
+    if (near !== undefined && !(near in options)) throw invalid(`Unknown option ${name}. Did you mean ${near}?`);
+  }
+}
+
+export function checkClientOptions(options: { tls?: object }): void {
+  if (typeof options !== 'object' || options === null)
+    throw invalid("Invalid options: expected an object such as { url: 'http://127.0.0.1:7200' }.");
+  checkNames(options, CLIENT_OPTIONS);
+  checkNames(options.tls ?? {}, TLS_OPTIONS);
+}
+
+export function checkCallOptions(options: object | undefined): void {
+  if (options === undefined || options === null) return;
+  checkNames(options, CALL_OPTIONS);
+  if ((options as { id?: unknown }).id !== undefined)
+    throw invalid('propose and read take no id. Use the calls of kv(client), or client.machineSession().');
+}
+
+export function checkPayload(bytes: Uint8Array): void {
+  if (!types.isUint8Array(bytes)) throw invalid('A command or query must be a Uint8Array.');
+  if (bytes.length <= PAYLOAD_BYTES_MAX) return;
+  throw new SynodError('ERR_SYNOD_PAYLOAD_TOO_LARGE', `${bytes.length} bytes exceed payloadBytesMax. Send less.`);
+}
+
+/** As for an embedded handle, 0 means no deadline. */
+export function checkTimeout(timeout: number): number {
+  if (typeof timeout === 'number' && !Number.isNaN(timeout)) return Math.min(timeout || TIMEOUT_MS_MAX, TIMEOUT_MS_MAX);
+  throw invalid(`Invalid timeout: expected a number of milliseconds, got ${String(timeout)}.`);
+}
+
+export function checkSignal(signal: AbortSignal | null | undefined): AbortSignal | undefined {
+  if (signal === undefined || signal === null) return undefined;
+  if (typeof signal.addEventListener === 'function') return signal;
+  throw invalid('Invalid signal: expected an AbortSignal.');
+}
+
+export function checkToken(token: string | undefined): string | undefined {
+  const trimmed = String(token ?? '').trim();
+  if (/^[\x21-\x7e]*$/.test(trimmed)) return trimmed || undefined;
+  throw invalid('Invalid token: expected the single line that `synod token` printed or saved.');
+}
+
+export function parseUrls(given: unknown): URL[] {
+  const texts = Array.isArray(given) ? given.map(String) : given ? String(given).split(',') : [];
+  if (texts.length === 0) throw invalid('url: pass the address of at least one node.');
+  return texts.map((text) => {
+    const url = URL.canParse(text.trim()) ? new URL(text.trim()) : undefined;
+    if (url?.protocol === 'http:' || url?.protocol === 'https:') return url;
+    throw invalid(`Invalid url: expected an address such as http://127.0.0.1:7200, got ${JSON.stringify(text)}.`);
+  });
+}

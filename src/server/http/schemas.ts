@@ -1,0 +1,131 @@
+/** The JSON schemas of the endpoint's responses, after api/status.ts and server/monitor/overview.ts. */
+import { ROLES, STAGE_NAMES } from '../../api/status.ts';
+
+export const [STRING, INTEGER, NUMBER, BOOLEAN] = ['string', 'integer', 'number', 'boolean'].map((type) => ({ type }));
+export const arrayOf = (items: object) => ({ type: 'array', items });
+export const INTEGERS = arrayOf(INTEGER);
+export const ref = (name: string) => ({ $ref: `#/components/schemas/${name}` });
+export const object = (properties: Record<string, object>, optional: Record<string, object> = {}) => ({
+  type: 'object',
+  required: Object.keys(properties),
+  properties: { ...properties, ...optional },
+});
+const words = (...values: readonly string[]) => ({ type: 'string', enum: values });
+const orNull = (schema: object) => ({ oneOf: [schema, { type: 'null' }] });
+/** Gives each of the space-separated names the same schema. */
+const each = (names: string, schema: object) => Object.fromEntries(names.split(' ').map((name) => [name, schema]));
+
+const LOG = words('sound', 'full', 'slow', 'failed');
+const LEVEL = words('ok', 'wait', 'warn', 'bad');
+const REPLICA = {
+  role: words(...ROLES),
+  ...each('ballot commitWatermark appliedWatermark commands elections digest', INTEGER),
+  snapshot: ref('SnapshotStatus'),
+};
+const SHARD = each('shard leader preferred', INTEGER);
+const SHARD_PROBLEMS = each('error refusal', STRING);
+const ENGINE = { durability: STRING, workers: arrayOf(ref('WorkerStatus')) };
+const ENGINE_OPTIONAL = { machine: ref('MachineStatus'), calls: object({ duration: ref('Histogram') }) };
+
+const STATUS_SCHEMAS = {
+  Histogram: object({ boundsMs: arrayOf(NUMBER), within: INTEGERS, count: INTEGER, sumMs: NUMBER }),
+  SnapshotStatus: object(
+    {
+      ...each('watermark bytes taken installed failures sentBytes keptBytes diskBytes', INTEGER),
+      ...each('ageMs durationMs', NUMBER),
+    },
+    { error: STRING },
+  ),
+  WorkerStatus: object({
+    ...each('replica worker restarts recoveredRecords recoveredBytes flushes logBytes logKeptBytes', INTEGER),
+    ...each('isUp durable native', BOOLEAN),
+    ...each('device deviceReason', STRING),
+    log: LOG,
+    flushMs: NUMBER,
+    stages: arrayOf(
+      object({
+        stage: words(...STAGE_NAMES),
+        timed: INTEGER,
+        p50Ms: NUMBER,
+        p99Ms: NUMBER,
+        duration: ref('Histogram'),
+      }),
+    ),
+  }),
+  MachineStatus: object({
+    name: orNull(STRING),
+    ...each('version activeVersion', INTEGER),
+    members: arrayOf(object({ id: INTEGER, version: orNull(INTEGER) })),
+  }),
+  LinkStatus: object({
+    state: words('down', 'connecting', 'up'),
+    transport: words('tcp', 'tls', 'shm', 'rdma', 'none'),
+    ...each('provider reason', STRING),
+    ...each('rttUs bulkRttUs', NUMBER),
+    ...each('node linkNumber connects refusals', INTEGER),
+    ...each('framesOut bytesOut burstsOut dropsOut framesIn bytesIn burstsIn dropsIn', INTEGER),
+  }),
+  MemberStatus: object(
+    { id: INTEGER, host: STRING, port: INTEGER, votes: BOOLEAN },
+    { isLearning: BOOLEAN, ...each('shardsArrived slotsBehind', INTEGER) },
+  ),
+  NodeStatus: object(
+    {
+      ...ENGINE,
+      ...each('id epoch', INTEGER),
+      isChanging: BOOLEAN,
+      shards: arrayOf(object({ ...SHARD, ...REPLICA }, SHARD_PROBLEMS)),
+      links: arrayOf(ref('LinkStatus')),
+      members: arrayOf(ref('MemberStatus')),
+    },
+    { ...ENGINE_OPTIONAL, listen: object({ host: STRING, port: INTEGER }), ...each('removed withoutVote', INTEGERS) },
+  ),
+  ClusterStatus: object(
+    {
+      ...ENGINE,
+      shards: arrayOf(
+        object(
+          { ...SHARD, replicas: arrayOf(object({ ...REPLICA, ...each('replica error', INTEGER) })) },
+          SHARD_PROBLEMS,
+        ),
+      ),
+    },
+    ENGINE_OPTIONAL,
+  ),
+};
+
+const OVERVIEW_SCHEMAS = {
+  MemberOverview: object(
+    {
+      ...each('name address', STRING),
+      url: orNull(STRING),
+      state: words('up', 'down', 'starting'),
+      log: LOG,
+      ...each('votes isHeard', BOOLEAN),
+      ...each('since logRate kept restarts', NUMBER),
+      ...each('flushMs behind free certificateEnd snapshotAgeMs', orNull(NUMBER)),
+      unlinked: INTEGERS,
+    },
+    { isNonVoting: BOOLEAN },
+  ),
+  Overview: object({
+    level: LEVEL,
+    kind: words('node', 'replica'),
+    ...each('title text cluster device leaders', STRING),
+    ...each('voting needed self', INTEGER),
+    ...each('at since rate inFlight acknowledged', NUMBER),
+    ...each('canBreak durable', BOOLEAN),
+    ...each('p50 p99 lost', orNull(NUMBER)),
+    stages: orNull(arrayOf(arrayOf(NUMBER))),
+    problems: arrayOf(object({ level: LEVEL, since: NUMBER, ...each('what why where command', STRING) })),
+    nodes: arrayOf(ref('MemberOverview')),
+    events: arrayOf(object({ at: NUMBER, text: STRING, level: LEVEL })),
+  }),
+};
+
+export const SCHEMAS = {
+  Error: object({ error: object({ code: STRING, message: STRING, retryable: BOOLEAN }) }),
+  Readiness: object({ ready: BOOLEAN, withoutLeader: INTEGERS, withoutSpace: INTEGERS }, { withoutVote: INTEGERS }),
+  ...STATUS_SCHEMAS,
+  ...OVERVIEW_SCHEMAS,
+};

@@ -1,0 +1,121 @@
+/**
+ * Combines the consecutive GETs of a pipeline into one read-only transaction. The engine then handles one call instead
+ * of many, and the replies become one string.
+ */
+import { wordAt } from '../../base/bits.ts';
+import {
+  ATOMIC_HEADER_BYTES,
+  ITEM_GET,
+  ITEM_HEADER_BYTES,
+  ITEM_RESULT_BYTES,
+  KV_ATOMIC,
+} from '../../machine/kv/protocol/layout.ts';
+import { KV_OK, KV_REPLY_BYTES } from '../../machine/kv/protocol/single-key.ts';
+
+const KEYS_MAX = 256;
+const QUERY_BYTES_MAX = 1 << 14;
+/** Longer values are copied by `set`, which needs a view of the source. */
+const SHORT_BYTES = 128;
+const CR = 13;
+const LF = 10;
+const DOLLAR = 36;
+const ZERO = 48;
+
+const query = new Uint8Array(QUERY_BYTES_MAX);
+const queryWords = new Int32Array(query.buffer);
+let output = Buffer.allocUnsafeSlow(1 << 16);
+let outputView = new DataView(output.buffer);
+
+export class GetPack {
+  readonly shard: number;
+  /** The input that holds the keys. */
+  readonly input: Buffer;
+  /** The start and the end of each key in `input`. */
+  readonly bounds: number[] = [];
+  /** The size of the requests. */
+  size = 0;
+  #queryBytes: number;
+  readonly #queryBytesMax: number;
+  readonly #mark: Uint8Array;
+
+  /** `mark` precedes the query, and is empty unless the kv machine is a sidecar. */
+  constructor(shard: number, input: Buffer, mark: Uint8Array, payloadBytesMax: number) {
+    this.shard = shard;
+    this.input = input;
+    this.#mark = mark;
+    this.#queryBytes = mark.length + ATOMIC_HEADER_BYTES;
+    this.#queryBytesMax = Math.min(payloadBytesMax, QUERY_BYTES_MAX);
+  }
+
+  get count(): number {
+    return this.bounds.length >> 1;
+  }
+
+  /** Returns false if the key does not fit. The first key always fits, because it is sent as a plain get. */
+  add(from: number, to: number, size: number): boolean {
+    const queryBytes = this.#queryBytes + ITEM_HEADER_BYTES + ((to - from + 3) & ~3);
+    if (this.count === KEYS_MAX || (this.count > 0 && queryBytes > this.#queryBytesMax)) return false;
+    this.#queryBytes = queryBytes;
+    this.bounds.push(from, to);
+    this.size += size;
+    return true;
+  }
+
+  /** The result is valid until the next call. */
+  encode(): Uint8Array {
+    const { input, bounds } = this;
+    query.fill(0, 0, this.#queryBytes).set(this.#mark);
+    let at = this.#mark.length;
+    queryWords[at >> 2] = KV_ATOMIC;
+    queryWords[(at >> 2) + 2] = this.count;
+    at += ATOMIC_HEADER_BYTES;
+    for (let i = 0; i < bounds.length; i += 2) {
+      const end = bounds[i + 1];
+      queryWords[at >> 2] = ITEM_GET | ((end - bounds[i]) << 8);
+      at += ITEM_HEADER_BYTES;
+      for (let from = bounds[i]; from < end; from++) query[at++] = input[from];
+      at = (at + 3) & ~3;
+    }
+    return query.subarray(0, at);
+  }
+}
+
+/** Converts the reply to a pack into RESP, as latin1 text. `nil` is the reply for a missing key. */
+export function formatValues(bytes: Uint8Array, offset: number, length: number, nil: string): string {
+  // The RESP framing of a value is shorter than the header of its result.
+  if (length > output.length) {
+    output = Buffer.allocUnsafeSlow(length);
+    outputView = new DataView(output.buffer);
+  }
+  const [target, targetView] = [output, outputView];
+  const source = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  let at = 0;
+  for (let next = offset + KV_REPLY_BYTES; next < offset + length; ) {
+    const status = bytes[next];
+    const size = wordAt(bytes, next + 4);
+    const from = next + ITEM_RESULT_BYTES;
+    next = from + ((size + 3) & ~3);
+    if (status !== KV_OK) {
+      for (let i = 0; i < nil.length; i++) target[at++] = nil.charCodeAt(i);
+      continue;
+    }
+    at = writeLength(target, at, size);
+    if (size > SHORT_BYTES) target.set(bytes.subarray(from, from + size), at);
+    else for (let i = 0; i < size; i += 4) targetView.setInt32(at + i, source.getInt32(from + i, true), true);
+    at += size;
+    target[at++] = CR;
+    target[at++] = LF;
+  }
+  return target.toString('latin1', 0, at);
+}
+
+/** Writes the head of a bulk string and returns the offset after it. */
+function writeLength(target: Buffer, start: number, length: number): number {
+  let end = start + 2;
+  for (let rest = length; rest >= 10; rest = (rest / 10) | 0) end += 1;
+  target[start] = DOLLAR;
+  for (let at = end - 1, rest = length; at > start; at--, rest = (rest / 10) | 0) target[at] = ZERO + (rest % 10);
+  target[end] = CR;
+  target[end + 1] = LF;
+  return end + 2;
+}

@@ -1,0 +1,91 @@
+/** `synod/client`, event streams and Redis clients over TLS, and what a new revocation list does to them. */
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { get } from 'node:https';
+import { connect } from 'node:tls';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { SynodError } from '../../../src/base/errors.ts';
+import { type ClientOptions, openClient } from '../../../src/client/http/client.ts';
+import { kv } from '../../../src/client/store/open.ts';
+import { RedisListener } from '../../../src/server/resp/listener.ts';
+import { RespServer } from '../../../src/server/resp/server.ts';
+import { TestCertificates } from '../../support/certificates.ts';
+import { serve } from '../../support/kv-endpoint.ts';
+
+const test = suite('server/certified-sockets');
+const host = '127.0.0.1';
+type Pem = { ca: string; cert: string; key: string };
+let certificates: TestCertificates;
+let [own, good, bad] = [] as Pem[];
+let served: Awaited<ReturnType<typeof serve>>;
+
+test.before(async () => {
+  certificates = await TestCertificates.make();
+  const read = (path: string): string => readFileSync(path, 'utf8');
+  const files = await Promise.all([1, 2, 3].map((id) => certificates.node(id)));
+  [own, good, bad] = files.map(({ ca, certificate, key }) => ({
+    ca: read(ca),
+    cert: read(certificate),
+    key: read(key),
+  }));
+});
+test.after(() => certificates.remove());
+test.before.each(async () => {
+  served = await serve(undefined, { tls: own });
+});
+test.after.each(() => served.endpoint.close(10));
+
+async function failure(options: Partial<ClientOptions>): Promise<string> {
+  await using client = openClient({ url: served.url, timeout: 0, ...options });
+  return await kv(client)
+    .get('a')
+    .then(
+      () => 'none',
+      ({ code, message }: SynodError) => `${code} ${message}`,
+    );
+}
+
+test('the client upgrades a TLS connection, and its watches are pushed over it', async () => {
+  await using client = openClient({ url: served.url, tls: good });
+  const next = kv(client).watch('a')[Symbol.asyncIterator]().next();
+  await kv(client).put('a', 'x');
+  assert.is((await next).value.value, 'x');
+  assert.is(client.protocol, 'resp');
+});
+
+test('a TLS failure ends the call without waiting for its deadline, and names the setting at fault', async () => {
+  assert.match(await failure({ tls: { cert: good.cert, key: good.key } }), /UNREACHABLE .* check tls\.ca/);
+  assert.match(await failure({ tls: { cert: good.cert } }), /CONFIG .* together/);
+  assert.match(await failure({ tls: { ...good, key: bad.key } }), /CONFIG tls\.cert and tls\.key are not/);
+  const secret = good.key.split('\n')[1];
+  assert.not.match(await failure({ tls: { ...good, key: secret } }), secret.slice(0, 20));
+});
+
+test('a revocation list closes the streams and Redis connections of revoked certificates only', async () => {
+  const resp = new RespServer({ target: served.target, payloadBytesMax: 1 << 16, timeoutMs: 1000 });
+  const redis = await RedisListener.open(resp, { host, port: 0 }, own);
+  const open = async (pem: Pem) => {
+    const tls = { ...pem, checkServerIdentity: () => undefined };
+    const [stream] = await once(get(`${served.url}/watch`, { ...tls, agent: false }), 'response');
+    const socket = connect({ ...tls, host, port: redis.address.port }).on('error', () => {});
+    socket.write('PING\r\n');
+    await once(socket, 'data');
+    return { stream: stream.on('error', () => {}), socket };
+  };
+  const [kept, revoked] = [await open(good), await open(bad)];
+  const closed = [revoked.stream, revoked.socket].map((one) => new Promise((done) => one.resume().on('close', done)));
+  const crl = readFileSync(await certificates.list([bad.cert]));
+  for (const listener of [served.endpoint, redis]) listener.renewTls({ ...own, crl });
+  await Promise.all(closed);
+  await kv(served.target).put('a', 'later');
+  let text = '';
+  for await (const chunk of kept.stream) if ((text += chunk).includes('later')) break;
+  assert.match(text, 'later');
+  kept.socket.write('PING\r\n');
+  assert.is(String((await once(kept.socket, 'data'))[0]), '+PONG\r\n');
+  kept.socket.destroy();
+  await redis.close(10);
+});
+
+test.run();
