@@ -27,6 +27,7 @@ export const SUITES: readonly string[] = [
     'engine',
     'nodes',
     'shards',
+    'reshard',
     'snapshots',
     'store',
     'machines',

@@ -23,6 +23,7 @@ const SUITE_CASES: Readonly<Record<string, (settings: Settings) => Promise<Bench
   log: async (settings) => (await import('./log.bench.ts')).logCases(settings),
   engine: async (settings) => (await import('./engine.bench.ts')).engineCases(settings),
   shards: async (settings) => (await import('./shards.bench.ts')).shardsCases(settings),
+  reshard: async (settings) => (await import('./reshard.bench.ts')).reshardCases(settings),
   snapshots: async () => (await import('./snapshots.bench.ts')).snapshotsCases(),
   transport: async () => (await import('./transport.bench.ts')).transportCases(),
   nodes: async () => (await import('./nodes.bench.ts')).nodesCases(),

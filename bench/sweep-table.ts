@@ -5,7 +5,7 @@ import { grouped, type Row } from './row.ts';
 
 /** One line per shard count, and the one with the highest rate; undisturbed rows go first where there are any. */
 export function sweepTable(rows: readonly Row[]): string[] {
-  const measured = rows.filter((row) => row.suite === 'shards' && row.ok);
+  const measured = rows.filter((row) => row.suite === 'shards' && row.ok && !row.case.startsWith('put-'));
   if (measured.length === 0) return [];
   const head = ['shards', 'commands/s', 'p50 µs', 'p99 µs', 'leaders per replica'];
   const body = measured.map((row) => [

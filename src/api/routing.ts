@@ -1,5 +1,6 @@
 /**
- * Which group owns a key. Pure functions, the same in every process and release: a key that moved to another group would leave its state behind.
+ * Maps a key to its shard. The mapping must be the same in every process and release, because a key that was routed
+ * to another shard would not find its state there.
  *
  *   key ─ FNV-1a over its UTF-8 bytes, mixed ─▶ hash mod shards = group
  *
@@ -9,12 +10,12 @@ import { SynodError } from '../base/errors.ts';
 import { KEY_BYTES_MAX } from '../base/limits.ts';
 import type { GroupId } from '../base/types.ts';
 
-/** A session that names no key is for the shard of this one. */
+/** A session that is opened without a key uses the shard of this key. */
 export const SESSION_KEY = '0';
 
 const FNV_OFFSET = 0x811c9dc5;
 const FNV_PRIME = 0x01000193;
-/** Where UTF-8 and UTF-16 change their lengths. */
+/** The code points at which the length of the UTF-8 or UTF-16 encoding changes. */
 const ONE_BYTE = 0x80;
 const TWO_BYTES = 0x800;
 const SURROGATES = 0xd800;
@@ -22,10 +23,14 @@ const LOW_SURROGATES = 0xdc00;
 const SURROGATES_END = 0xe000;
 const REPLACEMENT = 0xfffd;
 const SUPPLEMENTARY = 0x10000;
+const OPENING_BRACE = 0x7b;
+const CLOSING_BRACE = 0x7d;
+/** The number of distinct hashes. With this many shards, the shard of a key is its hash. */
+export const HASH_RANGE = 2 ** 32;
 
 /**
- * The group of `key` among `shards`. FORMAT: 32-bit FNV-1a over the UTF-8 bytes of the key (a lone surrogate counts as
- * U+FFFD), finalized as in murmur3, as an unsigned number modulo `shards`.
+ * Returns the group of `key` among `shards`. FORMAT: 32-bit FNV-1a over the UTF-8 bytes of the key (a lone surrogate
+ * counts as U+FFFD), finalized as in murmur3, as an unsigned number modulo `shards`.
  */
 export function groupOfKey(key: string, shards: number): GroupId {
   if (typeof key !== 'string' || key.length === 0) failKey();
@@ -51,7 +56,26 @@ export function groupOfKey(key: string, shards: number): GroupId {
   return (finalize(hash) >>> 0) % shards;
 }
 
-/** Continues the hash by the UTF-8 form of a code point of two to four bytes. */
+/**
+ * Returns the routing hash of the key `bytes[from, to)` without creating a string, or -1 if the key is not ASCII. The
+ * shard of the key is this hash modulo the shard count.
+ */
+export function hashOfAsciiKey(bytes: Uint8Array, from: number, to: number, byTag: boolean): number {
+  let hash = FNV_OFFSET;
+  let open = -1;
+  let close = -1;
+  for (let at = from; at < to; at++) {
+    const byte = bytes[at];
+    hash = Math.imul(hash ^ byte, FNV_PRIME);
+    if (byte < OPENING_BRACE) continue;
+    if (byte >= ONE_BYTE) return -1;
+    if (open < 0 && byte === OPENING_BRACE) open = at;
+    else if (open >= 0 && close < 0 && byte === CLOSING_BRACE) close = at;
+  }
+  return byTag && close > open + 1 ? hashOfAsciiKey(bytes, open + 1, close, false) : finalize(hash) >>> 0;
+}
+
+/** Adds the UTF-8 bytes of a code point above U+007F to the hash. */
 function hashCodePoint(hash: number, code: number): number {
   if (code < TWO_BYTES) {
     hash = Math.imul(hash ^ (0xc0 | (code >> 6)), FNV_PRIME);
@@ -66,7 +90,7 @@ function hashCodePoint(hash: number, code: number): number {
   return Math.imul(hash ^ (0x80 | (code & 0x3f)), FNV_PRIME);
 }
 
-/** FNV-1a leaves the low bits of short keys related; a remainder needs them mixed. */
+/** Mixes the bits, because FNV-1a leaves the low bits of short keys correlated and the remainder depends on them. */
 function finalize(hash: number): number {
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
   hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
@@ -74,19 +98,19 @@ function finalize(hash: number): number {
 }
 
 function failKey(): never {
-  throw new SynodError('ERR_SYNOD_KEY', 'A key is a string of 1 to KEY_BYTES_MAX (1024) bytes in UTF-8.');
+  throw new SynodError('ERR_SYNOD_KEY', `Invalid key: expected a string of 1 to ${KEY_BYTES_MAX} bytes in UTF-8.`);
 }
 
-/** What decides on the shard of a key: the same for every call of a cluster, for ever. */
+/** The parameters that map keys to shards. They are constant while a cluster runs. */
 export interface Routing {
   readonly shards: number;
-  /** The part of a key within `{…}` decides, where there is one; else always the whole key. */
+  /** True if a key's hash tag (`{…}`) selects its shard. Otherwise, and for a key without a tag, the whole key does. */
   readonly byTag: boolean;
-  /** The kv machine stands beside one of the user's own: its commands begin with a mark. */
+  /** True if the kv machine is the sidecar of a user machine, so that kv commands begin with a mark. */
   readonly isKvBeside?: boolean;
 }
 
-/** The part of a key that decides on its shard: what stands within its first `{…}`, or all of it. */
+/** Returns the text within the first `{…}` of a key, or the whole key if that is missing or empty. */
 export function tagOf(key: string): string {
   const start = key.indexOf('{');
   if (start < 0) return key;
@@ -100,7 +124,7 @@ export function shardOf(key: string, { shards, byTag }: Routing): number {
 
 const shardKeys = new WeakMap<Routing, string[]>();
 
-/** A key of each shard, by which the shard itself is asked. */
+/** Returns one key per shard, for calls that address a shard instead of a key. */
 export function keysOfShards(routing: Routing): string[] {
   const known = shardKeys.get(routing);
   if (known !== undefined) return known;

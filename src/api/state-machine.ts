@@ -158,6 +158,13 @@ export interface StateMachine {
    * A machine that declares a version also receives the `version` that was active when the image was taken.
    */
   restore(chunks: Iterable<Uint8Array>, version?: number): void | Iterable<unknown>;
+  /**
+   * Optional, for changing the shard count: yields the whole state as entries, each with the routing key that its
+   * commands were proposed under. A key may have several entries.
+   */
+  exportByKey?(): Iterable<readonly [key: string, entry: Uint8Array]>;
+  /** Adds an entry of `exportByKey` to the state of a new shard. Add `shiftMs` to every log time in the entry. */
+  importByKey?(key: string, entry: Uint8Array, shiftMs: number): void;
 }
 
 /** @internal */

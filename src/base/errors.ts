@@ -48,6 +48,8 @@ export const ERROR_CODES = {
   ERR_SYNOD_SNAPSHOT_DAMAGED: { retryable: false },
   /** The file is not a backup, or it is damaged or truncated. */
   ERR_SYNOD_BACKUP: { retryable: false },
+  /** The data cannot be moved to another shard count. Nothing was changed. */
+  ERR_SYNOD_RESHARD: { retryable: false },
   /** The requested `durability` mode does not work on this path or machine. */
   ERR_SYNOD_DURABILITY: { retryable: false },
   /** The shard found no leader or no quorum before the deadline. */

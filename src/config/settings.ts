@@ -113,6 +113,12 @@ export const SETTINGS: readonly Setting[] = [
   // topology
   cluster('replicas', 3, odd(1, MEMBERS_MAX), 'number of replicas of each shard; a majority must be running'),
   both('shards', 4, integer(1, GROUPS_MAX), 'number of independent Paxos groups that the keys are spread over'),
+  cluster(
+    'reshard',
+    false,
+    yesOrNo(),
+    'move the data at startup if the directory has another shard count, or fewer logs than workers',
+  ),
   both(
     'workers',
     'auto',

@@ -125,6 +125,8 @@ export interface CommonConfig {
 export interface Config extends CommonConfig {
   /** Number of replicas of each shard; a majority must be running. Default: 3. */
   replicas: number;
+  /** Move the data at startup if the directory has another shard count, or fewer logs than workers. Default: false. */
+  reshard: boolean;
 }
 
 /** Paths of PEM files. The files are reloaded when they change. */

@@ -45,6 +45,11 @@ export interface MachineDefinition<Command, Query, Reply, State> extends CommonD
   apply(state: State, command: Command, context: ApplyContext): Reply;
   /** Must not change the state. A throw fails this query alone. */
   query(state: State, query: Query, context: QueryContext): Reply;
+  /** For changing the shard count: yields the whole state as values, each with the routing key of its commands. */
+  exportByKey?(state: State, context: MachineContext): Iterable<readonly [key: string, value: unknown]>;
+  /** Adds a value of `exportByKey` to the state of a new shard. Add `context.shiftMs` to every log time in it. */
+  // biome-ignore lint/suspicious/noExplicitAny: reason: the value has the type that exportByKey gave it
+  importByKey?(state: State, key: string, value: any, context: MachineContext & { shiftMs: number }): void;
 }
 
 /** A machine whose state is the kv keys `{routing key}name`. */

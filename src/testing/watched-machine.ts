@@ -5,9 +5,12 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import type { MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
-import type { TypedMachine } from '../machine/define-machine.ts';
+import type { Machine, TypedMachine } from '../machine/define-machine.ts';
 import { KvSidecar } from '../machine/kv/sidecar.ts';
 import type { MachineFactory } from '../machine/load.ts';
+import { checkExport } from './check-export.ts';
+
+type AnyMachine = Machine<unknown, unknown, unknown>;
 
 /** Wraps a thrown value, which may itself be undefined. */
 export interface Failure {
@@ -81,6 +84,7 @@ export class WatchedMachines {
       const isEqual = first.image.equals(image) || (state !== undefined && isDeepStrictEqual(first.state, state));
       if (!isEqual) throw differs('the state at the end');
     }
+    if (first.state !== undefined) checkExport((this.#module as AnyMachine).definition, first.state);
   }
 }
 

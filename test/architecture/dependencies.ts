@@ -23,6 +23,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'server/': ['api/', 'config/', 'platform/', 'client/', 'transport/tls/', 'machine/kv/protocol/'],
   'engine/': [...LAYER_2, ...LAYER_3, 'client/', 'server/', 'replica/worker/protocol.ts'],
   'engine/backup/': [...LAYER_2, ...LAYER_3, 'replica/', 'engine/'],
+  'engine/resharding/': [...LAYER_2, ...LAYER_3, 'replica/apply/', 'client/store/', 'engine/'],
   'index.ts': [...LAYER_2, ...LAYER_3, 'client/', 'server/', 'engine/'],
   'cli/': ['index.ts', ...LAYER_2, ...LAYER_3, 'client/', 'server/', 'engine/'],
   'testing/': [...LAYER_2, ...LAYER_3, 'replica/', 'client/', 'engine/'],

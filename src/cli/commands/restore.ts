@@ -1,24 +1,64 @@
 /**
  * `synod restore <file> <directory>`: a new cluster begins with the state that a backup holds.
  */
-import { restore } from '../../engine/backup/restore.ts';
+import { GROUPS_MAX } from '../../base/limits.ts';
+import { MIN_REVISION_MAX, restore } from '../../engine/backup/restore.ts';
 import type { BackupProgress } from '../../engine/backup/take.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
-import { parseCall } from '../args/flags.ts';
+import { anyText, type FlagSetting, integerIn, parseCall } from '../args/flags.ts';
 import { sizeOf, withProgress } from '../output/progress.ts';
+
+const FLAGS: readonly FlagSetting[] = [
+  {
+    name: 'shards',
+    default: undefined,
+    ...integerIn(1, GROUPS_MAX),
+    doc: "shard count of the new cluster; the default is the backup's",
+  },
+  {
+    name: 'machine',
+    default: undefined,
+    ...anyText('the path of a module'),
+    doc: 'with --shards: the user machine that wrote the backup, unless it is store-backed',
+  },
+  {
+    name: 'machineOptions',
+    default: undefined,
+    allowed: 'a JSON object',
+    parse: (text) => (isJson(text) ? text : undefined),
+    doc: 'the machineOptions of that machine',
+  },
+  {
+    name: 'minRevision',
+    default: undefined,
+    ...integerIn(0, MIN_REVISION_MAX),
+    doc: 'revisions continue above this number; needed only if the clock is behind the stored revisions',
+  },
+  JSON_FLAG,
+  HELP_FLAG,
+];
 
 const HELP: CommandHelp = {
   usage: 'synod restore <file> <directory> [flags]',
-  summary: 'Makes the directory of a new cluster out of a backup; - is the standard input.',
+  summary: 'Creates the data directory of a new cluster from a backup. Use - to read it from standard input.',
   details: [
-    'The directory is new or empty. It starts as any node of any set of members; for several, restore the same backup at each of them.',
-    'Revisions and fencing tokens go on above all that the old cluster gave out. Sessions of its clients are not restored.',
+    'The directory must be new or empty. It can start as any node. For several nodes, restore the same backup with the same flags on each.',
+    'Revisions and fencing tokens continue above those of the old cluster. Sessions are not restored.',
   ],
-  examples: ['synod restore nightly.synod new-1'],
-  flags: [JSON_FLAG, HELP_FLAG],
+  examples: ['synod restore nightly.synod new-1', 'synod restore nightly.synod new-1 --shards 8'],
+  flags: FLAGS,
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE],
 };
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
 
 export async function runRestore(args: readonly string[]): Promise<number> {
   const { values, words } = parseCall(HELP.flags, args, ['file', 'directory']);
@@ -27,10 +67,15 @@ export async function runRestore(args: readonly string[]): Promise<number> {
     return EXIT_OK;
   }
   const [file = '', directory = ''] = words;
-  const restored = await tellingShards((onProgress) => restore(file, directory, { onProgress }));
-  const { shards, madeAt, machine, bytes } = restored;
+  const asked = values as { shards?: number; machine?: string; machineOptions?: string; minRevision?: number };
+  const machineOptions = asked.machineOptions === undefined ? undefined : (JSON.parse(asked.machineOptions) as object);
+  const options = { shards: asked.shards, machine: asked.machine, machineOptions, minRevision: asked.minRevision };
+  const restored = await tellingShards((onProgress) => restore(file, directory, { ...options, onProgress }));
+  const { shards, madeAt, bytes, warning } = restored;
+  if (warning !== undefined) console.error(`warning: ${warning}`);
+  const start = startOf(directory, restored.machine || (asked.machine ?? ''));
   if (values['json'] === true) console.log(JSON.stringify(restored));
-  else console.log(`${directory}: ${shards} shards as of ${madeAt}, ${sizeOf(bytes)}. ${startOf(directory, machine)}`);
+  else console.log(`${directory}: ${shards} shards as of ${madeAt}, ${sizeOf(bytes)}. ${start}`);
   return EXIT_OK;
 }
 

@@ -13,10 +13,11 @@ import {
 } from '../../base/limits.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
-import { FlagError, type FlagSetting, integerIn, numberIn, oddIn, oneOf, parseCall } from '../args/flags.ts';
+import { anyText, FlagError, type FlagSetting, integerIn, numberIn, oddIn, oneOf, parseCall } from '../args/flags.ts';
 import { bytesNeeded, freeDiskBytes, missingSpace } from '../load/free-space.ts';
 import { ScratchDirectory } from '../load/scratch-directory.ts';
 import { withProgress } from '../output/progress.ts';
+import { applyAdvice, readExistingCluster } from './apply-advice.ts';
 import { type Choice, type Found, search, type Tuning } from './search.ts';
 import { type Size, sizeOf } from './sizing.ts';
 import { type Load, type Measured, runTrial } from './trial.ts';
@@ -50,7 +51,13 @@ const FLAGS: readonly FlagSetting[] = [
     ...oneOf(['auto', 'dax', 'direct', 'buffered', 'fs', 'memory']),
     doc: 'log device',
   },
-  { name: 'seconds', default: 45, ...numberIn(2, SECONDS_MAX), doc: 'time for all trials' },
+  { name: 'seconds', default: 45, ...numberIn(2, SECONDS_MAX), doc: 'total time of all trials' },
+  {
+    name: 'directory',
+    default: undefined,
+    ...anyText('a path'),
+    doc: 'data directory of an existing cluster or node; prints how to apply the advice to it, and changes nothing',
+  },
   JSON_FLAG,
   HELP_FLAG,
 ];
@@ -75,7 +82,8 @@ export async function runTune(args: readonly string[]): Promise<number> {
     console.log(commandHelp(HELP));
     return EXIT_OK;
   }
-  const asked = values as unknown as Load & { seconds: number; json: boolean };
+  const asked = values as unknown as Load & { seconds: number; json: boolean; directory?: string };
+  const existing = asked.directory === undefined ? undefined : readExistingCluster(asked.directory);
   // Commands are copied by words.
   const load = { ...asked, payload: Math.ceil(asked.payload / 8) * 8, keys: Math.min(asked.keys, KEYS_TRIED_MAX) };
   await checkSpace(load, asked.seconds);
@@ -99,8 +107,10 @@ export async function runTune(args: readonly string[]): Promise<number> {
     };
     const found = await follow(search(FIRST, choices), measure);
     const size = sizeFor(found.best, load.replicas, asked.keys, rows[0]?.bytesPerKey ?? load.payload);
-    if (asked.json) console.log(JSON.stringify({ ...found, size, trials: rows }));
+    const apply = existing && applyAdvice(existing, found.best);
+    if (asked.json) console.log(JSON.stringify({ ...found, size, trials: rows, apply }));
     else tell(found, size, load, asked.keys, rows[0]);
+    say(`\n${apply?.join('\n') ?? 'For a cluster that has data, add --directory to see how to apply these settings.'}`);
     return EXIT_OK;
   } finally {
     await directory.remove();
@@ -166,7 +176,7 @@ function tell(
 Why (log device ${device}; less than ${noisePercent} % counts as noise):
 ${reasons.map((reason) => `  ${reason}`).join('\n')}
 
-To paste into the configuration. shards cannot be changed later:
+To paste into the configuration:
 ${Object.entries(best)
   .map(([name, value]) => `${name}: ${value}`)
   .join('\n')}

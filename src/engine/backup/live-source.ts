@@ -32,6 +32,8 @@ export interface LiveBackupPort {
   session(options: SessionOptions): Promise<{ close(): void }>;
 }
 
+export type BarrierPort = Pick<LiveBackupPort, 'statusesOf' | 'failureOf' | 'read' | 'session'>;
+
 export function liveBackupSource(port: LiveBackupPort): BackupSource {
   const keys = keysOfShards(port.initialRouting);
   const failuresBefore = new Map<GroupId, number[]>();
@@ -51,7 +53,7 @@ export function liveBackupSource(port: LiveBackupPort): BackupSource {
 }
 
 /** Returns a slot that covers every command acknowledged before the call. */
-async function awaitApplied(port: LiveBackupPort, shard: GroupId, key: string, timeout?: number): Promise<Slot> {
+export async function awaitApplied(port: BarrierPort, shard: GroupId, key: string, timeout?: number): Promise<Slot> {
   const options = timeout === undefined ? {} : { timeout };
   const applied = (): number => Math.max(...port.statusesOf(shard).map((status) => status.applied));
   await port.read(key, BARRIER_QUERY, options).catch(ignoreMachineError);
@@ -84,10 +86,13 @@ function snapshotFailures(port: LiveBackupPort, shard: GroupId): number[] {
 /** Returns the error to report once every replica in this process has failed to take a snapshot. */
 function snapshotError(port: LiveBackupPort, shard: GroupId, before: readonly number[]): SynodError | undefined {
   if (!snapshotFailures(port, shard).every((count, replica) => count > (before[replica] ?? 0))) return undefined;
-  const reason = port.statusesOf(shard)[0].snapshotFailure;
+  return snapshotFailure(shard, port.statusesOf(shard)[0]);
+}
+
+export function snapshotFailure(shard: GroupId, { snapshotFailure: reason }: StatusReader): SynodError {
   const isFull = /ENOSPC|EDQUOT|no space/i.test(reason);
   return new SynodError(
     isFull ? 'ERR_SYNOD_DISK_FULL' : 'ERR_SYNOD_DIRECTORY',
-    `Shard ${shard} has no snapshot for the backup (${reason}): ${isFull ? 'free some space' : 'check its directory'}, then try again.`,
+    `The snapshot of shard ${shard} failed (${reason}). ${isFull ? 'Free some space' : 'Check its directory'}, then try again.`,
   );
 }

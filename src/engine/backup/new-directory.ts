@@ -25,7 +25,7 @@ import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.t
 import { mismatch, prepareDirectory, syncDirectory, unwritable, writeWhole } from '../../storage/datadir/files.ts';
 import { isRestored, type RestoredDirectory, writeRestored } from '../../storage/datadir/restored-directory.ts';
 import { snapshotFileName } from '../../storage/snapshot/file-store.ts';
-import type { Crc } from '../../storage/snapshot/format.ts';
+import type { Crc, SnapshotName } from '../../storage/snapshot/format.ts';
 import { encodeImage } from './format.ts';
 
 const STAGE = 'restore.tmp';
@@ -60,23 +60,12 @@ export class NewDirectory {
     mkdirSync(this.#stage);
   }
 
-  /** Writes the image of a shard, a chunk a step; it is durable at the end. */
-  *add(group: GroupId, watermark: Slot, chunks: Iterable<Uint8Array>): Generator<void> {
-    const folder = join(this.#stage, `group-${group}`);
-    mkdirSync(folder);
-    const file = openSync(join(folder, snapshotFileName(watermark)), 'w');
-    try {
-      yield* encodeImage({ clusterId: this.#clusterId, group, watermark }, this.#crc, chunks, (block) => {
-        writeWhole(file, block);
-        this.bytes += block.length;
-      });
-      fsyncSync(file);
-    } catch (error) {
-      throw error instanceof SynodError ? error : unwritable(this.directory, error);
-    } finally {
-      closeSync(file);
-    }
-    syncDirectory(folder);
+  /** Writes the snapshot of a shard, one chunk per step. It is durable after the last step. */
+  add(group: GroupId, watermark: Slot, chunks: Iterable<Uint8Array>): Generator<void> {
+    const name = { clusterId: this.#clusterId, group, watermark };
+    return writeSnapshotFile(this.#stage, name, this.#crc, chunks, (bytes) => {
+      this.bytes += bytes;
+    });
   }
 
   /** From now on it is a directory that a node or a cluster can start with. */
@@ -91,6 +80,32 @@ export class NewDirectory {
   abandon(): void {
     rmSync(this.#stage, { recursive: true, force: true });
     if (!this.#wasThere) rmdirSync(this.directory);
+  }
+}
+
+/** Writes a snapshot into a new `group-<g>` folder of `stage`, one chunk per step, and syncs the file and the folder. */
+export function* writeSnapshotFile(
+  stage: string,
+  name: SnapshotName,
+  crc: Crc,
+  chunks: Iterable<Uint8Array>,
+  onWritten?: (bytes: number) => void,
+): Generator<void> {
+  const folder = join(stage, `group-${name.group}`);
+  let file: number | undefined;
+  try {
+    mkdirSync(folder);
+    file = openSync(join(folder, snapshotFileName(name.watermark)), 'w');
+    yield* encodeImage(name, crc, chunks, (block) => {
+      writeWhole(file as number, block);
+      onWritten?.(block.length);
+    });
+    fsyncSync(file);
+    syncDirectory(folder);
+  } catch (error) {
+    throw error instanceof SynodError ? error : unwritable(stage, error);
+  } finally {
+    if (file !== undefined) closeSync(file);
   }
 }
 

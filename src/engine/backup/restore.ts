@@ -3,70 +3,137 @@
  *
  *   backup ─▶ shard by shard: checked ─▶ reborn image ─▶ new-home ─▶ a directory that fits any node of any set of members, or a cluster in one process
  */
-import { setImmediate as turn } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
+import { type Config, validateOptions } from '../../config/index.ts';
 import { loadNative } from '../../platform/addon/binding.ts';
 import { restoredClusterId } from '../../storage/datadir/restored-directory.ts';
 import { type Crc, readSnapshot, snapshotChecksum } from '../../storage/snapshot/format.ts';
+import { checkDiskSpace } from '../resharding/disk-space.ts';
+import { type ImageOwner, loadImageOwner } from '../resharding/keyed-machine.ts';
+import { SINGLE_SHARD_WARNING } from '../resharding/refusals.ts';
+import { Repartition } from '../resharding/repartition.ts';
+import { StepRunner } from '../resharding/steps.ts';
 import type { BackupPart } from './format.ts';
 import { NewDirectory, rebornImage } from './new-directory.ts';
 import { BackupReader } from './reader.ts';
 import type { BackupProgress } from './take.ts';
 
 const US_PER_MS = 1000;
-/** The event loop gets a turn after so many chunks. */
-const CHUNKS_PER_TURN = 16;
+const OPTIONS = ['shards', 'machine', 'machineOptions', 'minRevision', 'onProgress'];
+/** Leaves a tenth of the safe integers for later revisions. */
+export const MIN_REVISION_MAX = 8e15;
 
 export interface RestoreOptions {
+  /** The shard count of the new cluster, from 1 to 16,384. The default is that of the backup. */
+  shards?: number | undefined;
+  /**
+   * The path or URL of the user machine that wrote the backup. It is needed only to change the shard count of a machine
+   * that is not store-backed.
+   */
+  machine?: string | URL | undefined;
+  /** The `machineOptions` setting of that machine. */
+  machineOptions?: object | undefined;
+  /** Revisions continue above this number. It is needed only if the clock is behind the stored revisions. */
+  minRevision?: number | undefined;
+  /** Called every few milliseconds. When the shard count changes, it counts the old shards and then the new ones. */
   onProgress?(progress: BackupProgress): void;
 }
 
 export interface Restored {
+  /** The absolute path of the new directory. */
   directory: string;
   shards: number;
-  /** When the backup was made. */
+  /** When the backup was made, in ISO 8601 format. */
   madeAt: string;
-  /** The ready-made state machine that it needs; '' for one of your own. */
+  /** The built-in state machine that the data needs, or '' for a user machine. */
   machine: string;
+  /** The size of the snapshots that were written. */
   bytes: number;
+  /** What the caller should know about the move. Absent if there is nothing. */
+  warning?: string;
 }
 
 /**
- * Restores the backup `file` ('-' for the standard input) into a new directory. Rejects with ERR_SYNOD_BACKUP, ERR_SYNOD_DIRECTORY,
- * ERR_SYNOD_DIRECTORY_MISMATCH or ERR_SYNOD_DISK_FULL; then nothing was changed.
+ * Creates the data directory of a new cluster from a backup. If it fails, nothing was changed.
+ *
+ * @param file The backup, or '-' for standard input.
+ * @param directory A new or empty directory.
+ * @throws {SynodError} `ERR_SYNOD_BACKUP`: the file is not a backup, or is damaged or truncated.
+ * @throws {SynodError} `ERR_SYNOD_RESHARD`: the data cannot be moved to `options.shards`.
+ * @throws {SynodError} `ERR_SYNOD_CONFIG`, `ERR_SYNOD_DIRECTORY`, `ERR_SYNOD_DIRECTORY_MISMATCH`, `ERR_SYNOD_DISK_FULL`.
+ * @example
+ * await restore('nightly.synod', './new-data', { shards: 8 });
  */
 export async function restore(file: string, directory: string, options: RestoreOptions = {}): Promise<Restored> {
+  const config = checkOptions(options);
   const reader = new BackupReader(file);
   try {
-    return await restoreAll(reader, directory, options);
+    const shards = options.shards === undefined ? reader.head.shards : config.shards;
+    const machine = reader.head.machine || (options.machine === undefined ? '' : config.machine);
+    const owner = shards === reader.head.shards ? undefined : await ownerOf(machine, config.machineOptions);
+    return await restoreAll(reader, directory, shards, owner, options);
   } finally {
     reader.close();
   }
 }
 
-async function restoreAll(reader: BackupReader, directory: string, { onProgress }: RestoreOptions): Promise<Restored> {
-  const { id, clusterId: from, shards, routesByTag, madeAt, machine } = reader.head;
-  const clusterId = restoredClusterId(id);
+/** Returns the options that are also settings of a cluster, validated in the same way. */
+function checkOptions(options: RestoreOptions): Config {
+  const { shards, machine, machineOptions, minRevision = 0 } = options;
+  const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name));
+  if (unknown !== undefined)
+    throw new SynodError('ERR_SYNOD_CONFIG', `${unknown}: unknown option; the options are ${OPTIONS.join(', ')}`);
+  if (!Number.isSafeInteger(minRevision) || minRevision < 0 || minRevision > MIN_REVISION_MAX)
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      `minRevision: ${minRevision} is invalid; expected 0 to ${MIN_REVISION_MAX}`,
+    );
+  return validateOptions({ shards, machine, machineOptions, durability: 'memory' });
+}
+
+/** `machine` is '' if a user machine wrote the backup and its module was not named. */
+async function ownerOf(machine: string, machineOptions: unknown): Promise<ImageOwner> {
+  return machine === '' ? { kind: 'store', beganAsKv: false } : loadImageOwner(machine, machineOptions, false);
+}
+
+/** `owner` is undefined if the shard count stays the same. */
+async function restoreAll(
+  reader: BackupReader,
+  directory: string,
+  shards: number,
+  owner: ImageOwner | undefined,
+  { onProgress, minRevision = 0 }: RestoreOptions,
+): Promise<Restored> {
+  const { id, clusterId: oldId, shards: from, routesByTag, madeAt, machine } = reader.head;
+  const clusterId = restoredClusterId(id, owner && shards);
   const crc = snapshotChecksum(loadNative('auto').binding);
   const home = new NewDirectory(directory, clusterId, crc);
-  // No revision comes twice, though the same backup be restored again: none is given out faster than one in a microsecond for long.
-  const leastRevision = Date.now() * US_PER_MS;
+  const repartition = owner && new Repartition({ from, to: shards, routesByTag }, owner);
+  // Revisions never repeat, even if a backup is restored twice, because no shard issues one per microsecond for long.
+  const leastRevision = Math.max(Date.now() * US_PER_MS, minRevision);
+  const progress = { done: 0, shards: from + (owner === undefined ? 0 : shards) };
+  const runner = new StepRunner(() => onProgress?.({ ...progress, bytes: home.bytes }));
   try {
-    for (let part = reader.next(); part !== undefined; part = reader.next()) {
-      const { shard } = part;
-      const steps = home.add(shard, part.slot, rebornPart(reader, part, crc, leastRevision));
-      for (let step = 1; steps.next().done !== true; step++) {
-        if (step % CHUNKS_PER_TURN !== 0) continue;
-        onProgress?.({ done: shard, shards, bytes: home.bytes });
-        await turn();
-      }
+    let latestSlot = 0;
+    for (let part = reader.next(); part !== undefined; part = reader.next(), progress.done++) {
+      const chunks = rebornPart(reader, part, crc, leastRevision);
+      await runner.run(repartition?.read(part.shard, chunks) ?? home.add(part.shard, part.slot, chunks));
+      latestSlot = Math.max(latestSlot, part.slot);
     }
-    home.finish({ clusterId, shards, routesByTag, origin: { backup: id, clusterId: from, madeAt } });
+    if (repartition !== undefined) {
+      repartition.check({ replicas: 1 });
+      checkDiskSpace(home.directory, repartition.imageBytes, shards);
+      for (let shard = 0; shard < shards; shard++, progress.done++)
+        await runner.run(home.add(shard, latestSlot, await runner.run(repartition.image(shard))));
+    }
+    onProgress?.({ ...progress, bytes: home.bytes });
+    home.finish({ clusterId, shards, routesByTag, origin: { backup: id, clusterId: oldId, madeAt } });
   } catch (error) {
     home.abandon();
     throw isDamage(error) ? reader.damaged(error) : error;
   }
-  return { directory: home.directory, shards, madeAt, machine, bytes: home.bytes };
+  const warning = from === 1 && shards > 1 ? { warning: SINGLE_SHARD_WARNING } : {};
+  return { directory: home.directory, shards, madeAt, machine, bytes: home.bytes, ...warning };
 }
 
 /** The shard's image as the new cluster begins with it; what is damaged is found out on the way. */

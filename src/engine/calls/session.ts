@@ -13,7 +13,7 @@ import { REPLY_SESSIONS_FULL } from '../../platform/memory/layout.ts';
 import { sessionsFull } from './errors.ts';
 import type { Proposals } from './proposals.ts';
 
-const TOKEN = /^synod-session\.(\d{1,4})\.([0-9a-f]{1,14})$/;
+const TOKEN = /^synod-session\.(\d{1,5})\.([0-9a-f]{1,14})$/;
 
 /** What a session needs from its handle. */
 export interface SessionHost {
@@ -111,7 +111,10 @@ export function sessionToken(shard: number, nonce: number): string {
 export function parseToken(token: string, shards: number): { shard: number; nonce: number } {
   const [, shard, nonce] = TOKEN.exec(token) ?? [];
   const parsed = { shard: Number(shard), nonce: Number.parseInt(nonce ?? '', 16) };
-  if (Number.isSafeInteger(parsed.nonce) && parsed.nonce > 0 && parsed.shard < shards) return parsed;
+  const isWellFormed = Number.isSafeInteger(parsed.nonce) && parsed.nonce > 0;
+  if (isWellFormed && parsed.shard < shards) return parsed;
+  // The cluster had more shards when it issued the token, and resharding ended the session.
+  if (isWellFormed) throw refused(0);
   throw new SynodError(
     'ERR_SYNOD_CONFIG',
     'token: that is no token of a session here; allowed is what session.token gave.',

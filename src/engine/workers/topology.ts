@@ -15,8 +15,8 @@ export function routingOf({ shards, machine }: Pick<CommonConfig, 'shards' | 'ma
 }
 
 /**
- * The number of logs in a replica's directory, which never changes, and the number of workers that host them in this
- * run.
+ * The number of logs in a replica's directory, which only resharding changes, and the number of workers that host them
+ * in this run.
  */
 export interface Hosting {
   logs: number;
@@ -104,7 +104,7 @@ export function hostingOf(config: CommonConfig, logs: number): Hosting {
   const asked = workersAsked(config);
   if (logs === 0) return { logs: asked, workers: asked };
   if (asked > logs) {
-    const text = 'the number of logs was fixed when the directory was made: more workers than that have nothing to do';
+    const text = `The directory has ${logs} logs per replica, so only ${logs} of ${asked} workers run. To add logs, open a cluster with reshard: true, or restore a node from a backup.`;
     config.logger?.warn({ logs, workers: asked }, text);
   }
   return { logs, workers: Math.min(asked, logs) };

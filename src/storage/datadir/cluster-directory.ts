@@ -10,6 +10,7 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { SynodError } from '../../base/errors.ts';
 import { type ClusterShape, checkIsReplica } from './convert-replica.ts';
 import {
   hasSegments,
@@ -19,14 +20,18 @@ import {
   prepareDirectory,
   readJson,
   syncDirectory,
+  unwritable,
   writeDurably,
 } from './files.ts';
-import { lockDirectory } from './lock.ts';
+import { installStage, removeStages } from './generation-switch.ts';
+import { type HeldDirectory, lockDirectory } from './lock.ts';
 import type { LockOwner } from './lock-heartbeat.ts';
 import { forgetRestored, readRestored, shareState } from './restored-directory.ts';
 import { type Origin, StampStore, timeOf } from './stamp-file.ts';
 
 const FORMAT = 1;
+/** The file names a new generation that is not installed in every replica yet. Earlier releases refuse this format. */
+const FORMAT_SWITCHING = 2;
 /** A leader must be elected without the replica that forgot. */
 const REPLICAS_TO_REJOIN = 3;
 
@@ -51,6 +56,12 @@ interface ClusterFile {
   routesByTag?: boolean;
   /** Starts that every replica has counted: one that counted less is an old copy. */
   settledBoots: number;
+  /** The number of times that the directory was resharded. Absent if it never was. */
+  generation?: number;
+}
+
+export interface StoredCluster extends Pick<ClusterFile, 'clusterId' | 'replicas' | 'shards' | 'logs'> {
+  routesByTag: boolean;
 }
 
 interface IdentityFile {
@@ -66,7 +77,7 @@ interface IdentityFile {
 
 export interface OpenedDirectory {
   clusterId: number;
-  /** Logs of every replica, fixed when the directory was made. */
+  /** The number of logs per replica, which only resharding changes. */
   logs: number;
   /** The part of a key within `{…}` decides on its shard. */
   routesByTag: boolean;
@@ -92,11 +103,11 @@ export interface OpenedDirectory {
 }
 
 /** Takes the directory for this process; makes it at the first start. */
-export function openDirectory(asked: StoredConfig): OpenedDirectory {
+export function openDirectory(asked: StoredConfig, lock?: HeldDirectory): OpenedDirectory {
   // The process may change its working directory later, and workers begin anew.
   const config = { ...asked, directory: resolve(asked.directory) };
   prepareDirectory(config.directory);
-  const held = lockDirectory(config.directory);
+  const held = lock ?? lockDirectory(config.directory);
   try {
     const cluster = readOrMakeCluster(config);
     const boots = cluster.settledBoots + 1;
@@ -139,7 +150,7 @@ export function openDirectory(asked: StoredConfig): OpenedDirectory {
   }
 }
 
-function homeOf(directory: string, replica: number): string {
+export function homeOf(directory: string, replica: number): string {
   return join(directory, `replica-${replica}`);
 }
 
@@ -165,15 +176,66 @@ function copyWarnings(stamps: readonly StampStore[]): string[] {
   ];
 }
 
-function readOrMakeCluster(config: StoredConfig): ClusterFile {
-  const path = join(config.directory, 'cluster.json');
-  if (!existsSync(path)) return makeCluster(config, path);
+/**
+ * Reads `cluster.json`, if there is one. It first completes a switch of generations that was interrupted, and deletes
+ * a generation that was never switched to. The caller holds the lock.
+ */
+function readCluster(directory: string): ClusterFile | undefined {
+  const path = join(directory, 'cluster.json');
+  if (!existsSync(path)) return undefined;
   const cluster = readJson<ClusterFile>(path);
-  if (cluster.format !== FORMAT)
+  if (cluster.format !== FORMAT && cluster.format !== FORMAT_SWITCHING)
     throw mismatch(`${path} has format ${cluster.format}, this version reads ${FORMAT}: use the version that made it.`);
+  try {
+    if (cluster.format === FORMAT_SWITCHING) return completeSwitch(directory, cluster);
+    for (let replica = 0; replica < cluster.replicas; replica++) removeStages(homeOf(directory, replica));
+    return cluster;
+  } catch (error) {
+    throw error instanceof SynodError ? error : unwritable(directory, error);
+  }
+}
+
+/** Describes the cluster in a locked directory. Returns undefined before its first start. */
+export function readStoredCluster(directory: string): StoredCluster | undefined {
+  const cluster = readCluster(directory);
+  return cluster && { ...cluster, routesByTag: cluster.routesByTag === true };
+}
+
+/**
+ * Switches a locked directory to the generation that is staged in every replica (generation-switch.ts). The new
+ * generation is a new cluster with its own id, so a copy of a replica from before the switch can never vote in it.
+ */
+export function switchGeneration(directory: string, next: Pick<ClusterFile, 'clusterId' | 'shards' | 'logs'>): void {
+  const path = join(directory, 'cluster.json');
+  const old = readJson<ClusterFile>(path);
+  const generation = (old.generation ?? 0) + 1;
+  writeDurably(directory, path, { ...old, ...next, format: FORMAT_SWITCHING, settledBoots: 0, generation });
+  readCluster(directory);
+}
+
+/** A process that was killed may have left its last change unsynced, so each step syncs what it relies on. */
+function completeSwitch(directory: string, switching: ClusterFile): ClusterFile {
+  const cluster = { ...switching, format: FORMAT };
+  syncDirectory(directory);
+  for (let replica = 0; replica < cluster.replicas; replica++) {
+    const home = homeOf(directory, replica);
+    const path = join(home, 'identity.json');
+    // A replica without an identity or a stage is left as it is, and the start reports it as lost or foreign.
+    if (!existsSync(path)) continue;
+    if (readJson<IdentityFile>(path).clusterId === cluster.clusterId) syncDirectory(home);
+    else if (installStage(home, cluster.clusterId, cluster.logs)) writeFirstIdentity(home, cluster, replica);
+    removeStages(home);
+  }
+  writeDurably(directory, join(directory, 'cluster.json'), cluster);
+  return cluster;
+}
+
+function readOrMakeCluster(config: StoredConfig): ClusterFile {
+  const cluster = readCluster(config.directory);
+  if (cluster === undefined) return makeCluster(config, join(config.directory, 'cluster.json'));
   if (cluster.shards !== config.shards) {
     throw mismatch(
-      `${config.directory} was made with ${cluster.shards} shards, not ${config.shards}: open it with shards ${cluster.shards}, or use another directory.`,
+      `${config.directory} was made with ${cluster.shards} shards, not ${config.shards}: open it with shards ${cluster.shards}, or add reshard: true to move its data to ${config.shards} shards.`,
     );
   }
   if (cluster.replicas !== config.replicas) {
@@ -213,6 +275,11 @@ function makeReplica(directory: string, cluster: ClusterFile, replica: number): 
     );
   }
   for (let log = 0; log < cluster.logs; log++) makeDirectory(join(home, `log-${log}`));
+  writeFirstIdentity(home, cluster, replica);
+  syncDirectory(directory);
+}
+
+function writeFirstIdentity(home: string, cluster: ClusterFile, replica: number): void {
   const identity: IdentityFile = {
     clusterId: cluster.clusterId,
     nodeId: replica + 1,
@@ -221,7 +288,6 @@ function makeReplica(directory: string, cluster: ClusterFile, replica: number): 
     isForgotten: false,
   };
   writeDurably(home, join(home, 'identity.json'), identity);
-  syncDirectory(directory);
 }
 
 /** True unless the home is absent or as `makeReplica` leaves it: only such a one may be made again. */
@@ -281,8 +347,12 @@ function boot(directory: string, cluster: ClusterFile, replica: number, boots: n
   const path = join(home, 'identity.json');
   const fresh = { clusterId: cluster.clusterId, nodeId: replica + 1, incarnation: mintId(), boots, isForgotten: true };
   const identity = existsSync(path) ? readJson<IdentityFile>(path) : fresh;
-  if (identity.clusterId !== cluster.clusterId)
-    throw mismatch(`${home} belongs to another cluster: put back the right directory.`);
+  if (identity.clusterId !== cluster.clusterId) {
+    const orOlder = `, or is a copy from before the shard count changed: put back the right directory, or delete it and open with lostReplicas: 'rejoin'.`;
+    throw mismatch(
+      `${home} belongs to another cluster${cluster.generation === undefined ? ': put back the right directory.' : orOlder}`,
+    );
+  }
   if (identity.nodeId !== replica + 1)
     throw mismatch(`${home} belongs to node ${identity.nodeId}: put the replica directories back in order.`);
   if (isLost) for (let log = 0; log < cluster.logs; log++) makeDirectory(join(home, `log-${log}`));

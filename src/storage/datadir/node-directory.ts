@@ -290,7 +290,7 @@ function agreed(identity: NodeIdentity, file: NodeFile): NodeFile {
     );
   if (file.shards !== shards)
     throw mismatch(
-      `${directory} was made with ${file.shards} shards, not ${shards}: open it with shards ${file.shards}, or use another directory.`,
+      `${directory} was made with ${file.shards} shards, not ${shards}: open it with shards ${file.shards}. To change the count, take a backup and run synod restore with --shards ${shards}.`,
     );
   const empty = emptyLog(directory, file);
   if (empty === undefined) return file;

@@ -27,9 +27,13 @@ export interface RestoredDirectory {
   origin: object;
 }
 
-/** Derives the id of a restored cluster from the backup's id, so that every member that restores it agrees. */
-export function restoredClusterId(backup: number): number {
-  const digest = createHash('sha256').update(`synod backup ${backup}`).digest();
+/**
+ * Derives the id of a restored cluster from the backup's id, so that every member that restores it agrees. `shards` is
+ * given if the restore changes the count, so that nodes with different counts never form a cluster.
+ */
+export function restoredClusterId(backup: number, shards?: number): number {
+  const text = `synod backup ${backup}${shards === undefined ? '' : ` in ${shards} shards`}`;
+  const digest = createHash('sha256').update(text).digest();
   return Number(digest.readBigUInt64LE() >> 11n) || 1;
 }
 
@@ -53,7 +57,7 @@ export function readRestored(directory: string, shards: number): RestoredDirecto
     throw mismatch(`${path} has format ${home.format}, this version reads ${FORMAT}: use the version that made it.`);
   if (home.shards === shards) return home;
   throw mismatch(
-    `${directory} was restored with ${home.shards} shards, not ${shards}: open it with shards ${home.shards}.`,
+    `${directory} was restored with ${home.shards} shards, not ${shards}: open it with shards ${home.shards}, or restore the backup again with --shards ${shards}.`,
   );
 }
 
@@ -88,7 +92,7 @@ export function shareState(directory: string, home: string): void {
 }
 
 /** Replaces any partial file left by an earlier attempt. */
-function linkOrCopy(from: string, to: string): void {
+export function linkOrCopy(from: string, to: string): void {
   rmSync(to, { force: true });
   try {
     linkSync(from, to);

@@ -78,7 +78,7 @@ test('what stands within the first braces decides on the shard, where a cluster 
     assert.is(shardOf(key, { shards: WHOLE, byTag: true }), groupOfKey(tag, WHOLE));
     assert.is(shardOf(key, { shards: WHOLE, byTag: false }), groupOfKey(key, WHOLE));
   }
-  assert.throws(() => shardOf(5 as unknown as string, { shards: 4, byTag: true }), /A key is a string/);
+  assert.throws(() => shardOf(5 as unknown as string, { shards: 4, byTag: true }), /Invalid key/);
 });
 
 test.run();

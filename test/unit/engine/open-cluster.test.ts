@@ -63,7 +63,7 @@ test('more workers than logs have nothing to do, and that is told', async () => 
   const second = await openCluster({ ...options, workers: 'per-group' });
   assert.is(second.status().workers.length, 2);
   await second.close();
-  assert.match(warnings[0], /number of logs was fixed/);
+  assert.match(warnings[0], /To add logs, open a cluster with reshard: true/);
 });
 
 test('whatever workers says at a later start, every log is hosted and everything is there', async () => {

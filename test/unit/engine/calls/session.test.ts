@@ -21,7 +21,6 @@ test('a token names shard and secret, and nothing else passes for one', () => {
     '',
     'synod-session.0.',
     'synod-session.0.0',
-    'synod-session.4.1',
     'synod-session.0.ffffffffffffff',
     'synod-session.0.1 ',
   ])

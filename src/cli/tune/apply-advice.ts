@@ -1,0 +1,57 @@
+/** For `synod tune --directory`: the steps that give an existing cluster the advised shards and workers. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { readJson } from '../../storage/datadir/files.ts';
+import { FlagError } from '../args/flags.ts';
+import type { Tuning } from './search.ts';
+
+/** The metadata file of each kind of data directory. */
+const FILES = { node: 'node.json', cluster: 'cluster.json', restored: 'restored.json' } as const;
+
+export interface ExistingCluster {
+  directory: string;
+  kind: keyof typeof FILES;
+  shards: number;
+  /** Infinity before the first start, which creates as many logs as there are workers. */
+  logs: number;
+  /** The state is that of a user machine which is not store-backed. */
+  hasUserMachine: boolean;
+}
+
+/** Reads only the metadata, so the cluster may be running. Throws FlagError if this is not a data directory. */
+export function readExistingCluster(directory: string): ExistingCluster {
+  const found = Object.entries(FILES).find(([, name]) => existsSync(join(directory, name)));
+  if (found === undefined)
+    throw new FlagError('--directory', `${directory} is not the data directory of a cluster or a node`);
+  const stored = readJson<{ shards: number; logs?: number }>(join(directory, found[1]));
+  const { shards, logs = Number.POSITIVE_INFINITY } = stored;
+  const machine = join(directory, 'machine.json');
+  const hasUserMachine = existsSync(machine) && readJson<{ kind: string }>(machine).kind === 'user';
+  return { directory, kind: found[0] as ExistingCluster['kind'], shards, logs, hasUserMachine };
+}
+
+/** Returns the lines of the advice. */
+export function applyAdvice(existing: ExistingCluster, { shards, workers }: Tuning): string[] {
+  const { directory, kind, logs, hasUserMachine } = existing;
+  const has = `${directory} has ${counted(existing.shards, 'shard')}${kind === 'restored' ? '' : ` and ${counted(logs, 'log')}`}.`;
+  if (shards === existing.shards && workers <= logs)
+    return [`${has} No data has to move: set the values above and restart.`];
+  const needsMethods = hasUserMachine && shards !== existing.shards;
+  const restore = `synod restore move.synod <new directory> --shards ${shards}${needsMethods ? ' --machine <module>' : ''}`;
+  const steps = {
+    cluster: [
+      `${has} Close the cluster, and open it with the values above and reshard: true:`,
+      `  await openCluster({ ...options, shards: ${shards}, workers: ${workers}, reshard: true });`,
+    ],
+    node: [
+      `${has} Nodes take these values through a backup, and are unavailable meanwhile:`,
+      '  1. Stop the writers, and run: synod backup move.synod',
+      `  2. Stop all nodes, and run for each: ${restore}`,
+      `  3. Start the nodes on the new directories with --shards ${shards} --workers ${workers}`,
+    ],
+    restored: [`${has} It has not started yet, so restore the backup again:`, `  ${restore}`],
+  };
+  return [...steps[kind], ...(needsMethods ? ['The machine needs exportByKey and importByKey for this.'] : [])];
+}
+
+const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;

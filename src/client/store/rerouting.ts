@@ -1,0 +1,76 @@
+/**
+ * A remote client can outlive a change of the shard count. A call for one key is then routed again, and a call that
+ * visits every shard starts again.
+ */
+import { type Routing, shardOf } from '../../api/routing.ts';
+import { wordAt } from '../../base/bits.ts';
+import {
+  ATOMIC_HEADER_BYTES,
+  IDEMPOTENT_HEADER_BYTES,
+  ITEM_HEADER_BYTES,
+  KV_ATOMIC,
+  KV_IDEMPOTENT,
+  KV_ONCE,
+  ONCE_HEADER_BYTES,
+  RESERVED_PARKED,
+} from '../../machine/kv/protocol/layout.ts';
+import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
+import { routeOfStoredKey } from './keyspace.ts';
+import { PARKED_PREFIX_BYTES, reservedKind } from './reserved-kind.ts';
+
+const padded = (length: number): number => 4 * Math.ceil(length / 4);
+
+/**
+ * True if a kv command or query that was built under an earlier routing can be sent to the new shard of `route`. It
+ * cannot if it names a key that is now in another shard.
+ */
+export function canReroute(payload: Uint8Array, route: string, routing: Routing): boolean {
+  if (payload[0] === KV_ONCE) return canReroute(payload.subarray(ONCE_HEADER_BYTES), route, routing);
+  if (payload[0] === KV_IDEMPOTENT) return canReroute(payload.subarray(IDEMPOTENT_HEADER_BYTES), route, routing);
+  try {
+    const shard = shardOf(route, routing);
+    if (payload[0] !== KV_ATOMIC) return shardOf(keyOfKvCommand(payload) ?? route, routing) === shard;
+    for (let at = ATOMIC_HEADER_BYTES; at < payload.length; ) {
+      const keyAt = at + ITEM_HEADER_BYTES;
+      const key = payload.subarray(keyAt, keyAt + (wordAt(payload, at) >>> 8));
+      if (shardOf(routeOf(key) ?? route, routing) !== shard) return false;
+      at = keyAt + padded(key.length) + padded(wordAt(payload, at + 4) >>> 0);
+    }
+    return true;
+  } catch {
+    // The key has no valid route.
+    return false;
+  }
+}
+
+/** Returns undefined for a record that is in whichever shard needs it, such as that of a lease. */
+function routeOf(key: Uint8Array): string | undefined {
+  const kind = reservedKind(key);
+  if (kind === RESERVED_PARKED) return routeOf(key.subarray(PARKED_PREFIX_BYTES));
+  return kind >= 0 || key.length === 0 ? undefined : routeOfStoredKey(key);
+}
+
+interface Routed {
+  readonly routing: Routing | Promise<Routing>;
+}
+
+/** True if the host has learned another shard count since it had `routing`. */
+export function isRerouted(host: Routed, routing: Routing): boolean {
+  const now = host.routing;
+  // A client that has to ask again returns a promise, whose error the next call reports.
+  if (now instanceof Promise) now.catch(() => {});
+  return now instanceof Promise || now.shards !== routing.shards;
+}
+
+/** Runs `work`, which visits every shard, and repeats it if the shard count changed meanwhile. */
+export async function onEveryShard<Result>(host: Routed, work: () => Promise<Result>): Promise<Result> {
+  for (;;) {
+    const routing = await host.routing;
+    try {
+      const result = await work();
+      if (!isRerouted(host, routing)) return result;
+    } catch (error) {
+      if ((error as { code?: string })?.code !== 'ERR_SYNOD_CROSS_SHARD' || !isRerouted(host, routing)) throw error;
+    }
+  }
+}

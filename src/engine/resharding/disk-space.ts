@@ -1,0 +1,19 @@
+/** Checks for disk space before new snapshots are written, so that resharding does not fill the disk in vain. */
+import { statfsSync } from 'node:fs';
+import { SynodError } from '../../base/errors.ts';
+import { megabytes } from './refusals.ts';
+
+/** Each snapshot takes at least a directory and one block of a file. */
+const SHARD_OVERHEAD_BYTES = 8192;
+
+/** Throws ERR_SYNOD_DISK_FULL unless `directory` has room for `bytes` in the snapshots of `shards` shards. */
+export function checkDiskSpace(directory: string, bytes: number, shards: number): void {
+  const { bavail, bsize, blocks } = statfsSync(directory);
+  const needed = bytes + shards * SHARD_OVERHEAD_BYTES;
+  // Some network and virtual file systems report no size.
+  if (blocks === 0 || bavail * bsize >= needed) return;
+  throw new SynodError(
+    'ERR_SYNOD_DISK_FULL',
+    `Changing the shard count needs ${megabytes(needed)} in ${directory}, and ${megabytes(bavail * bsize)} are free. Free some space and try again. Nothing was changed.`,
+  );
+}

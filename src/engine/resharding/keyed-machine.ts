@@ -1,0 +1,108 @@
+/**
+ * Gives resharding one view of a user machine's `exportByKey` and `importByKey`, whether the machine is raw or made by
+ * `defineMachine`. The methods run on scratch instances in the calling thread.
+ */
+import { types } from 'node:util';
+import { BUILTIN_MACHINES, type StateMachine } from '../../api/state-machine.ts';
+import type { MachineDefinition } from '../../machine/define-machine.ts';
+import { definitionOf, describeMachine, loadMachine } from '../../machine/load.ts';
+import { stepsOf } from '../../replica/apply/image-chain.ts';
+import { cannotReshard } from './refusals.ts';
+
+export type Entry = readonly [key: string, value: unknown];
+
+/** One scratch instance of a user machine. */
+export interface KeyedInstance {
+  restore(chunks: readonly Uint8Array[]): Generator<void>;
+  entries(): Iterable<Entry>;
+  add(entry: Entry, shiftMs: number): void;
+  snapshot(): Iterable<Uint8Array>;
+}
+
+export interface KeyedMachine {
+  version: number;
+  /** Returns an instance in the state of a new shard. */
+  create(shard: number): KeyedInstance;
+}
+
+/** What resharding must know about the machine that wrote the images. */
+export interface ImageOwner {
+  /** 'store' also stands for an unknown machine, whose images can be moved if they hold nothing but kv keys. */
+  kind: 'kv' | 'store' | 'user';
+  /** The machine was added to kv data, so an image without the sidecar's mark is a kv image. */
+  beganAsKv: boolean;
+  /** Set for the kind 'user'. */
+  keyed?: KeyedMachine;
+}
+
+type Definition = MachineDefinition<unknown, unknown, unknown, unknown>;
+const METHODS = ['exportByKey', 'importByKey'] as const;
+/** Shared libraries have no such methods. */
+const LIBRARY = /\.(so|dylib)$/;
+
+/** Loads a machine for resharding. Rejects with ERR_SYNOD_RESHARD if its state cannot be split by key. */
+export async function loadImageOwner(path: string, machineOptions: unknown, beganAsKv: boolean): Promise<ImageOwner> {
+  if (path === 'kv') return { kind: 'kv', beganAsKv: false };
+  if (Object.hasOwn(BUILTIN_MACHINES, path) || LIBRARY.test(path))
+    throw cannotReshard(`the machine '${path}' has no exportByKey and importByKey, so its state cannot be split.`);
+  const { identity, isTyped } = await describeMachine(path, machineOptions);
+  if (identity.kind === 'store') return { kind: 'store', beganAsKv };
+  const createMachine = await loadMachine(path);
+  const create = (groupId: number): StateMachine =>
+    createMachine({ groupId, replicaIndex: 0, ...(machineOptions !== undefined && { machineOptions }) });
+  const definition = isTyped ? ((await definitionOf(path)) as Definition) : undefined;
+  checkMethods(path, definition ?? create(0));
+  return { kind: 'user', beganAsKv, keyed: keyedMachine(create, identity.version, definition, machineOptions) };
+}
+
+function checkMethods(path: string, machine: Definition | StateMachine): void {
+  const missing = METHODS.filter((method) => typeof machine[method] !== 'function');
+  if (missing.length > 0) {
+    throw cannotReshard(
+      `the machine ${path} has no ${missing.join(' and no ')}. Implement exportByKey and importByKey, or keep its state in the store (state: 'store').`,
+    );
+  }
+  const asynchronous = METHODS.find((method) => types.isAsyncFunction(machine[method]));
+  if (asynchronous !== undefined) throw cannotReshard(`${asynchronous} of ${path} is async, but must be synchronous.`);
+}
+
+/** `definition` is given for a machine of `defineMachine`, whose entries are values instead of bytes. */
+export function keyedMachine(
+  createMachine: (shard: number) => StateMachine,
+  version: number,
+  definition?: Definition,
+  options?: unknown,
+): KeyedMachine {
+  const create = (shard: number): KeyedInstance => {
+    const machine = createMachine(shard) as StateMachine & { state?: unknown };
+    if (version > 0) machine.migrate?.(0, version, true);
+    if (machine.imagePolicy !== undefined) machine.imagePolicy.mustBeExact = true;
+    const common = {
+      restore: (chunks: readonly Uint8Array[]) =>
+        stepsOf(version > 0 ? machine.restore(chunks, version) : machine.restore(chunks)),
+      snapshot: () => machine.snapshot(),
+    };
+    if (definition === undefined) {
+      return {
+        ...common,
+        entries: () => copied(machine.exportByKey?.() as Iterable<Entry>),
+        add: ([key, value], shiftMs) => machine.importByKey?.(key, value as Uint8Array, shiftMs),
+      };
+    }
+    return {
+      ...common,
+      entries: () => definition.exportByKey?.(machine.state, { version, options }) as Iterable<Entry>,
+      add: ([key, value], shiftMs) =>
+        definition.importByKey?.(machine.state, key, value, { version, options, shiftMs }),
+    };
+  };
+  return { version, create };
+}
+
+/** A raw machine may reuse the memory of an entry for the next one. */
+function* copied(entries: Iterable<Entry>): Generator<Entry> {
+  for (const [key, value] of entries) {
+    if (!types.isUint8Array(value)) throw new TypeError(`The entry of ${String(key)} is not a Uint8Array.`);
+    yield [key, new Uint8Array(value)];
+  }
+}

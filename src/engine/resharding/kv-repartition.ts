@@ -1,0 +1,262 @@
+/**
+ * Moves the keys of the kv machine from N images to M images. Each old image is read once and kept in memory, and
+ * each new one is a merge of the records that belong to it.
+ *
+ * - Keys keep their revisions. Every new shard continues above the highest revision of any old one, so fencing tokens
+ *   never go back. Its history starts there too, so a watch at an old position is told that its history is gone.
+ * - Log time differs between shards. Every new shard starts at the latest one, and stored log times are shifted by the
+ *   difference, so a key keeps its remaining time to live.
+ * - Idempotency, run and lease records are copied to every shard that may need them (placement.ts).
+ */
+import { fromWords, highWord } from '../../base/bits.ts';
+import { MEMORY_PERCENT_MAX } from '../../base/limits.ts';
+import { parseRecipeKey } from '../../client/store/keyspace.ts';
+import { reservedKind } from '../../client/store/reserved-kind.ts';
+import { classOf, classWords, EXPIRY_WORDS } from '../../machine/kv/block.ts';
+import {
+  IMAGE_CHUNK_BYTES,
+  IMAGE_VERSION_LATEST,
+  LEASE_ID_MAX,
+  RESERVED_BYTES,
+  RESERVED_LEASE,
+} from '../../machine/kv/protocol/layout.ts';
+import { type KvHead, nextChunk, openKvImage, wordsOf } from './kv-source.ts';
+import { type Placement, textOfKey, UNROUTED } from './placement.ts';
+import {
+  compareRecords,
+  keyOfRecord,
+  RECORD_EXPIRY,
+  RECORD_KEY,
+  RECORD_REVISION,
+  RecordList,
+  RecordMerge,
+  recordWords,
+  type SourceRecord,
+} from './record-merge.ts';
+import { cannotReshard, keyInTwoShards, megabytes } from './refusals.ts';
+
+/** The arena of a kv machine has 2^31 words, and writes are rejected shortly before it is full. */
+export const SHARD_BYTES_MAX = (2 ** 33 * MEMORY_PERCENT_MAX) / 100;
+const CHUNK_WORDS = IMAGE_CHUNK_BYTES / 4;
+const US_PER_MS = 1000;
+/** The first byte of every key of a recipe or of the machine itself. */
+const RESERVED_FIRST_BYTE = 0xff;
+/** The rate limiter's value is a log time in microseconds, in decimal. */
+const RATE_RECIPE = 'rate';
+
+interface KvSource extends KvHead {
+  logTimeMs: number;
+  /** The leases that have expired although some of their keys are not removed yet. */
+  expiredLeases: Set<number>;
+}
+
+const numberAt = (words: Int32Array, at: number): number => fromWords(words[at], words[at + 1]);
+
+export class KvRepartition {
+  readonly #placement: Placement;
+  readonly #sources = new Map<number, KvSource>();
+  readonly #chunks: Int32Array[] = [];
+  /** The routed records by new shard, and the unrouted ones by class. */
+  readonly #routed: RecordList[];
+  readonly #unrouted: RecordList[];
+  /** The number of distinct keys among the unrouted records of each class, once it is known. */
+  readonly #distinct = new Map<number, number>();
+  #version = 0;
+  #revision = 0;
+  #calendarMs = Number.NEGATIVE_INFINITY;
+
+  constructor(placement: Placement) {
+    this.#placement = placement;
+    this.#routed = Array.from({ length: placement.plan.to }, () => new RecordList());
+    this.#unrouted = Array.from({ length: placement.classes }, () => new RecordList());
+  }
+
+  /** False if no old shard had a kv machine. */
+  get isUsed(): boolean {
+    return this.#sources.size > 0;
+  }
+
+  /** The size of all new images. */
+  get imageBytes(): number {
+    return this.#routed.reduce((sum, list, shard) => sum + list.imageBytes + this.#unroutedOf(shard).imageBytes, 0);
+  }
+
+  /** The memory that the copies of unrouted records add to one replica. */
+  get copiedBytes(): number {
+    const { plan, classes } = this.#placement;
+    return (plan.to / classes - 1) * this.#unrouted.reduce((sum, list) => sum + list.memoryBytes, 0);
+  }
+
+  #unroutedOf(shard: number): RecordList {
+    return this.#unrouted[shard % this.#unrouted.length];
+  }
+
+  /** Reads the kv image of an old shard, one chunk per step. It takes no chunk beyond that image from `rest`. */
+  *read(shard: number, logTimeMs: number, first: Uint8Array, rest: Iterator<Uint8Array>): Generator<void> {
+    const { head, chunks } = yield* openKvImage(first, rest);
+    const source = { ...head, logTimeMs, expiredLeases: new Set<number>() };
+    this.#sources.set(shard, source);
+    this.#version = Math.max(this.#version, head.version);
+    this.#revision = Math.max(this.#revision, head.revision);
+    if (head.version === IMAGE_VERSION_LATEST)
+      this.#calendarMs = Math.max(this.#calendarMs, logTimeMs + head.calendarOffset);
+    for (let left = head.keys; left > 0; yield) left -= this.#distribute(shard, source, nextChunk(chunks));
+  }
+
+  /** Assigns the records of a chunk to their lists, and returns their number. */
+  #distribute(shard: number, source: KvSource, chunk: Uint8Array): number {
+    const words = wordsOf(chunk);
+    const index = this.#chunks.push(words) - 1;
+    let count = 0;
+    for (let at = 0; at < words.length; count++) {
+      const key = 4 * (at + RECORD_KEY);
+      const target = this.#placement.ofStoredKey(shard, chunk, key, key + words[at]);
+      if (target === UNROUTED) noteExpiredLease(source, words, at);
+      const list = target === UNROUTED ? this.#unroutedOf(shard) : this.#routed[target];
+      const size = recordWords(words, at);
+      const hasExpiry = (words[at + RECORD_EXPIRY] | words[at + RECORD_EXPIRY + 1]) !== 0;
+      list.add(shard, index, at);
+      list.imageBytes += 4 * size;
+      list.memoryBytes += 4 * classWords(classOf(hasExpiry ? size : size - EXPIRY_WORDS, true));
+      at += size;
+    }
+    return count;
+  }
+
+  /** Throws ERR_SYNOD_RESHARD if a new shard would be too large for a kv machine. */
+  checkCapacity(bytesMax = SHARD_BYTES_MAX): void {
+    for (const [shard, list] of this.#routed.entries()) {
+      const bytes = list.memoryBytes + this.#unroutedOf(shard).memoryBytes;
+      if (bytes <= bytesMax) continue;
+      throw cannotReshard(
+        `the new shard ${shard} would hold ${megabytes(bytes)}, and the limit is ${megabytes(bytesMax)}. Choose more shards, or spread the keys over more tags.`,
+      );
+    }
+  }
+
+  /** Yields the kv image of a new shard that starts at `logTimeMs`. A chunk is valid until the next is requested. */
+  *image(shard: number, logTimeMs: number): Generator<Uint8Array> {
+    const revision = this.#revision + 1;
+    const offset = this.#version === IMAGE_VERSION_LATEST ? this.#calendarMs - logTimeMs : 0;
+    const keys = this.#routed[shard].count + this.#countDistinct(shard % this.#unrouted.length);
+    const revisions = [revision, highWord(revision), revision, highWord(revision)];
+    yield new Uint8Array(
+      Int32Array.of(this.#version, offset, ...revisions, 0, highWord(offset), keys, highWord(keys)).buffer,
+    );
+    const merge = new RecordMerge(this.#chunks, [this.#routed[shard], this.#unroutedOf(shard)]);
+    const chunk = new OutputChunk();
+    while (merge.current !== undefined) {
+      this.#fill(chunk, merge, logTimeMs);
+      yield chunk.take();
+    }
+  }
+
+  #fill(chunk: OutputChunk, merge: RecordMerge, logTimeMs: number): void {
+    const record: SourceRecord = { source: 0, words: chunk.words, at: 0 };
+    while (merge.current !== undefined && chunk.size < CHUNK_WORDS) {
+      this.#takeNext(merge, record);
+      this.#write(chunk, record, logTimeMs);
+    }
+  }
+
+  #countDistinct(unroutedClass: number): number {
+    let count = this.#distinct.get(unroutedClass);
+    if (count !== undefined) return count;
+    const merge = new RecordMerge(this.#chunks, [this.#unrouted[unroutedClass]]);
+    const record: SourceRecord = { source: 0, words: new Int32Array(), at: 0 };
+    for (count = 0; merge.current !== undefined; count++) this.#takeNext(merge, record);
+    this.#distinct.set(unroutedClass, count);
+    return count;
+  }
+
+  /** Moves the merge past its next key, and sets `kept` to the record that survives for this key. */
+  #takeNext(merge: RecordMerge, kept: SourceRecord): void {
+    let next = merge.current;
+    for (let isFirst = true; next !== undefined && (isFirst || compareRecords(kept, next) === 0); isFirst = false) {
+      if (isFirst || this.#supersedes(next, kept)) {
+        kept.source = next.source;
+        kept.words = next.words;
+        kept.at = next.at;
+      }
+      merge.advance();
+      next = merge.current;
+    }
+  }
+
+  /** Chooses between two records with the same key. Only unrouted records may exist in several shards. */
+  #supersedes(one: SourceRecord, other: SourceRecord): boolean {
+    const key = keyOfRecord(one.words, one.at);
+    if (this.#placement.ofStoredKey(one.source, key, 0, key.length) !== UNROUTED)
+      throw keyInTwoShards(textOfKey(key), [Math.min(one.source, other.source), Math.max(one.source, other.source)]);
+    const newer = numberAt(one.words, one.at + RECORD_REVISION) - numberAt(other.words, other.at + RECORD_REVISION);
+    // A lease has one record per shard, and must not end before its holder expects.
+    if (newer !== 0 && reservedKind(key) !== RESERVED_LEASE) return newer > 0;
+    return this.#remainingMs(one) > this.#remainingMs(other);
+  }
+
+  #remainingMs({ source, words, at }: SourceRecord): number {
+    const expiry = numberAt(words, at + RECORD_EXPIRY);
+    return expiry > 0 ? expiry - (this.#sources.get(source) as KvSource).logTimeMs : Number.POSITIVE_INFINITY;
+  }
+
+  #write(chunk: OutputChunk, { source: shard, words, at }: SourceRecord, logTimeMs: number): void {
+    const expiry = numberAt(words, at + RECORD_EXPIRY);
+    if (expiry === 0) {
+      chunk.append(words, at);
+      return;
+    }
+    const source = this.#sources.get(shard) as KvSource;
+    const shiftMs = logTimeMs - source.logTimeMs;
+    const isRecipe = (words[at + RECORD_KEY] & 0xff) === RESERVED_FIRST_BYTE;
+    const isRate = isRecipe && shiftMs > 0 && parseRecipeKey(keyOfRecord(words, at))?.recipe === RATE_RECIPE;
+    const to = isRate ? chunk.append(shiftRate(words, at, shiftMs), 0) : chunk.append(words, at);
+    // Another shard's record of the same lease must not bring a key back that has expired here.
+    const hasExpired = expiry >= -LEASE_ID_MAX && source.expiredLeases.has(-expiry);
+    const moved = expiry > 0 ? expiry + shiftMs : hasExpired ? logTimeMs : expiry;
+    chunk.words[to + RECORD_EXPIRY] = moved;
+    chunk.words[to + RECORD_EXPIRY + 1] = highWord(moved);
+  }
+}
+
+function noteExpiredLease(source: KvSource, words: Int32Array, at: number): void {
+  const expiry = numberAt(words, at + RECORD_EXPIRY);
+  if (expiry > 0 && expiry <= source.logTimeMs && reservedKind(keyOfRecord(words, at)) === RESERVED_LEASE)
+    source.expiredLeases.add(numberAt(words, at + RECORD_KEY + RESERVED_BYTES / 4));
+}
+
+/** Returns a copy of a rate limiter's record in which the time is later by `shiftMs`. */
+function shiftRate(words: Int32Array, at: number, shiftMs: number): Int32Array {
+  const value = RECORD_KEY + ((words[at] + 3) >> 2);
+  const before = Buffer.from(words.buffer, words.byteOffset + 4 * (at + value), words[at + 1]).toString('latin1');
+  const after = String(Number(before) + shiftMs * US_PER_MS);
+  const record = new Int32Array(value + ((after.length + 3) >> 2));
+  record.set(words.subarray(at, at + value));
+  record[1] = Buffer.from(record.buffer).write(after, 4 * value, 'latin1');
+  return record;
+}
+
+/** Collects whole records. Its buffer is reused for every chunk of an image. */
+class OutputChunk {
+  words = new Int32Array(64);
+  size = 0;
+
+  /** Copies a record, and returns its word offset in the chunk. */
+  append(words: Int32Array, at: number): number {
+    const [to, count] = [this.size, recordWords(words, at)];
+    if (to + count > this.words.length) {
+      const grown = new Int32Array(2 * (to + count));
+      grown.set(this.words);
+      this.words = grown;
+    }
+    const own = this.words;
+    for (let i = 0; i < count; i++) own[to + i] = words[at + i];
+    this.size = to + count;
+    return to;
+  }
+
+  take(): Uint8Array {
+    const bytes = new Uint8Array(this.words.buffer, 0, 4 * this.size);
+    this.size = 0;
+    return bytes;
+  }
+}

@@ -1,0 +1,66 @@
+/** Reads the kv part of an old shard's image: its head, and then its keys in chunks (machine/kv/protocol/layout). */
+import { assert } from '../../base/assert.ts';
+import { fromWords } from '../../base/bits.ts';
+import { emptyCommand, emptyReply } from '../../machine/command-batch.ts';
+import { DUMP_VERSION, KvMachine } from '../../machine/kv/machine.ts';
+import { encodeUpgrade } from '../../machine/kv/protocol/encode.ts';
+import { IMAGE_VERSION, IMAGE_VERSION_LATEST } from '../../machine/kv/protocol/layout.ts';
+import { KV_REPLY_BYTES } from '../../machine/kv/protocol/single-key.ts';
+
+export interface KvHead {
+  version: number;
+  revision: number;
+  /** The calendar time minus the log time, in ms. */
+  calendarOffset: number;
+  keys: number;
+}
+
+export function nextChunk(chunks: Iterator<Uint8Array>): Uint8Array {
+  const { value, done } = chunks.next();
+  assert(done !== true, 'an image has all its chunks');
+  return value as Uint8Array;
+}
+
+export const wordsOf = (chunk: Uint8Array): Int32Array =>
+  new Int32Array(chunk.buffer, chunk.byteOffset, chunk.length >> 2);
+
+/**
+ * Reads a kv image up to its first key, in steps, and returns the source of the key chunks. `first` is the image's
+ * first chunk, which the caller has already taken from `rest`.
+ */
+export function* openKvImage(
+  first: Uint8Array,
+  rest: Iterator<Uint8Array>,
+): Generator<void, { head: KvHead; chunks: Iterator<Uint8Array> }> {
+  const words = wordsOf(first);
+  const [version] = words;
+  if (version === DUMP_VERSION) {
+    const upgraded = yield* upgradeDump(first, rest);
+    return yield* openKvImage(nextChunk(upgraded), upgraded);
+  }
+  assert(version === IMAGE_VERSION || version === IMAGE_VERSION_LATEST, 'a kv image has a known version');
+  // The history is dropped, because the revisions of different shards have no common order.
+  for (let left = words[6]; left > 0; ) left -= nextChunk(rest).length;
+  const revision = fromWords(words[2], words[3]);
+  const calendarOffset = fromWords(words[1], words[7]);
+  return { head: { version, revision, calendarOffset, keys: fromWords(words[8], words[9]) }, chunks: rest };
+}
+
+/** A machine that was never upgraded dumps its memory. A scratch machine turns the dump into a sorted image. */
+function* upgradeDump(first: Uint8Array, rest: Iterator<Uint8Array>): Generator<void, Iterator<Uint8Array>> {
+  const machine = new KvMachine();
+  function* dump(): Generator<Uint8Array> {
+    yield first;
+    for (;;) yield nextChunk(rest);
+  }
+  yield* machine.restore(dump());
+  const bytes = new Uint8Array(encodeUpgrade());
+  const command = { ...emptyCommand(), bytes, words: wordsOf(bytes), length: bytes.length };
+  machine.apply(command, emptyReply(new Uint8Array(KV_REPLY_BYTES)));
+  return copies(machine.snapshot());
+}
+
+/** The caller keeps the chunks, and the machine allocates twice their size for each. */
+function* copies(chunks: Iterable<Uint8Array>): Generator<Uint8Array> {
+  for (const chunk of chunks) yield chunk.slice();
+}

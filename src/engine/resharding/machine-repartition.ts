@@ -1,0 +1,101 @@
+/**
+ * Moves the state of a user machine from N images to M images, through the entries that the machine exports.
+ *
+ *   old image ─ restore ─▶ exportByKey ─▶ entries by new shard ─▶ importByKey ─ snapshot ─▶ new image
+ */
+import { inspect } from 'node:util';
+import { SynodError } from '../../base/errors.ts';
+import type { Entry, KeyedMachine } from './keyed-machine.ts';
+import type { Placement } from './placement.ts';
+import { cannotReshard, keyInTwoShards, showKey } from './refusals.ts';
+
+const ENTRIES_PER_STEP = 1024;
+const NOTHING = new Uint8Array(0);
+
+/** The entries that one old shard gives to one new shard. */
+interface Share {
+  source: number;
+  logTimeMs: number;
+  entries: Entry[];
+}
+
+export class MachineRepartition {
+  readonly #machine: KeyedMachine;
+  readonly #placement: Placement;
+  readonly #shares: Share[][];
+  /** The size of the old images, which estimates that of the new ones. */
+  imageBytes = 0;
+
+  constructor(machine: KeyedMachine, placement: Placement) {
+    this.#machine = machine;
+    this.#placement = placement;
+    this.#shares = Array.from({ length: placement.plan.to }, () => []);
+  }
+
+  /** Exports the entries of an old shard, in steps. */
+  *read(source: number, logTimeMs: number, chunks: readonly Uint8Array[]): Generator<void> {
+    for (const { length } of chunks) this.imageBytes += length;
+    let method = 'restore';
+    try {
+      const instance = this.#machine.create(source);
+      yield* instance.restore(chunks);
+      method = 'exportByKey';
+      let count = 0;
+      for (const [key, value] of instance.entries()) {
+        if (typeof key !== 'string' || key === '')
+          throw new TypeError(`Expected a routing key, but it yielded ${inspect(key)}.`);
+        const shares = this.#shares[this.#placement.ofRoute(source, key)];
+        if (shares.at(-1)?.source !== source) shares.push({ source, logTimeMs, entries: [] });
+        shares[shares.length - 1].entries.push([key, value]);
+        if (++count % ENTRIES_PER_STEP === 0) yield;
+      }
+    } catch (cause) {
+      throw failed(method, `old shard ${source}`, cause);
+    }
+  }
+
+  /** Builds the image of a new shard that starts at `logTimeMs`, in steps. It can be called once per shard. */
+  *build(shard: number, logTimeMs: number): Generator<void, Uint8Array[]> {
+    const sources = new Map<string, number>();
+    let method = 'importByKey';
+    try {
+      const instance = this.#machine.create(shard);
+      let count = 0;
+      for (const share of this.#shares[shard].splice(0)) {
+        for (const entry of share.entries) {
+          const first = sources.get(entry[0]) ?? share.source;
+          if (first !== share.source) throw keyInTwoShards(entry[0], [first, share.source]);
+          sources.set(entry[0], first);
+          instance.add(entry, logTimeMs - share.logTimeMs);
+          if (++count % ENTRIES_PER_STEP === 0) yield;
+        }
+      }
+      method = 'snapshot';
+      const chunks = Array.from(instance.snapshot(), (chunk) => (chunk.length === 0 ? NOTHING : new Uint8Array(chunk)));
+      method = 'restore or exportByKey';
+      yield* this.#verify(shard, chunks, sources);
+      return chunks;
+    } catch (cause) {
+      throw failed(method, `new shard ${shard}`, cause);
+    }
+  }
+
+  /** The old data is deleted after the switch, so the new image must load and contain every key. Empties `missing`. */
+  *#verify(shard: number, chunks: readonly Uint8Array[], missing: Map<string, number>): Generator<void> {
+    const instance = this.#machine.create(shard);
+    // The machine may keep and change the chunks that it restores.
+    yield* instance.restore(chunks.map((chunk) => chunk.slice()));
+    for (const [key] of instance.entries()) missing.delete(key);
+    const [example] = missing.keys();
+    if (example === undefined) return;
+    throw cannotReshard(
+      `${missing.size} of the keys that importByKey received are missing from the new shard ${shard}, for example ${showKey(example)}. It must keep every entry, and snapshot must store it.`,
+    );
+  }
+}
+
+function failed(method: string, shard: string, cause: unknown): SynodError {
+  if (cause instanceof SynodError && cause.code === 'ERR_SYNOD_RESHARD') return cause;
+  const message = (cause instanceof Error ? String(cause.message) : inspect(cause)).replace(/\.$/, '');
+  return cannotReshard(`the machine's ${method} failed for the ${shard}: ${message}.`, cause);
+}

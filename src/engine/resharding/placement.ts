@@ -1,0 +1,74 @@
+/**
+ * Decides which new shard receives a key. A key with hash h is in old shard h mod N and belongs in new shard h mod M.
+ * Both are equal to h modulo gcd(N, M), which limits where a record with an unknown route can be needed.
+ */
+import { HASH_RANGE, hashOfAsciiKey, type Routing, shardOf, tagOf } from '../../api/routing.ts';
+import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { routeOfStoredKey } from '../../client/store/keyspace.ts';
+import { PARKED_PREFIX_BYTES, reservedKind } from '../../client/store/reserved-kind.ts';
+import { RESERVED_PARKED } from '../../machine/kv/protocol/layout.ts';
+import { StrayKeys } from './refusals.ts';
+
+export interface ReshardPlan {
+  /** The old and the new shard count. */
+  from: number;
+  to: number;
+  routesByTag: boolean;
+}
+
+/** The target of an idempotency, run or lease record. Its key is a hash or a random id, so its route is unknown. */
+export const UNROUTED = -1;
+
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+
+const gcd = (a: number, b: number): number => (b === 0 ? a : gcd(b, a % b));
+
+export class Placement {
+  readonly plan: ReshardPlan;
+  /** An unrouted record of old shard i is copied to every new shard that equals i modulo this number. */
+  readonly classes: number;
+  readonly strays = new StrayKeys();
+  readonly #hashing: Routing;
+  /** If the new count divides the old one, shards are merged whole, which is right for any routing key. */
+  readonly #mergesWhole: boolean;
+  readonly #prefixIsRoute: boolean;
+
+  constructor(plan: ReshardPlan, isStoreBacked: boolean) {
+    this.plan = plan;
+    this.classes = gcd(plan.from, plan.to);
+    this.#hashing = { shards: HASH_RANGE, byTag: plan.routesByTag };
+    this.#mergesWhole = plan.from % plan.to === 0;
+    // A store-backed machine stores `{routing key}name` even in a cluster that predates hash tags.
+    this.#prefixIsRoute = isStoreBacked && !plan.routesByTag;
+  }
+
+  /** Returns the new shard of a routing key that is in old shard `source`. */
+  ofRoute(source: number, route: string): number {
+    if (this.#mergesWhole) return source % this.plan.to;
+    const hash = this.#hash(route);
+    if (hash % this.plan.from !== source) this.strays.add(source, () => route);
+    return Math.max(0, hash) % this.plan.to;
+  }
+
+  /** Returns the new shard of the kv key `bytes[from, to)`, or UNROUTED. */
+  ofStoredKey(source: number, bytes: Uint8Array, from: number, to: number): number {
+    const hash = this.#prefixIsRoute ? -1 : hashOfAsciiKey(bytes, from, to, this.plan.routesByTag);
+    if (hash % this.plan.from === source && hash >= 0) return hash % this.plan.to;
+    const key = bytes.subarray(from, to);
+    const kind = reservedKind(key);
+    if (kind === RESERVED_PARKED && key.length > PARKED_PREFIX_BYTES)
+      return this.ofStoredKey(source, bytes, from + PARKED_PREFIX_BYTES, to);
+    if (kind >= 0) return UNROUTED;
+    const route = routeOfStoredKey(key);
+    const isMachineKey =
+      this.#prefixIsRoute && route.startsWith('{') && this.#hash(tagOf(route)) % this.plan.from === source;
+    return this.ofRoute(source, isMachineKey ? tagOf(route) : route);
+  }
+
+  /** Returns -1 for a string that is not a valid key. */
+  #hash(route: string): number {
+    return route === '' || Buffer.byteLength(route) > KEY_BYTES_MAX ? -1 : shardOf(route, this.#hashing);
+  }
+}
+
+export const textOfKey = (key: Uint8Array): string => decoder.decode(key);

@@ -1,0 +1,103 @@
+/**
+ * Lists of kv records that stay in the chunks they were read in, and their merge by key.
+ *
+ *   record   KEY_LENGTH | VALUE_LENGTH | expiry ×2 | revision ×2 | key | value
+ */
+import { doubled } from '../../base/bits.ts';
+import { compareKeys } from '../../machine/kv/block.ts';
+import { IMAGE_RECORD_BYTES } from '../../machine/kv/protocol/layout.ts';
+
+export const RECORD_EXPIRY = 2;
+export const RECORD_REVISION = 4;
+export const RECORD_KEY = IMAGE_RECORD_BYTES / 4;
+
+export const recordWords = (words: Int32Array, at: number): number =>
+  RECORD_KEY + ((words[at] + 3) >> 2) + ((words[at + 1] + 3) >> 2);
+
+export const keyOfRecord = (words: Int32Array, at: number): Uint8Array =>
+  new Uint8Array(words.buffer, words.byteOffset + 4 * (at + RECORD_KEY), words[at]);
+
+/** References to records. Those of one old shard are adjacent and sorted by key, and are called a run. */
+export class RecordList {
+  /** Two numbers per record: the index of its chunk, and its word offset there. */
+  references = new Int32Array(8);
+  count = 0;
+  /** The size of the records in an image, and in the memory of a machine. */
+  imageBytes = 0;
+  memoryBytes = 0;
+  readonly runs: { source: number; first: number }[] = [];
+  #source = -1;
+
+  add(source: number, chunk: number, at: number): void {
+    if (source !== this.#source) this.runs.push({ source, first: this.count });
+    this.#source = source;
+    if (2 * this.count === this.references.length) this.references = doubled(this.references);
+    this.references[2 * this.count] = chunk;
+    this.references[2 * this.count + 1] = at;
+    this.count += 1;
+  }
+}
+
+/** A record, and the old shard that it comes from. */
+export interface SourceRecord {
+  source: number;
+  words: Int32Array;
+  at: number;
+}
+
+interface RunCursor extends SourceRecord {
+  references: Int32Array;
+  index: number;
+  end: number;
+}
+
+export const compareRecords = (one: SourceRecord, other: SourceRecord): number =>
+  compareKeys(
+    one.words,
+    one.at + RECORD_KEY,
+    one.words[one.at],
+    other.words,
+    other.at + RECORD_KEY,
+    other.words[other.at],
+  );
+
+/** Visits the records of several lists in key order, with a binary heap over their runs. */
+export class RecordMerge {
+  readonly #chunks: readonly Int32Array[];
+  readonly #heap: RunCursor[] = [];
+
+  constructor(chunks: readonly Int32Array[], lists: readonly RecordList[]) {
+    this.#chunks = chunks;
+    for (const { runs, references, count } of lists) {
+      for (const [i, { source, first }] of runs.entries()) {
+        const [words, at] = [chunks[references[2 * first]], references[2 * first + 1]];
+        this.#heap.push({ source, words, at, references, index: first, end: runs[i + 1]?.first ?? count });
+      }
+    }
+    // A sorted array is a valid heap.
+    this.#heap.sort(compareRecords);
+  }
+
+  /** The record with the lowest key, or undefined at the end. It is valid until `advance`. */
+  get current(): SourceRecord | undefined {
+    return this.#heap[0];
+  }
+
+  advance(): void {
+    const heap = this.#heap;
+    let cursor = heap[0];
+    cursor.index += 1;
+    if (cursor.index < cursor.end) {
+      cursor.words = this.#chunks[cursor.references[2 * cursor.index]];
+      cursor.at = cursor.references[2 * cursor.index + 1];
+    } else cursor = heap.pop() as RunCursor;
+    let at = 0;
+    for (let child = 1; child < heap.length; child = 2 * at + 1) {
+      if (child + 1 < heap.length && compareRecords(heap[child + 1], heap[child]) < 0) child += 1;
+      if (compareRecords(cursor, heap[child]) <= 0) break;
+      heap[at] = heap[child];
+      at = child;
+    }
+    if (heap.length > 0) heap[at] = cursor;
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * Turns the images of N shards into the images of M shards. It is deterministic and does no I/O, and it serves both
+ * `openCluster` and `restore`.
+ *
+ *   image   head │ session table │ replies of sessions │ [mark] kv chunks │ the user machine's chunks
+ *
+ * Sessions are not carried over: a session belongs to a shard, not to a key, so its token is reported as expired.
+ */
+import { freemem } from 'node:os';
+import { besideMark } from '../../machine/kv/protocol/layout.ts';
+import { isMark } from '../../machine/kv/sidecar.ts';
+import { IMAGE_HEAD_BYTES } from '../../replica/apply/machine-version.ts';
+import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
+import type { ImageOwner } from './keyed-machine.ts';
+import { KvRepartition } from './kv-repartition.ts';
+import { nextChunk } from './kv-source.ts';
+import { MachineRepartition } from './machine-repartition.ts';
+import { Placement, type ReshardPlan } from './placement.ts';
+import { cannotReshard, megabytes } from './refusals.ts';
+
+/** The memory that the new shards may use. */
+export interface MemoryLimits {
+  /** The number of replicas that this host will load. */
+  replicas: number;
+  freeBytes?: number;
+  shardBytes?: number;
+}
+
+export class Repartition {
+  readonly #owner: ImageOwner;
+  readonly #placement: Placement;
+  readonly #kv: KvRepartition;
+  readonly #own: MachineRepartition | undefined;
+  /** Every new shard continues from the highest of each of these counters. */
+  #logTimeMs = 0;
+  #commands = 0;
+  #sessionSerial = 0;
+  /** The end of an image's head, which names the machine and its active version. */
+  #identity: Uint8Array = new Uint8Array(0);
+  readonly #versions = new Set<number>();
+
+  constructor(plan: ReshardPlan, owner: ImageOwner) {
+    this.#owner = owner;
+    this.#placement = new Placement(plan, owner.kind === 'store');
+    this.#kv = new KvRepartition(this.#placement);
+    this.#own = owner.keyed && new MachineRepartition(owner.keyed, this.#placement);
+  }
+
+  /** An estimate of the size of all new images. */
+  get imageBytes(): number {
+    return this.#kv.imageBytes + (this.#own?.imageBytes ?? 0);
+  }
+
+  /** Reads the whole image of an old shard, in steps. The chunks are kept, so the caller must not reuse them. */
+  *read(shard: number, chunks: Iterator<Uint8Array>): Generator<void> {
+    const logTimeMs = this.#readHead(nextChunk(chunks));
+    const table = new Float64Array(nextChunk(chunks).slice().buffer);
+    this.#sessionSerial = Math.max(this.#sessionSerial, table[0]);
+    for (let i = 0; i < table[1]; i++) if (table[IMAGE_HEADER + i * IMAGE_SESSION] !== 0) nextChunk(chunks);
+    const { kind, beganAsKv } = this.#owner;
+    const first: Uint8Array | undefined = chunks.next().value;
+    const isMarked = kind !== 'kv' && first !== undefined && isMark(first);
+    const isKvOnly = !isMarked && first !== undefined && (kind === 'kv' || beganAsKv);
+    const own: Uint8Array[] = [];
+    if (isMarked || isKvOnly) yield* this.#kv.read(shard, logTimeMs, isKvOnly ? first : nextChunk(chunks), chunks);
+    else if (first !== undefined) own.push(first);
+    for (let next = chunks.next(); next.done !== true; next = chunks.next()) own.push(next.value);
+    if (this.#own === undefined && own.length > 0) {
+      throw cannotReshard(
+        'the data holds the state of a user machine, which only its exportByKey and importByKey can split. Name its module with the machine option (--machine).',
+      );
+    }
+    if (this.#own !== undefined && !isKvOnly) yield* this.#own.read(shard, logTimeMs, own);
+  }
+
+  /** Returns the shard's log time. */
+  #readHead(head: Uint8Array): number {
+    const [logTimeMs, , commands] = new Float64Array(head.slice(0, IMAGE_HEAD_BYTES).buffer);
+    this.#logTimeMs = Math.max(this.#logTimeMs, logTimeMs);
+    // A version switch skips `migrate` in a shard that has applied no command, so the count must not return to 0.
+    this.#commands = Math.max(this.#commands, commands);
+    const identity = head.slice(IMAGE_HEAD_BYTES);
+    if (identity.length > this.#identity.length) this.#identity = identity;
+    const { version = 0 } = JSON.parse(Buffer.from(identity).toString() || '{}') as { version?: number };
+    this.#versions.add(version).add(this.#owner.keyed?.version ?? version);
+    if (this.#versions.size === 1) return logTimeMs;
+    throw cannotReshard(
+      `the shards and the machine's code are not at one version (${[...this.#versions].sort((a, b) => a - b).join(' and ')}). Let the cluster finish its version switch, take a new backup, and use the code of that version.`,
+    );
+  }
+
+  /** Call it after all old shards are read. Throws ERR_SYNOD_RESHARD if the data cannot be moved. */
+  check({ replicas, freeBytes = freeMemory(), shardBytes }: MemoryLimits): void {
+    const { from, to } = this.#placement.plan;
+    this.#placement.strays.check(from);
+    this.#kv.checkCapacity(shardBytes);
+    const copied = replicas * this.#kv.copiedBytes;
+    if (copied <= freeBytes) return;
+    throw cannotReshard(
+      `each idempotency id must be copied to ${to / this.#placement.classes} shards, which needs ${megabytes(copied)} of memory, and ${megabytes(freeBytes)} are free. Wait until the ids have expired, or choose a count that has a larger common divisor with ${from}.`,
+    );
+  }
+
+  /** Builds the image of a new shard in steps, and returns its chunks. Each is valid until the next is requested. */
+  *image(shard: number): Generator<void, Iterable<Uint8Array>> {
+    return this.#chunks(shard, this.#own === undefined ? [] : yield* this.#own.build(shard, this.#logTimeMs));
+  }
+
+  *#chunks(shard: number, own: readonly Uint8Array[]): Generator<Uint8Array> {
+    yield Uint8Array.of(
+      ...new Uint8Array(Float64Array.of(this.#logTimeMs, 0, this.#commands).buffer),
+      ...this.#identity,
+    );
+    const sessions = new Float64Array(IMAGE_HEADER);
+    sessions[0] = this.#sessionSerial;
+    yield new Uint8Array(sessions.buffer);
+    if (this.#kv.isUsed) {
+      if (this.#owner.kind !== 'kv') yield besideMark();
+      yield* this.#kv.image(shard, this.#logTimeMs);
+    }
+    yield* own;
+  }
+}
+
+/** Respects the limit of a container. Early releases of Node.js 20 lack `availableMemory`. */
+function freeMemory(): number {
+  return (process as { availableMemory?(): number }).availableMemory?.() ?? freemem();
+}

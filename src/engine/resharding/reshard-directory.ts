@@ -1,0 +1,79 @@
+/**
+ * `openCluster({ reshard: true })`: gives a directory the shard count and the number of logs that the settings ask for.
+ *
+ *   lock ─▶ open with the old count ─▶ snapshots ─▶ close ─▶ build the next generation ─▶ switch ─▶ unlock
+ *
+ * The lock is held throughout. Otherwise another process could write between the snapshots and the switch.
+ */
+import { resolve } from 'node:path';
+import type { Config } from '../../config/index.ts';
+import { storedShards } from '../../config/validate.ts';
+import { loadNative } from '../../platform/addon/binding.ts';
+import { readStoredCluster, type StoredCluster } from '../../storage/datadir/cluster-directory.ts';
+import { type HeldDirectory, lockDirectory } from '../../storage/datadir/lock.ts';
+import { isRestored } from '../../storage/datadir/restored-directory.ts';
+import { snapshotChecksum } from '../../storage/snapshot/format.ts';
+import type { Cluster } from '../cluster.ts';
+import { type MachineDeployment, prepareMachine } from '../machine-deployment.ts';
+import { workersAsked } from '../workers/topology.ts';
+import { loadImageOwner } from './keyed-machine.ts';
+import { changeGeneration } from './next-generation.ts';
+import { ReshardProgress } from './progress.ts';
+import { SINGLE_SHARD_WARNING } from './refusals.ts';
+import { SourceCluster } from './source-cluster.ts';
+
+/** Starts a cluster of the class `Handle` in a directory whose lock the caller keeps. */
+export type StartCluster = <Handle extends Cluster>(
+  config: Config,
+  machine: MachineDeployment,
+  Handle: new (...parts: ConstructorParameters<typeof Cluster>) => Handle,
+  held: HeldDirectory,
+) => Promise<Handle>;
+
+/** Does nothing if the directory is new or already fits the settings. */
+export async function reshardDirectory(config: Config, start: StartCluster): Promise<void> {
+  if (config.directory === undefined || config.durability === 'memory') return;
+  const directory = resolve(config.directory);
+  if (storedShards(directory) === undefined) return;
+  const held = lockDirectory(directory);
+  try {
+    const stored = readStoredCluster(directory);
+    const from = stored?.shards ?? (isRestored(directory) ? storedShards(directory) : undefined);
+    const needsLogs = stored !== undefined && workersAsked(config) > stored.logs;
+    if (from === undefined || (from === config.shards && !needsLogs)) return;
+    await reshard({ ...config, directory }, from, start, held);
+  } finally {
+    held.release();
+  }
+}
+
+async function reshard(
+  config: Config & { directory: string },
+  from: number,
+  start: StartCluster,
+  held: HeldDirectory,
+): Promise<void> {
+  const { directory, shards, logger } = config;
+  const machine = await prepareMachine(config, false);
+  const beganAsKv = machine.setup.beganAsKv === true;
+  const owner = from === shards ? undefined : await loadImageOwner(config.machine, config.machineOptions, beganAsKv);
+  const progress = new ReshardProgress(logger, from, shards);
+  progress.begin('recover');
+  const logs = readStoredCluster(directory)?.logs ?? 1;
+  const workers = Math.min(logs, workersAsked(config));
+  // The user's `canLead` knows only the new shards, and nothing may reach the old ones.
+  const oldConfig: Config = { ...config, shards: from, workers, monitorListen: 'off', canLead: undefined };
+  const source = await start(oldConfig, machine, SourceCluster, { ...held, release: () => {} });
+  const sources = await source
+    .capture((done) => {
+      progress.done = done;
+      progress.tick();
+    })
+    .finally(() => source.close());
+  const old = readStoredCluster(directory) as StoredCluster;
+  const crc = snapshotChecksum(loadNative(config.native).binding);
+  const next = { shards, logs: workersAsked(config) };
+  await changeGeneration({ directory, old, sources, ...next, owner, crc, progress, isLocked: held.isOurs });
+  progress.begin('done');
+  if (from === 1 && shards > 1) source.warn(SINGLE_SHARD_WARNING);
+}

@@ -1,0 +1,60 @@
+/**
+ * The old generation of a cluster, opened only to bring its state into snapshots. It starts like any cluster, so a
+ * quorum recovers every acknowledged command whatever state the directory was left in.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { keysOfShards, type Routing } from '../../api/routing.ts';
+import type { GroupId, Slot } from '../../base/types.ts';
+import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../../platform/memory/layout.ts';
+import type { StatusReader } from '../../platform/memory/status-block.ts';
+import { awaitApplied, type BarrierPort, snapshotFailure } from '../backup/live-source.ts';
+import { Cluster } from '../cluster.ts';
+
+const SHARDS_AT_ONCE = 16;
+const POLL_MS = 2;
+/** A request is repeated, because a restarted worker has forgotten it. */
+const REPEAT_MS = 5000;
+
+export class SourceCluster extends Cluster {
+  /** Resolves with a replica per shard whose newest snapshot includes every acknowledged command. */
+  async capture(onProgress: (done: number) => void): Promise<number[]> {
+    const keys = keysOfShards(this.routing as Routing);
+    const port: BarrierPort = {
+      statusesOf: (shard) => this.#statusesOf(shard),
+      failureOf: (shard) => this.failureOf(shard),
+      read: (key, query, options) => this.read(key, query, options),
+      session: (options) => this.session(options),
+    };
+    const replicas: number[] = [];
+    for (let first = 0; first < keys.length; first += SHARDS_AT_ONCE) {
+      const captures = keys.slice(first, first + SHARDS_AT_ONCE).map(async (key, i) => {
+        return this.#snapshotOne(first + i, await awaitApplied(port, first + i, key));
+      });
+      replicas.push(...(await Promise.all(captures)));
+      onProgress(replicas.length);
+    }
+    return replicas;
+  }
+
+  #statusesOf(shard: GroupId): StatusReader[] {
+    return this.topology.hosted.map((_, replica) => this.router.statusOf(shard, replica));
+  }
+
+  /** One snapshot is enough, so the other replicas spend neither time nor disk space. */
+  async #snapshotOne(shard: GroupId, slot: Slot): Promise<number> {
+    const statuses = this.#statusesOf(shard);
+    const failures = statuses.map((status) => status.snapshot(SNAPSHOT_FAILURES));
+    for (let askAtMs = 0; ; await delay(POLL_MS)) {
+      const failure = this.failureOf(shard);
+      if (failure !== undefined) throw failure;
+      const done = statuses.findIndex((status) => status.error === 0 && status.snapshot(SNAPSHOT_WATERMARK) >= slot);
+      if (done >= 0) return done;
+      const failed = statuses.find((status, replica) => status.snapshot(SNAPSHOT_FAILURES) > failures[replica]);
+      if (failed !== undefined) throw snapshotFailure(shard, failed);
+      const replica = statuses.findIndex(({ error, applied }) => error === 0 && applied >= slot);
+      if (replica < 0 || performance.now() < askAtMs) continue;
+      this.slot(replica, shard).post({ kind: 'snapshot', groupId: shard, isFinal: true });
+      askAtMs = performance.now() + REPEAT_MS;
+    }
+  }
+}

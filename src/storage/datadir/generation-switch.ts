@@ -1,0 +1,93 @@
+/**
+ * Replaces the data of an in-process cluster with a new generation, which has its own cluster id, shard count and logs.
+ * One atomic write of `cluster.json` decides which generation counts (cluster-directory.ts).
+ *
+ *   before the write   replica-<i>/snapshots/reshard-<id>.tmp/group-<g>/     is built; a start deletes it
+ *   after the write    old logs and snapshots are deleted ─▶ .tmp becomes .new ─▶ its groups move up ─▶ new identity
+ *
+ * A start repeats the steps after the write, so each is idempotent. The directory then has its usual layout. The stage
+ * is inside `snapshots`, and log directories are emptied in place, because either may be on a disk of its own.
+ */
+import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { makeDirectory, syncDirectory } from './files.ts';
+import { linkOrCopy } from './restored-directory.ts';
+
+const SNAPSHOTS = 'snapshots';
+const STAGE = /^reshard-\d+\.(tmp|new)$/;
+const GROUP = /^group-\d+$/;
+const LOG = /^log-(\d+)$/;
+
+const namesIn = (directory: string): string[] => (existsSync(directory) ? readdirSync(directory) : []);
+
+/** The directory in which a replica's snapshots of the generation `clusterId` are built. */
+export function stageOf(home: string, clusterId: number): string {
+  return join(home, SNAPSHOTS, `reshard-${clusterId}.tmp`);
+}
+
+/** Gives another replica the staged snapshots, durably, one shard per step. */
+export function* shareStage(from: string, to: string): Generator<void> {
+  makeDirectory(to);
+  const groups = readdirSync(from);
+  for (const group of groups) {
+    mkdirSync(join(to, group));
+    for (const name of readdirSync(join(from, group))) linkOrCopy(join(from, group, name), join(to, group, name));
+    yield;
+  }
+  for (const group of groups) yield syncDirectory(join(to, group));
+  syncDirectory(to);
+}
+
+/**
+ * Replaces a replica's logs and snapshots with its stage. Returns false, and changes nothing, if the replica has no
+ * stage, which means that its directory was replaced after the switch.
+ */
+export function installStage(home: string, clusterId: number, logs: number): boolean {
+  const snapshots = join(home, SNAPSHOTS);
+  const staged = stageOf(home, clusterId);
+  const cleared = staged.replace(/tmp$/, 'new');
+  if (existsSync(staged)) {
+    deleteOldData(home, logs);
+    renameSync(staged, cleared);
+  }
+  if (!existsSync(cleared)) return false;
+  // If the rename were lost after a group has moved, the next start would delete that group as old data.
+  syncDirectory(snapshots);
+  for (const group of readdirSync(cleared)) renameSync(join(cleared, group), join(snapshots, group));
+  syncDirectory(snapshots);
+  syncDirectory(cleared);
+  for (let log = 0; log < logs; log++) mkdirSync(join(home, `log-${log}`), { recursive: true });
+  syncDirectory(home);
+  return true;
+}
+
+function deleteOldData(home: string, logs: number): void {
+  for (const name of readdirSync(home)) {
+    const log = LOG.exec(name)?.[1];
+    if (log === undefined) continue;
+    const directory = join(home, name);
+    for (const entry of readdirSync(directory, { withFileTypes: true }))
+      if (entry.isFile()) rmSync(join(directory, entry.name));
+    syncDirectory(directory);
+    if (Number(log) >= logs) removeIfPossible(directory);
+  }
+  rmSync(join(home, 'stamp.json'), { force: true });
+  syncDirectory(home);
+  const snapshots = join(home, SNAPSHOTS);
+  for (const name of readdirSync(snapshots)) if (GROUP.test(name)) rmSync(join(snapshots, name), { recursive: true });
+  syncDirectory(snapshots);
+}
+
+function removeIfPossible(directory: string): void {
+  try {
+    rmdirSync(directory);
+  } catch {
+    // reason: a mount point or a symbolic link stays behind empty, and is not used.
+  }
+}
+
+/** Deletes what an abandoned or completed switch left in a replica's directory. */
+export function removeStages(home: string): void {
+  const snapshots = join(home, SNAPSHOTS);
+  for (const name of namesIn(snapshots)) if (STAGE.test(name)) rmSync(join(snapshots, name), { recursive: true });
+}
