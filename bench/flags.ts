@@ -61,6 +61,8 @@ export interface Settings {
   flushBytes: number;
   sweep: readonly number[];
   directory: string;
+  /** A built checkout of an earlier version; '' = none. */
+  base: string;
   seed: number;
   repeat: number;
   help: boolean;
@@ -109,6 +111,10 @@ export const FLAGS: readonly Flag[] = [
     parse: (text) => (countsOf(text).includes(undefined) ? undefined : text),
   }),
   flag('directory', '.synod-bench', 'where logs are written', anyText('a path')),
+  flag('base', '', 'a built checkout that the machines suite compares with', {
+    allowed: 'a path',
+    parse: (text) => text,
+  }),
   flag('seed', 1, 'seed of keys and commands', integerIn(0, Number.MAX_SAFE_INTEGER)),
   flag('repeat', 1, 'runs, each in a process of its own; medians', integerIn(1, 99)),
   flag('help', false, 'this text', NO_VALUE),

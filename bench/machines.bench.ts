@@ -1,50 +1,182 @@
 /**
- * User machines on three durable replicas: transfers between 100,000 accounts by 4,096 callers.
+ * User machines on three durable replicas with one shard. With `--base`, an earlier build runs in the same process, in
+ * alternating windows.
  *
- *   ledger-plain   the accounts are a Map in the worker's heap
- *   ledger-store   the accounts are kv keys; each transfer reads two and writes two
+ *   ledger           transfers between 100,000 accounts by 4,096 callers, on plain state and store-backed
+ *   raw              a raw machine, through promises and through a lane
+ *   snapshot-store   the longest wait of a command while ten times as many keys are snapshotted
+ *   snapshot-plain   the same for as many entries in a Map, and the number of elections
  */
+import { resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
 import { Histogram } from '../src/base/histogram.ts';
-import { type Machine, openCluster } from '../src/index.ts';
-import { type BenchCase, type Context, type Subject, windowed } from './harness.ts';
+import type { Machine, openCluster } from '../src/index.ts';
+import type { BenchCase, Context } from './harness.ts';
 import { PromiseLoad } from './promise-load.ts';
+import type { Figures } from './row.ts';
 
-const ACCOUNTS = 100_000;
 const CALLERS = 4096;
-const WINDOW_MS = 200;
+const ROUNDS = 5;
+const FILL_BATCH = 500;
+const OWN = new URL('../src/index.js', import.meta.url).href;
 
-const LEDGERS = {
-  plain: `init: () => new Map(), query: (s, name) => s.get(name) ?? 0,
-    apply(s, { from, to, amount }) { s.set(from, (s.get(from) ?? 0) - amount).set(to, (s.get(to) ?? 0) + amount); return s.get(from); }`,
-  store: `state: 'store', query: (s, name) => s.get(name) ?? 0,
-    apply(s, { from, to, amount }) { const left = (s.get(from) ?? 0) - amount; s.put(from, left); s.put(to, (s.get(to) ?? 0) + amount); return left; }`,
+const define = (fields: string) => (entry: string) =>
+  `import { defineMachine, structured } from '${entry}'; export default defineMachine({ ${fields} });`;
+
+const MACHINES = {
+  plain: define(`init: () => new Map(), query: (s, name) => s.get(name) ?? 0,
+    apply(s, { from, to, amount }) { const left = (s.get(from) ?? 0) - amount; s.set(from, left); s.set(to, (s.get(to) ?? 0) + amount); return left; }`),
+  store: define(`state: 'store', query: (s, name) => s.get(name) ?? 0,
+    apply(s, { from, to, amount }) { const left = (s.get(from) ?? 0) - amount; s.put(from, left); s.put(to, (s.get(to) ?? 0) + amount); return left; }`),
+  largePlain: define(`codec: structured, init: () => new Map(), query: () => 0,
+    apply(s, [from, count]) { for (let i = from; i < from + count; i++) s.set('account-' + i, { balance: i }); return count; }`),
+  largeStore: define(`state: 'store', query: () => 0,
+    apply(s, [from, count]) { for (let i = from; i < from + count; i++) s.put('account-' + i, { balance: i }); return count; }`),
+  raw: () => `export function createMachine() {
+    const counts = new Uint32Array(256);
+    const query = (command, reply) => { reply.words[reply.offset >> 2] = counts[command.bytes[command.offset]]; reply.length = 4; };
+    return { query, apply(command, reply) { counts[command.bytes[command.offset]] += 1; query(command, reply); },
+      snapshot: () => [new Uint8Array(counts.slice().buffer)], restore() {} };
+  }`,
 };
 
+type Opened = Awaited<ReturnType<typeof openCluster<Machine<unknown, unknown, unknown>>>>;
+/** Runs for about `ms` and returns the number of commands. */
+type Window = (ms: number) => Promise<number>;
+
 export function machinesCases(): BenchCase[] {
-  return Object.entries(LEDGERS).map(([kind, fields]) =>
-    windowed('machines', `ledger-${kind}`, (context) => transfers(fields, context)),
-  );
+  const runs = {
+    ledger,
+    raw,
+    'snapshot-store': (context: Context) => snapshotWaits('largeStore', OWN, context),
+    'snapshot-plain': plainSnapshot,
+  };
+  return Object.entries(runs).map(([name, run]) => ({ suite: 'machines', name, run }));
 }
 
-async function transfers(fields: string, { scratch }: Context): Promise<Subject> {
-  const entry = new URL('../src/index.js', import.meta.url).href;
-  const source = `import { defineMachine } from '${entry}'; export default defineMachine({ ${fields} });`;
-  const machine = `data:text/javascript,${encodeURIComponent(source)}`;
-  const cluster = await openCluster<Machine<object, string, number>>({ directory: scratch(), shards: 1, machine });
-  const names = Array.from({ length: ACCOUNTS }, (_, i) => `account-${i}`);
-  let turn = 0;
-  const call = (): Promise<number> => {
-    turn += 1;
-    return cluster.propose('bank', { from: names[turn % ACCOUNTS], to: names[(turn * 7919) % ACCOUNTS], amount: 1 });
+function baseOf({ settings }: Context): string | undefined {
+  return settings.base === '' ? undefined : pathToFileURL(resolve(settings.base, 'dist/src/index.js')).href;
+}
+
+async function open(name: keyof typeof MACHINES, entry: string, { scratch }: Context): Promise<Opened> {
+  const build = (await import(entry)) as { openCluster: typeof openCluster };
+  const machine = `data:text/javascript,${encodeURIComponent(MACHINES[name](entry))}`;
+  return build.openCluster<Machine<unknown, unknown, unknown>>({ directory: scratch(), shards: 1, machine });
+}
+
+function callers(call: () => Promise<unknown>): Window {
+  return async (ms) => {
+    const load = new PromiseLoad(call, CALLERS, new Histogram());
+    load.start();
+    await delay(ms);
+    await load.stop();
+    if (load.error !== undefined) throw load.error;
+    return load.completed;
   };
-  const latency = new Histogram();
-  const load = new PromiseLoad(call, CALLERS, latency);
-  load.start();
+}
+
+function laneWindow(cluster: Opened): Window {
+  const lane = cluster.lane('k');
+  return async (ms) => {
+    let [sent, answered] = [0, 0];
+    for (const end = performance.now() + ms; performance.now() < end || answered < sent; await cluster.nextWake()) {
+      answered += lane.poll(() => {}, CALLERS);
+      for (const isOpen = performance.now() < end; isOpen && sent - answered < CALLERS; sent++) {
+        const offset = lane.claim(8);
+        if (offset < 0) break;
+        lane.memory[offset] = sent;
+      }
+      lane.publish();
+    }
+    return answered;
+  };
+}
+
+/** Returns the median rate of each subject. The first round warms up. */
+async function inTurns(windows: readonly Window[], { settings }: Context): Promise<number[]> {
+  const rounds = settings.smoke ? 1 : ROUNDS;
+  const rates = windows.map((): number[] => []);
+  for (let round = settings.smoke ? 1 : 0; round <= rounds; round++) {
+    for (const [i, window] of windows.entries()) {
+      const start = performance.now();
+      const commands = await window((1000 * settings.seconds) / ROUNDS);
+      if (round > 0) rates[i].push((1000 * commands) / (performance.now() - start));
+    }
+  }
+  return rates.map((all) => all.sort((a, b) => a - b)[rounds >> 1]);
+}
+
+async function ledger(context: Context): Promise<Figures> {
+  const names = Array.from({ length: context.settings.keys }, (_, i) => `account-${i}`);
+  const transfers = (cluster: Opened): Window => {
+    let turn = 0;
+    return callers(() => {
+      turn = (turn + 1) % names.length;
+      return cluster.propose('bank', { from: names[turn], to: names[(turn * 7919) % names.length], amount: 1 });
+    });
+  };
+  const base = baseOf(context);
+  await using plain = await open('plain', OWN, context);
+  await using store = await open('store', OWN, context);
+  await using earlier = base === undefined ? undefined : await open('plain', base, context);
+  const [rate, storeRate, baseRate] = await inTurns(
+    [plain, store, ...(earlier ? [earlier] : [])].map(transfers),
+    context,
+  );
   return {
-    operation: 'transfers',
-    isAsync: true,
-    latency,
-    window: () => load.window(WINDOW_MS),
-    close: () => load.stop().then(() => cluster.close()),
+    ...{ operation: 'transfers', opsPerSecond: rate, storePerSecond: storeRate, storeOfPlain: storeRate / rate },
+    ...(earlier && { basePerSecond: baseRate, timesBase: rate / baseRate, storeTimesBase: storeRate / baseRate }),
   };
+}
+
+async function raw(context: Context): Promise<Figures> {
+  const base = baseOf(context);
+  await using own = await open('raw', OWN, context);
+  await using earlier = base === undefined ? undefined : await open('raw', base, context);
+  const command = new Uint8Array(8);
+  const windows = [own, ...(earlier ? [earlier] : [])].flatMap((cluster) => [
+    callers(() => cluster.propose('k', command)),
+    laneWindow(cluster),
+  ]);
+  const [rate, laneRate, baseRate, baseLaneRate] = await inTurns(windows, context);
+  return {
+    ...{ opsPerSecond: rate, lanePerSecond: laneRate },
+    ...(earlier && { timesBase: rate / baseRate, laneTimesBase: laneRate / baseLaneRate }),
+  };
+}
+
+async function plainSnapshot(context: Context): Promise<Figures> {
+  const own = await snapshotWaits('largePlain', OWN, context);
+  const base = baseOf(context);
+  if (base === undefined) return own;
+  const { longestWaitMs, elections } = await snapshotWaits('largePlain', base, context, [1]);
+  return { ...own, baseWaitMs: longestWaitMs, baseElections: elections, ofBaseWait: own.longestWaitMs / longestWaitMs };
+}
+
+/** Snapshots all replicas, first beside one caller and then beside many. */
+async function snapshotWaits(name: 'largePlain' | 'largeStore', entry: string, context: Context, loads = [1, CALLERS]) {
+  const entries = 10 * context.settings.keys;
+  await using cluster = await open(name, entry, context);
+  const replicas = () => cluster.status().shards[0].replicas;
+  const countElections = (): number => replicas().reduce((sum, { elections }) => sum + elections, 0);
+  for (let from = 0; from < entries; from += 4 * FILL_BATCH)
+    await Promise.all([0, 1, 2, 3].map((n) => cluster.propose('k', [from + n * FILL_BATCH, FILL_BATCH])));
+  const electionsBefore = countElections();
+  const waits: number[] = [];
+  let turn = 0;
+  for (const slots of loads) {
+    const latency = new Histogram();
+    const load = new PromiseLoad(() => cluster.propose('k', [(++turn * 7919) % entries, 1]), slots, latency);
+    load.start();
+    await load.window(100 * context.settings.seconds);
+    const slot = Math.min(...replicas().map(({ appliedWatermark }) => appliedWatermark));
+    latency.reset();
+    cluster.snapshot(0);
+    while (load.error === undefined && replicas().some(({ snapshot }) => snapshot.watermark < slot)) await delay(20);
+    await load.stop();
+    if (load.error !== undefined) throw load.error;
+    waits.push(latency.max / 1000);
+  }
+  return { entries, longestWaitMs: waits[0], loadedWaitMs: waits[1], elections: countElections() - electionsBefore };
 }

@@ -82,8 +82,29 @@ typedef struct synod_machine {
   void (*elapse)(void *machine, double log_time_ms);
 } synod_machine;
 
-/* What the library exports. */
+/* The function that the library must export. */
 const synod_machine *synod_machine_v1(void);
+
+/*
+ * The machine's name and version (src/docs/changing-a-machine.md). A shard starts at version 0 and switches to
+ * `version` at one log position, once every member runs it. The machine learns the active version from the two
+ * functions below, and must apply commands by the rules of that version.
+ */
+typedef struct synod_machine_identity {
+  /* UTF-8, at most 64 characters. May be null. */
+  const char *name;
+  int32_t version;
+  /*
+   * Converts the state at a switch. `is_unused` is 1 if the machine has not applied a command yet. A result other than
+   * 0 stops the shard. May be null.
+   */
+  int32_t (*migrate)(void *machine, int32_t from_version, int32_t to_version, int32_t is_unused);
+  /* Precedes `restore`, with the version that was active when the image was taken. May be null. */
+  void (*before_restore)(void *machine, int32_t version);
+} synod_machine_identity;
+
+/* Optional. A library that does not export this function is an unnamed machine of version 0. */
+const synod_machine_identity *synod_machine_identity_v1(void);
 
 #ifdef __cplusplus
 }

@@ -34,6 +34,7 @@ struct Machine {
 
   const synod_machine* calls;
   void* state;
+  const synod_machine_identity* identity = nullptr;
   synod_commands commands{};
   uint8_t* replies = nullptr;
   // Values exchanged with the caller: [0] the batch's log time, [1] the result of apply, [2] the offset of the next
@@ -128,14 +129,52 @@ const synod_machine* callsOf(const std::string& name, std::string* reason) {
 #endif
 }
 
+// Returns null for the kv machine, and for a library that cannot be loaded or declares no identity.
+const synod_machine_identity* identityOf(const std::string& name) {
+#if defined(_WIN32)
+  return nullptr;
+#else
+  void* library = name == "kv" ? nullptr : dlopen(name.c_str(), RTLD_NOW | RTLD_LOCAL);
+  void* entry = library == nullptr ? nullptr : dlsym(library, "synod_machine_identity_v1");
+  return entry == nullptr ? nullptr : reinterpret_cast<const synod_machine_identity* (*)()>(entry)();
+#endif
+}
+
+// machineIdentity(path) returns an object with the name and version that a library declares.
+Napi::Value MachineIdentity(const Napi::CallbackInfo& info) {
+  const synod_machine_identity* identity = identityOf(info[0].ToString().Utf8Value());
+  Napi::Object declared = Napi::Object::New(info.Env());
+  if (identity == nullptr) return declared;
+  if (identity->name != nullptr) declared.Set("name", identity->name);
+  declared.Set("version", identity->version);
+  return declared;
+}
+
+// machineMigrate(machine, from version, to version, is unused) returns the machine's result.
+Napi::Value MachineMigrate(const Napi::CallbackInfo& info) {
+  const Machine& machine = hiddenMachineAt(info);
+  if (machine.identity == nullptr || machine.identity->migrate == nullptr) return number(info, 0);
+  return number(info, machine.identity->migrate(machine.state, intAt(info, 1), intAt(info, 2), boolAt(info, 3)));
+}
+
+// machineBeforeRestore(machine, version of the image)
+void MachineBeforeRestore(const Napi::CallbackInfo& info) {
+  const Machine& machine = hiddenMachineAt(info);
+  if (machine.identity != nullptr && machine.identity->before_restore != nullptr)
+    machine.identity->before_restore(machine.state, intAt(info, 1));
+}
+
 // machineOpen(name or path, group, replica) returns the machine, or an error message.
 Napi::Value MachineOpen(const Napi::CallbackInfo& info) {
   std::string reason;
-  const synod_machine* calls = callsOf(info[0].ToString().Utf8Value(), &reason);
+  const std::string name = info[0].ToString().Utf8Value();
+  const synod_machine* calls = callsOf(name, &reason);
   if (calls == nullptr) return Napi::String::New(info.Env(), reason);
   void* state = calls->open(intAt(info, 1), intAt(info, 2));
   if (state == nullptr) return Napi::String::New(info.Env(), "there is no memory for it");
-  return Napi::External<Machine>::New(info.Env(), new Machine(calls, state), [](Napi::Env, Machine* machine) { delete machine; });
+  auto* opened = new Machine(calls, state);
+  opened->identity = identityOf(name);
+  return Napi::External<Machine>::New(info.Env(), opened, [](Napi::Env, Machine* machine) { delete machine; });
 }
 
 // machineBind(machine, offsets, lengths, sessions, numbers of commands, replies, numbers)
@@ -291,6 +330,9 @@ void exportMachines(Napi::Env env, Napi::Object exports) {
   exports.Set("readerOpen", Napi::Function::New(env, ReaderOpen));
   exports.Set("readerQuery", Napi::Function::New(env, ReaderQuery));
   exports.Set("machineOpen", Napi::Function::New(env, MachineOpen));
+  exports.Set("machineIdentity", Napi::Function::New(env, MachineIdentity));
+  exports.Set("machineMigrate", Napi::Function::New(env, MachineMigrate));
+  exports.Set("machineBeforeRestore", Napi::Function::New(env, MachineBeforeRestore));
   exports.Set("machineBind", Napi::Function::New(env, MachineBind));
   exports.Set("machineApply", Napi::Function::New(env, MachineApply));
   exports.Set("machineBindSessions", Napi::Function::New(env, MachineBindSessions));

@@ -27,7 +27,7 @@ export interface Schema<Value, Input = unknown> {
   };
 }
 
-interface Issue {
+export interface Issue {
   message: string;
   path?: readonly (PropertyKey | { key: PropertyKey })[];
 }
@@ -92,7 +92,7 @@ function validate(schema: Schema<unknown>, value: unknown): Validation {
   throw noValue('The schema validates asynchronously. A codec needs a synchronous schema.');
 }
 
-function describe(issues: readonly Issue[]): string {
+export function describeIssues(issues: readonly Issue[]): string {
   const described = Array.from(issues)
     .slice(0, ISSUES_SHOWN_MAX)
     .map(({ message, path = [] }) => {
@@ -105,7 +105,7 @@ function describe(issues: readonly Issue[]): string {
 function parse(schema: Schema<unknown>, value: unknown): unknown {
   const result = validate(schema, value);
   if (result.issues === undefined) return result.value;
-  throw noValue(`The value does not match the schema: ${describe(result.issues)}`);
+  throw noValue(`The value does not match the schema: ${describeIssues(result.issues)}`);
 }
 
 /** Returns the JSON text of a schema's output if reading that text through the schema reproduces it. */
@@ -129,7 +129,7 @@ function stringifyWith(schema: Schema<unknown>, input: unknown): string {
   const { issues } = validate(schema, JSON.parse(written));
   if (issues === undefined) return written;
   throw noValue(
-    `The value could not be read back, because its JSON form does not match the schema: ${describe(issues)}. Use a schema that accepts the JSON form, such as z.coerce.date(), or the codec \`structured\`.`,
+    `The value could not be read back, because its JSON form does not match the schema: ${describeIssues(issues)}. Use a schema that accepts the JSON form, such as z.coerce.date(), or the codec \`structured\`.`,
   );
 }
 

@@ -59,6 +59,7 @@ export const REASONS = {
   },
   givenUp: { code: 25, text: 'its data directory was excluded from the cluster by synod accept', isHostile: false },
   /** Codes from 30 are errors in the data that follows the handshake. */
+  machine: { code: 26, text: 'the state machines differ', isHostile: false },
   malformed: { code: 30, text: 'received a malformed burst or frame', isHostile: true },
   tooLong: { code: 31, text: 'received a length that exceeds the limit', isHostile: true },
   checksum: { code: 32, text: 'a checksum does not match', isHostile: true },

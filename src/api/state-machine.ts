@@ -6,6 +6,7 @@
  * `command.logTimeMs`), randomness or I/O. Replicas compare digests of their replies, and a replica that diverges stops
  * its shard.
  */
+import type { MachineIdentity } from './machine-identity.ts';
 
 /** One command or query. Its memory is valid only during the call, so copy anything that must outlive it. */
 export interface Command {
@@ -86,10 +87,14 @@ export interface Replies {
 }
 
 export interface StateMachine {
-  /** @internal Shared with the worker by machines whose image may lose a part of the state. */
-  readonly imagePolicy?: ImagePolicy | undefined;
-  /** @internal The name and version that the machine's module declares. */
-  readonly declared?: { name?: string | undefined; version: number } | undefined;
+  /** @internal Set by a `defineMachine` machine whose state is a JavaScript value. */
+  readonly plainState?: PlainState | undefined;
+  /** @internal What the machine's module declares. It is absent for the kv machine. */
+  readonly declared?: MachineIdentity | undefined;
+  /** @internal Tells the kv sidecar whether the user's machine was added to kv data, and whether it runs yet. */
+  setOrigin?(beganAsKv: boolean, isInstalled: boolean): void;
+  /** @internal Like `restore`, for a machine whose public `restore` finishes at once. */
+  restoreInSteps?(chunks: Iterable<Uint8Array>): Iterable<unknown>;
   /**
    * Optional, for modules that export a `version`: converts the state when the shard switches versions. It runs at the
    * same log position on every replica. `isUnused` is true if the machine has not applied a command yet.
@@ -167,12 +172,23 @@ export interface StateMachine {
   importByKey?(key: string, entry: Uint8Array, shiftMs: number): void;
 }
 
-/** @internal */
-export interface ImagePolicy {
+/** @internal The generators yield between steps. No command may be applied until they have finished. */
+export interface PlainState {
   /** Set by the worker: a snapshot must fail rather than lose anything. */
   mustBeExact: boolean;
   /** Set by the machine: what its last image lost, until the worker has reported it. */
   loss: string | undefined;
+  /** Encodes the image that the next call of `snapshot` returns. */
+  prepareImage(): Generator<void>;
+  fingerprint(): Generator<void, Fingerprint>;
+}
+
+/** @internal */
+export interface Fingerprint {
+  /** Undefined if the state cannot be compared. */
+  hash: number | undefined;
+  /** Roughly the number of values that were visited. */
+  cost: number;
 }
 
 export interface MachineOptions {

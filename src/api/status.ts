@@ -112,6 +112,12 @@ export interface StageStatus {
 /** The versions of a user machine. */
 export interface MachineStatus {
   name: string | null;
+  /** `plain` and `store` are the two kinds of `defineMachine` machine. All others are `raw`. */
+  kind: 'plain' | 'store' | 'raw';
+  /** The codec of a `defineMachine` machine, if it is a built-in one. */
+  codec: 'json' | 'structured' | null;
+  /** False while the machine is being added to kv data, and takes no commands yet. */
+  isInstalled: boolean;
   /** The version of the code in this process. */
   version: number;
   /** The lowest version that a shard here has switched to. Commands that this version introduced are safe to send. */

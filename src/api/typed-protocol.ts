@@ -7,7 +7,7 @@
  */
 import { SynodError } from '../base/errors.ts';
 import { copyBytes, readUtf8 } from './calls.ts';
-import { type Codec, json, type Schema } from './codecs.ts';
+import { type Codec, describeIssues, type Issue, json, type Schema } from './codecs.ts';
 import { tagOf } from './routing.ts';
 import { StagingBuffer } from './staging-buffer.ts';
 import { textFormOf } from './text-form.ts';
@@ -76,12 +76,14 @@ export function typedProtocol(
 }
 
 function validate(schema: Schema<unknown>, command: unknown): unknown {
-  const result = schema['~standard'].validate(command) as { value?: unknown; issues?: readonly { message: string }[] };
+  const result = schema['~standard'].validate(command) as { value?: unknown; issues?: readonly Issue[] };
   if (result instanceof Promise)
     throw new SynodError('ERR_SYNOD_VALUE', 'The command schema is asynchronous. Use a synchronous schema.');
   if (result.issues === undefined) return result.value;
-  const issues = result.issues.map(({ message }) => message).join('; ');
-  throw new SynodError('ERR_SYNOD_VALUE', `The command does not match the machine's schema: ${issues}`);
+  throw new SynodError(
+    'ERR_SYNOD_VALUE',
+    `The command does not match the machine's schema: ${describeIssues(result.issues)}`,
+  );
 }
 
 /** Stages the header of a store-backed machine's payload, and returns its length. */

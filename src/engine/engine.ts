@@ -6,6 +6,7 @@
 import type { Writable } from 'node:stream';
 import type { MessagePort } from 'node:worker_threads';
 import type { WorkerAllocation } from '../api/events.ts';
+import type { AnnouncedMachine } from '../api/machine-identity.ts';
 import type { Routing } from '../api/routing.ts';
 import { SynodError } from '../base/errors.ts';
 import { VOTE_PAYLOAD_MAX } from '../base/limits.ts';
@@ -62,10 +63,15 @@ export class Engine<_Router = unknown> extends Handle {
         shards: config.shards,
         others: () => this.otherMembers(),
         send: (nodeId, bytes) => this.sendNews(topology.nodeIds.indexOf(nodeId), bytes),
-        tellWorkers: (isAgreed) => {
-          for (const slot of this.workers.slots) slot.post({ kind: 'machineAgreed', isAgreed });
-        },
+        announce: (machine) => this.announceMachine(machine),
+        routesByTag: () => (this.routing as Routing).byTag === true,
+        isEmpty: () => memory.status[0].every((_, shard) => this.router.statusOf(shard, 0).commands === 0),
+        isClosing: () => this.isClosing,
+        workers: () => this.workers.slots,
+        stop: (groupId, replica, slot) => this.slot(replica, groupId).post({ kind: 'deviates', groupId, slot }),
+        localIds: topology.hosted.map((member) => topology.nodeIds[member]),
         warn: (text) => this.warn(text),
+        reportDivergence: (shard, text) => this.#reportDivergence(shard, text),
       });
     this.#threads = new ThreadPorts({
       announce: (lanes) => this.#announce(lanes),
@@ -93,6 +99,8 @@ export class Engine<_Router = unknown> extends Handle {
   protected otherMembers(): number[] {
     return [];
   }
+
+  protected announceMachine(_machine: AnnouncedMachine): void {}
 
   protected sendNews(_memberIndex: number, _bytes: Uint8Array): void {}
 
@@ -163,6 +171,7 @@ export class Engine<_Router = unknown> extends Handle {
   onWorkerMessage(slot: WorkerSlot, message: WorkerMessage): void {
     if (message.kind === 'inspected') this.#inspections.settle(message);
     else if (message.kind === 'machineVersion') this.rollout?.onActive(message.groupId, message.version);
+    else if (message.kind === 'stateHash') this.rollout?.states.onLocal(slot.replica, message);
     else if (message.kind === 'warning') this.warn(message.message);
     else if (message.kind === 'progress') this.#onProgress(slot, message);
     else if (message.kind === 'deviates') this.#onDeviates(message);
@@ -182,8 +191,7 @@ export class Engine<_Router = unknown> extends Handle {
   #onDeviates({ groupId, memberIndex, slot }: Extract<WorkerMessage, { kind: 'deviates' }>): void {
     if (memberIndex < 0) {
       const text = `The replicas of shard ${groupId} have different states at or below slot ${slot}, and too few members are up to tell which is right. Start the other members.`;
-      this.#log('error', { shard: groupId, code: 'ERR_SYNOD_NONDETERMINISTIC' }, text);
-      this.tell('warning', text);
+      this.#reportDivergence(groupId, text);
       return;
     }
     const replica = this.topology.hosted.indexOf(memberIndex);
@@ -192,6 +200,11 @@ export class Engine<_Router = unknown> extends Handle {
       this.warn(
         `replies of node ${this.topology.nodeIds[memberIndex] ?? 0} differ from most others' (shard ${groupId}, at or below slot ${slot}): its machine is not deterministic, or its state is damaged`,
       );
+  }
+
+  #reportDivergence(shard: number, text: string): void {
+    this.#log('error', { shard, code: 'ERR_SYNOD_NONDETERMINISTIC' }, text);
+    this.tell('warning', text);
   }
 
   /** @internal */
@@ -213,7 +226,7 @@ export class Engine<_Router = unknown> extends Handle {
   /** @internal */
   onWorkerUp(slot: WorkerSlot): void {
     if (slot.restarts === 0) return;
-    slot.post({ kind: 'machineAgreed', isAgreed: this.#parts.machine?.isAgreed === true });
+    this.rollout?.tellWorker(slot);
     const { replica, worker } = slot;
     this.onRestart(replica, worker);
     this.#threads.tell({ kind: 'restart', replica, worker });
@@ -309,7 +322,7 @@ export class Engine<_Router = unknown> extends Handle {
     const { config, routing, clusterId, images } = this.#parts;
     return {
       clusterId,
-      machine: config.machine,
+      machine: this.#parts.machine?.announced.isInstalled === false ? 'kv' : config.machine,
       initialRouting: routing,
       routing: this.routing,
       images,

@@ -7,80 +7,114 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { type AnnouncedMachine, type MachineIdentity, machineLabel } from '../api/machine-identity.ts';
 import { BUILTIN_MACHINES } from '../api/state-machine.ts';
 import { SynodError } from '../base/errors.ts';
 import type { CommonConfig } from '../config/index.ts';
-import {
-  describeMachine,
-  type HostingOptions,
-  type MachineDescription,
-  type MachineIdentity,
-} from '../machine/load.ts';
+import { KV_VERSION_LATEST } from '../machine/kv/protocol/layout.ts';
+import { describeMachine, type HostingOptions, type MachineDescription } from '../machine/load.ts';
 import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../platform/memory/layout.ts';
 import type { StatusReader } from '../platform/memory/status-block.ts';
-import type { MachineSetup } from '../replica/worker/protocol.ts';
+import type { Agreement, MachineSetup } from '../replica/worker/protocol.ts';
 import { mismatch, readJson, writeDurably } from '../storage/datadir/files.ts';
-import { detectMachine } from './backup/detect-machine.ts';
+import { type Detected, detectMachine } from './backup/detect-machine.ts';
+
+const MACHINE_FILE = 'machine.json';
 
 /** `version` is the highest one that a shard has switched to. */
-interface MachineFile extends MachineIdentity, Pick<MachineSetup, 'beganAsKv' | 'beganVersioned' | 'machineOptions'> {}
-
-export interface MachineDeployment {
-  /** What members compare before they switch versions. */
-  readonly announced: MachineIdentity & { optionsHash: string };
-  readonly setup: MachineSetup;
-  /** Every member has announced the same as this process. */
-  isAgreed: boolean;
-  readonly warnings: string[];
-  readonly snapshotsAtClose: boolean;
-  /** Call it once the workers have restored their snapshots, before any command is accepted. */
-  record(): void;
-  /** A shard has switched to `version`, so older code must be refused from now on. */
-  noteActive(version: number): void;
-}
+interface MachineFile extends MachineIdentity, Pick<MachineSetup, 'beganVersioned' | 'machineOptions'> {}
 
 /** Loads the machine and checks it against the directory. Rejects with ERR_SYNOD_DIRECTORY_MISMATCH. */
 export async function prepareMachine(config: CommonConfig, isNode: boolean): Promise<MachineDeployment> {
-  const { machineOptions, acceptChangedReplies } = config;
-  const machine = await describeMachine(config.machine, machineOptions);
-  const { identity } = machine;
-  const directory = config.directory === undefined || config.durability === 'memory' ? '' : resolve(config.directory);
-  const path = join(directory, 'machine.json');
-  let recorded = directory !== '' && existsSync(path) ? readJson<MachineFile>(path) : undefined;
-  const stored = directory === '' ? undefined : checkDirectory(directory, recorded, machine, isNode);
-  const isFirstUse = stored === undefined || stored.kind === 'kv';
-  const origin = {
-    ...((stored?.beganAsKv === true || (stored?.kind === 'kv' && identity.kind !== 'kv')) && { beganAsKv: true }),
-    ...((stored?.beganVersioned === true || (isFirstUse && identity.version > 0)) && { beganVersioned: true }),
-    machineOptions,
-  };
-  let active = stored?.version ?? 0;
-  let isStarted = false;
-  const record = (): void => {
-    isStarted = true;
-    // Until the switch, the previous code may return, even if it had no name.
-    const name = isFirstUse || active === identity.version ? identity.name : stored.name;
-    const file: MachineFile = { kind: identity.kind, ...(name !== undefined && { name }), version: active, ...origin };
-    if (directory !== '' && JSON.stringify(file) !== JSON.stringify(recorded)) writeDurably(directory, path, file);
-    recorded = file;
-  };
-  const checksReplay = directory !== '' && !Object.hasOwn(BUILTIN_MACHINES, config.machine);
-  return {
-    announced: { ...identity, optionsHash: hashOptions(machineOptions) },
-    setup: { ...origin, checksReplay, acceptChangedReplies },
-    isAgreed: !isNode,
-    warnings:
-      machine.stateProblem === undefined
-        ? []
-        : [`The machine's state does not survive a snapshot: ${machine.stateProblem}.`],
-    snapshotsAtClose: directory !== '' && (machine.isTyped || identity.version > 0),
-    record,
-    noteActive(version) {
-      if (version <= active) return;
-      active = version;
-      if (isStarted) record();
-    },
-  };
+  return new MachineDeployment(config, await describeMachine(config.machine, config.machineOptions), isNode);
+}
+
+export class MachineDeployment {
+  readonly machine: MachineDescription;
+  /** Read whenever a worker starts. */
+  readonly setup: MachineSetup & { agreement: Agreement };
+  readonly snapshotsAtClose: boolean;
+  /** Empty if nothing is stored. */
+  readonly #directory: string;
+  readonly #stored: MachineFile | undefined;
+  readonly #optionsHash: string;
+  #written: MachineFile | undefined;
+  #activeVersion: number;
+  #isInstalled: boolean;
+  #isStarted = false;
+
+  constructor(config: CommonConfig, machine: MachineDescription, isNode: boolean) {
+    const { machineOptions, acceptChangedReplies } = config;
+    const { identity } = machine;
+    const directory = config.directory === undefined || config.durability === 'memory' ? '' : resolve(config.directory);
+    const path = join(directory, MACHINE_FILE);
+    this.#written = directory !== '' && existsSync(path) ? readJson<MachineFile>(path) : undefined;
+    const stored = directory === '' ? undefined : checkDirectory(directory, this.#written, machine);
+    this.machine = machine;
+    this.#directory = directory;
+    this.#stored = stored;
+    this.#optionsHash = hashOptions(machineOptions);
+    this.#activeVersion = stored?.version ?? 0;
+    this.#isInstalled = stored?.kind !== 'kv' || identity.kind === 'kv';
+    this.snapshotsAtClose = directory !== '' && (machine.definition !== undefined || identity.version > 0);
+    this.setup = {
+      beganAsKv: stored?.beganAsKv === true || !this.#isInstalled,
+      beganVersioned: stored?.beganVersioned === true || (stored === undefined && identity.version > 0),
+      machineOptions,
+      checksReplay: directory !== '' && !Object.hasOwn(BUILTIN_MACHINES, config.machine),
+      acceptChangedReplies,
+      agreement: { isAgreed: !isNode, kvVersion: isNode ? 0 : KV_VERSION_LATEST },
+    };
+  }
+
+  /** What this node says in its handshakes. */
+  get announced(): AnnouncedMachine {
+    const [optionsHash, activeVersion, isInstalled] = [this.#optionsHash, this.#activeVersion, this.#isInstalled];
+    return { ...this.machine.identity, beganAsKv: this.setup.beganAsKv, optionsHash, activeVersion, isInstalled };
+  }
+
+  get warnings(): string[] {
+    const { stateProblem } = this.machine;
+    return stateProblem === undefined ? [] : [`The machine's state does not survive a snapshot: ${stateProblem}.`];
+  }
+
+  /** Call it once the workers have restored their snapshots, before any command is accepted. */
+  record(): void {
+    this.#isStarted = true;
+    const file = this.#isInstalled ? this.#describe() : ({ kind: 'kv', version: 0 } as const);
+    if (this.#directory !== '' && JSON.stringify(file) !== JSON.stringify(this.#written))
+      writeDurably(this.#directory, join(this.#directory, MACHINE_FILE), file);
+    this.#written = file;
+  }
+
+  #describe(): MachineFile {
+    const { kind, name, version } = this.machine.identity;
+    const { beganAsKv, beganVersioned, machineOptions } = this.setup;
+    return {
+      kind,
+      // Until the switch, the previous code may return, even if it had no name.
+      name: this.#stored === undefined || this.#activeVersion === version ? name : this.#stored.name,
+      version: this.#activeVersion,
+      ...(beganAsKv && { beganAsKv }),
+      ...(beganVersioned && { beganVersioned }),
+      machineOptions,
+    };
+  }
+
+  /** A shard has switched to `version`, so older code must be refused from now on. */
+  noteActive(version: number): void {
+    if (version <= this.#activeVersion && this.#isInstalled) return;
+    this.#activeVersion = Math.max(version, this.#activeVersion);
+    this.#isInstalled = true;
+    if (this.#isStarted) this.record();
+  }
+
+  /** An empty node has learned that its cluster added the machine to kv data. Its workers must be restarted. */
+  adoptKvOrigin(isInstalled: boolean): void {
+    this.setup.beganAsKv = true;
+    this.#isInstalled = isInstalled;
+    this.record();
+  }
 }
 
 const hashOptions = (options: unknown): string =>
@@ -93,59 +127,49 @@ function checkDirectory(
   directory: string,
   recorded: MachineFile | undefined,
   machine: MachineDescription,
-  isNode: boolean,
 ): MachineFile | undefined {
-  // A directory that was only ever opened as kv, and never used, is free to take any machine.
-  if (recorded?.kind === 'kv' && machine.identity.kind !== 'kv' && detectMachine(directory) === 'nothing')
-    return undefined;
-  const stored = recorded ?? inferIdentity(directory, machine);
-  const remedy = stored === undefined ? undefined : conflict(stored, machine, isNode);
-  if (stored === undefined || remedy === undefined) return stored;
+  const { identity } = machine;
+  const stored = recorded ?? inferIdentity(detect(directory), machine);
+  if (stored === undefined) return undefined;
+  const remedy = conflict(stored, identity);
+  // A directory that was opened but never used is free to take any machine.
+  const isChange = remedy !== undefined || stored.kind !== identity.kind;
+  if (isChange && detect(directory) === 'nothing') return undefined;
+  if (remedy === undefined) return stored;
   throw mismatch(
-    `${directory} holds the data of ${machineLabel(stored)} and cannot be opened with ${machineLabel(machine.identity)}. ${remedy}`,
+    `${directory} holds the data of ${machineLabel(stored)} and cannot be opened with ${machineLabel(identity)}. ${remedy}`,
   );
 }
 
 /** What is needed to replay `home`, which is a data directory or a replica's folder in one. */
 export function hostingOptionsOf(home: string): HostingOptions {
-  const path = [home, dirname(resolve(home))].map((folder) => join(folder, 'machine.json')).find(existsSync);
+  const path = [home, dirname(resolve(home))].map((folder) => join(folder, MACHINE_FILE)).find(existsSync);
   return path === undefined ? {} : readJson<MachineFile>(path);
 }
 
-/** Returns undefined if the directory is empty or the evidence is ambiguous; it then adopts the machine. */
-function inferIdentity(directory: string, machine: MachineDescription): MachineFile | undefined {
-  let found: ReturnType<typeof detectMachine>;
+function detect(directory: string): Detected {
   try {
-    found = detectMachine(directory);
+    return detectMachine(directory);
   } catch (cause) {
     throw new SynodError('ERR_SYNOD_DIRECTORY', `${directory} cannot be read: ${String(cause)}`, { cause });
   }
+}
+
+/** Returns undefined if the directory is empty or the evidence is ambiguous; it then adopts the machine. */
+function inferIdentity(found: Detected, machine: MachineDescription): MachineFile | undefined {
+  if (typeof found === 'object') return found;
   if (found === 'kv' || (found === 'kv-like' && machine.isDistinctFromKv)) return { kind: 'kv', version: 0 };
   // Keyed commands come from a store-backed machine, or by chance from a raw one.
   if (found === 'keyed') return { kind: machine.identity.kind === 'user' ? 'user' : 'store', version: 0 };
   return found === 'user' ? { kind: 'user', version: 0 } : undefined;
 }
 
-/** Returns the remedy if `machine` must not open the stored data. */
-function conflict(stored: MachineIdentity, machine: MachineDescription, isNode: boolean): string | undefined {
-  const { kind, name, version } = machine.identity;
-  if (stored.kind === 'kv') {
-    if (kind === 'kv') return undefined;
-    if (isNode)
-      return 'A machine can only be added to an in-process cluster. Open this node without the machine option.';
-    return machine.isDistinctFromKv
-      ? undefined
-      : 'Only a defineMachine machine that is store-backed or uses a built-in codec can be added to kv data.';
-  }
+/** Returns the remedy if the machine must not open the stored data. Any machine can be added to kv data. */
+function conflict(stored: MachineIdentity, { kind, name, version }: MachineIdentity): string | undefined {
+  if (stored.kind === 'kv') return undefined;
   if (kind !== stored.kind || (stored.name !== undefined && name !== stored.name))
     return 'Set the machine option to the machine that wrote the data, or use another directory.';
   return version < stored.version ? `Deploy version ${stored.version} or a later one.` : undefined;
-}
-
-export function machineLabel({ kind, name, version }: MachineIdentity): string {
-  if (kind === 'kv') return 'the kv machine';
-  const what = kind === 'store' ? 'store-backed machine' : 'user machine';
-  return `${name === undefined ? `an unnamed ${what}` : `the ${what} '${name}'`} (version ${version})`;
 }
 
 const POLL_MS = 2;

@@ -1,107 +1,209 @@
 /**
- * Tracks which machine each member runs, and tells the workers when all run the same, so that their leaders may switch.
+ * Tracks what each member runs, for user machines and for the kv machine alike, and tells the workers which versions
+ * all members share. Leaders switch only to those (replica/worker/version-switcher).
  *
- *   link up ─▶ announcement (a news note) ─▶ all equal ─▶ workers: agreed ─▶ switch applied ─▶ machine.json, status
+ *   handshake ─▶ announcements ─▶ agreement ─▶ workers ─▶ switch applied ─▶ machine.json, status, later handshakes
  */
+import { setTimeout as delay } from 'node:timers/promises';
+import { json } from '../api/codecs.ts';
+import { type AnnouncedMachine, isSameMachine, machineLabel } from '../api/machine-identity.ts';
+import type { ProposeOptions } from '../api/options.ts';
 import type { MachineStatus } from '../api/status.ts';
-import { type MachineDeployment, machineLabel } from './machine-deployment.ts';
+import { structured } from '../api/structured-codec.ts';
+import { SynodError } from '../base/errors.ts';
+import { CommandGate } from '../machine/command-gate.ts';
+import { upgradeVersion } from '../machine/kv/protocol/encode.ts';
+import { KV_VERSION, KV_VERSION_LATEST } from '../machine/kv/protocol/layout.ts';
+import { KV_OPCODES_END, startsWithMark } from '../machine/kv/protocol/sidecar-mark.ts';
+import { isJsonCodec } from '../machine/state-image.ts';
+import type { ControlMessage } from '../replica/worker/protocol.ts';
+import { closed } from './calls/errors.ts';
+import { resolveTimeout, validateCallOptions } from './calls/validate.ts';
+import type { MachineDeployment } from './machine-deployment.ts';
+import { type ComparisonPorts, StateComparison } from './machine-state-comparison.ts';
 
-export interface RolloutPorts {
+interface RolloutWorker {
+  post(message: ControlMessage): void;
+  beginAnew(): Promise<void>;
+}
+
+export interface RolloutPorts extends ComparisonPorts {
   shards: number;
-  /** The ids of the other members; empty for an in-process cluster. */
-  others(): readonly number[];
-  send(nodeId: number, bytes: Uint8Array): void;
-  tellWorkers(isAgreed: boolean): void;
+  /** Replaces what later handshakes say about this node's machine. */
+  announce(machine: AnnouncedMachine): void;
+  /** The first release cannot link to a cluster that routes by hash tag. */
+  routesByTag(): boolean;
+  /** True if no shard has applied a command here. */
+  isEmpty(): boolean;
+  isClosing(): boolean;
+  workers(): readonly RolloutWorker[];
   warn(text: string): void;
 }
 
-type Announced = MachineDeployment['announced'];
+interface Member {
+  kvVersion: number;
+  /** Undefined for an earlier release. */
+  machine: AnnouncedMachine | undefined;
+}
 
-const PREFIX = Buffer.from('{"machine":');
+/** The kv version that a protocol level supports (LEVEL in transport/connection/hello). */
+const kvVersionOfLevel = (level: number): number => (level >= 3 ? KV_VERSION_LATEST : level >= 1 ? KV_VERSION : 1);
+const NOT_INSTALLED = -1;
+/** How often held commands look at their deadline and signal. */
+const HOLD_POLL_MS = 20;
 
 export class MachineRollout {
+  /** Undefined unless the machine was made by `defineMachine`. */
+  readonly gate: CommandGate | undefined;
+  readonly states: StateComparison;
   readonly #deployment: MachineDeployment;
   readonly #ports: RolloutPorts;
-  /** Kept while a member is down, and forgotten when it returns, because it may then run other code. */
-  readonly #members = new Map<number, Announced>();
+  /** A member that is down keeps its entry, and its next handshake replaces it. */
+  readonly #members = new Map<number, Member>();
+  /** The active version of each shard here, and the lowest of them. */
   readonly #active: number[];
+  #lowest: number;
 
   constructor(deployment: MachineDeployment, ports: RolloutPorts) {
+    const { definition, identity } = deployment.machine;
     this.#deployment = deployment;
     this.#ports = ports;
-    this.#active = new Array<number>(ports.shards).fill(0);
+    this.#lowest = deployment.setup.beganAsKv === true ? NOT_INSTALLED : 0;
+    this.#active = new Array<number>(ports.shards).fill(this.#lowest);
+    this.gate = definition && new CommandGate(definition);
+    this.states = new StateComparison(ports, identity.version, (id) => this.#members.get(id)?.machine !== undefined);
   }
 
-  onLinkUp(nodeId: number): void {
-    this.#members.delete(nodeId);
-    this.update();
-    if (this.#deployment.announced.kind !== 'kv') this.#announce(nodeId, true);
-  }
-
-  /** Returns false if the note is not an announcement. */
-  onNews(nodeId: number, bytes: Uint8Array): boolean {
-    if (Buffer.compare(bytes.subarray(0, PREFIX.length), PREFIX) !== 0) return false;
-    let note: { machine: Announced; wantsReply: boolean };
-    try {
-      note = JSON.parse(Buffer.from(bytes).toString());
-    } catch {
-      return true;
-    }
-    if (typeof note.machine?.version !== 'number') return true;
-    if (!this.#members.has(nodeId)) this.#compare(nodeId, note.machine);
-    this.#members.set(nodeId, note.machine);
-    if (note.wantsReply) this.#announce(nodeId, false);
-    this.update();
-    return true;
-  }
-
-  /** `ask` makes the monitor of an earlier release take the note for a harmless status request. */
-  #announce(nodeId: number, wantsReply: boolean): void {
-    this.#ports.send(
-      nodeId,
-      Buffer.from(JSON.stringify({ machine: this.#deployment.announced, wantsReply, ask: true })),
-    );
-  }
-
-  #compare(nodeId: number, theirs: Announced): void {
+  onHandshake(nodeId: number, level: number, machine: AnnouncedMachine | undefined): void {
+    const before = this.#members.get(nodeId)?.machine;
+    this.#members.set(nodeId, { kvVersion: kvVersionOfLevel(level), machine });
     const own = this.#deployment.announced;
-    if (theirs.kind !== own.kind || (theirs.name ?? own.name) !== (own.name ?? theirs.name))
-      this.#ports.warn(
-        `Node ${nodeId} runs ${machineLabel(theirs)}, but this node runs ${machineLabel(own)}. Stop the wrong one.`,
-      );
-    else if (theirs.optionsHash !== own.optionsHash)
-      this.#ports.warn(`Node ${nodeId} has other machineOptions than this node. Give all members the same.`);
+    if (machine !== undefined && isSameMachine(machine, own)) {
+      if (machine.optionsHash !== own.optionsHash && machine.optionsHash !== before?.optionsHash)
+        this.#ports.warn(`Node ${nodeId} has different machineOptions than this node. Give all members the same.`);
+      if (machine.beganAsKv === true && own.beganAsKv !== true && this.#ports.isEmpty())
+        this.#adoptKvOrigin(machine.isInstalled).catch((error) => this.#warnUnrecorded(error));
+    }
+    this.update();
   }
 
-  /** Call it whenever the members may have changed. */
+  /** The log that this empty node is about to receive begins with kv commands. Its links stay refused meanwhile. */
+  async #adoptKvOrigin(isInstalled: boolean): Promise<void> {
+    this.#lowest = NOT_INSTALLED;
+    this.#active.fill(NOT_INSTALLED);
+    this.#deployment.adoptKvOrigin(isInstalled);
+    await Promise.all(this.#ports.workers().map((worker) => worker.beginAnew()));
+    this.#ports.announce(this.#deployment.announced);
+  }
+
+  /** Returns false if the note is not for this class. */
+  onNews(nodeId: number, bytes: Uint8Array): boolean {
+    return this.states.onNews(nodeId, bytes);
+  }
+
+  /** Call it whenever the members or the routing may have changed. */
   update(): void {
-    const own = JSON.stringify(this.#deployment.announced);
-    const isAgreed = this.#ports.others().every((id) => JSON.stringify(this.#members.get(id)) === own);
-    if (isAgreed === this.#deployment.isAgreed) return;
-    this.#deployment.isAgreed = isAgreed;
-    if (this.#deployment.announced.version > 0) this.#ports.tellWorkers(isAgreed);
+    const { setup, announced } = this.#deployment;
+    const others = this.#ports.others();
+    const isAgreed = others.every((id) => runsSameCode(this.#members.get(id)?.machine, announced));
+    const kvVersion = Math.min(KV_VERSION_LATEST, ...others.map((id) => this.#kvVersionOf(id)));
+    if (isAgreed === setup.agreement.isAgreed && kvVersion === setup.agreement.kvVersion) return;
+    setup.agreement = { isAgreed, kvVersion };
+    for (const worker of this.#ports.workers()) this.tellWorker(worker);
+  }
+
+  #kvVersionOf(nodeId: number): number {
+    return this.#members.get(nodeId)?.kvVersion ?? (this.#ports.routesByTag() ? KV_VERSION : 1);
+  }
+
+  tellWorker(worker: RolloutWorker): void {
+    worker.post({ kind: 'machineAgreed', agreement: this.#deployment.setup.agreement });
   }
 
   onActive(shard: number, version: number): void {
     this.#active[shard] = Math.max(this.#active[shard], version);
+    if (!this.#active.includes(this.#lowest)) this.#lowest = Math.min(...this.#active);
+    const before = this.#deployment.announced;
+    if (before.isInstalled && version <= before.activeVersion) return;
     try {
       this.#deployment.noteActive(version);
     } catch (error) {
       // The log and the snapshots refuse older code too, only later.
-      this.#ports.warn(`Machine version ${version} cannot be recorded in the data directory: ${String(error)}`);
+      this.#warnUnrecorded(error);
     }
+    this.#ports.announce(this.#deployment.announced);
+  }
+
+  #warnUnrecorded(error: unknown): void {
+    this.#ports.warn(`The machine's version cannot be recorded in the data directory: ${String(error)}`);
   }
 
   /** True while a switch that all members agree on has not been applied to the shard here. */
   isSwitching(shard: number): boolean {
-    return this.#deployment.isAgreed && this.#active[shard] < this.#deployment.announced.version;
+    return this.#deployment.setup.agreement.isAgreed && this.#active[shard] < this.#deployment.machine.identity.version;
+  }
+
+  /** True if the command is for a version of the user's machine that is not active in every shard yet. */
+  #isEarly(command: Uint8Array): boolean {
+    const { identity, isDistinctFromKv } = this.#deployment.machine;
+    if (this.#lowest >= identity.version || !ArrayBuffer.isView(command) || startsWithMark(command)) return false;
+    if (this.#lowest === NOT_INSTALLED) return !isDistinctFromKv || command[0] >= KV_OPCODES_END;
+    return (this.gate?.requiredVersion(command) ?? 0) > this.#lowest;
+  }
+
+  /** Returns a promise if the command must wait for a switch. It rejects if the call times out or is aborted. */
+  hold(command: Uint8Array, options: ProposeOptions | undefined, timeoutMs: number): Promise<void> | undefined {
+    if (!this.#isEarly(command) || validateCallOptions(options ?? null) !== undefined) return undefined;
+    return this.#awaitSwitch(performance.now() + resolveTimeout(options?.timeout ?? timeoutMs), options?.signal);
+  }
+
+  async #awaitSwitch(deadline: number, signal: AbortSignal | undefined): Promise<void> {
+    for (const lowest = this.#lowest; this.#lowest === lowest; await delay(HOLD_POLL_MS)) {
+      if (this.#ports.isClosing()) throw closed();
+      if (signal?.aborted === true)
+        throw new SynodError('ERR_SYNOD_ABORTED', 'The call was aborted. Nothing was done.');
+      if (performance.now() > deadline) throw this.#tooEarly();
+    }
+  }
+
+  #tooEarly(): SynodError {
+    const label = machineLabel(this.#deployment.machine.identity);
+    const text = `The command needs ${label}, which is not active yet. Deploy it on every node. Nothing was done.`;
+    return new SynodError('ERR_SYNOD_UPGRADING', text);
+  }
+
+  /** Returns an error if the command needs a version that some member may lack. */
+  refusalOf(command: Uint8Array): SynodError | undefined {
+    const version = upgradeVersion(command);
+    if (version === 0) return this.#isEarly(command) ? this.#tooEarly() : undefined;
+    const missing = this.#ports.others().filter((id) => this.#kvVersionOf(id) < version);
+    if (missing.length === 0) return undefined;
+    return new SynodError(
+      'ERR_SYNOD_UPGRADING',
+      `This call needs this release of Synod on every node, and node ${missing.join(', ')} has not announced it. Start all nodes with it, then try again. Nothing was done.`,
+    );
   }
 
   /** The `machine` field of `status()`; absent for the kv machine. */
   get status(): { machine?: MachineStatus } {
-    const { kind, name, version } = this.#deployment.announced;
-    if (kind === 'kv') return {};
-    const members = this.#ports.others().map((id) => ({ id, version: this.#members.get(id)?.version ?? null }));
-    return { machine: { name: name ?? null, version, activeVersion: Math.min(...this.#active), members } };
+    const { identity, definition } = this.#deployment.machine;
+    if (identity.kind === 'kv') return {};
+    const codec = definition && (definition.codec ?? json);
+    const versionOf = (machine?: AnnouncedMachine) => (machine?.kind === identity.kind ? machine.version : null);
+    const machine: MachineStatus = {
+      name: identity.name ?? null,
+      kind: definition === undefined ? 'raw' : identity.kind === 'store' ? 'store' : 'plain',
+      codec: codec === structured ? 'structured' : codec !== undefined && isJsonCodec(codec) ? 'json' : null,
+      isInstalled: this.#lowest !== NOT_INSTALLED,
+      version: identity.version,
+      activeVersion: Math.max(0, this.#lowest),
+      members: this.#ports.others().map((id) => ({ id, version: versionOf(this.#members.get(id)?.machine) })),
+    };
+    return { machine };
   }
+}
+
+function runsSameCode(theirs: AnnouncedMachine | undefined, own: AnnouncedMachine): boolean {
+  const fields = ['kind', 'name', 'version', 'optionsHash', 'beganAsKv'] as const;
+  return theirs !== undefined && fields.every((field) => theirs[field] === own[field]);
 }

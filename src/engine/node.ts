@@ -3,6 +3,7 @@
  * made by `openNode`; the same calls as a cluster's.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import type { AnnouncedMachine } from '../api/machine-identity.ts';
 import type { ProposeOptions } from '../api/options.ts';
 import type { Routing } from '../api/routing.ts';
 import { type LinkStatus, type NodeStatus, ROLES } from '../api/status.ts';
@@ -101,11 +102,12 @@ export class Node extends Engine {
   }
 
   protected override holdCall(key: string, command?: Uint8Array, options?: ProposeOptions): Promise<void> | undefined {
-    return this.#accord.mustWait(key, command) ? this.#agreed(options) : undefined;
+    if (this.#accord.mustWait(key, command)) return this.#agreed(options);
+    return command === undefined ? undefined : this.rollout?.hold(command, options, this.#config.timeoutMs);
   }
 
   override versionRefusalOf(command: Uint8Array): SynodError | undefined {
-    return this.#accord.refusalOf(command);
+    return this.rollout?.refusalOf(command);
   }
 
   #agreed(options: ProposeOptions = {}): Promise<void> {
@@ -270,11 +272,16 @@ export class Node extends Engine {
     else if (message.kind === 'refused') this.warn(message.message);
     else if (message.kind === 'link') this.#onLink(message);
     else if (message.kind === 'told') this.#onTold(message);
+    else if (message.kind === 'machine') this.rollout?.onHandshake(message.nodeId, message.level, message.machine);
     else if (message.kind === 'news') this.#onNews(message.memberIndex, message.bytes);
   }
 
   #onNews(member: number, bytes: Uint8Array): void {
     if (this.rollout?.onNews(this.topology.nodeIds[member] ?? 0, bytes) !== true) this.onNews?.(member, bytes);
+  }
+
+  protected override announceMachine(machine: AnnouncedMachine): void {
+    this.#transport.post({ kind: 'machine', machine });
   }
 
   protected override otherMembers(): number[] {
@@ -285,6 +292,7 @@ export class Node extends Engine {
     const { memberIndex, keys, level } = message;
     const decided = this.#accord.heard(this.topology.nodeIds[memberIndex] ?? 0, keys, level);
     if (decided !== undefined) this.#transport.post({ kind: 'keys', keys: decided });
+    this.rollout?.update();
   }
 
   /** Says something to another node's handle; lost where the link is down. */
@@ -297,7 +305,6 @@ export class Node extends Engine {
     const change = { node: this.topology.nodeIds[memberIndex] ?? 0, isUp, transport, reason };
     this.tell('link', change);
     this.#availability.onLink(change);
-    if (isUp) this.rollout?.onLinkUp(change.node);
     if (isUp) return;
     for (const slot of this.workers.slots) slot.post({ kind: 'suspect', memberIndex });
   }

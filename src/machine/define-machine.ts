@@ -5,9 +5,9 @@
  */
 
 import { inspect, types } from 'node:util';
-import { readUtf8 } from '../api/calls.ts';
 import { type Codec, json, type Schema } from '../api/codecs.ts';
-import type { Command, ImagePolicy, MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
+import { MACHINE_NAME_LENGTH_MAX } from '../api/machine-identity.ts';
+import type { Command, MachineModule, MachineOptions, PlainState, Reply, StateMachine } from '../api/state-machine.ts';
 import {
   decodeAt,
   KEYED,
@@ -20,19 +20,26 @@ import {
 import { SynodError } from '../base/errors.ts';
 import { encodeUtf8, SHORT_LENGTH } from '../base/utf8.ts';
 import { CommandRandom, deterministicSources } from './determinism.ts';
-import { decodeState, encodeState, inChunks, isBuiltinCodec, stateProblem } from './state-image.ts';
+import { fingerprintState } from './state-fingerprint.ts';
+import { decodeState, encodeState, isBuiltinCodec, stateProblem } from './state-image.ts';
+import { finishSteps } from './state-walk.ts';
 import { type StoreState, StoreTransaction, type StoreView } from './store-transaction.ts';
 
 interface CommonDefinition<Command> {
-  /** Recorded in the data directory. A machine with another name cannot open it. */
+  /** Up to 64 characters. Directories, snapshots, backups and peers refuse a machine with another name. */
   name?: string;
   /** A whole number, 0 by default. Each shard switches to it at one log position, once every member runs it. */
   version?: number;
   /** Encodes commands, queries, replies and stored values. The default is `json`. */
   // biome-ignore lint/suspicious/noExplicitAny: reason: one codec for values of several types
   codec?: Codec<any>;
-  /** A synchronous Standard Schema. The handle checks each command against it before the command is logged. */
+  /** A synchronous Standard Schema. Typed handles and the client endpoint check each command before it is logged. */
   command?: Schema<Command>;
+  /**
+   * Returns the version that introduced a command. During a rolling deployment, a node holds such a command back until
+   * that version is active.
+   */
+  requiredVersion?(command: NoInfer<Command>): number;
 }
 
 /** A machine whose state is a JavaScript value in the worker's heap. */
@@ -139,10 +146,10 @@ function checkDefinition(definition: AnyDefinition): void {
   if (typeof definition.apply !== 'function') fail('apply must be a function');
   if (state !== 'store' && typeof definition.init !== 'function') fail("give either init() or state: 'store'");
   if (state === 'store' && definition.init !== undefined) fail("a machine with state: 'store' has no init()");
-  if (name !== undefined && (typeof name !== 'string' || name === ''))
-    fail(`name must be a string, not ${inspect(name)}`);
+  if (name !== undefined && (typeof name !== 'string' || name === '' || name.length > MACHINE_NAME_LENGTH_MAX))
+    fail(`name must be a string of 1 to ${MACHINE_NAME_LENGTH_MAX} characters, not ${inspect(name)}`);
   if (!Number.isSafeInteger(version) || version < 0) fail(`version must be a whole number, not ${inspect(version)}`);
-  if (command !== undefined && command['~standard'] === undefined) fail('command must be a Standard Schema');
+  if (command !== undefined && command?.['~standard'] === undefined) fail('command must be a Standard Schema');
 }
 
 /** What both kinds of machine share: decoding, the deterministic context and the encoding of replies. */
@@ -155,7 +162,7 @@ abstract class ValueMachine {
   readonly #mathRandom = new CommandRandom();
   /** Asks the leader to log its calendar time with each batch. */
   readonly usesCalendar = true;
-  /** No command of this machine begins with a kv opcode, so it can be added to a cluster that has kv data. */
+  /** No command of this machine begins with a kv opcode. */
   readonly isDistinctFromKv: boolean;
 
   protected readonly options: unknown;
@@ -197,6 +204,7 @@ abstract class ValueMachine {
   }
 
   protected answer(reply: Reply, value: unknown): void {
+    if (value instanceof Promise) throw new TypeError('The machine returned a promise, but it must be synchronous.');
     try {
       writeReply(reply, TYPED_OK, this.codec.encode(value));
     } catch (error) {
@@ -207,7 +215,13 @@ abstract class ValueMachine {
 }
 
 export class TypedMachine extends ValueMachine implements StateMachine {
-  readonly imagePolicy: ImagePolicy = { mustBeExact: (this.definition.version ?? 0) > 0, loss: undefined };
+  readonly plainState: PlainState = {
+    mustBeExact: (this.definition.version ?? 0) > 0 && isBuiltinCodec(this.codec),
+    loss: undefined,
+    prepareImage: () => this.#prepareImage(),
+    fingerprint: () => fingerprintState(this.state),
+  };
+  #image: Uint8Array[] | undefined;
   state: unknown = this.definition.init({ version: 0, options: this.options });
 
   migrate(fromVersion: number, version: number, isUnused: boolean): void {
@@ -243,20 +257,27 @@ export class TypedMachine extends ValueMachine implements StateMachine {
     this.answer(reply, this.definition.query(this.state, this.decode(query), this.queryContext(query)));
   }
 
+  *#prepareImage(): Generator<void> {
+    const { chunks, loss } = yield* encodeState(this.state, this.codec);
+    // Earlier releases wrote such images silently. Always failing would let the log of such a program fill the disk.
+    if (loss !== undefined && this.plainState.mustBeExact) throw new Error(loss);
+    this.plainState.loss = loss;
+    this.#image = chunks;
+  }
+
   snapshot(): Iterable<Uint8Array> {
-    try {
-      return encodeState(this.state, this.codec, this.definition.name !== undefined);
-    } catch (error) {
-      // Earlier releases flattened class instances to JSON. Failing instead would let such a program's log fill the disk.
-      if (this.codec !== json || this.imagePolicy.mustBeExact) throw error;
-      const image = inChunks(json.encode(this.state));
-      this.imagePolicy.loss = (error as Error).message;
-      return image;
-    }
+    if (this.#image === undefined) finishSteps(this.#prepareImage());
+    const image = this.#image as Uint8Array[];
+    this.#image = undefined;
+    return image;
   }
 
   restore(chunks: Iterable<Uint8Array>): void {
-    this.state = decodeState(chunks, this.codec);
+    finishSteps(this.restoreInSteps(chunks));
+  }
+
+  *restoreInSteps(chunks: Iterable<Uint8Array>): Generator<void> {
+    this.state = yield* decodeState(chunks, this.codec);
   }
 }
 
@@ -275,18 +296,18 @@ class StoreMachine extends ValueMachine implements StateMachine {
 
   apply(command: Command, reply: Reply): void {
     const transaction = this.#transaction;
-    let writes: Uint8Array | undefined;
     try {
       this.answer(reply, this.run(transaction, this.#begin(command, true), command));
-      writes = transaction.prepare();
+      transaction.prepare();
     } catch (error) {
       const message =
         error instanceof Error ? String(error.message) : typeof error === 'string' ? error : inspect(error);
       writeReply(reply, TYPED_REJECTED, encodeUtf8(message.slice(0, REJECTION_LENGTH_MAX)));
       // V8 words its messages differently between versions, so only the status is compared between replicas.
       reply.digestedLength = 1;
+      return;
     }
-    if (writes !== undefined) reply.writesDigest = transaction.commit(writes);
+    reply.writesDigest = transaction.commit();
   }
 
   query(query: Command, reply: Reply): void {
@@ -297,10 +318,13 @@ class StoreMachine extends ValueMachine implements StateMachine {
   migrate(fromVersion: number, version: number, isUnused: boolean): void {
     const { definition, options } = this;
     if (isUnused || definition.migrate === undefined) return;
-    this.#transaction.forEachKey((key) => {
-      const context = { version, options, key };
-      definition.migrate?.(this.#transaction, fromVersion, context);
-    }, this.#logTimeMs);
+    this.#transaction.forEachKey(
+      (key) => {
+        const context = { version, options, key };
+        definition.migrate?.(this.#transaction, fromVersion, context);
+      },
+      { logTimeMs: this.#logTimeMs },
+    );
   }
 
   readonly contract = 2;
@@ -316,8 +340,7 @@ class StoreMachine extends ValueMachine implements StateMachine {
     const end = KEYED_HEADER_BYTES + (bytes[offset + 1] | (bytes[offset + 2] << 8));
     if (bytes[offset] !== KEYED || !(end <= length))
       throw new Error('The call has no routing key. Send it through a typed handle.');
-    const key = readUtf8(bytes, offset + KEYED_HEADER_BYTES, offset + end);
-    this.#transaction.begin(key, command.logTimeMs, isWritable);
+    this.#transaction.begin(bytes, offset + KEYED_HEADER_BYTES, offset + end, command, isWritable);
     return this.decode(command, end);
   }
 

@@ -5,6 +5,7 @@
 import { resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { types } from 'node:util';
+import { MACHINE_NAME_LENGTH_MAX, type MachineIdentity } from '../api/machine-identity.ts';
 import {
   BUILTIN_MACHINES,
   KV_MACHINES,
@@ -12,7 +13,9 @@ import {
   type MachineOptions,
   type StateMachine,
 } from '../api/state-machine.ts';
+import type { CallerDefinition } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
+import { loadNative } from '../platform/addon/binding.ts';
 import { moduleUrl } from '../platform/module-url.ts';
 
 export type MachineFactory = MachineModule['createMachine'];
@@ -24,13 +27,6 @@ type LoadedModule = Partial<MachineModule> &
     default?: Partial<MachineModule> & { definition?: Declared; stateProblem?(options: unknown): string | undefined };
   };
 
-/** What a data directory records about its machine. */
-export interface MachineIdentity {
-  kind: 'kv' | 'user' | 'store';
-  name?: string;
-  version: number;
-}
-
 export interface HostingOptions {
   /** The machine was added to a cluster that had kv data. */
   beganAsKv?: boolean | undefined;
@@ -38,18 +34,20 @@ export interface HostingOptions {
 }
 
 /** Exports of these names that have another type belong to the module, and are ignored. */
-function declaredBy(module: LoadedModule): { name?: string; version: number } {
+function identityOf(path: string, module: LoadedModule): MachineIdentity {
+  if (KV_MACHINES.includes(path)) return { kind: 'kv', version: 0 };
   const { name, version } = module.default?.definition ?? module;
   return {
-    ...(typeof name === 'string' && { name }),
+    kind: module.default?.definition?.state === 'store' ? 'store' : 'user',
+    ...(typeof name === 'string' && { name: name.slice(0, MACHINE_NAME_LENGTH_MAX) }),
     version: Number.isSafeInteger(version) ? Math.max(0, version as number) : 0,
   };
 }
 
 export interface MachineDescription {
   identity: MachineIdentity;
-  /** It was made by `defineMachine`. */
-  isTyped: boolean;
+  /** The argument of `defineMachine`; undefined for other machines. */
+  definition: CallerDefinition | undefined;
   /** None of its commands can be mistaken for a kv command. */
   isDistinctFromKv: boolean;
   /** Why its initial state would not survive a snapshot. */
@@ -60,16 +58,15 @@ export interface MachineDescription {
 export async function describeMachine(path: string, machineOptions?: unknown): Promise<MachineDescription> {
   const create = await loadMachine(path);
   const module = await importModule(path);
-  const state = module.default?.definition?.state;
-  const isTyped = module.default?.stateProblem !== undefined;
-  const kind = KV_MACHINES.includes(path) ? 'kv' : isTyped && state === 'store' ? 'store' : 'user';
-  const identity: MachineIdentity = { kind, ...declaredBy(module) };
-  if (!isTyped) return { identity, isTyped, isDistinctFromKv: false, stateProblem: undefined };
+  const identity = identityOf(path, module);
+  if (module.default?.stateProblem === undefined)
+    return { identity, definition: undefined, isDistinctFromKv: false, stateProblem: undefined };
+  const definition = module.default.definition as CallerDefinition;
   try {
     const { isDistinctFromKv = false } = create({ groupId: 0, replicaIndex: 0, machineOptions }) as {
       isDistinctFromKv?: boolean;
     };
-    return { identity, isTyped, isDistinctFromKv, stateProblem: module.default?.stateProblem?.(machineOptions) };
+    return { identity, definition, isDistinctFromKv, stateProblem: module.default.stateProblem(machineOptions) };
   } catch (cause) {
     throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `init() of ${path} threw: ${String(cause)}`, { cause });
   }
@@ -88,7 +85,7 @@ export async function loadMachine(name: string): Promise<MachineFactory> {
   if (typeof createMachine !== 'function') {
     throw new SynodError(
       'ERR_SYNOD_MACHINE_MODULE',
-      `${name} does not export a function createMachine, nor by default a machine of defineMachine.`,
+      `${name} is not a state machine. Export a function createMachine, or make the result of defineMachine the default export.`,
     );
   }
   return (options) => {
@@ -105,11 +102,11 @@ export async function loadHostedMachine(
 ): Promise<MachineFactory> {
   const create = await loadMachine(name);
   if (KV_MACHINES.includes(name)) return create;
-  const { withKvSidecar } = (await import(moduleUrl('src/machine/kv/sidecar').href)) as Beside;
-  const host = withKvSidecar(create, beganAsKv);
-  const declared = declaredBy(await importModule(name));
+  // The sidecar is imported on demand, like the built-in machines, so that workers load kv code only once.
+  const { KvSidecar } = (await import(moduleUrl('src/machine/kv/sidecar').href)) as SidecarModule;
+  const declared = { ...identityOf(name, await importModule(name)), beganAsKv };
   return (options) =>
-    Object.assign(host(machineOptions === undefined ? options : { ...options, machineOptions }), { declared });
+    new KvSidecar(create(machineOptions === undefined ? options : { ...options, machineOptions }), options, declared);
 }
 
 /** Returns the argument of `defineMachine` if the module's default export was made by it, and otherwise undefined. */
@@ -117,13 +114,16 @@ export async function definitionOf(name: string): Promise<unknown> {
   return (await importModule(name)).default?.definition;
 }
 
-/** The sidecar is imported on demand, like the built-in machines, so the replica code does not depend on kv. */
-interface Beside {
-  withKvSidecar(create: MachineFactory, beganAsKv: boolean): MachineFactory;
+interface SidecarModule {
+  KvSidecar: new (own: StateMachine, options: MachineOptions, declared: MachineIdentity) => StateMachine;
 }
 
 async function importModule(name: string): Promise<LoadedModule> {
-  if (LIBRARY.test(name)) return { createMachine: (options) => openLibrary(name, options) };
+  if (LIBRARY.test(name)) {
+    const path = name.startsWith('file:') ? fileURLToPath(name) : resolve(name);
+    const declared = loadNative('auto').binding?.machineIdentity(path);
+    return { ...declared, createMachine: (options) => openLibrary(path, options) };
+  }
   try {
     return (await import(urlOf(name))) as LoadedModule;
   } catch (cause) {
@@ -135,9 +135,8 @@ async function importModule(name: string): Promise<LoadedModule> {
 }
 
 /** Opens the machine in a shared library (native/include/synod_machine.h). */
-function openLibrary(name: string, { openNative }: MachineOptions): StateMachine {
-  const path = name.startsWith('file:') ? fileURLToPath(name) : resolve(name);
-  const machine = openNative?.(path) ?? 'nothing here can open it';
+function openLibrary(path: string, { openNative }: MachineOptions): StateMachine {
+  const machine = openNative?.(path) ?? 'it needs the native addon';
   if (typeof machine !== 'string') return machine;
   throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `${path} cannot be used as a state machine: ${machine}.`);
 }

@@ -128,7 +128,7 @@ export class NativeMachine implements StateMachine {
     this.#replies = replies;
   }
 
-  /** Applies a single command, as a store-backed machine does. The applier uses batches. */
+  /** Applies a single command, for the kv sidecar and for store-backed machines. The applier uses batches. */
   apply(command: Command, reply: Reply): void {
     single ??= { batch: new GatheredCommands(), replies: new ReplyRun() };
     const { batch, replies } = single;
@@ -138,7 +138,10 @@ export class NativeMachine implements StateMachine {
     const isWhole = replies.words[REPLY_STATUS_WORD] === REPLY_OK;
     const end = replies.words[REPLY_SIZE_WORD];
     reply.length = isWhole ? end - REPLY_HEADER_BYTES : reply.capacity + 1;
-    if (isWhole) reply.bytes.set(replies.bytes.subarray(REPLY_HEADER_BYTES, end), reply.offset); // reason: not how the engine calls it
+    if (!isWhole) return;
+    const count = (reply.length + 3) >> 2;
+    const to = reply.offset >> 2;
+    for (let i = 0; i < count; i++) reply.words[to + i] = replies.words[REPLY_HEADER_BYTES / 4 + i];
   }
 
   query(query: Command, reply: Reply): void {
@@ -196,7 +199,14 @@ export class NativeMachine implements StateMachine {
     return this.#addon.machineKept(this.#state);
   }
 
-  *restore(chunks: Iterable<Uint8Array>): Generator<void> {
+  migrate(fromVersion: number, toVersion: number, isUnused: boolean): void {
+    const result = this.#addon.machineMigrate(this.#state, fromVersion, toVersion, isUnused);
+    if (result !== 0) throw failure('migrate', result);
+    this.#numbers[DUE] = this.#addon.machineElapse(this.#state, 0);
+  }
+
+  *restore(chunks: Iterable<Uint8Array>, version = 0): Generator<void> {
+    this.#addon.machineBeforeRestore(this.#state, version);
     this.#check(this.#addon.machineRestore(this.#state));
     const image = chunks[Symbol.iterator]();
     for (let next = image.next(); next.done !== true; next = image.next()) {
@@ -229,7 +239,7 @@ function failure(call: string, result: number): Error {
  */
 export function nativeOpener(addon: MachineBinding | undefined, groupId: number, replicaIndex: number) {
   return (name: string): StateMachine | string => {
-    if (addon === undefined) return 'it needs the native addon, which is not there or switched off';
+    if (addon === undefined) return 'it needs the native addon, which is missing or disabled';
     const state = addon.machineOpen(name, groupId, replicaIndex);
     return typeof state === 'string' ? state : new NativeMachine(addon, state);
   };

@@ -4,20 +4,26 @@
  *   get, list ─▶ pending writes, then a kv query        put, delete ─▶ pending writes ─ commit ─▶ one atomic kv command
  */
 import type { Codec } from '../api/codecs.ts';
-import type { StateMachine } from '../api/state-machine.ts';
+import type { Command, StateMachine } from '../api/state-machine.ts';
 import { decodeAt } from '../api/typed-protocol.ts';
+import { highWord } from '../base/bits.ts';
 import { KEY_BYTES_MAX, PAYLOAD_BYTES_MAX } from '../base/limits.ts';
-import { encodeUtf8 } from '../base/utf8.ts';
+import { encodeUtf8, isShortAscii } from '../base/utf8.ts';
 import { emptyCommand, emptyReply, mixReply } from './command-batch.ts';
-import { encodeAtomic, encodeRange, type Item, item } from './kv/protocol/encode.ts';
+import { encodeRange, encodeUpgrade } from './kv/protocol/encode.ts';
 import {
+  ATOMIC_HEADER_BYTES,
   ENTRY_HEADER_BYTES,
-  KV_UPGRADE,
-  KV_UPGRADE_KEY,
+  ITEM_DELETE,
+  ITEM_HEADER_BYTES,
+  ITEM_PUT,
+  KV_ATOMIC,
   PAGE_HEADER_BYTES,
   RANGE_AFTER,
 } from './kv/protocol/layout.ts';
 import { KV_GET, KV_HEADER_BYTES, KV_OK, KV_REPLY_BYTES } from './kv/protocol/single-key.ts';
+import { isJsonCodec } from './state-image.ts';
+import { storedJson } from './stored-json.ts';
 
 /** The read-only view of a routing key's data. Values are decoded on every read, so changing one needs a `put`. */
 export interface StoreView {
@@ -41,7 +47,9 @@ const OPENING_BRACE = 0x7b;
 const CLOSING_BRACE = 0x7d;
 const TTL_MS_MAX = 2 ** 40;
 /** The kv version that has ranges and atomic commands. It is fixed, because replaying must give the same state. */
-const UPGRADE = new Uint8Array([KV_UPGRADE, KV_UPGRADE_KEY.length, 0, 0, 2, 0, 0, 0, ...encodeUtf8(KV_UPGRADE_KEY)]);
+const UPGRADE = encodeUpgrade(2);
+/** Up to this many pending writes are searched without an index. */
+const SEARCHED_WRITES_MAX = 8;
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** The machines of a thread share these buffers, because no call outlives a command. */
@@ -52,12 +60,36 @@ function makeBuffers() {
 }
 let buffers: ReturnType<typeof makeBuffers> | undefined;
 
+/** Bytes, or a string that consists of ASCII characters only and so needs no encoding. */
+type Content = Uint8Array | string;
+
+interface Write {
+  name: string;
+  key: Content;
+  /** Undefined deletes the key. */
+  value: Content | undefined;
+  ttlMs: number;
+}
+
+const padded = (length: number): number => (length + 3) & ~3;
+const bytesOf = (content: Content): Uint8Array => (typeof content === 'string' ? encodeUtf8(content) : content);
+
+function copy(target: Uint8Array, at: number, content: Content): void {
+  if (typeof content !== 'string') target.set(content, at);
+  else for (let i = 0; i < content.length; i++) target[at + i] = content.charCodeAt(i);
+}
+
 export class StoreTransaction implements StoreState {
   readonly #kv: StateMachine;
   readonly #codec: Codec<unknown>;
+  readonly #isJson: boolean;
   readonly #buffers = (buffers ??= makeBuffers());
-  readonly #writes = new Map<string, Item>();
-  #prefix = '';
+  #writes: Write[] = [];
+  /** The position of each name in `#writes`, once there are many. */
+  #index: Map<string, number> | undefined;
+  /** `{routing key}`, in the first `#prefixLength` bytes. */
+  #prefix = new Uint8Array(32);
+  #prefixLength = 0;
   #isWritable = false;
   #writesAtOnce = false;
   /** Reset when the kv machine is restored, because the image may predate the upgrade. */
@@ -66,36 +98,53 @@ export class StoreTransaction implements StoreState {
   constructor(kv: StateMachine, codec: Codec<unknown>) {
     this.#kv = kv;
     this.#codec = codec;
+    this.#isJson = isJsonCodec(codec);
   }
 
-  begin(key: string, logTimeMs: number, isWritable: boolean): void {
-    this.#prefix = `{${key}}`;
+  /** Starts a transaction on the routing key in `bytes[from, to)`. */
+  begin(bytes: Uint8Array, from: number, to: number, time: Pick<Command, 'logTimeMs'>, isWritable: boolean): void {
+    this.#prefixLength = to - from + 2;
+    if (this.#prefixLength > this.#prefix.length) this.#prefix = new Uint8Array(this.#prefixLength);
+    const prefix = this.#prefix;
+    prefix[0] = OPENING_BRACE;
+    for (let at = from; at < to; at++) prefix[1 + at - from] = bytes[at];
+    prefix[1 + to - from] = CLOSING_BRACE;
     this.#isWritable = isWritable;
-    this.#buffers.request.logTimeMs = logTimeMs;
-    if (this.#writes.size > 0) this.#writes.clear();
+    this.#buffers.request.logTimeMs = time.logTimeMs;
+    this.#forgetWrites();
     if (!isWritable || this.isUpgraded) return;
     this.#call('apply', UPGRADE);
     this.isUpgraded = true;
   }
 
+  #forgetWrites(): void {
+    if (this.#writes.length > 0) this.#writes = [];
+    this.#index = undefined;
+  }
+
   /** Drops the pending writes, which are either committed or rejected by now. */
   view(): StoreView {
-    this.#writes.clear();
+    this.#forgetWrites();
     this.#isWritable = false;
     return this;
   }
 
+  /** Returns the position of the pending write to `name`, or -1. */
+  #find(name: string): number {
+    if (this.#index !== undefined) return this.#index.get(name) ?? -1;
+    const writes = this.#writes;
+    for (let i = 0; i < writes.length; i++) if (writes[i].name === name) return i;
+    return -1;
+  }
+
   get<Value>(name: string): Value | undefined {
-    const pending = this.#writes.get(name);
-    if (pending !== undefined) return this.#decode(pending.value as Uint8Array | undefined);
-    const key = this.#key(name);
+    const pending = this.#find(name);
+    if (pending >= 0) return this.#decode(this.#writes[pending].value);
     const { request, reply } = this.#buffers;
-    const end = KV_HEADER_BYTES + ((key.length + 3) & ~3);
-    request.words[0] = KV_GET | (key.length << 8);
-    request.words[(end >> 2) - 1] = 0;
-    request.bytes.set(key, KV_HEADER_BYTES);
+    const keyLength = this.#writeKey(KV_HEADER_BYTES, this.#checkName(name));
+    request.words[0] = KV_GET | (keyLength << 8);
     request.offset = 0;
-    request.length = end;
+    request.length = KV_HEADER_BYTES + padded(keyLength);
     this.#kv.query(request, reply);
     return reply.words[0] === KV_OK
       ? (decodeAt(this.#codec, reply.bytes, KV_REPLY_BYTES, reply.length) as Value)
@@ -104,13 +153,14 @@ export class StoreTransaction implements StoreState {
 
   list<Value>(prefix = '', { limit = Number.POSITIVE_INFINITY } = {}): { key: string; value: Value }[] {
     if (!(limit >= 0)) throw new RangeError(`Invalid limit: expected a number that is not negative, got ${limit}.`);
-    const found = this.#range(this.#key(prefix), limit + this.#writes.size);
-    for (const [name, { value }] of this.#writes) {
+    const keyLength = this.#writeKey(0, this.#checkName(prefix));
+    const found = this.#range(this.#buffers.request.bytes.slice(0, keyLength), limit + this.#writes.length);
+    for (const { name, value } of this.#writes) {
       if (value === undefined) found.delete(name);
-      else if (name.startsWith(prefix)) found.set(name, value as Uint8Array);
+      else if (name.startsWith(prefix)) found.set(name, bytesOf(value));
     }
     const entries = [...found];
-    if (this.#writes.size > 0) entries.sort(([a], [b]) => Buffer.compare(encodeUtf8(a), encodeUtf8(b)));
+    if (this.#writes.length > 0) entries.sort(([a], [b]) => Buffer.compare(encodeUtf8(a), encodeUtf8(b)));
     return entries.slice(0, limit).map(([key, value]) => ({ key, value: this.#decode(value) as Value }));
   }
 
@@ -125,10 +175,10 @@ export class StoreTransaction implements StoreState {
       if (words[0] !== KV_OK) break;
       for (let i = 0, at = PAGE_HEADER_BYTES; i < words[1]; i++) {
         const [keyLength, valueLength] = [words[at >> 2], words[(at >> 2) + 1]];
-        const valueAt = at + ENTRY_HEADER_BYTES + ((keyLength + 3) & ~3);
+        const valueAt = at + ENTRY_HEADER_BYTES + padded(keyLength);
         from = bytes.slice(at + ENTRY_HEADER_BYTES, at + ENTRY_HEADER_BYTES + keyLength);
-        found.set(decoder.decode(from).slice(this.#prefix.length), bytes.slice(valueAt, valueAt + valueLength));
-        at = valueAt + ((valueLength + 3) & ~3);
+        found.set(decoder.decode(from.subarray(this.#prefixLength)), bytes.slice(valueAt, valueAt + valueLength));
+        at = valueAt + padded(valueLength);
       }
       if (words[4] === 0) break;
     }
@@ -139,27 +189,36 @@ export class StoreTransaction implements StoreState {
     const ttlMs = options?.ttlMs;
     if (ttlMs !== undefined && !(Number.isInteger(ttlMs) && ttlMs > 0 && ttlMs <= TTL_MS_MAX))
       throw new RangeError(`Invalid ttlMs: expected a positive whole number of milliseconds, got ${ttlMs}.`);
-    this.#write(name, item.put(this.#key(name), this.#codec.encode(value), ttlMs));
+    // A codec may return its argument or reuse a buffer.
+    this.#write(name, this.#isJson ? storedJson(value) : new Uint8Array(this.#codec.encode(value)), ttlMs ?? 0);
   }
 
   delete(name: string): void {
-    this.#write(name, item.delete(this.#key(name)));
+    this.#write(name, undefined, 0);
   }
 
-  #write(name: string, write: Item): void {
-    if (!this.#isWritable) throw new Error('The state can only be changed inside apply.');
-    this.#writes.set(name, write);
+  #write(name: string, value: Content | undefined, ttlMs: number): void {
+    if (!this.#isWritable) throw new Error('The state can only be changed inside apply and migrate.');
+    const write = { name, key: this.#checkName(name), value, ttlMs };
+    const writes = this.#writes;
+    const pending = this.#find(name);
+    if (pending >= 0) writes[pending] = write;
+    else {
+      this.#index?.set(name, writes.length);
+      writes.push(write);
+      if (writes.length === SEARCHED_WRITES_MAX) this.#index = new Map(writes.map((one, i) => [one.name, i]));
+    }
     if (!this.#writesAtOnce) return;
-    this.commit(this.prepare() as Uint8Array);
-    this.#writes.clear();
+    this.prepare();
+    this.commit();
     this.#isWritable = true;
   }
 
-  /** Runs `visit` in a transaction on each routing key that has data. Its writes apply at once, and have no total limit. */
-  forEachKey(visit: (key: string) => void, logTimeMs: number): void {
+  /** Runs `visit` on each routing key that has data. Its writes apply at once, and have no total limit. */
+  forEachKey(visit: (key: string) => void, time: Pick<Command, 'logTimeMs'>): void {
     const { words, bytes } = this.#buffers.reply;
     const keyAt = PAGE_HEADER_BYTES + ENTRY_HEADER_BYTES;
-    this.begin('', logTimeMs, true);
+    this.begin(bytes, 0, 0, time, true);
     this.#writesAtOnce = true;
     for (let from = Uint8Array.of(OPENING_BRACE), flags = 0; ; ) {
       this.#call('query', encodeRange(from, Uint8Array.of(OPENING_BRACE + 1), 1, flags));
@@ -168,9 +227,8 @@ export class StoreTransaction implements StoreState {
       const end = from.indexOf(CLOSING_BRACE);
       flags = end > 1 ? 0 : RANGE_AFTER;
       if (end <= 1) continue;
-      const key = decoder.decode(from.subarray(1, end));
-      this.begin(key, logTimeMs, true);
-      visit(key);
+      this.begin(from, 1, end, time, true);
+      visit(decoder.decode(from.subarray(1, end)));
       from = from.slice(0, end + 1);
       from[end] += 1;
     }
@@ -178,22 +236,49 @@ export class StoreTransaction implements StoreState {
     this.#isWritable = false;
   }
 
-  /** Encodes the pending writes; undefined if there are none. Throws if they are too large, with nothing written. */
-  prepare(): Uint8Array | undefined {
+  /** Encodes the pending writes as one atomic command. Throws if they are too large, with nothing written. */
+  prepare(): void {
     this.#isWritable = false;
-    if (this.#writes.size === 0) return undefined;
-    const command = encodeAtomic([], [...this.#writes.values()]);
-    if (command.length <= WRITE_BYTES_MAX) return command;
-    throw new RangeError(`The command writes ${command.length} bytes, and the limit is ${WRITE_BYTES_MAX}. Split it.`);
+    const { request } = this.#buffers;
+    const { words, bytes } = request;
+    const writes = this.#writes;
+    let at = ATOMIC_HEADER_BYTES;
+    for (let i = 0; i < writes.length; i++) {
+      const { key, value, ttlMs } = writes[i];
+      const length = value === undefined ? 0 : value.length;
+      const valueAt = at + ITEM_HEADER_BYTES + padded(this.#prefixLength + key.length);
+      const end = valueAt + padded(length);
+      if (end > WRITE_BYTES_MAX)
+        throw new RangeError(`The command writes more than ${WRITE_BYTES_MAX} bytes. Split it.`);
+      words[(end >> 2) - 1] = 0;
+      const word = at >> 2;
+      words[word] = (value === undefined ? ITEM_DELETE : ITEM_PUT) | (this.#writeKey(at + ITEM_HEADER_BYTES, key) << 8);
+      words[word + 1] = length;
+      words[word + 2] = 0;
+      words[word + 3] = 0;
+      words[word + 4] = ttlMs;
+      words[word + 5] = highWord(ttlMs);
+      if (value !== undefined) copy(bytes, valueAt, value);
+      at = end;
+    }
+    words[0] = KV_ATOMIC;
+    words[1] = 0;
+    words[2] = writes.length;
+    words[3] = 0;
+    request.offset = 0;
+    request.length = at;
   }
 
-  /** Applies what `prepare` returned, and returns a digest of the writes for comparison between replicas. */
-  commit(command: Uint8Array): number {
-    this.#call('apply', command);
+  /** Applies what `prepare` encoded, and returns a digest of the writes for comparison between replicas. */
+  commit(): number {
+    if (this.#writes.length === 0) return 0;
     const { request, reply } = this.#buffers;
+    const digest = mixReply(0, request.words, 0, request.length, 0);
+    this.#kv.apply(request, reply);
+    this.#forgetWrites();
     if (reply.words[0] !== KV_OK)
       throw new Error(`The kv machine answered a transaction with status ${reply.words[0]}.`);
-    return mixReply(0, request.words, 0, command.length, 0);
+    return digest;
   }
 
   #call(method: 'apply' | 'query', payload: Uint8Array): void {
@@ -204,15 +289,33 @@ export class StoreTransaction implements StoreState {
     this.#kv[method](request, reply);
   }
 
-  #decode<Value>(bytes: Uint8Array | undefined): Value | undefined {
-    return bytes === undefined ? undefined : (this.#codec.decode(bytes) as Value);
+  #decode<Value>(content: Content | undefined): Value | undefined {
+    if (typeof content === 'string') return JSON.parse(content) as Value;
+    return content === undefined ? undefined : (this.#codec.decode(content.slice()) as Value);
   }
 
-  #key(name: string): Uint8Array {
-    if (typeof name !== 'string' || /\p{Surrogate}/u.test(name))
-      throw new TypeError(`Invalid key: expected a well-formed string, got ${String(name)}.`);
-    const key = encodeUtf8(this.#prefix + name);
-    if (key.length <= KEY_BYTES_MAX) return key;
-    throw new RangeError(`The key has ${key.length} bytes with its routing key, and the limit is ${KEY_BYTES_MAX}.`);
+  /** Validates a name and returns its encoding. */
+  #checkName(name: string): Content {
+    let key: Content = name;
+    if (!isShortAscii(key)) {
+      if (typeof name !== 'string' || /\p{Surrogate}/u.test(name))
+        throw new TypeError(`Invalid key: expected a well-formed string, got ${String(name)}.`);
+      key = encodeUtf8(name);
+    }
+    const length = this.#prefixLength + key.length;
+    if (length <= KEY_BYTES_MAX) return key;
+    throw new RangeError(`The key has ${length} bytes with its routing key, and the limit is ${KEY_BYTES_MAX}.`);
+  }
+
+  /** Writes the prefix, the name and the padding to the request at byte `at`, and returns the key's length. */
+  #writeKey(at: number, name: Content): number {
+    const { bytes, words } = this.#buffers.request;
+    const prefix = this.#prefix;
+    const prefixLength = this.#prefixLength;
+    const length = prefixLength + name.length;
+    words[((at + padded(length)) >> 2) - 1] = 0;
+    for (let i = 0; i < prefixLength; i++) bytes[at + i] = prefix[i];
+    copy(bytes, at + prefixLength, name);
+    return length;
   }
 }

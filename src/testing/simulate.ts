@@ -29,7 +29,10 @@ export interface SimulateOptions<Command, State> {
   seeds?: number;
   /** Repeats only the run with this seed, as given in a failure's message. */
   seed?: number;
+  /** The size of the cluster. The default is 3. */
   replicas?: number;
+  /** The value of `context.options`. */
+  machineOptions?: unknown;
   /** The faults to inject. The default is all of them. */
   faults?: readonly Fault[];
   /** The previous version. Replicas start with it and are upgraded one at a time, so `command` must suit both. */
@@ -102,7 +105,7 @@ const randomOf = (prng: Prng): Random => ({
 
 interface Tried {
   machine: AnyMachine;
-  options: Pick<SimulateOptions<unknown, unknown>, 'invariant' | 'faults' | 'upgradeFrom'>;
+  options: Pick<SimulateOptions<unknown, unknown>, 'invariant' | 'faults' | 'upgradeFrom' | 'machineOptions'>;
   memory: SimulatedMemory;
 }
 
@@ -138,7 +141,8 @@ class World {
     this.#replicas = memory.config.replicas;
     this.#report = report;
     this.#machines = new WatchedMachines(machine, options.invariant);
-    const { create: createMachine, previous } = this.#machines;
+    const { create, previous } = this.#machines;
+    const createMachine: typeof create = (given) => create({ ...given, machineOptions: options.machineOptions });
     for (let replica = 0; options.upgradeFrom !== undefined && replica < this.#replicas; replica++)
       previous.set(replica, options.upgradeFrom);
     const maySwitch = (replica: number): boolean => previous.has(replica) || previous.size === 0;
@@ -167,7 +171,7 @@ class World {
     this.#cluster.tick();
     const failure = this.#machines.failure ?? this.#cluster.failure;
     if (failure !== undefined) throw failure.cause;
-    if (this.#tick > TICKS_MAX) throw new Error('the simulated cluster stands still');
+    if (this.#tick > TICKS_MAX) throw new Error(`The simulated cluster made no progress within ${TICKS_MAX} ticks.`);
   }
 
   /** Restarts the replicas with the new version, evenly spread over the commands. */

@@ -13,6 +13,7 @@ import { volatileDirectory } from '../engine/open-cluster.ts';
 import type { Topology } from '../engine/workers/topology.ts';
 import { type ReplicaDirectories, WorkerDataFactory } from '../engine/workers/worker-data.ts';
 import { makeReplyMemory } from '../machine/command-batch.ts';
+import { KV_VERSION_LATEST } from '../machine/kv/protocol/layout.ts';
 import type { MachineFactory } from '../machine/load.ts';
 import { makePortableBulk } from '../platform/memory/bulk-copy.ts';
 import { AtomicsWaker, Doorbell } from '../platform/memory/doorbell.ts';
@@ -228,7 +229,11 @@ export class SimulatedCluster {
       (host, replica) => host !== undefined && !this.silent.has(replica),
     ) as GroupScheduler[];
     for (const [replica, host] of this.#hosts.entries())
-      if (host !== undefined) groupOf(host).agreeOnMachine(this.#world.maySwitch?.(replica) ?? true);
+      if (host !== undefined)
+        groupOf(host).agreeOnMachine({
+          isAgreed: this.#world.maySwitch?.(replica) ?? true,
+          kvVersion: KV_VERSION_LATEST,
+        });
     for (const host of hosts) host.tick();
     for (let turn = 0; turn < TURNS_MAX; turn++) {
       this.#router.check();

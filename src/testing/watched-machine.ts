@@ -4,6 +4,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import type { MachineIdentity } from '../api/machine-identity.ts';
 import type { MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
 import type { Machine, TypedMachine } from '../machine/define-machine.ts';
 import { KvSidecar } from '../machine/kv/sidecar.ts';
@@ -38,6 +39,8 @@ export class WatchedMachines {
     const module = this.previous.get(options.replicaIndex) ?? this.#module;
     const own = module.createMachine(options) as TypedMachine;
     const machine = 'attachStore' in own ? new KvSidecar(own as StateMachine, options) : (own as StateMachine);
+    // A snapshot that would lose a part of the state then throws, which ends the run in `compareStates`.
+    if (own.plainState !== undefined) own.plainState.mustBeExact = true;
     this.#machines[options.replicaIndex] = { machine, own };
     return {
       // A throw would stop the shard; here it ends the run.
@@ -80,7 +83,7 @@ export class WatchedMachines {
       state: machine === own ? own.state : undefined,
     }));
     for (const { image, state } of others) {
-      // V8 may serialize equal values differently, so unequal images alone prove nothing.
+      // Equal states may share objects differently, so unequal images alone prove nothing.
       const isEqual = first.image.equals(image) || (state !== undefined && isDeepStrictEqual(first.state, state));
       if (!isEqual) throw differs('the state at the end');
     }
@@ -88,8 +91,8 @@ export class WatchedMachines {
   }
 }
 
-function declaredBy(module: MachineModule & { definition?: { name?: string; version?: number } }) {
-  return { name: module.definition?.name, version: module.definition?.version ?? 0 };
+function declaredBy(module: MachineModule & { definition?: { name?: string; version?: number } }): MachineIdentity {
+  return { kind: 'user', name: module.definition?.name, version: module.definition?.version ?? 0 };
 }
 
 const differs = (what: string): Error =>

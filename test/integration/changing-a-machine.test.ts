@@ -9,7 +9,7 @@ import { codeOf } from '../support/code-of.ts';
 import { freePorts } from '../support/node-process.ts';
 import { until } from '../support/until.ts';
 
-type Till = Machine<{ amount?: number; payOut?: boolean }, null, unknown>;
+type Till = Machine<{ amount?: number; refund?: number }, null, unknown>;
 
 const test = suite('integration: changing a machine');
 
@@ -46,6 +46,7 @@ test('a rolling deployment under load fails no call and switches every replica a
   const moreCalls = (from = paid): Promise<unknown> => Promise.race([load, until(() => paid > from + 3)]);
   try {
     await Promise.all(nodes.map((node) => node.ready()));
+    let refund: Promise<unknown> | undefined;
     for (const i of [0, 1, 2]) {
       serving = (i + 2) % 3;
       await moreCalls();
@@ -53,8 +54,11 @@ test('a rolling deployment under load fails no call and switches every replica a
       await nodes[i].close();
       nodes[i] = await open(i, second);
       await nodes[i].ready();
+      // Version 1 would turn the sum into NaN, so this command must wait for the switch.
+      refund ??= nodes[0].propose('till', { refund: 7 });
     }
     await until(() => nodes.every((node) => node.status().machine?.activeVersion === 2));
+    await refund;
     await moreCalls();
     isOver = true;
     await load;
@@ -64,8 +68,7 @@ test('a rolling deployment under load fails no call and switches every replica a
     }[];
     assert.equal(others, [state, state]);
     assert.ok(state.fees > 0 && state.fees < paid);
-    assert.is(state.sum + state.fees, 10 * paid);
-    assert.is(await nodes[0].propose('till', { payOut: true }), 0);
+    assert.is(state.sum + state.fees, 10 * paid - 7);
     await nodes[0].close();
     assert.is(await codeOf(open(0, first)), 'ERR_SYNOD_DIRECTORY_MISMATCH');
   } finally {

@@ -1,12 +1,13 @@
 /** A user's machine across restarts, changed code, mistakes and data of release 8113388. */
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { type ClusterOptions, json, kv, type Machine, openCluster, type SynodError } from '../../src/index.ts';
+import { type ClusterOptions, json, kv, type Machine, openCluster, restore, type SynodError } from '../../src/index.ts';
 import { ENTRY_HEADER_BYTES, ENTRY_SLOT_WORD, KIND_FLOOR } from '../../src/storage/wal/format.ts';
 import { segmentFileName } from '../../src/storage/wal/segment-reader.ts';
+import { effort } from '../support/effort.ts';
 import { unpackFixture } from '../support/stored-directory.ts';
 import { until } from '../support/until.ts';
 
@@ -25,7 +26,7 @@ test.after.each(() => rmSync(root, { recursive: true, force: true }));
 
 function define(fields: string): string {
   const file = join(root, `machine-${modules++}.mjs`);
-  const head = `import { defineMachine, structured } from '${entry}';\nclass Account { sum = 0 }`;
+  const head = `import { defineMachine, json, structured } from '${entry}';\nclass Account { sum = 0 }`;
   writeFileSync(file, `${head}\nexport default defineMachine({ ${fields} });`);
   return file;
 }
@@ -74,7 +75,9 @@ test('a class instance is reported at open, survives a close, and is flattened w
     assert.equal(await cluster.read('k', 0), [2, true]);
     cluster.snapshot(0);
     await until(
-      () => cluster.status().shards[0].replicas[0].snapshot.taken > 0 && /kept only what JSON/.test(said.join()),
+      () =>
+        cluster.status().shards[0].replicas[0].snapshot.taken > 0 &&
+        /snapshot of shard 0 is incomplete/.test(said.join()),
     );
   }
   assert.equal(await using(machine, (c) => c.read('k', 0)), [2, false]);
@@ -172,7 +175,8 @@ test('a store-backed machine migrates each routing key once, and a new shard not
   });
   for (let start = 0; start < 2; start++) {
     await using cluster = await open(define(`version: 3, ${rest}, ${migrate}`));
-    assert.equal(cluster.status().machine, { name: 'm', version: 3, activeVersion: 3, members: [] });
+    const { name, version, activeVersion } = cluster.status().machine ?? {};
+    assert.equal([name, version, activeVersion], ['m', 3, 3]);
     for (const key of ['a', 'a~', 'b']) assert.equal(await cluster.read(key, 0), [`${key},1,5`, 3]);
   }
 });
@@ -269,5 +273,122 @@ for (const native of ['auto', 'off'] as const) {
     assert.is((await kv<number>(cluster, { prefix: '{t}', codec: json }).get('n/c'))?.value, 2);
   });
 }
+
+for (const codec of ['json.of()', "json.of({ '~standard': { validate: (value) => ({ value }) } })"]) {
+  test(`a Set survives a snapshot with ${codec.slice(0, 9)}`, async () => {
+    const machine = define(`codec: ${codec}, init: () => ({ seen: new Set() }),
+      apply: (s, c) => s.seen.add(c).size, query: (s) => [...s.seen]`);
+    await using(machine, async (c) => [await c.propose('k', 'a'), await c.propose('k', 'b')]);
+    await using cluster = await open(machine);
+    assert.equal(await cluster.read('k', 0), ['a', 'b']);
+    await until(() => cluster.status().shards[0].replicas[0].snapshot.watermark > 0);
+  });
+}
+
+test('the snapshots in a backup name a machine without a version, so a restored directory refuses others', async () => {
+  const machine = define(`name: 'ledger', ${COUNTER}`);
+  await using(machine, async (c) => [await c.propose('k', 7), await c.backup(join(root, 'backup'))]);
+  rmSync(data(), { recursive: true });
+  await restore(join(root, 'backup'), data());
+  const before = readdirSync(data());
+  for (const other of [undefined, define(`name: 'cart', ${COUNTER}`), define(COUNTER)])
+    assert.match((await failure(open(other))).message, /holds the data of the user machine 'ledger'/);
+  assert.equal(readdirSync(data()), before);
+  assert.is(await using(machine, (c) => c.read('k', 0)), 7);
+});
+
+test('a raw machine is added to kv data, and its commands may look like kv commands', async () => {
+  await using(undefined, (c) => kv(c).put('a', 'b'));
+  const one = new Uint8Array(Int32Array.of(1, 0).buffer);
+  for (const total of [1, 2]) {
+    await using cluster = await open('counter');
+    assert.is(((await cluster.propose('k', one)) as Uint8Array)[0], total);
+    assert.is((await kv(cluster).get('a'))?.value, 'b');
+  }
+  assert.is((await failure(open())).code, 'ERR_SYNOD_DIRECTORY_MISMATCH');
+});
+
+test('kv watches the keys of a store-backed machine, which expire after their TTL', async () => {
+  const machine = define(`state: 'store', query: (s, name) => s.get(name),
+    apply(s, [name, ttlMs]) { s.put(name, 'first'); s.put(name, { ttlMs }, { ttlMs }); if (name === 'bad') throw new Error('no'); }`);
+  await using cluster = await open(machine, { durability: 'memory' });
+  const store = kv(cluster, { prefix: '{t}', codec: json });
+  await cluster.propose('t', ['stays', 600_000]);
+  const seen: unknown[] = [];
+  for await (const change of store.watch('', { initial: true })) {
+    if (change.type !== 'put' && change.type !== 'delete') continue;
+    seen.push([change.type, change.key, change.type === 'put' ? change.value : undefined]);
+    if (change.type === 'delete') break;
+    if (seen.length > 1) continue;
+    assert.is((await failure(cluster.propose('t', ['bad', 1]))).message, 'no');
+    await cluster.propose('t', ['goes', 20]);
+  }
+  assert.equal(seen, [
+    ['put', 'stays', { ttlMs: 600_000 }],
+    ['put', 'goes', { ttlMs: 20 }],
+    ['delete', 'goes', undefined],
+  ]);
+  assert.equal([await cluster.read('t', 'stays'), await cluster.read('t', 'goes')], [{ ttlMs: 600_000 }, undefined]);
+});
+
+test('a store-backed machine rejects a value that JSON would change', async () => {
+  const machine = define(`state: 'store', query: (s) => s.list(),
+    apply(s, c) { s.put('a', 1); s.put('b', { nested: [c === 'set' ? new Set([1]) : NaN] }); }`);
+  await using cluster = await open(machine, { durability: 'memory' });
+  assert.match((await failure(cluster.propose('t', 'set'))).message, /contains a Set.*structured/);
+  assert.match((await failure(cluster.propose('t', 'nan'))).message, /contains NaN/);
+  assert.equal(await cluster.read('t', 0), []);
+});
+
+for (const version of [0, 1]) {
+  test(`a state that differs while replies agree is reported, and stops that replica only with a version (${version})`, async () => {
+    // The first worker that applies the command creates the file, and so gets another state than the others.
+    const machine = define(`version: ${version}, init: () => ({}), query: () => 0, apply(s) {
+      try { process.getBuiltinModule('fs').mkdirSync(${JSON.stringify(join(root, 'first'))}); s.isFirst = true; } catch {}
+    }`);
+    await using cluster = await open(machine, { replicas: 3, durability: 'memory' });
+    const warnings: string[] = [];
+    const stopped: string[] = [];
+    cluster.on('warning', (text) => warnings.push(text)).on('stopped', ({ error }) => stopped.push(error.code));
+    await cluster.propose('k', 0).catch(() => {});
+    await until(() => /replicas of shard 0 have different states/.test(warnings.join()) && stopped.length === version);
+    if (version === 0) await cluster.propose('k', 0);
+    assert.equal(stopped, version === 0 ? [] : ['ERR_SYNOD_NONDETERMINISTIC']);
+  });
+}
+
+test('a large plain state is encoded in steps while commands go on, and the snapshot is that of one slot', async () => {
+  const machine = define(`init: () => new Map(), query: (s) => [s.size, s.get('last')],
+    apply(s, count) { for (let i = 0; i < count; i++) s.set(i, { i }); return s.set('last', (s.get('last') ?? 0) + 1).get('last'); }`);
+  const directory = join(root, 'crashed');
+  let last: unknown;
+  {
+    await using cluster = await open(machine);
+    await cluster.propose('k', 100_000);
+    cluster.snapshot(0);
+    while (cluster.status().shards[0].replicas[0].snapshot.taken === 0) await cluster.propose('k', 0);
+    last = await cluster.propose('k', 0);
+    cpSync(data(), directory, { recursive: true, filter: (path) => !/(lock|\.next|\.tmp|spare.*)$/.test(path) });
+  }
+  await using cluster = await open(machine, { directory });
+  assert.equal(await cluster.read('k', 0), [100_001, last]);
+});
+
+test('commands to a large store-backed state are answered while its snapshot is written', async () => {
+  const machine = define(`state: 'store', query: (s, i) => s.get('account-' + i),
+    apply(s, [from, count]) { for (let i = from; i < from + count; i++) s.put('account-' + i, { balance: i }); }`);
+  const keys = effort(200_000, 1_000_000);
+  {
+    await using cluster = await open(machine);
+    await cluster.proposeMany(Array.from({ length: keys / 500 }, (_, i) => ['k', [500 * i, 500]] as const));
+    const snapshot = () => cluster.status().shards[0].replicas[0].snapshot;
+    const { taken } = snapshot();
+    cluster.snapshot(0);
+    // Only a command that is applied before the image has been read makes the store keep a copy of the old value.
+    while (snapshot().taken === taken) await cluster.propose('k', [keys - 100, 100]);
+    assert.ok(snapshot().keptBytes > 0);
+  }
+  assert.equal(await using(machine, (c) => c.read('k', keys - 1)), { balance: keys - 1 });
+});
 
 test.run();

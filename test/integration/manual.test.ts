@@ -34,16 +34,28 @@ function run(program: string): string {
   return stdout;
 }
 
-test('the machine of the manual counts, also after it was opened again', () => {
+/** Returns the machine whose first comment names `file`, and the program that follows it. */
+function machineExample(file: string): [string, string] {
+  const blocks = blocksOf('src/docs/machines.md');
+  return blocks.slice(blocks.findIndex((block) => block.startsWith(`// ${file}`))) as [string, string];
+}
+
+test('the first machine of the manual is store-backed, and keeps its state across runs', () => {
   const [machine, program] = blocksOf('src/docs/machines.md') as [string, string];
-  const name = /^\/\/ (\S+\.mjs)/.exec(machine)?.[1] as string;
-  writeFileSync(join(home, name), machine);
+  writeFileSync(join(home, 'bank.mjs'), machine);
+  assert.is(run(program), '30\nERR_SYNOD_REJECTED insufficient funds\n30\n');
+  assert.is(run(program), '60\nERR_SYNOD_REJECTED insufficient funds\n60\n');
+});
+
+test('the raw machine of the manual keeps its counts across runs', () => {
+  const [machine, program] = machineExample('tally.mjs');
+  writeFileSync(join(home, 'tally.mjs'), machine);
   assert.is(run(program), '1\n');
   assert.is(run(program), '2\n');
 });
 
-test('the machine that takes batches answers alike by both of its ways', () => {
-  const [machine, program] = blocksOf('src/docs/machines.md').slice(2) as [string, string];
+test('the batch example gives the same replies through apply and applyBatch', () => {
+  const [machine, program] = machineExample('total.mjs');
   const without = (method: string): string => {
     assert.ok(machine.includes(method));
     return machine.replace(method, `${method} throw new Error('not this way');`);

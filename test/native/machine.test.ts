@@ -61,6 +61,39 @@ if (binding === undefined || !hasCompiler) {
     }
   });
 
+  test('a library declares its name and version, migrates once, and is refused when it is older', async () => {
+    const versioned = (version: number): string => {
+      const source = join(directory, `tally-v${version}.c`);
+      writeFileSync(
+        source,
+        `#include "${EXAMPLE}"
+        static int32_t migrate(void *machine, int32_t from, int32_t to, int32_t is_unused) {
+          if (!is_unused) ((tally *)machine)->votes[7] += 100 * from + 10 * to;
+          return 0;
+        }
+        static void before_restore(void *machine, int32_t version) { (void)machine; if (version < 1) abort(); }
+        const synod_machine_identity *synod_machine_identity_v1(void) {
+          static const synod_machine_identity identity = {"tally", ${version}, migrate, before_restore};
+          return &identity;
+        }`,
+      );
+      return build(`tally-v${version}.so`, source);
+    };
+    const [first, second] = [versioned(1), versioned(2)];
+    const open = (machine: string) =>
+      openCluster({ machine, directory: join(directory, 'data'), durability: 'fs', replicas: 1, shards: 1 });
+    for (const [machine, version, votes] of [
+      [first, 1, 1],
+      [second, 2, 122],
+      [second, 2, 123],
+    ] as const) {
+      await using cluster = await open(machine);
+      assert.equal([cluster.status().machine?.name, cluster.status().machine?.activeVersion], ['tally', version]);
+      assert.is(votesIn(await cluster.propose('shard', word(7))), votes);
+    }
+    assert.match(await open(first).then(String, String), /'tally' \(version 2\).*'tally' \(version 1\)/);
+  });
+
   test('images bring it back, and a library that is no machine says why', async () => {
     const path = build('tally-2.so', EXAMPLE);
     const options = { groupId: 0, replicaIndex: 0, openNative: nativeOpener(binding, 0, 0) };
@@ -85,7 +118,7 @@ if (binding === undefined || !hasCompiler) {
     assert.throws(() => none(options), /cannot be used as a state machine: .*synod_machine_v1/);
     const missing = await loadMachine(join(directory, 'missing.so'));
     assert.throws(() => missing(options), /missing.so/);
-    assert.throws(() => missing({ groupId: 0, replicaIndex: 0 }), /nothing here can open it/);
+    assert.throws(() => missing({ groupId: 0, replicaIndex: 0 }), /needs the native addon/);
   });
 }
 

@@ -77,6 +77,14 @@ Parsed parse(const uint8_t* bytes, int32_t length) {
   return command;
 }
 
+// Parses a command again without its sidecar mark, if it has one (src/machine/kv/protocol/sidecar-mark).
+inline void skipMark(Parsed* command) {
+  constexpr char kMark[] = "synod.kv.beside";
+  constexpr int32_t kMarkBytes = sizeof(kMark);
+  if (command->op != kMark[0] || command->length < kMarkBytes || memcmp(command->words, kMark, kMarkBytes) != 0) return;
+  parse(reinterpret_cast<const uint8_t*>(command->words) + kMarkBytes, command->length - kMarkBytes, command);
+}
+
 // The hash of a command's first key, or an arbitrary number if it has none.
 int32_t firstHash(const Parsed& command) {
   if (!command.isMalformed) return command.key.hash;
@@ -99,6 +107,7 @@ class KvMachine {
     if (count > layout::BATCH_COMMANDS_MAX) return kFailed;
     for (int32_t i = 0; i < count; i++) {
       parse(commands.bytes + commands.offsets[i], commands.lengths[i], &parsed[i]);
+      skipMark(&parsed[i]);
       hashes[i] = firstHash(parsed[i]);
       store.prefetchSlot(hashes[i]);
     }
@@ -125,7 +134,9 @@ class KvMachine {
 
   int64_t query(const uint8_t* bytes, int32_t length, double logTimeMs, uint8_t* answer, int64_t capacity) {
     Reply reply{reinterpret_cast<int32_t*>(answer), capacity, 0};
-    const Parsed query = parse(bytes, length);
+    Parsed query = parse(bytes, length);
+    skipMark(&query);
+    length = query.length;
     if (records_.isUpgraded && query.op == kAtomicOp) {
       atomic_.apply(query.words, length, logTimeMs, &reply, true);
     } else if (records_.isUpgraded && query.op >= KvRange::kRangeOp) {

@@ -9,7 +9,8 @@ import { randomBytes } from 'node:crypto';
 import { BYTES_RECEIVER, callCommand, callQuery, forward, type Receiver } from '../../api/calls.ts';
 import type { ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
 import { RUN_MODES } from '../../api/resp-runs.ts';
-import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
+import { keysOfShards, type Routing, SESSION_KEY, shardOf } from '../../api/routing.ts';
+import type { TypedProtocol } from '../../api/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
 import { encodeOnce, encodeUpgrade } from '../../machine/kv/protocol/encode.ts';
 import {
@@ -42,7 +43,7 @@ import { type ClientSession, openClientSession } from './kv-session.ts';
 import { type MachineSession, openMachineSession, type Post } from './machine-session.ts';
 import { TIMEOUT_MS_MAX } from './node-pool.ts';
 import type { ClientTls } from './tls-options.ts';
-import { type ClientMachine, typedClient } from './typed-client.ts';
+import { type ClientMachine, protocolOfStatus, typedClient } from './typed-client.ts';
 import { WatchPoller } from './watch-poller.ts';
 
 export interface ClientOptions {
@@ -76,6 +77,7 @@ export class Client implements ByteHost, AsyncDisposable {
   readonly #batcher = new Batcher((batch) => void this.#sendBatch(batch));
   readonly #targets: Target[] = [];
   readonly #writers = new WeakMap<Target, RunWriter>();
+  #protocol: TypedProtocol | undefined;
   #routingRequest: Promise<Routing> | undefined;
   /** The calls that wait for the first handshake, in the order in which they were made. */
   readonly #routingWaiters = new Set<(routing: Routing) => void>();
@@ -127,8 +129,10 @@ export class Client implements ByteHost, AsyncDisposable {
    * @throws {SynodError} `ERR_SYNOD_OUTCOME_UNKNOWN`: the command may have been applied, or may be applied later.
    */
   async propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array> {
-    checkPayload(command);
     checkCallOptions(options);
+    if (!ArrayBuffer.isView(command))
+      return this.#callWithValue(key, command, options, (bytes) => this.propose(key, bytes, options));
+    checkPayload(command);
     const limits = this.#limits(options);
     const known = this.#transport.routing;
     const routing = known ?? (await this.#fetchRouting(limits));
@@ -292,13 +296,38 @@ export class Client implements ByteHost, AsyncDisposable {
         ...limits,
       });
     };
-    return openMachineSession(post, options);
+    return openMachineSession(post, options).then((session) => ({
+      ...session,
+      propose: (number, command, calling) => {
+        const send = (bytes: Uint8Array) => session.propose(number, bytes, calling);
+        const key = options?.key ?? (options?.token === undefined ? SESSION_KEY : '');
+        return ArrayBuffer.isView(command) ? send(command) : this.#callWithValue(key, command, calling, send);
+      },
+    }));
   }
 
   /** Runs a query in the shard of `key`. With several URLs, a `session` read is linearizable, because a node may lag. */
   async read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
     checkCallOptions(options);
+    if (!ArrayBuffer.isView(query))
+      return this.#callWithValue(key, query, options, (bytes) => this.read(key, bytes, options));
     return callQuery(this, key, query, BYTES_RECEIVER, options);
+  }
+
+  /** Serves `openClient<typeof machine>`, which knows only types: a node tells how the machine encodes its values. */
+  async #callWithValue(
+    key: string,
+    value: unknown,
+    options: ProposeOptions | undefined,
+    send: (bytes: Uint8Array) => Promise<Uint8Array>,
+  ): Promise<never> {
+    if (this.#protocol === undefined && this.#transport.routing?.isKvBeside !== false) {
+      const request = { method: 'GET', kind: 'read', path: '/status', parameters: {} } as const;
+      this.#protocol = protocolOfStatus(await this.#http.send({ ...request, ...remaining(this.#limits(options)) }));
+    }
+    if (this.#protocol === undefined) checkPayload(value as Uint8Array);
+    const { encodeQuery, decodeReply } = this.#protocol as TypedProtocol;
+    return decodeReply(await send(encodeQuery(key, value))) as never;
   }
 
   #limits(options?: ProposeOptions): Limits {
@@ -339,9 +368,17 @@ export type TypedClient<Command, Query, Reply> = Omit<Client, 'propose' | 'read'
   readonly inBytes: Client;
 };
 
+/** The client of `M`, which is the type of a `defineMachine` machine or of its module. */
+export type ClientOf<M> = M extends { default: infer Default }
+  ? ClientOf<Default>
+  : M extends ClientMachine<infer Command, infer Query, infer Reply>
+    ? Omit<TypedClient<Command, Query, Reply>, 'inBytes'>
+    : Client;
+
 /**
  * Opens a handle on a cluster that runs in other processes. It connects at the first call. With `machine`, the result
  * of `defineMachine` that the nodes run, `propose` and `read` work with that machine's values instead of bytes.
+ * `openClient<typeof machine>` does the same without loading the machine, if its codec is `json` or `structured`.
  *
  * @throws {SynodError} `ERR_SYNOD_CONFIG` if an option is invalid.
  * @example
@@ -351,7 +388,7 @@ export type TypedClient<Command, Query, Reply> = Omit<Client, 'propose' | 'read'
 export function openClient<Command, Query, Reply>(
   options: ClientOptions & { machine: ClientMachine<Command, Query, Reply> },
 ): TypedClient<Command, Query, Reply>;
-export function openClient(options: ClientOptions): Client;
+export function openClient<M = unknown>(options: ClientOptions & { machine?: M }): ClientOf<M>;
 export function openClient(options: ClientOptions & { machine?: { definition: object } }): unknown {
   const client = new Client(options);
   return options.machine === undefined ? client : typedClient(client, options.machine);

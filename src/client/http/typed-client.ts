@@ -2,7 +2,9 @@
 import type { PromiseCalls } from '../../api/calls.ts';
 import type { ProposeOptions, ReadOptions, SessionOptions } from '../../api/options.ts';
 import { SESSION_KEY } from '../../api/routing.ts';
-import { type CallerDefinition, typedProtocol } from '../../api/typed-protocol.ts';
+import type { MachineStatus } from '../../api/status.ts';
+import { structured } from '../../api/structured-codec.ts';
+import { type CallerDefinition, type TypedProtocol, typedProtocol } from '../../api/typed-protocol.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { MachineSession } from './machine-session.ts';
 
@@ -18,10 +20,27 @@ interface ByteClient extends PromiseCalls {
   machineSession(options?: SessionOptions): Promise<MachineSession>;
 }
 
+/** Returns the protocol of the machine that `/status` describes, or undefined if it takes bytes. */
+export function protocolOfStatus(status: Uint8Array): TypedProtocol | undefined {
+  const { machine } = JSON.parse(new TextDecoder().decode(status)) as { machine?: MachineStatus };
+  if (machine === undefined || machine.kind === 'raw') return undefined;
+  if (machine.codec === null)
+    throw new SynodError('ERR_SYNOD_CONFIG', 'The machine has a custom codec. Pass the machine to openClient.');
+  return typedProtocol({
+    ...(machine.codec === 'structured' && { codec: structured }),
+    ...(machine.kind === 'store' && { state: 'store' }),
+  });
+}
+
 export function typedClient(client: ByteClient, machine: { definition: object }): unknown {
   if (typeof machine?.definition !== 'object')
     throw new SynodError('ERR_SYNOD_CONFIG', 'Invalid machine: expected the result of defineMachine.');
-  const { encodeCommand, encodeQuery, decodeReply } = typedProtocol(machine.definition as CallerDefinition);
+  const { encodeCommand: check, encodeQuery, decodeReply } = typedProtocol(machine.definition as CallerDefinition);
+  // The node applies the schema too, so it must get the input: a transform would otherwise run twice.
+  const encodeCommand = (key: string, command: unknown): Uint8Array => {
+    const checked = check(key, command);
+    return (machine.definition as CallerDefinition).command === undefined ? checked : encodeQuery(key, command);
+  };
   const calls: Record<PropertyKey, unknown> = {
     inBytes: client,
     propose: async (key: string, command: unknown, calling?: ProposeOptions) =>

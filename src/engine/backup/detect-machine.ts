@@ -1,11 +1,17 @@
-/** Determines whether a directory of an earlier release, which does not record its machine, holds kv data. */
+/**
+ * Determines which machine wrote a directory that has no `machine.json`: a restored backup, whose snapshots name it, or
+ * a directory of an earlier release, for which the shape of its images and commands must do.
+ */
 import { closeSync, existsSync, openSync, readdirSync, readSync } from 'node:fs';
 import { join } from 'node:path';
+import type { MachineIdentity } from '../../api/machine-identity.ts';
 import { KEYED } from '../../api/typed-protocol.ts';
 import { align } from '../../base/bits.ts';
 import { crc32c } from '../../base/crc32c.ts';
 import { KEY_BYTES_MAX } from '../../base/limits.ts';
 import { CLASSES } from '../../machine/kv/block.ts';
+import { isUpgrade } from '../../machine/kv/protocol/encode.ts';
+import { KV_UPGRADE } from '../../machine/kv/protocol/layout.ts';
 import {
   BATCH_HEADER_BYTES,
   BATCH_MAGIC,
@@ -13,41 +19,42 @@ import {
   RECORD_TYPE_SHIFT,
   TYPE_COMMAND,
 } from '../../platform/memory/layout.ts';
+import { machineOfImage } from '../../replica/apply/machine-version.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
 import { listSnapshots, openSnapshotFile, snapshotFileName } from '../../storage/snapshot/file-store.ts';
 import { readSnapshot, readSnapshotName } from '../../storage/snapshot/format.ts';
 import { ENTRY_HEADER_BYTES, ENTRY_VALUE_LENGTH_WORD } from '../../storage/wal/format.ts';
 
-/** 'kv-like': the log holds kv commands, which a raw machine may have used as its own format. */
-export type Detected = 'kv' | 'kv-like' | 'keyed' | 'user' | 'nothing';
+/**
+ * 'kv-like': the log holds kv commands, which a raw machine may have used as its own format. 'unknown': there is a
+ * snapshot that says nothing about its machine.
+ */
+export type Detected = MachineIdentity | 'kv' | 'kv-like' | 'keyed' | 'user' | 'unknown' | 'nothing';
 
 const LOG_BYTES_READ = 1 << 21;
 /** The length of the first chunk of a kv image, by image version. */
-const KV_HEAD_BYTES: Readonly<Record<number, number>> = { 2: 4 * (7 + CLASSES), 3: 40 };
+const KV_HEAD_BYTES: Readonly<Record<number, number>> = { 2: 4 * (7 + CLASSES), 3: 40, 4: 40 };
+const STRONGEST_FIRST = ['kv', 'kv-like', 'keyed', 'user', 'unknown'] as const;
 
 const namesIn = (directory: string): string[] => (existsSync(directory) ? readdirSync(directory).sort() : []);
 
 export function detectMachine(directory: string): Detected {
   const homes = [directory, join(directory, 'replica-0'), join(directory, 'replica-1')];
-  for (const home of homes) {
-    for (const group of namesIn(join(home, 'snapshots')).filter((name) => name.startsWith('group-'))) {
-      const found = detectInSnapshot(join(home, 'snapshots', group));
-      if (found !== 'nothing') return found;
-    }
-  }
+  const inSnapshots = (home: string): Detected[] =>
+    namesIn(join(home, 'snapshots'))
+      .filter((name) => name.startsWith('group-'))
+      .map((group) => detectInSnapshot(join(home, 'snapshots', group)));
+  const found = new Set(homes.flatMap(inSnapshots));
+  const named = [...found].filter((one) => typeof one === 'object').sort((a, b) => b.version - a.version);
+  if (named.length > 0 || found.has('kv')) return named[0] ?? 'kv';
   const logs = homes.flatMap((home) =>
     namesIn(home).flatMap((name) => (/^log-\d+$/.test(name) ? [join(home, name)] : [])),
   );
-  let found: Detected = 'nothing';
   for (const log of logs) {
-    for (const segment of namesIn(log).filter((name) => name.endsWith('.seg'))) {
-      for (const shape of classifyCommands(join(log, segment))) {
-        if (shape === 'kv-like') return shape;
-        if (found !== 'keyed') found = shape;
-      }
-    }
+    for (const segment of namesIn(log).filter((name) => name.endsWith('.seg')))
+      for (const shape of classifyCommands(join(log, segment))) found.add(shape);
   }
-  return found;
+  return STRONGEST_FIRST.find((shape) => found.has(shape)) ?? 'nothing';
 }
 
 function detectInSnapshot(folder: string): Detected {
@@ -56,19 +63,23 @@ function detectInSnapshot(folder: string): Detected {
   const source = openSnapshotFile(join(folder, snapshotFileName(newest)));
   try {
     const name = readSnapshotName(source);
-    if (name === undefined) return 'nothing';
+    if (name === undefined) return 'unknown';
     const chunks = readSnapshot(source, name, crc32c);
     const next = (): Uint8Array => chunks.next().value ?? new Uint8Array(0);
-    next();
+    const named = machineOfImage(next());
+    if (named !== undefined) {
+      chunks.return(undefined);
+      return named;
+    }
     const table = new Float64Array(next().slice().buffer);
     for (let i = 0; i < table[1]; i++) if (table[IMAGE_HEADER + i * IMAGE_SESSION] !== 0) next();
     const head = next();
     chunks.return(undefined);
     const isKv = head[1] === 0 && head[2] === 0 && head[3] === 0 && KV_HEAD_BYTES[head[0]] === head.length;
-    return isKv ? 'kv' : 'nothing';
+    return isKv ? 'kv' : 'unknown';
   } catch {
     // Recovery reports a damaged snapshot.
-    return 'nothing';
+    return 'unknown';
   } finally {
     source.close();
   }
@@ -92,7 +103,10 @@ function* classifyCommands(segment: string): Generator<Detected> {
       const [op, keyLength, length] = [first & 0xff, first >>> 8, words[at >> 2] - COMMAND_HEADER_BYTES];
       const hasKey = op >= 1 && op <= 6 && keyLength > 0 && keyLength <= KEY_BYTES_MAX && length >= 8 + keyLength;
       const isKv = hasKey || ((first === 7 || first === 10) && length >= 16);
-      yield isKv ? 'kv-like' : op === KEYED ? 'keyed' : 'user';
+      const payload = at + COMMAND_HEADER_BYTES;
+      // Beside a user's machine, this command would have the sidecar's mark.
+      if (op === KV_UPGRADE && isUpgrade(new Uint8Array(words.buffer).subarray(payload, payload + length))) yield 'kv';
+      else yield isKv ? 'kv-like' : op === KEYED ? 'keyed' : 'user';
     }
   }
 }

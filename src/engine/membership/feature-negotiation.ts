@@ -1,6 +1,6 @@
 /**
- * Derives from the members' hellos what all of them must agree on: whether hash tags select the shard, and which kv
- * versions every member supports.
+ * Derives from the members' hellos what all of them must agree on: whether hash tags select the shard. Machine
+ * versions are agreed in engine/machine-rollout.
  *
  *   a new node hears:   all undecided ─▶ hash tags      one has decided ─▶ the same      an earlier release ─▶ whole keys
  *
@@ -10,15 +10,9 @@
 import type { ProposeOptions } from '../../api/options.ts';
 import { type Routing, shardOf, tagOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
-import { isUpgrade, upgradeVersion } from '../../machine/kv/protocol/encode.ts';
-import { KV_VERSION_LATEST } from '../../machine/kv/protocol/layout.ts';
+import { isUpgrade } from '../../machine/kv/protocol/encode.ts';
 import type { KeyRule } from '../../transport/connection/hello.ts';
 import { resolveTimeout } from '../calls/validate.ts';
-
-/** The first protocol level (LEVEL in transport/connection/hello) that supports the kv machine's upgrade. */
-const UPGRADE_LEVEL = 1;
-/** The first level that knows version 3 of the kv machine. */
-const LATEST_UPGRADE_LEVEL = 3;
 
 /** The routing rule as stored in the node's directory. */
 export interface AgreedKeys {
@@ -119,21 +113,6 @@ export class FeatureNegotiation {
     }
     if (signal?.aborted === true) throw new SynodError('ERR_SYNOD_ABORTED', 'Aborted: nothing was done.');
     throw new SynodError('ERR_SYNOD_TIMEOUT', 'This new node has not met the others yet: nothing was done.');
-  }
-
-  /**
-   * Returns an error if a member of an earlier release might answer the command differently, which would stop replicas
-   * as divergent.
-   */
-  refusalOf(command: Uint8Array): SynodError | undefined {
-    if (!isUpgrade(command)) return undefined;
-    const level = upgradeVersion(command) === KV_VERSION_LATEST ? LATEST_UPGRADE_LEVEL : UPGRADE_LEVEL;
-    const missing = this.#others.filter((other) => (this.#levels.get(other) ?? 0) < level);
-    if (missing.length === 0 || (level === UPGRADE_LEVEL && this.#routing.byTag)) return undefined;
-    return new SynodError(
-      'ERR_SYNOD_UPGRADING',
-      `This call needs every node at this version, and node ${missing.join(', ')} did not say so yet: start all with it once, then try again. Nothing was done.`,
-    );
   }
 }
 

@@ -45,12 +45,12 @@ export async function loadImageOwner(path: string, machineOptions: unknown, bega
   if (path === 'kv') return { kind: 'kv', beganAsKv: false };
   if (Object.hasOwn(BUILTIN_MACHINES, path) || LIBRARY.test(path))
     throw cannotReshard(`the machine '${path}' has no exportByKey and importByKey, so its state cannot be split.`);
-  const { identity, isTyped } = await describeMachine(path, machineOptions);
+  const { identity } = await describeMachine(path, machineOptions);
   if (identity.kind === 'store') return { kind: 'store', beganAsKv };
   const createMachine = await loadMachine(path);
   const create = (groupId: number): StateMachine =>
     createMachine({ groupId, replicaIndex: 0, ...(machineOptions !== undefined && { machineOptions }) });
-  const definition = isTyped ? ((await definitionOf(path)) as Definition) : undefined;
+  const definition = (await definitionOf(path)) as Definition | undefined;
   checkMethods(path, definition ?? create(0));
   return { kind: 'user', beganAsKv, keyed: keyedMachine(create, identity.version, definition, machineOptions) };
 }
@@ -76,7 +76,7 @@ export function keyedMachine(
   const create = (shard: number): KeyedInstance => {
     const machine = createMachine(shard) as StateMachine & { state?: unknown };
     if (version > 0) machine.migrate?.(0, version, true);
-    if (machine.imagePolicy !== undefined) machine.imagePolicy.mustBeExact = true;
+    if (machine.plainState !== undefined) machine.plainState.mustBeExact = true;
     const common = {
       restore: (chunks: readonly Uint8Array[]) =>
         stepsOf(version > 0 ? machine.restore(chunks, version) : machine.restore(chunks)),

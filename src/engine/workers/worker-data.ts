@@ -81,7 +81,7 @@ export class WorkerDataFactory {
       lock: this.homes.lock,
       votePayload: this.leading.payload,
       machine: config.machine,
-      machineSetup: this.machine && { ...this.machine.setup, isAgreed: this.machine.isAgreed },
+      machineSetup: this.machine?.setup,
       seed: config.seed,
       native: config.native,
       tuning: {

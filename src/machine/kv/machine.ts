@@ -31,6 +31,7 @@ import {
   RUN_COMMANDS_MAX,
   RUN_HEADER_BYTES,
 } from './protocol/layout.ts';
+import { skipMark } from './protocol/sidecar-mark.ts';
 import {
   hasOperand,
   KV_CONFLICT,
@@ -75,6 +76,7 @@ export class KvMachine implements StateMachine {
   readonly #hashes = new Int32Array(PREFETCH_COMMANDS_MAX);
 
   apply(command: Command, reply: Reply): void {
+    skipMark(command);
     this.#apply(command, reply, false);
   }
 
@@ -211,6 +213,7 @@ export class KvMachine implements StateMachine {
 
   /** Answers a get and, after the first upgrade, the queries in machine/kv/protocol/layout. */
   query(query: Command, reply: Reply): void {
+    skipMark(query);
     const op = query.words[query.offset >> 2] & 0xff;
     if (this.#records.history !== undefined && op >= KV_ATOMIC) {
       if (op === KV_ATOMIC) this.#atomic.apply(query, reply, true);

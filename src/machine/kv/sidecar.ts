@@ -2,6 +2,8 @@
  * Runs a kv machine beside a user's machine, so that the same cluster also offers keys, locks and queues. Commands and
  * queries for kv begin with a 16-byte mark, and all others reach the user's machine unchanged.
  *
+ * If the user's machine is added to kv data, everything goes to the kv machine until the switch that installs it.
+ *
  * The kv machine is created by the first marked command, unless the user's machine is store-backed or was added to kv
  * data. Until then, replies and images are those of the user's machine alone, so older clusters open unchanged.
  *
@@ -10,41 +12,45 @@
  */
 import type { Command, CommandBatch, MachineOptions, Replies, Reply, StateMachine } from '../../api/state-machine.ts';
 import { createMachine as createKv } from './builtin.ts';
-import { KvMachine } from './machine.ts';
+import { kvImageChunks } from './image-chunks.ts';
 import { BESIDE_MARK_BYTES, besideMark } from './protocol/layout.ts';
-
-const MARK = new Int32Array(besideMark().buffer);
-
-/** Opcodes of kv commands are below this. JSON, `structured` and keyed commands begin with a higher byte. */
-const KV_OPCODES_END = 0x20;
+import { isMarked, KV_OPCODES_END, skipMark } from './protocol/sidecar-mark.ts';
 
 /** A store-backed machine keeps its state in the kv machine. */
-type OwnMachine = StateMachine & { attachStore?(kv: StateMachine): void };
+type OwnMachine = StateMachine & { attachStore?(kv: StateMachine): void; isDistinctFromKv?: boolean };
+
+/** Answers the queries of shards that have no kv machine yet. */
+let emptyKv: StateMachine | undefined;
 
 export class KvSidecar implements StateMachine {
   readonly own: StateMachine;
-  readonly mark = new Uint8Array(MARK.buffer);
+  readonly mark = besideMark();
   readonly usesCalendar: boolean;
-  declared: StateMachine['declared'];
+  readonly declared: StateMachine['declared'];
+  readonly #options: MachineOptions;
+  /** Undefined while the shard has no kv state. */
   #kv: StateMachine | undefined;
-  /** The kv machine of a store-backed machine, which lasts across restores. */
-  readonly #store: StateMachine | undefined;
-  /** The cluster ran kv alone at first, so older commands and images have no mark. */
-  readonly #beganAsKv: boolean;
+  readonly #isStoreBacked: boolean;
+  /** Unmarked commands with a kv opcode go to kv, for clients that connected before the machine was added. */
+  #takesUnmarkedKv = false;
+  #isInstalled = true;
   prefetch?: NonNullable<StateMachine['prefetch']>;
   applyBatch?: NonNullable<StateMachine['applyBatch']>;
 
   readonly #hasTime: boolean;
 
-  constructor(own: OwnMachine, options: MachineOptions = { groupId: 0, replicaIndex: 0 }, beganAsKv = false) {
+  constructor(
+    own: OwnMachine,
+    options: MachineOptions = { groupId: 0, replicaIndex: 0 },
+    declared: StateMachine['declared'] = undefined,
+  ) {
     this.own = own;
+    this.declared = declared;
+    this.#options = options;
     this.usesCalendar = own.usesCalendar === true;
-    this.#beganAsKv = beganAsKv;
-    if (own.attachStore !== undefined) {
-      this.#store = createKv(options);
-      own.attachStore(this.#store);
-    }
-    this.#kv = this.#store ?? (beganAsKv ? new KvMachine() : undefined);
+    this.#isStoreBacked = own.attachStore !== undefined;
+    own.attachStore?.(this.#openKv());
+    if (declared?.beganAsKv === true) this.setOrigin(true, false);
     this.#hasTime = hearsOfTime(own);
     if (own.contract === 2 && own.applyBatch !== undefined)
       this.applyBatch = (batch, replies) => this.#applyBatch(batch, replies);
@@ -55,32 +61,40 @@ export class KvSidecar implements StateMachine {
     this.own.migrate?.(fromVersion, toVersion, isUnused);
   }
 
-  get imagePolicy(): StateMachine['imagePolicy'] {
-    return this.own.imagePolicy;
+  setOrigin(beganAsKv: boolean, isInstalled: boolean): void {
+    this.#takesUnmarkedKv = beganAsKv && (this.own as OwnMachine).isDistinctFromKv === true;
+    this.#isInstalled = isInstalled;
+    if (beganAsKv) this.#openKv();
+  }
+
+  #openKv(): StateMachine {
+    this.#kv ??= createKv(this.#options);
+    return this.#kv;
+  }
+
+  get plainState(): StateMachine['plainState'] {
+    return this.own.plainState;
   }
 
   get failedCommand(): string | undefined {
     return this.own.failedCommand;
   }
 
-  #isUnmarkedKv({ bytes, offset, length }: Command): boolean {
-    return this.#beganAsKv && length > 0 && bytes[offset] < KV_OPCODES_END;
+  /** Returns true if the payload is for the kv machine, and then removes its mark. */
+  #routesToKv(command: Command): boolean {
+    if (!this.#isInstalled || skipMark(command)) return true;
+    return this.#takesUnmarkedKv && command.length > 0 && command.bytes[command.offset] < KV_OPCODES_END;
   }
 
   apply(command: Command, reply: Reply): void {
-    if (!isMarked(command.words, command.offset >> 2, command.length)) {
-      (this.#isUnmarkedKv(command) ? (this.#kv as StateMachine) : this.own).apply(command, reply);
-      return;
-    }
-    this.#kv ??= new KvMachine();
-    skipMark(command);
-    this.#kv.apply(command, reply);
+    if (this.#routesToKv(command)) this.#openKv().apply(command, reply);
+    else this.own.apply(command, reply);
   }
 
   /** Passes the batch on whole if every command is for the user's machine, and otherwise applies them one by one. */
   #applyBatch(batch: CommandBatch, replies: Replies): void {
     const { bytes, words, count, offsets, lengths, sessions, numbers, logTimeMs, slot, version = 0 } = batch;
-    let isOwn = true;
+    let isOwn = this.#isInstalled;
     for (let i = 0; i < count && isOwn; i++) isOwn = !isMarked(words, offsets[i] >> 2, lengths[i]);
     if (isOwn) {
       this.own.applyBatch?.(batch, replies);
@@ -101,12 +115,12 @@ export class KvSidecar implements StateMachine {
   }
 
   query(query: Command, reply: Reply): void {
-    if (!isMarked(query.words, query.offset >> 2, query.length)) {
-      (this.#isUnmarkedKv(query) ? (this.#kv as StateMachine) : this.own).query(query, reply);
-      return;
+    if (!this.#routesToKv(query)) this.own.query(query, reply);
+    else if (this.#kv !== undefined) this.#kv.query(query, reply);
+    else {
+      emptyKv ??= createKv(this.#options);
+      emptyKv.query(query, reply);
     }
-    skipMark(query);
-    (this.#kv ?? new KvMachine()).query(query, reply);
   }
 
   /** Announces only the user's own commands to the user's machine. */
@@ -117,16 +131,16 @@ export class KvSidecar implements StateMachine {
       payloads[own] = payloads[i];
       own += 1;
     }
-    if (own > 0) this.own.prefetch?.(words, payloads, own);
+    if (own > 0 && this.#isInstalled) this.own.prefetch?.(words, payloads, own);
   }
 
   dueMs(): number {
-    const due = (this.#hasTime ? this.own.dueMs?.() : undefined) ?? Number.POSITIVE_INFINITY;
+    const due = (this.#hasTime && this.#isInstalled ? this.own.dueMs?.() : undefined) ?? Number.POSITIVE_INFINITY;
     return this.#kv === undefined ? due : Math.min(due, this.#kv.dueMs?.() ?? due);
   }
 
   elapse(logTimeMs: number): void {
-    if (this.#hasTime) this.own.elapse?.(logTimeMs);
+    if (this.#hasTime && this.#isInstalled) this.own.elapse?.(logTimeMs);
     this.#kv?.elapse?.(logTimeMs);
   }
 
@@ -135,11 +149,13 @@ export class KvSidecar implements StateMachine {
   }
 
   snapshot(): Iterable<Uint8Array> {
+    if (!this.#isInstalled) return this.#openKv().snapshot();
     return this.#kv === undefined ? this.own.snapshot() : bothImages(this.#kv, this.own);
   }
 
   /** A machine without a version may have given the second parameter a meaning of its own. */
   #restoreOwn(chunks: Iterable<Uint8Array>, version: number): ReturnType<StateMachine['restore']> {
+    if (this.own.restoreInSteps !== undefined) return this.own.restoreInSteps(chunks);
     return (this.declared?.version ?? 0) > 0 ? this.own.restore(chunks, version) : this.own.restore(chunks);
   }
 
@@ -149,22 +165,20 @@ export class KvSidecar implements StateMachine {
 
   *restore(chunks: Iterable<Uint8Array>, version = 0): Generator<unknown> {
     const image = chunks[Symbol.iterator]();
-    const first = image.next();
-    const hasMark = first.done !== true && isMark(first.value);
-    this.#kv = this.#store ?? (hasMark || this.#beganAsKv ? new KvMachine() : undefined);
-    if (!hasMark && this.#kv !== undefined) {
-      if (!this.#beganAsKv) throw new Error('The snapshot was not written by a store-backed machine.');
-      yield* stepsOf(this.#kv.restore(withFirst(first, image)));
-      if (this.#store !== undefined) this.own.restore([]);
-      return;
-    }
-    if (this.#kv === undefined) {
-      yield* stepsOf(this.#restoreOwn(withFirst(first, image), version));
-      return;
-    }
     const rest = { [Symbol.iterator]: () => ({ next: () => image.next() }) }; // reason: snapshots are not on the hot path
-    yield* stepsOf(this.#kv.restore(rest));
-    yield* stepsOf(this.#restoreOwn(rest, version));
+    if (!this.#isInstalled) {
+      yield* stepsOf(this.#openKv().restore(rest));
+      return;
+    }
+    const first = image.next();
+    if (first.done !== true && isMark(first.value)) {
+      yield* stepsOf(this.#openKv().restore(kvImageChunks(image)));
+      yield* stepsOf(this.#restoreOwn(rest, version));
+      return;
+    }
+    if (this.#isStoreBacked) throw new Error('The snapshot was not written by a store-backed machine.');
+    this.#kv = undefined;
+    yield* stepsOf(this.#restoreOwn(withFirst(first, image), version));
   }
 }
 
@@ -183,16 +197,6 @@ function hearsOfTime(own: StateMachine): boolean {
   } catch {
     return false;
   }
-}
-
-function isMarked(words: Int32Array, word: number, length: number): boolean {
-  if (words[word] !== MARK[0] || length < BESIDE_MARK_BYTES) return false;
-  return words[word + 1] === MARK[1] && words[word + 2] === MARK[2] && words[word + 3] === MARK[3];
-}
-
-function skipMark(command: Command): void {
-  command.offset += BESIDE_MARK_BYTES;
-  command.length -= BESIDE_MARK_BYTES;
 }
 
 /** True for the first chunk of an image that includes a kv machine. */
@@ -220,9 +224,4 @@ function* stepsOf(steps: void | Iterable<unknown>): Generator<unknown> {
 
 function* withFirst(first: IteratorResult<Uint8Array, unknown>, rest: Iterator<Uint8Array>): Generator<Uint8Array> {
   for (let next = first; next.done !== true; next = rest.next()) yield next.value;
-}
-
-/** Wraps a machine factory so that each machine gets a kv sidecar. */
-export function withKvSidecar(createMachine: (options: MachineOptions) => StateMachine, beganAsKv = false) {
-  return (options: MachineOptions): StateMachine => new KvSidecar(createMachine(options), options, beganAsKv);
 }

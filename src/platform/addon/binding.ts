@@ -34,7 +34,7 @@ import { packageRoot } from '../module-url.ts';
 import { ADDON_NAME } from '../os.ts';
 
 /** Increase this, and `kAbi` in native/src/addon.cc, whenever the addon's exports change. */
-const ABI = 13;
+const ABI = 14;
 
 /** The constants that the addon is compiled with. native/generate-layout writes them into its header. */
 export const NATIVE_LAYOUT: Readonly<Record<string, number>> = {
@@ -217,6 +217,10 @@ export interface MachineBinding {
   readerOpen(memory: Uint8Array, answerAt: number, seen: Float64Array, windowIds: readonly Int32Array[]): NativeReader;
   /** Runs a get at or after position `seen[0]`, which it raises. Returns the answer's length, or -1 to use the lane. */
   readerQuery(reader: NativeReader, queryBytes: number): number;
+  /** Returns what a library declares. The object is empty if it declares nothing or cannot be loaded. */
+  machineIdentity(path: string): { name?: string; version?: number };
+  machineMigrate(machine: NativeMachineState, fromVersion: number, toVersion: number, isUnused: boolean): number;
+  machineBeforeRestore(machine: NativeMachineState, version: number): void;
   machineFreeze(machine: NativeMachineState): number;
   machineRead(machine: NativeMachineState, chunk: Uint8Array): number;
   machineThaw(machine: NativeMachineState): void;

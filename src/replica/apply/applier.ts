@@ -55,6 +55,7 @@ import { IMAGE_HEAD_BYTES, MachineVersion } from './machine-version.ts';
 import { NativeBatch } from './native-batch.ts';
 import { encodeMessage, messageOf } from './query-error.ts';
 import { FRESH, type SessionTable } from './session-table.ts';
+import { StateScanner } from './state-scanner.ts';
 
 const NONCE_BYTES = 8;
 const DETAIL_LENGTH_MAX = 300;
@@ -89,7 +90,8 @@ export class Applier {
   readonly #runs: NativeBatch | undefined;
   readonly #number = new Float64Array(1);
   readonly #memory: ReplyMemory;
-  readonly #logTime = new Float64Array(1);
+  /** The log time, and its value before the current slot. */
+  readonly #logTime = new Float64Array(2);
   readonly #payloads = new Int32Array(PREFETCH_COMMANDS_MAX);
   readonly #digests = new DigestHistory();
   /** Order-sensitive digest of all replies so far. */
@@ -101,6 +103,8 @@ export class Applier {
   /** The leader stamps each batch with its calendar time. */
   readonly usesCalendar: boolean;
   readonly version: MachineVersion;
+  /** Set if the machine has a plain state. While it is busy, the driver steps it instead of applying slots. */
+  readonly scanner: StateScanner | undefined;
   queryLength = 0;
   queryStatus = REPLY_OK;
 
@@ -109,6 +113,7 @@ export class Applier {
     this.#sessions = sessions;
     this.#memory = memory;
     this.version = new MachineVersion(machine);
+    this.scanner = machine.plainState && new StateScanner(machine.plainState);
     this.usesCalendar = machine.usesCalendar === true;
     this.#command = emptyCommand();
     this.#reply = emptyReply(memory.reply);
@@ -117,8 +122,13 @@ export class Applier {
     this.#runs = NativeBatch.of(machine, sessions);
   }
 
-  get imagePolicy(): StateMachine['imagePolicy'] {
-    return this.#machine.imagePolicy;
+  get plainState(): StateMachine['plainState'] {
+    return this.#machine.plainState;
+  }
+
+  /** False before the first command and during a deployment, when replicas may have run different `init` functions. */
+  get isComparable(): boolean {
+    return this.commands > 0 && !this.isRestoring && !this.version.isBehind;
   }
 
   get logTimeMs(): number {
@@ -147,6 +157,8 @@ export class Applier {
    */
   applyValue(bytes: Uint8Array, words: Int32Array, offset: number, length: number, slot: Slot): void {
     assert(!this.isRestoring, 'V6: values are applied to a whole state');
+    this.scanner?.finish();
+    this.#logTime[1] = this.#logTime[0];
     if (length > 0) {
       assert(length >= BATCH_HEADER_BYTES && words[offset >> 2] === BATCH_MAGIC, 'a value is a batch');
       const time = (offset >> 2) + BATCH_LOG_TIME_WORD;
@@ -164,6 +176,7 @@ export class Applier {
       }
     }
     this.#digests.note(slot + 1, this.digest);
+    if (this.scanner?.beginsPeriod(this.#logTime, 1, 0) === true && this.isComparable) this.scanner.hash(slot + 1);
     if (this.#machine instanceof NativeMachine) this.#machine.publish(slot + 1, this.#logTime[0]);
   }
 
@@ -217,7 +230,7 @@ export class Applier {
 
   /** Lets a native machine apply as many records from `from` as it can, and returns the offset of the next one. */
   #applyRuns(from: number, end: number): number {
-    const runs = this.#runs;
+    const runs = this.version.isInstalled ? this.#runs : undefined;
     let at = from;
     while (runs !== undefined && at < end) {
       this.#memory.run ??= new ReplyRun();
@@ -338,7 +351,10 @@ export class Applier {
     try {
       this.version.apply(record, this.commands === 0);
     } catch (cause) {
-      throw new MachineFailure(cause, `the version switch ${new TextDecoder().decode(record)}`);
+      throw new MachineFailure(
+        cause,
+        `the switch from version ${this.version.active} to ${new TextDecoder().decode(record)}`,
+      );
     }
   }
 
@@ -372,6 +388,11 @@ export class Applier {
    */
   image(): Iterator<Uint8Array> {
     assert(!this.isRestoring, 'V6: an image is taken of a whole state');
+    const scanner = this.version.isInstalled ? this.scanner : undefined;
+    return scanner === undefined ? this.#freeze() : scanner.image(() => this.#freeze());
+  }
+
+  #freeze(): Iterator<Uint8Array> {
     const head = Float64Array.of(this.#logTime[0], this.digest, this.commands);
     const sessions = this.#sessions.image();
     const machine = this.#machine.snapshot()[Symbol.iterator]();
@@ -395,6 +416,7 @@ export class Applier {
    */
   *restore(image: Iterator<Uint8Array>): Generator<void> {
     this.isRestoring = true;
+    this.scanner?.cancel();
     this.#digests.clear();
     const { value, done } = image.next();
     assert(done !== true, 'an image has a head');

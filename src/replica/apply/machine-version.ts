@@ -1,73 +1,104 @@
 /**
- * The active version of a shard's machine, which is replicated state: a switch record changes it at one log position,
- * and the head of an image carries it. A machine that declares no version stays at 0 and leaves neither trace.
+ * Which machine a shard runs, and in which version. This is replicated state: a switch record changes it at one log
+ * position, and the head of an image carries it. Adding a machine to kv data is a switch too.
  *
  *   switch record   size | TYPE_SWITCH | JSON of a Switch
- *   image head      log time, digest, commands (24 bytes) | JSON of the active name and version
+ *   image head      log time, digest, commands (24 bytes) | JSON of a MachineIdentity, unless the shard runs kv alone
  */
+import { isSameMachine, type MachineIdentity, machineLabel } from '../../api/machine-identity.ts';
 import type { StateMachine } from '../../api/state-machine.ts';
 import { SynodError } from '../../base/errors.ts';
 
 export const IMAGE_HEAD_BYTES = 24;
 
-export interface Switch {
-  name?: string | undefined;
-  version: number;
-  /** The machine was just added to kv data, so it has no state to migrate. */
-  isInstall?: boolean;
-}
+/** `beganAsKv` is set in every switch of a machine that was added to kv data. The first of them installs it. */
+type Switch = MachineIdentity;
 
-const parse = (bytes: Uint8Array): Switch => JSON.parse(new TextDecoder().decode(bytes)) as Switch;
+const parse = (bytes: Uint8Array): MachineIdentity => JSON.parse(new TextDecoder().decode(bytes)) as MachineIdentity;
+
+/** Returns the machine that the first chunk of an image names, or undefined for kv and for earlier releases. */
+export function machineOfImage(head: Uint8Array): MachineIdentity | undefined {
+  return head.length > IMAGE_HEAD_BYTES ? parse(head.slice(IMAGE_HEAD_BYTES)) : undefined;
+}
 
 export class MachineVersion {
   readonly #machine: StateMachine;
-  /** The name and version of the code in this process. */
-  readonly code: Switch;
-  #active: Switch = { version: 0 };
+  /** The machine of this process. */
+  readonly code: MachineIdentity;
+  active = 0;
+  /** False while a machine that is being added to kv data has not been switched on. */
+  isInstalled: boolean;
   /** Counts the switches applied here, each of which is followed by a snapshot. */
   switches = 0;
+  #name: string | undefined;
+  #beganAsKv: boolean;
 
   constructor(machine: StateMachine) {
     this.#machine = machine;
-    this.code = machine.declared ?? { version: 0 };
+    this.code = machine.declared ?? { kind: 'kv', version: 0 };
+    this.#beganAsKv = this.code.beganAsKv === true;
+    this.isInstalled = !this.#beganAsKv;
   }
 
-  get active(): number {
-    return this.#active.version;
+  /** True if the shard has yet to switch to the machine of this process. */
+  get isBehind(): boolean {
+    return !this.isInstalled || this.active < this.code.version;
+  }
+
+  /** The content of the record that switches to the machine of this process. */
+  switchRecord(): Uint8Array {
+    return new TextEncoder().encode(JSON.stringify({ ...this.code, beganAsKv: this.#beganAsKv || undefined }));
   }
 
   /** Applies a switch record. A repeated one changes nothing. `isUnused`: the shard has applied no command yet. */
   apply(record: Uint8Array, isUnused: boolean): void {
-    const { name, version, isInstall = false } = parse(record);
-    if (version <= this.active) return;
-    this.#check({ name, version });
-    this.#machine.migrate?.(this.active, version, isUnused || (isInstall && this.active === 0));
-    this.#active = { name, version };
+    const next: Switch = parse(record);
+    this.#check(next);
+    if ((next.beganAsKv === true) !== this.#beganAsKv) {
+      const text = `This replica and the log disagree on whether ${machineLabel(next)} was added to kv data. Replace the replica's directory with an empty one.`;
+      throw new SynodError('ERR_SYNOD_DIRECTORY_MISMATCH', text);
+    }
+    if (this.isInstalled && next.version <= this.active) return;
+    if (next.version > this.active) this.#machine.migrate?.(this.active, next.version, isUnused || !this.isInstalled);
+    this.#adopt(next);
     this.switches += 1;
   }
 
-  /** Appends the active version to an image head. Its length is then odd, which earlier releases refuse to load. */
+  /**
+   * Appends the machine to an image head. Earlier releases ignore the addition if the length is a multiple of 8, and
+   * refuse the image otherwise, as they must once a version is active.
+   */
   extendHead(head: Uint8Array): Uint8Array {
-    if (this.active === 0) return head;
-    const text = JSON.stringify(this.#active);
-    return new Uint8Array(Buffer.concat([head, Buffer.from(Buffer.byteLength(text) % 2 === 0 ? `${text} ` : text)]));
+    const { code, active } = this;
+    if (code.kind === 'kv' || !this.isInstalled) return head;
+    // Until the switch, the previous code may return, even if it had no name.
+    const name = active === code.version ? code.name : this.#name;
+    const text = JSON.stringify({ kind: code.kind, name, version: active, beganAsKv: this.#beganAsKv || undefined });
+    const padding = (-Buffer.byteLength(text) & 7) + (active > 0 ? 1 : 0);
+    return new Uint8Array(Buffer.concat([head, Buffer.from(text + ' '.repeat(padding))]));
   }
 
   /** Adopts the version of an image. Throws ERR_SYNOD_DIRECTORY_MISMATCH if this code cannot run it. */
   restore(head: Uint8Array): void {
-    const active = head.length > IMAGE_HEAD_BYTES ? parse(head.slice(IMAGE_HEAD_BYTES)) : { version: 0 };
-    this.#check(active);
-    this.#active = active;
+    const stored = machineOfImage(head);
+    if (stored !== undefined) this.#check(stored);
+    this.#adopt(stored);
   }
 
-  #check(stored: Switch): void {
+  #adopt(stored: MachineIdentity | undefined): void {
+    if (stored !== undefined) this.#beganAsKv = stored.beganAsKv === true;
+    this.isInstalled = stored !== undefined || !this.#beganAsKv;
+    this.active = stored?.version ?? 0;
+    this.#name = stored?.name;
+    this.#machine.setOrigin?.(this.#beganAsKv, this.isInstalled);
+  }
+
+  #check(stored: MachineIdentity): void {
     const { code } = this;
-    if (stored.version <= code.version && (stored.name === undefined || stored.name === code.name)) return;
-    const label = ({ name, version }: Switch): string => `'${name ?? 'unnamed'}' (version ${version})`;
-    const local = this.#machine.declared === undefined ? 'the kv machine' : label(code);
+    if (isSameMachine(stored, code) && stored.version <= code.version) return;
     throw new SynodError(
       'ERR_SYNOD_DIRECTORY_MISMATCH',
-      `The shard belongs to the machine ${label(stored)}, but this process runs ${local}. Deploy that machine, at that version or a later one.`,
+      `The shard belongs to ${machineLabel(stored)}, but this process runs ${machineLabel(code)}. Deploy that machine, at that version or a later one.`,
     );
   }
 }

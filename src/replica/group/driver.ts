@@ -248,11 +248,13 @@ export class GroupDriver {
     return slot;
   }
 
-  /** Applies up to `limit` chosen slots in order, and returns their number. */
+  /** Applies up to `limit` chosen slots in order, and returns their number. A step of a state scan counts as one. */
   applyChosen(limit: number): number {
+    const { scanner } = this.applier;
+    if (scanner?.step() === true) return 1;
     const stop = this.replica.state.hasState ? this.replica.commitWatermark : 0;
     let applied = 0;
-    while (applied < limit && this.#appliedWatermark < stop) {
+    while (applied < limit && this.#appliedWatermark < stop && scanner?.isBusy !== true) {
       this.#applySlot(this.#appliedWatermark);
       this.#appliedWatermark += 1;
       applied += 1;

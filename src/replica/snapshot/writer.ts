@@ -117,6 +117,7 @@ export class SnapshotWriter {
   work(logBlocks = 0): number {
     const taking = this.#taking;
     if (taking === undefined) return this.#publishing === undefined ? 0 : this.#settle(this.#publishing);
+    if (this.#driver.applier.scanner?.isBusy === true) return 0;
     const kept = this.#driver.applier.imageBytesKept();
     if (kept > this.bytesKeptMost) this.bytesKeptMost = kept;
     try {

@@ -63,7 +63,7 @@ export class ControlHandler {
         }
         break;
       case 'machineAgreed':
-        for (const group of host.groups) if (group.agreeOnMachine(message.isAgreed)) host.group(group.groupId);
+        for (const group of host.groups) if (group.agreeOnMachine(message.agreement)) host.group(group.groupId);
         break;
       case 'change':
         host.group(message.groupId)?.change?.want(message.set, message.isAsking);
@@ -120,7 +120,7 @@ export class ControlHandler {
   /** The snapshot at close is optional, so it must not lose what replaying the log would restore. */
   #snapshot(groupId: number, isFinal: boolean): void {
     const group = this.#worker.host.group(groupId);
-    const policy = group?.driver.applier.imagePolicy;
+    const policy = group?.driver.applier.plainState;
     if (isFinal && policy !== undefined) policy.mustBeExact = true;
     group?.snapshots?.ask();
   }

@@ -42,6 +42,7 @@ import { LaneServer } from '../requests/lane-server.ts';
 import { type GroupSnapshotsOptions, SnapshotManager } from '../snapshot/manager.ts';
 import { SnapshotThrottle } from '../snapshot/throttle.ts';
 import { GroupRunner } from './group-runner.ts';
+import { MachineReporter } from './machine-reporter.ts';
 import type { GroupData, HostedLog, LaneData, LogData, WorkerData, WorkerMessage } from './protocol.ts';
 import { CheckpointWriter, verifyReplay } from './replay-check.ts';
 import { DivergenceError, type GroupScheduler, LogFailure } from './scheduler.ts';
@@ -113,7 +114,6 @@ export class GroupBuilder {
   readonly #stages: StageTimer | undefined;
   #publishIds = 0;
   readonly #status = new Map<GroupId, StatusWriter>();
-  readonly #versions = new Map<GroupId, number>();
   readonly #sessions = new Map<GroupId, SessionTable>();
   readonly #machines = new Map<GroupId, StateMachine>();
   /** The epoch last reported for each group, plus FOUNDED if it was founded. */
@@ -194,7 +194,8 @@ export class GroupBuilder {
     const setup = this.#data.machineSetup ?? {};
     const replayFailure = this.#replay(driver, snapshots);
     const host = new GroupRunner({
-      switcher: driver.applier.version.code.version > 0 ? new VersionSwitcher(driver, log, setup) : undefined,
+      switcher: new VersionSwitcher(driver, log, setup),
+      reporter: new MachineReporter(driver, snapshots, this.#post),
       checkpoints: setup.checksReplay === true ? new CheckpointWriter(driver, log) : undefined,
       driver,
       sessions: this.#sessions.get(group.groupId) as SessionTable,
@@ -210,7 +211,7 @@ export class GroupBuilder {
       change: this.#data.forwards ? new ReconfigurationRequest(driver, this.#transport) : undefined,
     });
     host.replayFailure = replayFailure;
-    this.#reportVersion(host);
+    host.reporter?.reportVersion();
     for (const lane of group.lanes) host.addLane(makeTap(lane, this.#data.forwards));
     return host;
   }
@@ -228,25 +229,6 @@ export class GroupBuilder {
     } finally {
       driver.checkpoints.length = 0;
     }
-  }
-
-  /** Reports a new active version. A snapshot follows a switch, so that later code need not repeat `init` or `migrate`. */
-  #reportVersion({ groupId, driver, snapshots }: GroupRunner): void {
-    const { active, switches } = driver.applier.version;
-    if (active === 0 || active === this.#versions.get(groupId)) return;
-    this.#versions.set(groupId, active);
-    if (switches > 0) snapshots?.ask();
-    this.#post({ kind: 'machineVersion', groupId, version: active });
-  }
-
-  #reportImageLoss({ groupId, driver }: GroupRunner): void {
-    const policy = driver.applier.imagePolicy;
-    if (policy?.loss === undefined) return;
-    this.#post({
-      kind: 'warning',
-      message: `A snapshot of shard ${groupId} kept only what JSON can hold: ${policy.loss}.`,
-    });
-    policy.loss = undefined;
   }
 
   #makeDesk(driver: GroupDriver): Forwarding {
@@ -372,8 +354,7 @@ export class GroupBuilder {
       const group = attended[i] as GroupRunner;
       this.#reportGroup(group);
       if (!group.isRunning) continue;
-      this.#reportVersion(group);
-      this.#reportImageLoss(group);
+      group.reporter?.report(this.#clock.ms);
       group.checkpoints?.write(this.#clock.ms);
     }
   }

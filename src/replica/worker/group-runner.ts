@@ -22,6 +22,8 @@ import type { LaneServer } from '../requests/lane-server.ts';
 import { LeasePublisher } from '../requests/lease-publisher.ts';
 import { ReadQueue } from '../requests/read-queue.ts';
 import type { SnapshotManager } from '../snapshot/manager.ts';
+import type { MachineReporter } from './machine-reporter.ts';
+import type { Agreement } from './protocol.ts';
 import type { CheckpointWriter } from './replay-check.ts';
 import type { StageTimer } from './stage-timer.ts';
 import type { VersionSwitcher } from './version-switcher.ts';
@@ -59,7 +61,7 @@ export interface GroupHostOptions {
   stages?: StageTimer | undefined;
   /** Undefined if the membership is fixed. */
   change?: ReconfigurationRequest | undefined;
-  /** Undefined unless the machine declares a version. */
+  reporter?: MachineReporter | undefined;
   switcher?: VersionSwitcher | undefined;
   checkpoints?: CheckpointWriter | undefined;
 }
@@ -83,6 +85,7 @@ export class GroupRunner {
   readonly snapshots: SnapshotManager | undefined;
   readonly change: ReconfigurationRequest | undefined;
   readonly checkpoints: CheckpointWriter | undefined;
+  readonly reporter: MachineReporter | undefined;
   /** What the machine threw during the replay at the start. It stops the group in its first turn. */
   replayFailure: Error | undefined;
   readonly #switcher: VersionSwitcher | undefined;
@@ -124,6 +127,7 @@ export class GroupRunner {
     this.snapshots = options.snapshots;
     this.change = options.change;
     this.checkpoints = options.checkpoints;
+    this.reporter = options.reporter;
     this.#switcher = options.switcher;
     this.#log = options.log;
     this.#sessions = options.sessions;
@@ -141,9 +145,9 @@ export class GroupRunner {
   }
 
   /** Returns true if a version switch is due now, for which the group must be awake. */
-  agreeOnMachine(isAgreed: boolean): boolean {
+  agreeOnMachine(agreement: Agreement): boolean {
     if (this.#switcher === undefined) return false;
-    this.#switcher.isAgreed = isAgreed;
+    this.#switcher.agreement = agreement;
     if (this.#switcher.isDue) this.driver.replica.rest.recordActivity();
     return this.#switcher.isDue;
   }
@@ -241,8 +245,9 @@ export class GroupRunner {
     return proposed;
   }
 
-  /** Adds the calendar time to the staged batch if the machine needs it, and returns the batch's length. */
+  /** Checks the staged batch, adds the calendar time if the machine needs it, and returns the batch's length. */
   #stamp(length: number): number {
+    this.#switcher?.voidEarlyUpgrades(this.#batch.offset, length);
     if (!this.driver.applier.usesCalendar) return length;
     return stampBatch(this.#log.stagedWords, this.#batch.offset, length, Date.now());
   }

@@ -95,6 +95,14 @@ export interface Standing {
   isHeld: boolean;
 }
 
+/** What all members have announced (engine/machine-rollout). */
+export interface Agreement {
+  /** Every member runs the same machine, version and options as this process. */
+  isAgreed: boolean;
+  /** The highest version of the kv machine that every member supports. */
+  kvVersion: number;
+}
+
 /** What a worker needs to know about the deployment of a user machine. */
 export interface MachineSetup {
   /** The machine was added to a cluster that had kv data. */
@@ -102,8 +110,7 @@ export interface MachineSetup {
   /** The machine already had a version when this directory first used it. */
   beganVersioned?: boolean | undefined;
   machineOptions?: unknown;
-  /** Every member runs the same machine, version and options. */
-  isAgreed?: boolean;
+  agreement?: Agreement;
   /** Write reply checkpoints, and compare them at the start unless `acceptChangedReplies` is set. */
   checksReplay?: boolean;
   acceptChangedReplies?: boolean;
@@ -180,8 +187,8 @@ export type ControlMessage =
   | { kind: 'payload'; payload: number }
   /** This replica is about to stop, so it should transfer its leaderships. */
   | { kind: 'handOver' }
-  /** Whether every member runs the same machine, so that leaders may switch to its version. */
-  | { kind: 'machineAgreed'; isAgreed: boolean }
+  /** Tells leaders which versions they may switch to. */
+  | { kind: 'machineAgreed'; agreement: Agreement }
   /**
    * Requests that the group's next epoch have the members `set`. With `isAsking`, the request is also sent to a remote
    * leader.
@@ -228,6 +235,8 @@ export type WorkerMessage =
   | { kind: 'sure' }
   /** The group's active machine version has changed on this replica. */
   | { kind: 'machineVersion'; groupId: number; version: number }
+  /** A hash of the group's plain state, with all slots below `watermark` applied. */
+  | { kind: 'stateHash'; groupId: number; watermark: number; hash: number }
   /** Recovery has read `bytes` of `what`, out of at most `total`. */
   | { kind: 'progress'; what: 'log' | 'snapshot'; bytes: number; total: number }
   /** Asks a thread that may block to flush, verify and rename a snapshot. */

@@ -1,57 +1,102 @@
 /**
- * The leader's part of a version switch: once every member runs the new version, it proposes the switch record ahead
- * of any further command.
+ * The leader's part of a version switch. No shard changes its rules before every member has announced the new ones
+ * (engine/machine-rollout), and the leader enforces this for commands from every lane and every node:
+ *
+ *   a user machine   the leader proposes the switch record itself, ahead of any further command
+ *   the kv machine   callers request the switch with an upgrade command, which the leader voids if it comes too early
  */
 import { align, highWord } from '../../base/bits.ts';
+import { encodeInfo, encodeUpgrade, upgradeVersion } from '../../machine/kv/protocol/encode.ts';
+import { BESIDE_MARK_BYTES, KV_UPGRADE, KV_VERSION_LATEST } from '../../machine/kv/protocol/layout.ts';
+import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import {
   BATCH_HEADER_BYTES,
   BATCH_MAGIC,
+  COMMAND_HEADER_BYTES,
   RECORD_ALIGNMENT,
   RECORD_HEADER_BYTES,
   RECORD_TYPE_SHIFT,
+  RECORD_TYPE_WORD,
+  TYPE_COMMAND,
   TYPE_SWITCH,
 } from '../../platform/memory/layout.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupDriver } from '../group/driver.ts';
-import type { MachineSetup } from './protocol.ts';
+import type { Agreement, MachineSetup } from './protocol.ts';
+
+const UPGRADE_BYTES = encodeUpgrade().length;
+/** The offset of the version in an upgrade command and in the reply to INFO. */
+const VERSION_AT = 4;
 
 export class VersionSwitcher {
   readonly #driver: GroupDriver;
   readonly #log: Wal;
-  readonly #setup: MachineSetup;
-  /** Every member has announced the version that this process runs. */
-  isAgreed: boolean;
+  readonly #beganVersioned: boolean;
+  agreement: Agreement;
   /** The leadership in which the switch was proposed. */
   #proposedIn = -1;
 
   constructor(driver: GroupDriver, log: Wal, setup: MachineSetup) {
     this.#driver = driver;
     this.#log = log;
-    this.#setup = setup;
-    this.isAgreed = setup.isAgreed === true;
+    this.#beganVersioned = setup.beganVersioned === true;
+    this.agreement = setup.agreement ?? { isAgreed: false, kvVersion: KV_VERSION_LATEST };
   }
 
   get isDue(): boolean {
-    const { active, code } = this.#driver.applier.version;
-    return this.isAgreed && active < code.version;
+    return this.agreement.isAgreed && this.#driver.applier.version.isBehind;
   }
 
   /** Proposes the switch if it is due. Returns false while the leader must hold commands back. */
   admitsCommands(): boolean {
     const { applier, replica, appliedWatermark } = this.#driver;
-    const { active, code } = applier.version;
-    if (active >= code.version || this.#proposedIn === replica.state.leadershipSerial) return true;
+    const { active, isBehind, isInstalled } = applier.version;
+    if (!isBehind || this.#proposedIn === replica.state.leadershipSerial) return true;
     // A cluster that was created with a version must never run a command under version 0.
-    if (!this.isAgreed) return !(this.#setup.beganVersioned === true && active === 0 && applier.commands === 0);
+    if (!this.agreement.isAgreed)
+      return !(this.#beganVersioned && isInstalled && active === 0 && applier.commands === 0);
     // An earlier leader's switch may still be among the slots that are not applied.
     return appliedWatermark >= replica.recoveryEnd && this.#propose();
+  }
+
+  /**
+   * Checks a staged batch. An upgrade to a kv version that some member may lack gets version 0, which every release
+   * answers as malformed. Nothing is scanned once all members support the latest version.
+   */
+  voidEarlyUpgrades(offset: number, length: number): void {
+    const { kvVersion } = this.agreement;
+    if (kvVersion >= KV_VERSION_LATEST) return;
+    const { stagedBytes, stagedWords } = this.#log;
+    for (
+      let at = offset + BATCH_HEADER_BYTES;
+      at < offset + length;
+      at += align(stagedWords[at >> 2], RECORD_ALIGNMENT)
+    ) {
+      const markBytes = stagedWords[at >> 2] - COMMAND_HEADER_BYTES - UPGRADE_BYTES;
+      if (markBytes !== 0 && markBytes !== BESIDE_MARK_BYTES) continue;
+      if (stagedWords[(at >> 2) + RECORD_TYPE_WORD] >>> RECORD_TYPE_SHIFT !== TYPE_COMMAND) continue;
+      const payload = at + COMMAND_HEADER_BYTES;
+      if (stagedBytes[payload + markBytes] !== KV_UPGRADE) continue;
+      const command = stagedBytes.subarray(payload, payload + markBytes + UPGRADE_BYTES);
+      const version = upgradeVersion(command);
+      if (version > kvVersion && version > this.#kvVersionOfShard(command.subarray(0, markBytes)))
+        command[markBytes + VERSION_AT] = 0;
+    }
+  }
+
+  /** Repeating an upgrade is harmless, so it is allowed even if a member has not been heard since this node started. */
+  #kvVersionOfShard(mark: Uint8Array): number {
+    const { applier } = this.#driver;
+    if (applier.isRestoring) return 0;
+    const query = Uint8Array.of(...mark, ...encodeInfo());
+    applier.query(query, new Int32Array(query.buffer), 0, query.length, Number.MAX_SAFE_INTEGER);
+    return applier.queryLength > VERSION_AT && applier.queryBytes[0] === KV_OK ? applier.queryBytes[VERSION_AT] : 0;
   }
 
   #propose(): boolean {
     const driver = this.#driver;
     const { logTimeMs, version } = driver.applier;
-    const isInstall = this.#setup.beganAsKv === true && this.#setup.beganVersioned === true;
-    const text = new TextEncoder().encode(JSON.stringify({ ...version.code, isInstall }));
+    const text = version.switchRecord();
     const size = RECORD_HEADER_BYTES + text.length;
     const length = BATCH_HEADER_BYTES + align(size, RECORD_ALIGNMENT);
     const at = driver.canPropose(length) ? this.#log.stage(length) : -1;

@@ -21,6 +21,8 @@ export interface ClientTarget {
   read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
   session?: OpenSession;
   status(): TargetStatus;
+  /** `gate` is set if the machine was made by `defineMachine`. */
+  readonly rollout?: { readonly gate: PayloadGate | undefined } | undefined;
   shardOf(key: string): number;
   /** A promise until a new node has met its peers. */
   readonly routing: Routing | Promise<Routing>;
@@ -38,6 +40,17 @@ export interface ClientTarget {
     members: string,
     options: { standbys: readonly number[]; epoch: number | undefined; timeout: number },
   ): Promise<void>;
+}
+
+/** Checks a payload before it reaches the log, and returns the bytes to send (machine/command-gate). */
+interface PayloadGate {
+  admit(payload: Uint8Array, isCommand: boolean, to: { key?: string; isShardOf(key: string): boolean }): Uint8Array;
+}
+
+/** Passes a payload for the shard of `key` through the target's gate, if it has one. */
+export function admit(target: ClientTarget, key: string, payload: Uint8Array, isCommand: boolean): Uint8Array {
+  const isShardOf = (other: string): boolean => target.shardOf(other) === target.shardOf(key);
+  return target.rollout?.gate?.admit(payload, isCommand, { key, isShardOf }) ?? payload;
 }
 
 /** The fields that the status of a cluster and that of a node have in common. */

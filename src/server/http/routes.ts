@@ -23,7 +23,7 @@ import { SynodError } from '../../base/errors.ts';
 import { GROUPS_MAX } from '../../base/limits.ts';
 import { KvCalls } from '../../client/store/kv-calls.ts';
 import type { RequiredRole } from './auth.ts';
-import { type RouteContext, type TargetStatus, unreadyShards } from './context.ts';
+import { admit, type RouteContext, type TargetStatus, unreadyShards } from './context.ts';
 import { HttpError, type HttpExchange } from './exchange.ts';
 import { KV_PATH, knownRouting, serveKey } from './kv-routes.ts';
 import { OPENAPI } from './openapi.ts';
@@ -127,7 +127,7 @@ function metrics(exchange: HttpExchange, { target, ownMetrics }: RouteContext): 
 async function propose(exchange: HttpExchange, context: RouteContext): Promise<void> {
   const key = exchange.text('key');
   const timeout = exchange.timeout(context.timeoutMs);
-  const command = await exchange.body(context.payloadBytesMax);
+  const command = admit(context.target, key, await exchange.body(context.payloadBytesMax), true);
   checkKey(context, key, command);
   checkShards(exchange, context);
   exchange.answer(200, BINARY, await context.target.propose(key, command, { timeout, signal: exchange.signal }));
@@ -137,7 +137,7 @@ async function read(exchange: HttpExchange, context: RouteContext): Promise<void
   const key = exchange.text('key');
   const timeout = exchange.timeout(context.timeoutMs);
   const consistency = exchange.word('consistency', CONSISTENCIES);
-  const query = await exchange.body(context.payloadBytesMax);
+  const query = admit(context.target, key, await exchange.body(context.payloadBytesMax), false);
   checkKey(context, key, query);
   checkShards(exchange, context);
   const options = { consistency, timeout, signal: exchange.signal } as ReadOptions;

@@ -54,6 +54,9 @@ const STATUS_SCHEMAS = {
   }),
   MachineStatus: object({
     name: orNull(STRING),
+    kind: words('plain', 'store', 'raw'),
+    codec: orNull(STRING),
+    isInstalled: BOOLEAN,
     ...each('version activeVersion', INTEGER),
     members: arrayOf(object({ id: INTEGER, version: orNull(INTEGER) })),
   }),

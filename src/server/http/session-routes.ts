@@ -34,9 +34,15 @@ export async function proposeInSession(exchange: HttpExchange, context: RouteCon
   const token = exchange.text('token');
   const number = exchange.integer('number', 1, Number.MAX_SAFE_INTEGER);
   const timeout = exchange.timeout(context.timeoutMs);
-  const command = await exchange.body(context.payloadBytesMax);
+  const body = await exchange.body(context.payloadBytesMax);
+  let key = keyOfCommand?.(body);
+  // The session's shard is known only later, in `checkShard`.
+  const isShardOf = (named: string): boolean => {
+    key = named;
+    return true;
+  };
+  const command = target.rollout?.gate?.admit(body, true, { isShardOf }) ?? body;
   const checkShard = (shard: number): void => {
-    const key = keyOfCommand?.(command);
     if (key === undefined || target.shardOf(key) === shard) return;
     throw new SynodError('ERR_SYNOD_KEY', "The body names a key that is not in the session's shard.");
   };

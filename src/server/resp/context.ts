@@ -6,7 +6,7 @@ import type { ClientTarget } from '../http/context.ts';
 import type { AccessRejections } from '../http/rejections.ts';
 
 /** The part of a cluster or node that the server needs. */
-export type RespTarget = ByteHost & Pick<ClientTarget, 'status'>;
+export type RespTarget = ByteHost & Pick<ClientTarget, 'status' | 'rollout'>;
 
 export interface RespLimits {
   connectionsMax: number;

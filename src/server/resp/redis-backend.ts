@@ -93,7 +93,9 @@ export class RedisBackend {
     for (const deadline = performance.now() + RETRY_MS; ; await delay(UPGRADE_POLL_MS)) {
       try {
         if ((await this.#calls.propose(route, encodeUpgrade(KV_VERSION_NEEDED)))[0] === KV_OK) return;
-        reject(`ERR Redis commands need version ${KV_VERSION_NEEDED} of the kv machine`);
+        // The leader may not have heard from every member yet.
+        if (performance.now() > deadline)
+          reject(`ERR Redis commands need version ${KV_VERSION_NEEDED} of the kv machine`);
       } catch (error) {
         if ((error as SynodError).code !== 'ERR_SYNOD_UPGRADING' || performance.now() > deadline) throw error;
       }

@@ -111,10 +111,23 @@ export class RunConnection extends Connection {
     records.forEach((record, index) => {
       const key = routing.shards > 1 ? this.context.keyOfCommand?.(record) : undefined;
       if (key !== undefined && !belongsTo(key, shard, routing)) receiver.fail(index, wrongShard(key, shard));
-      else if (run.isWrite) this.#sender.sendCommand(route, record, receiver, index, options);
+      else if (run.isWrite) this.#sendAdmitted(route, record, options, receiver, index);
       else if (record[opAt] === KV_GET) this.#sender.sendQuery(route, record, receiver, index, options);
       else this.#readUpgraded(route, record, options, receiver, index);
     });
+  }
+
+  #sendAdmitted(route: string, record: Uint8Array, options: ReadOptions, to: Receiver<number>, index: number): void {
+    const { target } = this.context;
+    let command = record;
+    try {
+      const isShardOf = (key: string): boolean => belongsTo(key, shardOf(route, this.#routing()), this.#routing());
+      command = target.rollout?.gate?.admit(record, true, { isShardOf }) ?? record;
+    } catch (error) {
+      to.fail(index, error);
+      return;
+    }
+    this.#sender.sendCommand(route, command, to, index, options);
   }
 
   /** Other queries may need the kv upgrade, which a client with the `read` role cannot propose itself. */

@@ -20,6 +20,7 @@ import {
   type Self,
   toldStamp,
 } from './hello.ts';
+import { MachineExchange } from './machine-block.ts';
 import { describeError, type PeerSocket, reasonOfError } from './peer-socket.ts';
 
 /** The number of bytes that are checked before the rest of a hello is awaited. */
@@ -67,6 +68,7 @@ export class Handshake {
   readonly #ports: HandshakePorts;
   readonly #dialled: Dialled | undefined;
   readonly #bytes = new Uint8Array(HELLO_BYTES);
+  readonly #machines: MachineExchange;
   #filled = 0;
   #step: number;
   #peer: Hello | undefined = undefined;
@@ -77,6 +79,7 @@ export class Handshake {
     this.line = line;
     this.#ports = ports;
     this.#dialled = dialled;
+    this.#machines = new MachineExchange(ports.self.machine);
     this.#step = dialled === undefined ? 1 : 2;
     const { stream } = line;
     stream.on('error', ignore);
@@ -96,6 +99,11 @@ export class Handshake {
 
   readonly #onReadable = (): void => {
     while (!this.#isOver) {
+      if (this.#filled === HELLO_BYTES) {
+        if (!this.#machines.readAfter(decodeHello(this.#bytes), this.line.stream)) return;
+        this.#onHello();
+        continue;
+      }
       const wanted = this.#filled < MAGIC_BYTES ? MAGIC_BYTES : HELLO_BYTES;
       const chunk = this.line.stream.read(wanted - this.#filled) as Buffer | null;
       if (chunk === null) return;
@@ -103,7 +111,6 @@ export class Handshake {
       this.#filled += chunk.length;
       if (!canBeHello(this.#bytes, this.#filled))
         this.#refuse('notSynod', 'a client that is not a Synod node connected to the peer port');
-      else if (this.#filled === HELLO_BYTES) this.#onHello();
     }
   };
 
@@ -143,7 +150,7 @@ export class Handshake {
     else if (isOther) this.#refuse('notMember', `node ${hello.nodeId} answered for node ${dialled.nodeId}`);
     else if (!isProven) {
       this.#refuse('certificate', `the certificate does not name node ${hello.nodeId}`);
-    } else {
+    } else if (this.#step === 1 || this.#acceptsMachine(hello)) {
       this.#send(this.#step === 1 ? 2 : 3, hello.nodeId, hello.lane, hello.linkNumber, undefined);
       if (dialled === undefined) this.#step = 3;
       else this.#finish(hello);
@@ -185,9 +192,16 @@ export class Handshake {
     const isSame = hello.nodeId === peer.nodeId && hello.lane === peer.lane && hello.linkNumber === peer.linkNumber;
     const { self, expect } = this.#ports;
     const violation = isSame ? helloViolation(self, hello, expect(hello.nodeId)) : 'malformed';
-    if (violation === undefined) this.#finish(hello);
-    else
+    if (violation !== undefined)
       this.#refuse(violation, isSame ? describeHello(hello, self, violation) : 'the third hello contradicts the first');
+    else if (this.#acceptsMachine(hello)) this.#finish(hello);
+  }
+
+  /** Refuses an authenticated peer whose machine does not fit. */
+  #acceptsMachine(hello: Hello): boolean {
+    const conflict = this.#machines.judge(hello);
+    if (conflict !== undefined) this.#refuse('machine', conflict);
+    return conflict === undefined;
   }
 
   #finish(hello: Hello): void {
@@ -198,7 +212,8 @@ export class Handshake {
   #refusedByPeer(hello: Hello): void {
     this.#peer ??= hello;
     const reason = hello.refusal as Reason;
-    this.#fail(reason, describeHello(hello, this.#ports.self, reason), true);
+    const conflict = reason === 'machine' && this.#step === 3 ? this.#machines.judge(this.#peer) : undefined;
+    this.#fail(reason, conflict ?? describeHello(hello, this.#ports.self, reason), true);
     this.line.stream.destroy();
   }
 
@@ -222,7 +237,8 @@ export class Handshake {
 
   #hello(step: number, receiverId: number, lane: number, linkNumber: number, refusal: Reason | undefined): Uint8Array {
     const { self, expect } = this.#ports;
-    return encodeHello({ ...self, step, lane, linkNumber, receiverId, refusal, ...toldStamp(expect(receiverId)) });
+    const hello = { ...self, step, lane, linkNumber, receiverId, refusal, ...toldStamp(expect(receiverId)) };
+    return this.#machines.encode(hello, this.#peer, encodeHello);
   }
 
   readonly #onError = (error: unknown): void => {

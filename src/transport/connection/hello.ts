@@ -16,6 +16,7 @@
  *   76  DOUBT            1 = the sender may have forgotten something itself
  *   80  TOLD_DIRECTORY   low word of the receiver's incarnation to which that stamp belongs
  *   84  KEYS | LEVEL << 8    what decides on the shard of a key (KeyRule): 0 = plain, 1 = tag, 2 = open; what the sender understands (LEVEL)
+ *       | MACHINE << 16      1 = the sender reads machine blocks, 2 = its block follows this hello (machine-block.ts)
  *   88  QUESTION: 1 = the sender only asks who the members are (ask-node)
  *   92  CRC              crc32c of the 92 bytes before it
  */
@@ -27,6 +28,7 @@ import { crc32c } from '../../base/crc32c.ts';
 import { type ExcludedMember, type GenerationStamp, remembers } from '../../base/generation-stamp.ts';
 import { NODE_ID_MAX, WIRE_VERSION } from '../../base/limits.ts';
 import { STREAMS } from '../transport.ts';
+import type { OwnMachine } from './machine-block.ts';
 
 export const HELLO_BYTES = 96;
 /** "SYNh" in memory order. */
@@ -77,6 +79,7 @@ export interface ShownStamp {
 
 /** This node, and the stamps that it remembers of itself. */
 export interface Self extends Identity {
+  machine?: OwnMachine | undefined;
   starts?: readonly GenerationStamp[];
   givenUp?: readonly ExcludedMember[] | undefined;
   /** Incarnations that other members have excluded. */
@@ -116,6 +119,8 @@ export interface Hello extends Identity {
   told?: ToldStamp;
   /** True for a probe, which wants an answer and no link (probe.ts). */
   isQuestion?: boolean;
+  /** READS_BLOCK or SENDS_BLOCK of machine-block.ts; absent for earlier releases. */
+  machineFlags?: number;
 }
 
 export function encodeHello(hello: Omit<Hello, 'wireVersion' | 'level'>): Uint8Array {
@@ -137,7 +142,7 @@ export function encodeHello(hello: Omit<Hello, 'wireVersion' | 'level'>): Uint8A
   words[11] = hello.receiverId;
   words[12] = hello.shards;
   words[13] = hello.isReplacement === true ? FLAG_REPLACEMENT : 0;
-  words[KEYS_WORD] = KEY_RULES.indexOf(hello.keys ?? 'plain') | (LEVEL << 8);
+  words[KEYS_WORD] = KEY_RULES.indexOf(hello.keys ?? 'plain') | (LEVEL << 8) | ((hello.machineFlags ?? 0) << 16);
   writeStamps(words, hello);
   words[QUESTION_WORD] = hello.isQuestion === true ? 1 : 0;
   words[CRC_WORD] = crc32c(bytes, 0, CHECKED_BYTES, 0);
@@ -194,6 +199,7 @@ export function decodeHello(bytes: Uint8Array): Hello | Reason {
     ...(word(13) === FLAG_REPLACEMENT ? { isReplacement: true } : {}),
     ...((word(KEYS_WORD) & 0xff) === 0 ? {} : { keys: KEY_RULES[word(KEYS_WORD) & 0xff] ?? 'plain' }),
     level: (word(KEYS_WORD) >>> 8) & 0xff,
+    ...(((word(KEYS_WORD) >>> 16) & 3) === 0 ? {} : { machineFlags: (word(KEYS_WORD) >>> 16) & 3 }),
     ...readStamps(words),
     ...(word(QUESTION_WORD) === 1 ? { isQuestion: true } : {}),
   };

@@ -1,6 +1,7 @@
 /** The startup data of the transport worker, and the messages between it and the application thread. */
 import type { MessagePort } from 'node:worker_threads';
 import type { Reason } from '../../api/link-reasons.ts';
+import type { AnnouncedMachine } from '../../api/machine-identity.ts';
 import type { ExcludedMember, GenerationStamp } from '../../base/generation-stamp.ts';
 import type { Elsewhere } from '../connection/dialer.ts';
 import type { KeyRule, ToldStamp } from '../connection/hello.ts';
@@ -69,6 +70,7 @@ export interface TransportData {
   /** Durable before this worker starts: counts the starts of this directory. */
   bootCounter: number;
   keys?: KeyRule;
+  machine?: AnnouncedMachine | undefined;
   /** This node's stamps. Without them it behaves like the first release. */
   stamps?: OwnStamps;
   shards: number;
@@ -102,6 +104,8 @@ export type TransportControl =
   | { kind: 'address'; memberIndex: number; host: string; port: number }
   /** The members have agreed on the routing rule. */
   | { kind: 'keys'; keys: KeyRule }
+  /** Replaces what later handshakes say about this node's machine. */
+  | { kind: 'machine'; machine: AnnouncedMachine }
   /** A message for that member's application thread, of at most NEWS_BYTES_MAX. It is dropped if the link is down. */
   | { kind: 'news'; memberIndex: number; bytes: Uint8Array }
   /** The stamp reported by 'seen' with this mark is durable. */
@@ -126,6 +130,8 @@ export type TransportMessage =
   | { kind: 'refused'; memberIndex: number; isByPeer: boolean; address: string; reason: string; message: string }
   /** Sent for each hello: the member's routing rule and protocol level. */
   | { kind: 'told'; memberIndex: number; keys: KeyRule; level: number }
+  /** Sent for each handshake, even if the machine was refused. Earlier releases announce no machine. */
+  | { kind: 'machine'; nodeId: number; level: number; machine: AnnouncedMachine | undefined }
   /** A message from that member's application thread. */
   | { kind: 'news'; memberIndex: number; bytes: Uint8Array }
   /**

@@ -17,6 +17,7 @@ import { ShmUpgrader } from '../channel/shm-upgrader.ts';
 import { makeDial } from '../connection/dialer.ts';
 import type { Self } from '../connection/hello.ts';
 import { Listener } from '../connection/listener.ts';
+import { ownMachine } from '../connection/machine-block.ts';
 import { isLoopback } from '../connection/peer-socket.ts';
 import { LinkManager, type PeerMember } from '../link/manager.ts';
 import type { LinkWorker } from '../link/peer-link.ts';
@@ -68,8 +69,9 @@ export async function buildTransport(
   // Nobody rings or wakes before `run`, which the agent's maker calls after this function.
   const late: { agent: TransportLoop | undefined } = { agent: undefined };
   let { about = '' } = data;
+  const machine = ownMachine(data.machine, (heard) => post({ kind: 'machine', ...heard }));
   const links = new LinkManager({
-    self: selfOf(data),
+    self: { ...selfOf(data), machine },
     peers: peersOf(data, binding),
     linkStatus: data.linkStatus,
     bulk: binding === undefined ? makePortableBulk(crc32c) : makeNativeBulk(binding),
@@ -106,6 +108,7 @@ export async function buildTransport(
       if (message.kind === 'reloadTls') void tls.reload();
       else if (message.kind === 'news') links.sendNews(message.memberIndex, message.bytes);
       else if (message.kind === 'keys') links.decideKeys(message.keys);
+      else if (message.kind === 'machine') machine.announced = message.machine;
       else if (message.kind === 'address') links.readdress(message.memberIndex, message.host, message.port);
       else if (message.kind === 'kept') links.admission.kept(message.memberIndex, message.mark);
       else if (message.kind === 'about') about = message.text;

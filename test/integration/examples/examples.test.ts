@@ -105,16 +105,15 @@ test('money is moved once', async () => {
 });
 
 test("a machine of one's own, its test, and its clients", async () => {
-  const machine = await manual.save('ledger.js', manual.text('A machine in values'));
-  await manual.run('A machine in values 2');
+  const machine = await manual.save('ledger.js', manual.text('Plain state'));
+  await manual.run('Plain state 2');
   await manual.run('Testing a machine');
   await using bank = await openTestCluster({ machine });
   const target = (bank as unknown as { inBytes: Cluster }).inBytes;
   const listen = { host: '127.0.0.1', port: 0 };
   const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 1 << 16, timeoutMs: 60_000 });
   try {
-    for (const name of ['Without embedding', 'Exactly once over HTTP'])
-      await manual.run(name, {}, { [NODES]: endpoint.url });
+    for (const name of ['Without embedding', 'Remote callers']) await manual.run(name, {}, { [NODES]: endpoint.url });
     assert.is((await kv(bank).get('account-7'))?.value, 'hello');
   } finally {
     await endpoint.close(10);

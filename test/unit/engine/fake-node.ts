@@ -1,5 +1,6 @@
 /** A node's handle over a supervisor and a transport that only write down what they are told. */
 import { type NodeOptions, validateNodeOptions } from '../../../src/config/index.ts';
+import { MachineDeployment } from '../../../src/engine/machine-deployment.ts';
 import type { MembershipChanges } from '../../../src/engine/membership/changes.ts';
 import { FeatureNegotiation } from '../../../src/engine/membership/feature-negotiation.ts';
 import { Node } from '../../../src/engine/node.ts';
@@ -11,6 +12,13 @@ import { StageTimes } from '../../../src/platform/memory/stage-times.ts';
 import { StatusWriter } from '../../../src/platform/memory/status-block.ts';
 import type { ControlMessage } from '../../../src/replica/worker/protocol.ts';
 import type { TransportControl } from '../../../src/transport/link/worker-protocol.ts';
+
+const KV = {
+  identity: { kind: 'kv', version: 0 },
+  definition: undefined,
+  isDistinctFromKv: false,
+  stateProblem: undefined,
+} as const;
 
 /** Node 20 of nodes 10, 20 and 30, on one worker. */
 export class FakeNode {
@@ -65,6 +73,7 @@ export class FakeNode {
       accord: new FeatureNegotiation({ shards: config.shards, byTag: false }, [10, 30], this.keys),
       memory: this.memory,
       clusterId: 7,
+      machine: new MachineDeployment(config, KV, true),
       leading: { payload: 0 },
       images: () => ({ open: async () => undefined }),
       makeWorkers: () => this.#supervisor(),

@@ -96,7 +96,7 @@ test('a module without createMachine is refused', async () => {
   for (const text of ['export const machine = {};', 'export const createMachine = {};']) {
     const error = await refusal(`data:text/javascript,${encodeURIComponent(text)}`);
     assert.is(error.code, 'ERR_SYNOD_MACHINE_MODULE');
-    assert.match(error.message, /does not export a function createMachine/);
+    assert.match(error.message, /is not a state machine/);
   }
 });
 

@@ -72,6 +72,8 @@ class FakeAddon implements Partial<MachineBinding> {
     return 77;
   }
 
+  machineBeforeRestore(): void {}
+
   machineRestore(_state: NativeMachineState, chunk?: Uint8Array): number {
     this.restored.push(chunk?.length === 0 ? -this.more : chunk?.[0]);
     if (chunk?.length !== 0 || this.more === 0) return this.result;

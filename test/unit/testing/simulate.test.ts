@@ -1,8 +1,6 @@
 /** A sound machine passes under every fault; each kind of mistake is found, told shortly, and repeated by its seed. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json } from '../../../src/api/codecs.ts';
-import { structured } from '../../../src/api/structured-codec.ts';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
 import { simulate } from '../../../src/testing/simulate.ts';
 import ledger from '../../integration/examples/ledger.ts';
@@ -45,16 +43,15 @@ test('what depends on more than state and command is found', async () => {
 });
 
 test('what a snapshot loses is found', async () => {
-  const forgetful = defineMachine<number, null, number, Set<number>>({
-    // A custom codec also encodes the snapshots, and this one loses the set.
-    codec: { encode: json.encode, decode: json.decode },
-    init: () => new Set(),
-    apply: (seen, number) => new Set(seen).size + (seen.add?.(number) === undefined ? 0 : 1),
-    query: ({ size }) => size,
-  });
-  assert.not.match(await messageOf(simulate(forgetful, { command: ({ integer }) => integer(1, 9) })), /it passed/);
-  const whole = defineMachine<number, null, number, Set<number>>({ ...forgetful.definition, codec: structured });
-  assert.is(await messageOf(simulate(whole, { command: ({ integer }) => integer(1, 9) })), 'it passed');
+  class Account {
+    sum = 0;
+  }
+  const holding = (init: () => { sum: number }) =>
+    defineMachine<number, null, number, { sum: number }>({ init, apply: (s, by) => (s.sum += by), query: () => 0 });
+  const lossy = holding(() => new Account());
+  assert.match(await messageOf(simulate(lossy, { command: () => 1 })), /instance of Account/);
+  const whole = holding(() => ({ sum: 0, seen: new Set([1n]) }));
+  assert.is(await messageOf(simulate(whole, { command: () => 1, seeds: 20 })), 'it passed');
 });
 
 test('a broken invariant comes with the few commands that it takes, and its seed repeats it', async () => {

@@ -63,25 +63,10 @@ test('before that only keys with braces wait, no longer than their call', async 
   assert.not(accord.mustWait('{a}b'));
 });
 
-test('a command that earlier versions take otherwise waits until all are at this one', () => {
-  const { accord } = meet(false);
-  assert.is(accord.refusalOf(Uint8Array.of(1)), undefined);
-  assert.is(accord.refusalOf(encodeUpgrade())?.code, 'ERR_SYNOD_UPGRADING');
-  accord.heard(1, 'plain', 1);
-  accord.heard(3, 'plain', 0);
-  assert.match(accord.refusalOf(encodeUpgrade())?.message ?? '', /node 3 /);
-  accord.heard(3, 'plain', 1);
-  assert.is(accord.refusalOf(encodeUpgrade()), undefined);
-  assert.is(meet(true).accord.refusalOf(encodeUpgrade()), undefined, 'earlier versions have no link to such a cluster');
-});
-
-test('who left holds nothing back, and who said nothing is not taken for an old one', () => {
+test('a member that left or has not been heard does not count as one of an earlier release', () => {
   const { accord } = meet(false);
   accord.heard(1, 'plain', 1);
   assert.equal(accord.before(2), [1]);
-  assert.match(accord.refusalOf(encodeUpgrade())?.message ?? '', /node 3 /);
-  accord.follow([1]);
-  assert.is(accord.refusalOf(encodeUpgrade()), undefined);
   accord.follow([4]);
   assert.equal(accord.before(2), []);
 });

@@ -2,7 +2,6 @@
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { FeatureNegotiation } from '../../../../src/engine/membership/feature-negotiation.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import {
   readAtomic,
@@ -62,18 +61,6 @@ test('new commands are malformed before the upgrade, and a nested upgrade does n
   assert.is(readInfo(calls.query(encodeInfo())).version, 2);
   for (const one of [item.append(A, B), item.put(A, B, leased(2)), item.guard(item.present(A))])
     assert.is(calls.apply(encodeAtomic([], [one]))[0], KV_MALFORMED);
-});
-
-test('the upgrade is refused until every member has announced level 3', () => {
-  const gate = new FeatureNegotiation({ shards: 1, byTag: true } as never, [2], {
-    routesByTag: true,
-    decideRouting() {},
-  });
-  gate.heard(2, 'tag', 2);
-  assert.is(gate.refusalOf(encodeUpgrade(2)), undefined);
-  assert.is(gate.refusalOf(encodeUpgrade(3))?.code, 'ERR_SYNOD_UPGRADING');
-  gate.heard(2, 'tag', 3);
-  assert.is(gate.refusalOf(encodeUpgrade(3)), undefined);
 });
 
 test('one renewal keeps 100,000 keys, and all vanish when the lease expires', () => {

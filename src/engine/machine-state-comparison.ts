@@ -1,0 +1,89 @@
+/**
+ * Compares the hashes that replicas take of a plain state at the same slots (replica/apply/state-scanner).
+ *
+ *   worker ─▶ hash at a watermark ─▶ here, and as a note to the other nodes ─▶ two hashes differ ─▶ report
+ *
+ * A replica that differs from a majority is stopped if the machine has a version. A machine without one is only
+ * reported: it may have been written for a release that did not compare states, or be in an unversioned deployment.
+ */
+
+export interface ComparisonPorts {
+  /** The node id of each replica in this process. */
+  localIds: readonly number[];
+  /** The ids of the members in other processes. */
+  others(): readonly number[];
+  send(nodeId: number, bytes: Uint8Array): void;
+  stop(shard: number, replica: number, watermark: number): void;
+  reportDivergence(shard: number, text: string): void;
+}
+
+interface StateHash {
+  groupId: number;
+  watermark: number;
+  hash: number;
+}
+
+const PREFIX = Buffer.from('{"stateHash":');
+/** The recent watermarks per shard whose hashes are kept for replicas that lag. */
+const WATERMARKS_KEPT = 16;
+
+export class StateComparison {
+  readonly #ports: ComparisonPorts;
+  readonly #version: number;
+  readonly #readsNotes: (nodeId: number) => boolean;
+  /** Hashes by shard, watermark and node id. */
+  readonly #hashes = new Map<number, Map<number, Map<number, number>>>();
+  /** The shards whose divergence was reported. */
+  readonly #reported = new Set<number>();
+
+  constructor(ports: ComparisonPorts, version: number, readsNotes: (nodeId: number) => boolean) {
+    this.#ports = ports;
+    this.#version = version;
+    this.#readsNotes = readsNotes;
+  }
+
+  onLocal(replica: number, { groupId, watermark, hash }: StateHash): void {
+    const stateHash = { groupId, watermark, hash };
+    const note = Buffer.from(JSON.stringify({ stateHash }));
+    for (const id of this.#ports.others().filter(this.#readsNotes)) this.#ports.send(id, note);
+    this.#add(this.#ports.localIds[replica], stateHash);
+  }
+
+  /** Returns false if the note is not a hash. */
+  onNews(nodeId: number, bytes: Uint8Array): boolean {
+    if (Buffer.compare(bytes.subarray(0, PREFIX.length), PREFIX) !== 0) return false;
+    try {
+      const { stateHash } = JSON.parse(Buffer.from(bytes).toString()) as { stateHash: StateHash };
+      if ([stateHash.groupId, stateHash.watermark, stateHash.hash].every(Number.isInteger))
+        this.#add(nodeId, stateHash);
+    } catch {
+      // A malformed note is dropped, like a lost one.
+    }
+    return true;
+  }
+
+  #add(nodeId: number, { groupId: shard, watermark, hash }: StateHash): void {
+    const recent = this.#hashes.get(shard) ?? new Map<number, Map<number, number>>();
+    const hashes = recent.get(watermark) ?? new Map<number, number>();
+    this.#hashes.set(shard, recent.set(watermark, hashes.set(nodeId, hash)));
+    if (recent.size > WATERMARKS_KEPT) recent.delete(Math.min(...recent.keys()));
+    if (new Set(hashes.values()).size > 1) this.#onDifference(shard, watermark, hashes);
+  }
+
+  #onDifference(shard: number, watermark: number, hashes: ReadonlyMap<number, number>): void {
+    const { localIds } = this.#ports;
+    const all = [...hashes.values()];
+    const members = localIds.length + this.#ports.others().length;
+    const right = all.find((hash) => 2 * all.filter((other) => other === hash).length > members);
+    if (right !== undefined && this.#version > 0) {
+      for (const [replica, id] of localIds.entries())
+        if ((hashes.get(id) ?? right) !== right) this.#ports.stop(shard, replica, watermark);
+    }
+    if (this.#reported.has(shard)) return;
+    this.#reported.add(shard);
+    this.#ports.reportDivergence(
+      shard,
+      `The replicas of shard ${shard} have different states at slot ${watermark}, so the machine is not deterministic. Look for I/O, performance.now(), node:crypto or module variables in apply, and for a query that changes the state.`,
+    );
+  }
+}

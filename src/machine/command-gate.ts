@@ -1,0 +1,89 @@
+/**
+ * Checks the bytes that remote callers send to a `defineMachine` machine, before they reach the log. It does for them
+ * what a typed handle does for its caller: it applies the command schema and adds a store-backed machine's routing key.
+ */
+import { readUtf8 } from '../api/calls.ts';
+import { type Codec, json } from '../api/codecs.ts';
+import { tagOf } from '../api/routing.ts';
+import {
+  type CallerDefinition,
+  decodeAt,
+  KEYED,
+  KEYED_HEADER_BYTES,
+  type TypedProtocol,
+  typedProtocol,
+} from '../api/typed-protocol.ts';
+import { SynodError } from '../base/errors.ts';
+import { startsWithMark } from './kv/protocol/sidecar-mark.ts';
+import { isBuiltinCodec } from './state-image.ts';
+
+export interface GatedDefinition extends CallerDefinition {
+  requiredVersion?(command: unknown): number;
+}
+
+/** The shard that a payload is sent to, and the caller's routing key if the protocol carries it. */
+export interface Destination {
+  key?: string;
+  isShardOf(key: string): boolean;
+}
+
+export class CommandGate {
+  readonly #definition: GatedDefinition;
+  readonly #codec: Codec<unknown>;
+  readonly #protocol: TypedProtocol;
+
+  constructor(definition: GatedDefinition) {
+    this.#definition = definition;
+    this.#codec = definition.codec ?? json;
+    this.#protocol = typedProtocol(definition);
+  }
+
+  /**
+   * Returns the bytes to propose or to query with. A payload that the codec cannot read is returned as it is, because
+   * the machine refuses it without effect.
+   *
+   * @throws {SynodError} `ERR_SYNOD_VALUE` if a command does not match the schema; `ERR_SYNOD_KEY` if its routing key
+   * is invalid or belongs to another shard.
+   */
+  admit(payload: Uint8Array, isCommand: boolean, destination: Destination): Uint8Array {
+    if (startsWithMark(payload)) return payload;
+    const { state, command: schema } = this.#definition;
+    const { key, from } = this.#split(payload);
+    if (key !== undefined && (key.includes('}') || !destination.isShardOf(`{${key}}`)))
+      throw new SynodError('ERR_SYNOD_KEY', `The body has the routing key ${JSON.stringify(key)} of another shard.`);
+    const lacksKey = state === 'store' && key === undefined;
+    if (lacksKey && (destination.key === undefined || !isBuiltinCodec(this.#codec))) return payload;
+    if (!lacksKey && (!isCommand || schema === undefined)) return payload;
+    const decoded = this.#decode(payload, from);
+    if (decoded === undefined) return payload;
+    const encode = isCommand ? this.#protocol.encodeCommand : this.#protocol.encodeQuery;
+    return new Uint8Array(encode(key ?? tagOf(destination.key ?? ''), decoded.value));
+  }
+
+  /** Returns the version that a command needs, or 0 if the machine does not say. */
+  requiredVersion(payload: Uint8Array): number {
+    if (this.#definition.requiredVersion === undefined) return 0;
+    const decoded = this.#decode(payload, this.#split(payload).from);
+    try {
+      return (decoded && this.#definition.requiredVersion(decoded.value)) ?? 0;
+    } catch {
+      // The command is malformed, which is for `apply` to deal with.
+      return 0;
+    }
+  }
+
+  /** Returns the routing key in a payload, if it has one, and the offset of the value. */
+  #split(payload: Uint8Array): { key?: string; from: number } {
+    const from = KEYED_HEADER_BYTES + (payload[1] | (payload[2] << 8));
+    if (this.#definition.state !== 'store' || payload[0] !== KEYED || from > payload.length) return { from: 0 };
+    return { key: readUtf8(payload, KEYED_HEADER_BYTES, from), from };
+  }
+
+  #decode(payload: Uint8Array, from: number): { value: unknown } | undefined {
+    try {
+      return { value: decodeAt(this.#codec, payload, from, payload.length) };
+    } catch {
+      return undefined;
+    }
+  }
+}

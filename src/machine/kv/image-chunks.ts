@@ -1,0 +1,37 @@
+/** Finds the end of a kv image that other chunks follow. The native machine would read on into them. */
+import { assert } from '../../base/assert.ts';
+import { fromWords } from '../../base/bits.ts';
+import { DUMP_VERSION } from './machine.ts';
+import { IMAGE_RECORD_BYTES } from './protocol/layout.ts';
+
+/** Yields the chunks of the kv image at the start of `chunks`, and takes no others from it. */
+export function* kvImageChunks(chunks: Iterator<Uint8Array>): Generator<Uint8Array> {
+  const next = (): Uint8Array => {
+    const { value, done } = chunks.next();
+    assert(done !== true, 'an image has all its chunks');
+    return value as Uint8Array;
+  };
+  const first = next();
+  const head = new Int32Array(first.slice().buffer);
+  yield first;
+  // A dump has the hash table (two words per slot) and the arena. Later versions have the history and the keys.
+  const isDump = head[0] === DUMP_VERSION;
+  for (let left = isDump ? 8 * (head[3] + 1) + 4 * head[5] : head[6]; left > 0; ) {
+    const chunk = next();
+    left -= chunk.length;
+    yield chunk;
+  }
+  for (let left = isDump ? 0 : fromWords(head[8], head[9]); left > 0; ) {
+    const chunk = next();
+    left -= countRecords(chunk);
+    yield chunk;
+  }
+}
+
+function countRecords(chunk: Uint8Array): number {
+  const view = new DataView(chunk.buffer, chunk.byteOffset, chunk.length);
+  const padded = (at: number): number => (view.getInt32(at, true) + 3) & ~3;
+  let count = 0;
+  for (let at = 0; at < chunk.length; at += IMAGE_RECORD_BYTES + padded(at) + padded(at + 4)) count += 1;
+  return count;
+}

@@ -1,0 +1,111 @@
+/**
+ * A hash of a plain state, by which replicas compare their states. It depends on values and their order, but not on
+ * which equal objects are shared: a restored replica has copies of the constants that other replicas refer to.
+ */
+import type { Fingerprint } from '../api/state-machine.ts';
+import { bytesOfView, OBJECT, type StateVisitor, walkState } from './state-walk.ts';
+
+/** The hash of a container with more members is remembered, in case the container is referenced again. */
+const REHASHED_SIZE_MAX = 16;
+/** This many bytes or characters count as one value when the cost of a walk is estimated. */
+const BYTES_PER_VALUE = 32;
+
+const double = new Float64Array(1);
+const doubleWords = new Int32Array(double.buffer);
+
+function mix(hash: number, word: number): number {
+  const mixed = Math.imul(hash ^ word, 0x9e3779b1);
+  return (mixed << 13) | (mixed >>> 19);
+}
+
+class Hasher implements StateVisitor {
+  /** A class instance or function was found. Its contents are unknown, so the state cannot be compared. */
+  isDone = false;
+  hash = 0;
+  bytes = 0;
+  /** The open containers, the hash before each, and how many of them are in `#known`. */
+  readonly #open: object[] = [];
+  readonly #outer: number[] = [];
+  #knownDepth = 0;
+  /** The hashes of large and nested containers. An open one has 0, which ends a cycle. */
+  readonly #known = new Map<object, number>();
+  #key: string | undefined;
+
+  member(_index: number, key: string | undefined): void {
+    this.#key = key;
+  }
+
+  #begin(tag: number): void {
+    if (this.#key !== undefined) this.#text(this.#key);
+    this.#key = undefined;
+    this.hash = mix(this.hash, tag);
+  }
+
+  #text(text: string): void {
+    let hash = mix(this.hash, text.length);
+    for (let i = 0; i < text.length; i++) hash = mix(hash, text.charCodeAt(i));
+    this.hash = hash;
+    this.bytes += text.length;
+  }
+
+  #number(value: number): void {
+    // Adding 0 turns -0 into 0, as the JSON snapshots of earlier releases did. NaN has many bit patterns.
+    double[0] = Number.isNaN(value) ? Number.MAX_VALUE : value + 0;
+    this.hash = mix(mix(this.hash, doubleWords[0]), doubleWords[1]);
+  }
+
+  primitive(value: unknown): void {
+    // The JSON snapshots of earlier releases dropped such properties.
+    if (value === undefined && this.#key !== undefined) return;
+    this.#begin(typeof value === 'number' ? 1 : typeof value === 'string' ? 2 : 3);
+    if (typeof value === 'number') this.#number(value);
+    else if (typeof value === 'function' || typeof value === 'symbol') this.isDone = true;
+    else this.#text(String(value));
+  }
+
+  leaf(value: object): void {
+    this.#begin(4);
+    const bytes = bytesOfView(value);
+    if (bytes !== undefined) {
+      let hash = mix(this.hash, bytes.length);
+      for (let i = 0; i < bytes.length; i++) hash = mix(hash, bytes[i]);
+      this.hash = hash;
+      this.bytes += bytes.length;
+    } else if (value instanceof Date) this.#number(value.getTime());
+    else if (value instanceof RegExp) this.#text(String(value));
+    else this.isDone = true;
+  }
+
+  open(value: object, kind: number, size: number): boolean {
+    this.#begin(5 + kind);
+    const open = this.#open;
+    if (this.#knownDepth < open.length) {
+      this.#known.set(open[open.length - 1], 0);
+      this.#knownDepth = open.length;
+    }
+    const known = this.#known.get(value);
+    if (known !== undefined) {
+      this.hash = mix(this.hash, known);
+      return false;
+    }
+    open.push(value);
+    this.#outer.push(this.hash);
+    this.hash = kind === OBJECT ? 0 : size;
+    return true;
+  }
+
+  close(value: object, _kind: number, size: number): void {
+    const isNested = this.#knownDepth === this.#open.length;
+    if (isNested || size > REHASHED_SIZE_MAX) this.#known.set(value, this.hash);
+    if (isNested) this.#knownDepth -= 1;
+    this.#open.pop();
+    this.hash = mix(this.#outer.pop() as number, this.hash);
+  }
+}
+
+/** Hashes `state` in steps. The hash is undefined if the state holds a class instance or a function. */
+export function* fingerprintState(state: unknown): Generator<void, Fingerprint> {
+  const hasher = new Hasher();
+  const values = yield* walkState(state, hasher);
+  return { hash: hasher.isDone ? undefined : hasher.hash, cost: values + hasher.bytes / BYTES_PER_VALUE };
+}

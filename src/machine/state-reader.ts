@@ -1,0 +1,132 @@
+/** Reads the binary format of machine/state-writers, which includes that of the `structured` codec, in steps. */
+import { ARRAY, MAP, OBJECT, SET, VALUES_PER_STEP } from './state-walk.ts';
+import { CONTAINER_TAGS, VIEW_TYPES } from './state-writers.ts';
+
+interface OpenContainer {
+  value: object;
+  kind: number;
+  /** The values still to read. Objects and maps have two per entry, and `key` holds the first. */
+  left: number;
+  key: unknown;
+}
+
+class StateReader {
+  readonly #bytes: Buffer;
+  readonly #objects: object[] = [];
+  readonly #open: OpenContainer[] = [];
+  #at = 0;
+
+  constructor(bytes: Buffer) {
+    this.#bytes = bytes;
+  }
+
+  get isAtEnd(): boolean {
+    return this.#at === this.#bytes.length;
+  }
+
+  /** Returns true if values remain. */
+  step(): boolean {
+    const open = this.#open;
+    for (let i = 0; i < VALUES_PER_STEP; i++) {
+      const container = open.at(-1);
+      if (container === undefined) return false;
+      if (container.left === 0) open.pop();
+      else add(container, this.read());
+    }
+    return true;
+  }
+
+  #skip(count: number): number {
+    this.#at += count;
+    if (this.#at > this.#bytes.length) throw new RangeError('The image of the state is truncated.');
+    return this.#at - count;
+  }
+
+  #count(): number {
+    return this.#bytes.readUInt32LE(this.#skip(4));
+  }
+
+  #text(encoding: BufferEncoding): string {
+    return this.#bytes.toString(encoding, this.#skip(this.#count()), this.#at);
+  }
+
+  #content(): Uint8Array<ArrayBuffer> {
+    return new Uint8Array(this.#bytes.subarray(this.#skip(this.#count()), this.#at));
+  }
+
+  /** Reads one value. A container is returned empty, and later steps fill it. */
+  read(): unknown {
+    const tag = String.fromCharCode(this.#bytes[this.#skip(1)]);
+    switch (tag) {
+      case 's':
+        return this.#text('utf8');
+      case 'i':
+        return this.#count() | 0;
+      case 'n':
+        return this.#bytes.readDoubleLE(this.#skip(8));
+      case 't':
+      case 'f':
+        return tag === 't';
+      case '0':
+        return null;
+      case 'u':
+        return undefined;
+      case 'b':
+        return BigInt(this.#text('utf8'));
+      case 'w':
+        return this.#text('utf16le');
+      case 'r':
+        return this.#objects[this.#count()];
+      default: {
+        const value = this.#readObject(tag);
+        this.#objects.push(value);
+        return value;
+      }
+    }
+  }
+
+  #readObject(tag: string): object {
+    if (tag === 'd') return new Date(this.#bytes.readDoubleLE(this.#skip(8)));
+    if (tag === 'y') return this.#content();
+    if (tag === 'x') return new RegExp(this.read() as string, this.read() as string);
+    if (tag === 'v') return this.#readView();
+    const kind = tag === 'p' ? OBJECT : CONTAINER_TAGS.indexOf(tag);
+    if (kind < 0) throw new RangeError(`The image of the state has the unknown tag '${tag}'.`);
+    const count = this.#count();
+    const value = tag === 'p' ? (Object.create(null) as object) : emptyContainer(kind);
+    this.#open.push({ value, kind, left: kind === OBJECT || kind === MAP ? 2 * count : count, key: undefined });
+    return value;
+  }
+
+  #readView(): object {
+    const type = VIEW_TYPES[this.#count()];
+    this.#skip(1);
+    const { buffer } = this.#content();
+    if (type === ArrayBuffer) return buffer;
+    return type === Buffer ? Buffer.from(buffer) : new (type as new (buffer: ArrayBuffer) => object)(buffer);
+  }
+}
+
+function emptyContainer(kind: number): object {
+  return kind === OBJECT ? {} : kind === ARRAY ? [] : kind === SET ? new Set() : new Map();
+}
+
+function add(container: OpenContainer, value: unknown): void {
+  const { kind, key } = container;
+  container.left -= 1;
+  if (kind === ARRAY) (container.value as unknown[]).push(value);
+  else if (kind === SET) (container.value as Set<unknown>).add(value);
+  else if (container.left % 2 === 1) container.key = value;
+  else if (kind === MAP) (container.value as Map<unknown, unknown>).set(key, value);
+  else if (key !== '__proto__') (container.value as Record<string, unknown>)[key as string] = value;
+  else Object.defineProperty(container.value, key, { value, writable: true, enumerable: true, configurable: true });
+}
+
+/** Yields between steps, and returns the state. Throws if the bytes are not in the format. */
+export function* readState(bytes: Buffer): Generator<void, unknown> {
+  const reader = new StateReader(bytes);
+  const state = reader.read();
+  while (reader.step()) yield;
+  if (!reader.isAtEnd) throw new RangeError('The image of the state has bytes after its end.');
+  return state;
+}

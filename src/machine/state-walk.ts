@@ -1,0 +1,131 @@
+/**
+ * Walks a plain state depth first, in steps, so that a large state does not block its worker. The walk uses its own
+ * stack, so any depth works. The state must not change until the walk has ended.
+ */
+
+export const ARRAY = 0;
+export const SET = 1;
+export const OBJECT = 2;
+export const MAP = 3;
+/** An object without members to visit: a date, a typed array, a regular expression or a class instance. */
+const LEAF = 4;
+
+/** The values visited in one step, which takes about a millisecond. */
+export const VALUES_PER_STEP = 1 << 13;
+
+export interface StateVisitor {
+  /** Set by the visitor to end the walk early. */
+  readonly isDone: boolean;
+  primitive(value: unknown): void;
+  leaf(value: object): void;
+  /** Returns false to skip the members of a container. `close` is then not called. */
+  open(value: object, kind: number, size: number): boolean;
+  /** Precedes each member. `key` is set for the property of an object; the key of a map is visited as a value. */
+  member(index: number, key: string | undefined): void;
+  close(value: object, kind: number, size: number): void;
+}
+
+class Frame {
+  value: object = this;
+  kind = ARRAY;
+  /** The items of an array or set, the property names of an object, or the keys of a map. */
+  items: readonly unknown[] = [];
+  mapValues: readonly unknown[] = [];
+  /** A map has two positions per entry. */
+  at = 0;
+  end = 0;
+}
+
+function kindOf(value: object): number {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (prototype === Object.prototype || prototype === null) return OBJECT;
+  if (prototype === Array.prototype) return ARRAY;
+  return prototype === Map.prototype ? MAP : prototype === Set.prototype ? SET : LEAF;
+}
+
+class Walk {
+  readonly #visitor: StateVisitor;
+  /** Frames are reused, so only the first `#depth` are current. */
+  readonly #frames: Frame[] = [];
+  #depth = 0;
+  values = 0;
+
+  constructor(visitor: StateVisitor) {
+    this.#visitor = visitor;
+  }
+
+  visit(value: unknown): void {
+    const visitor = this.#visitor;
+    if (typeof value !== 'object' || value === null) {
+      visitor.primitive(value);
+      return;
+    }
+    const kind = kindOf(value);
+    if (kind === LEAF) visitor.leaf(value);
+    else if (kind === OBJECT) {
+      const names = Object.keys(value);
+      if (visitor.open(value, kind, names.length)) this.#push(value, kind, names);
+    } else if (kind === ARRAY) {
+      if (visitor.open(value, kind, (value as unknown[]).length)) this.#push(value, kind, value as unknown[]);
+    } else if (visitor.open(value, kind, (value as Set<unknown>).size)) {
+      const frame = this.#push(value, kind, [...(value as Set<unknown>).keys()]);
+      if (kind === MAP) frame.mapValues = [...(value as Map<unknown, unknown>).values()];
+    }
+  }
+
+  #push(value: object, kind: number, items: readonly unknown[]): Frame {
+    if (this.#depth === this.#frames.length) this.#frames.push(new Frame());
+    const frame = this.#frames[this.#depth++];
+    frame.value = value;
+    frame.kind = kind;
+    frame.items = items;
+    frame.at = 0;
+    frame.end = kind === MAP ? 2 * items.length : items.length;
+    return frame;
+  }
+
+  /** Returns true if values remain. */
+  step(): boolean {
+    const visitor = this.#visitor;
+    for (let left = VALUES_PER_STEP; left > 0; left--) {
+      if (this.#depth === 0 || visitor.isDone) return false;
+      const frame = this.#frames[this.#depth - 1];
+      const { kind, at, items } = frame;
+      if (at === frame.end) {
+        this.#depth -= 1;
+        visitor.close(frame.value, kind, items.length);
+        continue;
+      }
+      frame.at = at + 1;
+      this.values += 1;
+      const key = kind === OBJECT ? (items[at] as string) : undefined;
+      visitor.member(at, key);
+      if (key !== undefined) this.visit((frame.value as Record<string, unknown>)[key]);
+      else if (kind === MAP) this.visit((at & 1) === 0 ? items[at >> 1] : frame.mapValues[at >> 1]);
+      else this.visit(items[at]);
+    }
+    return true;
+  }
+}
+
+/** Yields between steps, and returns the number of values below `state`. */
+export function* walkState(state: unknown, visitor: StateVisitor): Generator<void, number> {
+  const walk = new Walk(visitor);
+  walk.visit(state);
+  while (walk.step()) yield;
+  return walk.values;
+}
+
+/** Runs all steps at once and returns the result. */
+export function finishSteps<Result>(steps: Iterator<unknown, Result>): Result {
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+  }
+}
+
+/** Returns the bytes of a typed array, `DataView` or `ArrayBuffer`, or undefined for any other object. */
+export function bytesOfView(value: object): Uint8Array | undefined {
+  if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
+  return value instanceof ArrayBuffer ? new Uint8Array(value) : undefined;
+}

@@ -1,0 +1,281 @@
+/**
+ * Serializes a plain state as JSON or in a binary format. The binary format is that of api/structured-codec with
+ * further tags, so a state that needs none of them has the bytes of the `structured` codec.
+ *
+ *   'r' index                  an object that was written before, counted in the order of writing
+ *   'p' count key value …      an object without a prototype
+ *   'w' length UTF-16          a string with a lone surrogate
+ *   'v' type length bytes      a typed array, `DataView` or `ArrayBuffer`; the type is an index into VIEW_TYPES
+ *   'x' source flags           a regular expression
+ */
+import { SHORT_LENGTH } from '../base/utf8.ts';
+import { ARRAY, bytesOfView, OBJECT, type StateVisitor } from './state-walk.ts';
+
+export const CHUNK_BYTES = 1 << 18;
+/** The order is part of the format. */
+export const VIEW_TYPES = [
+  ...[ArrayBuffer, DataView, Buffer, Int8Array, Uint8ClampedArray, Int16Array, Uint16Array, Int32Array, Uint32Array],
+  ...[Float32Array, Float64Array, BigInt64Array, BigUint64Array],
+] as const;
+/** The tags of containers, by the kinds of machine/state-walk. */
+export const CONTAINER_TAGS = 'aeom';
+
+/** The `structured` codec refuses deeper values. */
+const STRUCTURED_DEPTH_MAX = 1000;
+/** V8 limits a `Set` to 2^24 entries, and blocks while it grows a large one. */
+const SET_SIZE_MAX = 1 << 22;
+const LONE_SURROGATE = /\p{Surrogate}/u;
+
+class ChunkWriter {
+  readonly #chunks: Uint8Array[] = [];
+  /** The first chunk is small, because a worker may host thousands of small states. */
+  protected bytes = new Uint8Array(1024);
+  protected view = new DataView(this.bytes.buffer);
+  protected at = 0;
+
+  /** Makes room for `count` contiguous bytes, which must be few. */
+  protected reserve(count: number): void {
+    if (this.at + count <= this.bytes.length) return;
+    this.#chunks.push(this.bytes.subarray(0, this.at));
+    this.bytes = new Uint8Array(Math.min(16 * this.bytes.length, CHUNK_BYTES));
+    this.view = new DataView(this.bytes.buffer);
+    this.at = 0;
+  }
+
+  protected byte(value: number): void {
+    this.reserve(1);
+    this.bytes[this.at++] = value;
+  }
+
+  protected copy(content: Uint8Array): void {
+    for (let from = 0; from < content.length; ) {
+      this.reserve(1);
+      const part = content.subarray(from, from + this.bytes.length - this.at);
+      this.bytes.set(part, this.at);
+      this.at += part.length;
+      from += part.length;
+    }
+  }
+
+  get chunks(): Uint8Array[] {
+    return [...this.#chunks, this.bytes.subarray(0, this.at)];
+  }
+}
+
+/** Finds objects that are referenced more than once. */
+class SeenObjects {
+  readonly #sets = [new Set<object>()];
+  /** Built at the first repetition, because most states have none and a `Set` is faster to fill. */
+  readonly #indices: Map<object, number>[] = [];
+  #count = 0;
+
+  /** Returns the index of an object that was added before. Otherwise it adds the object and returns -1. */
+  add(value: object): number {
+    if (this.#indices.length > 0) return this.#addIndexed(value);
+    const sets = this.#sets;
+    if (sets[0].size === SET_SIZE_MAX) sets.unshift(new Set());
+    const { size } = sets[0];
+    let isNew = true;
+    for (let i = 1; i < sets.length && isNew; i++) isNew = !sets[i].has(value);
+    if (isNew && sets[0].add(value).size > size) return -1;
+    for (const set of sets.splice(0).reverse()) for (const object of set) this.#index(object);
+    return this.#addIndexed(value);
+  }
+
+  #addIndexed(value: object): number {
+    for (const indices of this.#indices) {
+      const index = indices.get(value);
+      if (index !== undefined) return index;
+    }
+    this.#index(value);
+    return -1;
+  }
+
+  #index(value: object): void {
+    if (this.#count % SET_SIZE_MAX === 0) this.#indices.unshift(new Map());
+    this.#indices[0].set(value, this.#count++);
+  }
+}
+
+/** Writes the bytes of `JSON.stringify`, and gives up at the first value that they would not restore exactly. */
+export class JsonWriter extends ChunkWriter implements StateVisitor {
+  isDone = false;
+  readonly #seen = new SeenObjects();
+
+  #ascii(text: string): void {
+    this.reserve(text.length);
+    for (let i = 0; i < text.length; i++) this.bytes[this.at++] = text.charCodeAt(i);
+  }
+
+  #string(text: string): void {
+    if (text.length <= SHORT_LENGTH) {
+      this.reserve(text.length + 2);
+      const { bytes, at } = this;
+      let i = 0;
+      for (; i < text.length; i++) {
+        const code = text.charCodeAt(i);
+        if (code < 0x20 || code > 0x7e || code === 0x22 || code === 0x5c) break;
+        bytes[at + 1 + i] = code;
+      }
+      if (i === text.length) {
+        bytes[at] = 0x22;
+        bytes[at + 1 + i] = 0x22;
+        this.at += i + 2;
+        return;
+      }
+    }
+    this.copy(Buffer.from(JSON.stringify(text)));
+  }
+
+  primitive(value: unknown): void {
+    if (typeof value === 'string') this.#string(value);
+    else if (value === null || typeof value === 'boolean') this.#ascii(String(value));
+    else if (Number.isFinite(value) && !Object.is(value, -0)) this.#ascii(String(value));
+    else this.isDone = true;
+  }
+
+  leaf(): void {
+    this.isDone = true;
+  }
+
+  open(value: object, kind: number): boolean {
+    const isJson = kind === ARRAY || (kind === OBJECT && Object.getPrototypeOf(value) !== null);
+    if (!isJson || this.#seen.add(value) >= 0) this.isDone = true;
+    this.byte(kind === ARRAY ? 0x5b : 0x7b);
+    return !this.isDone;
+  }
+
+  member(index: number, key: string | undefined): void {
+    if (index > 0) this.byte(0x2c);
+    if (key === undefined) return;
+    this.#string(key);
+    this.byte(0x3a);
+  }
+
+  close(_value: object, kind: number): void {
+    this.byte(kind === ARRAY ? 0x5d : 0x7d);
+  }
+}
+
+export class BinaryWriter extends ChunkWriter implements StateVisitor {
+  isDone = false;
+  /** Describes the value that could not be written, at which the walk ended. */
+  unstorable: string | undefined;
+  /** The `structured` codec cannot read the output. */
+  isExtended = false;
+  hasReferences = false;
+  readonly #seen = new SeenObjects();
+  #depth = 0;
+
+  #tag(tag: string): void {
+    this.byte(tag.charCodeAt(0));
+  }
+
+  #word(tag: string, value: number): void {
+    this.reserve(5);
+    this.bytes[this.at] = tag.charCodeAt(0);
+    this.view.setInt32(this.at + 1, value, true);
+    this.at += 5;
+  }
+
+  #double(tag: string, value: number): void {
+    this.reserve(9);
+    this.bytes[this.at] = tag.charCodeAt(0);
+    if (Number.isNaN(value)) this.view.setBigUint64(this.at + 1, 0x7ff8_0000_0000_0000n, true);
+    else this.view.setFloat64(this.at + 1, value, true);
+    this.at += 9;
+  }
+
+  #content(tag: string, content: Uint8Array): void {
+    this.#word(tag, content.length);
+    this.copy(content);
+  }
+
+  #string(tag: string, text: string): void {
+    if (text.length <= SHORT_LENGTH) {
+      this.reserve(5 + text.length);
+      const { bytes } = this;
+      const at = this.at + 5;
+      let all = 0;
+      for (let i = 0; i < text.length; i++) {
+        const code = text.charCodeAt(i);
+        all |= code;
+        bytes[at + i] = code;
+      }
+      if (all < 0x80) {
+        this.#word(tag, text.length);
+        this.at += text.length;
+        return;
+      }
+    }
+    if (!LONE_SURROGATE.test(text)) this.#content(tag, Buffer.from(text));
+    else {
+      this.isExtended = true;
+      this.#content('w', Buffer.from(text, 'utf16le'));
+    }
+  }
+
+  #refuse(what: string): void {
+    this.unstorable = what;
+    this.isDone = true;
+  }
+
+  primitive(value: unknown): void {
+    if (typeof value === 'string') this.#string('s', value);
+    else if (typeof value === 'number') {
+      if ((value | 0) === value && !Object.is(value, -0)) this.#word('i', value);
+      else this.#double('n', value);
+    } else if (typeof value === 'boolean') this.#tag(value ? 't' : 'f');
+    else if (typeof value === 'bigint') this.#string('b', String(value));
+    else if (value === undefined || value === null) this.#tag(value === null ? '0' : 'u');
+    else this.#refuse(`a ${typeof value}`);
+  }
+
+  /** Writes a reference and returns true if the object was written before. */
+  #isRepeated(value: object): boolean {
+    const index = this.#seen.add(value);
+    if (index < 0) return false;
+    this.isExtended = true;
+    this.hasReferences = true;
+    this.#word('r', index);
+    return true;
+  }
+
+  leaf(value: object): void {
+    if (this.#isRepeated(value)) return;
+    const prototype: unknown = Object.getPrototypeOf(value);
+    if (prototype === Date.prototype) this.#double('d', (value as Date).getTime());
+    else if (prototype === Uint8Array.prototype) this.#content('y', value as Uint8Array);
+    else this.#extendedLeaf(value, prototype);
+  }
+
+  #extendedLeaf(value: object, prototype: unknown): void {
+    this.isExtended = true;
+    const type = VIEW_TYPES.findIndex((view) => view.prototype === prototype);
+    if (type >= 0) {
+      this.#word('v', type);
+      this.#content('y', bytesOfView(value) as Uint8Array);
+    } else if (prototype === RegExp.prototype) {
+      this.#tag('x');
+      this.#string('s', (value as RegExp).source);
+      this.#string('s', (value as RegExp).flags);
+    } else this.#refuse(`an instance of ${value.constructor?.name}`);
+  }
+
+  open(value: object, kind: number, size: number): boolean {
+    if (this.#isRepeated(value)) return false;
+    const isBare = kind === OBJECT && Object.getPrototypeOf(value) === null;
+    this.#depth += 1;
+    if (isBare || this.#depth > STRUCTURED_DEPTH_MAX) this.isExtended = true;
+    this.#word(isBare ? 'p' : CONTAINER_TAGS[kind], size);
+    return true;
+  }
+
+  member(_index: number, key: string | undefined): void {
+    if (key !== undefined) this.#string('s', key);
+  }
+
+  close(): void {
+    this.#depth -= 1;
+  }
+}

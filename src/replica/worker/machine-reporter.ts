@@ -1,0 +1,43 @@
+/** Tells the application thread about a group's machine: its active version, lossy snapshots, and state hashes. */
+import type { GroupDriver } from '../group/driver.ts';
+import type { SnapshotManager } from '../snapshot/manager.ts';
+import type { WorkerMessage } from './protocol.ts';
+
+export class MachineReporter {
+  readonly #driver: GroupDriver;
+  readonly #snapshots: SnapshotManager | undefined;
+  readonly #post: (message: WorkerMessage) => void;
+  /** The version that was last reported, or -1. */
+  #version: number;
+
+  constructor(driver: GroupDriver, snapshots: SnapshotManager | undefined, post: (message: WorkerMessage) => void) {
+    this.#driver = driver;
+    this.#snapshots = snapshots;
+    this.#post = post;
+    this.#version = driver.applier.version.code.beganAsKv === true ? -1 : 0;
+  }
+
+  /** Called once per tick while the group is active. */
+  report(clockMs: Float64Array): void {
+    const { applier, appliedWatermark, groupId } = this.#driver;
+    this.reportVersion();
+    const { plainState, scanner } = applier;
+    if (plainState === undefined || scanner === undefined) return;
+    if (plainState.loss !== undefined) {
+      this.#post({ kind: 'warning', message: `A snapshot of shard ${groupId} is incomplete: ${plainState.loss}.` });
+      plainState.loss = undefined;
+    }
+    if (applier.isComparable && scanner.hasFallenIdle(appliedWatermark, clockMs)) scanner.hash(appliedWatermark);
+    if (scanner.result !== undefined) this.#post({ kind: 'stateHash', groupId, ...scanner.result });
+    scanner.result = undefined;
+  }
+
+  /** A snapshot follows a switch, so that later code need not repeat `init` or `migrate`. */
+  reportVersion(): void {
+    const { active, isInstalled, switches } = this.#driver.applier.version;
+    if (!isInstalled || active === this.#version) return;
+    this.#version = active;
+    if (switches > 0) this.#snapshots?.ask();
+    this.#post({ kind: 'machineVersion', groupId: this.#driver.groupId, version: active });
+  }
+}

@@ -1,0 +1,103 @@
+/** The image and the fingerprint of a plain state. */
+import { deepStrictEqual } from 'node:assert';
+import fc from 'fast-check';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { type Codec, json } from '../../../src/api/codecs.ts';
+import { structured } from '../../../src/api/structured-codec.ts';
+import { fingerprintState } from '../../../src/machine/state-fingerprint.ts';
+import { decodeState, encodeState, stateProblem } from '../../../src/machine/state-image.ts';
+import { finishSteps, VALUES_PER_STEP } from '../../../src/machine/state-walk.ts';
+
+const test = suite('machine/state-image');
+
+const imageOf = (state: unknown, codec: Codec<unknown>) => finishSteps(encodeState(state, codec)).chunks;
+const roundTrip = <State>(state: State, codec: Codec<unknown> = json) =>
+  finishSteps(decodeState(imageOf(state, codec), codec)) as State;
+const hashOf = (state: unknown) => finishSteps(fingerprintState(state)).hash;
+const RUNS = { seed: 1, numRuns: 200 };
+
+test('every plain value is restored exactly, with an equal fingerprint', () => {
+  const values = fc.anything({
+    ...{ withBigInt: true, withMap: true, withSet: true, withTypedArray: true, withNullPrototype: true },
+    stringUnit: 'binary',
+  });
+  const views = [Buffer.from('a'), new DataView(new ArrayBuffer(3)), new ArrayBuffer(2), BigInt64Array.of(-1n)];
+  const rare = [...views, /a\/b/gu, new Date(5), '\ud800', JSON.parse('{"__proto__":1}'), 'é'.repeat(300_000)];
+  const check = (state: unknown): void => {
+    for (const codec of [json, structured]) {
+      const restored = roundTrip(state, codec);
+      deepStrictEqual(restored, state);
+      assert.is(hashOf(restored), hashOf(state));
+    }
+  };
+  fc.assert(fc.property(values, check), RUNS);
+  for (const state of [...rare, rare]) check(state);
+});
+
+test('a state that the codec keeps has the bytes that earlier releases read', () => {
+  const check = (text: string): void => {
+    const state = JSON.parse(JSON.stringify(JSON.parse(text))) as unknown;
+    assert.ok(Buffer.concat(imageOf(state, json)).equals(json.encode(state)));
+    const rich = new Map([[new Set([1n]), [state, new Date(1), Uint8Array.of(1), undefined, Number.NaN]]]);
+    assert.ok(Buffer.concat(imageOf(rich, structured)).equals(structured.encode(rich)));
+  };
+  fc.assert(fc.property(fc.json({ stringUnit: 'grapheme' }), check), RUNS);
+});
+
+test('shared references, cycles and deep chains are restored', () => {
+  const account = { since: new Date(1), pattern: /a/, self: {} };
+  account.self = account;
+  let chain: { next?: unknown } = {};
+  for (let i = 0; i < 20_000; i++) chain = { next: chain };
+  const state = { chain, list: [account], byName: new Map([['ann', account]]), since: account.since };
+  const restored = roundTrip(state);
+  assert.is(restored.byName.get('ann'), restored.list[0]);
+  assert.is(restored.list[0].self, restored.list[0]);
+  assert.is(restored.since, restored.list[0].since);
+  assert.is(hashOf(restored), hashOf(state));
+  assert.is(hashOf(roundTrip(chain, structured)), hashOf(chain));
+});
+
+test('no step of a large state visits more than VALUES_PER_STEP values', () => {
+  let reads = 0;
+  const counted = { enumerable: true, get: () => ++reads };
+  const state = new Map(Array.from({ length: 30_000 }, (_, i) => [i, Object.defineProperty({}, 'balance', counted)]));
+  for (const steps of [encodeState(state, json), fingerprintState(state)]) {
+    let total = 0;
+    for (let isDone = false; !isDone; total += reads) {
+      reads = 0;
+      isDone = steps.next().done === true;
+      assert.ok(reads <= VALUES_PER_STEP);
+    }
+    assert.is(total, state.size);
+  }
+});
+
+test('a custom codec writes the image only if it restores the state', () => {
+  class Account {
+    sum = 1;
+  }
+  const codec = {
+    encode: json.encode,
+    decode: (bytes: Uint8Array) => Object.assign(new Account(), json.decode(bytes)),
+  };
+  assert.is(stateProblem(new Account(), codec), undefined);
+  assert.instance(roundTrip(new Account(), codec), Account);
+  assert.equal(roundTrip({ seen: new Set([1]) }, codec), { seen: new Set([1]) });
+  assert.match(stateProblem([new Account()], codec) ?? '', /instance of Account/);
+  assert.match(stateProblem({ run() {} }, structured) ?? '', /a function/);
+});
+
+test('a fingerprint depends on values and order, but not on sharing', () => {
+  const shared = { tags: ['a'] };
+  assert.is(hashOf([shared, shared]), hashOf([{ tags: ['a'] }, { tags: ['a'] }]));
+  const different = [
+    ...[[1], ['1'], [1n], [1.5], [[1]], [1, 2], [2, 1], [[1], 2], [[1, 2]], { a: 1 }, { b: 1 }, { a: 1, b: 1 }],
+    ...[{ b: 1, a: 1 }, new Set([1, 2]), new Map([[1, 2]]), new Date(1), Uint8Array.of(1), Uint8Array.of(2), null],
+  ];
+  assert.is(new Set(different.map(hashOf)).size, different.length);
+  assert.is(hashOf([new WeakMap()]), undefined);
+});
+
+test.run();
