@@ -1,4 +1,4 @@
-// Exports of the logs: probing a path, and the devices by handle.
+// The exports for write-ahead logs: probing which modes a path supports, and operating on a log by its handle.
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
@@ -23,7 +23,7 @@ bool takesDirectWrites(const std::string& path) {
   bool takes = false;
   if (posix_memalign(&block, kBlockBytes, kBlockBytes) == 0) {
     memset(block, 0, kBlockBytes);
-    // A full device refuses the write and still takes direct ones.
+    // A full disk rejects the write, but that still shows that it supports direct I/O.
     takes = pwrite(fd, block, kBlockBytes, 0) == kBlockBytes || errno == ENOSPC || errno == EDQUOT;
     free(block);
   }
@@ -31,7 +31,7 @@ bool takesDirectWrites(const std::string& path) {
   return takes;
 }
 
-// MAP_SYNC is the one honest answer: libraries can be told to believe in persistent memory where there is none.
+// Only MAP_SYNC reliably detects persistent memory. Libraries can be configured to report it where there is none.
 bool takesSyncedStores(int fd) {
   if (ftruncate(fd, kSegmentBytes) != 0) return false;
   SegmentFile file;
@@ -98,7 +98,7 @@ Napi::Value LogOpenSegment(const Napi::CallbackInfo& info) {
   return number(info, log->openSegment(static_cast<int64_t>(numberAt(info, 1)), header.Data()));
 }
 
-// 0 once the segment is open; -EAGAIN: ask again.
+// Returns 0 once the segment is open, or -EAGAIN if the caller should ask again later.
 Napi::Value LogOpenAhead(const Napi::CallbackInfo& info) {
   auto log = LogRegistry::instance().find(intAt(info, 0));
   if (!log || !info[2].IsTypedArray()) return number(info, -EINVAL);

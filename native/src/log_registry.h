@@ -1,4 +1,4 @@
-// The logs of this process, by handle and by directory: a handle outlives the isolate that opened it.
+// The open logs of this process, by handle and by directory. A handle outlives the isolate that opened it.
 #pragma once
 #include <cerrno>
 #include <map>
@@ -18,7 +18,7 @@ class LogRegistry {
     return *registry;
   }
 
-  // A handle > 0, or -EBUSY where the directory is open in this process or in another one.
+  // Returns a positive handle, or -EBUSY if the directory is open in this process or another one.
   int open(const std::string& directory, LogMode mode, bool mayUseRing) {
     std::lock_guard<std::mutex> lock(mutex_);
     for (const auto& entry : logs_) {
@@ -38,7 +38,7 @@ class LogRegistry {
     return found == logs_.end() ? nullptr : found->second;
   }
 
-  // Drains and closes; unknown handles were closed already.
+  // Waits for pending writes and closes the log. An unknown handle is ignored, because it was already closed.
   void close(int handle) {
     std::shared_ptr<Log> log;
     {
@@ -53,7 +53,7 @@ class LogRegistry {
     locks_.erase(handle);
   }
 
-  // At the end of the process: memory that is being written from goes away with the last isolate.
+  // Called when the last isolate exits, because that frees the buffers from which the logs write.
   void closeAll() {
     int handle = 0;
     do {

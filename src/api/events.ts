@@ -9,6 +9,12 @@ export interface WorkerAllocation {
   commands: number;
 }
 
+/**
+ * The events of a `Cluster` or `Node`, with the arguments that their listeners receive.
+ *
+ * @example
+ * cluster.on('leader', ({ shard, node }) => console.log(`node ${node} leads shard ${shard}`));
+ */
 export interface EngineEvents {
   /** A shard has a new leader. `replica` is the leader's member index, and `node` is its node id. */
   leader: [{ shard: number; replica: number; node: number }];
@@ -22,5 +28,6 @@ export interface EngineEvents {
   stopped: [{ shard: number; replica: number; error: SynodError }];
   /** The link to another node has come up or gone down. */
   link: [{ node: number; isUp: boolean; transport: string; reason: string }];
+  /** A problem that does not stop the cluster but may need attention. The same text goes to the `logger`. */
   warning: [string];
 }

@@ -12,22 +12,28 @@ export interface MemberStatus {
   votes: boolean;
   /** True while the member is catching up. It votes afterwards. */
   isLearning?: boolean;
-  /**
-   * Set during a membership change if the member responds: the number of its shards that have the newest configuration,
-   * and the number of chosen slots that it lacks.
-   */
+  /** During a membership change, the number of the member's shards that have the newest configuration. */
   shardsArrived?: number;
+  /** During a membership change, the number of chosen slots that the member lacks. */
   slotsBehind?: number;
 }
 
+/** The state of one shard on one replica. */
 export interface ReplicaStatus {
+  /** The replica's index, from 0. */
   replica: number;
   role: (typeof ROLES)[number];
+  /** The Paxos ballot that the replica follows. It increases with every change of leader. */
   ballot: number;
+  /** The replica knows that all slots below this one are chosen. */
   commitWatermark: number;
+  /** The replica has applied all slots below this one. */
   appliedWatermark: number;
+  /** The number of commands applied. */
   commands: number;
+  /** The number of elections that the replica has started. */
   elections: number;
+  /** A digest of all replies so far. Replicas with the same `appliedWatermark` must have the same digest. */
   digest: number;
   /** 0, or the code of the error that stopped the shard on this replica. */
   error: number;
@@ -55,28 +61,39 @@ export interface SnapshotStatus {
   diskBytes: number;
 }
 
+/** One shard of an in-process cluster. */
 export interface ShardStatus {
   shard: number;
   /** The index of the leading replica; -1 if there is none. */
   leader: number;
+  /** The index of the replica that should lead when all replicas are healthy. */
   preferred: number;
+  /** The reason if the shard has stopped. */
   error: string | undefined;
   /** Why the shard currently rejects commands, although it serves reads. */
   refusal: string | undefined;
   replicas: ReplicaStatus[];
 }
 
+/** One worker thread and its write-ahead log. */
 export interface WorkerStatus {
   replica: number;
   worker: number;
+  /** False while the thread is starting or restarting. */
   isUp: boolean;
+  /** How often the thread has been restarted since the handle was opened. */
   restarts: number;
+  /** The `durability` mode in use, or 'unknown' until the worker has started. */
   device: string;
   /** Why this device was selected, and how writes become durable. */
   deviceReason: string;
+  /** True if acknowledged writes survive power loss. It is false in memory, and on tmpfs. */
   durable: boolean;
+  /** True if the worker uses the native addon. */
   native: boolean;
+  /** The number of log records that the worker read at startup. */
   recoveredRecords: number;
+  /** The bytes of log that the worker read at startup. */
   recoveredBytes: number;
   /**
    * The health of the write-ahead log. 'sound': healthy. 'full': no space for commands. 'slow': much slower than on
@@ -85,8 +102,9 @@ export interface WorkerStatus {
   log: 'sound' | 'full' | 'slow' | 'failed';
   /** Milliseconds from submitting the most recently timed WAL write until the worker saw it durable. */
   flushMs: number;
-  /** Writes submitted to the write-ahead log, and their bytes, since the worker started. */
+  /** The number of writes submitted to the write-ahead log since the worker started. */
   flushes: number;
+  /** The bytes written to the write-ahead log since the worker started. */
   logBytes: number;
   /** The bytes of the write-ahead log that have not been truncated yet. */
   logKeptBytes: number;
@@ -126,15 +144,18 @@ export interface MachineStatus {
   members: { id: number; version: number | null }[];
 }
 
+/** The result of `cluster.status()`. */
 export interface ClusterStatus {
   /** Absent for the kv machine. */
   machine?: MachineStatus;
   calls?: CallStatus;
+  /** The `durability` setting. `workers[].device` is the mode that it resolved to. */
   durability: string;
   shards: ShardStatus[];
   workers: WorkerStatus[];
 }
 
+/** One shard as this node sees it. */
 export interface NodeShardStatus extends Omit<ReplicaStatus, 'replica' | 'error'> {
   shard: number;
   /** The id of the leading node; 0 if this node knows none. */
@@ -147,15 +168,18 @@ export interface NodeShardStatus extends Omit<ReplicaStatus, 'replica' | 'error'
   refusal: string | undefined;
 }
 
+/** The connection from this node to another member. */
 export interface LinkStatus extends LinkSnapshot {
   /** The id of the peer. */
   node: number;
 }
 
+/** The result of `node.status()`. It describes only this node and its connections. */
 export interface NodeStatus {
   /** Absent for the kv machine. */
   machine?: MachineStatus;
   id: number;
+  /** The `durability` setting. `workers[].device` is the mode that it resolved to. */
   durability: string;
   /** The address for connections from other nodes. */
   listen: { host: string; port: number } | undefined;
@@ -199,13 +223,19 @@ export interface LinkSnapshot {
   transport: ChannelKind | 'none';
   /** The libfabric provider, if the transport is rdma. */
   provider: string;
+  /** The sequence number of the current connection. */
   linkNumber: number;
   /** The reason for the last rejected or lost connection; '' if there was none. */
   reason: Reason | '';
+  /** The round-trip time of the control stream, in microseconds. */
   rttUs: number;
+  /** The round-trip time of the bulk stream, in microseconds. */
   bulkRttUs: number;
+  /** The number of connections established. */
   connects: number;
+  /** The number of connections rejected or aborted. */
   refusals: number;
+  /** The number of protocol messages sent. They are sent in bursts, or dropped if the link is down or congested. */
   framesOut: number;
   bytesOut: number;
   burstsOut: number;

@@ -4,6 +4,7 @@ import { SynodError } from '../base/errors.ts';
 import { MEMBERS_MAX, NODE_ID_MAX } from '../base/limits.ts';
 import type { Range } from './value-types.ts';
 
+/** A host name or IP address, and a TCP port. */
 export interface Address {
   readonly host: string;
   readonly port: number;

@@ -10,26 +10,49 @@ import { type Environment, layerOfEnvironment, layerOfFlags } from './sources.ts
 import type { ClusterOptions, Config, NodeConfig, NodeOptions } from './types.ts';
 import { CLUSTER_SETTINGS, clusterConfig, fillPerNode, NODE_SETTINGS, nodeConfig } from './validate.ts';
 
+/** The sources of a configuration, from the highest precedence to the lowest. Omitted sources are not read. */
 export interface ConfigSources<Options> {
+  /** Settings given in code. */
   options?: Options | undefined;
   /** The unparsed values of command-line flags, keyed by setting name. */
   flags?: Readonly<Record<string, unknown>> | undefined;
+  /** The `SYNOD_*` variables, usually `process.env`. */
   environment?: Environment | undefined;
   /** Path of a YAML or JSON file. */
   file?: string | undefined;
 }
 
+/** A validated configuration, and the source of each of its values. */
 export interface LoadedConfig<C> {
+  /** The complete, frozen settings. Pass them to `openCluster` or `openNode`. */
   config: Readonly<C>;
   /** Value and source of every setting by its dotted name. */
   resolved: Resolved;
 }
 
+/**
+ * Reads and validates the settings of an in-process cluster.
+ *
+ * @param sources The options, flags, environment and file to read.
+ * @throws {SynodError} `ERR_SYNOD_CONFIG` if the file is unreadable, or a setting is unknown, missing or invalid.
+ * @example
+ * const { config } = await loadConfig({ environment: process.env, file: 'synod.yaml' });
+ * const cluster = await openCluster(config);
+ */
 export async function loadConfig(sources: ConfigSources<ClusterOptions>): Promise<LoadedConfig<Config>> {
   const resolved = resolveSettings(CLUSTER_SETTINGS, await layersOf(CLUSTER_SETTINGS, sources));
   return { config: clusterConfig(resolved), resolved };
 }
 
+/**
+ * Reads and validates the settings of a node, as `synod node` does.
+ *
+ * @param sources The options, flags, environment and file to read.
+ * @throws {SynodError} `ERR_SYNOD_CONFIG` if the file is unreadable, or a setting is unknown, missing or invalid.
+ * @example
+ * const { config } = await loadNodeConfig({ options: { id: 1 }, environment: process.env, file: 'synod.yaml' });
+ * const node = await openNode(config);
+ */
 export async function loadNodeConfig(sources: ConfigSources<NodeOptions>): Promise<LoadedConfig<NodeConfig>> {
   const resolved = resolveSettings(NODE_SETTINGS, await layersOf(NODE_SETTINGS, sources));
   return { config: nodeConfig(resolved), resolved };

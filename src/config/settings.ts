@@ -86,6 +86,7 @@ const MEMORY_LOG_BYTES_MAX = 2 ** 40;
 const COMPLETION_BYTES_MIN = 4 * REPLY_BYTES_MAX;
 const PAYLOAD_BYTES_MIN = 64;
 
+/** Every setting with its default, allowed values and description, for tools that generate help or forms. */
 export const SETTINGS: readonly Setting[] = [
   // identity and location
   node('id', undefined, integer(1, NODE_ID_MAX), "this node's id, which must be in members"),

@@ -1,7 +1,18 @@
 /** The types of the validated, frozen configuration of an in-process cluster and of a node. */
 import type { Address, Member } from './addresses.ts';
 
+/**
+ * How the write-ahead log is written.
+ *
+ * - `auto`: the fastest durable mode that works on the directory.
+ * - `dax`: stores to persistent memory (Linux, with the addon).
+ * - `direct`: synchronous `O_DIRECT` writes (Linux, with the addon).
+ * - `buffered`: writes followed by `fdatasync` (Linux, with the addon).
+ * - `fs`: synchronous writes through Node.js, on any system.
+ * - `memory`: nothing is written, and the state is lost when the process exits.
+ */
 export type Durability = 'auto' | 'dax' | 'direct' | 'buffered' | 'fs' | 'memory';
+/** Whether to use the native addon: if it is available (`auto`), always (`required`), or never (`off`). */
 export type NativeUse = 'auto' | 'required' | 'off';
 export type TransportChoice = 'auto' | 'tcp' | 'shm' | 'rdma';
 export type RdmaProvider = 'auto' | 'verbs' | 'efa' | 'tcp' | 'shm';
@@ -30,11 +41,16 @@ export interface CommonConfig {
   workers: number | 'per-group';
   /** The state machine: 'kv', 'counter', 'audit', or the path or URL of a module. Default: `'kv'`. */
   machine: string;
+  /** JSON data that is passed to a user machine. It must be equal on all nodes. */
   machineOptions: object | undefined;
+  /**
+   * Starts even if the machine answers logged commands differently than before, which changes outcomes that were
+   * already acknowledged. Default: false.
+   */
   acceptChangedReplies: boolean;
   /** How the log is written; auto picks the fastest durable mode that works on the directory. Default: `'auto'`. */
   durability: Durability;
-  /** Maximum size of a command or query. Default: 64 KiB. */
+  /** Maximum size of a command or query in bytes, up to 1 MiB. Default: 64 KiB. */
   payloadBytesMax: number;
   /** Size of a lane's request ring. Default: 1 MiB. */
   laneBytes: number;
@@ -44,7 +60,7 @@ export interface CommonConfig {
   batchBytes: number;
   /** Maximum number of batches in flight per shard. Default: 256. */
   windowSlots: number;
-  /** Length of a tick, the unit of the protocol timers. Default: 10. */
+  /** Length of a tick in milliseconds. All protocol timers count in ticks. Default: 10. */
   tickMs: number;
   /** Ticks between heartbeats. Default: 5. */
   heartbeatTicks: number;
@@ -53,9 +69,9 @@ export interface CommonConfig {
   /** Maximum random number of ticks added to the election timeout. Default: 30. */
   electionJitterTicks: number;
   /**
-   * How long a leader may serve lease reads without contacting a quorum; must be equal on all nodes; auto is half the
-   * election timeout, and 0 turns leases off; lower it only after all nodes were down for the old value. Default:
-   * `'auto'`.
+   * Milliseconds for which a leader may serve lease reads without contacting a quorum. 0 turns leases off. It must be
+   * equal on all nodes; before lowering it, stop all nodes for at least the old value. Default: `'auto'`, which is half
+   * the election timeout.
    */
   leaseMs: number;
   /** Maximum clock rate error, in parts per million, under which lease reads stay correct. Default: 1,000. */
@@ -67,7 +83,9 @@ export interface CommonConfig {
    * Default: 256 MiB.
    */
   snapshotLogBytes: number;
-  /** Time after which a shard with new commands takes a snapshot; 0 turns this trigger off. Default: one hour. */
+  /**
+   * Milliseconds after which a shard with new commands takes a snapshot; 0 turns this trigger off. Default: one hour.
+   */
   snapshotIntervalMs: number;
   /**
    * Snapshots kept per shard, with the log since the oldest; with 1, even a slightly lagging replica needs a whole
@@ -76,13 +94,13 @@ export interface CommonConfig {
   snapshotsKept: number;
   /** Rate limit per worker for sending snapshots to lagging replicas; 0 means no limit. Default: 128 MiB. */
   snapshotSendBytesPerSecond: number;
-  /** Default time limit of a call; 0 means no limit. Default: 30,000. */
+  /** Default time limit of a call in milliseconds; 0 means no limit. Default: 30,000. */
   timeoutMs: number;
   /** Maximum number of calls per shard that are queued while the lane is full. Default: 1,000,000. */
   waitersMax: number;
-  /** How long a starting worker may go without reporting progress. Default: 60,000. */
+  /** Milliseconds that a starting worker may go without reporting progress. Default: 60,000. */
   startTimeoutMs: number;
-  /** How long close waits for commands in flight. Default: 5,000. */
+  /** Milliseconds that `close` waits for commands in flight. Default: 5,000. */
   closeTimeoutMs: number;
   /** Whether to use the native addon. Default: `'auto'`. */
   native: NativeUse;
@@ -112,10 +130,7 @@ export interface CommonConfig {
   lostReplicas: 'refuse' | 'rejoin';
   /** Seed for all internal randomness; random by default. */
   seed: number;
-  /**
-   * canLead(shard, node) returns whether the node may lead the shard; called once per second; by default every node
-   * may.
-   */
+  /** Returns whether `node` may lead `shard`. It is called once per second. By default every node may. */
   canLead: ((shard: number, node: number) => boolean) | undefined;
   /** Receives log messages as (fields, message); nothing is logged by default. */
   logger: Logger | undefined;
@@ -151,10 +166,13 @@ export interface ClientEndpointConfig {
 
 /** The complete, validated settings of a node. */
 export interface NodeConfig extends CommonConfig {
+  /** This node's id, from 1 to 1,048,575. It must be in `members`. */
   id: number;
+  /** Every node of the cluster, with the address at which the other nodes reach it. */
   members: readonly Member[];
   /** The cluster's name. Nodes with another name are rejected. */
   cluster: string;
+  /** The address to listen on for other nodes. Default: this node's address in `members`. */
   listen: Address;
   /** Creates a new cluster. Set it on every member, for the first start only. */
   bootstrap: boolean;
@@ -162,13 +180,17 @@ export interface NodeConfig extends CommonConfig {
   join: boolean;
   /** The ids of the nodes that should lead. Shards are assigned to them round-robin. */
   preferredNodes: readonly number[] | undefined;
+  /** The certificates. They are required for addresses other than loopback, unless `insecure` is set. */
   tls: Readonly<TlsFiles> | undefined;
   /** Allows unencrypted connections between nodes on addresses other than loopback. */
   insecure: boolean;
+  /** The HTTP endpoint for clients. It is off by default. */
   client: Readonly<ClientEndpointConfig>;
   /** The address for Redis clients, if any, and the connection limit that they share with `synod/client`. */
   resp: Readonly<{ listen: Address | undefined; connectionsMax: number }>;
+  /** How nodes exchange messages. Default: `'auto'`, which prefers shared memory, then RDMA, then TCP. */
   transport: TransportChoice;
+  /** The libfabric provider for the `rdma` transport. Default: `'auto'`. */
   rdmaProvider: RdmaProvider;
 }
 

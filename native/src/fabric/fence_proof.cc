@@ -77,8 +77,8 @@ int FabricDomain::proveFenceOf(FabricLink& writer, FabricLink& fenced) {
 
   fenced.fence();
   uint8_t* bytes = const_cast<uint8_t*>(fenced.memory());
-  ofi::MemoryRegion* anew = nullptr;
-  rc = registerMemory(bytes, kMailboxData + kCapacity, ofi::kRemoteWrite | ofi::kWrite, &anew);
+  ofi::MemoryRegion* newRegion = nullptr;
+  rc = registerMemory(bytes, kMailboxData + kCapacity, ofi::kRemoteWrite | ofi::kWrite, &newRegion);
   if (rc != 0) return rc;
   uint8_t* place = bytes + kMailboxData + kCapacity / 2;
   memset(place, 0, kLength);
@@ -88,7 +88,7 @@ int FabricDomain::proveFenceOf(FabricLink& writer, FabricLink& fenced) {
     turn(links, &isArmed);
     return memcmp(place, untouched.data(), kLength) != 0;
   });
-  anew->fid.ops->close(&anew->fid);
+  newRegion->fid.ops->close(&newRegion->fid);
   fence_ = isBroken ? FenceProof::kBroken : FenceProof::kProven;
   return isBroken ? -EPERM : 0;
 }

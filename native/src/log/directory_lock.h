@@ -1,5 +1,5 @@
-// The kernel's own lock on a directory: held by one open log at a time, across processes and containers, and gone with its
-// holder whatever way that ends. File systems without such locks are taken on trust.
+// An exclusive flock on a log directory. It works across processes and containers, and the kernel releases it however
+// its holder exits. If the file system does not support flock, the directory is used without it.
 #pragma once
 #include <cerrno>
 #include <fcntl.h>
@@ -24,9 +24,9 @@ class DirectoryLock {
   DirectoryLock(const DirectoryLock&) = delete;
   DirectoryLock& operator=(const DirectoryLock&) = delete;
 
-  // Somebody else holds the directory.
+  // True if another open log holds the lock.
   bool isRefused() const { return isRefused_; }
-  // The file system has such locks.
+  // True if the file system supports flock.
   bool isKnown() const { return isKnown_; }
 
  private:

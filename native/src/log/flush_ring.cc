@@ -1,4 +1,5 @@
-// One thread, up to kInFlightMax writes in flight. It sleeps in one call, which ends when a write is done or the log has more:
+// A flusher that keeps up to kInFlightMax writes in flight on one thread, using io_uring. The thread sleeps in a single
+// system call, which returns when a write completes or the log has new submissions:
 //
 //   takeRun ──▶ slot ──▶ write on the ring ─┐
 //   wake ──▶ eventfd ──▶ read on the ring ──┴─ enter ──▶ completions ──▶ complete
@@ -19,7 +20,7 @@ constexpr uint64_t kWakeTag = kInFlightMax;
 // One write per slot and the read of the eventfd, rounded up to a power of two.
 constexpr uint32_t kEntries = 2 * kInFlightMax;
 
-// Calls that the kernel could not serve now, and will.
+// True for errors of io_uring_enter after which the call should be retried.
 bool isInterrupted(int error) { return error == EINTR || error == EAGAIN || error == EBUSY; }
 
 class RingFlusher : public Flusher {
@@ -31,7 +32,7 @@ class RingFlusher : public Flusher {
     if (eventFd_ >= 0) close(eventFd_);
   }
 
-  // 0 or errno. The ring belongs to the thread that makes it.
+  // Returns 0 or errno. The ring is created on the flusher's thread, because only its creator may submit to it.
   int start() {
     eventFd_ = eventfd(0, EFD_CLOEXEC);
     if (eventFd_ < 0) return errno;
@@ -75,14 +76,14 @@ class RingFlusher : public Flusher {
       const int error = ring_.enter(1);
       reap();
       if (error != 0 && !isInterrupted(error)) {
-        giveUp(error);
+        failAll(error);
         break;
       }
     }
     ring_.close();
   }
 
-  // Returns true where the log has ended and nothing more will come.
+  // Starts a write for each waiting run while slots are free. Returns true if the log is closing and has no more runs.
   bool takeAll() {
     for (uint64_t tag = 0; tag < kInFlightMax; tag++) {
       Slot& slot = slots_[tag];
@@ -137,8 +138,8 @@ class RingFlusher : public Flusher {
     log_->complete(slot->run, error);
   }
 
-  // The ring itself fails: what it still has is lost to us, and the log with it.
-  void giveUp(int error) {
+  // Handles a failure of the ring itself. All current and future writes fail with `error`, which latches the log.
+  void failAll(int error) {
     for (Slot& slot : slots_) {
       if (slot.isUsed) finish(&slot, error);
     }

@@ -17,7 +17,7 @@ class ThreadFlusher : public Flusher {
     }
   }
 
-  // They wait inside takeRun, which the log itself ends.
+  // There is nothing to do: the threads block in takeRun, and the log notifies them directly.
   void wake() override {}
 
   void join() override {

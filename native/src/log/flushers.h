@@ -1,4 +1,5 @@
-// The flushers of a log: a thread with an io_uring that keeps many writes in flight, or threads that write one run each.
+// The two kinds of flusher: one thread that keeps many writes in flight with io_uring, or several threads that each
+// perform one blocking write at a time.
 #pragma once
 #include <memory>
 #include <string>
@@ -7,7 +8,7 @@
 
 namespace synod {
 
-// Null where the kernel does not let us, with its errno.
+// Returns null and sets `error` to the errno if io_uring is unavailable.
 std::unique_ptr<Flusher> makeRingFlusher(Log* log, int* error);
 std::unique_ptr<Flusher> makeThreadFlusher(Log* log, int threads);
 

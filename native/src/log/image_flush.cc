@@ -1,7 +1,9 @@
-// A device serves one write after the other, and a flush waits for all before it: the more of an image is on its way, the longer a log
-// waits. So beside busy logs a piece goes only when none of their writes is under way, and the device rests after it.
+// Paces snapshot writes so that they do not delay the write-ahead logs. A log flush waits for all writes that the disk
+// has queued before it. So while the logs are busy, a snapshot is written in small pieces, each started when no log
+// write is in flight and followed by a pause.
 //
-//   logs quiet:  ████████████████   large pieces, two under way          logs busy:  █···█···█   small ones, one, rests in between
+//   logs idle:  ████████████████   large pieces, two in flight
+//   logs busy:  █···█···█···█···   small pieces, one at a time, with pauses
 #include "image_flush.h"
 
 #include <algorithm>
@@ -18,13 +20,13 @@ namespace {
 
 constexpr int64_t kPieceBytes = 1 << 18;
 constexpr int64_t kQuietPieceBytes = 1 << 21;
-// Logs that wrote nothing for so long are idle.
+// The logs count as idle if they have written nothing for this long.
 constexpr int64_t kQuietNs = 20 * 1000000ll;
-// Waited for a moment without a log's write at most, and how often.
-constexpr int64_t kGiveWayNs = 2 * 1000000ll;
-constexpr int64_t kLookNs = 50 * 1000ll;
-// The rest after a piece, in times of what it took.
-constexpr int64_t kRestTimes = 2;
+// How long a piece waits at most for a gap between log writes, and how often it checks for one.
+constexpr int64_t kGapWaitNs = 2 * 1000000ll;
+constexpr int64_t kPollNs = 50 * 1000ll;
+// The pause after a piece, as a multiple of the time that the piece took.
+constexpr int64_t kPauseFactor = 2;
 // The snapshot stops yielding once the logs have written this many bytes per snapshot byte. Otherwise busy logs would
 // grow faster than snapshots can truncate them.
 constexpr int64_t kLogBytesPerImageByte = 2;
@@ -49,9 +51,9 @@ void sleepNs(int64_t ns) {
 
 bool areLogsQuiet() { return LogTraffic::instance().quietNs() >= kQuietNs; }
 
-void giveWay() {
-  const int64_t end = LogTraffic::nowNs() + kGiveWayNs;
-  while (LogTraffic::instance().isInFlight() && LogTraffic::nowNs() < end) sleepNs(kLookNs);
+void waitForGap() {
+  const int64_t end = LogTraffic::nowNs() + kGapWaitNs;
+  while (LogTraffic::instance().isInFlight() && LogTraffic::nowNs() < end) sleepNs(kPollNs);
 }
 
 int begin(int fd, int64_t from, int64_t end) { return sync_file_range(fd, from, end - from, SYNC_FILE_RANGE_WRITE) == 0 ? 0 : errno; }
@@ -62,10 +64,10 @@ int finish(int fd, int64_t from, int64_t end) {
 }
 
 int writePiece(int fd, int64_t from, int64_t end) {
-  giveWay();
+  waitForGap();
   const int64_t start = LogTraffic::nowNs();
   const int error = finish(fd, from, end);
-  sleepNs(kRestTimes * (LogTraffic::nowNs() - start));
+  sleepNs(kPauseFactor * (LogTraffic::nowNs() - start));
   return error;
 }
 

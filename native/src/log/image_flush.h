@@ -1,14 +1,16 @@
-// Brings bytes of a growing file to its device, behind whatever the logs write.
+// Writes a growing snapshot file back to the disk, at a lower priority than the write-ahead logs.
 #pragma once
 #include <cstdint>
 
 namespace synod {
 
-// Begins to write [from, end) where no log is busy; what is not begun is written by `flushImage`. 0 or errno.
+// Starts writeback of [from, end) if the logs are idle. Otherwise it leaves the range to `flushImage`. Returns 0 or
+// errno.
 int beginImage(const char* path, int64_t from, int64_t end);
 
-// Returns once [from, end) is written: fast where no log is busy, else piece by piece with pauses, unless it is urgent. 0 or errno.
-// The device may still hold it in a cache, and the file system its extents: a flush of the whole file comes last.
+// Blocks until [from, end) is written back, and returns 0 or errno. Unless `isUrgent` is set, it pauses between pieces
+// while the logs are busy. The caller must still fsync the file, because this flushes neither the disk's cache nor the
+// file's metadata.
 int flushImage(const char* path, int64_t from, int64_t end, bool isUrgent);
 
 }  // namespace synod

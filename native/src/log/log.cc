@@ -14,16 +14,17 @@
 namespace synod {
 namespace {
 
-// Small submissions travel together; direct runs are kept short, so that several are under way at a time. Buffered ones share a
-// flush, the longer the better.
+// The maximum size of a write that merges adjacent submissions. Direct writes are kept short, so that several are in
+// flight at once. Buffered writes are long, so that many submissions share one fdatasync.
 constexpr int64_t kDirectRunBytes = 1 << 18;
 constexpr int64_t kBufferedRunBytes = 1 << 22;
-// A caller that has nothing else to do writes a small submission itself, a value of 64 KiB and its headers at most; a long one
-// would keep it from its turn.
+// An otherwise idle worker writes a submission itself if it is at most this large: a value of 64 KiB plus headers. A
+// larger write would block its event loop for too long.
 constexpr int64_t kAloneBytes = (1 << 16) + kBlockBytes;
-// Submissions of so many bytes on average are those of a log under load.
+// The log counts as heavily loaded if its submissions average at least this many bytes.
 constexpr int64_t kLoadedBytes = 1 << 16;
-// Two keep two flushes in flight; four keep the device busy where each write is its own flush.
+// In buffered mode, one thread can write while the other syncs. In direct mode each write is synchronous, so four
+// threads are needed to keep the disk busy.
 constexpr int kBufferedThreads = 2;
 constexpr int kDirectThreads = 4;
 
@@ -33,7 +34,7 @@ void publish(int32_t* word, int32_t value) {
 
 int64_t toBlocks(int64_t size) { return (size + kBlockBytes - 1) / kBlockBytes * kBlockBytes; }
 
-// Errors that pass: the same call may succeed later, and nothing written so far is in doubt.
+// True for errors that may go away on a retry and that do not affect the durability of earlier writes.
 bool isTransient(int error) {
   return error == ENOSPC || error == EDQUOT || error == ENOMEM || error == EMFILE || error == ENFILE || error == EBADF;
 }
@@ -160,7 +161,8 @@ int Log::submit(int chunk, int64_t offset, int64_t size, int64_t segment, bool i
   return 0;
 }
 
-// Durable when it returns. Called with the mutex: nobody else waits for it, and the submission costs one.
+// Copies a submission to persistent memory, so it is durable on return. The caller holds the mutex, which is
+// uncontended because this mode has no flusher.
 int Log::submitStores(const uint8_t* bytes, int64_t size, int64_t position) {
   const int64_t base = position / kSegmentBytes * kSegmentBytes;
   const int error = base == pinnedBase_ ? 0 : pin(base);
@@ -200,7 +202,7 @@ void Log::retireSegment(int64_t base) {
   files_.retire(base);
 }
 
-// What waits and stands together, up to a run's size.
+// Merges adjacent waiting submissions into one run, up to the maximum size of a write.
 Taken Log::takeRun(Run* run, bool waits) {
   std::unique_lock<std::mutex> lock(mutex_);
   isFlusherIdle_ = false;
@@ -246,10 +248,10 @@ int Log::makeDurable(const Run& run) {
   return error;
 }
 
-// The kernel tells a failed write-back once per open file. Two flushes of a file at a time could share that one answer out:
-// the failure to one run, success to the other, whose pages are gone. So they take turns, and the latch closes in between.
+// Flushes are serialized, because the kernel reports a failed writeback only once per open file. Of two concurrent
+// flushes, one could report success although its pages were lost. The error is latched before the next flush starts.
 int Log::flush(int fd) {
-  std::lock_guard<std::mutex> turn(flushMutex_);
+  std::lock_guard<std::mutex> guard(flushMutex_);
   int error = latchedError();
   if (error != 0 || fdatasync(fd) == 0) return error;
   error = errno;
@@ -262,7 +264,7 @@ int Log::latchedError() {
   return error_;
 }
 
-// The durable count moves over the contiguous prefix of completed submissions only.
+// The durable count advances only over a contiguous prefix of completed submissions.
 void Log::complete(const Run& run, int error) {
   LogTraffic::instance().completed(run.count);
   if (error != 0) latch(error);
@@ -320,7 +322,7 @@ int Log::read(int64_t position, uint8_t* target, int64_t size) {
 }
 
 void Log::close() {
-  std::lock_guard<std::mutex> turn(closeMutex_);
+  std::lock_guard<std::mutex> guard(closeMutex_);
   if (isClosed_) return;
   {
     std::unique_lock<std::mutex> lock(mutex_);

@@ -1,11 +1,11 @@
-// The asynchronous log device: a queue of submissions, whoever writes them, and a durable word that counts the contiguous prefix of
-// completed submissions.
+// The asynchronous device behind a write-ahead log. It queues submissions for a flusher, and publishes in a shared word
+// how many of them are durable without a gap.
 //
-//   submit ──▶ 16 submissions ──▶ flusher: a ring, or threads ──▶ complete: done marks ──▶ durable word, doorbell
-//         └───────────────── alone, or dax: the caller itself ────▶
+//   submit ──▶ 16 submissions ──▶ flusher (io_uring or threads) ──▶ complete ──▶ durable word, doorbell
+//         └── single small write, or dax: the calling thread ─────▶
 //
-// Belongs to the process, not to an isolate: a worker may die with writes in flight; close() waits for them (S22).
-// The first failure latches the log: nothing becomes durable after it, and no flush is tried again.
+// A log belongs to the process and not to an isolate, because a worker may die with writes in flight. close() waits for
+// those writes (S22). The first I/O error is latched: nothing becomes durable after it, and no flush is retried.
 #pragma once
 #include <condition_variable>
 #include <cstdint>
@@ -28,7 +28,7 @@ struct Submission {
   bool isDone = false;
 };
 
-// Submissions that follow each other in memory and in one segment: one write.
+// Submissions that are adjacent in memory and in one segment, and are therefore written with one call.
 struct Run {
   Submission* submissions[kInFlightMax];
   int count = 0;
@@ -46,39 +46,42 @@ class Log;
 class Flusher {
  public:
   virtual ~Flusher() = default;
-  // Something waits to be taken, or the log ends.
+  // Signals that a submission is waiting, or that the log is closing.
   virtual void wake() = 0;
-  // Returns once the log has ended and all threads have.
+  // Waits for the flusher's threads, which exit when the log closes.
   virtual void join() = 0;
 };
 
 class Log {
  public:
-  // `mayUseRing` is false where threads are wanted although the kernel has io_uring.
+  // If `mayUseRing` is false, the log uses threads even if the kernel supports io_uring.
   Log(std::string directory, LogMode mode, bool mayUseRing);
   ~Log();
   const std::string& directory() const { return files_.directory(); }
-  // How bytes reach the medium, for people.
+  // A human-readable description of how writes reach the disk.
   const std::string& means() const { return means_; }
 
-  // -EINVAL for memory that direct writes cannot begin at.
+  // Registers a write buffer. Returns -EINVAL if it is not aligned as direct writes require.
   int attachChunk(int index, uint8_t* bytes);
   void bind(int32_t* durable, int32_t* error, int32_t* doorbell);
-  // 0 or -errno. Blocks: takes a ready file, writes the header block durably.
+  // Turns a prepared file into the segment at `base`, and blocks until its header is durable. Returns 0 or -errno.
   int openSegment(int64_t base, const uint8_t* header);
-  // The same without blocking: 0 once it is open, -EAGAIN meanwhile, with a ring of the doorbell at the end; else -errno.
+  // The non-blocking form of openSegment. Returns 0 if the segment is open, or -errno. -EAGAIN means that it is still
+  // being opened; the doorbell rings when that is done.
   int openAhead(int64_t base, const uint8_t* header);
   void retireSegment(int64_t base);
-  // 0, -EAGAIN while kInFlightMax are in flight, -EINVAL for what does not begin at a block of one segment, or the latched -errno.
-  // The bytes at `offset` of the chunk go to the same offset of the segment of that number. `isAlone`: the calling thread writes.
+  // Writes the bytes at `offset` of the chunk to the same offset of the given segment. If `isAlone` is set, a small
+  // write is performed on the calling thread. Returns 0, -EAGAIN if kInFlightMax submissions are in flight, -EINVAL if
+  // the range is not block-aligned or crosses a segment, or the latched -errno.
   int submit(int chunk, int64_t offset, int64_t size, int64_t segment, bool isAlone);
   int read(int64_t position, uint8_t* target, int64_t size);
-  // Waits until nothing is in flight and all threads have ended. Idempotent; every caller waits.
+  // Waits until no write is in flight and all threads have exited. It is idempotent, and concurrent callers all wait.
   void close();
 
-  // For flushers. What waits and stands together; `waits` until there is something. Taken::nothing promises a wake.
+  // Hands the next run to a flusher, and blocks for one if `waits` is set. After Taken::nothing, the next submission
+  // calls the flusher's `wake`.
   Taken takeRun(Run* run, bool waits);
-  // 0 or errno: writes and flushes, on the calling thread.
+  // Writes and flushes a run on the calling thread. Returns 0 or errno.
   int makeDurable(const Run& run);
   int openFor(const Run& run, SegmentFile* file) { return files_.acquire(run.base(), true, file); }
   void closeFor(const Run& run) { files_.release(run.base()); }
@@ -110,16 +113,16 @@ class Log {
   std::condition_variable idle_;
   Submission submissions_[kInFlightMax];
   uint32_t submitted_ = 0;
-  // Where it stood when the last segment was asked for ahead.
+  // The value of `submitted_` when openAhead last started to open a segment.
   uint32_t submittedAhead_ = 0;
   uint32_t durable_ = 0;
   int inFlight_ = 0;
   int error_ = 0;
-  // A flusher found nothing to take and waits for a wake.
+  // True if a flusher found no work and is waiting for `wake`.
   bool isFlusherIdle_ = false;
   bool isClosing_ = false;
 
-  // Dax: the segment that is stored into, acquired until another one is.
+  // In dax mode, the segment being written. It stays acquired until writes move to another segment.
   int64_t pinnedBase_ = -1;
   SegmentFile pinned_;
 
@@ -128,7 +131,7 @@ class Log {
   int aheadError_ = 0;
   std::vector<uint8_t> aheadHeader_;
 
-  // Held over a flush and the latching of its error.
+  // Held during a flush and while its error is latched.
   std::mutex flushMutex_;
   std::mutex closeMutex_;
   bool isClosed_ = false;

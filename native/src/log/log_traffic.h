@@ -1,4 +1,4 @@
-// What the logs of this process want of their devices, for whoever writes besides them and should give way.
+// Tracks the write activity of all logs in this process, so that snapshot writes can yield to them.
 #pragma once
 #include <atomic>
 #include <cstdint>
@@ -26,7 +26,7 @@ class LogTraffic {
 
   bool isInFlight() const { return inFlight_.load(std::memory_order_relaxed) > 0; }
 
-  // Nanoseconds since a log wrote last.
+  // Returns the nanoseconds since any log last submitted a write.
   int64_t quietNs() const { return nowNs() - lastNs_.load(std::memory_order_relaxed); }
 
   static int64_t nowNs() {

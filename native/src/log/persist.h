@@ -1,8 +1,9 @@
-// Stores that reach persistent memory: past the caches where the processor can, flushed out of them where it cannot.
+// Copies data to persistent memory. Whole cache lines bypass the cache if the CPU supports that, and all other stores
+// are written back explicitly.
 //
-//   persistCopy ── whole lines: non-temporal stores │ the rest: store, write the line back ──▶ persistFence ──▶ durable
+//   persistCopy ── whole lines: non-temporal stores │ partial lines: store, write back ──▶ persistFence ──▶ durable
 //
-// Durable only where the mapping says so (MAP_SYNC): on anything else these are fast copies.
+// The data is durable only if the target is mapped with MAP_SYNC. On other memory these are just fast copies.
 #pragma once
 #include <cstddef>
 #include <cstdint>
@@ -11,9 +12,10 @@ namespace synod {
 
 constexpr size_t kLineBytes = 64;
 
-// Which instructions are used, for people; null where the processor cannot write lines back to persistent memory.
+// Returns a human-readable name of the instructions in use, or null if the CPU cannot write cache lines back to
+// persistent memory.
 const char* persistMeans();
-// Copies; what was copied is durable once persistFence has returned. Both addresses are congruent modulo 64 in the log.
+// The copy is durable once persistFence has returned. The log passes addresses that are equal modulo 64.
 void persistCopy(uint8_t* target, const uint8_t* source, size_t size);
 void persistFence();
 

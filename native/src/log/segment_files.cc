@@ -10,7 +10,7 @@
 namespace synod {
 namespace {
 
-// Reads go back to old segments one at a time; a log of any length keeps few files open.
+// Old segments are read one at a time, so a few open files are enough for a log of any length.
 constexpr size_t kOpenFilesMax = 8;
 
 }  // namespace
@@ -19,7 +19,7 @@ SegmentFiles::SegmentFiles(std::string directory, LogMode mode)
     : directory_(std::move(directory)), mode_(mode), pool_(directory_, mode) {}
 
 int SegmentFiles::create(int64_t base, const uint8_t* header, bool isLoaded) {
-  // A file of an earlier attempt loses its name to the new one.
+  // Close any file left by an earlier attempt to create this segment, because the new file takes over its name.
   int error = forget(base);
   SegmentFile file;
   if (error == 0) error = pool_.take(base, isLoaded, &file);
@@ -100,7 +100,7 @@ int SegmentFiles::forget(int64_t base) {
   return 0;
 }
 
-// Closes the idle file that was used longest ago. Called with the mutex held.
+// Closes the least recently used idle file. The caller holds the mutex.
 void SegmentFiles::closeIdle() {
   auto oldest = files_.end();
   for (auto file = files_.begin(); file != files_.end(); ++file) {

@@ -1,6 +1,6 @@
-// The segment files of one log that are open, few at a time.
+// A small cache of the open segment files of one log.
 //
-//   segment_pool ── ready file, renamed ──▶ create: header block, durable ──▶ acquire … release ──▶ closed when others are used
+//   SegmentPool ── prepared file ──▶ create: write the header ──▶ acquire … release ──▶ closed when evicted
 #pragma once
 #include <cstdint>
 #include <functional>
@@ -17,16 +17,18 @@ class SegmentFiles {
   SegmentFiles(std::string directory, LogMode mode);
   const std::string& directory() const { return directory_; }
 
-  // 0 or errno. The file, its header block and its name are durable when it returns. `isLoaded`: appends are large, and the next segments are for such.
+  // Creates a segment. On return the file, its header and its name are durable. `isLoaded` tells the pool to prepare
+  // the next files for large appends. Returns 0 or errno.
   int create(int64_t base, const uint8_t* header, bool isLoaded);
-  // 0 or errno. An open file that stays open until `release`; mapped where writes are stores, if it is to be written.
+  // Opens a segment and keeps it open until `release`. In dax mode it is also mapped if `isWritten` is set. Returns 0
+  // or errno.
   int acquire(int64_t base, bool isWritten, SegmentFile* file);
   void release(int64_t base);
-  // Runs `job` on the thread that makes files ready.
+  // Runs `job` on the pool's background thread.
   void runAhead(std::function<void()> job) { pool_.run(std::move(job)); }
-  // Nothing in the segment is needed any more, and nothing of it is in flight.
+  // Hands a segment back to the pool. Its records must be obsolete, and no write to it may be in flight.
   void retire(int64_t base);
-  // Closes all files; nothing may be acquired.
+  // Closes all files. None may still be acquired.
   void close();
 
  private:

@@ -15,12 +15,12 @@
 namespace synod {
 namespace {
 
-// Zeros go out in pieces, so that they do not hold up the log's own writes on the device.
+// Zeros are written in pieces of this size, so that they do not delay the log's own writes.
 constexpr int64_t kZeroBytes = 1 << 19;
 constexpr size_t kSparesMax = layout::LOG_SPARE_SEGMENTS_MAX;
 constexpr long kTmpfsMagic = 0x01021994;
 constexpr long kRamfsMagic = 0x858458f6;
-// <linux/mman.h> of older systems lacks them.
+// These are defined here because older versions of <linux/mman.h> lack them.
 constexpr int kMapSharedValidate = 0x03;
 constexpr int kMapSync = 0x80000;
 
@@ -74,8 +74,8 @@ int openSegmentFile(const std::string& path, LogMode mode, SegmentFile* file) {
   return file->fd < 0 ? errno : 0;
 }
 
-// With MAP_SYNC, stores that reached the memory are durable: the file system keeps no part of the file elsewhere. Without it they
-// are not, and only memory that promises nothing anyway may be mapped.
+// MAP_SYNC guarantees that stores which reach the memory are durable. A mapping without it is accepted only on tmpfs or
+// ramfs, which promise no durability anyway.
 int mapSegmentFile(SegmentFile* file, bool mayBeVolatile) {
   const size_t size = static_cast<size_t>(kSegmentBytes);
   const int access = PROT_READ | PROT_WRITE;
@@ -99,7 +99,7 @@ SegmentPool::SegmentPool(std::string directory, LogMode mode) : directory_(std::
   thread_ = std::thread([this] { threadMain(); });
 }
 
-// What an earlier opening left behind; too many, or of another size, are removed.
+// Reuses the spare files of an earlier run. Surplus files and files of the wrong size are deleted.
 void SegmentPool::adoptSpares() {
   DIR* directory = opendir(directory_.c_str());
   if (directory == nullptr) return;
@@ -149,8 +149,8 @@ void SegmentPool::run(std::function<void()> job) {
 void SegmentPool::threadMain() {
   std::unique_lock<std::mutex> lock(mutex_);
   for (;;) {
-    wanted_.wait(lock, [this] { return isWanted_ || isClosing_ || hasToPutAway() || job_; });
-    if (hasToPutAway()) putAway(&lock);
+    wanted_.wait(lock, [this] { return isWanted_ || isClosing_ || hasRetired() || job_; });
+    if (hasRetired()) recycleOldest(&lock);
     if (isWanted_ && !isClosing_) {
       prepare(&lock);
       isWanted_ = false;
@@ -163,11 +163,11 @@ void SegmentPool::threadMain() {
       job();
       lock.lock();
     }
-    if (isClosing_ && !hasToPutAway()) return;
+    if (isClosing_ && !hasRetired()) return;
   }
 }
 
-// Makes a file ready. Gives the lock up while it works.
+// Prepares the next segment file. The lock is released during the I/O.
 int SegmentPool::prepare(std::unique_lock<std::mutex>* lock) {
   Spare next{pathOf(kFillName), SegmentFile{}};
   const bool isRecycled = !spares_.empty();
@@ -186,8 +186,8 @@ int SegmentPool::prepare(std::unique_lock<std::mutex>* lock) {
   return error;
 }
 
-// Zeros over whatever an earlier attempt left in the file, or blocks that read as such, where the file system has them. A failed attempt is made anew from its
-// first byte.
+// Allocates a segment file. It also fills the file with zeros if `*isWritten` is set or fallocate is unsupported. A
+// retry after a failure starts again at the first byte.
 int SegmentPool::fill(const std::string& path, bool* isWritten) {
   const int direct = mode_ == LogMode::direct ? O_DIRECT : 0;
   const int fd = open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC | direct, 0644);
@@ -196,7 +196,7 @@ int SegmentPool::fill(const std::string& path, bool* isWritten) {
   int error = posix_memalign(&memory, kBlockBytes, kZeroBytes);
   const std::unique_ptr<uint8_t, FreeBlock> zeros(static_cast<uint8_t*>(memory));
   if (error == 0) memset(zeros.get(), 0, kZeroBytes);
-  // One extent where the file system has one, and a full device is known before anything is written.
+  // fallocate favors one contiguous extent, and detects a full disk before anything is written.
   if (error == 0 && fallocate(fd, 0, 0, kSegmentBytes) != 0) {
     *isWritten = true;
     if (errno != EOPNOTSUPP) error = errno;
@@ -209,9 +209,10 @@ int SegmentPool::fill(const std::string& path, bool* isWritten) {
   return error;
 }
 
-// Takes the oldest retired segment out of the log, durably, before anything may be written into it: a segment under its old name
-// with a new one's bytes would be damage. Called with the lock, which is given up meanwhile.
-void SegmentPool::putAway(std::unique_lock<std::mutex>* lock) {
+// Renames or deletes the oldest retired segment, and syncs the directory before the file can be reused. Otherwise a
+// crash could leave new records under the old segment's name, which recovery would report as damage. The caller holds
+// the lock, which is released during the I/O.
+void SegmentPool::recycleOldest(std::unique_lock<std::mutex>* lock) {
   const Retired oldest = retired_.front();
   const bool hasRoom = spares_.size() + (ready_.path.empty() ? 0 : 1) < kSparesMax;
   lock->unlock();
@@ -243,7 +244,7 @@ void SegmentPool::close() {
   for (const Retired& retired : retired_) closeSegmentFile(retired.file);
   for (const Spare& spare : spares_) closeSegmentFile(spare.file);
   closeSegmentFile(ready_.file);
-  // A file of zeros serves the next opening; one that may be half-filled does not.
+  // Keep a completely zeroed file for the next run, but delete one that may be partly filled.
   const std::string filled = pathOf(kFillName);
   if (ready_.path == filled && ready_.isWritten && spares_.size() < kSparesMax) {
     rename(filled.c_str(), pathOf(std::string(kSparePrefix) + "filled.tmp").c_str());

@@ -1,11 +1,13 @@
-// Files that are ready to become segments: retired ones, and new ones made full of zeros ahead of their use, by a thread of its own.
+// Prepares segment files ahead of their use, on a background thread. It recycles retired segments or creates
+// zero-filled files.
 //
-//   retired segment ── rename, directory synced ──▶ spare-<number>.tmp ─┐
-//   zeros, synced ──────────────────────────────────▶ fill.tmp ─────────┴─ open, mapped ──▶ take: rename ──▶ segment
+//   retired segment ── rename, sync directory ──▶ spare-<number>.tmp ─┐
+//   zeros, synced ────────────────────────────────▶ fill.tmp ─────────┴─ open, map ──▶ take: rename ──▶ segment
 //
-// Unwritten extents double the cost of a small durable append, and so does a growing file: hence the zeros. A retired segment is as good, and saves writing
-// them: its old bytes name another position in every header, so that nothing takes them for new ones (S11). Under load appends are so large that a journal
-// entry more costs little, and zeros would take half of what the device can write: then a new file only gets its blocks, which read as zeros.
+// Files are zero-filled because unwritten extents, like a growing file, double the cost of a small durable append. A
+// retired segment needs no zeros: its old records carry a different position in every header, so recovery cannot
+// mistake them for new ones (S11). Under heavy load a new file is only allocated. Appends are then so large that the
+// extra journal entry hardly matters, whereas the zeros would use half of the disk's bandwidth.
 #pragma once
 #include <atomic>
 #include <condition_variable>
@@ -26,17 +28,17 @@ constexpr int64_t kBlockBytes = layout::LOG_BLOCK_BYTES;
 
 enum class LogMode { direct, buffered, dax };
 
-// An open file, and its mapping where writes are stores.
+// An open segment file. `map` is set only in dax mode.
 struct SegmentFile {
   int fd = -1;
   uint8_t* map = nullptr;
 };
 
-// All of it, or the errno; a write that ends early is EIO.
+// Writes all bytes, and returns 0 or errno. A write that makes no progress returns EIO.
 int writeAll(int fd, const uint8_t* bytes, int64_t size, int64_t offset);
-// 0 or errno.
+// Returns 0 or errno.
 int openSegmentFile(const std::string& path, LogMode mode, SegmentFile* file);
-// `mayBeVolatile`: memory that promises nothing will do, too.
+// Maps the file with MAP_SYNC. If `mayBeVolatile` is set, a plain mapping is also accepted on tmpfs or ramfs.
 int mapSegmentFile(SegmentFile* file, bool mayBeVolatile);
 void closeSegmentFile(const SegmentFile& file);
 int syncDirectory(const std::string& directory);
@@ -47,15 +49,15 @@ class SegmentPool {
  public:
   SegmentPool(std::string directory, LogMode mode);
 
-  // 0 or errno. A ready file becomes the segment that begins at `base`; its name is durable after the next sync of the directory. The file behind it is made
-  // ready for appends that are large or not.
+  // Renames a prepared file to the segment that starts at `base`. The name is durable after the next directory sync. If
+  // `isLoaded` is set, the next file is allocated without being zero-filled. Returns 0 or errno.
   int take(int64_t base, bool isLoaded, SegmentFile* file);
-  // The segment is needed no more; its file stays open for its next use. Retired ones leave the directory in order: a gap among the
-  // rest would be damage.
+  // Queues an obsolete segment for recycling, and keeps its file open for reuse. Segments leave the directory in order,
+  // because recovery treats a gap as damage.
   void retire(int64_t base, const SegmentFile& file);
-  // Runs `job` on the pool's thread, which has nothing else to run; never, where the pool is closed first.
+  // Runs `job` on the pool's thread. Only one job may be pending. It is dropped if the pool closes first.
   void run(std::function<void()> job);
-  // Waits for what was retired, then ends the thread.
+  // Finishes recycling the retired segments, and then stops the thread.
   void close();
 
  private:
@@ -64,7 +66,7 @@ class SegmentPool {
     SegmentFile file;
   };
 
-  // Open, unless it was found in the directory.
+  // A file that can become a segment. One that was adopted from an earlier run is not open yet.
   struct Spare {
     std::string path;
     SegmentFile file;
@@ -74,10 +76,10 @@ class SegmentPool {
   std::string pathOf(const std::string& name) const { return directory_ + "/" + name; }
   void adoptSpares();
   void threadMain();
-  bool hasToPutAway() const { return !retired_.empty() && !isStuck_; }
+  bool hasRetired() const { return !retired_.empty() && !isStuck_; }
   int prepare(std::unique_lock<std::mutex>* lock);
   int fill(const std::string& path, bool* isWritten);
-  void putAway(std::unique_lock<std::mutex>* lock);
+  void recycleOldest(std::unique_lock<std::mutex>* lock);
 
   const std::string directory_;
   const LogMode mode_;
@@ -87,12 +89,12 @@ class SegmentPool {
   std::condition_variable prepared_;
   std::deque<Retired> retired_;
   std::vector<Spare> spares_;
-  // The prepared file; its path is '' while there is none.
+  // The prepared file. Its path is empty if there is none.
   Spare ready_;
   bool isWanted_ = false;
   bool isLoaded_ = false;
   std::function<void()> job_;
-  // The oldest retired segment could not be put away; tried again when the next one comes.
+  // True if the oldest retired segment could not be recycled. This is retried when the next segment is retired.
   bool isStuck_ = false;
   std::atomic<bool> isClosing_{false};
   std::thread thread_;

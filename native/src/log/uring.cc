@@ -11,13 +11,14 @@
 namespace synod {
 namespace {
 
-// The kernel's numbers and structures (include/uapi/linux/io_uring.h), as far as they are used here.
+// The constants and structures of include/uapi/linux/io_uring.h that this file uses.
 constexpr long kSetup = 425;
 constexpr long kEnter = 426;
 constexpr uint8_t kRead = 22;
 constexpr uint8_t kWrite = 23;
 constexpr uint32_t kGetEvents = 1;
-// Features of a ring: one mapping for both halves (Linux 5.4), and one that came together with kRead and kWrite (5.6).
+// Required features: one mapping for both rings (Linux 5.4), and a flag that indicates support for kRead and kWrite
+// (5.6).
 constexpr uint32_t kSingleMap = 1;
 constexpr uint32_t kCurrentPosition = 1 << 3;
 constexpr uint32_t kSingleIssuer = 1 << 12;
@@ -64,7 +65,7 @@ struct Uring::Completion {
 
 int Uring::open(uint32_t entries) {
   static_assert(sizeof(Entry) == 64 && sizeof(Completion) == 16, "the kernel's io_uring_sqe and io_uring_cqe");
-  // Older kernels refuse the flags and work without them.
+  // Older kernels reject these flags, so retry without them.
   for (const uint32_t flags : {kSingleIssuer | kDeferTaskrun, 0u}) {
     Parameters parameters{};
     parameters.flags = flags;

@@ -1,8 +1,9 @@
-// io_uring by its own system calls: no library, no kernel header of a certain age.
+// A minimal io_uring wrapper. It uses raw system calls, so the build needs neither liburing nor recent kernel headers.
 //
 //   queueWrite ──▶ submission ring ── enter ──▶ kernel ──▶ completion ring ──▶ next
 //
-// One thread creates, fills and reaps a ring; the kernel then runs its completion work only when that thread asks for it.
+// A single thread creates the ring, submits to it and reaps it. The kernel can then defer completion work until that
+// thread asks for it.
 #pragma once
 #include <cstdint>
 
@@ -12,17 +13,18 @@ class Uring {
  public:
   ~Uring() { close(); }
 
-  // 0 or the errno that keeps it from being used. `entries` is a power of two.
+  // Returns 0, or the errno that makes io_uring unusable. `entries` must be a power of two.
   int open(uint32_t entries);
   void close();
   bool isOpen() const { return fd_ >= 0; }
 
-  // Room for the caller's operations is the caller's business: at most `entries` are queued or in flight.
+  // The caller must ensure that at most `entries` operations are queued or in flight.
   void queueWrite(int fd, const uint8_t* bytes, uint32_t size, int64_t offset, uint64_t tag);
   void queueRead(int fd, uint8_t* bytes, uint32_t size, uint64_t tag);
-  // Hands over what is queued and waits for `least` completions. 0 or errno; EINTR and the like are the caller's to try again.
+  // Submits the queued operations and waits for `least` completions. Returns 0 or errno. The caller retries after
+  // transient errors such as EINTR.
   int enter(uint32_t least);
-  // The next completion; false where there is none.
+  // Takes the next completion. Returns false if there is none.
   bool next(uint64_t* tag, int32_t* result);
 
  private:
