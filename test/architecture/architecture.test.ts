@@ -10,8 +10,9 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { contractViolations } from './contracts.ts';
 import { dependencyViolations, importCycles, outboxViolations } from './dependencies.ts';
+import { linkViolations, pathViolations, ruleNumberViolations } from './references.ts';
 import * as rules from './rules.ts';
-import { loadTree, type SourceFile } from './source-file.ts';
+import { listFiles, loadTree, parse, type SourceFile } from './source-file.ts';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 const PROTOCOL = join(ROOT, 'src/paxos/PROTOCOL.md');
@@ -23,11 +24,15 @@ const TOP_LEVEL_ALSO = ['package-lock.json', 'biome.json', 'CHANGELOG.md', 'LICE
 const sources = loadTree(ROOT, ['src', 'workers'], ['.ts']);
 const tests = loadTree(ROOT, ['test'], ['.ts']);
 const programs = [...sources, ...tests, ...loadTree(ROOT, ['native', 'bench'], ['.ts'])];
-const texts = loadTree(
-  ROOT,
-  TOP_LEVEL.filter((name) => !name.includes('.')),
-  ['.ts', '.md', '.cc', '.h', '.json', '.txt'],
+const folders = TOP_LEVEL.filter((name) => !name.includes('.'));
+const paths = folders.flatMap((folder) => listFiles(ROOT, folder));
+const texts = loadTree(ROOT, folders,  ['.ts', '.md', '.cc', '.h', '.json', '.txt'],
 );
+
+const documented = [
+  ...texts.filter(({ path }) => /\.(?:ts|md|cc|h)$/.test(path)),
+  parse('README.md', readFileSync(join(ROOT, 'README.md'), 'utf8')),
+];
 
 const test = suite('architecture');
 
@@ -38,14 +43,14 @@ function holds(files: readonly SourceFile[], rule: (file: SourceFile) => string[
 function none(violations: readonly string[]): void {
   if (violations.length === 0) return;
   const error = new Error(`${violations.length} to fix:\n    ${violations.join('\n    ')}`);
-  error.stack = ''; // the way here tells nothing
+  error.stack = ''; // The stack would only point at this helper.
   throw error;
 }
 
 /** Areas whose handlers open with numbered contracts. */
 const CONTRACT_AREAS = ['src/paxos/', 'src/replica/', 'src/engine/calls/'];
 
-/** Top-level names that the repository holds. Whatever else lies in a checkout, such as a profile, is its user's. */
+/** Returns the top-level names that Git tracks. Untracked files, such as a CPU profile, are ignored. */
 function trackedNames(): string[] {
   const { stdout } = spawnSync('git', ['ls-files'], { cwd: ROOT, encoding: 'utf8' });
   const names = (stdout ?? '').split('\n').map((path) => path.split('/', 1)[0]);
@@ -59,14 +64,18 @@ test('the tree was found', () => {
 });
 
 test('every file imports only what its area may', () => holds(sources, dependencyViolations));
-test('only group-driver reads the Outbox', () => holds(sources, outboxViolations));
+test('only the group driver reads the Outbox', () => holds(sources, outboxViolations));
 test('no import cycles', () => none(importCycles(sources)));
 test('the core is pure', () => holds(inFolder('src/paxos/'), rules.coreViolations));
-test('hot files allocate nothing that a line can show', () => holds(programs, rules.hotViolations));
+test('hot files use no syntax that allocates', () => holds(programs, rules.hotViolations));
 test('messages of assertions are constant', () => holds(sources, rules.assertMessageViolations));
 test('sources have no index casts, and rings do not "commit"', () => holds(sources, rules.sourceViolations));
 test('tests do not sleep', () => holds(tests, rules.testViolations));
-test('texts: nothing unfinished, no private path, no silent suppression', () => holds(texts, rules.textViolations));
+test('no file has an unfinished-work marker, a private path or an unexplained suppression', () => holds(texts, rules.textViolations));
+
+test('every cited rule number is defined', () => none(ruleNumberViolations(documented)));
+test('every cited source path exists', () => none(pathViolations(documented, paths)));
+test('every Markdown link leads to a file and a heading', () => none(linkViolations(ROOT, documented)));
 
 test('every file opens with its header', () => {
   holds(

@@ -1,13 +1,13 @@
 /**
- * A contract's trail: what a handler ensures is named by a unit test and by a property, what it requires by a unit test that
- * breaks it.
+ * Ties contracts to tests. Every `ensures` must be named by a unit test and by a property test, and every `requires` by
+ * a unit test that violates it.
  */
 import type { SourceFile } from './source-file.ts';
 
 const ENSURES = /\bensures\s+([A-Z]\d+):/g;
 const REQUIRES = /\brequires\([^;]*?'([A-Z]\d+):/g;
 
-/** One line per contract number of `sources` that no test of its kind names. */
+/** Returns one line for each contract in `sources` that lacks one of its tests. */
 export function contractViolations(sources: readonly SourceFile[], tests: readonly SourceFile[]): string[] {
   const units = namesIn(tests, 'test/unit/');
   const properties = namesIn(tests, 'test/property/');

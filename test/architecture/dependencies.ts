@@ -58,7 +58,7 @@ function isAllowed(area: string, target: string): boolean {
   return [area, 'base/', ...MAY_IMPORT[area]].some((prefix) => belowSrc(target).startsWith(prefix));
 }
 
-/** The driver, and the queue in which it keeps actions until they may go. */
+/** The driver, and the queue that holds its messages until their records are durable. */
 const OUTBOX_READERS = ['src/replica/group/driver', 'src/replica/group/pending-sends.ts'];
 
 /** The Outbox has one reader: the order persist → send → apply → complete is decided in one file. */

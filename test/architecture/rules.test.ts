@@ -1,7 +1,9 @@
-/** The house rules can fail: each is shown what it must find, and what it must leave alone. */
+/** Shows that each architecture rule can fail, with snippets that it must report and snippets that it must accept. */
+import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { dependencyViolations, importCycles, outboxViolations } from './dependencies.ts';
+import { linkViolations, pathViolations, ruleNumberViolations } from './references.ts';
 import * as rules from './rules.ts';
 import { parse } from './source-file.ts';
 
@@ -11,7 +13,7 @@ const FOREIGN_PATH = ['', 'home', 'someone', 'x'].join('/');
 
 type Rule = (file: ReturnType<typeof parse>) => string[];
 
-const test = suite('house');
+const test = suite('architecture rules');
 
 /** Every bad snippet gives exactly one violation, every good one none. */
 function separates(rule: Rule, path: string, bad: readonly string[], good: readonly string[]): void {
@@ -19,7 +21,7 @@ function separates(rule: Rule, path: string, bad: readonly string[], good: reado
   for (const text of good) assert.equal(rule(parse(path, text)), [], `must pass: ${text}`);
 }
 
-test('the dependency rule', () => {
+test('an import from a forbidden area or package is reported', () => {
   separates(
     dependencyViolations,
     'src/paxos/replica.ts',
@@ -46,13 +48,13 @@ test('the dependency rule', () => {
   assert.match(dependencyViolations(parse('src/stray/file.ts', ''))[0] as string, /no area/);
 });
 
-test('one reader of the Outbox', () => {
+test('a second reader of the Outbox is reported', () => {
   const text = "import { Outbox } from '../../paxos/outbox.ts';";
   assert.is(outboxViolations(parse('src/replica/apply/applier.ts', text)).length, 1);
   assert.equal(outboxViolations(parse('src/replica/group/driver.ts', text)), []);
 });
 
-test('import cycles', () => {
+test('import cycles are reported, including those through type imports', () => {
   const a = parse('src/base/a.ts', "import { b } from './b.ts';");
   const b = parse('src/base/b.ts', "import { c } from './c.ts';");
   assert.equal(importCycles([a, b, parse('src/base/c.ts', "import { a } from './a.ts';")]), [
@@ -61,7 +63,7 @@ test('import cycles', () => {
   assert.is(importCycles([a, b, parse('src/base/c.ts', "import type { a } from './a.ts';")]).length, 1);
 });
 
-test('a pure core', () => {
+test('clocks, promises, randomness and shared memory are reported in the core', () => {
   separates(
     rules.coreViolations,
     'src/paxos/replica.ts',
@@ -82,7 +84,7 @@ test('a pure core', () => {
   );
 });
 
-test('silent hot files', () => {
+test('allocating syntax is reported in hot files', () => {
   separates(
     rules.hotViolations,
     'src/platform/memory/ring.ts',
@@ -106,7 +108,7 @@ test('silent hot files', () => {
   assert.is(rules.hotViolations(parse('src/platform/memory/ring.ts', after)).length, 1);
 });
 
-test('constant messages of assertions', () => {
+test('a template literal in an assertion message is reported', () => {
   separates(
     rules.assertMessageViolations,
     'src/storage/wal/wal.ts',
@@ -115,7 +117,7 @@ test('constant messages of assertions', () => {
   );
 });
 
-test('index casts and the word "commit" in rings', () => {
+test('index casts and the word "commit" in rings are reported', () => {
   separates(
     rules.sourceViolations,
     'src/platform/memory/ring.ts',
@@ -131,7 +133,7 @@ test('index casts and the word "commit" in rings', () => {
   assert.equal(rules.sourceViolations(parse('src/platform/memory/status-block.ts', 'this.commit();')), []);
 });
 
-test('tests do not sleep', () => {
+test('a sleep in a test is reported', () => {
   separates(
     rules.testViolations,
     'test/unit/a.test.ts',
@@ -140,7 +142,7 @@ test('tests do not sleep', () => {
   );
 });
 
-test('texts are finished and at home anywhere', () => {
+test('unfinished-work markers, private paths and unexplained suppressions are reported', () => {
   separates(
     rules.textViolations,
     'src/ARCHITECTURE.md',
@@ -158,7 +160,7 @@ test('texts are finished and at home anywhere', () => {
   );
 });
 
-test('headers', () => {
+test('a file without a header comment is reported', () => {
   separates(
     rules.headerViolations,
     'src/a.ts',
@@ -167,12 +169,42 @@ test('headers', () => {
   );
 });
 
-test('strings, comments and regular expressions are told from code', () => {
+test('strings, comments and regular expressions are distinguished from code', () => {
   const code = (text: string) => parse('src/a.ts', text).codeLines.join('\n').replace(/ +/g, ' ');
   assert.is(code("a('// no'); b"), "a(' '); b");
   assert.is(code('a / b; c / d;'), 'a / b; c / d;');
   assert.is(code("x.replace(/'/g, y); z('w')"), "x.replace( , y); z(' ')");
   assert.is(code('`a\nb` c'), '` \n ` c');
+});
+
+test('a rule number without a definition is reported', () => {
+  const protocol = parse('src/paxos/PROTOCOL.md', '| S1 | Persist before answering. |');
+  separates(
+    (file) => ruleNumberViolations([protocol, file]),
+    'src/a.ts',
+    ['// see S2', '/** Waits (S1, P7). */'],
+    ['// see S1', '// ensures P7: votes are durable\n// see P7', "f('S2'); // V8"],
+  );
+});
+
+test('a cited path that does not exist is reported', () => {
+  const tree = ['src/storage/wal/writer.ts'];
+  separates(
+    (file) => pathViolations([file], tree),
+    'src/a.ts',
+    ['// see reader.ts', '// see storage/log', '// see log/writer.ts', '// see iter.ts'],
+    ['// see writer.ts.', '// see storage/wal/ and src/storage/wal/writer', '// read/write', "f('reader.ts');"],
+  );
+});
+
+test('a link to a missing file or heading is reported', () => {
+  const root = fileURLToPath(new URL('../../../', import.meta.url));
+  separates(
+    (file) => linkViolations(root, [file]),
+    'README.md',
+    ['[a](missing.md)', '# Title\n[a](#other)'],
+    ['[a](package.json)', '## The `kv` store, explained\n[a](README.md#the-kv-store-explained)', '[a](https://a.org)'],
+  );
 });
 
 test.run();

@@ -1,6 +1,6 @@
 /**
- * House rules on one file: each takes a file and gives its violations, `path:line: what to do`.
- * Line by line and simple on purpose. A line is excused by `reason:` in a comment on it or just above it.
+ * The architecture rules that concern a single file. Each returns its violations as `path:line: advice`. They are
+ * deliberately simple and work line by line. A comment with `reason:` exempts its own line and the next.
  */
 import type { SourceFile } from './source-file.ts';
 
@@ -12,7 +12,7 @@ const CORE_BANS: readonly Ban[] = [
   [/\bMath\.random\b/, 'randomness comes from the Prng given to the constructor'],
   [/\bSharedArrayBuffer\b|\bAtomics\b/, 'the core shares no memory'],
   [/\bBigInt\b|\bbigint\b|\b\d+n\b/, 'slots and ballots are numbers below 2^53'],
-  [/\bprocess\b|\bconsole\b|\bglobalThis\b/, 'the core has no surroundings'],
+  [/\bprocess\b|\bconsole\b|\bglobalThis\b/, 'the core must not use globals'],
 ];
 
 const HOT_BANS: readonly Ban[] = [
@@ -33,7 +33,7 @@ const RING_BANS: readonly Ban[] = [[/\bcommit\w*\(/i, '"commit" means Paxos only
 
 const TEST_BANS: readonly Ban[] = [[/setTimeout\((?:r|res|resolve|done|settle)\b/, 'do not sleep: wait for the event']];
 
-/** On whole lines of any text file, comments included. */
+/** These apply to every line of every text file, including comments. */
 const TEXT_BANS: readonly Ban[] = [
   // reason: the rules name what they ban
   [/\b(?:TODO|FIXME|XXX|HACK)\b/, 'finish it, or write down the limit'],
@@ -58,7 +58,7 @@ export function hotViolations(file: SourceFile): string[] {
   return [...banned(file, withoutConstructors(file.codeLines), HOT_BANS), ...tryInLoopViolations(file)];
 }
 
-/** Constructors run at start, where allocating is right: their lines are blanked. */
+/** Blanks the constructors, which run only at startup and may allocate. */
 function withoutConstructors(lines: readonly string[]): string[] {
   let closing = '';
   return lines.map((line) => {
@@ -99,7 +99,7 @@ function tryInLoopViolations(file: SourceFile): string[] {
   return violations;
 }
 
-/** Messages of assertions are constant: a template costs garbage even when the condition holds. */
+/** An assertion's message must be constant, because a template literal allocates even if the condition holds. */
 export function assertMessageViolations(file: SourceFile): string[] {
   const violations: string[] = [];
   for (const [index, line] of file.codeLines.entries()) {
@@ -114,5 +114,5 @@ export function assertMessageViolations(file: SourceFile): string[] {
 
 export function headerViolations(file: SourceFile): string[] {
   const hasHeader = /^(?:#!.*\n)?\/\*\*/.test(file.text);
-  return hasHeader ? [] : [`${file.path}: open with a header comment: the job, the place in the flow`];
+  return hasHeader ? [] : [`${file.path}: start the file with a comment that says what it does`];
 }

@@ -1,23 +1,25 @@
 /**
- * A source file as the house rules see it: its text, its code without comments and strings, and what it imports.
+ * Parses a file for the architecture rules into its text, its code, its comments and its imports.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 
 export interface Import {
-  /** Path from the root of the repository for relative imports, else the bare specifier. */
+  /** The path from the repository root for a relative import, and otherwise the bare specifier. */
   target: string;
   isTypeOnly: boolean;
   line: number;
 }
 
 export interface SourceFile {
-  /** From the root of the repository, with slashes. */
+  /** The path from the repository root, with forward slashes. */
   path: string;
   text: string;
   lines: string[];
-  /** Same lines and columns, with comments and the insides of strings blanked. */
+  /** The same lines and columns, with comments and the contents of strings blanked. */
   codeLines: string[];
+  /** The comments of each line, without code or strings. For Markdown, the text outside code blocks. */
+  proseLines: string[];
   imports: Import[];
   isHot: boolean;
 }
@@ -28,22 +30,24 @@ export function parse(path: string, text: string): SourceFile {
     text,
     lines: text.replace(/\n$/, '').split('\n'),
     codeLines: blankCommentsAndStrings(text).split('\n'),
+    proseLines: extractProse(path, text).split('\n'),
     imports: path.endsWith('.ts') ? findImports(path, text) : [],
     isHot: /^ \* @hot$/m.test(text.slice(0, text.indexOf('*/'))),
   };
 }
 
-/** All files below the folders that end like one of `endings`, sorted by path. */
+/** Loads the files in `folders` whose names end with one of `endings`, sorted by path. */
 export function loadTree(root: string, folders: readonly string[], endings: readonly string[]): SourceFile[] {
   return folders
     .filter((folder) => existsSync(join(root, folder)))
-    .flatMap((folder) => list(root, folder))
+    .flatMap((folder) => listFiles(root, folder))
     .filter((path) => endings.some((ending) => path.endsWith(ending)))
     .sort()
     .map((path) => parse(path, readFileSync(join(root, path), 'utf8')));
 }
 
-function list(root: string, folder: string): string[] {
+/** Returns the paths of all files below a folder. */
+export function listFiles(root: string, folder: string): string[] {
   return readdirSync(join(root, folder), { withFileTypes: true, recursive: true })
     .filter((entry) => entry.isFile())
     .map((entry) => posix.relative(root, posix.join(entry.parentPath, entry.name)))
@@ -71,6 +75,19 @@ function findImports(path: string, text: string): Import[] {
 
 const BLANKED =
   /\/\*[\s\S]*?\*\/|\/\/[^\n]*|'(?:\\.|[^'\\\n])*'|"(?:\\.|[^"\\\n])*"|`(?:\\[\s\S]|[^`\\])*`|\/(?![*/])(?:\\.|\[(?:\\.|[^\]\\\n])*\]|[^/\\\n[])+\/[a-z]*(?=[.,;)\s])/g;
+
+function extractProse(path: string, text: string): string {
+  const lineEnds = (part: string): string => part.replace(/[^\n]+/g, '');
+  if (path.endsWith('.md')) return text.replace(/^ *```[\s\S]*?^ *```/gm, lineEnds);
+  let prose = '';
+  let end = 0;
+  for (const { 0: token, index } of text.matchAll(BLANKED)) {
+    if (!/^\/[/*]/.test(token)) continue;
+    prose += lineEnds(text.slice(end, index)) + token;
+    end = index + token.length;
+  }
+  return prose;
+}
 
 /** Keeps the quotes of strings, so that a template literal can still be told from a plain string. */
 function blankCommentsAndStrings(text: string): string {

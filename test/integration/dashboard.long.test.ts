@@ -89,7 +89,7 @@ async function tabTo(page: Page, id: string): Promise<void> {
 
 const path = browserPath();
 if (path === undefined) {
-  test.skip('the dashboard in a browser: no chromium on this machine', () => {});
+  test.skip('skipped: Chromium is not installed', () => {});
 } else {
   let browser: Browser;
   test.before(async () => {
@@ -98,7 +98,7 @@ if (path === undefined) {
   test.after(() => browser.close());
 
   for (const [name, scene] of Object.entries(SCENES)) {
-    test(`${name}: title and figures are those of the monitor, and nothing runs off the screen`, async () => {
+    test(`${name}: the title and figures match the monitor, and nothing overflows the screen`, async () => {
       const { title, nodes } = watchScene(scene, Date.now()).overview ?? { title: '', nodes: [] };
       for (const size of SIZES) {
         await look(browser, scene, size, async (page) => {
@@ -115,7 +115,7 @@ if (path === undefined) {
     });
   }
 
-  test('the page is light or dark as the system is', () =>
+  test('the page follows the light or dark theme of the system', () =>
     look(browser, {}, SIZES[0], async (page) => {
       for (const colorScheme of ['light', 'dark'] as const) {
         await page.emulateMedia({ colorScheme });
@@ -124,7 +124,7 @@ if (path === undefined) {
       }
     }));
 
-  test('the keyboard alone reads an earlier second, and finds the leader of a shard', () =>
+  test('the keyboard alone can select an earlier second and find the leader of a shard', () =>
     look(browser, {}, SIZES[0], async (page) => {
       await tabTo(page, 'moment');
       await page.keyboard.press('ArrowLeft');
@@ -135,7 +135,7 @@ if (path === undefined) {
     }));
 
   // Of the three buttons this one does what lasts: no election or restart undoes it before the page has shown it.
-  test('a button of the demo cuts a link of a real cluster, and joins it again', async () => {
+  test('a demo button cuts a link of a real cluster, and restores it', async () => {
     const page = await browser.newPage();
     const cluster = await openCluster({ durability: 'memory', shards: 1 });
     const cutEnds = (): number => [0, 1, 2].flatMap((replica) => cluster.unlinkedOf(replica)).length;
@@ -156,7 +156,7 @@ if (path === undefined) {
     }
   });
 
-  test('when the connection is lost the page says so, and that the cluster may well serve', async () => {
+  test('the page reports a lost connection, and that the cluster may still be serving', async () => {
     const served = await serve({});
     const page = await browser.newPage();
     await page.goto(served.url);

@@ -10,7 +10,7 @@ function promisesOf(script: string): string[] {
   return [...script.matchAll(/# → (.*)$/gm)].map(([, words]) => words as string);
 }
 
-test('every drill ends as its comments say', async () => {
+test('every disaster drill of the manual prints the expected output', async () => {
   const script = blocksOf('Disaster drills').join('\n');
   const promises = promisesOf(script);
   assert.ok(promises.length >= 8, `${promises.length} promises`);

@@ -101,7 +101,7 @@ const isThere = (object: object, fields: readonly string[]): void =>
 
 const test = suite('integration: first release');
 
-test('calls, events and fields of a cluster', async () => {
+test('the calls, events and status fields of the first release still work', async () => {
   const { config, resolved }: api.LoadedConfig<api.Config> = await loadConfig({
     options: { durability: 'memory', shards: 2, memoryLogBytes: 1 << 26, machine: 'kv' },
   });
@@ -140,7 +140,7 @@ test('calls, events and fields of a cluster', async () => {
   assert.throws(() => cluster.lane('a'), /closed/);
 });
 
-test('lanes and sessions', async () => {
+test('the lanes and sessions of the first release still work', async () => {
   await using cluster = await openCluster({ durability: 'memory', replicas: 1, shards: 1, memoryLogBytes: 1 << 26 });
   const lane = cluster.lane('a');
   assert.instance(lane, Lane);
@@ -182,7 +182,7 @@ const OLD_ERRORS = `CLOSED CONFIG PAYLOAD_TOO_LARGE KEY FULL+ ABORTED+ TIMEOUT+ 
 const OLD_COMMANDS = 'demo node status get put delete increment propose read transfer snapshot log bench cert config';
 const OLD_ROUTES = 'GET/healthz GET/readyz GET/status GET/metrics POST/propose POST/read POST/transfer POST/snapshot';
 
-test('names and defaults of settings, errors, commands and paths', () => {
+test('the settings, defaults, error codes, commands and routes of the first release still exist', () => {
   const missing = (old: string, names: readonly string[]): string[] =>
     old.split(/\s+/).filter((name) => !names.includes(name));
   const settings = SETTINGS.map(({ name, default: preset }) => (preset === undefined ? name : `${name}=${preset}`));

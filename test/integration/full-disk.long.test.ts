@@ -22,7 +22,7 @@ const test = suite('integration/full-disk');
 const canMount = spawnSync('unshare', [...NAMESPACE, 'true']).status === 0;
 
 for (const durability of canMount ? ['buffered', 'fs'] : []) {
-  test(`${durability}: commands are refused while the disk is full, reads are answered, and room is used by itself`, () => {
+  test(`${durability}: a full disk rejects commands but serves reads, and writes resume once space is freed`, () => {
     const root = mkdtempSync(join(tmpdir(), 'synod-full-disk-'));
     const script = `mount -t tmpfs -o size=${SPACE} tmpfs "$1" && exec "$2" "$3" "$1" "$4"`;
     const args = [...NAMESPACE, 'sh', '-c', script, 'sh', root, process.execPath, CHILD, durability];
@@ -40,7 +40,7 @@ for (const durability of canMount ? ['buffered', 'fs'] : []) {
 }
 
 if (canMount)
-  test('a node alone without room refuses at once what it cannot do, and does all of it again once there is room', () => {
+  test('a single node with a full disk rejects calls immediately, and recovers once space is freed', () => {
     const root = mkdtempSync(join(tmpdir(), 'synod-full-node-'));
     const script = `mkdir "$1/node-1" && mount -t tmpfs -o size=${NODE_SPACE} tmpfs "$1/node-1" && exec "$2" "$3" "$1" buffered`;
     const args = [...NAMESPACE, 'sh', '-c', script, 'sh', root, process.execPath, NODE_CHILD];

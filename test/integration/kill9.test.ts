@@ -11,7 +11,7 @@ const KILLS = effort(2, 5);
 
 const test = suite('integration/kill9');
 
-test('kill -9 under load, again and again, loses nothing that was acknowledged and applies nothing twice', async () => {
+test('repeated kill -9 under load loses no acknowledged command and applies none twice', async () => {
   const home = mkdtempSync(join(tmpdir(), 'synod-kill9-'));
   try {
     const seed = Math.floor(Math.random() * 2 ** 31);

@@ -16,7 +16,7 @@ const FABRIC: readonly LinksKind[] = [
 const { binding, reason } = loadNative('auto');
 if (binding === undefined) {
   const test = suite('links between processes');
-  test('without the addon links stay with the sockets', () => assert.ok(reason.length > 0));
+  test('without the addon, links keep using sockets', () => assert.ok(reason.length > 0));
   test.run();
 } else {
   const probe = new LinkMaker(binding, 'rdma(tcp)');

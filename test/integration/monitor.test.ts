@@ -41,7 +41,7 @@ async function checkMetrics(url: string): Promise<void> {
   );
 }
 
-test('news tell commands, a worker that ended, and that it serves again', async () => {
+test('the event stream reports commands, a crashed worker and the recovery', async () => {
   const cluster = await openCluster(SMALL);
   const url = cluster.monitor?.url as string;
   try {
@@ -63,7 +63,7 @@ test('news tell commands, a worker that ended, and that it serves again', async 
   assert.instance(failure, Error);
 });
 
-test('a link that is cut is told, commands go on, and it is joined again', async () => {
+test('a cut link is reported, commands continue, and the link can be restored', async () => {
   const cluster = await openCluster(SMALL);
   const url = cluster.monitor?.url as string;
   try {
@@ -78,7 +78,7 @@ test('a link that is cut is told, commands go on, and it is joined again', async
   }
 });
 
-test('each node shows what the others told of themselves', async () => {
+test('each node shows the status that its peers reported', async () => {
   const ports = await freePorts(3);
   const members = ports.map((port, index) => ({ id: index + 1, host: '127.0.0.1', port }));
   const common = {
@@ -109,7 +109,7 @@ test('each node shows what the others told of themselves', async () => {
   }
 });
 
-test('an address that is taken ends the start, with its setting named', async () => {
+test('an address in use fails the start with an error that names the setting', async () => {
   const first = await openCluster(SMALL);
   try {
     const taken = Number(new URL(first.monitor?.url as string).port);

@@ -33,7 +33,7 @@ const WAYS: Readonly<Record<string, (from: string, to: string) => void>> = {
 };
 
 for (const [how, carry] of Object.entries(WAYS).slice(0, effort(1, 2)))
-  test(`${how}: what was written in one process is there on three nodes, which go on writing`, async () => {
+  test(`${how}: data written by an in-process cluster is readable and writable on three nodes`, async () => {
     const data = join(root, 'data');
     const options = { shards: 4, workers: 2 };
     const cluster = await openCluster({ ...options, directory: data });

@@ -14,7 +14,7 @@ test.before(async () => {
 });
 test.after(() => stage.close());
 
-test('a node that lost only its link to the leader takes writes and linearizable reads all the same', () =>
+test('a node that lost only its link to the leader still serves writes and linearizable reads', () =>
   stage.play(async () => {
     const at = await stage.leader();
     const cutOff = stage.cluster.node((at + 1) % 3);
@@ -27,13 +27,13 @@ test('a node that lost only its link to the leader takes writes and linearizable
     assert.is(await stage.leader(), at, 'which still leads');
   }));
 
-test('a leader cut off from both others is replaced, and the history holds', () =>
+test('a leader cut off from both followers is replaced, and the history is linearizable', () =>
   stage.play(async (clients) => {
     stage.mesh.isolate(await stage.leader(), 3);
     await clients.progress(40);
   }));
 
-test('a leader that is heard and hears nothing, then one that hears and is not heard', () =>
+test('the cluster survives a leader that can only send, and one that can only receive', () =>
   stage.play(async (clients) => {
     for (const isDeaf of [true, false]) {
       const at = await stage.leader();
@@ -47,7 +47,7 @@ test('a leader that is heard and hears nothing, then one that hears and is not h
     }
   }));
 
-test('one link cut, both ends reach the third: writes go on', () =>
+test('writes continue if one link is cut and both ends reach the third node', () =>
   stage.play(async (clients) => {
     const at = await stage.leader();
     stage.mesh.between(at, (at + 1) % 3).block();
@@ -55,7 +55,7 @@ test('one link cut, both ends reach the third: writes go on', () =>
     assert.ok((await stage.cluster.leaderOf(0, (at + 2) % 3)) >= 0);
   }));
 
-test('nodes that are 80 ms apart answer linearizable reads, whoever leads', () =>
+test('nodes that are 80 ms apart serve linearizable reads under any leader', () =>
   stage.play(async () => {
     stage.mesh.set({ delayMs: 80 });
     await stage.cluster.node(0).propose('far', kv.put('far', 'x'), TIMEOUT);
@@ -65,7 +65,7 @@ test('nodes that are 80 ms apart answer linearizable reads, whoever leads', () =
     }
   }));
 
-test('delay of 1 to 200 ms and lost packets', () =>
+test('the cluster survives delays of 1 to 200 ms and packet loss', () =>
   stage.play(async (clients) => {
     for (const delayMs of [1, 20, 200]) {
       stage.mesh.set({ delayMs, jitterMs: delayMs, loss: 0.02 });
@@ -75,7 +75,7 @@ test('delay of 1 to 200 ms and lost packets', () =>
     }
   }));
 
-test('connections that are reset again and again', () =>
+test('the cluster survives repeated connection resets', () =>
   stage.play(async (clients) => {
     for (let round = 0; round < 5; round++) {
       for (const [one, other] of [

@@ -50,7 +50,7 @@ test('a blocked main thread does not cost its node the leadership', async () => 
   assert.is((await cluster.node(other).status()).shards[0].ballot, before);
 });
 
-test('clients of all nodes over leader kills: every history is linearizable, nobody waits for ever', async () => {
+test('with clients on all nodes and leaders killed, every history is linearizable and no call hangs', async () => {
   const clients = new Clients(cluster, 4);
   clients.start(6);
   for (let round = 0; round < effort(1, 3); round++) {
@@ -67,7 +67,7 @@ test('clients of all nodes over leader kills: every history is linearizable, nob
   assert.equal(clients.violations(), []);
 });
 
-test('a leader that stands still is replaced; when it goes on it answers nothing stale', async () => {
+test('a paused leader is replaced, and serves no stale read when it resumes', async () => {
   const clients = new Clients(cluster, 2);
   clients.start(6);
   await clients.progress(25);
@@ -133,7 +133,7 @@ more('all nodes restarted one after the other under load', async () => {
   assert.equal(clients.violations(), []);
 });
 
-test('when a node that led has closed, another one leads already', async () => {
+test('a closing leader transfers its leadership before it stops', async () => {
   for (let shard = 0; shard < OPTIONS.shards; shard++) await cluster.node(0).propose(`k${shard}`, kv.put('a', 'b'));
   const leader = await cluster.leaderOf(0, 0);
   const node = cluster.node(leader);
@@ -144,14 +144,14 @@ test('when a node that led has closed, another one leads already', async () => {
   await cluster.start(leader);
 });
 
-test('what was acknowledged survives the death of all processes at once', async () => {
+test('acknowledged writes survive the simultaneous death of all processes', async () => {
   for (let n = 0; n < 20; n++) await cluster.node(n % 3).propose(`k${n}`, kv.put(`k${n}`, `v${n}`));
   await Promise.all([0, 1, 2].map((index) => cluster.kill(index)));
   await cluster.startAll(false);
   for (let n = 0; n < 20; n++) assert.is(await get(cluster.node(n % 3), `k${n}`), `v${n}`);
 });
 
-test('a second process in a directory, and a lost directory, are refused', async () => {
+test('a directory that is in use, or that was lost, is rejected', async () => {
   const codeOf = (promise: Promise<unknown>): Promise<string> =>
     promise.then(
       () => 'resolved',

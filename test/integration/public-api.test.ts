@@ -67,7 +67,7 @@ test('commands are applied and read back, on every shard', () =>
     }
   }));
 
-test('what was acknowledged is there after close and reopen', async () => {
+test('acknowledged writes survive closing and reopening', async () => {
   const options = { directory: join(root, 'data') };
   await withCluster(options, async (cluster) => {
     await Promise.all(Array.from({ length: 100 }, (_, i) => cluster.propose(key(i), kv.put(key(i), `kept ${i}`))));
@@ -124,7 +124,7 @@ test('a lane carries commands without promises, in order', () =>
     lane.close();
   }));
 
-test('other threads of the application have handles of their own; one that ends without a word leaves nothing behind', () =>
+test('other application threads get their own handles, and one that exits abruptly leaks nothing', () =>
   withCluster({ ...MEMORY, machine: 'counter' }, async (cluster) => {
     const start = (leaves: boolean): Worker => {
       const port = cluster.port();
@@ -156,7 +156,7 @@ test('other threads of the application have handles of their own; one that ends 
     }
   }));
 
-test('any number of workers hosts the shards', async () => {
+test('the shards run on any number of workers', async () => {
   for (const workers of effort([2] as const, [2, 'per-group'] as const)) {
     await withCluster({ ...MEMORY, workers, shards: 3, machine: 'counter' }, async (cluster) => {
       await Promise.all(Array.from({ length: 50 }, (_, i) => cluster.propose(key(i), one)));
@@ -165,7 +165,7 @@ test('any number of workers hosts the shards', async () => {
   }
 });
 
-test('leadership goes where it is transferred to, and leaves a node that may not lead; votes bring a number along', () => {
+test('leadership follows transferLeadership and canLead, and votes carry their payload', () => {
   let banned = 0;
   const canLead = (_shard: number, node: number): boolean => node !== banned;
   return withCluster({ ...MEMORY, shards: 1, machine: 'counter', canLead }, async (cluster) => {
@@ -196,7 +196,7 @@ test('a replica answers inspections of its own machine', () =>
     assert.is(wordOf(reply), 1);
   }));
 
-test('a machine that throws stops its shard with that error; others go on', () =>
+test('a machine that throws stops its shard with that error, and other shards continue', () =>
   withCluster({ ...MEMORY, machine: machine('throwing'), shards: 2 }, async (cluster) => {
     const names = [0, 1].map(
       (shard) => Array.from({ length: 20 }, (_, i) => key(i)).find((name) => cluster.shardOf(name) === shard)!,
@@ -208,7 +208,7 @@ test('a machine that throws stops its shard with that error; others go on', () =
     assert.is(wordOf(await cluster.propose(names[1], Uint8Array.of(1))), 1);
   }));
 
-test('a machine that is not deterministic is found out, with replica and slot', () =>
+test('a nondeterministic machine is detected, with the replica and the slot', () =>
   withCluster({ ...MEMORY, machine: machine('own-mind'), shards: 1 }, async (cluster) => {
     let found: SynodError | undefined;
     while (found === undefined)
@@ -225,7 +225,7 @@ test('bad options and modules are typed errors', async () => {
   assert.is(await codeOf(openCluster({ ...MEMORY, machine: machine('missing') })), 'ERR_SYNOD_MACHINE_MODULE');
 });
 
-test('a directory of another shape, or in use, is refused', async () => {
+test('a directory that has other settings, or is in use, is rejected', async () => {
   const directory = join(root, 'data');
   await withCluster({ directory, shards: 2 }, async () => {
     assert.is(await codeOf(openCluster({ directory, shards: 2 })), 'ERR_SYNOD_DIRECTORY_LOCKED');
@@ -234,7 +234,7 @@ test('a directory of another shape, or in use, is refused', async () => {
   await withCluster({ directory, shards: 2 }, async () => {});
 });
 
-test('a closed cluster refuses calls, and closing again is nothing', async () => {
+test('a closed cluster rejects calls, and close is idempotent', async () => {
   const cluster = await openCluster(MEMORY);
   await cluster.propose('a', kv.put('a', 'b'));
   await cluster.close();

@@ -7,7 +7,7 @@ import { blocksOf, paste } from '../support/pasted-shell.ts';
 const test = suite('integration/quick-start');
 const more = effort(test.skip, test);
 
-test('three processes: a value survives the end of a node, and the node comes back', async () => {
+test('with three processes, a value survives stopping a node, and the node rejoins', async () => {
   const out = await paste(blocksOf('Three nodes')[0] as string);
   for (const id of [1, 2, 3])
     assert.match(out, new RegExp(`^node ${id} is open: nodes at 127\\.0\\.0\\.1:710${id}`, 'm'));

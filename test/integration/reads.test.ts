@@ -38,7 +38,7 @@ async function readValue(cluster: Cluster, consistency: Consistency): Promise<nu
 const put = (cluster: Cluster, value: number): Promise<Uint8Array> => cluster.propose(KEY, kv.put(KEY, `${value}`));
 
 for (const native of effort(['auto'] as const, ['auto', 'off'] as const)) {
-  test(`native ${native}: whoever wrote reads it, whatever the consistency`, () =>
+  test(`native ${native}: a writer reads its own write at every consistency level`, () =>
     withCluster({ durability: 'memory', memoryLogBytes: 1 << 26, native }, async (cluster) => {
       for (let n = 1; n <= 50; n++) {
         await put(cluster, n);
@@ -47,7 +47,7 @@ for (const native of effort(['auto'] as const, ['auto', 'off'] as const)) {
     }));
 }
 
-test('reads stay right while the leader is handed over and terminated, also without leases', async () => {
+test('reads stay correct while the leader is transferred and killed, with and without leases', async () => {
   for (const leaseMs of effort([100], [0, 100])) {
     await withCluster({ directory: join(directory, `${leaseMs}`), leaseMs }, async (cluster) => {
       for (let n = 1; n <= 40; n++) {
@@ -61,7 +61,7 @@ test('reads stay right while the leader is handed over and terminated, also with
   }
 });
 
-test('reads that wait together are answered in order, however many', () =>
+test('any number of queued reads is answered in order', () =>
   withCluster({ durability: 'memory', memoryLogBytes: 1 << 26 }, async (cluster) => {
     await put(cluster, 7);
     for (const consistency of ALL) {

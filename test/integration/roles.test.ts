@@ -5,7 +5,7 @@ import { blocksOf, paste } from '../support/pasted-shell.ts';
 
 const test = suite('integration/roles');
 
-test('a token lets its owner in as far as its role goes', async () => {
+test('a token grants exactly the permissions of its role', async () => {
   const [script] = blocksOf('Access control') as [string];
   const output = await paste(`${script}\necho refused with $?\nkill $!; wait`);
   assert.match(output, /^revision 1$/m);

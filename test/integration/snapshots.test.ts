@@ -79,7 +79,7 @@ async function whole(cluster: Cluster): Promise<void> {
   });
 }
 
-test('the log is given back behind snapshots, and a start goes on from them', async () => {
+test('the log is truncated after snapshots, and a restart resumes from them', async () => {
   const first = await openCluster(options());
   await fill(first, 1);
   await whole(first);
@@ -108,7 +108,7 @@ test('the log is given back behind snapshots, and a start goes on from them', as
   assert.equal(warnings, []);
 });
 
-test('a snapshot is taken when asked for', async () => {
+test('a snapshot is taken on request', async () => {
   const cluster = await openCluster({ ...options(), snapshotLogBytes: 0 });
   for (let i = 0; i < KEYS; i++) await cluster.propose(`key-${i}`, kv.put(`key-${i}`, VALUE));
   const folders = [0, 1].flatMap((shard) => [0, 1, 2].map((replica) => [replica, `snapshots/group-${shard}`] as const));
@@ -121,7 +121,7 @@ test('a snapshot is taken when asked for', async () => {
   await cluster.close();
 });
 
-test('a snapshot that fails is a warning with its reason and a figure; commands go on, and the next one may succeed', async () => {
+test('a failed snapshot is logged and counted, commands continue, and the next snapshot can succeed', async () => {
   const cluster = await openCluster({ ...options(), shards: 1, snapshotLogBytes: 0 });
   const snapshotOf = () => cluster.status().shards[0]?.replicas[0]?.snapshot as SnapshotStatus;
   const inTheWay = join(root, 'data', 'replica-0', 'snapshots');

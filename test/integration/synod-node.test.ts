@@ -64,7 +64,7 @@ async function writeConfig(more = ''): Promise<void> {
   writeFileSync(join(home, 'synod.yaml'), `members: ${members}\nshards: 2\n${more}`);
 }
 
-test('a node tells itself in one line, and ends in order at a signal', async () => {
+test('a node prints one startup line, and shuts down cleanly on a signal', async () => {
   await writeConfig();
   const node = await start(1, '--bootstrap');
   assert.is(node.line.node, 1);
@@ -76,7 +76,7 @@ test('a node tells itself in one line, and ends in order at a signal', async () 
   assert.is(await end((await start(1)).child, 'SIGHUP'), 130, 'its terminal was closed');
 });
 
-test('an empty directory is no node unless a bootstrap says so', async () => {
+test('a node does not start on an empty directory without bootstrap', async () => {
   await writeConfig();
   const { code, stderr } = await runCli(['node', '--config', 'synod.yaml', '--id', '1', '--directory', 'd'], {
     directory: home,
@@ -85,7 +85,7 @@ test('an empty directory is no node unless a bootstrap says so', async () => {
   assert.match(stderr, /ERR_SYNOD_DIRECTORY_MISMATCH: .*set bootstrap: true/);
 });
 
-test('a killed node costs nothing that was acknowledged, and comes back; probes tell how it stands', async () => {
+test('a killed node loses no acknowledged write and rejoins, and its probes report its state', async () => {
   await writeConfig();
   const nodes = await Promise.all([1, 2, 3].map((id) => start(id, '--bootstrap', '--workers', '2')));
   const [first, second, third] = nodes as [Opened, Opened, Opened];
@@ -116,7 +116,7 @@ more('what a directory was made with stays: other shards are refused with what t
   assert.is(await end((await start(1, '--workers', '2')).child, 'SIGTERM'), 0);
 });
 
-test('without a majority commands are refused or in doubt, never lost in silence', async () => {
+test('without a majority, commands fail or report an unknown outcome, and are never silently lost', async () => {
   await writeConfig();
   const node = await start(1, '--bootstrap');
   assert.is((await cli([node], 'status', '--ready')).code, 5);

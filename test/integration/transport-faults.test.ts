@@ -43,7 +43,7 @@ async function arrives(from: number, to: number, mark: number): Promise<void> {
   );
 }
 
-test('connections that are reset, again and again, are made anew, and frames flow after each', async () => {
+test('connections are re-established after each reset, and frames flow again', async () => {
   await open(2);
   for (let round = 1; round <= 5; round++) {
     const { connects } = nodes[0].link(1);
@@ -55,7 +55,7 @@ test('connections that are reset, again and again, are made anew, and frames flo
   assert.ok(nodes[0].link(1).connects >= 6);
 });
 
-test('a network that swallows everything, or one way alone, is noticed by both ends, and its return too', async () => {
+test('both ends detect a network that drops everything in one or both directions, and its recovery', async () => {
   await open(3);
   mesh.between(0, 1).block();
   mesh.blockOneWay(0, 2);
@@ -72,7 +72,7 @@ test('a network that swallows everything, or one way alone, is noticed by both e
   await arrives(2, 1, 8);
 });
 
-test('one cut pair leaves the other pairs alone', async () => {
+test('cutting one pair of nodes does not affect the other pairs', async () => {
   await open(3);
   mesh.between(0, 2).block();
   await until(() => state(nodes[0], nodes[2]) !== 'up' && state(nodes[2], nodes[0]) !== 'up');
@@ -82,7 +82,7 @@ test('one cut pair leaves the other pairs alone', async () => {
   assert.is(nodes[1].link(2).connects, 1);
 });
 
-test('delay is not loss: links stay up at 150 ms each way, and are measured', async () => {
+test('links stay up with a delay of 150 ms each way, and measure it', async () => {
   await open(2);
   mesh.set({ delayMs: 150, jitterMs: 20 });
   await until(() => nodes[0].link(1).rttUs > 290_000);
@@ -90,7 +90,7 @@ test('delay is not loss: links stay up at 150 ms each way, and are measured', as
   assert.is(nodes[0].link(1).connects, 1);
 });
 
-test('a full pipe holds back what is sent to it and nobody else, and control frames overtake the values in it', async () => {
+test('a congested link blocks only its own traffic, and control frames overtake its values', async () => {
   await open(3);
   mesh.between(0, 1).set({ bytesPerSecond: 1 << 22 });
   let taken = 0;
@@ -114,7 +114,7 @@ test('a full pipe holds back what is sent to it and nobody else, and control fra
   assert.is(nodes[0].link(1).connects, 1, 'slow is not silent');
 });
 
-test('a peer that is found elsewhere is dialled there', async () => {
+test('a peer whose address changed is dialed at the new one', async () => {
   await open(2);
   const other = await FaultMesh.open(nodesPorts());
   nodes[0].built.links.readdress(1, '127.0.0.1', other.port(0, 1));

@@ -46,7 +46,7 @@ const GREETINGS: [string, Uint8Array | string, Reason][] = [
   ['a burst instead of a hello', Uint8Array.from(new BurstHeaders(1, 1, 0).bytes), 'notSynod'],
 ];
 for (const [what, bytes, reason] of GREETINGS) {
-  test(`${what} ends in "${reason}", a count and words`, async () => {
+  test(`${what} is rejected as "${reason}", counted and logged`, async () => {
     const peer = dialRaw(nodes[1].port, bytes);
     await until(() => peer.isClosed);
     const message = nodes[1].messages.find((candidate) => candidate.kind === 'refused');
@@ -65,7 +65,7 @@ function brokenHello(): Uint8Array {
   return bytes;
 }
 
-test('a hello that comes byte by byte is not waited for beyond its time', async () => {
+test('a hello that arrives byte by byte still times out', async () => {
   const peer = dialRaw(nodes[1].port, hello({}).subarray(0, 1));
   let sent = 1;
   await until(() => {
@@ -79,7 +79,7 @@ test('a hello that comes byte by byte is not waited for beyond its time', async 
   assert.is(nodes[1].strangers.reason, 'slow');
 });
 
-test('a thousand connections that come and go, or stay and say nothing, cost a bounded number of sockets', async () => {
+test('a thousand short-lived or silent connections use a bounded number of sockets', async () => {
   let opened = 0;
   const open = new Set<RawPeer>();
   await until(() => {
@@ -136,7 +136,7 @@ function burst(change: Forged = {}): Uint8Array {
   return Buffer.concat([headers.bytes.subarray(at, at + BURST_HEADER_BYTES), body]);
 }
 
-test('a member that makes sense is heard', async () => {
+test('valid frames from a member are delivered', async () => {
   const [bulk] = await member();
   bulk.socket.write(burst());
   await until(() => nodes[1].poll() >= 0 && nodes[1].arrivals.some(({ from }) => from === 2));
@@ -156,7 +156,7 @@ const FORGED: [string, Forged, Reason][] = [
   ['a frame shorter than its header', { frameSize: 8 }, 'malformed'],
 ];
 for (const [what, change, reason] of FORGED) {
-  test(`${what} cuts the member off with "${reason}"`, async () => {
+  test(`${what} disconnects the member with "${reason}"`, async () => {
     const [bulk, control] = await member();
     bulk.socket.write(burst(change));
     await until(() => bulk.isClosed && control.isClosed);
@@ -168,7 +168,7 @@ for (const [what, change, reason] of FORGED) {
   });
 }
 
-test('a member that sends the same burst again is cut off', async () => {
+test('a member that repeats a burst is disconnected', async () => {
   const [bulk] = await member();
   bulk.socket.write(burst());
   bulk.socket.write(burst());
@@ -183,7 +183,7 @@ test('a truncated burst is never delivered', async () => {
   assert.is(nodes[1].poll(), 0);
 });
 
-test('a member that asks without end and reads nothing back does not disturb the others', async () => {
+test('a member that sends endless requests and reads no responses does not affect the others', async () => {
   const [bulk] = await member();
   bulk.socket.pause();
   const headers = new BurstHeaders(1, 4242, 0);

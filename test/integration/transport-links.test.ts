@@ -16,7 +16,7 @@ test.after.each(async () => {
 const allUp = (): boolean =>
   nodes.every((node) => nodes.every((peer) => peer === node || node.link(peer.data.memberIndex).state === 'up'));
 
-test('three nodes carry values and control frames between all pairs, each lane in order', async () => {
+test('three nodes exchange values and control frames between all pairs, in order per stream', async () => {
   nodes = await openNodes([0, 1, 2].map((memberIndex) => ({ memberIndex, memberCount: 3 })));
   await until(allUp);
   const COUNT = 400;
@@ -75,7 +75,7 @@ test('nodes with different numbers of workers find each other’s groups', async
   for (const { arrivals } of nodes) assert.ok(arrivals.every(({ group, mark }) => group === mark));
 });
 
-test('a worker that takes nothing neither stops control frames nor, for long, other workers; memory is the rings', async () => {
+test('a stalled worker blocks no control frames, blocks other workers only briefly, and uses no memory beyond its rings', async () => {
   nodes = await openNodes([
     { memberIndex: 0, memberCount: 2, groups: [[0, 1]] },
     { memberIndex: 1, memberCount: 2, groups: [[0], [1]] },
@@ -100,7 +100,7 @@ test('a worker that takes nothing neither stops control frames nor, for long, ot
   });
 });
 
-test('a node that stops reading costs the others nothing but its own link', async () => {
+test('a node that stops reading affects only its own links', async () => {
   nodes = await openNodes([0, 1, 2].map((memberIndex) => ({ memberIndex, memberCount: 3 })));
   const [a, b, c] = nodes as [TestNode, TestNode, TestNode];
   await until(allUp);
@@ -115,7 +115,7 @@ test('a node that stops reading costs the others nothing but its own link', asyn
   b.poll();
 });
 
-test('a restarted node is back under a new connection, and nothing of before arrives after', async () => {
+test('a restarted node gets a new connection, and no earlier frame arrives on it', async () => {
   nodes = await openNodes([0, 1].map((memberIndex) => ({ memberIndex, memberCount: 2 })));
   const [a, b] = nodes as [TestNode, TestNode];
   await until(allUp);
@@ -136,7 +136,7 @@ test('a restarted node is back under a new connection, and nothing of before arr
   assert.ok(a.messages.some((message) => message.kind === 'seen' && message.bootCounter === 2));
 });
 
-test('a plain node runs without the addon', async () => {
+test('a node runs without the addon', async () => {
   nodes = await openNodes([0, 1].map((memberIndex) => ({ memberIndex, memberCount: 2, native: 'off' as const })));
   await until(allUp);
   nodes[0].send(1, 0, 5, 9000);

@@ -39,7 +39,7 @@ async function open(tls: (TlsFiles | undefined)[]): Promise<[TestNode, TestNode]
 const isUp = (): boolean => nodes[0].link(1).state === 'up' && nodes[1].link(0).state === 'up';
 const refusals = (node: TestNode): number => node.strangers.refusals + node.link(0).refusals + node.link(1).refusals;
 
-test('nodes with certificates of their authority talk, over TLS', async () => {
+test('nodes with certificates from the same CA connect over TLS', async () => {
   const [a, b] = await open([await certificates.node(1), await certificates.node(2)]);
   await until(isUp);
   assert.is(a.link(1).transport, 'tls');
@@ -59,7 +59,7 @@ const WRONG: [string, () => Promise<TlsFiles>][] = [
   ['with a name that only begins alike', async () => named(['synod-node-11', 'x.synod-node-1'])],
 ];
 for (const [what, files] of WRONG) {
-  test(`a dialling node whose certificate is ${what} is refused by the other`, async () => {
+  test(`a dialing node whose certificate is ${what} is rejected`, async () => {
     const [a, b] = await open([await files(), await certificates.node(2)]);
     await until(() => refusals(b) > 0);
     assert.is.not(a.link(1).state, 'up');
@@ -69,7 +69,7 @@ for (const [what, files] of WRONG) {
     assert.ok(b.messages.some((message) => message.kind === 'refused' && message.reason === 'certificate'));
   });
 
-  test(`an accepting node whose certificate is ${what} is refused by the dialler`, async () => {
+  test(`an accepting node whose certificate is ${what} is rejected by the dialer`, async () => {
     const wrong = what === 'of another node' ? await certificates.node(3) : await files();
     const [a, b] = await open([await certificates.node(1), wrong]);
     // A name that fits node 1 does not fit node 2: every wrong certificate is wrong here too.
@@ -80,7 +80,7 @@ for (const [what, files] of WRONG) {
   });
 }
 
-test('a node that speaks plain text to one that has certificates is refused, and the other way round', async () => {
+test('a plain-text node and a TLS node reject each other', async () => {
   const [, b] = await open([undefined, await certificates.node(2)]);
   await until(() => refusals(b) > 0);
   assert.is.not(b.link(0).state, 'up');
@@ -91,7 +91,7 @@ test('a node that speaks plain text to one that has certificates is refused, and
   assert.is.not(a.link(1).state, 'up');
 });
 
-test('a client without a certificate, and one that knows TLS 1.2 at most, are refused', async () => {
+test('a client without a certificate, or without TLS 1.3, is rejected', async () => {
   const [, b] = await open([await certificates.node(1), await certificates.node(2)]);
   const base = {
     host: '127.0.0.1',
@@ -115,7 +115,7 @@ test('a client without a certificate, and one that knows TLS 1.2 at most, are re
   await until(() => refusals(b) > old);
 });
 
-test('noise instead of TLS is refused and leaves the links alone', async () => {
+test('random bytes instead of a TLS handshake are rejected and do not affect the links', async () => {
   const [a, b] = await open([await certificates.node(1), await certificates.node(2)]);
   await until(isUp);
   const socket = connectPlain({ host: '127.0.0.1', port: b.port });
@@ -127,7 +127,7 @@ test('noise instead of TLS is refused and leaves the links alone', async () => {
   assert.is(a.link(1).connects, 1);
 });
 
-test('replaced certificates are taken over without a restart: the old authority is out, the new one in', async () => {
+test('replaced certificates take effect without a restart, and the old CA is no longer trusted', async () => {
   const old = [await certificates.node(1), await certificates.node(2)] as const;
   const [a, b] = await open([...old]);
   await until(isUp);
@@ -148,7 +148,7 @@ test('replaced certificates are taken over without a restart: the old authority 
   assert.ok(a.link(1).connects >= 2);
 });
 
-test('files that do not fit together leave the certificates in use, with a warning', async () => {
+test('mismatched certificate files cause a warning, and the current certificates stay in use', async () => {
   const files = await certificates.node(1);
   const [a] = await open([files, await certificates.node(2)]);
   await until(isUp);
@@ -158,7 +158,7 @@ test('files that do not fit together leave the certificates in use, with a warni
   assert.ok(isUp());
 });
 
-test('a revoked certificate is out once the list is there, without a restart', async () => {
+test('a revocation list takes effect without a restart', async () => {
   const [one, other] = [await certificates.node(1), await certificates.node(2)];
   const revoked = certificates.list([]);
   const [a, b] = await open([one, { ...other, revoked: await revoked }]);

@@ -94,7 +94,7 @@ async function open(): Promise<[ThreadNode, ThreadNode]> {
 
 const isUp = (a: ThreadNode, b: ThreadNode): boolean => a.node.link(1).state === 'up' && b.node.link(0).state === 'up';
 
-test('two threads carry frames between their nodes, woken by doorbells, and end when told', async () => {
+test('two transport workers exchange frames, wake on doorbells, and stop on request', async () => {
   const [a, b] = await open();
   const COUNT = 20_000;
   let sent = 0;
@@ -113,7 +113,7 @@ test('two threads carry frames between their nodes, woken by doorbells, and end 
   assert.not.ok(b.isReady);
 });
 
-test('a replacement of a crashed transport worker takes the rings over and connects anew', async () => {
+test('the replacement of a crashed transport worker takes over the rings and reconnects', async () => {
   const [a, b] = await open();
   await a.crash();
   await until(() => b.node.link(0).state !== 'up');
@@ -149,7 +149,7 @@ test('a task of an older epoch does not touch the rings', async () => {
   await a.close();
 });
 
-test('an address that cannot be listened on ends the start with a code', async () => {
+test('an unusable listen address fails the start with an error code', async () => {
   const a = new ThreadNode(0);
   a.start();
   await until(() => a.port > 0);
@@ -163,7 +163,7 @@ test('an address that cannot be listened on ends the start with a code', async (
   await a.close();
 });
 
-test('a node that moved is found where the control port says', async () => {
+test('a node that moved is dialed at the address given through the control port', async () => {
   const [a, b] = await open();
   await b.stop();
   await until(() => a.node.link(1).state !== 'up');

@@ -44,7 +44,7 @@ async function numbersIn(cluster: Cluster): Promise<number[]> {
   return numbers;
 }
 
-test('twice the memory of the log is written, then all workers die at once: everything is there', async () => {
+test('an in-memory log that has wrapped around loses nothing when all workers die at once', async () => {
   const cluster = await openCluster({ durability: 'memory', memoryLogBytes: MEMORY_LOG_BYTES, shards: 1 });
   try {
     const count = (2 * MEMORY_LOG_BYTES) / VALUE_BYTES;
@@ -68,7 +68,7 @@ test('twice the memory of the log is written, then all workers die at once: ever
   }
 });
 
-test('shards that rest do not hold the log of one that is busy', async () => {
+test('idle shards do not prevent truncating the log that they share with a busy shard', async () => {
   const cluster = await openCluster({
     durability: 'memory',
     memoryLogBytes: 4 * MEMORY_LOG_BYTES,

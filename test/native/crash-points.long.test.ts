@@ -229,7 +229,7 @@ function testCrashPoints(label: string, parent: string, watch: Watch): void {
   test.after.each(({ log }) => log.end());
 
   for (let seed = 1; seed <= SEEDS; seed++) {
-    test(`every acknowledged submission survives a cut at any call, seed ${seed}`, (context) => {
+    test(`every acknowledged submission survives a power cut at any system call, seed ${seed}`, (context) => {
       const prng = new Prng(seed);
       const log = new CrashedLog(parent, watch, prng);
       context.log = log;
@@ -243,7 +243,7 @@ function testCrashPoints(label: string, parent: string, watch: Watch): void {
     });
   }
 
-  test('a segment that leaves, and its file under a new name: old bytes never pass for new ones', (context) => {
+  test('the old bytes of a recycled segment are never mistaken for new records', (context) => {
     const prng = new Prng(SEEDS + 1);
     const log = new CrashedLog(parent, watch, prng, LOG_BLOCK_BYTES);
     context.log = log;

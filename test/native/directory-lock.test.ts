@@ -12,7 +12,7 @@ const test = suite('native directory lock');
 const { binding } = loadNative('auto');
 
 if (binding !== undefined) {
-  test('a directory whose log another process has open is refused until that process is gone, however it went', async () => {
+  test('a directory that another process has open is rejected until that process exits or is killed', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'synod-native-lock-'));
     const program = `
       const { loadNative } = await import(${JSON.stringify(new URL('../../src/platform/addon/binding.js', import.meta.url).href)});

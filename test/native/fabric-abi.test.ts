@@ -288,7 +288,7 @@ const test = suite('native/fabric-abi');
 if (!existsSync(HEADERS))
   console.log('SKIPPED: the comparison with the headers of libfabric (1): libfabric-dev is not installed');
 
-test('layouts, operation tables and numbers are those of the installed headers', () => {
+test('the struct layouts, operation tables and constants match the installed libfabric headers', () => {
   if (!existsSync(HEADERS)) return;
   const args = ['-std=c++17', '-fsyntax-only', '-Wno-invalid-offsetof', `-I${SOURCES}`, '-x', 'c++', '-'];
   const { status, stderr } = spawnSync('c++', args, { input: program(), encoding: 'utf8' });

@@ -179,7 +179,7 @@ function testFaults(medium: DoubleBinding, variant: Variant): void {
   });
 
   for (const [call, count] of Object.entries(clean.calls)) {
-    test(`${call} fails`, () => {
+    test(`the log handles a failure of ${call}`, () => {
       for (const nth of effort([count], [...new Set([1, count])])) {
         for (const errno of errnosOf(call)) {
           const faulty = run({ call, nth, errno });
@@ -207,7 +207,7 @@ function testFaults(medium: DoubleBinding, variant: Variant): void {
   }
 
   if (variant.label.includes('io_uring')) {
-    test('threads write where the kernel gives no ring, and the reason says why', () => {
+    test('without io_uring the log writes with threads, and reports why', () => {
       for (const call of ['uring_setup', 'mmap:ring']) {
         const { durable, means, errno } = run({ call, nth: 1, errno: ENOMEM });
         assert.is(durable, 4 * BLOCKS_PER_ROUND);
@@ -217,13 +217,13 @@ function testFaults(medium: DoubleBinding, variant: Variant): void {
       assert.is(clean.means, 'io_uring');
     });
 
-    test('a kernel whose ring neither reads nor writes is served by threads', () => {
+    test('the log writes with threads if io_uring lacks the read and write operations', () => {
       const old = new Script(medium, { ...variant, uring: 'old' }, undefined).run();
       assert.match(old.means, /threads; no io_uring: /);
       assert.is(old.durable, 4 * BLOCKS_PER_ROUND);
     });
 
-    test('a ring that fails takes the log with it', () => {
+    test('a failure of the io_uring latches the log', () => {
       // How often it is entered depends on what is written at once; once to listen and once a round it surely is.
       const { errno, durable } = run({ call: 'uring_enter', nth: 3, errno: EBADF });
       assert.is(errno, EBADF);

@@ -25,7 +25,7 @@ const binding = loadNative('auto').binding;
 const double = loadDouble();
 
 if (binding !== undefined) {
-  test('an image is written in parts, urgent or not; a file that is not there is -ENOENT', () => {
+  test('a snapshot is flushed in parts, whether urgent or not, and a missing file gives -ENOENT', () => {
     const file = join(directory, 'image');
     writeFileSync(file, new Uint8Array(SIZE));
     assert.is(binding.imageBegin(file, 0, SIZE), 0);
@@ -37,7 +37,7 @@ if (binding !== undefined) {
 }
 
 if (double !== undefined) {
-  test('it ends while a write of a log is under way and does not', () => {
+  test('a snapshot flush finishes even if a log write never completes', () => {
     const [variant] = nativeVariants(double) as [Variant];
     const log = new LogBench(double, variant);
     const file = join(directory, 'image');

@@ -41,7 +41,7 @@ function testLink(binding: NativeBinding, kind: LinkKind): void {
 }
 
 function testStream(test: LinkSuite): void {
-  test('bursts arrive once, whole and in order, over many laps of the ring', async ({ pair: { left, right } }) => {
+  test('bursts arrive once, intact and in order, over many laps of the ring', async ({ pair: { left, right } }) => {
     const count = 3000;
     const received: number[] = [];
     let sent = 0;
@@ -53,7 +53,7 @@ function testStream(test: LinkSuite): void {
     assert.equal(received, [...received.keys()]);
   });
 
-  test('a burst of the largest size passes wherever the ring stands, and a larger one is refused', async ({ pair }) => {
+  test('a burst of the maximum size fits at any ring offset, and a larger one is rejected', async ({ pair }) => {
     for (let mark = 0; mark < 12; mark++) {
       await sendSoon(pair.left, mark, LENGTH_MAX - 64 * (mark % 5));
       assert.equal(await takeAll(pair.right, 1), [mark]);
@@ -61,7 +61,7 @@ function testStream(test: LinkSuite): void {
     assert.is(pair.left.send(1, LENGTH_MAX + 1), -EMSGSIZE);
   });
 
-  test('a sender whose receiver takes nothing is told that there is no room, and goes on when there is', async ({
+  test('a sender sees backpressure while the receiver reads nothing, and resumes afterwards', async ({
     pair: { left, right },
   }) => {
     let sent = 0;
@@ -72,7 +72,7 @@ function testStream(test: LinkSuite): void {
     assert.equal(await takeAll(right, 1), [77]);
   });
 
-  test('what was sent is released in the end, and only what was sent', async ({ pair: { left, right } }) => {
+  test('exactly the bursts that were sent are eventually released', async ({ pair: { left, right } }) => {
     for (let mark = 0; mark < 5; mark++) await sendSoon(left, mark, 1024);
     assert.ok(left.released <= 5);
     await takeAll(right, 5);
@@ -82,7 +82,7 @@ function testStream(test: LinkSuite): void {
     });
   });
 
-  test('an armed receiver is woken by a burst, an armed sender by room', async ({ pair: { left, right } }) => {
+  test('an armed receiver is woken by a burst, and an armed sender by free space', async ({ pair: { left, right } }) => {
     await turns(() => right.take() !== 0 && right.arm());
     const before = right.wakes;
     await sendSoon(left, 1, 64);
@@ -102,7 +102,7 @@ function testStream(test: LinkSuite): void {
     await sendSoon(left, sent, 4096);
   });
 
-  test('a call towards a peer that takes nothing never gives up the processor', ({ pair: { left } }) => {
+  test('sending to a peer that reads nothing never blocks', ({ pair: { left } }) => {
     const before = voluntarySwitches();
     for (let tries = 0; tries < 20_000; tries++) left.send(tries, 4096);
     const switches = voluntarySwitches() - before;
@@ -118,7 +118,7 @@ function voluntarySwitches(): number {
 }
 
 function testDamage(test: LinkSuite, binding: NativeBinding): void {
-  test('garbage where the next burst belongs ends the link, and nothing of it is handed over', async ({ pair }) => {
+  test('garbage in place of the next burst closes the link, and is not delivered', async ({ pair }) => {
     const { left, right } = pair;
     await sendSoon(left, 1, 64);
     await takeAll(right, 1);
@@ -135,7 +135,7 @@ function testDamage(test: LinkSuite, binding: NativeBinding): void {
     assert.is(right.state, NATIVE_LINK_CLOSED);
   });
 
-  test('a burst whose payload is not the one of its checksum ends the link', async ({
+  test('a payload that does not match its checksum closes the link', async ({
     maker,
     pair: { left, right },
   }) => {
@@ -149,7 +149,7 @@ function testDamage(test: LinkSuite, binding: NativeBinding): void {
 }
 
 function testOwnership(test: LinkSuite, binding: NativeBinding): void {
-  test('a peer that leaves ends the link, after what it sent', async ({ pair: { left, right } }) => {
+  test('when a peer closes, its remaining bursts are delivered before the link closes', async ({ pair: { left, right } }) => {
     await sendSoon(left, 5, 64);
     await turns(() => left.released === 1);
     left.close();
@@ -163,7 +163,7 @@ function testOwnership(test: LinkSuite, binding: NativeBinding): void {
     assert.is(right.state, NATIVE_LINK_CLOSED);
   });
 
-  test('after a fence a late write lands nowhere, and the writer hears of it', async ({
+  test('after a fence a late write has no effect, and the writer gets an error', async ({
     maker,
     pair: { left, right },
   }) => {
@@ -185,7 +185,7 @@ function testOwnership(test: LinkSuite, binding: NativeBinding): void {
 }
 
 function testHandles(test: LinkSuite, binding: NativeBinding): void {
-  test('a write of an earlier link reaches nothing of the next one', async ({ maker, pair: { left, right } }) => {
+  test('a write from an earlier link cannot reach the next link', async ({ maker, pair: { left, right } }) => {
     await sendSoon(left, 1, 64);
     await takeAll(right, 1);
     const next = await maker.pair(CAPACITY);
@@ -197,7 +197,7 @@ function testHandles(test: LinkSuite, binding: NativeBinding): void {
     next.close();
   });
 
-  test('a link ends once: its handle is refused afterwards', ({ pair: { left } }) => {
+  test('the handle of a closed link is rejected', ({ pair: { left } }) => {
     left.close();
     assert.ok(left.send(1, 64) < 0);
     assert.ok((left.take() as number) < 0);
@@ -205,7 +205,7 @@ function testHandles(test: LinkSuite, binding: NativeBinding): void {
     left.close();
   });
 
-  test('memory that is not the mailbox meant is not mapped', ({ maker, pair }) => {
+  test('memory that is not the expected mailbox is not mapped', ({ maker, pair }) => {
     if (maker.kind !== 'shm') return;
     const about = binding.shmDescribe(pair.left.link) as SharedMailbox;
     const stranger = (changed: Partial<SharedMailbox>): number => {
@@ -227,7 +227,7 @@ function testHandles(test: LinkSuite, binding: NativeBinding): void {
 const { binding, reason } = loadNative('auto');
 if (binding === undefined) {
   const test = suite('native/link');
-  test('without the addon there are no links to test', () => assert.ok(reason.length > 0));
+  test('skipped: the addon is not built', () => assert.ok(reason.length > 0));
   test.run();
 } else {
   const probe = new LinkMaker(binding, 'rdma(tcp)');
@@ -238,14 +238,14 @@ if (binding === undefined) {
   for (const kind of kinds) testLink(binding, kind);
 
   const test = suite('native/link addon');
-  test('the addon is linked to nothing of libfabric', () => {
+  test('the addon is not linked against libfabric', () => {
     const { stdout } = spawnSync('ldd', [reason], { encoding: 'utf8' });
     // Without the load addresses, which may have an `efa` among their digits.
     const libraries = stdout.replace(/\(0x[0-9a-f]+\)/g, '');
     assert.match(libraries, /libc\.so/);
     assert.not.match(libraries, /fabric|ibverbs|rdmacm|psm|efa/);
   });
-  test('a thread that ends with links and a provider open takes them with it', async () => {
+  test('the links and providers of a thread are closed when it exits', async () => {
     for (let round = 0; round < 3; round++) {
       const thread = new Worker(new URL(`./link-thread${extname(import.meta.url)}`, import.meta.url), {
         workerData: kinds,
@@ -254,10 +254,10 @@ if (binding === undefined) {
       await thread.terminate();
     }
   });
-  test('a start-up self-test proves the fence of the provider with connections', () => {
+  test('a startup self-test verifies the fence of a connection-oriented provider', () => {
     if (hasFabric) assert.is(probe.status?.fence, 'proven');
   });
-  test('a provider that is not there is refused with its name', async () => {
+  test('an unavailable provider is rejected by name', async () => {
     const status = await new Promise<string>((resolve) => {
       const keep = setInterval(() => {}, 1000);
       const domain = binding.fabricOpen('efa', '', () => {

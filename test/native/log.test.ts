@@ -54,7 +54,7 @@ function testOrder(test: LogSuite, { mode, uring }: Variant): void {
     log.waitDurable(ALL);
   });
 
-  test('refuses the submission after 16 in flight, and takes it once the first is durable', ({ log }) => {
+  test('a submission is rejected while 16 are in flight, and accepted once the first is durable', ({ log }) => {
     log.medium.mediumHold(1);
     log.submit(1);
     log.waitHeld(1);
@@ -67,7 +67,7 @@ function testOrder(test: LogSuite, { mode, uring }: Variant): void {
     for (let n = 1; n <= ALL + 1; n++) assert.is(log.blockInFile(n), n);
   });
 
-  test('a lone submission is durable when the call returns', ({ log }) => {
+  test('a single submission written by its caller is durable when the call returns', ({ log }) => {
     log.submit(1, true);
     assert.is(log.device.durableCount(), 1);
     assert.is(log.blockInFile(1), 1);
@@ -99,7 +99,7 @@ function testOrder(test: LogSuite, { mode, uring }: Variant): void {
     assert.equal([...target], [1, 1, 1, 1, 1, 1, 1, 1]);
   });
 
-  test('a write that ended well after another one failed never counts', ({ log }) => {
+  test('a write that succeeds after another one failed never counts as durable', ({ log }) => {
     log.medium.mediumHold(1);
     log.submit(1);
     log.waitHeld(1);
@@ -113,14 +113,14 @@ function testOrder(test: LogSuite, { mode, uring }: Variant): void {
 }
 
 function testBells(test: LogSuite): void {
-  test('a sleeper is rung when the durable count moves', ({ log }) => {
+  test('the doorbell rings when the durable count advances', ({ log }) => {
     const words = new Int32Array(log.block);
     Atomics.store(words, WORKER_DOORBELL_WORD, DOORBELL_ASLEEP);
     log.submit(1, true);
     assert.is(Atomics.load(words, WORKER_DOORBELL_WORD), DOORBELL_AWAKE);
   });
 
-  test('a sleeper is rung when the log fails', ({ log }) => {
+  test('the doorbell rings when the log fails', ({ log }) => {
     const words = new Int32Array(log.block);
     Atomics.store(words, WORKER_DOORBELL_WORD, DOORBELL_ASLEEP);
     log.device.submit(0, LOG_BLOCK_BYTES, LOG_BLOCK_BYTES, 5, true); // was never opened
@@ -128,7 +128,7 @@ function testBells(test: LogSuite): void {
     assert.is(Atomics.load(words, WORKER_DOORBELL_WORD), DOORBELL_AWAKE);
   });
 
-  test('a sleeper is rung when a segment that was asked for is open', ({ log }) => {
+  test('the doorbell rings when a requested segment is open', ({ log }) => {
     const words = new Int32Array(log.block);
     const header = new Uint8Array(LOG_BLOCK_BYTES);
     assert.not(log.device.openAhead(LOG_SEGMENT_BYTES, header), 'the caller does not wait');
@@ -144,7 +144,7 @@ function writeCall({ mode, uring }: Pick<Variant, 'mode' | 'uring'>): string {
 }
 
 function testFailures(test: LogSuite): void {
-  test('a segment that cannot be opened latches', ({ log }) => {
+  test('a failure to open a segment latches the log', ({ log }) => {
     rmSync(log.directory, { recursive: true });
     const openNext = () => log.device.openSegment(LOG_SEGMENT_BYTES, new Uint8Array(LOG_BLOCK_BYTES));
     assert.throws(openNext, hasCode('ERR_SYNOD_LOG_FAILED'));
@@ -154,7 +154,7 @@ function testFailures(test: LogSuite): void {
 }
 
 function testRecycling(test: LogSuite): void {
-  test('a retired segment has left durably before its file gets another name', ({ log }) => {
+  test('the removal of a retired segment is durable before its file is reused', ({ log }) => {
     const header = new Uint8Array(LOG_BLOCK_BYTES);
     const open = (segment: number) => log.waitUntil(() => log.device.openAhead(segment * LOG_SEGMENT_BYTES, header));
     const isPrepared = () => log.medium.mediumCalls()['open:spare'] === SPARES.length;
@@ -178,7 +178,7 @@ function testRecycling(test: LogSuite): void {
 }
 
 function testFilling(test: LogSuite, { mode }: Variant): void {
-  test('a new segment is full of zeros, but under load it only gets its blocks', ({ log }) => {
+  test('a new segment is zero-filled, but only allocated under heavy load', ({ log }) => {
     const header = new Uint8Array(LOG_BLOCK_BYTES);
     const open = (segment: number) => log.waitUntil(() => log.device.openAhead(segment * LOG_SEGMENT_BYTES, header));
     const zeros = (): boolean => (log.medium.mediumCalls()['pwrite:fill'] ?? 0) > 0;
@@ -201,7 +201,7 @@ function testOwnership(test: LogSuite, binding: DoubleBinding, { mode }: Variant
     assert.not(log.submit(ALL + 1));
   });
 
-  test('a directory is open once in a process; closing it by name sets it free', ({ log }) => {
+  test('a directory can be open only once in a process, and closing it by name releases it', ({ log }) => {
     const again = () => new NativeDevice(binding, log.directory, mode, true, [log.chunk], log.block);
     assert.throws(again, hasCode('ERR_SYNOD_DIRECTORY_LOCKED'));
     binding.logCloseDirectory(log.directory);
@@ -209,7 +209,7 @@ function testOwnership(test: LogSuite, binding: DoubleBinding, { mode }: Variant
     second.close();
   });
 
-  test('what waits together keeps its place: behind a gap, in the next segment', ({ log }) => {
+  test('merged submissions keep their positions across a gap and a segment boundary', ({ log }) => {
     log.device.openSegment(LOG_SEGMENT_BYTES, new Uint8Array(LOG_BLOCK_BYTES));
     for (const n of [1, 2, 3, 5, 6]) log.submit(n);
     const offset = 7 * LOG_BLOCK_BYTES;
@@ -221,7 +221,7 @@ function testOwnership(test: LogSuite, binding: DoubleBinding, { mode }: Variant
     assert.is(log.blockInFile(7, LOG_SEGMENT_BYTES), 7);
   });
 
-  test('refuses what does not begin at a block, or leaves its segment', ({ log }) => {
+  test('a submission that is unaligned or crosses a segment is rejected', ({ log }) => {
     const refused = hasCode('ERR_SYNOD_INVARIANT');
     const block = LOG_BLOCK_BYTES;
     assert.throws(() => log.device.submit(0, block, block, -1, false), refused, 'no such segment');
@@ -232,7 +232,7 @@ function testOwnership(test: LogSuite, binding: DoubleBinding, { mode }: Variant
   });
 
   if (mode === 'direct') {
-    test('direct writes refuse memory that does not begin at a page', ({ log }) => {
+    test('direct writes reject memory that is not page-aligned', ({ log }) => {
       log.device.close();
       const id = binding.attach(new Uint8Array(alignedMemory(LOG_SEGMENT_BYTES + LOG_BLOCK_BYTES), 64));
       const handle = binding.logOpen(log.directory, mode, false);

@@ -40,7 +40,7 @@ function build(name: string, source: string): string {
 if (binding === undefined || !hasCompiler) {
   test('skipped: there is no addon, or no compiler', () => {});
 } else {
-  test('the example counts, in a cluster whose workers die', async () => {
+  test('the example machine keeps its count while workers crash', async () => {
     const machine = build('tally.so', EXAMPLE);
     const cluster = await openCluster({ machine, durability: 'memory', memoryLogBytes: 1 << 25, shards: 1 });
     try {

@@ -13,7 +13,7 @@ const FLAGS = ['-std=c++17', '-O1', '-fsanitize=thread', '-pthread'];
 
 const test = suite('native: read window');
 
-test('readers beside replicas that apply, snapshot and restart see whole, current slots without a data race', () => {
+test('readers see complete, current slots without a data race while replicas apply, snapshot and restart', () => {
   const directory = mkdtempSync(join(tmpdir(), 'synod-read-window-'));
   const program = join(directory, 'stress');
   try {

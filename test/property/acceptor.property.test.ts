@@ -163,7 +163,7 @@ function make(): { model: Book; real: Real } {
 
 const test = suite('property: acceptor');
 
-test('an acceptor promises, votes and answers as its book says (A2, A3, A5, A6, A7, A9, A10, A11, A12, A13, A14, A16, A17)', () => {
+test('an acceptor promises, votes and responds like the model (A2, A3, A5, A6, A7, A9, A10, A11, A12, A13, A14, A16, A17)', () => {
   followsModel(
     [
       ballot.map(promise),

@@ -143,7 +143,7 @@ const cuts = fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 1, maxLength
 
 const test = suite('property: applier');
 
-test('the machine sees each session’s numbers once and in order, whatever is repeated or missing', () => {
+test("the machine sees each session's commands once and in order, despite duplicates and gaps", () => {
   fc.assert(
     fc.property(log, cuts, ({ items, expected }, lengths) => {
       const rig = new Rig().run(items, lengths);
@@ -156,7 +156,7 @@ test('the machine sees each session’s numbers once and in order, whatever is r
   );
 });
 
-test('replicas that cut the same log alike or not agree on digest and replies', () => {
+test('replicas agree on the digest and the replies however they split the same log', () => {
   fc.assert(
     fc.property(log, cuts, cuts, ({ items }, first, second) => {
       const rigs = [new Rig().run(items, first), new Rig().run(items, second)] as const;
@@ -168,7 +168,7 @@ test('replicas that cut the same log alike or not agree on digest and replies', 
   );
 });
 
-test('a machine that takes batches gives the digest, the replies and the state of one that takes commands', () => {
+test('applying in batches gives the same digest, replies and state as applying one command at a time', () => {
   fc.assert(
     fc.property(log, cuts, cuts, ({ items }, first, second) => {
       const [one, many] = [new Rig().run(items, first), new Rig(new BatchLedger()).run(items, second)];
@@ -180,7 +180,7 @@ test('a machine that takes batches gives the digest, the replies and the state o
   );
 });
 
-test('S16: an image holds machine, sessions, replies and digest of one moment; a replica goes on from it as if it had been there', () => {
+test('S16: a snapshot captures the machine, sessions, replies and digest at one point, and a replica can resume from it', () => {
   fc.assert(
     fc.property(log, fc.nat(120), cuts, ({ items }, at, lengths) => {
       const whole = new Rig().run(items, lengths);
@@ -201,7 +201,7 @@ test('S16: an image holds machine, sessions, replies and digest of one moment; a
   );
 });
 
-test('a log in which two applied commands changed places gives another digest', () => {
+test('swapping two applied commands changes the digest', () => {
   fc.assert(
     fc.property(fc.integer({ min: 2, max: 30 }), fc.nat(), (count, place) => {
       const items = Array.from({ length: count }, (_, i) => ({

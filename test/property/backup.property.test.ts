@@ -19,7 +19,7 @@ const shards = fc.array(fc.dictionary(fc.string({ minLength: 1, maxLength: 9 }),
 
 const test = suite('property/backup');
 
-test('every key of every shard comes back, with later revisions; a changed bit anywhere is refused', async () => {
+test('a restore returns every key of every shard with later revisions, and any flipped bit is rejected', async () => {
   const root = mkdtempSync(join(tmpdir(), 'synod-backup-property-'));
   let run = 0;
   try {

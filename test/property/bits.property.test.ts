@@ -22,7 +22,7 @@ test('a number below 2^53 survives being split into words', () => {
   );
 });
 
-test('align gives the smallest multiple that is not below', () => {
+test('align returns the smallest multiple that is not less than its argument', () => {
   fc.assert(
     fc.property(fc.nat({ max: 2 ** 30 }), exponent, (value, bits) => {
       const aligned = align(value, 2 ** bits);
@@ -32,7 +32,7 @@ test('align gives the smallest multiple that is not below', () => {
   );
 });
 
-test('popcount counts the ones; one of them makes a power of two', () => {
+test('popcount counts the set bits, and a power of two has exactly one', () => {
   fc.assert(
     fc.property(
       fc.oneof(

@@ -137,7 +137,7 @@ class Chaos {
 
 const test = suite('property/calls');
 
-test('each call is settled once and truly, and the handle goes on', async () => {
+test('each call settles exactly once with its true outcome, and the handle stays usable', async () => {
   await fc.assert(
     fc.asyncProperty(fc.nat(), async (seed) => {
       await FakeCluster.run(

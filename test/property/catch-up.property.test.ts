@@ -41,7 +41,7 @@ function make({ commit, truncation, votes }: Shape) {
 
 const test = suite('property: catch-up');
 
-test('K8, K9: asked is whoever is ahead, one after the other, for what it told, a bounded number from the own watermark on', () => {
+test('K8, K9: a lagging replica fetches a bounded range from its own watermark, from each member that is ahead in turn', () => {
   fc.assert(
     fc.property(shape, fc.array(fc.nat(90), { minLength: 2, maxLength: 2 }), (given, told) => {
       const { state, catchUp } = make(given);
@@ -71,7 +71,7 @@ test('K8, K9: asked is whoever is ahead, one after the other, for what it told, 
   );
 });
 
-test('K1, K3: what leaves is exactly the asked slots between truncation point and watermark, or an offer of a snapshot', () => {
+test('K1, K3: a fetch returns exactly the requested slots between truncation point and watermark, or a snapshot offer', () => {
   fc.assert(
     fc.property(shape, fc.nat(45), fc.nat(30), (given, first, count) => {
       const { state, catchUp } = make(given);
@@ -85,7 +85,7 @@ test('K1, K3: what leaves is exactly the asked slots between truncation point an
   );
 });
 
-test('K2: the value of a vote leaves only for the vote that was named, and a chosen one as learned', () => {
+test("K2: a vote's value is sent only for the requested vote, and a chosen value is sent as learned", () => {
   fc.assert(
     fc.property(shape, fc.nat(50), fc.boolean(), fc.boolean(), (given, slot, isNamed, isPromised) => {
       const { state, catchUp } = make(given);
@@ -120,7 +120,7 @@ test('K7: a damaged snapshot changes what is offered, never what is truncated', 
   );
 });
 
-test('K4: nothing is truncated beyond the snapshot that holds it, nor beyond what is chosen', () => {
+test('K4: the log is never truncated beyond the snapshot or beyond the chosen slots', () => {
   fc.assert(
     fc.property(shape, fc.nat(45), fc.nat(45), (given, watermark, truncation) => {
       const { state, catchUp } = make(given);

@@ -172,7 +172,7 @@ const fields = fc.record({
 
 const test = suite('property/codec');
 
-test('frames and records come back as they were written, and damage shows', () => {
+test('frames and records round-trip, and corruption is detected', () => {
   const commands = [
     fc.tuple(fc.integer({ min: 1, max: MESSAGE_KINDS - 1 }), fc.nat(4095), fields).map((args) => writeFrame(...args)),
     pick.map(readFrame),

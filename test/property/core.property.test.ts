@@ -83,7 +83,7 @@ const GROUPS: readonly [name: string, quorums: Quorums, runs: number][] = [
 ];
 
 for (const [name, quorums, numRuns] of GROUPS) {
-  test(`${name}: one value per slot, nothing durable forgotten, progress when the faults end`, () => {
+  test(`${name}: one value is chosen per slot, no durable state is lost, and progress resumes after the faults`, () => {
     let chosen = 0;
     let leaderships = 0;
     let reads = 0;

@@ -15,7 +15,7 @@ function slowCrc32c(bytes: Uint8Array): number {
   return ~crc;
 }
 
-test('equals the definition at any offset and length', () => {
+test('the checksum equals its definition at any offset and length', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(20), (bytes, skip) => {
       const offset = Math.min(skip, bytes.length);
@@ -24,7 +24,7 @@ test('equals the definition at any offset and length', () => {
   );
 });
 
-test('continues over any split', () => {
+test('the checksum can be continued across any split', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 300 }), fc.nat(300), fc.integer(), (bytes, at, seed) => {
       const split = Math.min(at, bytes.length);
@@ -34,7 +34,7 @@ test('continues over any split', () => {
   );
 });
 
-test('sees any flipped bit', () => {
+test('the checksum detects any flipped bit', () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 300 }), fc.nat(), fc.nat(7), (bytes, at, bit) => {
       const before = crc32c(bytes, 0, bytes.length, 0);

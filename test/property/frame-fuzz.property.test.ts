@@ -11,7 +11,7 @@ import { FuzzTarget, fuzzFrames } from '../faults/fuzz/frame-fuzz.ts';
 
 const test = suite('property/frame-fuzz');
 
-test('any bytes in any chunks end in a verdict or wait for more', () => {
+test('any bytes in any chunks are accepted, rejected or left waiting for more', () => {
   fc.assert(
     fc.property(fc.array(fc.uint8Array({ minLength: 1, maxLength: 300 }), { maxLength: 20 }), (chunks) => {
       const target = new FuzzTarget();
@@ -22,7 +22,7 @@ test('any bytes in any chunks end in a verdict or wait for more', () => {
   );
 });
 
-test('any body under a valid header and checksum delivers only what is sound', () => {
+test('any body with a valid header and checksum delivers only valid frames', () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 64, maxLength: 640 }), fc.boolean(), (bytes, isNote) => {
       const body = bytes.subarray(0, bytes.length - (bytes.length % 64));
@@ -36,7 +36,7 @@ test('any body under a valid header and checksum delivers only what is sound', (
   );
 });
 
-test('mutated frames are cut off for many reasons, and sound ones among them are delivered', () => {
+test('mutated frames are rejected for many different reasons, and valid ones among them are delivered', () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 2 ** 31 - 1 }), (seed) => {
       const { target } = fuzzFrames(seed, 2000);
@@ -60,7 +60,7 @@ const hello = fc.record<Omit<Hello, 'wireVersion' | 'level'>>({
   refusal: fc.constantFrom(undefined, ...(Object.keys(REASONS) as Reason[])),
 });
 
-test('any hello is read as it was written, and none when any of its bytes changed', () => {
+test('any hello round-trips, and is rejected if any byte changes', () => {
   fc.assert(
     fc.property(hello, fc.nat(HELLO_BYTES - 1), fc.integer({ min: 1, max: 255 }), (said, at, change) => {
       const bytes = encodeHello(said);
@@ -71,7 +71,7 @@ test('any hello is read as it was written, and none when any of its bytes change
   );
 });
 
-test('any bytes as a hello give a reason, not a hello', () => {
+test('random bytes are rejected as a hello, with a reason', () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: HELLO_BYTES, maxLength: HELLO_BYTES }), (bytes) => {
       assert.type(decodeHello(bytes), 'string');

@@ -234,7 +234,7 @@ const starts = fc
   .tuple(fc.constantFrom(2 ** 20, 2 ** 31, 2 ** 32), fc.integer({ min: -200, max: 20 }))
   .map(([wrap, units]) => wrap + units * 8);
 
-test('a confirmed run is what the client wrote, whoever is routed to and however slow the others are', () => {
+test('a confirmed run equals what the client wrote, for any route and any speed of the other readers', () => {
   let confirmed = 0;
   let withdrawn = 0;
   fc.assert(

@@ -11,7 +11,7 @@ const LAST = 999_999;
 
 const test = suite('property: last command');
 
-test('P21: it takes effect once, behind everything of its leadership', () => {
+test('P21: a last command is applied once, after all other commands of its leader', () => {
   const plan = fc.record({ before: fc.nat(200), after: fc.nat(200), turns: fc.nat(4), to: fc.constantFrom(1, 2) });
   fc.assert(
     fc.property(plan, ({ before, after, turns, to }) => {

@@ -81,7 +81,7 @@ class Ledger {
 
 const test = suite('property: leader-contact');
 
-test('Q2, Q3, R5: a round is confirmed by a quorum that answered it or a later one; contact lasts a timeout; questions wait for their round', () => {
+test('Q2, Q3, R5: a quorum that answers a heartbeat round or a later one confirms it, contact lasts one timeout, and reads wait for their round', () => {
   let confirmations = 0;
   let replies = 0;
   fc.assert(
@@ -130,7 +130,7 @@ test('Q2, Q3, R5: a round is confirmed by a quorum that answered it or a later o
   assert.ok(confirmations > 300 && replies > 100, `${confirmations} confirmations, ${replies} replies`);
 });
 
-test('Q5: of the numbers that members attach to their votes the one of the newest answer is known, in whatever order answers come', () => {
+test("Q5: the leader keeps each member's newest vote payload, in whatever order responses arrive", () => {
   const answers = fc.array(fc.tuple(fc.integer({ min: 1, max: MEMBERS - 1 }), fc.integer({ min: 1, max: 20 })));
   fc.assert(
     fc.property(answers, (rounds) => {

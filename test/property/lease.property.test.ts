@@ -137,7 +137,7 @@ const step = fc.tuple(
 
 const test = suite('property lease');
 
-test('B2, B3, G2, G3, G4: a lease and an election never last at the same time', () => {
+test('B2, B3, G2, G3, G4: no other leader is elected while a lease is held', () => {
   let held = 0;
   fc.assert(
     fc.property(fc.constantFrom(3, 4, 5), fc.array(step, { minLength: 50, maxLength: 400 }), (count, steps) => {
@@ -150,7 +150,7 @@ test('B2, B3, G2, G3, G4: a lease and an election never last at the same time', 
   assert.ok(held > 1000, 'leases were held');
 });
 
-test('G3: whoever restarts with the same terms waits out whatever it granted', () => {
+test('G3: a replica that restarts with the same lease settings waits until every lease that it granted has expired', () => {
   fc.assert(
     fc.property(
       fc.double({ min: 0, max: 200, noNaN: true }),
@@ -169,7 +169,7 @@ test('G3: whoever restarts with the same terms waits out whatever it granted', (
   );
 });
 
-test('R2, R4: an index covers everything that was chosen when its reads began to wait', () => {
+test('R2, R4: a read index covers everything that was chosen before its reads arrived', () => {
   let answered = 0;
   fc.assert(
     fc.property(

@@ -154,7 +154,7 @@ const commands = fc.commands(
   { maxCommands: 60, size: 'max' },
 );
 
-test('a log equals its model through power cuts', () => {
+test('a log matches its model across power cuts', () => {
   let crashes = 0;
   let recovered = 0;
   fc.assert(
@@ -172,7 +172,7 @@ test('a log equals its model through power cuts', () => {
   );
 });
 
-test('one flipped bit below the floor never goes unseen and never loses a record silently', () => {
+test('a flipped bit below the durable floor is always detected, and never loses a record silently', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(3000), { minLength: 1, maxLength: 12 }), fc.nat(), fc.nat(7), (sizes, pick, bit) => {
       const fixture = open(new TestMedium());

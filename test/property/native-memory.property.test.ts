@@ -26,7 +26,7 @@ function make(prng: Prng, mark: number): Uint8Array {
 }
 
 if (binding !== undefined)
-  test('copies and checksums are those of the portable ones, whatever was collected meanwhile', () => {
+  test('native copies and checksums equal the portable ones, across garbage collections', () => {
     fc.assert(
       fc.property(fc.nat(), (seed) => {
         const prng = new Prng(seed);
@@ -52,6 +52,6 @@ if (binding !== undefined)
       { numRuns: 30 },
     );
   });
-else test('there is no addon here', () => {});
+else test('skipped: the addon is not built', () => {});
 
 test.run();

@@ -335,7 +335,7 @@ const answers = fc.record({
 
 const test = suite('property: proposer');
 
-test('a proposer does what its plan says (P1, P2, P3, P4, P5, P6, P7, P9, P10, P11, P12, P13, P14, P15, P16, P17)', () => {
+test('a proposer behaves like the model (P1, P2, P3, P4, P5, P6, P7, P9, P10, P11, P12, P13, P14, P15, P16, P17)', () => {
   followsModel(
     [
       fc.constant(campaign()),
@@ -357,7 +357,7 @@ test('a proposer does what its plan says (P1, P2, P3, P4, P5, P6, P7, P9, P10, P
   );
 });
 
-test('P18: who may have forgotten votes counts in phase 1 only where all members promise', () => {
+test('P18: a member that may have lost votes counts in phase 1 only if all members promise', () => {
   const members = fc.uniqueArray(fc.integer({ min: 1, max: MEMBERS - 1 }), { maxLength: MEMBERS - 1 });
   fc.assert(
     fc.property(members, fc.nat(2 ** MEMBERS - 1), (promising, doubtful) => {

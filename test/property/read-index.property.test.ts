@@ -9,7 +9,7 @@ import { drain, makeState, message } from '../support/core.ts';
 
 const test = suite('property: read-index');
 
-test('R2, R6: own reads and those passed on get an index that the leader gave after they came', () => {
+test('R2, R6: local and relayed reads get an index that the leader issued after they arrived', () => {
   const step = fc.tuple(fc.constantFrom('read', 'pass on', 'answer', 'answer', 'lose', 'wait'), fc.nat(9));
   fc.assert(
     fc.property(fc.array(step, { maxLength: 80 }), (steps) => {

@@ -99,7 +99,7 @@ const withImages = fc.oneof(
 
 const test = suite('property: reply store');
 
-test('every reply that is remembered comes back as it was, in order, from wherever the reader stands', () => {
+test('every stored reply is returned unchanged and in order, from any reader position', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), fc.integer({ min: 1, max: 200 }), (steps, repeats) => {
       const model = new Model();
@@ -116,7 +116,7 @@ test('every reply that is remembered comes back as it was, in order, from wherev
   );
 });
 
-test('S16, S18: an image is the store: it remembers and forgets alike from there on', () => {
+test('S16, S18: a store restored from a snapshot keeps and evicts the same replies as the original', () => {
   fc.assert(
     fc.property(fc.array(withImages, { maxLength: 40 }), fc.integer({ min: 1, max: 60 }), (steps, repeats) => {
       const model = new Model();
@@ -137,7 +137,7 @@ test('S16, S18: an image is the store: it remembers and forgets alike from there
   );
 });
 
-test('S18: replies that are remembered many at once are kept, and evicted, as if one by one', () => {
+test('S18: replies stored in bulk are kept and evicted as if stored one by one', () => {
   const lengths = fc.array(fc.constantFrom(0, 4, 8, 16, 16, 16, 24, 900, 7000), { minLength: 1, maxLength: 64 });
   fc.assert(
     fc.property(
@@ -167,14 +167,14 @@ test('S18: replies that are remembered many at once are kept, and evicted, as if
   );
 });
 
-test('a ring that is filled to its last byte does not write over its oldest reply', () => {
+test('a completely full ring does not overwrite its oldest reply', () => {
   const model = new Model();
   for (let i = 0; i < 65536 / 32; i++) model.append(24);
   model.append(24);
   model.readAll();
 });
 
-test('a reader that stands behind a gap is not lost when the tail comes round to the gap', () => {
+test('a reader positioned after a gap stays valid when the tail wraps around to the gap', () => {
   const model = new Model();
   for (let i = 0; i < 3 * SESSION_INFLIGHT_MAX; i++) model.append(i % 3 === 0 ? 24 : 16);
   model.readAll();

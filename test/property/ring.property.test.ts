@@ -154,7 +154,7 @@ const starts = fc
   .tuple(fc.constantFrom(2 ** 20, 2 ** 31, 2 ** 32), fc.integer({ min: -40, max: 8 }))
   .map(([wrap, units]) => wrap + units * 64);
 
-test('any sequence of calls behaves like a queue with bounded room', () => {
+test('any sequence of calls behaves like a bounded queue', () => {
   fc.assert(
     fc.property(starts, fc.constantFrom<RecordAlignment>(8, 64), commands, (start, alignment, list) =>
       fc.modelRun(() => ({ model: new Model(start, alignment), real: new Real(start, alignment) }), list),
@@ -163,7 +163,7 @@ test('any sequence of calls behaves like a queue with bounded room', () => {
   );
 });
 
-test('any bytes published as a ring end in records or an error within the published range', () => {
+test('any bytes published to a ring yield records or an error, without reading beyond the published range', () => {
   fc.assert(
     fc.property(
       fc.uint8Array({ minLength: CAPACITY, maxLength: CAPACITY }),

@@ -183,7 +183,7 @@ class Disk {
 
 const test = suite('property/snapshot-files');
 
-test('what is listed is whole, whatever fails and whenever the process ends', () => {
+test('every listed snapshot is complete, after any I/O failure or crash', () => {
   let failures = 0;
   fc.assert(
     fc.property(fc.nat(), (seed) => {

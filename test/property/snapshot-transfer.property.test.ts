@@ -117,7 +117,7 @@ const step = fc.tuple(
 
 const test = suite('property: snapshot-transfer');
 
-test('V1, V2, V3, V4, V5, V6: whatever happens to the frames, the image arrives whole and once', () => {
+test('V1, V2, V3, V4, V5, V6: a snapshot arrives intact and once, whatever happens to its frames', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
       const transfer = new Transfer();

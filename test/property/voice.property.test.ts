@@ -108,12 +108,12 @@ function makeForgetful(): { model: WayBack; real: Replica } {
 const test = suite('property: voice');
 const peer = fc.integer({ min: 1, max: MEMBERS - 1 });
 
-test('H2: a heartbeat is answered at the promise of its ballot, and a lower one refused', () => {
+test('H2: a heartbeat is answered at the promised ballot, and one with a lower ballot is rejected', () => {
   const beat = fc.tuple(fc.integer({ min: 1, max: 9 }), peer, fc.nat(99)).map((args) => heartbeat(...args));
   followsModel([beat], () => ({ model: { ballot: 0 }, real: makeReplica() }));
 });
 
-test('J2, J3: who forgot speaks again only above what all others promised, with everything below the recovery end learned', () => {
+test('J2, J3: a member that lost its state votes again only above the promises of all others, after it has caught up', () => {
   back.count = 0;
   const told = fc.record({
     from: peer,
@@ -126,7 +126,7 @@ test('J2, J3: who forgot speaks again only above what all others promised, with 
   assert.ok(back.count > 30, `${back.count} came back`);
 });
 
-test('J4: who is in doubt votes only when all others told their promises, and only above them', () => {
+test('J4: an unverified member votes only after all others reported their promises, and only above those', () => {
   const rounds = fc.tuple(fc.nat(6), fc.nat(6), fc.nat(6));
   fc.assert(
     fc.property(rounds, fc.integer({ min: 0, max: 3 }), fc.integer({ min: 1, max: 8 }), (told, answers, round) => {

@@ -82,7 +82,7 @@ test('compiles every unit with all include folders and leaves nothing but the ad
   assert.equal(readdirSync(join(root, 'native/build')), [NAME]);
 });
 
-test('macOS and Windows get what is not of Linux alone', () => {
+test('macOS and Windows builds omit the Linux-only sources', () => {
   const files = [
     'addon.cc',
     'kv/kv.cc',
@@ -106,7 +106,7 @@ test('is up to date until a source or header is newer', ({ root }) => {
   assert.match(build(root, RECORDER).stdout, /built/);
 });
 
-test('compiles again what is newer, and nothing else', ({ root }) => {
+test('only changed sources are recompiled', ({ root }) => {
   build(root, RECORDER);
   const [addon, device] = built(root).filter((arg) => arg.endsWith('.o')) as [string, string];
   for (const object of [addon, device]) writeFileSync(object, 'as it was');
@@ -131,7 +131,7 @@ test('without a compiler it says so and succeeds, unless NATIVE=required', ({ ro
   assert.is(build(root, undefined, { NATIVE: 'required' }).status, 1);
 });
 
-test('a failing compiler leaves no outdated addon, shows its words and succeeds, unless NATIVE=required', ({
+test('a compiler error is printed, removes the stale addon, and fails the build only with NATIVE=required', ({
   root,
 }) => {
   build(root, RECORDER);

@@ -13,7 +13,7 @@ const MODULES = fileURLToPath(new URL('../../../node_modules', import.meta.url))
 
 const test = suite('native/bundle');
 
-test('an entry leads to its bundle until the compiler writes it anew', () => {
+test('an entry point re-exports its bundle until tsc rewrites it', () => {
   const root = mkdtempSync(join(tmpdir(), 'synod-bundle-'));
   const dist = join(root, 'dist');
   const index = join(dist, 'src/index.js');

@@ -22,7 +22,7 @@ export const values = [BELOW ** 2, 1 - BELOW, SIZE, { WORD }, 'WORD', ((WORD) =>
 export const next = () => NEXT;
 `;
 
-test('numbers stand where their names stood; scopes, strings, exports and what depends on the machine stay', async () => {
+test('constants are inlined, but shadowed names, strings, exports and machine-dependent values are preserved', async () => {
   const root = mkdtempSync(join(tmpdir(), 'synod-constants-'));
   try {
     writeFileSync(join(root, 'layout.js'), LAYOUT);

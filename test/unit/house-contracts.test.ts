@@ -15,7 +15,7 @@ const longer = parse('test/unit/paxos/other.test.ts', `test('${NUMBER}0: holds',
 
 const test = suite('house: contracts');
 
-test('what is ensured needs a unit test and a property, what is required a unit test', () => {
+test('an ensures contract needs a unit test and a property test, and a requires contract needs a unit test', () => {
   assert.is(contractViolations([ensuring], []).length, 2);
   assert.is(contractViolations([ensuring], [unit]).length, 1);
   assert.is(contractViolations([ensuring], [property]).length, 1);

@@ -153,7 +153,7 @@ const NUMBERS: readonly [key: keyof Snapshot, law: string][] = [
 ];
 
 for (const [key, law] of NUMBERS) {
-  test(`${law} forbids that ${key} goes back`, () => {
+  test(`${law} forbids ${key} to decrease`, () => {
     const after = snapshotOf(voter());
     const before = { ...after, [key]: (after[key] as number) + 1 };
     assert.throws(() => checkDelta(before, after), named(law));
@@ -185,7 +185,7 @@ const both =
     other(state);
   };
 
-test('I2 forbids that an open slot forgets its vote, or its ballot goes back', () => {
+test('I2 forbids an open slot to lose its vote or lower its ballot', () => {
   assert.throws(() => checkDelta(...changed(({ window }) => void (window.recorded[SLOT] = 0))), /I2/);
   assert.throws(() => checkDelta(...changed(({ window }) => void (window.voteBallot[SLOT] = 1))), /I2/);
 });
@@ -196,7 +196,7 @@ test('I3 allows another value only with a higher ballot or as the chosen one', (
   checkDelta(...changed(both(overwrite, learn)));
 });
 
-test('I12 forbids that a chosen slot changes or is no longer known chosen', () => {
+test('I12 forbids a chosen slot to change or to become unchosen', () => {
   assert.throws(() => checkDelta(...changed(both(overwrite, revote), learn)), /I12/);
   assert.throws(() => checkDelta(...changed(({ window }) => void (window.learned[SLOT] = 0), learn)), /I12/);
   checkDelta(...changed(revote, learn));
@@ -206,7 +206,7 @@ test('a slot below the new watermark is no longer compared', () => {
   checkDelta(...changed(({ window }) => window.advance(8), learn));
 });
 
-test('I18 wants a serial for every leadership, one at a time', () => {
+test('I18 requires a serial number for every leadership, one at a time', () => {
   const before = snapshotOf(voter());
   assert.throws(() => checkDelta(before, { ...before, role: LEADER }), /I18/);
   assert.throws(() => checkDelta(before, { ...before, role: LEADER, leadershipSerial: 2 }), /I18/);

@@ -6,7 +6,7 @@ import { EVERY_MUTATION } from '../mutate/every-mutation.ts';
 
 const test = suite('mutate');
 
-test('the text of every mutation stands in its compiled file, once', () => {
+test('the text of every mutation occurs exactly once in its compiled file', () => {
   const stale = EVERY_MUTATION.filter(({ file, find }) => {
     const text = readFileSync(new URL(`../../${file}`, import.meta.url), 'utf8');
     return text.split(find).length !== 2;

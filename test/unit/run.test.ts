@@ -61,7 +61,7 @@ test('succeeds only where something passed and nothing failed', ({ root }) => {
   assert.is(run(root, {}, 'no-such-part').last, '0 passed, 1 failed');
 });
 
-test('files run side by side, and what each says stands together', ({ root }) => {
+test('files run in parallel, and the output of each stays together', ({ root }) => {
   const meets = (own: string, other: string): string =>
     `import { existsSync, writeFileSync } from 'node:fs';\n${HEAD}s('meets', async () => {
       console.log('${own} begins');
@@ -80,7 +80,7 @@ test('a longer run names its slowest files', ({ root }) => {
   assert.match(run(root, fixtures).output, /slowest:(\n *\d+\.\d s {2}unit\/\d+\.test\.js){10}\n/);
 });
 
-test('what the compiler made of a source that is gone does not run', ({ root }) => {
+test('a compiled test whose source was deleted does not run', ({ root }) => {
   const fixtures = { 'dist/test/gone.test.js': PASSING, 'dist/test/here.test.js': PASSING, 'test/here.test.ts': '' };
   assert.is(run(root, fixtures).last, '1 passed, 0 failed');
 });
@@ -92,7 +92,7 @@ test('arguments filter by part of the path; long files run only when named', ({ 
   assert.is(run(root, fixtures, 'one', 'three').last, '2 passed, 0 failed');
 });
 
-test('with --long the long files run, and those that do more then', ({ root }) => {
+test('--long runs the long files and those that scale with the effort', ({ root }) => {
   const asks = `// support/effort.js\n${HEAD}s('long', () => { if (process.env.TEST_EFFORT !== 'long') throw new Error('short'); });\ns.run();\n`;
   const fixtures = { 'one.test.js': PASSING, 'two.test.js': asks, 'three.long.test.js': PASSING };
   assert.is(run(root, fixtures, '--long').last, '2 passed, 0 failed');
@@ -118,7 +118,7 @@ const SILENT_IN_UVU: Record<string, string> = {
   'a crash': `${HEAD}s('t', () => process.kill(process.pid, 'SIGSEGV'));\ns('u', () => new Promise((r) => setTimeout(r, 9e4)));\ns.run();\n`,
 };
 
-test('whatever uvu passes over is a failure, and the other files still run', ({ root }) => {
+test('problems that uvu ignores count as failures, and the other files still run', ({ root }) => {
   const kinds = Object.keys(SILENT_IN_UVU);
   const fixtures = Object.fromEntries(
     kinds.map((what, index) => [`unit/kind-${index}.test.js`, SILENT_IN_UVU[what] as string]),
@@ -143,7 +143,7 @@ test('a test that never settles, or blocks its thread, is named by the watchdog'
   assert.match(result.output, /HUNG: b\.test\.js \(suite 1\)/);
 });
 
-test('a promise that nothing can settle any more ends early, and is counted', ({ root }) => {
+test('a promise that can never settle ends the file early and counts as a failure', ({ root }) => {
   const drained = `${HEAD}s('t', () => new Promise(() => {}));\ns.run();\n`;
   const result = run(root, { 'a.test.js': drained, 'b.test.js': PASSING });
   assert.is(result.last, '1 passed, 1 failed');

@@ -59,7 +59,7 @@ export class Inspections {
 function workerDown(slot: WorkerSlot): SynodError {
   return new SynodError(
     'ERR_SYNOD_WORKER_START',
-    `Worker ${slot.worker} of replica ${slot.replica} is down: try again once it is back.`,
+    `Worker ${slot.worker} of replica ${slot.replica} is down. Try again after it has restarted.`,
   );
 }
 

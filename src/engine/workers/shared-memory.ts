@@ -74,7 +74,7 @@ export class SharedMemory {
   imagesOf(replica: number, group: number): ImageMemory {
     const logs = this.workers[replica].flatMap((worker) => worker.logs);
     const images = logs.map((log) => log.images.get(group)).find((found) => found !== undefined);
-    assert(images !== undefined, 'every group of a volatile log has a place for images');
+    assert(images !== undefined, 'every group of an in-memory log must have memory for snapshots');
     return images as ImageMemory;
   }
 

@@ -159,7 +159,7 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
         }
         settle(this.#startFailure(error));
       };
-      this.#run.then(() => onEnd(new Error('it ended before it was ready')), onEnd);
+      this.#run.then(() => onEnd(new Error('the thread exited before it was ready')), onEnd);
     });
   }
 
@@ -289,7 +289,7 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
     this.#silentBeats = this.isUp && beat === this.#beat ? this.#silentBeats + 1 : 0;
     this.#beat = beat;
     if (this.#silentBeats === SILENT_BEATS_WARN) {
-      onWarning(`${name} has stood still for ${(SILENT_BEATS_WARN * watchMs) / 1000} s`);
+      onWarning(`${name} has made no progress for ${(SILENT_BEATS_WARN * watchMs) / 1000} s`);
     }
     if (this.#silentBeats === silentBeatsMax) void this.terminate();
   }
@@ -298,7 +298,7 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
     const { name, startTimeoutMs, suspect } = this.#options;
     return new SynodError(
       'ERR_SYNOD_WORKER_START',
-      `${name} was silent for ${startTimeoutMs / 1000} s before it was ready: raise startTimeoutMs, or look at ${suspect}.`,
+      `${name} reported no progress for ${startTimeoutMs / 1000} s during startup. Raise startTimeoutMs, or ` + `check ${suspect}.`,
     );
   }
 

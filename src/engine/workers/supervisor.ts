@@ -133,7 +133,7 @@ export class TransportSupervisor {
       },
       onDown: (error) => {
         for (let member = 0; member < members; member++) new LinkStatusWriter(linkStatus, member).setDown();
-        options.onWarning(`the transport worker ended: ${String(error)}`);
+        options.onWarning(`The transport worker exited: ${String(error)}`);
       },
     });
   }

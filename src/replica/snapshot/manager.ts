@@ -174,10 +174,10 @@ export class SnapshotManager {
       if (driver.applier.isRestoring) for (const _step of driver.applier.restore(blank.values()));
       return;
     }
-    const text = `The log of shard ${driver.groupId} was truncated, and no snapshot stands before it`;
+    const text = `The log of shard ${driver.groupId} was truncated, and no snapshot covers the missing slots`;
     if (driver.replica.state.configuration.peers === 0)
-      throw new SynodError('ERR_SYNOD_SNAPSHOT_DAMAGED', `${text}: restore the snapshot files.`);
-    warn(`${text}: this replica votes, and asks its peers for one.`);
+      throw new SynodError('ERR_SYNOD_SNAPSHOT_DAMAGED', `${text}. Restore the snapshot files.`);
+    warn(`${text}. This replica keeps voting and requests a snapshot from its peers.`);
     driver.lackImage();
   }
 
@@ -262,7 +262,7 @@ export class SnapshotManager {
   #refuseToServe(error: unknown): void {
     this.sender.close();
     const reason = error instanceof Error ? error.message : String(error);
-    this.#options.warn(`A snapshot of shard ${this.driver.groupId} cannot be served: ${reason}.`);
+    this.#options.warn(`A snapshot of shard ${this.driver.groupId} cannot be sent to a peer: ${reason}.`);
   }
 
   #maybeBegin(first: LogPosition, position: LogPosition): void {
@@ -336,11 +336,11 @@ export class SnapshotManager {
     if (taker.failed > this.#failuresTold) {
       this.#failuresTold = taker.failed;
       this.#schedule.failed(taker.failedInRow, turn.nowMs);
-      this.#tellFailure('A snapshot', taker.failure, 'The log is kept, and another try follows');
+      this.#tellFailure('A snapshot', taker.failure, 'The log is kept, and the snapshot will be retried');
     }
     if (receiver.failed > this.#receiveFailuresTold) {
       this.#receiveFailuresTold = receiver.failed;
-      this.#tellFailure("Receiving a peer's snapshot", receiver.failure, 'It is begun anew');
+      this.#tellFailure("Receiving a peer's snapshot", receiver.failure, 'The transfer will be restarted');
     }
     this.figures[SNAPSHOT_FAILURES] = taker.failed + receiver.failed;
     this.figures[SNAPSHOT_SENT_BYTES] = this.sender.sentBytes;
@@ -416,7 +416,7 @@ export class SnapshotManager {
     const { bulk } = this.#options;
     const from = message[M_FROM] as MemberIndex;
     if (from === this.driver.replica.state.configuration.self) return;
-    assert(from >= 0 && from < MEMBERS_MAX, 'frames come from members, of whatever epoch');
+    assert(from >= 0 && from < MEMBERS_MAX, 'a frame must come from a member of some epoch');
     if (message[M_KIND] === SNAPSHOT_OFFER) this.receiver.onOffer(message);
     else if (message[M_KIND] === SNAPSHOT_FETCH && message[M_SLOT] === 0) this.#onSought(message);
     else if (message[M_KIND] === SNAPSHOT_FETCH) this.#serve(message);

@@ -161,7 +161,7 @@ export class SnapshotReceiver {
     }
     this.#begin(from, watermark, size);
     if (CONTRACTS)
-      ensures(this.#receiving === undefined || this.#receiving.target.watermark === watermark, 'V1: one at a time');
+      ensures(this.#receiving === undefined || this.#receiving.target.watermark === watermark, 'V1: only one snapshot may be received at a time');
   }
 
   #begin(from: MemberIndex, watermark: Slot, size: number): void {
@@ -280,7 +280,7 @@ export class SnapshotReceiver {
    */
   #install(target: SnapshotTarget, members: MemberSet | undefined): void {
     const { watermark, size } = target;
-    if (CONTRACTS) ensures(target.state() === SNAPSHOT_PUBLISHED, 'V3: only what is published is installed');
+    if (CONTRACTS) ensures(target.state() === SNAPSHOT_PUBLISHED, 'V3: only a published snapshot may be installed');
     const { driver, onInstall } = this.#options;
     if (!this.#isUseful(watermark)) return;
     onInstall();
@@ -321,7 +321,7 @@ export class SnapshotReceiver {
       driver.restored(watermark);
       this.installed += 1;
     }
-    if (CONTRACTS) ensures((driver.appliedWatermark === watermark) === isOver, 'V4: the machine is at the watermark');
+    if (CONTRACTS) ensures((driver.appliedWatermark === watermark) === isOver, "V4: the restored machine must be at the snapshot's watermark");
     return 1;
   }
 

@@ -33,7 +33,7 @@ export class SnapshotSchedule {
   #duePosition: LogPosition = -1;
 
   constructor(options: ScheduleOptions) {
-    assert(options.everyBytes >= 0 && options.everyMs >= 0, 'intervals are not negative');
+    assert(options.everyBytes >= 0 && options.everyMs >= 0, 'snapshot intervals must not be negative');
     this.#options = options;
     this.everyBytes = options.everyBytes;
     this.#jitter = draw(options.prng);
@@ -82,7 +82,7 @@ export class SnapshotSchedule {
 
   /** Schedules a retry after `count` consecutive failures. */
   failed(count: number, nowMs: number): void {
-    assert(count > 0, 'a failure counts');
+    assert(count > 0, 'the failure count must be positive after a failure');
     this.#retryAtMs = nowMs + Math.min(RETRY_MS_MIN * 2 ** (count - 1), RETRY_MS_MAX);
   }
 }

@@ -66,7 +66,7 @@ export class SnapshotThrottle {
     partBytes = SNAPSHOT_BLOCK_BYTES,
     shared: SharedTurn = { block: new SharedArrayBuffer(SNAPSHOT_TURN_BYTES), worker: 0 },
   ) {
-    assert(bytesPerSecond >= 0, 'a rate is not negative');
+    assert(bytesPerSecond >= 0, 'the send rate must not be negative');
     this.#words = new Int32Array(shared.block);
     this.#self = shared.worker + 1;
     this.#giveBack();
@@ -175,7 +175,7 @@ export class SnapshotThrottle {
     const now = this.nowMs;
     this.#saved = Math.min(this.#savedMax, this.#saved + (now - this.#savedAtMs) * this.#rate);
     this.#savedAtMs = now;
-    assert(bytes <= this.#savedMax, 'a part is smaller than what can be saved');
+    assert(bytes <= this.#savedMax, 'a part must fit in the maximum send budget');
     if (this.#saved < bytes) return false;
     this.#saved -= bytes;
     return true;

@@ -65,7 +65,7 @@ export class SnapshotWriter {
   releasable: Slot = 0;
 
   constructor(driver: GroupDriver, medium: SnapshotStore, clusterId: number, crc: Crc, snapshotsKept: number) {
-    assert(snapshotsKept >= 1, 'at least one snapshot is kept');
+    assert(snapshotsKept >= 1, 'at least one snapshot must be kept');
     this.#driver = driver;
     this.#medium = medium;
     this.#clusterId = clusterId;
@@ -204,7 +204,7 @@ export class SnapshotWriter {
     const { snapshotWatermark, truncationPoint } = replica.state;
     if (target.watermark <= snapshotWatermark) return;
     const kept = this.#medium.list().slice(-this.#snapshotsKept);
-    assert(kept.includes(target.watermark), 'a published snapshot is listed');
+    assert(kept.includes(target.watermark), 'a published snapshot must be listed');
     replica.snapshotPublished(target.watermark, target.size, truncationPoint);
     if (kept.length === this.#snapshotsKept) this.releasable = kept[0] as Slot;
     for (const watermark of this.#medium.list()) if (watermark < (kept[0] as Slot)) this.#medium.remove(watermark);

@@ -145,7 +145,7 @@ export class ControlHandler {
     if (driver === undefined) return;
     const applier = driver.applier;
     if (applier.isRestoring) {
-      const reply = new TextEncoder().encode('the replica is putting a snapshot in place: ask again');
+      const reply = new TextEncoder().encode('the replica is restoring a snapshot; try again');
       this.#post({ kind: 'inspected', requestId, status: REPLY_QUERY_FAILED, applied: driver.appliedWatermark, reply });
       return;
     }

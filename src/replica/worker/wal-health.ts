@@ -41,7 +41,7 @@ export function handOver(groups: readonly GroupRunner[], isUrgent: boolean): voi
     const { replica } = group.driver;
     if (!group.isRunning || !replica.isLeader || (replica.state.isQuiesced && !isUrgent)) continue;
     const successor: MemberIndex = replica.place.successor;
-    assert(successor !== replica.state.configuration.self, 'a leader hands over to another');
+    assert(successor !== replica.state.configuration.self, 'a leader must transfer to another member');
     if (successor >= 0) group.driver.transfer(successor);
   }
 }
@@ -82,7 +82,7 @@ export class WalHealthMonitor {
 
   /** `attended` is the live list of active groups. */
   constructor(log: Wal, groups: readonly GroupRunner[], observer: LogObserver, attended = groups) {
-    assert(groups.length > 0, 'a log serves groups');
+    assert(groups.length > 0, 'a log must serve at least one group');
     this.#log = log;
     this.#groups = groups;
     this.#observer = observer;
@@ -97,7 +97,7 @@ export class WalHealthMonitor {
   }
 
   tick(): void {
-    assert(this.#state !== LOG_FAILED || this.#log.device.error() !== 0, 'only a latched device has failed');
+    assert(this.#state !== LOG_FAILED || this.#log.device.error() !== 0, 'a failed log must have a latched device');
     this.#tick += 1;
     this.#mayTime = true;
     this.#takeSample();
@@ -155,7 +155,7 @@ export class WalHealthMonitor {
   }
 
   #beginSample(): void {
-    assert(this.#sampleTick < 0, 'one sample is taken at a time');
+    assert(this.#sampleTick < 0, 'only one flush may be sampled at a time');
     this.#sampleTick = this.#tick;
     this.#sample[0] = this.#log.appendedPosition;
     this.#sampledCount = this.#attended.length;

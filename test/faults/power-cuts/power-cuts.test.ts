@@ -9,7 +9,7 @@ const CUTS = 60;
 
 const test = suite('power cuts');
 
-test('after any power cut everything that was answered for is known, nothing is invented, and every rule mattered', () => {
+test('after any power cut, every acknowledged record is recovered, none is invented, and every recovery rule is exercised', () => {
   const counts = new RuleCounts();
   const first = Math.floor(Math.random() * 2 ** 31);
   for (let seed = first; seed < first + SEEDS; seed++) {

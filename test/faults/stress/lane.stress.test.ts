@@ -199,7 +199,7 @@ function fill(writer: LaneWriter, commands: number, tries: Int32Array): boolean 
 
 if (isMainThread) {
   const test = suite('stress/lane');
-  test('copies confirmed while the route moves are whole, in order and complete; others are refused', async () => {
+  test('while the route changes, confirmed copies are intact, ordered and complete, and other copies are rejected', async () => {
     const commands = effort(70_000, 200_000);
     const lane = createLane(CAPACITY, LANE_WRITES, 1);
     new Int32Array(lane)[LANE_TAIL_WORD] = (2 ** 31 - 2 ** 20) | 0;

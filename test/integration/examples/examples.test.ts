@@ -27,7 +27,7 @@ test.after(async () => {
   await cluster.close();
 });
 
-test('programs that print what they show', async () => {
+test('the examples print the output that their comments show', async () => {
   const schema = { '~standard': { validate: (value: unknown) => ({ value }) } };
   const around = { cluster, id: 'a', today: 'mon', z: { object: () => schema, array() {}, string() {} } };
   const store = ['Values and types', 'Values and types 2', 'Keys that expire', 'Keys that expire 2', 'Leases'];
@@ -38,7 +38,7 @@ test('programs that print what they show', async () => {
   await manual.run('Testing your program');
 });
 
-test('a server that refuses what is too much', async () => {
+test('the rate limiter example rejects excess requests', async () => {
   const swaps = {
     8080: "0, '127.0.0.1'",
     '100, perMs: 60_000': '2, perMs: 3_600_000',
@@ -52,7 +52,7 @@ test('a server that refuses what is too much', async () => {
   assert.equal(statuses, [200, 200, 429]);
 });
 
-test('a nightly job runs once at a time', async () => {
+test('the nightly job example runs one job at a time', async () => {
   const written: string[] = [];
   const sql = (_: unknown, text: string) => written.push(text);
   const report = () => manual.run('Lock', { cluster, sql, report: () => 'twice' }).then(() => 'once');
@@ -60,7 +60,7 @@ test('a nightly job runs once at a time', async () => {
   assert.equal([written, (await kv(cluster).get('nightly-report'))?.value], [['once'], 'done']);
 });
 
-test('a leader, a queue and a barrier', async () => {
+test('the election, queue and barrier examples run', async () => {
   const [leading, working] = [new AbortController(), new AbortController()];
   const terms: number[] = [];
   const schedule = ({ token }: { token: number }) => terms.push(token) === 2 && leading.abort();
@@ -79,7 +79,7 @@ test('a leader, a queue and a barrier', async () => {
   await Promise.all([1, 2, 3].map(() => manual.run('Barrier', { cluster, today: 'mon' })));
 });
 
-test('a copy that goes on', async () => {
+test('the example that copies changes resumes where it stopped', async () => {
   const index = new Map<string, string>();
   let saved: string | undefined;
   for (const product of ['book', 'pen']) {
@@ -94,7 +94,7 @@ test('a copy that goes on', async () => {
   assert.equal([...index.values()], ['book', 'pen']);
 });
 
-test('money is moved once', async () => {
+test('the transfer example moves money exactly once', async () => {
   const transfer = (id: string, amount: number) =>
     manual.run('Keys that belong together', { cluster, tenant: 'acme', id, amount });
   const accounts = kv<number>(cluster, { prefix: '{acme}:', codec: json });
@@ -120,15 +120,15 @@ test("a machine of one's own, its test, and its clients", async () => {
   }
 });
 
-test('calls are timed', async () => {
+test('the tracing example times calls', async () => {
   const seen: object[] = [];
   await manual.run('Timing calls', { latency: { observe: (labels: object) => seen.push(labels) } });
   await kv(cluster).put('timed', 'yes');
   assert.equal(seen.at(-1), { operation: 'put', outcome: 'ok' });
 });
 
-test('no program was left out', () => assert.equal([...manual.unused], []));
+test('every example in the manual is covered', () => assert.equal([...manual.unused], []));
 
-if (effort(false, true)) test('the compiler takes all of them', () => manual.checkTypes());
+if (effort(false, true)) test('every example passes type checking', () => manual.checkTypes());
 
 test.run();

@@ -12,7 +12,7 @@ import {
 
 const test = suite('api/options');
 
-test('every consistency has a lane of its own, and reads are linearizable where nothing is said', () => {
+test('every consistency level has its own lane, and the default is linearizable', () => {
   assert.equal(
     ['linearizable', 'lease', 'session', 'stale'].map((name) => laneKindOf(name)),
     [LANE_READS, LANE_READS_LEASE, LANE_READS_SESSION, LANE_READS_STALE],
@@ -20,7 +20,7 @@ test('every consistency has a lane of its own, and reads are linearizable where 
   assert.is(laneKindOf(undefined), LANE_READS);
 });
 
-test('any other word is refused with what is allowed', () => {
+test('an unknown consistency level is rejected with the allowed values', () => {
   for (const word of ['', 'Linearizable', 'eventual', 'toString']) {
     try {
       laneKindOf(word);

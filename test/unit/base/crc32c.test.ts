@@ -27,7 +27,7 @@ test('yields the values of RFC 3720, appendix B.4', () => {
   assert.is(of(Uint8Array.from({ length: 32 }, (_, index) => 31 - index)), 0x113fdb5c);
 });
 
-test('of nothing is the seed', () => {
+test('the checksum of no bytes is the seed', () => {
   assert.is(crc32c(new Uint8Array(4), 2, 0, -7), -7);
 });
 
@@ -37,7 +37,7 @@ test('refuses a range outside the bytes', () => {
   assert.throws(() => crc32cWords(new Int32Array(2), 1, 2, 0), /inside/);
 });
 
-test('of words is that of their bytes, for odd and even counts', () => {
+test('the checksum of words equals that of their bytes, for odd and even counts', () => {
   const words = Int32Array.from({ length: 17 }, (_, index) => Math.imul(index + 1, 0x9e3779b1));
   const bytes = new Uint8Array(words.buffer);
   for (let count = 0; count <= 16; count++) {
@@ -93,7 +93,7 @@ function filled(memory: ArrayBufferLike): Uint8Array {
   return new Uint8Array(memory).map((_, index) => (index * 31) & 255);
 }
 
-test('goes to the addon for long ranges of attached memory only', () => {
+test('the addon is used only for long ranges of attached memory', () => {
   const binding = new Binding();
   const checksum = new NativeChecksum(binding);
   const first = new Uint8Array(new SharedArrayBuffer(1024));
@@ -111,7 +111,7 @@ test('goes to the addon for long ranges of attached memory only', () => {
   assert.equal(binding.calls, ['0 64 600', '1 64 600', '0 64 600', '0 192 600']);
 });
 
-test('memory attached after it was asked for is found', () => {
+test('memory is found even if it was attached after an earlier lookup', () => {
   const binding = new Binding();
   const checksum = new NativeChecksum(binding);
   const bytes = new Uint8Array(new SharedArrayBuffer(512));
@@ -122,7 +122,7 @@ test('memory attached after it was asked for is found', () => {
   assert.throws(() => checksum.attach(new Uint8Array(8)), /shared/);
 });
 
-test('detached memory goes to the addon no more', () => {
+test('the addon is no longer used for detached memory', () => {
   const binding = new Binding();
   const checksum = new NativeChecksum(binding);
   const bytes = new Uint8Array(new SharedArrayBuffer(512));

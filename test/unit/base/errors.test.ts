@@ -17,7 +17,7 @@ test('an error has name, code, message, cause and the retryable flag of its code
   assert.is(new SynodError('ERR_SYNOD_CLOSED', '').retryable, false);
 });
 
-test('one of another copy of the package is one too, and other errors are not', () => {
+test('instanceof accepts an error from another copy of the package, but no other error', () => {
   const twin = Object.assign(new Error('x'), { name: 'SynodError', code: 'ERR_SYNOD_CLOSED', retryable: false });
   assert.instance(twin, SynodError);
   for (const other of [new Error('x'), { ...twin }, undefined]) assert.not.instance(other, SynodError);
@@ -38,18 +38,18 @@ test('an unknown outcome is never retryable: the command may have taken effect',
 
 const INDEX = new URL('../../../src/index.js', import.meta.url).href;
 
-test('Node.js has what is needed', () => {
+test('a Node.js environment passes the check', () => {
   assert.is(environmentProblem(globalThis), undefined);
 });
 
-test('without an encoder, or with timers that are numbers, it says what to set', () => {
+test('a missing TextEncoder or numeric timers produce a message that names the setting to change', () => {
   const timers = { setTimeout: () => 1, clearTimeout: () => {} } as unknown as typeof globalThis;
   assert.match(environmentProblem({ ...timers, TextEncoder }) ?? '', /testEnvironment: 'node'/);
   const { setTimeout, clearTimeout } = globalThis;
   assert.match(environmentProblem({ setTimeout, clearTimeout }) ?? '', /testEnvironment: 'node'/);
 });
 
-test('the package says so before anything else fails', () => {
+test('the package reports a browser environment before anything else fails', () => {
   const program = `delete globalThis.TextEncoder; import('${INDEX}').catch((error) => console.log(error.message));`;
   assert.match(
     spawnSync(process.execPath, ['-e', program], { encoding: 'utf8' }).stdout,

@@ -11,7 +11,7 @@ const STARTS = [
   { start: 6, mark: 60, beat: 0 },
 ];
 
-test('a start is remembered with its mark, up to its last beat', () => {
+test('a start is remembered with its nonce, up to its last counter', () => {
   assert.ok(remembers(STARTS, { start: 5, mark: 50, beat: 7 }));
   assert.ok(remembers(STARTS, { start: 6, mark: 60, beat: 0 }));
   assert.not(remembers(STARTS, { start: 5, mark: 50, beat: 8 }), 'it went on working after this state of the disk');
@@ -19,13 +19,13 @@ test('a start is remembered with its mark, up to its last beat', () => {
   assert.not(remembers(STARTS, { start: 7, mark: 70, beat: 0 }));
 });
 
-test('what lies before the list counts as known, and so does nothing at all', () => {
+test('a stamp older than the history counts as known, and so does an empty stamp', () => {
   assert.ok(remembers(STARTS, { start: 3, mark: 1, beat: 9 }));
   assert.ok(remembers(STARTS, { start: 0, mark: 0, beat: 0 }));
   assert.ok(remembers([], { start: 3, mark: 1, beat: 9 }));
 });
 
-test('a peer that was of the first release saw a start without its mark: no later one may be known', () => {
+test('a stamp without a nonce, seen by a peer of the first release, is accepted only if no later start is known', () => {
   assert.ok(remembers(STARTS, { start: 6, mark: 0, beat: 0 }));
   assert.not(remembers(STARTS, { start: 7, mark: 0, beat: 0 }));
 });

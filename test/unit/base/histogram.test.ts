@@ -7,7 +7,7 @@ const RELATIVE_ERROR_MAX = 1 / 64;
 
 const test = suite('base/histogram');
 
-test('an empty one answers 0', () => {
+test('an empty histogram returns 0', () => {
   const histogram = new Histogram();
   assert.is(histogram.quantile(0.5), 0);
   assert.is(histogram.max, 0);
@@ -77,7 +77,7 @@ test('merge equals recording everything in one', () => {
   for (const q of [0.1, 0.5, 0.99]) assert.is(left.quantile(q), both.quantile(q));
 });
 
-test('lives in shared memory at an offset; reset empties it and nothing else', () => {
+test('a histogram can live at an offset in shared memory, and reset clears only its own range', () => {
   const shared = new SharedArrayBuffer(HISTOGRAM_BYTES + 16);
   const bytes = new Uint8Array(shared).fill(7, 0, 8).fill(7, HISTOGRAM_BYTES + 8);
   const writer = new Histogram(shared, 8);

@@ -49,11 +49,11 @@ test('member sets fit the bits of a small integer', () => {
   assert.ok(limits.MEMBERS_MAX < 31);
 });
 
-test('one remembered reply of the largest size fits the session', () => {
+test('a session can store one reply of the maximum size', () => {
   assert.ok(limits.SESSION_REPLY_BYTES_MAX >= limits.REPLY_BYTES_MAX);
 });
 
-test('a thread that sleeps as long as it may is not taken for one that stood still', () => {
+test('a thread that parks for the maximum time is not considered stalled', () => {
   assert.ok(2 * limits.PARK_US_MAX <= 1000 * (limits.ELECTION_TIMEOUT_TICKS / 2) * limits.TICK_MS);
 });
 

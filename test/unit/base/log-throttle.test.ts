@@ -5,7 +5,7 @@ import { LogThrottle } from '../../../src/base/log-throttle.ts';
 
 const test = suite('base/log-throttle');
 
-test('the same is news again after five seconds', () => {
+test('the same message is logged again after five seconds', () => {
   let now = 0;
   const recent = new LogThrottle(() => now);
   assert.equal([recent.shouldLog('a'), recent.shouldLog('a'), recent.shouldLog('b')], [true, false, true]);
@@ -15,7 +15,7 @@ test('the same is news again after five seconds', () => {
   assert.ok(recent.shouldLog('a'));
 });
 
-test('beyond 256 remembered ones all others are one', () => {
+test('beyond 256 distinct messages, all further ones share one throttle', () => {
   const recent = new LogThrottle(() => 0);
   for (let index = 0; index < 256; index++) assert.ok(recent.shouldLog(`${index}`));
   assert.equal([recent.shouldLog('x'), recent.shouldLog('y'), recent.shouldLog('3')], [true, false, false]);

@@ -4,7 +4,7 @@ import { Prng } from '../../../src/base/prng.ts';
 
 const test = suite('base/prng');
 
-test('a seed gives the same numbers for ever: kept seeds of failures depend on it', () => {
+test('a seed always gives the same numbers, because regression seeds depend on that', () => {
   const golden = new Map([
     [0, [2641828143, 2545562757, 1803815623, 2769520885]],
     [8123, [784988287, 567796044, 997973468, 3778926560]],
@@ -17,7 +17,7 @@ test('a seed gives the same numbers for ever: kept seeds of failures depend on i
   assert.is(new Prng(8123).fork('network').seed, 3175360127169971);
 });
 
-test('both words of a seed count', () => {
+test('both words of a seed affect the output', () => {
   assert.is.not(new Prng(1).next32(), new Prng(1 + 2 ** 32).next32());
 });
 
@@ -55,7 +55,7 @@ test('float lies in [0, 1) with mean one half', () => {
   assert.ok(Math.abs(sum / 100_000 - 0.5) < 0.005);
 });
 
-test('chance is never for 0, always for 1, and draws alike for every p', () => {
+test('chance is false for 0 and true for 1, and consumes the same randomness for every probability', () => {
   const [left, right] = [new Prng(4), new Prng(4)];
   let hits = 0;
   for (let i = 0; i < 10_000; i++) {
@@ -68,14 +68,14 @@ test('chance is never for 0, always for 1, and draws alike for every p', () => {
   assert.is(left.next32(), right.next32());
 });
 
-test('pick gives every item', () => {
+test('pick can return every item', () => {
   const prng = new Prng(5);
   const seen = new Set(Array.from({ length: 100 }, () => prng.pick(['a', 'b', 'c'])));
   assert.is(seen.size, 3);
   assert.throws(() => prng.pick([]), /cannot pick/);
 });
 
-test('a fork depends on seed and label, not on what was drawn', () => {
+test('a fork depends on the seed and label, but not on earlier draws', () => {
   const prng = new Prng(6);
   const early = prng.fork('network').next32();
   prng.next32();

@@ -5,7 +5,7 @@ import { RetryTimeout } from '../../../src/base/retry-timeout.ts';
 
 const test = suite('base/retry-timeout');
 
-test('twice as long as the last answer took, within its bounds', () => {
+test('the timeout is twice the last round-trip time, within its bounds', () => {
   const wait = new RetryTimeout(5, 128);
   assert.is(wait.time, 5);
   wait.answered(13);
@@ -16,7 +16,7 @@ test('twice as long as the last answer took, within its bounds', () => {
   assert.is(wait.time, 128);
 });
 
-test('longer each time that none comes, until one does or something else is asked', () => {
+test('the timeout grows with each retry, until a response arrives or a new request starts', () => {
   const wait = new RetryTimeout(5, 128);
   wait.lost();
   wait.lost();
@@ -29,7 +29,7 @@ test('longer each time that none comes, until one does or something else is aske
   assert.is(wait.time, 5);
 });
 
-test('an answer does not come before its question', () => {
+test('a negative round-trip time and inverted bounds are rejected', () => {
   assert.throws(() => new RetryTimeout(5, 128).answered(-1), /must not be negative/);
   assert.throws(() => new RetryTimeout(9, 5), /must not exceed the maximum/);
 });

@@ -5,7 +5,7 @@ import { suggestName } from '../../../src/base/suggest.ts';
 
 const test = suite('base/suggest');
 
-test('the nearest name is found across case, dashes, swaps and a few wrong letters, not across many', () => {
+test('the closest name is suggested despite case, dashes, transpositions or a few typos, but not many', () => {
   const names = ['windowSlots', 'shards', 'heartbeatTicks'];
   for (const near of ['WindowSlots', 'window-slots', 'window_slot', 'wnidowSlots', 'windwSltos']) {
     assert.is(suggestName(near, names), 'windowSlots', near);

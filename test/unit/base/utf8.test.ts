@@ -5,7 +5,7 @@ import { encodeUtf8, SHORT_LENGTH } from '../../../src/base/utf8.ts';
 
 const test = suite('base/utf8');
 
-test('every text becomes the bytes that TextEncoder makes of it', () => {
+test('every string is encoded to the same bytes as by TextEncoder', () => {
   const lengths = { maxLength: 2 * SHORT_LENGTH, size: 'max' } as const;
   const texts = fc.oneof(fc.string({ ...lengths, unit: 'binary-ascii' }), fc.string({ unit: 'binary' }));
   fc.assert(

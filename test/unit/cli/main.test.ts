@@ -11,30 +11,30 @@ const run = (...args: string[]) => spawnSync(process.execPath, [MAIN, ...args], 
 
 const test = suite('synod command');
 
-test('--help tells the commands and succeeds', () => {
+test('--help lists the commands and succeeds', () => {
   const { status, stdout } = run('--help');
   assert.is(status, 0);
   assert.match(stdout, /synod demo +run a local cluster under load/);
 });
 
-test('--version is that of the package', () => {
+test('--version prints the version of the package', () => {
   const { version } = createRequire(import.meta.url)('synod/package.json') as { version: string };
   assert.is(run('--version').stdout, `${version}\n`);
 });
 
-test('without a command the help comes with exit code 2', () => {
+test('without a command, the help is printed and the exit code is 2', () => {
   const { status, stdout } = run();
   assert.is(status, 2);
   assert.match(stdout, /synod demo/);
 });
 
-test('demo --help tells the flags and succeeds', () => {
+test('demo --help lists the flags and succeeds', () => {
   const { status, stdout } = run('demo', '--help');
   assert.is(status, 0);
   assert.match(stdout, /--in-flight/);
 });
 
-test('a reader of the error stream that went away changes nothing', async () => {
+test('a closed stderr pipe does not change the result', async () => {
   const child = spawn(process.execPath, [MAIN, 'nothing'], { stdio: ['ignore', 'ignore', 'pipe'] });
   child.stderr?.destroy();
   const [code] = (await once(child, 'exit')) as [number | null];

@@ -30,7 +30,7 @@ async function refusal(text: string): Promise<string> {
   throw new Error(`taken: ${text}`);
 }
 
-test('tokens by their digest, certificates by a name in them', async () => {
+test('an entry identifies a client by token digest or by certificate name', async () => {
   const text = `a: { role: write, token: 'sha256:${DIGEST.toUpperCase()}' }\nb: { role: read, certificate: B.example.org }\n`;
   assert.equal(await read(text), [
     { name: 'a', role: 'write', token: DIGEST },
@@ -39,7 +39,7 @@ test('tokens by their digest, certificates by a name in them', async () => {
   assert.equal(await read(''), []);
 });
 
-test('what is wrong is told with its line', async () => {
+test('an invalid entry is reported with its line number', async () => {
   for (const [text, pattern] of [
     ['- a', /^\/access.yaml: expected a mapping/],
     ['a: write', /access.yaml:1: a: expected a role/],
@@ -53,7 +53,7 @@ test('what is wrong is told with its line', async () => {
     assert.match(await refusal(text), pattern);
 });
 
-test('a token that stands where its digest belongs is not repeated', async () => {
+test('a token that was pasted instead of its digest does not appear in the error', async () => {
   const message = await refusal('a: { role: read, token: synod_secret }');
   assert.match(message, /synod token prints/);
   assert.not.match(message, /secret/);

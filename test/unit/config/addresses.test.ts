@@ -5,7 +5,7 @@ import { address, formatAddress, formatMember, isLoopback, members } from '../..
 
 const test = suite('config/addresses');
 
-test('an address is host and port, a port of loopback, or an object', () => {
+test('an address may be host:port, a loopback port, or an object', () => {
   const { read } = address(0);
   assert.equal(read('10.0.0.1:7101'), { host: '10.0.0.1', port: 7101 });
   assert.equal(read('node-b.internal:7101'), { host: 'node-b.internal', port: 7101 });
@@ -16,7 +16,7 @@ test('an address is host and port, a port of loopback, or an object', () => {
   assert.equal(read({ host: '::', port: 1 }), { host: '::', port: 1 });
 });
 
-test('what is no address is refused', () => {
+test('invalid addresses are rejected', () => {
   const hostile = [
     '',
     'host',
@@ -38,7 +38,7 @@ test('what is no address is refused', () => {
   assert.is(address(1).read('h:0'), undefined);
 });
 
-test('members come as one text, as texts, or as objects, and are frozen', () => {
+test('members may be one string, a list of strings or a list of objects, and the result is frozen', () => {
   const expected = [
     { id: 1, host: '10.0.0.1', port: 7101 },
     { id: 20, host: '::1', port: 7102 },
@@ -52,13 +52,13 @@ test('members come as one text, as texts, or as objects, and are frozen', () => 
   assert.not(Object.isFrozen(expected[0]));
 });
 
-test('members in any order are the same members', () => {
+test('the order of the members does not matter', () => {
   const { read } = members();
   const sorted = read('1@a:1,2@b:1,10@c:1');
   for (const words of ['10@c:1,2@b:1,1@a:1', '2@b:1,10@c:1,1@a:1']) assert.equal(read(words), sorted);
 });
 
-test('members are few, each id and each address once', () => {
+test('too many members, duplicate ids and duplicate addresses are rejected', () => {
   const { read } = members();
   const many = Array.from({ length: 16 }, (_, index) => `${index + 1}@h:${index + 1}`);
   assert.is((read(many.slice(1)) as object[]).length, 15);
@@ -80,14 +80,14 @@ test('members are few, each id and each address once', () => {
   }
 });
 
-test('loopback is what no network reaches', () => {
+test('only loopback hosts are recognized as loopback', () => {
   for (const host of ['127.0.0.1', '127.8.8.8', '::1', 'localhost']) assert.ok(isLoopback(host), host);
   for (const host of ['0.0.0.0', '::', '10.0.0.1', '127.example.org', 'localhost.example.org']) {
     assert.not(isLoopback(host), host);
   }
 });
 
-test('what is read is written the same way', () => {
+test('parsed addresses are formatted back to the same text', () => {
   for (const text of ['1@10.0.0.1:7101', '2@[fe80::1]:1', '3@node:65535']) {
     const [member] = members().read(text) as [Parameters<typeof formatMember>[0]];
     assert.is(formatMember(member), text);

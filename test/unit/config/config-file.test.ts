@@ -33,7 +33,7 @@ async function refusal(name: string, text: string | Buffer): Promise<string> {
   throw new Error('the file was taken');
 }
 
-test('YAML and JSON say the same, with the line of each key', async () => {
+test('YAML and JSON give the same settings, with the line of each key', async () => {
   const yaml = await read('node.yaml', '# a node\nshards: 8\ntls:\n  ca: ca.pem\nmembers:\n  - 1@h:1\n');
   const json = await read(
     'node.json',
@@ -66,11 +66,11 @@ test('a file may be saved by Notepad or PowerShell', async () => {
   assert.match(await refusal('foreign.yaml', foreign), /^foreign.yaml: is not UTF-8 \(line 2, byte 0xe9/);
 });
 
-test('an empty file says nothing', async () => {
+test('an empty file sets nothing', async () => {
   assert.is((await read('empty.yaml', '# nothing yet\n')).size, 0);
 });
 
-test('what is no YAML, twice there, or tagged is refused with its line', async () => {
+test('invalid YAML, duplicate keys and tags are rejected with their line', async () => {
   assert.match(await refusal('a.yaml', 'shards: 8\n  bad: [\n'), /^a.yaml:\d: /);
   assert.match(await refusal('b.yaml', 'shards: 8\nid: 1\nshards: 9\n'), /^b.yaml:3: Map keys must be unique/);
   assert.match(await refusal('c.yaml', '\nmachine: !!js/function "x"\n'), /^c.yaml:2: /);
@@ -78,17 +78,17 @@ test('what is no YAML, twice there, or tagged is refused with its line', async (
   assert.match(await refusal('e.yaml', 'id: 1\n---\nid: 2\n'), /^e.yaml:\d: /);
 });
 
-test('JSON is held to JSON', async () => {
+test('a .json file must be strict JSON', async () => {
   assert.match(await refusal('a.json', 'shards: 8\n'), /^a.json: /);
   assert.match(await refusal('b.json', '{ "shards": 8, "shards": 9 }'), /^b.json:1: Map keys must be unique/);
 });
 
-test('aliases are refused, so that no file of a few lines grows', async () => {
+test('YAML aliases are rejected, so that a small file cannot expand', async () => {
   const bomb = 'a: &a [x, x]\nb: &b [*a, *a]\nc: &c [*b, *b]\n';
   assert.match(await refusal('bomb.yaml', bomb), /Alias resolution is disabled/);
 });
 
-test('a list or a word is no configuration', async () => {
+test('a list or a scalar is rejected as a configuration', async () => {
   assert.match(await refusal('list.yaml', '- 1\n'), /^options \(list.yaml\): .* expected an object$/);
   assert.match(await refusal('word.yaml', 'word\n'), /^options \(word.yaml\)/);
 });
@@ -99,7 +99,7 @@ test('a prototype in a file is an unknown key', async () => {
   assert.is(({} as Record<string, unknown>)['shards'], undefined);
 });
 
-test('a missing, unreadable or endless file is told', async () => {
+test('a missing, unreadable or endless file causes a typed error', async () => {
   for (const path of [join(home, 'missing.yaml'), home]) {
     await layerOfFile(NODE_SETTINGS, path).then(
       () => assert.unreachable(),

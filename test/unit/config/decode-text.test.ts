@@ -8,7 +8,7 @@ const test = suite('config/decode-text');
 const TEXT = 'cluster: café\nshards: 8\n';
 const swapped = (bytes: Buffer): Buffer => Buffer.from(bytes).swap16();
 
-test('UTF-8 and UTF-16 of either order mean the same, marked or not', () => {
+test('UTF-8 and both byte orders of UTF-16 decode to the same text, with or without a byte order mark', () => {
   for (const bytes of [
     Buffer.from(TEXT),
     Buffer.from(`\ufeff${TEXT}`),
@@ -22,7 +22,7 @@ test('UTF-8 and UTF-16 of either order mean the same, marked or not', () => {
   assert.equal(decodeText(new Uint8Array(0)), { text: '' });
 });
 
-test('another encoding is refused with line and byte, wherever it shows', () => {
+test('other encodings are rejected with the line and the invalid byte', () => {
   const problemOf = (text: string): string => (decodeText(Buffer.from(text, 'latin1')) as { problem: string }).problem;
   assert.match(problemOf(TEXT), /^is not UTF-8 \(line 1, byte 0xe9; perhaps Windows-1252\): save it as UTF-8$/);
   assert.match(problemOf('a: 1\nb: \u00e9'), /line 2, byte 0xe9/);

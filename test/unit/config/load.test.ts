@@ -17,7 +17,7 @@ test.after(() => rmSync(home, { recursive: true, force: true }));
 
 const MEMBERS = '1@127.0.0.1:7101,2@127.0.0.1:7102,3@127.0.0.1:7103';
 
-test('the strongest source wins, and each value knows its own', async () => {
+test('the source with the highest precedence wins, and each value records its source', async () => {
   const file = join(home, 'node.yaml');
   writeFileSync(file, `members: ${MEMBERS}\nid: 3\nshards: 3\nwindowSlots: 3\nbatchBytes: 8000\n`);
   const { config, resolved } = await loadNodeConfig({
@@ -35,7 +35,7 @@ test('the strongest source wins, and each value knows its own', async () => {
   assert.equal(sources, ['', 'flag --shards', 'environment SYNOD_WINDOW_SLOTS', `${file}:5`, 'default']);
 });
 
-test('what concerns several settings is told with the source of the one that is wrong', async () => {
+test('a conflict between settings is reported with the source of the invalid one', async () => {
   const file = join(home, 'open.yaml');
   writeFileSync(file, 'id: 1\n\nmembers: 1@10.0.0.1:7101\ndirectory: d\n');
   await loadNodeConfig({ file }).then(
@@ -46,7 +46,7 @@ test('what concerns several settings is told with the source of the one that is 
   );
 });
 
-test('a file cannot make a cluster at every start', async () => {
+test('bootstrap is rejected in a file', async () => {
   const file = join(home, 'bootstrap.yaml');
   writeFileSync(file, `members: ${MEMBERS}\nid: 1\ndirectory: d\nbootstrap: true\n`);
   await loadNodeConfig({ file }).then(
@@ -61,13 +61,13 @@ test('a file cannot make a cluster at every start', async () => {
   assert.is((await loadNodeConfig({ file, flags: { bootstrap: 'true' } })).config.bootstrap, true);
 });
 
-test('a cluster is configured the same way', async () => {
+test('a cluster loads its settings in the same way as a node', async () => {
   const { config } = await loadConfig({ flags: { replicas: '5' }, environment: { SYNOD_DURABILITY: 'memory' } });
   assert.is(config.replicas, 5);
   assert.is(config.durability, 'memory');
 });
 
-test('a complete configuration is itself an option object that means the same', async () => {
+test('a loaded configuration can be passed back as options unchanged', async () => {
   const tls = { ca: 'ca', cert: 'cert', key: 'key' };
   const { config } = await loadNodeConfig({
     options: { id: 2, members: MEMBERS, directory: 'd', tls, client: { listen: 7201 } },

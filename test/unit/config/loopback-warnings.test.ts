@@ -22,12 +22,12 @@ function warning(members: string, listen?: string): Promise<string | undefined> 
   return hiddenWarning(validateNodeOptions({ id: 1, members, listen, directory: 'd', insecure: true }), lookup);
 }
 
-test("a machine's own name that means 127.0.1.1 there is told", async () => {
+test('a listen host that resolves to 127.0.1.1 causes a warning', async () => {
   const text = await warning('1@node-a:7101,2@node-b:7101');
   assert.match(text ?? '', /^listen: node-a resolves to 127\.0\.1\.1 on this machine.*set listen to 0\.0\.0\.0:7101$/);
 });
 
-test('names and addresses that others reach are not, nor names that nobody knows', async () => {
+test('reachable and unresolvable hosts cause no warning', async () => {
   for (const members of ['1@node-b:7101,2@node-a:7101', '1@node-c:7101,2@node-b:7101', '1@gone:7101,2@node-b:7101']) {
     assert.is(await warning(members), undefined, members);
   }
@@ -36,7 +36,7 @@ test('names and addresses that others reach are not, nor names that nobody knows
   assert.is(await warning('1@localhost:7101,2@localhost:7102'), undefined);
 });
 
-test('members that the settings find elsewhere are named, with what tells the cluster', () => {
+test('members whose configured address differs are named, with the command that updates the cluster', () => {
   const known = [1, 2, 3].map((id) => ({ id, host: 'a', port: id }));
   assert.is(movedWarning(known.slice(1), known), undefined);
   const settings = [

@@ -16,7 +16,7 @@ const test = suite('config/resolve');
 const layer = (source: string, values: Record<string, unknown>): Layer =>
   new Map(Object.entries(values).map(([name, value]) => [name, { value, source: source && `${source} ${name}` }]));
 
-test('the first layer that says something wins, and its source is known', () => {
+test('the first layer that sets a value wins, and its source is recorded', () => {
   const resolved = resolveSettings(TABLE, [
     layer('flag', { shards: undefined }),
     layer('variable', { shards: 8 }),
@@ -27,12 +27,12 @@ test('the first layer that says something wins, and its source is known', () => 
   assert.equal(resolved.get('tls.ca'), { value: undefined, source: 'default' });
 });
 
-test('a wrong value is told even where a stronger layer hides it', () => {
+test('an invalid value is rejected even if another layer overrides it', () => {
   const layers = [layer('flag', { shards: 8 }), layer('file', { shards: 0 })];
   assert.throws(() => resolveSettings(TABLE, layers), /^shards \(file shards\): 0 is invalid; expected a whole number/);
 });
 
-test('an unknown name is told with its source and what it probably means', () => {
+test('an unknown name is reported with its source and a suggestion', () => {
   assert.throws(
     () => resolveSettings(TABLE, [layer('file', { shrads: 8 })]),
     /^shrads \(file shrads\): .*did you mean shards\?$/,
@@ -61,7 +61,7 @@ test('groups of an object become dotted names', () => {
   assert.equal(paths, ['shards', 'tls/ca']);
 });
 
-test('a group that is no object is refused; an absent one says nothing', () => {
+test('a group that is not an object is rejected, and an absent one sets nothing', () => {
   for (const tls of ['x', null, [], 5]) {
     assert.throws(() => layerOfObject(TABLE, { tls }, () => 'f:1'), /^tls \(f:1\): .*expected an object with ca$/);
   }
@@ -69,7 +69,7 @@ test('a group that is no object is refused; an absent one says nothing', () => {
   for (const options of [null, [], 'x']) assert.throws(() => layerOfObject(TABLE, options, () => ''), /^options: /);
 });
 
-test('deep nesting is not entered', () => {
+test('deeply nested objects are not traversed', () => {
   const nested = layerOfObject(TABLE, { tls: { ca: { tls: { ca: 'x' } } }, other: { shards: 1 } }, () => '');
   assert.equal([...nested.keys()], ['tls.ca', 'other']);
 });

@@ -5,7 +5,7 @@ import { flagOf, SETTINGS, type Setting, settingHelp, settingsOf, variableOf } f
 
 const test = suite('config/settings');
 
-test('every default lies in its own range, and says range and meaning', () => {
+test('every setting has a valid default, a range and a description', () => {
   for (const { name, default: preset, read, allowed, doc } of SETTINGS) {
     assert.ok(preset === undefined || read(preset) !== undefined, name);
     assert.ok(allowed.length > 0 && doc.length > 0, name);
@@ -13,7 +13,7 @@ test('every default lies in its own range, and says range and meaning', () => {
   }
 });
 
-test('names, flags and variables are told apart', () => {
+test('names, flags and variables are unique', () => {
   const names = SETTINGS.map(({ name }) => name);
   for (const list of [names, names.map(flagOf), names.map(variableOf)]) assert.is(new Set(list).size, SETTINGS.length);
 });
@@ -33,14 +33,14 @@ test('clusters and nodes share most settings and have some of their own', () => 
   assert.ok(node.includes('shards') && cluster.includes('shards'));
 });
 
-test('every setting but a function and a logger can be said in a text', () => {
+test('every setting except canLead and logger can be given as text', () => {
   assert.equal(
     SETTINGS.filter(({ parse }) => parse === undefined).map(({ name }) => name),
     ['canLead', 'logger'],
   );
 });
 
-test('the help of a setting says flag, variable, meaning, range and default', () => {
+test('the help of a setting shows its flag, variable, description, range and default', () => {
   const setting = SETTINGS.find(({ name }) => name === 'windowSlots') as Setting;
   const help = settingHelp(setting);
   for (const part of ['--window-slots', 'SYNOD_WINDOW_SLOTS', setting.doc, setting.allowed, 'default 256']) {

@@ -6,7 +6,7 @@ import { NODE_SETTINGS } from '../../../src/config/validate.ts';
 
 const test = suite('config/sources');
 
-test('texts of flags become values of their settings', () => {
+test('flag values are parsed by the type of their setting', () => {
   const layer = layerOfFlags(NODE_SETTINGS, { shards: '8', 'tls.ca': 'ca.pem', bootstrap: 'true', listen: undefined });
   assert.equal(
     [...layer],
@@ -18,7 +18,7 @@ test('texts of flags become values of their settings', () => {
   );
 });
 
-test('variables become values; an empty one says nothing', () => {
+test('environment variables are parsed, and an empty one counts as unset', () => {
   const layer = layerOfEnvironment(NODE_SETTINGS, {
     SYNOD_SHARDS: '8',
     SYNOD_WORKERS: '',
@@ -36,12 +36,12 @@ test('variables become values; an empty one says nothing', () => {
   );
 });
 
-test('a text that is no value stays a text, to be refused with its source', () => {
+test('unparsable text is kept, so that it can be rejected with its source', () => {
   const layer = layerOfEnvironment(NODE_SETTINGS, { SYNOD_SHARDS: 'many' });
   assert.equal(layer.get('shards'), { value: 'many', source: 'environment SYNOD_SHARDS' });
 });
 
-test('a misspelt variable is refused with what it probably means', () => {
+test('a misspelled variable is rejected with a suggestion', () => {
   for (const [variable, meant] of [
     ['SYNOD_SHARD', 'SYNOD_SHARDS'],
     ['SYNOD_WINDOWSLOTS', 'SYNOD_WINDOW_SLOTS'],
@@ -55,7 +55,7 @@ test('a misspelt variable is refused with what it probably means', () => {
   }
 });
 
-test('variables of others, of clusters and of programs with the same prefix are left alone', () => {
+test('unrelated variables, including those that Kubernetes injects, are ignored', () => {
   const others = {
     SYNOD_PORT: 'tcp://10.0.0.1:7101',
     SYNOD_TLS_PORT: 'tcp://10.0.0.9:7101',

@@ -33,7 +33,7 @@ function refusal(options: unknown): string {
   throw new Error('the options were taken');
 }
 
-test('a directory is all that must be given, and the result is frozen', () => {
+test('only the directory is required, and the result is frozen', () => {
   const config = validateOptions({ directory: '/data' });
   assert.is(config.replicas, 3);
   assert.is(config.shards, 4);
@@ -44,7 +44,7 @@ test('a directory is all that must be given, and the result is frozen', () => {
   }, TypeError);
 });
 
-test('a lease is half an election timeout where nothing else is said', () => {
+test('leaseMs defaults to half the election timeout', () => {
   assert.is(validateOptions({ directory: '/data' }).leaseMs, 200);
   assert.is(validateOptions({ directory: '/data', electionTimeoutTicks: 30, tickMs: 3 }).leaseMs, 45);
   assert.is(validateOptions({ directory: '/data', leaseMs: 0 }).leaseMs, 0);
@@ -62,7 +62,7 @@ test('every setting is present in the result under its name, with its default', 
   assert.is(Object.keys(config).length, CLUSTER_SETTINGS.length);
 });
 
-test('workers are one per replica of a cluster and as many as cores and shards allow in a node, unless given', () => {
+test('workers defaults to one in a cluster, and to the lesser of cores and shards in a node', () => {
   assert.is(validateOptions({ directory: '/d' }).workers, 1);
   assert.is(validateNodeOptions({ ...NODE, shards: 1 }).workers, 1);
   assert.is(validateNodeOptions({ ...NODE, shards: 64 }).workers, Math.min(64, availableParallelism()));
@@ -77,7 +77,7 @@ test('given values win over defaults; undefined counts as not given', () => {
   assert.is(config.seed, 7);
 });
 
-test('a seed is drawn where none is given', () => {
+test('the seed is random by default', () => {
   const seeds = new Set(Array.from({ length: 8 }, () => validateOptions({ directory: '/d' }).seed));
   assert.ok(seeds.size > 1);
   for (const seed of seeds) assert.ok(Number.isInteger(seed) && seed >= 0 && seed < 2 ** 32);
@@ -87,18 +87,18 @@ test('a machine may be a URL', () => {
   assert.is(validateOptions({ directory: '/d', machine: new URL('file:///m.js') }).machine, 'file:///m.js');
 });
 
-test('only a volatile cluster goes without a directory', () => {
+test('only an in-memory cluster may omit the directory', () => {
   assert.match(refusal({}), /^directory: missing; expected a path/);
   assert.is(validateOptions({ durability: 'memory' }).directory, undefined);
 });
 
-test('an unknown option is named; a misspelt case is corrected', () => {
+test('an unknown option is named, with a suggestion if only its case is wrong', () => {
   assert.match(refusal({ directory: '/d', shard: 4 }), /^shard: unknown option; did you mean shards\?$/);
   assert.match(refusal({ directory: '/d', colour: 4 }), /^colour: unknown option; the options are directory, replicas/);
   assert.match(refusal({ directory: '/d', Shards: 4 }), /^Shards: unknown option; did you mean shards\?$/);
 });
 
-test('a bad value is told with path, value and range', () => {
+test('the error for an invalid value names the setting, the value and the range', () => {
   const cases: [object, RegExp][] = [
     [{ replicas: 2 }, /^replicas: 2 is invalid; expected an odd number, 1 to 15$/],
     [{ replicas: 17 }, /^replicas: 17 .* an odd number, 1 to 15$/],
@@ -122,24 +122,24 @@ test('a bad value is told with path, value and range', () => {
   assert.match(refusal(null), /^options: missing; expected an object$/);
 });
 
-test('heartbeats must come several times in an election timeout', () => {
+test('the election timeout must span several heartbeats', () => {
   assert.match(refusal({ directory: '/d', heartbeatTicks: 10 }), /^electionTimeoutTicks: 40 .* more than 4 times/);
   assert.is(validateOptions({ directory: '/d', heartbeatTicks: 9 }).heartbeatTicks, 9);
 });
 
-test('a lane holds two of the longest commands: grown where it was not given, refused where it was', () => {
+test('a lane must hold two commands of the maximum size: the default grows, and a smaller value is rejected', () => {
   assert.is(validateOptions({ directory: '/d', payloadBytesMax: 2 ** 20 }).laneBytes, 2 ** 22);
   assert.is(validateOptions({ directory: '/d', payloadBytesMax: 2 ** 19 - 16 }).laneBytes, 2 ** 20);
   const message = refusal({ directory: '/d', payloadBytesMax: 2 ** 19 - 15, laneBytes: 2 ** 20 });
   assert.match(message, /^laneBytes: 1048576 .* at least 2097152 with payloadBytesMax 524273$/);
 });
 
-test('a logger with the four methods is taken as it is', () => {
+test('a logger with the four methods is accepted unchanged', () => {
   const logger = { debug() {}, info() {}, warn() {}, error() {} };
   assert.is(validateOptions({ directory: '/d', logger }).logger, logger);
 });
 
-test('what a prototype says is not an option, and a hostile key is unknown', () => {
+test('inherited properties are ignored, and a key that would pollute the prototype is unknown', () => {
   const inherited = Object.create({ shards: 7 }) as ClusterOptions;
   inherited.directory = '/d';
   assert.is(validateOptions(inherited).shards, 4);
@@ -149,7 +149,7 @@ test('what a prototype says is not an option, and a hostile key is unknown', () 
   assert.is(({} as Record<string, unknown>)['shards'], undefined);
 });
 
-test('a setting of nodes is none of clusters, and the other way round', () => {
+test('a cluster rejects node settings, and a node rejects cluster settings', () => {
   assert.match(refusal({ directory: '/d', members: '1@h:1' }), /^members: unknown option/);
   assert.match(nodeRefusal({ replicas: 3 }), /^replicas: unknown option/);
 });
@@ -167,7 +167,7 @@ function nodeRefusal(options: object): string {
   throw new Error('the options were taken');
 }
 
-test('a node knows its members, listens at its own address, and has no endpoint unless told', () => {
+test('a node listens on its own member address and has no client endpoint by default', () => {
   const config = validateNodeOptions(NODE);
   assert.is(config.id, 1);
   assert.equal(config.members[2], { id: 3, host: '127.0.0.1', port: 7103 });
@@ -181,7 +181,7 @@ test('a node knows its members, listens at its own address, and has no endpoint 
   assert.equal(Object.keys(config).sort(), [...plain, 'tls', 'client', 'resp'].sort());
 });
 
-test('the settings of a node are frozen to the last leaf', () => {
+test('the settings of a node are deeply frozen', () => {
   const tls = { ca: 'ca.pem', cert: 'cert.pem', key: 'key.pem' };
   const config = validateNodeOptions({ ...NODE, tls, client: { listen: 7201 } });
   for (const part of [config, config.members, config.members[0], config.listen, config.tls, config.client]) {
@@ -197,7 +197,7 @@ test('a node must be one of its members', () => {
   assert.match(nodeRefusal({ members: undefined }), /^members: missing; expected every node/);
 });
 
-test('plain text beyond loopback is refused unless told', () => {
+test('unencrypted peer traffic beyond loopback requires insecure', () => {
   const members = '1@10.0.0.1:7101,2@10.0.0.2:7101,3@10.0.0.3:7101';
   assert.match(
     nodeRefusal({ members }),
@@ -209,7 +209,7 @@ test('plain text beyond loopback is refused unless told', () => {
   assert.equal(validateNodeOptions({ ...NODE, members, tls }).tls, tls);
 });
 
-test('the client endpoint beyond loopback needs tls or a loud word of its own', () => {
+test('a client endpoint beyond loopback requires tls or client.insecure', () => {
   const client = { listen: '0.0.0.0:7201' };
   assert.match(nodeRefusal({ client }), /^client.listen: "0.0.0.0" .*client.insecure: true/);
   assert.match(nodeRefusal({ client, insecure: true }), /^client.listen: /);
@@ -217,13 +217,13 @@ test('the client endpoint beyond loopback needs tls or a loud word of its own', 
   assert.is(validateNodeOptions({ ...NODE, client: { listen: 'off' } }).client.listen, undefined);
 });
 
-test('tls comes as a whole', () => {
+test('tls requires ca, cert and key together', () => {
   assert.match(nodeRefusal({ tls: { ca: 'a' } }), /^tls.cert: missing.* ca, cert and key together$/);
   assert.match(nodeRefusal({ tls: 'on' }), /^tls: "on" is invalid; expected an object with ca, cert, key, revoked$/);
   assert.match(nodeRefusal({ tls: { crt: 'a' } }), /^tls.crt: unknown option; did you mean tls.cert\?$/);
 });
 
-test('who names no number means that of the directory; who names one means it', () => {
+test('shards defaults to the count in the directory, and an explicit count is kept', () => {
   const directory = mkdtempSync(join(tmpdir(), 'synod-shards-'));
   const node = { id: 1, members: '1@127.0.0.1:7101', directory };
   try {
@@ -254,7 +254,7 @@ function missing(options: object): string[] {
   return names;
 }
 
-test('what each node has to give is named, and the rest is judged', () => {
+test('a shared configuration is validated, and the settings that each node must add are named', () => {
   assert.equal(missing({ members: MEMBERS, tls: { ca: 'ca.pem' } }), ['id', 'directory', 'tls.cert', 'tls.key']);
   assert.equal(missing({ members: '1@127.0.0.1:7101', id: 1, durability: 'memory' }), []);
   assert.equal(missing({ shards: 8, id: 7 }), ['members', 'directory']);
@@ -262,7 +262,7 @@ test('what each node has to give is named, and the rest is judged', () => {
   assert.equal(fillPerNode(resolved({}, CLUSTER_SETTINGS)), ['directory']);
 });
 
-test('an address that means every machine leads the others back to themselves', () => {
+test('a wildcard address is rejected for another member', () => {
   for (const host of ['0.0.0.0', '[::]', '[0:0::0]', '[::ffff:0.0.0.0]', '0']) {
     const members = `1@10.0.0.1:7101,2@${host}:7101`;
     const node = { members, directory: 'd', insecure: true };

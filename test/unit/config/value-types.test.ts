@@ -13,7 +13,7 @@ function takes(range: ranges.Range, values: readonly unknown[], refused: readonl
   for (const value of refused) assert.is(range.read(value), undefined, String(value));
 }
 
-test('whole numbers', () => {
+test('integers are checked against their range', () => {
   const range = ranges.integer(1, 9);
   takes(range, [1, 9], [0, 10, 1.5, '5', Number.NaN, Number.POSITIVE_INFINITY, null, [5], 5n]);
   assert.is(fromText(range, '7'), 7);
@@ -22,14 +22,14 @@ test('whole numbers', () => {
   }
 });
 
-test('odd numbers, powers of two, multiples', () => {
+test('odd numbers, powers of two and multiples are checked', () => {
   takes(ranges.odd(1, 15), [1, 15], [2, 17, -1]);
   takes(ranges.powerOfTwo(4, 64), [4, 64], [2, 48, 128, 0]);
   takes(ranges.multiple(16, 32, 64), [32, 48, 64], [16, 33, 80]);
   assert.is(fromText(ranges.odd(1, 15), '3'), 3);
 });
 
-test('lists', () => {
+test('a list may be one value, an array or comma-separated text', () => {
   const range = ranges.listOf(ranges.integer(1, 9));
   for (const [value, read] of [
     [
@@ -43,7 +43,7 @@ test('lists', () => {
   for (const value of [[], '', '1,', [0], [1, [2]], null, {}]) assert.is(range.read(value), undefined);
 });
 
-test('words, and words beside another range', () => {
+test('a keyword is accepted from a fixed set, or in addition to another type', () => {
   takes(ranges.oneOf('auto', 'fs'), ['auto', 'fs'], ['', 'AUTO', 1, undefined]);
   const range = ranges.wordOr(['per-group'], ranges.integer(1, 4));
   takes(range, ['per-group', 4], ['all', 5, '4']);
@@ -52,13 +52,13 @@ test('words, and words beside another range', () => {
   assert.is(range.allowed, "a whole number, 1 to 4, or 'per-group'");
 });
 
-test('texts are not empty and hold no zero byte; a URL is its address', () => {
+test('text must be non-empty and free of zero bytes, and a URL becomes its href', () => {
   takes(ranges.text('a path'), ['./data'], ['', 'a\0b', 'C:\temp', 5, null]);
   assert.is(ranges.textOrUrl('a module').read(new URL('file:///m.js')), 'file:///m.js');
   assert.is(ranges.text('a path').read(new URL('file:///m.js')), undefined);
 });
 
-test('yes or no has words of its own as a text only', () => {
+test('words such as yes and no are booleans only when parsed from text', () => {
   const range = ranges.yesOrNo();
   takes(range, [true, false], ['true', 1, null]);
   for (const [text, value] of [
@@ -72,7 +72,7 @@ test('yes or no has words of its own as a text only', () => {
   }
 });
 
-test('an object with methods is taken as it is; no text can say it', () => {
+test('an object with the required methods is accepted, and cannot be given as text', () => {
   const range = ranges.withMethods('info', 'warn');
   const logger = { info() {}, warn() {} };
   takes(range, [logger], [{ info() {} }, null, 'pino']);
@@ -80,7 +80,7 @@ test('an object with methods is taken as it is; no text can say it', () => {
   assert.is(range.allowed, 'an object with info and warn');
 });
 
-test('what is shown of a value is short', () => {
+test('long values are shortened in error messages', () => {
   assert.is(ranges.show(undefined), 'nothing');
   assert.is(ranges.show({ key: 'secret' }), '[object Object]');
   assert.is(ranges.show('text'), '"text"');

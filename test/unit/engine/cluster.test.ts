@@ -9,7 +9,7 @@ const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 
 const test = suite('cluster');
 
-test('leadership is transferred by the leader; what does not exist is refused', () =>
+test('a transfer is sent to the leader, and an unknown shard or replica is rejected', () =>
   FakeCluster.run(async ({ cluster, groups, posted, until }) => {
     await until(() => cluster.status().shards[0].leader === 0);
     cluster.transferLeadership(0, 2);
@@ -33,7 +33,7 @@ test('leadership is transferred by the leader; what does not exist is refused', 
     );
   }));
 
-test('an inspection is answered by its replica, fails with its query, its worker or its place', () =>
+test('an inspection is answered by its replica, and fails if the query throws, the worker dies or the replica is unknown', () =>
   FakeCluster.run(async ({ cluster, slots, posted }) => {
     const good = cluster.inspect(0, 1, bytes(1));
     const bad = codeOf(cluster.inspect(0, 1, bytes(2)));

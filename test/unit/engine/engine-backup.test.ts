@@ -9,7 +9,7 @@ import { FakeCluster } from './fake-cluster.ts';
 
 const test = suite('engine/backed-engine');
 
-test('every replica is asked for a snapshot of every shard; the first that has one gives it', () =>
+test('a backup requests a snapshot of every shard from every replica, and uses the first that is ready', () =>
   FakeCluster.run(async (fake) => {
     fake.openImage = async (replica, shard, from) => {
       assert.ok(from >= 1, 'a shard that nobody used is used now');
@@ -26,7 +26,7 @@ test('every replica is asked for a snapshot of every shard; the first that has o
     assert.is(asked.length, 6);
   }, 2));
 
-test('where all replicas failed to take one, the reason is told', () =>
+test('a backup fails with the reason if no replica can take a snapshot', () =>
   FakeCluster.run(async (fake) => {
     const parts = fake.cluster.backupParts();
     await parts.next();
@@ -39,7 +39,7 @@ test('where all replicas failed to take one, the reason is told', () =>
     assert.is(await codeOf(parts.next()), 'ERR_SYNOD_DISK_FULL');
   }));
 
-test('a handle that is closed makes none', () =>
+test('a closed handle rejects a backup', () =>
   FakeCluster.run(async ({ cluster }) => {
     await cluster.close();
     assert.is(await codeOf(cluster.backupParts().next()), 'ERR_SYNOD_CLOSED');

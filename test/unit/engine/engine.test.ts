@@ -10,7 +10,7 @@ const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 
 const test = suite('engine');
 
-test('a logger that throws stops nothing', () => {
+test('a logger that throws does not affect the engine', () => {
   const broken = (): never => {
     throw new Error('its reader went away');
   };
@@ -26,7 +26,7 @@ test('a logger that throws stops nothing', () => {
   );
 });
 
-test('a new leader is told, and a listener that throws stops nothing', () =>
+test('a new leader emits an event, and a listener that throws does not affect the engine', () =>
   FakeCluster.run(async ({ cluster, groups, until }) => {
     const thrown: unknown[] = [];
     const others = process.listeners('uncaughtException');
@@ -42,7 +42,7 @@ test('a new leader is told, and a listener that throws stops nothing', () =>
     assert.equal(await cluster.propose('a', bytes(7)), bytes(7));
   }));
 
-test('a shard that was failed takes commands again once its replicas are back', () =>
+test('a failed shard accepts commands again once its replicas are back', () =>
   FakeCluster.run(async ({ cluster, groups, slots, until }) => {
     await cluster.propose('a', bytes(1));
     const group = groups[0];
@@ -72,7 +72,7 @@ test('a dead worker is suspected by the others, and leads nothing', () =>
     assert.equal(down, [0]);
   }));
 
-test('the progress of a starting worker is told and logged', () => {
+test('the progress of a starting worker is emitted and logged', () => {
   const lines: object[] = [];
   const silent = (): void => {};
   const logger = { debug: silent, info: (fields: object) => lines.push(fields), warn: silent, error: silent };
@@ -101,7 +101,7 @@ test('a replica whose log failed is suspected by the others', () =>
     assert.equal(suspected(), ['1 suspects 0', '2 suspects 0']);
   }));
 
-test('lanes per shard are bounded; a closed one makes room', () =>
+test('the lanes per shard are limited, and closing one frees its slot', () =>
   FakeCluster.run(
     async ({ cluster, posted, until }) => {
       const options = { length: LANES_PER_GROUP_MAX };
@@ -130,7 +130,7 @@ test('a worker that starts gets the lanes of its groups', () =>
     assert.is.not(cluster.lanesOf(2, lane.shard)[0].completions, cluster.lanesOf(1, lane.shard)[0].completions);
   }, 2));
 
-test('close waits for what is in flight, then ends workers and directory, once', () =>
+test('close waits for commands in flight, then stops the workers and releases the directory once', () =>
   FakeCluster.run(async ({ cluster, calls }) => {
     const reply = cluster.propose('a', bytes(1));
     const closing = cluster.close();
@@ -146,7 +146,7 @@ test('close waits for what is in flight, then ends workers and directory, once',
     assert.is(await codeOf(cluster.inspect(0, 0, bytes(1))), 'ERR_SYNOD_CLOSED');
   }));
 
-test('close does not wait for ever: what was sent and not answered is unknown', () =>
+test('close times out, and unanswered commands get an unknown outcome', () =>
   FakeCluster.run(
     async ({ cluster, groups }) => {
       await cluster.propose('a', bytes(1));

@@ -7,7 +7,7 @@ import { appliedOnce, expected, openLane, poll, publish } from './lane-client-ki
 
 const test = suite('lane client: sessions');
 
-test('a lane ends its session: what was published before is applied, nothing is claimed after', () => {
+test('when a lane ends its session, published commands are applied and no more can be claimed', () => {
   const group = new FakeGroup();
   const lane = openLane(group);
   publish(lane, 0, 3);
@@ -25,7 +25,7 @@ test('a lane ends its session: what was published before is applied, nothing is 
   assert.is(group.replicas[0].sessions.count, 0);
 });
 
-test('a resumed lane goes on behind the last number applied, and the one before it is refused', () => {
+test('a resumed lane continues after the last applied number, and the previous lane is rejected', () => {
   const group = new FakeGroup();
   const lane = openLane(group);
   publish(lane, 0, 5);
@@ -46,7 +46,7 @@ test('a resumed lane goes on behind the last number applied, and the one before 
   assert.ok(appliedOnce(group, 7));
 });
 
-test('resuming what is not there ends the lane', () => {
+test('resuming an unknown session closes the lane', () => {
   const group = new FakeGroup();
   openLane(group);
   const resumed = group.lane('writes', 1 << 16, 999);

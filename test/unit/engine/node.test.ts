@@ -46,7 +46,7 @@ const codeOf = (promise: Promise<unknown>): Promise<string> =>
 
 const test = suite('node');
 
-test('a new node is ready once it knows by what the others find a key, and tells it on', () =>
+test('a new node is ready once it has learned how the others route keys, and announces that routing', () =>
   run(async ({ node, statuses, transported }) => {
     for (const status of statuses) status.setLeaderHint(2);
     for (const status of statuses) status.setRole(ROLE_FOLLOWER);
@@ -63,7 +63,7 @@ test('a new node is ready once it knows by what the others find a key, and tells
     assert.is(node.shardOf('{a}b'), node.shardOf('a'));
   }, true));
 
-test('a command that needs all nodes at this version is refused while one is not', () =>
+test('a command that needs all nodes at this version is rejected while one is older', () =>
   run(async ({ node }) => {
     const otherKeyLength = encodeUpgrade().fill(0, 1, 4);
     for (const command of [encodeUpgrade(), otherKeyLength]) {
@@ -72,7 +72,7 @@ test('a command that needs all nodes at this version is refused while one is not
     }
   }));
 
-test('what is no command gets a typed error, however empty it is', () =>
+test('an invalid or empty command gets a typed error', () =>
   run(async ({ node }) => {
     for (const command of ['', 0, false, null, undefined, 'text'] as unknown as Uint8Array[]) {
       assert.is(await codeOf(node.propose('a', command)), 'ERR_SYNOD_CONFIG');
@@ -80,7 +80,7 @@ test('what is no command gets a typed error, however empty it is', () =>
     }
   }));
 
-test('a node that was removed lets no call wait that needs the members', () =>
+test('a removed node immediately rejects calls that need the other members', () =>
   run(async ({ node, statuses, memory }) => {
     const patient = { timeout: 60_000 };
     const command = Uint8Array.of(1);
@@ -96,7 +96,7 @@ test('a node that was removed lets no call wait that needs the members', () =>
     assert.ok(stale.claim(1) >= 0 && stale.poll(() => {}, 1) === 0, 'what it has applied can be asked');
   }));
 
-test('ready waits until a leader of every shard is known, and no longer than told', () =>
+test('ready waits until every shard has a known leader, up to its timeout', () =>
   run(async ({ node, statuses }) => {
     assert.is(await codeOf(node.ready(1)), 'ERR_SYNOD_NO_LEADER');
     const leaders: object[] = [];
@@ -118,7 +118,7 @@ test('ready waits until a leader of every shard is known, and no longer than tol
     );
   }));
 
-test('a shard led here is handed over by node id; one led elsewhere is asked for there', () =>
+test('a transfer by node id goes to the local leader, or is requested from the remote one', () =>
   run(async ({ node, statuses, posted }) => {
     assert.is(
       codeThrown(() => node.transferLeadership(0, 10)),
@@ -141,7 +141,7 @@ test('a shard led here is handed over by node id; one led elsewhere is asked for
     );
   }));
 
-test('a peer whose link went down is suspected at once; both ways are told', () =>
+test('a peer whose link goes down is suspected at once, and both link changes are emitted', () =>
   run(async ({ node, posted }) => {
     const told: object[] = [];
     node.on('link', (event) => told.push(event));
@@ -155,7 +155,7 @@ test('a peer whose link went down is suspected at once; both ways are told', () 
     ]);
   }));
 
-test('refusals and warnings of the transport are warnings of the node', () =>
+test('rejections and warnings of the transport become warnings of the node', () =>
   run(async ({ node }) => {
     const warnings: string[] = [];
     node.on('warning', (text) => warnings.push(text));
@@ -174,13 +174,13 @@ test('refusals and warnings of the transport are warnings of the node', () =>
     assert.match(warnings[2], /node 10/);
   }));
 
-test('this node is told to stop what deviates here', () =>
+test('the node stops a shard whose local replica has diverged', () =>
   run(async ({ node, posted }) => {
     node.onWorkerMessage({} as never, { kind: 'deviates', groupId: 1, memberIndex: 1, slot: 5 });
     assert.equal(posted, [{ kind: 'deviates', groupId: 1, slot: 5 }]);
   }));
 
-test('when its own part of a shard stops, calls to it here are refused with the reason', () =>
+test('calls to a shard that has stopped on this node are rejected with the reason', () =>
   run(async ({ node, statuses }) => {
     statuses[node.shardOf('k')].setError(GROUP_ERROR_LOG, 3, -1);
     await node.nextWake();
@@ -188,7 +188,7 @@ test('when its own part of a shard stops, calls to it here are refused with the 
     assert.is(await codeOf(node.propose('k', new Uint8Array(1))), 'ERR_SYNOD_LOG_FAILED');
   }));
 
-test('operations go to the only replica here', () =>
+test('administrative calls go to the local replica', () =>
   run(async ({ node, posted, calls, transported }) => {
     node.snapshot(1);
     node.terminateWorker(0);
@@ -226,7 +226,7 @@ test('close ends the workers, then the transport, then the directory', async () 
   assert.equal(fake.calls, ['close workers', 'close stamps', 'close transport', 'release']);
 });
 
-test('a node that closes stops when another leads what it led: one that only asks for votes does not yet', async () => {
+test('a closing node waits until its successor leads, not merely campaigns', async () => {
   const fake = new FakeNode();
   new LinkStatusWriter(fake.memory.linkStatus, 2).setUp('tcp', 1);
   fake.statuses[0].setRole(ROLE_LEADER);
@@ -241,7 +241,7 @@ test('a node that closes stops when another leads what it led: one that only ask
   assert.equal(fake.calls, ['close workers', 'close stamps', 'close transport', 'release']);
 });
 
-test('where no other node is reached, or nobody takes over, a node closes all the same', async () => {
+test('a node closes even if no other node is reachable or takes over', async () => {
   for (const isReached of [false, true]) {
     const fake = new FakeNode();
     if (isReached) new LinkStatusWriter(fake.memory.linkStatus, 0).setUp('tcp', 1);
@@ -252,7 +252,7 @@ test('where no other node is reached, or nobody takes over, a node closes all th
   }
 });
 
-test('S18: what was published when the log here failed may take effect elsewhere: it is not to be tried again', () =>
+test('S18: a command published before the local log failed has an unknown outcome and is not retryable', () =>
   run(async ({ node, statuses, posted }) => {
     const shard = node.shardOf('k');
     const failed = node.propose('k', Uint8Array.of(2, 0, 0, 0)).catch((error: SynodError) => error);

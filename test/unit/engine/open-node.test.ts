@@ -25,12 +25,12 @@ const codeOf = (options: NodeOptions): Promise<string> =>
     (error: SynodError) => error.code,
   );
 
-test('bad options', async () => {
+test('invalid options are rejected', async () => {
   assert.is(await codeOf({}), 'ERR_SYNOD_CONFIG');
   assert.is(await codeOf({ id: 4, members: '1@:7001,2@:7002,3@:7003', directory }), 'ERR_SYNOD_CONFIG');
 });
 
-test('a machine that cannot be loaded', async () => {
+test('a machine that cannot be loaded is rejected', async () => {
   const machine = join(directory, 'none.js');
   assert.is(
     await codeOf({ id: 1, members: '1@:7001', directory, machine, bootstrap: true }),
@@ -38,7 +38,7 @@ test('a machine that cannot be loaded', async () => {
   );
 });
 
-test('an empty directory without bootstrap, which is then free for another', async () => {
+test('an empty directory without bootstrap is rejected and left unlocked', async () => {
   const options = { id: 1, members: '1@:7001,2@:7002,3@:7003', directory };
   assert.is(await codeOf(options), 'ERR_SYNOD_DIRECTORY_MISMATCH');
   assert.not(existsSync(join(directory, 'lock')));

@@ -32,24 +32,24 @@ async function stepsOf(failing: string): Promise<string[]> {
 
 const test = suite('open-workers');
 
-test('the directory is settled when all logs are open', async () => {
+test('the directory records the start once all logs are open', async () => {
   assert.equal(await stepsOf('none'), ['make', 'begin', 'settle', 'join']);
 });
 
-test('a handle that cannot be made gives the directory back; one that was made does so as it closes', async () => {
+test('the directory is released if creating the handle fails, and otherwise when the handle closes', async () => {
   assert.equal(await stepsOf('make'), ['make', 'release', 'rejects make']);
   assert.equal(await stepsOf('begin'), ['make', 'begin', 'close', 'rejects begin']);
   assert.equal(await stepsOf('join'), ['make', 'begin', 'settle', 'join', 'close', 'rejects join']);
 });
 
-test('the flag is set where V8 knows it', () => {
+test('compileEarly sets the flag only on V8 versions that support it', () => {
   const flags: string[] = [];
   for (const version of ['11.3.244.8-node.33', '12.4.254.21-node.33', '13.6.233.10-node.28'])
     compileEarly(version, (flag) => void flags.push(flag));
   assert.equal(flags, ['--interrupt-budget=6000']);
 });
 
-test('with it a function is compiled after fewer calls', () => {
+test('compileEarly makes V8 optimize a function after fewer calls', () => {
   if (Number.parseInt(process.versions.v8, 10) >= 12) return;
   const url = new URL('../../../src/engine/open.js', import.meta.url).href;
   // Bit 4 of the status: compiled by the optimizing compiler.

@@ -6,7 +6,7 @@ import { FakeNode } from './fake-node.ts';
 
 const test = suite('status: node');
 
-test('shards, workers and links', async () => {
+test('the status of a node describes its shards, workers and links', async () => {
   const { node, memory, statuses } = new FakeNode();
   new LinkStatusWriter(memory.linkStatus, 2).setUp('tls', 9);
   statuses[1].setCommit(12);

@@ -7,7 +7,7 @@ import { FakeCluster } from './fake-cluster.ts';
 
 const test = suite('status');
 
-test('shards: leader, preferred leader, and every replica as it says itself', () =>
+test('a shard reports its leader, its preferred leader and the state of each replica', () =>
   FakeCluster.run(async ({ cluster, groups, until }) => {
     const status: StatusWriter = groups[1].replicas[2].status;
     status.setBallot(77);
@@ -57,7 +57,7 @@ test('shards: leader, preferred leader, and every replica as it says itself', ()
     assert.equal([shards[0].replicas[0].snapshot.ageMs, shards[0].replicas[0].snapshot.error], [-1, undefined]);
   }, 2));
 
-test('workers: whether they are up, what they recovered and run on, and their log', () =>
+test('a worker reports whether it is up, what it recovered, its device and its log', () =>
   FakeCluster.run(async ({ cluster, groups, slots }) => {
     groups[0].replicas[1].status.setLog(12, 4096);
     groups[0].replicas[1].status.setLogState(LOG_SLOW);
@@ -103,7 +103,7 @@ test('workers: whether they are up, what they recovered and run on, and their lo
     assert.equal([workers[2].isUp, workers[2].device, workers[2].stages], [false, 'unknown', []]);
   }));
 
-test('it is plain data', () =>
+test('the status is plain data', () =>
   FakeCluster.run(async ({ cluster }) => {
     const status = cluster.status();
     assert.equal(JSON.parse(JSON.stringify(status)).workers, status.workers);

@@ -11,12 +11,12 @@ const collection = (before: number, after: number) => ({
   afterGC: { heapStatistics: { usedHeapSize: after } },
 });
 
-test('what every collection freed is added up', () => {
+test('the bytes freed by all collections are summed', () => {
   assert.is(freedBytes([]), 0);
   assert.is(freedBytes([collection(100, 30), collection(50, 45)]), 75);
 });
 
-test('garbage that was collected meanwhile is seen', () => {
+test('garbage that was collected during the measurement is counted', () => {
   const meter = new HeapMeter();
   meter.start();
   let last: number[] = [];
@@ -26,7 +26,7 @@ test('garbage that was collected meanwhile is seen', () => {
   assert.ok(bytes > 100_000 * 8 * 4, `${bytes} bytes seen`);
 });
 
-test('a meter that does not run says 0', () => {
+test('a meter that is not running returns 0', () => {
   const meter = new HeapMeter();
   assert.is(meter.isRunning, false);
   assert.is(meter.stop(), 0);
@@ -34,7 +34,7 @@ test('a meter that does not run says 0', () => {
 
 // What nobody holds is gone after a collection.
 
-test('what nobody holds is gone, what somebody holds is not', async () => {
+test('a forced collection frees unreachable objects and keeps reachable ones', async () => {
   const held = { name: 'held' };
   const [gone, kept] = [new WeakRef({ name: 'gone' }), new WeakRef(held)];
   await setImmediate();

@@ -6,7 +6,7 @@ import { moduleUrl, moduleUrlFrom } from '../../../src/platform/module-url.ts';
 
 const test = suite('platform/module-url');
 
-test('every entry of a thread is where it is looked for', () => {
+test('the entry file of every thread exists at its resolved URL', () => {
   for (const path of [
     'workers/group-worker',
     'workers/transport-worker',
@@ -17,7 +17,7 @@ test('every entry of a thread is where it is looked for', () => {
   }
 });
 
-test('inside a bundle it says what to do', () => {
+test('inside a bundle, the error explains how to mark synod as external', () => {
   for (const here of [undefined, 'file:///app/dist/server/main.mjs']) {
     assert.throws(
       () => moduleUrlFrom(here, 'workers/group-worker'),

@@ -6,20 +6,20 @@ import { addonName, holdFlagsOf, mediumFlushOf, renameOver } from '../../../src/
 
 const test = suite('platform');
 
-test('Windows and macOS hold a file for its process, Linux does not', () => {
+test('Windows and macOS lock a file for its process, and Linux does not', () => {
   assert.is(holdFlagsOf('linux'), undefined);
   assert.is(holdFlagsOf('darwin'), 0x20 | constants.O_NONBLOCK);
   assert.is(holdFlagsOf('win32'), 0x10000000);
 });
 
-test('only on Linux a flag writes through every cache; elsewhere a flush follows, and is named', () => {
+test('only Linux has an open flag for durable writes, and other systems use a named flush call', () => {
   assert.equal(mediumFlushOf('linux'), { openFlag: constants.O_DSYNC, means: 'O_DSYNC' });
   assert.equal(mediumFlushOf('darwin'), { openFlag: 0, means: 'F_FULLFSYNC' });
   assert.equal(mediumFlushOf('win32'), { openFlag: 0, means: 'FlushFileBuffers' });
   assert.equal(mediumFlushOf('freebsd'), { openFlag: 0, means: 'fdatasync' });
 });
 
-test('a name that somebody has open is asked for again, where that helps', () => {
+test('an operation on a file that another process has open is retried on systems where that helps', () => {
   let calls = 0;
   const busy = (): void => {
     calls += 1;
@@ -32,7 +32,7 @@ test('a name that somebody has open is asked for again, where that helps', () =>
   assert.is(calls, 1);
 });
 
-test('an addon is of one system, processor and C library', () => {
+test('the name of an addon identifies the system, the processor and the C library', () => {
   const glibc = '7f00 r-xp /usr/lib/x86_64-linux-gnu/libc.so.6\n';
   assert.is(addonName('linux', 'x64', glibc), 'linux-x64.node');
   assert.is(addonName('linux', 'arm64', '7f00 r-xp /lib/ld-musl-aarch64.so.1\n'), 'linuxmusl-arm64.node');

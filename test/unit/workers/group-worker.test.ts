@@ -39,7 +39,7 @@ const failureOf = (task: Promise<void>): Promise<{ code?: string }> =>
 
 const test = suite('workers/group-worker');
 
-test('a task that was told to stop says that it was ready, and ends', async () => {
+test('a task that is told to stop reports that it was ready, and exits', async () => {
   const { data, words, messages, closed } = birth();
   await run(data);
   await closed;
@@ -63,7 +63,7 @@ test('rings that another task owns are not touched (S22)', async () => {
   assert.equal([words[WORKER_THREAD_ID_WORD], words[WORKER_LOG_ERROR_WORD]], [77, 5]);
 });
 
-test('a failed start is told with its code before the task ends with it', async () => {
+test('a failed start is reported with its code before the task throws', async () => {
   const { data, words, messages, closed } = birth('./no-such-machine.js');
   const error = await failureOf(run(data));
   await closed;

@@ -50,14 +50,14 @@ function overwrite(file: string, offset: number): void {
 }
 
 for (const native of ['auto', 'off'] as const) {
-  test(`native ${native}: a file that was flushed in parts of any size gets its name`, () => {
+  test(`native ${native}: a file that was flushed in parts of any size is published`, () => {
     const { final, flush, finish, bytes } = image(native);
     for (let at = 0; at < bytes.length; at += 70_001) flush(bytes.subarray(at, at + 70_001));
     finish();
     assert.ok(existsSync(final));
   });
 
-  test(`native ${native}: damage in any part keeps it from its name`, () => {
+  test(`native ${native}: damage in any part prevents publishing`, () => {
     for (const at of [100, 200_000, 299_000]) {
       const { file, final, flush, finish, bytes } = image(native);
       assert.throws(() => {
@@ -72,7 +72,7 @@ for (const native of ['auto', 'off'] as const) {
   });
 }
 
-test('those that were given up are forgotten as others come; a file that is gone is a reason', () => {
+test('abandoned files are evicted as new ones arrive, and a missing file is reported as a failure', () => {
   for (let i = 0; i < 20; i++) {
     const { file, flush, finish, bytes } = image('auto');
     flush(bytes.subarray(0, 100_000));

@@ -11,13 +11,13 @@ async function* chunks(...parts: Uint8Array[]): AsyncGenerator<Uint8Array> {
   yield* parts;
 }
 
-test('a word is its UTF-8, or its digits', async () => {
+test('an argument is read as UTF-8, or as hexadecimal', async () => {
   assert.equal([...(await readBytes('é', false))], [0xc3, 0xa9]);
   assert.equal([...(await readBytes('00fF', true))], [0, 255]);
   assert.is((await readBytes('', true)).length, 0);
 });
 
-test('digits that are none are refused', async () => {
+test('invalid hexadecimal is rejected', async () => {
   for (const word of ['0', 'zz', '0x00', ' 00']) {
     await readBytes(word, true).then(
       () => assert.unreachable(word),
@@ -26,7 +26,7 @@ test('digits that are none are refused', async () => {
   }
 });
 
-test('without a word, or with a dash, the input is read, as far as a command may be long', async () => {
+test('without an argument, or with a dash, stdin is read up to the maximum command size', async () => {
   for (const word of [undefined, '-']) {
     assert.equal([...(await readBytes(word, false, chunks(Uint8Array.of(1), Uint8Array.of(2, 3))))], [1, 2, 3]);
   }

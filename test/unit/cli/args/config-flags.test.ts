@@ -9,11 +9,11 @@ const test = suite('cli/args/config-flags');
 
 const FLAGS = [CONFIG_FLAG, ...settingFlags(NODE_SETTINGS)];
 
-test('every setting that a text can say is a flag', () => {
+test('every setting that can be given as text has a flag', () => {
   assert.is(FLAGS.length, NODE_SETTINGS.filter(({ parse }) => parse !== undefined).length + 1);
 });
 
-test('flags give texts by the name of the setting; a switch needs none', () => {
+test('flag values are keyed by setting name, and a switch needs no value', () => {
   const values = parseFlags(FLAGS, ['--window-slots', '8', '--tls-ca=ca.pem', '--bootstrap', '--insecure=false']);
   assert.equal(textsOf(NODE_SETTINGS, values), {
     windowSlots: '8',

@@ -17,13 +17,13 @@ const TABLE: CommandTable = {
   },
 };
 
-test('a command gets the words behind its name, and its exit code counts', async () => {
+test('a command receives the arguments after its name, and its exit code is returned', async () => {
   assert.is(await dispatch('synod', TABLE, ['status', '--json', 'x']), 7);
   assert.is(await dispatch('synod', TABLE, ['help', 'status']), 7);
   assert.equal(ran, [['--json', 'x'], ['--help']]);
 });
 
-test('an unknown command is refused with the one that was meant', async () => {
+test('an unknown command is rejected with a suggestion', async () => {
   for (const [word, hint] of [
     ['statsu', 'did you mean status?'],
     ['colour', 'the commands are status'],

@@ -51,7 +51,7 @@ test('kebab-case flags set camelCase names, with a space or an equals sign', () 
   assert.is(kebabCase('otherShardsMaxGapMs'), 'other-shards-max-gap-ms');
 });
 
-test('a negative number is a word or a value, never a flag', () => {
+test('a negative number is an argument or a value, never a flag', () => {
   assert.equal(parseCall(TABLE, ['c', '-12', '--json'], ['key', 'delta']).words, ['c', '-12']);
   assert.equal(parseCall(TABLE, ['-1.5', '--', '-2'], ['one', 'other']).words, ['-1.5', '-2']);
   assert.is(refusal('--in-flight', '-5').message, "--in-flight: expected a whole number from 1 to 100, got '-5'");
@@ -59,13 +59,13 @@ test('a negative number is a word or a value, never a flag', () => {
   assert.match(refusal('-x').message, /^-x: unknown flag/);
 });
 
-test('a value out of range is told with flag, value and range', () => {
+test('the error for an out-of-range value names the flag, the value and the range', () => {
   const error = refusal('--in-flight', '101');
   assert.is(error.flag, '--in-flight');
   assert.is(error.message, "--in-flight: expected a whole number from 1 to 100, got '101'");
 });
 
-test('values that are no numbers are refused', () => {
+test('non-numeric values are rejected', () => {
   for (const text of ['', ' 5', '5x', '0x5', '1e1', '-1', 'NaN', '1.5', 'Infinity']) refusal(`--in-flight=${text}`);
   for (const text of ['0.4', '9.1', '1.', '.9', 'NaN']) refusal(`--seconds=${text}`);
 });
@@ -75,7 +75,7 @@ test('even counts of replicas are refused', () => {
   assert.is(parseFlags(TABLE, ['--replicas', '7'])['replicas'], 7);
 });
 
-test('a choice outside the list is told with the list', () => {
+test('the error for an invalid choice lists the choices', () => {
   assert.match(refusal('--device', 'tape').message, /auto, fs, got 'tape'/);
 });
 
@@ -86,14 +86,14 @@ test('a missing value, a value for a switch and an empty path are refused', () =
   refusal('--directory=');
 });
 
-test('unknown flags and stray words are told with the known ones', () => {
+test('the error for an unknown flag or extra argument lists the flags', () => {
   assert.match(refusal('--speed', '5').message, /^--speed: unknown flag; the flags are --in-flight --seconds/);
   assert.match(refusal('-x').message, /^-x: unknown flag/);
   assert.match(refusal('fast').message, /^fast: unexpected/);
   assert.is(refusal('--inFlight', '5').message, '--inFlight: unknown flag; did you mean --in-flight?');
 });
 
-test('words beside the flags are named, and as many as asked for', () => {
+test('the number of positional arguments is checked, and a missing one is named', () => {
   const { words, values } = parseCall(TABLE, ['a', '--json', '--', '--b'], ['key', 'value?']);
   assert.equal(words, ['a', '--b']);
   assert.is(values['json'], true);
@@ -105,7 +105,7 @@ test('words beside the flags are named, and as many as asked for', () => {
   assert.throws(() => parseCall(TABLE, ['a', 'b'], ['key']), /^b: unexpected argument after <key>; the flags are /);
 });
 
-test('a flag that may stand alone takes its bare value, or the one behind an equals sign', () => {
+test('a flag with an optional value takes its default, or the value after an equals sign', () => {
   const table = [{ name: 'insecure', default: undefined, ...oneOf(['true', 'false']), bare: 'true', doc: 'open' }];
   assert.is(parseFlags(table, ['--insecure'])['insecure'], 'true');
   assert.is(parseFlags(table, ['--insecure=false'])['insecure'], 'false');

@@ -33,7 +33,7 @@ test('every node gets a certificate that its authority signed and that names it'
   }
 });
 
-test('every file ends with its line, so that files can be joined', async () => {
+test('every file ends with a newline, so that files can be concatenated', async () => {
   const { ca, nodes } = await makeCertificates(directory, [1]);
   for (const path of [ca, nodes[0].certificate, nodes[0].key]) assert.match(readFileSync(path, 'utf8'), /-----\n$/);
 });
@@ -51,7 +51,7 @@ test('nodes can be added later: the same authority signs them', async () => {
   assert.ok(read(nodes[0].certificate).verify(read(ca).publicKey));
 });
 
-test('a directory that cannot be is an error that says so', async () => {
+test('a directory that cannot be created causes a typed error', async () => {
   writeFileSync(join(directory, 'file'), '');
   try {
     await makeCertificates(join(directory, 'file', 'below'), [1]);

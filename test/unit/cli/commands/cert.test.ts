@@ -29,7 +29,7 @@ test.after(() => rmSync(home, { recursive: true, force: true }));
 
 const path = (name: string): string => join(home, 'certs', name);
 
-test('keys are for their owner alone; a second run keeps the authority', async () => {
+test('keys are readable only by their owner, and a second run reuses the CA', async () => {
   assert.is(statSync(path('ca-key.pem')).mode & 0o777, 0o600);
   assert.is(statSync(path('node-1-key.pem')).mode & 0o777, 0o600);
   const before = statSync(path('ca.pem')).mtimeMs;
@@ -43,7 +43,7 @@ test('keys are for their owner alone; a second run keeps the authority', async (
   assert.ok(existsSync(path('node-7.pem')));
 });
 
-test('ids that are none, or twice there, are refused', async () => {
+test('invalid and duplicate ids are rejected', async () => {
   for (const nodes of ['0', '1,1', 'a', '1048576', ',']) {
     assert.is((await runCli(['cert', 'other', '--nodes', nodes], { directory: home })).code, 2, nodes);
   }
@@ -88,7 +88,7 @@ test('invalid and reserved names are rejected', async () => {
   assert.not(existsSync(join(home, 'other')));
 });
 
-test('the command line talks to an endpoint whose authority it names, with a certificate of it', async () => {
+test('the command line connects to a TLS endpoint with the CA and a certificate that it signed', async () => {
   const endpoint = (await openEndpoint()) as NodeEndpoint;
   const url = endpoint.url.replace('0.0.0.0', '127.0.0.1');
   assert.match(url, /^https:/);

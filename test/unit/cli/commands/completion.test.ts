@@ -32,7 +32,7 @@ test('bash completes commands, and the flags of a command', async () => {
   }
 });
 
-test('zsh and fish have theirs, other shells are named', async () => {
+test('zsh and fish have scripts, and an unknown shell is rejected', async () => {
   for (const shell of ['zsh', 'fish']) assert.is((await runCli(['completion', shell])).code, 0);
   assert.match((await runCli(['completion', 'tcsh'])).stderr, /expected one of bash, zsh, fish/);
 });

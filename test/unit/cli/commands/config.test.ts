@@ -24,7 +24,7 @@ function run(args: readonly string[], environment: Record<string, string> = {}) 
   return spawnSync(process.execPath, [MAIN, 'config', ...args], { encoding: 'utf8', cwd: home, env });
 }
 
-test('check says valid, or what is wrong and where', () => {
+test('check reports a valid configuration, or the error and its source', () => {
   const good = run(['check', 'good.yaml', '--id', '1']);
   assert.is(good.stdout, 'good.yaml: valid\n');
   assert.is(good.status, 0);
@@ -46,7 +46,7 @@ test('a file for all nodes is valid, and check says what each must still set', (
   assert.equal(missing, ['id', 'directory']);
 });
 
-test('print tells every value with its source', () => {
+test('print shows every value with its source', () => {
   const { status, stdout } = run(['print', '--window-slots', '8'], { SYNOD_CONFIG: 'good.yaml', SYNOD_ID: '1' });
   assert.is(status, 0);
   assert.match(stdout, /^id +1 {2}\(environment SYNOD_ID\)$/m);
@@ -59,12 +59,12 @@ test('print tells every value with its source', () => {
   assert.equal(settings['tls.ca'], { value: null, source: 'default' });
 });
 
-test('a cluster in one process has settings of its own', () => {
+test('--for cluster selects the settings of an in-process cluster', () => {
   const { stdout } = run(['print', '--for', 'cluster', '--replicas', '5', '--durability', 'memory', '--json']);
   assert.equal(JSON.parse(stdout).settings.replicas, { value: 5, source: 'flag --replicas' });
 });
 
-test('help tells flags, variables and ranges', () => {
+test('the help lists flags, variables and ranges', () => {
   const { status, stdout } = run(['check', '--help']);
   assert.is(status, 0);
   assert.match(stdout, /--window-slots {2}\(SYNOD_WINDOW_SLOTS\)/);

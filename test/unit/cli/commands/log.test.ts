@@ -35,7 +35,7 @@ function look(path: string): string {
     .join('\n');
 }
 
-test('inspect tells every log, its segments and the watermarks of its shards, and writes nothing', async () => {
+test('inspect prints every log with its segments and shard watermarks, and writes nothing', async () => {
   const before = look(directory);
   const { code, stdout } = await run('inspect', directory);
   assert.is(code, 0);
@@ -53,7 +53,7 @@ test('inspect tells every log, its segments and the watermarks of its shards, an
   assert.is(look(directory), before);
 });
 
-test('dump shows records, of one shard where asked, as lines or as JSON', async () => {
+test('dump prints records as text or JSON, optionally for one shard', async () => {
   const log = join(directory, 'replica-0', 'log-0');
   const { code, stdout } = await run('dump', log, '--shard', '1', '--limit', '3');
   assert.is(code, 0);
@@ -63,7 +63,7 @@ test('dump shows records, of one shard where asked, as lines or as JSON', async 
   assert.equal([first.kind, first.slot, typeof first.position], ['promise', 0, 'number']);
 });
 
-test('damage is told with file, offset and what to do; the exit code says so', async () => {
+test('damage is reported with the file, the offset, a remedy and its own exit code', async () => {
   const copy = join(home, 'damaged');
   cpSync(directory, copy, { recursive: true });
   const log = join(copy, 'replica-2', 'log-0');
@@ -85,7 +85,7 @@ test('damage is told with file, offset and what to do; the exit code says so', a
   assert.not(JSON.parse((await run('verify', log, '--json')).stdout).ok);
 });
 
-test('what is no log, and what is no command, is refused', async () => {
+test('a directory without a log, and an unknown subcommand, are rejected', async () => {
   const none = await run('inspect', home);
   assert.is(none.code, 1);
   assert.match(none.stderr, 'ERR_SYNOD_DIRECTORY');

@@ -5,7 +5,7 @@ import { runCli } from '../../../support/run-cli.ts';
 
 const test = suite('cli/commands/node');
 
-test('help tells every setting with flag and variable', async () => {
+test('the help lists every setting with its flag and variable', async () => {
   const { code, stdout } = await runCli(['node', '--help']);
   assert.is(code, 0);
   for (const part of [
@@ -18,7 +18,7 @@ test('help tells every setting with flag and variable', async () => {
   }
 });
 
-test('what is wrong is told before anything starts', async () => {
+test('an invalid configuration is reported before anything starts', async () => {
   for (const [args, pattern] of [
     [['--membres', '1@:1'], /^synod: --membres: unknown flag; did you mean --members\?$/m],
     [['--config', 'nowhere.yaml'], /ERR_SYNOD_CONFIG: nowhere.yaml: cannot be read \(ENOENT\)/],

@@ -35,14 +35,14 @@ function row({ name, default: preset, allowed, scope, doc }: Setting): string {
 
 const test = suite('reference');
 
-test('every error code is listed, with whether to try again, and no other', () => {
+test('the reference lists exactly the error codes, with their retryable flags', () => {
   assert.equal(firstCells('## Errors'), Object.keys(ERROR_CODES));
   for (const [code, { retryable }] of Object.entries(ERROR_CODES)) {
     assert.ok(PAGE.includes(`| \`${code}\` | ${retryable ? 'yes' : 'no'} |`), code);
   }
 });
 
-test('the table of options is the table of settings', () => {
+test('the table of options in the reference matches the settings', () => {
   assert.ok(PAGE.includes(`\n${settingsTable()}\n`), `put this into src/docs/reference.md:\n${settingsTable()}`);
 });
 

@@ -27,7 +27,7 @@ test.before.each(() => {
 });
 test.after.each(() => rmSync(root, { recursive: true }));
 
-test('sound ones: exit code 0, one line each, or one of JSON', async () => {
+test('intact snapshots give exit code 0 and one line each, or one line of JSON', async () => {
   const { code, stdout } = await runCli(['snapshot', 'inspect', root]);
   assert.is(code, 0);
   assert.match(stdout, /^shard 3 +slot +16 +5\.0 KiB +\d s +published +\/.*0000000000000010\.snap\n$/);
@@ -38,7 +38,7 @@ test('sound ones: exit code 0, one line each, or one of JSON', async () => {
   assert.equal([shard, watermark, state, chunks, problem], [3, 16, 'published', 1, null]);
 });
 
-test('a damaged one: exit code 5 and where; nothing is written', async () => {
+test('a damaged snapshot gives exit code 5 and the location, and nothing is written', async () => {
   const bytes = readFileSync(path);
   bytes[2000] = 1;
   writeFileSync(path, bytes);
@@ -50,7 +50,7 @@ test('a damaged one: exit code 5 and where; nothing is written', async () => {
   assert.is(createHash('sha256').update(readFileSync(path)).digest('hex'), before);
 });
 
-test('an empty directory has none; a missing one is an error; both have help', async () => {
+test('an empty directory lists no snapshots, a missing one is an error, and both commands have help', async () => {
   const empty = join(root, 'empty');
   mkdirSync(empty);
   const { code, stdout } = await runCli(['snapshot', 'inspect', empty]);

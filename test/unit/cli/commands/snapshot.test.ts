@@ -38,14 +38,14 @@ test('a snapshot is taken of one shard, or of all', async () => {
   assert.equal(target.calls, ['snapshot 0', 'snapshot 0']);
 });
 
-test('help', async () => {
+test('the commands print their help', async () => {
   assert.match((await run('transfer', '--help')).stdout, /^synod transfer <shard> <node>/);
   assert.match((await run('snapshot', 'take', '--help')).stdout, /^synod snapshot take/);
 });
 
 // The commands about snapshots are found.
 
-test('what there is is listed, and a misspelt one recognized', async () => {
+test('the subcommands are listed, and a misspelled one gets a suggestion', async () => {
   assert.match((await runCli(['snapshot', '--help'])).stdout, /synod snapshot take/);
   const { code, stderr } = await runCli(['snapshot', 'tak']);
   assert.is(code, 2);

@@ -25,7 +25,7 @@ test.after.each(() => endpoint.close());
 
 const run = (...args: string[]): Promise<CliResult> => runCli(['status', ...args, '--url', endpoint.url]);
 
-test('table, JSON and metrics', async () => {
+test('status prints a table, JSON or metrics', async () => {
   const { stdout } = await run();
   assert.match(stdout, /^Serving\. Every shard has a leader/);
   assert.match(stdout, /^node 2 · 1 shards/m);
@@ -33,7 +33,7 @@ test('table, JSON and metrics', async () => {
   assert.match((await run('--metrics')).stdout, /^synod_fake 1$/m);
 });
 
-test('readiness is an exit code', async () => {
+test('--ready reports readiness in its exit code', async () => {
   assert.equal(await run('--ready'), { code: 0, stdout: 'ready\n', stderr: '' });
   target.state = UNREADY;
   assert.is((await run('--ready')).code, 5);
@@ -41,7 +41,7 @@ test('readiness is an exit code', async () => {
   assert.is((await runCli(['status', '--ready', '--url', 'http://127.0.0.1:1'])).code, 3);
 });
 
-test('waiting ends when it is ready, or time is up', async () => {
+test('--wait ends when the node is ready or the time is up', async () => {
   target.state = UNREADY;
   const { code, stderr } = await run('--wait', '0.2');
   assert.is(code, 3);

@@ -13,7 +13,7 @@ import { FakeTarget } from '../../engine/fake-target.ts';
 
 const test = suite('cli/commands/top');
 
-test('one screen begins with the verdict; JSON has all of it', async () => {
+test('a screen begins with the health summary, and --json prints the whole overview', async () => {
   const target = new FakeTarget();
   const part = { shard: 0, leader: 1, error: undefined, role: 'follower', commands: 0, snapshot: { ageMs: -1 } };
   const links = [

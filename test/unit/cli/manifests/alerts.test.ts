@@ -15,13 +15,13 @@ const KNOWN = new Set(
   }),
 );
 
-test('every metric of an alert is one that nodes tell', () => {
+test('alerts use only metrics that nodes export', () => {
   for (const { name, expression } of ALERTS)
     for (const metric of expression.match(/synod_\w+/g) ?? [])
       assert.ok(KNOWN.has(metric.replace(/_bucket$/, '')), `${name}: ${metric}`);
 });
 
-test('the file has a rule for each', () => {
+test('the rules file contains every alert', () => {
   const { groups } = parse(alertsFile({ name: 'orders', nodes: 3, shards: 8, image: 'i', storage: '1Gi' }));
   assert.equal([groups.length, groups[0].name, groups[0].rules.length], [1, 'orders', ALERTS.length]);
   assert.ok(groups[0].rules.every((rule: Record<string, string>) => rule['expr'] && rule['annotations']));
@@ -40,7 +40,7 @@ function alertsTable(): string {
   ].join('\n');
 }
 
-test('the table of the manual is this one', () => {
+test('the table of alerts in the manual matches the rules', () => {
   const page = readFileSync(new URL('../../../../../src/docs/operating.md', import.meta.url), 'utf8');
   assert.ok(page.includes(`\n${alertsTable()}\n`), `put this into src/docs/operating.md:\n${alertsTable()}`);
 });

@@ -11,7 +11,7 @@ import { runCli } from '../../../support/run-cli.ts';
 
 const test = suite('cli/manifests/compose');
 
-test('a service and a volume for each node, and settings that a node takes', async () => {
+test('each node has a service, a volume and valid settings', async () => {
   const file = composeFile({ name: 'orders', nodes: 3, shards: 8, image: 'synod:1', storage: '5Gi' });
   const { services, volumes } = parse(file);
   assert.equal(Object.keys(services), ['node-1', 'node-2', 'node-3']);
@@ -24,7 +24,7 @@ test('a service and a volume for each node, and settings that a node takes', asy
   assert.is(config.shards, 8);
 });
 
-test('after the command in its head a node sees its three files and no other key, and a second run renews them', async () => {
+test('after the setup command, a node sees only its own three certificate files, and a second run renews them', async () => {
   const file = composeFile({ name: 'orders', nodes: 3, shards: 8, image: 'synod:1', storage: '5Gi' });
   const words = /^# +synod (cert .*)/m.exec(file)?.[1].split(' ') ?? [];
   const { volumes, environment } = parse(file).services['node-2'];

@@ -6,7 +6,7 @@ import { loadNodeConfig } from '../../../../src/config/index.ts';
 
 const test = suite('cli/manifests/kubernetes');
 
-test('every pod finds the others by name, and its settings are such that a node takes them', async () => {
+test('every pod finds the others by name and has valid settings', async () => {
   const file = kubernetesFile({ name: 'orders', nodes: 3, shards: 8, image: 'synod:1', storage: '5Gi' });
   const documents = parseAllDocuments(file).map((document) => document.toJS());
   assert.equal(
@@ -26,7 +26,7 @@ test('every pod finds the others by name, and its settings are such that a node 
   assert.equal(spec.selector.matchLabels, spec.template.metadata.labels);
 });
 
-test('the key of the authority is neither put into the secret nor taken out of it', () => {
+test('the key of the CA is neither stored in the secret nor mounted from it', () => {
   const file = kubernetesFile({ name: 'orders', nodes: 1, shards: 8, image: 'synod:1', storage: '5Gi' });
   const names = ['ca.pem', 'node-1.pem', 'node-1-key.pem'];
   assert.equal(

@@ -8,7 +8,7 @@ import { containerFile, runManifests, systemdFile } from '../../../../src/cli/ma
 
 const test = suite('cli/manifests/manifests');
 
-test('what no file can be made of is refused with what is known', async () => {
+test('invalid kinds and flags are rejected with the allowed values', async () => {
   const calls: [string[], RegExp][] = [
     [['swarm'], /expected one of compose, k8s, systemd, container, alerts/],
     [['k8s', '--nodes', '2'], /odd/],
@@ -27,7 +27,7 @@ test('what no file can be made of is refused with what is known', async () => {
   }
 });
 
-test('the image runs as nobody, whatever starts it', () => {
+test('the image runs as the user nobody by default', () => {
   const lines = containerFile().split('\n');
   assert.is(
     lines.findLast((line) => /^(?:FROM|USER) /.test(line)),
@@ -37,7 +37,7 @@ test('the image runs as nobody, whatever starts it', () => {
 
 const unit = systemdFile({ name: 'orders', nodes: 3, shards: 8, image: 'synod:1', storage: '5Gi' });
 
-test('systemd takes the unit as it is', () => {
+test('systemd accepts the generated unit', () => {
   const home = mkdtempSync(join(tmpdir(), 'synod-unit-'));
   try {
     const file = join(home, 'synod@.service');
@@ -52,7 +52,7 @@ test('systemd takes the unit as it is', () => {
   }
 });
 
-test('the node reads the very files that a renewal replaces, by their group', () => {
+test('the systemd unit reads its certificates in place through a group, so that renewals take effect', () => {
   const [, group, folder] = /^# +install .*-g (\S+) -m 640 -t (\S+)/m.exec(unit) ?? [];
   assert.match(unit, `--tls-cert ${folder}/node-%i.pem --tls-key ${folder}/node-%i-key.pem\n`);
   assert.match(unit, `\nSupplementaryGroups=${group}\n`);

@@ -22,7 +22,7 @@ async function asked(overview: object | undefined, ask: (client: HttpClient) => 
   await endpoint.close(0);
 }
 
-test('a monitor knows what a status does not: the disks of others', async () => {
+test('the view from a monitor includes the disk state of other nodes', async () => {
   const { overview } = watchScene(SCENES['disk-full'] ?? {}, Date.now());
   await asked(overview, async (client) => {
     const view = await viewOf(client);
@@ -33,7 +33,7 @@ test('a monitor knows what a status does not: the disks of others', async () => 
   });
 });
 
-test('a cluster that served and lost its majority does not start', async () => {
+test('a cluster that lost its majority after serving is not reported as starting', async () => {
   const { overview } = watchScene(SCENES['no-quorum'] ?? {}, Date.now());
   await asked(overview, async (client) => {
     const view = await viewOf(client);
@@ -51,7 +51,7 @@ test('a cluster that served and lost its majority does not start', async () => {
   }
 });
 
-test('without a monitor the status alone is judged', async () => {
+test('without a monitor, health is assessed from the status alone', async () => {
   await asked(undefined, async (client) => {
     const view = await viewOf(client);
     assert.is(monitorOf(() => view).look(Date.now()).title, 'Serving');

@@ -14,7 +14,7 @@ function make(isTTY: boolean) {
 
 const test = suite('cli/output/progress');
 
-test('short work says nothing; long work a line that is written over and taken away', () => {
+test('short work prints nothing, and long work prints a line that is updated and then erased', () => {
   const { world, progress } = make(true);
   progress.tell(() => 'reading');
   progress.end();
@@ -27,7 +27,7 @@ test('short work says nothing; long work a line that is written over and taken a
   assert.equal(world.written, [`${CLEARED}2 s: record 7000 of ver`, `${CLEARED}2 s: record 7250 of ver`, CLEARED]);
 });
 
-test('a program that reads the stream gets nothing', () => {
+test('nothing is printed unless the stream is a terminal', () => {
   const { world, progress } = make(false);
   world.ms += 9000;
   progress.tell(() => 'reading');
@@ -35,11 +35,11 @@ test('a program that reads the stream gets nothing', () => {
   assert.equal(world.written, []);
 });
 
-test('sizes are read by people', () => {
+test('sizes are formatted with binary units', () => {
   assert.equal([0, 1023, 1536, 5 * 2 ** 30].map(sizeOf), ['0 B', '1023 B', '1.5 KiB', '5.0 GiB']);
 });
 
-test('work gives what it gives, also where it fails', async () => {
+test('withProgress passes on the result or the error of the work', async () => {
   const { progress } = make(true);
   assert.is(await withProgress(() => '', Promise.resolve(7), progress), 7);
   const failed = await withProgress(() => '', Promise.reject(new Error('no')), progress).catch(

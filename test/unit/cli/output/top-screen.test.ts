@@ -13,7 +13,7 @@ const draw = (name: string, size = SIZE): string[] => {
 
 const test = suite('cli/output/top-screen');
 
-test('the first line is the verdict, and every line fits the terminal', () => {
+test('the first line is the health summary, and every line fits the terminal', () => {
   assert.is(draw('healthy')[0], '✓ Serving');
   assert.is(draw('node-down')[0], '! Serving without node 3');
   for (const name of Object.keys(SCENES)) {
@@ -28,11 +28,11 @@ test('the first line is the verdict, and every line fits the terminal', () => {
   }
 });
 
-test('the command that helps has a line of its own', () => {
+test('the suggested command has its own line', () => {
   assert.ok(draw('node-down').some((line) => /^ {4}on 10.0.0.3: nc -vz 10.0.0.3 \d+$/.test(line)));
 });
 
-test('latencies are those of callers and of each stage', () => {
+test('the screen shows call latency and the latency of each stage', () => {
   const lines = draw('healthy');
   const at = lines.findIndex((one) => one.startsWith('latency'));
   assert.match(lines[at] ?? '', /p50 1\.40 {2}p99 2\.\d\d$/);
@@ -45,7 +45,7 @@ test('a row has a cell per shard, and many shards share cells', () => {
   assert.ok((draw('many-shards').find((line) => line.startsWith('node 4')) as string).length <= 80);
 });
 
-test('a name from another machine cannot steer the terminal', () => {
+test('control characters in a name from another machine are removed', () => {
   const monitor = watchScene({ members: { 1: { name: 'a\x1b[2Jb' } } }, Date.now());
   assert.not.ok(screenOf(monitor.overview as Overview, monitor.past, SIZE).includes('\x1b'));
 });

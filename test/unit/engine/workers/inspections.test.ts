@@ -16,7 +16,7 @@ const codeOf = (promise: Promise<Inspection>): Promise<string> =>
 
 const test = suite('inspections');
 
-test('answers find their questions, in any order', async () => {
+test('responses are matched to their requests in any order', async () => {
   const inspections = new Inspections();
   const asked: number[] = [];
   const answers = [0, 1, 2].map((replica) => inspections.ask(slot(replica), (requestId) => asked.push(requestId)));
@@ -46,7 +46,7 @@ test('a query that threw rejects with the message of the machine', async () => {
   assert.match(error!.message, /no such key/);
 });
 
-test('the death of a worker rejects what it was asked, and nothing else', async () => {
+test('the death of a worker rejects only the inspections sent to it', async () => {
   const inspections = new Inspections();
   const [dead, alive] = [slot(0), slot(1)];
   let asked = 0;
@@ -62,7 +62,7 @@ test('the death of a worker rejects what it was asked, and nothing else', async 
   assert.is(await kept, 'resolved');
 });
 
-test('what nobody answered before its handle closed says so', async () => {
+test('inspections that are pending when the handle closes are rejected', async () => {
   const inspections = new Inspections();
   const asked = slot(0);
   const answer = codeOf(inspections.ask(asked, () => {}));
@@ -70,7 +70,7 @@ test('what nobody answered before its handle closed says so', async () => {
   assert.is(await answer, 'ERR_SYNOD_CLOSED');
 });
 
-test('a worker that is down is not asked; an answer that nobody waits for is passed over', async () => {
+test('a worker that is down gets no request, and an unexpected response is ignored', async () => {
   const inspections = new Inspections();
   assert.is(await codeOf(inspections.ask(slot(0, false), () => assert.unreachable())), 'ERR_SYNOD_WORKER_START');
   inspections.settle({ kind: 'inspected', requestId: 99, status: REPLY_OK, applied: 0, reply: new Uint8Array(0) });
@@ -78,7 +78,7 @@ test('a worker that is down is not asked; an answer that nobody waits for is pas
 
 // Measurements are answered in the order of asking.
 
-test('a start is answered with zeros, a stop by the workers', async () => {
+test('starting an allocation measurement returns zeros, and stopping it returns the results of the workers', async () => {
   const allocations = new Allocations();
   const slots = [0, 1].map((replica) => ({ replica, worker: 0 }) as WorkerSlot);
   const posted: number[] = [];

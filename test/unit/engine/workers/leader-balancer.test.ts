@@ -30,7 +30,7 @@ function make(canLead?: (shard: number, node: number) => boolean, preferredNodes
 
 const test = suite('engine/workers/leader-balancer');
 
-test('a worker knows from its birth who should lead and whether it may, and hears of what changes', () => {
+test('a worker starts with the preferred leaders and its eligibility, and is notified of changes', () => {
   let banned = 1;
   const { births, voters, turn } = make((shard, node) => node === 20 && shard !== banned);
   assert.equal(births, [
@@ -49,7 +49,7 @@ test('a worker knows from its birth who should lead and whether it may, and hear
   assert.equal(turn(), []);
 });
 
-test('where canLead throws others lead, and somebody hears of it once', () => {
+test('if canLead throws, other nodes lead and one warning is emitted', () => {
   const { births, warnings, turn } = make(() => {
     throw new Error('asleep');
   });
@@ -60,7 +60,7 @@ test('where canLead throws others lead, and somebody hears of it once', () => {
   assert.match(warnings[0] as string, /canLead threw.*node 20.*asleep/);
 });
 
-test('a busy node offers a shard to an idle one, by the commands of ten seconds', () => {
+test('a busy node offers a shard to an idle one, based on the commands of the last ten seconds', () => {
   const { writers, turn } = make();
   for (const writer of writers) writer.setCommands(1e6);
   assert.equal(turn(), [], 'what was counted before the start tells nothing');
@@ -70,7 +70,7 @@ test('a busy node offers a shard to an idle one, by the commands of ten seconds'
   assert.equal(posted, [{ kind: 'transfer', groupId: 0, memberIndex: 0, isOffer: true }]);
 });
 
-test('where the settings say who leads, load moves no shard', () => {
+test('load does not move a shard if preferredNodes is set', () => {
   const { births, writers, turn } = make(undefined, [20, 30]);
   assert.equal(
     births.map(({ preferredMember }) => preferredMember),

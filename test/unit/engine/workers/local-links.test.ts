@@ -5,7 +5,7 @@ import { LocalLinks } from '../../../../src/engine/workers/local-links.ts';
 
 const test = suite('engine/workers/local-links');
 
-test('both ends lose a link, and have it again', () => {
+test('cutting and restoring a link affects both ends', () => {
   const links = new LocalLinks([0, 1, 2]);
   links.set(0, 2, false);
   assert.equal(
@@ -16,7 +16,7 @@ test('both ends lose a link, and have it again', () => {
   assert.equal(links.cutFrom(0), []);
 });
 
-test('there is none to oneself, or to nobody', () => {
+test('a link from a replica to itself or to an unknown replica is rejected', () => {
   const links = new LocalLinks([0, 1, 2]);
   for (const [one, other] of [
     [1, 1],

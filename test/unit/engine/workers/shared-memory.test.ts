@@ -42,7 +42,7 @@ test('blocks, status and doorbell have the sizes of their layouts', () => {
   for (const row of memory.status) for (const block of row) assert.is(block.byteLength, STATUS_WORDS * 4);
 });
 
-test('a durable log has its tail, a volatile one all the memory that was allowed', () => {
+test('a durable log gets a tail cache, and an in-memory log gets its whole memory allowance', () => {
   const chunksOf = (memory: SharedMemory): number[] =>
     memory.workers.flatMap((row) => row.flatMap(({ logs }) => logs.map(({ chunks }) => chunks.length)));
   assert.equal(chunksOf(make({})), new Array(6).fill(ENTRY_CHUNKS));
@@ -54,7 +54,7 @@ test('a durable log has its tail, a volatile one all the memory that was allowed
   }
 });
 
-test('a worker of several logs has memory for each, and a line of its block', () => {
+test('a worker with several logs has memory and a cache line of its control block for each', () => {
   const config = validateOptions({ directory: '/d', replicas: 1, shards: 8 });
   const [row] = new SharedMemory(config, { logs: 5, workers: 2, nodeIds: [1], hosted: [0] }).workers;
   assert.equal(
@@ -70,7 +70,7 @@ test('a worker of several logs has memory for each, and a line of its block', ()
   );
 });
 
-test('each direction between two replicas here has its two rings, per worker, and ends at the same worker', () => {
+test('each direction between two local replicas has two rings per worker, which connect workers with the same index', () => {
   const memory = make({});
   const seen = new Set<SharedArrayBuffer>();
   for (let worker = 0; worker < WORKERS; worker += 1) {
@@ -92,7 +92,7 @@ test('each direction between two replicas here has its two rings, per worker, an
   assert.is(seen.size, WORKERS * 6 * 2);
 });
 
-test('links to members elsewhere end at the transport worker, and no ring is used twice', () => {
+test('links to remote members end at the transport worker, and no ring is used twice', () => {
   const config = validateNodeOptions({ id: 2, members: '1@:7001,2@:7002,3@:7003', directory: '/d', shards: 3 });
   const memory = new SharedMemory(config, { logs: 3, workers: 2, nodeIds: [1, 2, 3], hosted: [1] });
   const rings = new Set<SharedArrayBuffer>();
@@ -113,7 +113,7 @@ test('links to members elsewhere end at the transport worker, and no ring is use
   assert.is(rings.size, 16);
 });
 
-test('where each log ended, by replica and number', () => {
+test('the end position of each log is reported by replica and log number', () => {
   const memory = make({});
   const [{ block }] = memory.workers[1];
   new Float64Array(block)[logEndIndexOf(0)] = 2 ** 40;

@@ -10,7 +10,7 @@ import { SnapshotEncoder } from '../../../../src/storage/snapshot/format.ts';
 
 const test = suite('snapshot-publisher');
 
-test('a good snapshot gets its name, a bad one a reason', async () => {
+test('a valid snapshot is renamed to its final name, and an invalid one fails with a reason', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'synod-publisher-'));
   const publisher = new SnapshotPublisher('auto');
   const task = {

@@ -34,7 +34,7 @@ function makeTask(machine: string, told: (text: string) => void, startTimeoutMs 
 
 const test = suite('supervised-task');
 
-test('a life is counted before it begins, and is up once it is ready', async () => {
+test('the epoch is incremented before a thread starts, and the task is up once the thread is ready', async () => {
   const told: string[] = [];
   const task = makeTask('loop', (text) => told.push(text));
   await task.launch();
@@ -44,7 +44,7 @@ test('a life is counted before it begins, and is up once it is ready', async () 
   assert.equal(told, ['up']);
 });
 
-test('a thread that stands still is reported, then ended, and its successor takes over', async () => {
+test('a stalled thread is reported, terminated and replaced', async () => {
   const told: string[] = [];
   let hear = (): void => {};
   const isBack = new Promise<void>((resolve) => {
@@ -61,7 +61,7 @@ test('a thread that stands still is reported, then ended, and its successor take
   await task.close();
 });
 
-test('what a thread had open that died before the close is closed', async () => {
+test('closing releases the resources of a thread that died earlier', async () => {
   const told: string[] = [];
   const task = makeTask('loop', (text) => told.push(text));
   await task.launch();
@@ -70,7 +70,7 @@ test('what a thread had open that died before the close is closed', async () => 
   assert.equal(told, ['up', 'clean']);
 });
 
-test('a thread that still loads when nobody waits any more is not ended before it is through', async () => {
+test('a thread that is still loading at close is not terminated until it has loaded', async () => {
   const task = makeTask('loads', () => {}, 1);
   assert.is(await codeOf(task.launch()), 'ERR_SYNOD_WORKER_START');
   await until(() => Atomics.load(task.words, WORKER_THREAD_ID_WORD) !== 0);

@@ -48,7 +48,7 @@ async function codeOf(promise: Promise<unknown>): Promise<string> {
 
 const test = suite('supervisor: transport');
 
-test('a start says where the node listens; control messages reach the worker', async () => {
+test('start returns the listen address, and control messages reach the worker', async () => {
   const { host, hears } = make(SOUND);
   await host.start();
   assert.equal(host.address, { host: '127.0.0.1', port: 1 });
@@ -57,13 +57,13 @@ test('a start says where the node listens; control messages reach the worker', a
   await host.close();
 });
 
-test('a start that fails rejects with what the worker said', async () => {
+test('a failed start rejects with the error from the worker', async () => {
   const { host } = make(REFUSES);
   assert.is(await codeOf(host.start()), 'ERR_SYNOD_CONFIG');
   await host.close();
 });
 
-test('a worker that says nothing is not waited for for ever', async () => {
+test('a silent worker makes the start time out', async () => {
   const { host } = make(SILENT, 100);
   assert.is(await codeOf(host.start()), 'ERR_SYNOD_WORKER_START');
   await host.close();
@@ -79,7 +79,7 @@ test('a dead worker takes its links down and comes back with the next epoch', as
   await host.close();
 });
 
-test('a worker that stands still is reported, then ended, and another carries on', async () => {
+test('a stalled worker is reported, terminated and replaced', async () => {
   const { host, hears, linkStatus } = make(STANDS_STILL);
   new LinkStatusWriter(linkStatus, 1).setUp('tcp', 7);
   await host.start();

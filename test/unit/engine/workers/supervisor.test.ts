@@ -128,7 +128,7 @@ test('the thread of a task that threw is gone before its log is closed and its s
   await watched.supervisor.close();
 });
 
-test('a task that ends without being told counts as dead', async () => {
+test('a task that exits without being stopped counts as crashed', async () => {
   const watched = new Watched(1, 'returns');
   await watched.supervisor.start();
   await watched.hears('up 0 epoch 2');
@@ -136,7 +136,7 @@ test('a task that ends without being told counts as dead', async () => {
   await watched.supervisor.close();
 });
 
-test('a worker that dies again and again is brought back each time', async () => {
+test('a worker that crashes repeatedly is restarted each time', async () => {
   const watched = new Watched(1, 'crashes');
   await watched.supervisor.start();
   await watched.hears(`up 0 epoch ${CRASHES + 1}`);
@@ -146,7 +146,7 @@ test('a worker that dies again and again is brought back each time', async () =>
   await watched.supervisor.close();
 });
 
-test('closing while a worker is being brought back leaves nothing running', async () => {
+test('closing during a restart leaves nothing running', async () => {
   const watched = new Watched(1, 'crashes');
   await watched.supervisor.start();
   await watched.hears('down 0: again');
@@ -166,13 +166,13 @@ test('a start that fails without a report says which worker, and why', async () 
   assert.match(error.message, /^Worker 0 of replica 0 did not start: no good/);
 });
 
-test('a worker that is never ready is given up in time', async () => {
+test('a worker that never becomes ready makes the start time out', async () => {
   const error = await refusal(new Watched(1, 'late', { startTimeoutMs: 100 }));
   assert.is(error.code, 'ERR_SYNOD_WORKER_START');
   assert.match(error.message, /was silent for 0.1 s/);
 });
 
-test('the deadline of a start is its silence: who tells of progress may take longer', async () => {
+test('the start timeout measures silence, so a worker that reports progress may take longer', async () => {
   const watched = new Watched(1, 'tells', { startTimeoutMs: TELLING_MS / 2 });
   await watched.supervisor.start();
   assert.ok(watched.first.isUp);
@@ -184,7 +184,7 @@ test('a worker file that cannot be loaded fails the start, and close does not ha
   assert.is(error.code, 'ERR_SYNOD_WORKER_START');
 });
 
-test('a thread that cannot load the worker fails the start that waits for it, which is tried again', async () => {
+test('a thread that cannot load the worker fails the pending start, which is retried', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
   const flag = join(folder, 'broken');
   const entry = join(folder, 'entry.mjs');

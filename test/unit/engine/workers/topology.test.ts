@@ -14,7 +14,7 @@ import {
 
 const test = suite('placement');
 
-test('workers and preferred leaders are dealt out in turn', () => {
+test('workers and preferred leaders are assigned round-robin', () => {
   assert.equal(
     [0, 1, 2, 3, 4].map((group) => workerOfGroup(group, { logs: 2, workers: 2 })),
     [0, 1, 0, 1, 0],
@@ -25,7 +25,7 @@ test('workers and preferred leaders are dealt out in turn', () => {
   );
 });
 
-test('preferred nodes lead by shard, in a circle; the next one stands in for one that does not vote', () => {
+test('preferred nodes lead shards round-robin, and the next one replaces a node that does not vote', () => {
   const leaders = (preferredNodes: number[], voters?: number[]) =>
     [0, 1, 2, 3].map((group) =>
       preferredMember(group, { nodeIds: [7, 8, 9], preferredNodes, ...(voters === undefined ? {} : { voters }) }),
@@ -65,7 +65,7 @@ test('a volatile replica has a log per worker', () => {
   assert.is(workersAsked(config({ workers: 9 })), 6);
 });
 
-test('logs of a directory stay; fewer workers host several, more are told to be too many', () => {
+test('the number of logs is fixed: fewer workers host several each, and surplus workers cause a warning', () => {
   const warnings: object[] = [];
   const logger = { debug() {}, info() {}, error() {}, warn: (fields: object) => warnings.push(fields) };
   assert.equal(hostingOf(config({ workers: 2, logger }), 3), { logs: 3, workers: 2 });
@@ -75,7 +75,7 @@ test('logs of a directory stay; fewer workers host several, more are told to be 
   assert.equal(warnings, [{ logs: 3, workers: 5 }]);
 });
 
-test('a kv machine stands beside every machine that takes no kv commands', () => {
+test('every machine that handles no kv commands gets a kv sidecar', () => {
   for (const [machine, isKvBeside] of [
     ['kv', false],
     ['audit', false],

@@ -24,7 +24,7 @@ const make = (topology: Partial<Topology>): WorkerDataFactory =>
     },
   );
 
-test('every setting that a worker obeys arrives under its name', () => {
+test('every setting that a worker uses is passed to it under its name', () => {
   const { timeStages, ...tuning } = make({}).of(0, 0, () => []).tuning;
   assert.is(timeStages, true);
   assert.equal([tuning.batchBytesTarget, tuning.windowSlotsMax, tuning.tickMs], [5000, 7, 3]);
@@ -48,7 +48,7 @@ test('a worker has the logs of its replica, with their groups and lanes', () => 
   );
 });
 
-test('where members are elsewhere the replica here forwards, and the transport worker knows its workers', () => {
+test('in a node, the local replica forwards commands, and the transport worker knows the group workers', () => {
   const births = make({ hosted: [2] });
   const { memberIndex, laneReplica, forwards } = births.of(0, 0, () => []);
   assert.equal([memberIndex, laneReplica, forwards], [2, 0, true]);

@@ -17,18 +17,18 @@ test('off loads nothing and says so', () => {
   assert.equal(loadNative('off'), { binding: undefined, reason: "disabled by native: 'off'" });
 });
 
-test('says where the addon came from, or why there is none', () => {
+test('loading reports the path of the addon, or why it is unavailable', () => {
   if (binding === undefined) assert.match(reason, /was not found|ABI|constants|Error/);
   else assert.match(reason, /\.node$/);
 });
 
-test('one line says which code runs', () => {
+test('the startup message says whether the addon or the fallbacks are used', () => {
   if (binding !== undefined) assert.match(describeNative({ binding, reason }), /^native addon [\w-]+\.node$/);
   const line = describeNative(loadNative('off'));
   assert.is(line, "using the slower TypeScript fallbacks (native addon: disabled by native: 'off')");
 });
 
-test('required throws exactly where auto finds nothing', () => {
+test('required throws exactly when auto finds no addon', () => {
   if (binding === undefined) assert.throws(() => loadNative('required'), /npm run build/);
   else assert.ok(loadNative('required').binding !== undefined);
 });
@@ -43,7 +43,7 @@ test('refuses an addon of another ABI or with different constants', () => {
   assert.match(mismatchOf({ abi: () => abi, layoutVersion: () => other }), /different constants/);
 });
 
-test('layouts differ by a value, by a name, and by which name has which value', () => {
+test('the layout version changes with a value, a name, or the assignment of values to names', () => {
   const versions = [{ A: 1, B: 2 }, { A: 1, B: 3 }, { A: 1, C: 2 }, { A: 2, B: 1 }, { A: 1 }, {}].map(layoutVersion);
   assert.is(new Set(versions).size, versions.length);
   assert.ok(

@@ -64,7 +64,7 @@ function testCopies(binding: NativeBinding): void {
     }
   });
 
-  test('tells views of one buffer apart', ({ bulk }) => {
+  test('distinguishes different views of one buffer', ({ bulk }) => {
     const source = noise();
     const target = shared(BYTES);
     const views = [0, 256, 512].map((start) => source.subarray(start));
@@ -76,7 +76,7 @@ function testCopies(binding: NativeBinding): void {
     }
   });
 
-  test('copies between overlapping ranges as if through a third place', ({ bulk }) => {
+  test('copies overlapping ranges as if through a temporary buffer', ({ bulk }) => {
     for (const size of [64, 4096]) {
       for (const [from, to] of [
         [0, 32],
@@ -97,7 +97,7 @@ function testCopies(binding: NativeBinding): void {
 function testRelease(binding: NativeBinding): void {
   const test = suite('platform/addon/memory release');
 
-  test('memory that only the copier has seen is free again', () => {
+  test('memory that only the copier references can be garbage collected', () => {
     const bulk = makeNativeBulk(binding);
     const target = shared(BYTES);
     const before = process.memoryUsage().arrayBuffers;
@@ -108,7 +108,7 @@ function testRelease(binding: NativeBinding): void {
     assert.ok(process.memoryUsage().arrayBuffers - before < 200 << 20);
   });
 
-  test('ids that were given back are used again, once', () => {
+  test('a released id is reused exactly once', () => {
     const ids = [0, 1, 2].map(() => binding.attach(shared(8)));
     for (const id of [ids[1], ids[1], ids[0]]) binding.detach(id as number);
     const next = [0, 1, 2].map(() => binding.attach(shared(8)));
@@ -124,7 +124,7 @@ function testRefusals(binding: NativeBinding): void {
   const test = suite('platform/addon/memory refusals');
   const bulk = makeNativeBulk(binding);
 
-  test('refuses ranges that leave a view, although its buffer goes on', () => {
+  test('rejects a range that exceeds its view, even if it is inside the buffer', () => {
     const inner = noise().subarray(64, 128);
     const target = shared(64);
     assert.throws(() => bulk.copy(inner, 8, target, 0, 57), /inside its source/);
@@ -133,7 +133,7 @@ function testRefusals(binding: NativeBinding): void {
     assert.throws(() => bulk.crc32c(inner, 60, 5), /inside its bytes/);
   });
 
-  test('refuses memory that may move', () => {
+  test('rejects memory that is not shared', () => {
     assert.throws(() => bulk.crc32c(new Uint8Array(8), 0, 8), /only shared memory/);
   });
 
@@ -151,7 +151,7 @@ function testChecksums(binding: NativeBinding): void {
         assert.is(bulk.crc32c(bytes, offset, size), crc32c(bytes, offset, size, 0), `${size} bytes from ${offset}`);
   });
 
-  test('checksums go on from a seed', () => {
+  test('checksums continue from a seed', () => {
     const bytes = noise();
     const id = binding.attach(bytes);
     for (const first of [0, 1, 100, 25_000]) {
@@ -167,7 +167,7 @@ function testChecksums(binding: NativeBinding): void {
 function testParking(binding: NativeBinding): void {
   const test = suite('platform/addon/memory parking');
 
-  test('a sleeper that was rung before it parks does not sleep', () => {
+  test('a thread whose doorbell rang before it parks does not sleep', () => {
     const block = new SharedArrayBuffer(256);
     const waker = new NativeWaker(binding, block);
     const sleeper = new Sleeper(block, 3, waker);
@@ -176,7 +176,7 @@ function testParking(binding: NativeBinding): void {
     assert.ok(sleeper.park(10_000));
   });
 
-  test('a park that nobody ends comes back unrung', () => {
+  test('a park without a wake-up times out', () => {
     const block = new SharedArrayBuffer(256);
     const sleeper = new Sleeper(block, 3, new NativeWaker(binding, block));
     sleeper.prepare();

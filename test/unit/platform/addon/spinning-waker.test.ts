@@ -41,7 +41,7 @@ class Counted {
 
 const test = suite('platform/addon/spinning-waker');
 
-test('a thread that is rung in time never sleeps, and one miss changes nothing', () => {
+test('a thread that is woken in time never sleeps, and one miss does not change that', () => {
   const counted = new Counted();
   assert.equal(counted.parks(100, SPIN_RUNG), [100, 0]);
   assert.equal(counted.parks(1, SPIN_IN_VAIN), [1, 1]);
@@ -49,7 +49,7 @@ test('a thread that is rung in time never sleeps, and one miss changes nothing',
   assert.equal(counted.parks(100, SPIN_RUNG), [100, 0]);
 });
 
-test('a thread that nobody needs hardly spins, and spins again once it is needed', () => {
+test('an idle thread rarely spins, and spins again once it has work', () => {
   const counted = new Counted();
   counted.parks(1000, SPIN_IN_VAIN);
   assert.equal(counted.parks(1290, SPIN_IN_VAIN), [10, 1290]);
@@ -57,7 +57,7 @@ test('a thread that nobody needs hardly spins, and spins again once it is needed
   assert.equal(counted.parks(100, SPIN_RUNG), [100, 0]);
 });
 
-test('a thread that shares its processor leaves spinning for long', () => {
+test('a thread that shares its CPU stops spinning for a long time', () => {
   const counted = new Counted();
   counted.parks(10_000, SPIN_DISPLACED);
   assert.equal(counted.parks(8193, SPIN_DISPLACED), [1, 8193]);
@@ -67,7 +67,7 @@ test('a park that is shorter than a spin only sleeps', () => {
   assert.equal(new Counted().parks(3, SPIN_RUNG, SPIN_US), [0, 3]);
 });
 
-test('whatever came before, a park sleeps unless a spin saw the ring', () => {
+test('a park always sleeps unless a spin saw the doorbell ring', () => {
   fc.assert(
     fc.property(fc.array(fc.constantFrom(SPIN_RUNG, SPIN_IN_VAIN, SPIN_DISPLACED), { maxLength: 300 }), (results) => {
       const counted = new Counted();

@@ -97,7 +97,7 @@ function reborn(kit: DriverKit, medium: MemorySnapshots) {
 
 const test = suite('replica/snapshot/manager');
 
-test('a start goes on from the newest snapshot, and the log behind it is applied', () => {
+test('a start restores the newest snapshot and applies the log after it', () => {
   const { kit, medium } = lived();
   const next = reborn(kit, medium);
   next.snapshots.start();
@@ -106,7 +106,7 @@ test('a start goes on from the newest snapshot, and the log behind it is applied
   assert.is(next.kit.applier.digest, kit.applier.digestAt(next.kit.driver.appliedWatermark));
 });
 
-test('a damaged one is told, and the one before it takes its place', () => {
+test('a damaged snapshot is reported, and the previous one is used', () => {
   const { kit, medium } = lived();
   const bytes = medium.shelf.get(6) as Uint8Array;
   bytes[50] = bytes[50] ^ 1;
@@ -117,7 +117,7 @@ test('a damaged one is told, and the one before it takes its place', () => {
   assert.equal(medium.list(), [3]);
 });
 
-test('S16: where the only one is damaged behind its begin and the log is whole, everything is applied to an empty machine', () => {
+test('S16: if the only snapshot is damaged midway and the log is complete, the log is replayed on an empty machine', () => {
   const { kit, medium } = lived();
   medium.shelf.delete(3);
   const bytes = medium.shelf.get(6) as Uint8Array;
@@ -133,7 +133,7 @@ test('S16: where the only one is damaged behind its begin and the log is whole, 
   assert.is(next.kit.applier.digest, kit.applier.digestAt(appliedWatermark));
 });
 
-test('S16: where the log begins behind every snapshot, nothing starts', () => {
+test('S16: the start fails if the log begins after every snapshot', () => {
   const { kit, medium } = lived();
   medium.shelf.clear();
   const next = reborn(kit, medium);
@@ -141,7 +141,7 @@ test('S16: where the log begins behind every snapshot, nothing starts', () => {
   assert.throws(() => next.snapshots.start(), /truncated, and no snapshot stands before it/);
 });
 
-test('S16: with peers it votes, applies nothing, asks one after the other, and goes on from what it gets', () => {
+test('S16: a replica without a usable snapshot votes, applies nothing, and asks its peers in turn until it gets one', () => {
   const kit = new DriverKit(0, 3);
   const { medium, snapshots, warnings } = make(kit);
   const { state } = kit.driver.replica;
@@ -172,7 +172,7 @@ test('S16: with peers it votes, applies nothing, asks one after the other, and g
   assert.equal([state.lacksImage, kit.driver.appliedWatermark, state.commitWatermark], [false, 6, 6]);
 });
 
-test('who is asked for one offers what it has, or takes one first', () => {
+test('a replica that is asked for a snapshot offers its newest, or takes one first', () => {
   const kit = new DriverKit(0, 1);
   kit.lead();
   apply(kit, 4);
@@ -190,7 +190,7 @@ test('who is asked for one offers what it has, or takes one first', () => {
   );
 });
 
-test('one is due after so many log bytes, later at leaders and later members', () => {
+test('a snapshot is due after snapshotLogBytes, and later on leaders and members with a higher index', () => {
   const { kit, snapshots, medium } = lived();
   const taken = medium.targets.length;
   snapshots.work(EVERY * 1.24);
@@ -200,7 +200,7 @@ test('one is due after so many log bytes, later at leaders and later members', (
   assert.is(medium.targets.at(-1)?.watermark, kit.driver.appliedWatermark);
 });
 
-test('a failed one is told once, and the log is kept', () => {
+test('a failed snapshot is reported once, and the log is kept', () => {
   const { snapshots, medium, warnings, reasons, kit } = lived();
   take({ snapshots, medium }, 'the disk is full');
   snapshots.work(0);
@@ -209,7 +209,7 @@ test('a failed one is told once, and the log is kept', () => {
   assert.is(kit.driver.replica.state.snapshotWatermark, 6);
 });
 
-test('a failed one is tried again after a while, without more log', () => {
+test('a failed snapshot is retried after a delay, even without new records', () => {
   const { snapshots, medium, clockMs } = lived();
   take({ snapshots, medium }, 'the disk is full');
   const tries = medium.targets.length;
@@ -220,7 +220,7 @@ test('a failed one is tried again after a while, without more log', () => {
   assert.is(medium.targets.length, tries + 1);
 });
 
-test('one is due after so much time, where there is something new', () => {
+test('a snapshot is due after the interval if there are new commands', () => {
   const kit = new DriverKit(0, 1);
   kit.lead();
   const { snapshots, medium, clockMs } = make(kit, new MemorySnapshots(), { everyBytes: 0, everyMs: 1000 });
@@ -236,7 +236,7 @@ test('one is due after so much time, where there is something new', () => {
   assert.is(medium.targets.length, 1);
 });
 
-test('while another group of the worker takes one, it waits for its turn', () => {
+test('a group waits while another group of the worker takes a snapshot', () => {
   const turn = new SnapshotThrottle(new Float64Array(1), 0);
   assert.ok(turn.take(99));
   const kit = new DriverKit(0, 1);
@@ -256,7 +256,7 @@ test('while another group of the worker takes one, it waits for its turn', () =>
   assert.is(snapshots.taker.published, 1);
 });
 
-test('a group that stops gives its turn back, and what it had begun, whatever its machine says to that', () => {
+test('a stopping group releases its permit and discards its partial snapshot, even if the machine throws', () => {
   const turn = new SnapshotThrottle(new Float64Array(1), 0);
   const kit = new DriverKit(0, 1);
   kit.lead();
@@ -276,7 +276,7 @@ test('a group that stops gives its turn back, and what it had begun, whatever it
   assert.equal([medium.targets[0]?.isAbandoned, snapshots.taker.isBusy], [true, false]);
 });
 
-test('a medium that cannot be read is told, and stops nothing', () => {
+test('a disk read error is reported and does not stop the group', () => {
   const { kit, medium, snapshots, warnings } = lived();
   const { configuration } = kit.driver.replica.state;
   Object.defineProperty(configuration, 'nodeIds', { value: [1, 2, 3] });
@@ -297,7 +297,7 @@ test('a medium that cannot be read is told, and stops nothing', () => {
   assert.match(warnings.at(-1) ?? '', /A snapshot of shard 6 failed: EIO/);
 });
 
-test('figures tell of the newest one', () => {
+test('the status describes the newest snapshot', () => {
   const { snapshots, medium } = lived();
   const { figures } = snapshots;
   assert.equal(
@@ -307,7 +307,7 @@ test('figures tell of the newest one', () => {
   assert.is(figures[SNAPSHOT_BYTES], medium.shelf.get(6)?.length);
 });
 
-test('S16: the log is kept for a member that lags and is heard, not for a silent one, at rest, or beyond a bound', () => {
+test('S16: the log is kept for a responsive lagging member, but not for a silent one, while quiesced, or beyond a limit', () => {
   for (const [state, position, expected, options] of [
     [{}, 0, 1],
     [{ tick: 10_000 }, 0, 3],
@@ -332,7 +332,7 @@ test('S16: the log is kept for a member that lags and is heard, not for a silent
   }
 });
 
-test('a damaged snapshot takes back what the log was to give up, until as many as are kept are sound again', () => {
+test('a damaged snapshot cancels the pending truncation until snapshotsKept intact ones exist again', () => {
   const kit = new DriverKit(0, 1);
   kit.lead();
   const { snapshots, medium } = make(kit);
@@ -355,7 +355,7 @@ test('a damaged snapshot takes back what the log was to give up, until as many a
   assert.is(replica.state.truncationPoint, 5);
 });
 
-test('frames find their part; a part whose bytes do not match its checksum is dropped', () => {
+test('frames are dispatched by kind, and a part with a bad checksum is dropped', () => {
   const { kit, medium, snapshots } = make(new DriverKit(0, 3));
   kit.receive(SNAPSHOT_OFFER, { from: 1, slot: 9, aux: 16 });
   assert.ok(snapshots.receiver.isBusy);
@@ -377,7 +377,7 @@ test('frames find their part; a part whose bytes do not match its checksum is dr
   );
 });
 
-test('one that the medium cannot read is damaged; one that the machine refuses is not, and stays', () => {
+test('an unreadable snapshot counts as damaged, but one that the machine rejects is kept', () => {
   const { kit, medium } = lived();
   const open = medium.open.bind(medium);
   medium.open = (watermark) => {

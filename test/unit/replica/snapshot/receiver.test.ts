@@ -65,7 +65,7 @@ function make() {
 
 const test = suite('replica/snapshot/receiver');
 
-test('V1: an offer that brings nothing is ignored; a good one is asked for from its start, once', () => {
+test('V1: a useless offer is ignored, and a useful one is requested once from its start', () => {
   const { receiver, asked, offer } = make();
   offer(1, 0);
   assert.not(receiver.isBusy);
@@ -74,7 +74,7 @@ test('V1: an offer that brings nothing is ignored; a good one is asked for from 
   assert.equal(asked, [[1, 9, 0, FETCH_FROM]]);
 });
 
-test('V2: parts are taken in order, from the one who was asked, and more is asked for in time', () => {
+test('V2: parts are accepted in order and only from the chosen sender, and more are requested in time', () => {
   const { medium, asked, offer, part, receiver, tick } = make();
   offer();
   part(8, 8);
@@ -91,7 +91,7 @@ test('V2: parts are taken in order, from the one who was asked, and more is aske
   assert.equal(asked.at(-1), [1, 9, 8 * few, FETCH_ON], 'not while the medium is behind');
 });
 
-test('after silence the same place is asked for again; after a long one another offer counts', () => {
+test('the same offset is requested again after a timeout, and another offer is accepted after a long one', () => {
   const { asked, offer, part, tick, receiver, medium } = make();
   offer();
   tick(60);
@@ -111,7 +111,7 @@ test('after silence the same place is asked for again; after a long one another 
   assert.ok(medium.targets[0]?.isAbandoned);
 });
 
-test('over a long way the next question waits for as long as an answer takes', () => {
+test('the retry timeout adapts to a long round-trip time', () => {
   const { asked, offer, part, tick } = make();
   offer();
   tick(62);
@@ -123,7 +123,7 @@ test('over a long way the next question waits for as long as an answer takes', (
   assert.equal([asked.length, asked.at(-1)], [first + 1, [1, 9, 8, FETCH_FROM]]);
 });
 
-test('a moment without descriptors after it was published costs a tick, and the machine begins anew', () => {
+test('running out of file descriptors after publishing delays the restore by a tick, and restarts it', () => {
   const { kit, medium, receiver, arrive, restore } = make();
   medium.shelf.set(3, new Uint8Array(1));
   arrive();
@@ -146,7 +146,7 @@ test('a moment without descriptors after it was published costs a tick, and the 
   assert.equal([kit.driver.appliedWatermark, receiver.installed, medium.list()], [9, 1, [9]]);
 });
 
-test('what is there is kept over a silence: the same peer, or another with the same one, goes on behind it', () => {
+test('an interrupted transfer resumes from the same peer, or from another that has the same snapshot', () => {
   for (const from of [1, 2]) {
     const { asked, offer, part, tick, receiver, bytes, medium, kit, restore } = make();
     offer();
@@ -162,7 +162,7 @@ test('what is there is kept over a silence: the same peer, or another with the s
   }
 });
 
-test('a peer that has a newer one too is asked for the old one first; where that is gone the newer is begun', () => {
+test('a peer with a newer snapshot is first asked for the partial one, and the newer is used if that is gone', () => {
   const { asked, offer, part, tick } = make();
   offer();
   part(0, 16);
@@ -173,7 +173,7 @@ test('a peer that has a newer one too is asked for the old one first; where that
   assert.equal(asked.at(-1), [1, 10, 0, FETCH_FROM]);
 });
 
-test('one that could not be verified makes its sender look at its own', () => {
+test('a snapshot that fails verification makes its sender check its own copy', () => {
   const { asked, offer, part, bytes, medium, receiver } = make();
   offer();
   part(0, bytes.length);
@@ -184,7 +184,7 @@ test('one that could not be verified makes its sender look at its own', () => {
   assert.equal(asked.at(-1), [1, 9, 0, FETCH_DOUBTED]);
 });
 
-test('a medium that refuses costs the transfer, nothing else', () => {
+test('a disk error aborts only the transfer', () => {
   const { offer, part, medium, receiver } = make();
   medium.isFull = true;
   offer();
@@ -199,7 +199,7 @@ test('a medium that refuses costs the transfer, nothing else', () => {
   assert.equal([receiver.isBusy, receiver.failed, target?.isAbandoned], [false, 2, true]);
 });
 
-test('a transfer that the log has overtaken is given up', () => {
+test('a transfer is abandoned if the log overtakes it', () => {
   const { kit, offer, part, receiver } = make();
   offer();
   part(0, 8);
@@ -209,7 +209,7 @@ test('a transfer that the log has overtaken is given up', () => {
   assert.equal([receiver.isBusy, receiver.progress.size], [false, 0]);
 });
 
-test('who leads meanwhile, and is behind, leads no longer', () => {
+test('a lagging replica that became leader during the transfer steps down', () => {
   const { kit, receiver, arrive, restore } = make();
   kit.lead();
   arrive();
@@ -217,7 +217,7 @@ test('who leads meanwhile, and is behind, leads no longer', () => {
   assert.equal([receiver.installed, kit.driver.replica.isLeader, kit.driver.appliedWatermark], [1, false, 9]);
 });
 
-test('V3, V4, S16: a whole one is published, restored and installed, and older ones go', () => {
+test('V3, V4, S16: a complete snapshot is published, restored and installed, and older ones are deleted', () => {
   const { kit, medium, receiver, offer, part, bytes, restore, installs } = make();
   medium.shelf.set(3, new Uint8Array(1));
   offer();
@@ -231,7 +231,7 @@ test('V3, V4, S16: a whole one is published, restored and installed, and older o
   assert.equal([medium.list(), receiver.installed, receiver.isBusy, installs()], [[9], 1, false, 1]);
 });
 
-test('V4: while it is restored this replica votes and learns behind it, applies and leads nothing, and wants no other', () => {
+test('V4: during a restore the replica votes and learns later slots, but does not apply, lead or request another snapshot', () => {
   const { kit, receiver, asked, offer, arrive } = make();
   arrive();
   const { state } = kit.driver.replica;
@@ -257,7 +257,7 @@ test('V4: while it is restored this replica votes and learns behind it, applies 
   assert.equal([kit.driver.applyChosen(9), kit.driver.appliedWatermark], [1, 10]);
 });
 
-test('V3, V6: what is damaged after it was published makes no state', () => {
+test('V3, V6: a snapshot that is damaged after publishing is never installed', () => {
   const { kit, receiver, medium, arrive, restore } = make();
   arrive();
   const bytes = medium.shelf.get(9) as Uint8Array;
@@ -268,7 +268,7 @@ test('V3, V6: what is damaged after it was published makes no state', () => {
   assert.throws(() => kit.applier.image(), /V6/);
 });
 
-test('S16: a mark says where the log begins before any record speaks of the watermark: votes below it may be void', () => {
+test('S16: a marker records the start of the log before any record mentions the new watermark', () => {
   const { kit, medium, receiver, offer, part, bytes } = make();
   kit.receive(ACCEPT, { from: 1, ballot: 5 * 2 ** 20 + 2, slot: 8 }, batchOf('void'));
   offer();
@@ -290,7 +290,7 @@ test('S16: a mark says where the log begins before any record speaks of the wate
   assert.is(next.driver.replica.state.truncationPoint, 9, 'slot 8 is never served');
 });
 
-test('one that cannot be published is forgotten', () => {
+test('a snapshot that cannot be published is discarded', () => {
   const { kit, medium, receiver, offer, part, bytes } = make();
   offer();
   part(0, bytes.length);
@@ -299,7 +299,7 @@ test('one that cannot be published is forgotten', () => {
   assert.equal([receiver.isBusy, kit.driver.appliedWatermark, medium.targets[0]?.isAbandoned], [false, 0, true]);
 });
 
-test('a part that goes beyond the end is none of this snapshot', () => {
+test('a part that extends beyond the end of the snapshot is rejected', () => {
   const { medium, offer, bytes, receiver } = make();
   offer();
   const words = message(SNAPSHOT_PART, { from: 1, slot: 9, aux2: bytes.length, length: bytes.length + 8 });
@@ -307,7 +307,7 @@ test('a part that goes beyond the end is none of this snapshot', () => {
   assert.is(medium.targets[0]?.size, 0);
 });
 
-test('a part that claims another size is not of this snapshot', () => {
+test('a part that states a different snapshot size is rejected', () => {
   const { medium, offer, bytes, receiver } = make();
   offer();
   const words = message(SNAPSHOT_PART, { from: 1, slot: 9, aux2: bytes.length + 1, length: 8 });
@@ -316,7 +316,7 @@ test('a part that claims another size is not of this snapshot', () => {
   assert.is(medium.targets[0]?.size, 0);
 });
 
-test('a header that rots after it was verified names no members: nothing is installed until a sound one came', () => {
+test('a header that is corrupted after verification is not used, and nothing is installed until an intact one arrives', () => {
   const { kit, medium, receiver, arrive, restore } = make();
   arrive();
   (medium.shelf.get(9) as Uint8Array)[20] ^= 1;
@@ -328,7 +328,7 @@ test('a header that rots after it was verified names no members: nothing is inst
 });
 
 for (const loss of ['rot', 'EIO', 'ENOENT']) {
-  test(`one that is lost by ${loss} after it was installed is offered to nobody, and fetched again`, () => {
+  test(`a snapshot that is lost by ${loss} after installation is not offered, and is fetched again`, () => {
     const { kit, medium, receiver, arrive, restore, bytes, tick } = make();
     const { state } = kit.driver.replica;
     const { open } = medium;

@@ -17,7 +17,7 @@ function dueBytes(schedule: SnapshotSchedule, isLeader = false): number {
 
 const test = suite('replica/snapshot/schedule');
 
-test('due after so many bytes or so much time, whichever comes first', () => {
+test('a snapshot is due after the byte limit or the time limit, whichever comes first', () => {
   const schedule = make();
   assert.not(schedule.isDue(0, BYTES - 1, 0, false));
   assert.ok(schedule.isDue(0, BYTES * 1.1, 0, false));
@@ -27,7 +27,7 @@ test('due after so many bytes or so much time, whichever comes first', () => {
   assert.not(schedule.isDue(0, BYTES + 1, MS + 1, false));
 });
 
-test('followers first, each member at a moment of its own, and never twice the same', () => {
+test('followers go first, and each member has its own varying offset', () => {
   for (let seed = 0; seed < 50; seed++) {
     const follower = dueBytes(make(0, seed));
     assert.ok(follower >= BYTES && follower <= BYTES * 1.1);
@@ -38,7 +38,7 @@ test('followers first, each member at a moment of its own, and never twice the s
   assert.ok(moments.size > 10);
 });
 
-test('one that waited for its turn makes the next one due as much earlier, by an interval at most', () => {
+test('waiting for the permit makes the next snapshot due that much earlier, by at most one interval', () => {
   for (const [waited, due] of [
     [300, 1100],
     [5000, 5100],
@@ -52,19 +52,19 @@ test('one that waited for its turn makes the next one due as much earlier, by an
   }
 });
 
-test('at a start all the log that is kept counts', () => {
+test('after a start, all retained log counts toward the byte limit', () => {
   assert.not(make().isDue(900, 1800, 0, false));
   assert.ok(make().isDue(900, 900 + BYTES * 1.1, 0, false));
 });
 
-test('either reason can be switched off', () => {
+test('either trigger can be turned off', () => {
   assert.not(make(0, 1, { everyBytes: 0 }).isDue(0, 2 ** 50, 0, false));
   const schedule = make(0, 1, { everyMs: 0 });
   schedule.isDue(0, 0, 0, false);
   assert.not(schedule.isDue(0, 0, 2 ** 50, false));
 });
 
-test('after a failure again, later and later, whatever the log does', () => {
+test('a failed snapshot is retried with growing delays, regardless of the log', () => {
   const schedule = make();
   schedule.begun(0, 0);
   schedule.failed(1, 0);

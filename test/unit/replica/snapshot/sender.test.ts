@@ -43,7 +43,7 @@ function make(bytesPerSecond = 0) {
 
 const test = suite('replica/snapshot/sender');
 
-test('a question names snapshot, offset and wish, and goes on the control lane', () => {
+test('a request carries the snapshot, the offset and the amount, and uses the control stream', () => {
   const { kit, sender } = make();
   sender.ask(2, 5, 1234, FETCH_DOUBTED);
   assert.equal(
@@ -52,7 +52,7 @@ test('a question names snapshot, offset and wish, and goes on the control lane',
   );
 });
 
-test('V5: so many parts are under way, one of which leaves per turn, and more with each that arrived', () => {
+test('V5: the parts in flight are limited, one is sent per iteration, and each acknowledgement allows more', () => {
   const { kit, sender, fetch, drain } = make();
   fetch(1, 0);
   assert.is(sender.work(), 1);
@@ -69,7 +69,7 @@ test('V5: so many parts are under way, one of which leaves per turn, and more wi
   assert.ok(rest.every(({ bulk, kind }) => bulk && kind === 'SNAPSHOT_PART'));
 });
 
-test('who asks for more in time gets each part once; who lost some gets them again', () => {
+test('a receiver that requests in time gets each part once, and lost parts are sent again', () => {
   const { fetch, drain } = make();
   fetch(1, 40 * PART);
   const more = drain().map(({ aux }) => aux);
@@ -86,7 +86,7 @@ test('who asks for more in time gets each part once; who lost some gets them aga
   );
 });
 
-test('several are served in turn, also different ones, and one that is replaced meanwhile to its end', () => {
+test('receivers are served in turn, even with different snapshots, and a replaced snapshot is served to its end', () => {
   const { medium, fetch, drain, image } = make();
   medium.shelf.set(7, image);
   fetch(1, 48 * PART);
@@ -105,7 +105,7 @@ test('several are served in turn, also different ones, and one that is replaced 
   );
 });
 
-test('what nobody asks for any more is closed; until then the log behind it is needed', () => {
+test('a snapshot that is no longer requested is closed, and the log after it is kept until then', () => {
   const { kit, sender, fetch, drain, medium } = make();
   assert.is(sender.servedFrom, Number.MAX_SAFE_INTEGER);
   fetch(1, 0);
@@ -120,7 +120,7 @@ test('what nobody asks for any more is closed; until then the log behind it is n
   assert.equal(drain(), []);
 });
 
-test('one that is gone is answered by an offer of the newest, if there is any', () => {
+test('a request for a deleted snapshot is answered with an offer of the newest, if there is one', () => {
   const { kit, fetch, drain } = make();
   fetch(1, 0, FETCH_FROM, 4);
   assert.equal(drain(), []);
@@ -132,7 +132,7 @@ test('one that is gone is answered by an offer of the newest, if there is any', 
   );
 });
 
-test('a doubted one is checked by somebody else, and meanwhile not served; a damaged one is set aside', () => {
+test('a suspect snapshot is verified in the background and not served meanwhile, and a damaged one is set aside', () => {
   const { kit, medium, fetch, drain, damaged } = make();
   kit.driver.replica.state.snapshotWatermark = 5;
   medium.soundness = SNAPSHOT_PUBLISHING;
@@ -149,7 +149,7 @@ test('a doubted one is checked by somebody else, and meanwhile not served; a dam
   assert.equal([medium.list(), kit.driver.replica.state.snapshotWatermark, damaged], [[], 0, [0]]);
 });
 
-test('behind a damaged one the one before is offered, with its own size; one not yet announced is left to announce itself', () => {
+test('after a damaged snapshot the previous one is offered with its own size, but not one that is still unannounced', () => {
   const { kit, medium, fetch, drain, image } = make();
   const { state } = kit.driver.replica;
   medium.shelf.set(3, image.subarray(0, 77));
@@ -162,7 +162,7 @@ test('behind a damaged one the one before is offered, with its own size; one not
   assert.equal([medium.list(), state.snapshotWatermark, state.snapshotBytes], [[3, 9], 3, 77]);
 });
 
-test('a full ring ends nothing: the part leaves when there is room', () => {
+test('a full ring only delays a part until there is space', () => {
   const { kit, fetch, drain } = make();
   kit.transport.full.add(1);
   fetch(1, 49 * PART);
@@ -171,7 +171,7 @@ test('a full ring ends nothing: the part leaves when there is room', () => {
   assert.is(drain().length, 2);
 });
 
-test('no more leaves than the rate allows', () => {
+test('sending stays within the rate limit', () => {
   const { fetch, drain, clockMs, sender } = make(2 ** 20);
   let parts = 0;
   const take = (): void => {

@@ -6,7 +6,7 @@ import { SnapshotThrottle } from '../../../../src/replica/snapshot/throttle.ts';
 
 const test = suite('replica/snapshot/throttle');
 
-test('one group at a time; the holder may ask again, others cannot give its turn back', () => {
+test('one group holds the permit at a time, may request it again, and is the only one that can release it', () => {
   const turn = new SnapshotThrottle(new Float64Array(1), 0);
   assert.ok(turn.take(3));
   assert.ok(turn.take(3));
@@ -26,7 +26,7 @@ function workers(count: number) {
   });
 }
 
-test('one worker of a process at a time', () => {
+test('only one worker of a process holds the permit at a time', () => {
   const [one, other] = workers(2) as [ReturnType<typeof workers>[0], ReturnType<typeof workers>[0]];
   assert.ok(one.turn.take(3));
   assert.not(other.turn.take(3), 'the same group of another replica');
@@ -49,7 +49,7 @@ test('all workers see a report that snapshots are behind, until it is no longer 
   assert.not(other.turn.isBehind);
 });
 
-test('who is patient lets others go first, but not for ever', () => {
+test('a low-priority request lets others go first, but not indefinitely', () => {
   const [leader, follower] = workers(2) as [ReturnType<typeof workers>[0], ReturnType<typeof workers>[0]];
   assert.not(leader.turn.take(1, true));
   leader.clock[0] = 40;
@@ -63,7 +63,7 @@ test('who is patient lets others go first, but not for ever', () => {
   assert.ok(leader.turn.take(1, true));
 });
 
-test('a worker that ended does not keep the turn: it is given back by its successor, or taken over once it is not used for long', () => {
+test('the permit of a dead worker is released by its replacement, or taken over after a timeout', () => {
   const [one, other] = workers(2) as [ReturnType<typeof workers>[0], ReturnType<typeof workers>[0]];
   assert.ok(one.turn.take(1));
   const next = one.begin();
@@ -80,7 +80,7 @@ test('a worker that ended does not keep the turn: it is given back by its succes
   assert.not(other.turn.take(1), 'what was taken over is not given back by the former holder');
 });
 
-test('what was not spent is saved, up to a bound', () => {
+test('unused send budget accumulates up to a limit', () => {
   const clock = new Float64Array(1);
   const turn = new SnapshotThrottle(clock, 1_000_000, 1000);
   assert.ok(turn.spend(100_000));
@@ -95,7 +95,7 @@ test('what was not spent is saved, up to a bound', () => {
   assert.ok(new SnapshotThrottle(clock, 1, 1000).spend(1000), 'a part at least');
 });
 
-test('without a rate everything may go', () => {
+test('a rate of 0 imposes no limit', () => {
   const turn = new SnapshotThrottle(new Float64Array(1), 0);
   for (let i = 0; i < 9; i++) assert.ok(turn.spend(1 << 20));
 });

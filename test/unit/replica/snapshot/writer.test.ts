@@ -36,13 +36,13 @@ function make() {
 
 const test = suite('replica/snapshot/writer');
 
-test('where nothing was applied there is nothing to take', () => {
+test('no snapshot is taken if nothing was applied', () => {
   const { taker } = make();
   assert.not(taker.begin());
   assert.is(taker.work(), 0);
 });
 
-test('M13: it names the members of what is applied, not those of what is only learned', () => {
+test('M13: a snapshot records the members as of the applied slots, not the learned ones', () => {
   const { medium, apply, take, kit } = make();
   const set = { ...firstMembers([{ id: 1, host: 'here', port: 1 }]), epoch: 2 };
   apply(1);
@@ -53,7 +53,7 @@ test('M13: it names the members of what is applied, not those of what is only le
   assert.equal([membersBehind(medium, 1), membersBehind(medium, 2)], [undefined, set]);
 });
 
-test('the image is that of the moment it was begun, whatever is applied meanwhile', () => {
+test('a snapshot holds the state at its start, whatever is applied meanwhile', () => {
   const { medium, taker, apply, kit } = make();
   apply(3);
   taker.begin();
@@ -70,7 +70,7 @@ test('the image is that of the moment it was begun, whatever is applied meanwhil
   assert.is(other.applier.digest, kit.applier.digestAt(3));
 });
 
-test('S16: the log is kept back to the older of two snapshots; a third lets the first go', () => {
+test('S16: the log is kept back to the older of two snapshots, and a third replaces the first', () => {
   const { medium, apply, take, state, taker } = make();
   apply(2);
   take();
@@ -84,7 +84,7 @@ test('S16: the log is kept back to the older of two snapshots; a third lets the 
   assert.is(taker.published, 3);
 });
 
-test('a failed snapshot gives nothing up, says why, and the next one may succeed', () => {
+test('a failed snapshot truncates nothing and reports why, and the next one can succeed', () => {
   const { medium, apply, take, state, taker } = make();
   apply(2);
   take('the disk is full');
@@ -98,7 +98,7 @@ test('a failed snapshot gives nothing up, says why, and the next one may succeed
   assert.is(state.snapshotWatermark, 2);
 });
 
-test('a group that stands still gives up all that its newest snapshot holds', () => {
+test('an idle group truncates its log up to its newest snapshot', () => {
   const { apply, take, state, taker } = make();
   apply(2);
   take();
@@ -106,7 +106,7 @@ test('a group that stands still gives up all that its newest snapshot holds', ()
   assert.equal([state.snapshotWatermark, taker.releasable], [2, 2]);
 });
 
-test('what the medium refuses while it is written is a failure with its reason, and leaves nothing behind', () => {
+test('a write error fails the snapshot with its reason and leaves no file behind', () => {
   const { medium, apply, taker } = make();
   apply(2);
   taker.begin();
@@ -117,7 +117,7 @@ test('what the medium refuses while it is written is a failure with its reason, 
   assert.equal([taker.failed, taker.failure, target.isAbandoned, taker.isBusy], [1, 'EIO', true, false]);
 });
 
-test('while the medium is behind nothing is written, until too much is kept aside', () => {
+test('writing pauses while the disk lags, until the copy-on-write data exceeds its limit', () => {
   const { medium, apply, taker, kit } = make();
   apply(2);
   taker.begin();
@@ -131,7 +131,7 @@ test('while the medium is behind nothing is written, until too much is kept asid
   assert.is(taker.bytesKeptMost, 64 << 20);
 });
 
-test('one that is given up lets go of its file and its view', () => {
+test('an abandoned snapshot releases its file and its view', () => {
   const { medium, apply, taker, take } = make();
   apply(2);
   taker.begin();
@@ -156,7 +156,7 @@ function makeRestore() {
   return { kit, steps, told, bytes, closed: () => closed };
 }
 
-test('a step at a time, it tells how far it is, and closes what it read at the end', () => {
+test('a restore proceeds in steps, reports progress, and closes the snapshot at the end', () => {
   const { kit, steps, told, bytes, closed } = makeRestore();
   const running = steps();
   running.next();
@@ -167,13 +167,13 @@ test('a step at a time, it tells how far it is, and closes what it read at the e
   assert.ok(last[0] > 0 && last[0] <= bytes.length && last[1] === bytes.length, JSON.stringify(told));
 });
 
-test("another cluster's is refused, and closed", () => {
+test('a snapshot of another cluster is rejected and closed', () => {
   const { kit, steps, closed } = makeRestore();
   assert.throws(() => runSteps(steps(8)), /belongs to another cluster/);
   assert.equal([kit.applier.isRestoring, closed()], [true, 1]);
 });
 
-test('who goes no further closes it', () => {
+test('an abandoned restore closes the snapshot', () => {
   const { steps, closed } = makeRestore();
   const running = steps();
   running.next();

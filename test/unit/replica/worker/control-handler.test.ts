@@ -80,7 +80,7 @@ const laneOf = (groupId: number): ControlMessage => ({
 
 const test = suite('src/replica/worker/control-handler');
 
-test('a lane is added to its group; one of a group that is not hosted is left alone', () => {
+test('a lane is added to its group, and ignored if the group is not hosted here', () => {
   const { calls, handle } = make();
   handle(laneOf(8), laneOf(4));
   assert.equal(calls, [['addLane', 8, 11]]);
@@ -110,7 +110,7 @@ test('all waiting messages are handled, in order', () => {
   ]);
 });
 
-test('a hand-over that is only offered takes place where the other is fit to lead', () => {
+test('an optional transfer happens only if the target is fit to lead', () => {
   const { calls, handle } = make();
   handle(
     { kind: 'transfer', groupId: 8, memberIndex: 2, isOffer: true },
@@ -119,13 +119,13 @@ test('a hand-over that is only offered takes place where the other is fit to lea
   assert.equal(calls, [['transfer', 8, 1]]);
 });
 
-test('a hand-over with a last command is the matter of its group', () => {
+test('a transfer with a last command is passed to its group', () => {
   const { calls, handle } = make();
   handle({ kind: 'transfer', groupId: 8, memberIndex: 1, last: new Uint8Array(5) });
   assert.equal(calls, [['leaveWith', 8, 5, 1]]);
 });
 
-test('a group hears who should lead it, and whether it may itself', () => {
+test('a group is told its preferred leader and whether it may lead', () => {
   const { calls, groups, handle } = make();
   handle({ kind: 'leading', groupId: 3, preferredMember: 2, mayLead: false }, { kind: 'stir', groupId: 8 });
   assert.equal(calls, [
@@ -139,7 +139,7 @@ test('a group hears who should lead it, and whether it may itself', () => {
   ]);
 });
 
-test('before it stops, a worker asks others to lead what it leads, and stands for leader no more', () => {
+test('a stopping worker transfers its leaderships and no longer campaigns', () => {
   const { calls, groups, handle } = make();
   handle({ kind: 'handOver' });
   assert.equal(calls, [
@@ -149,7 +149,7 @@ test('before it stops, a worker asks others to lead what it leads, and stands fo
   assert.ok(groups.every(({ driver }) => driver.replica.state.isBurdened));
 });
 
-test('a group whose replies deviate is stopped here, with the slot', () => {
+test('a group whose replies diverge is stopped on this replica, with the slot', () => {
   const { calls, handle } = make();
   handle({ kind: 'deviates', groupId: 8, slot: 123 }, { kind: 'deviates', groupId: 99, slot: 1 });
   assert.is(calls.length, 1);
@@ -191,7 +191,7 @@ test('the answer to an inspection is a copy: the next one does not change it', (
   assert.equal(texts, ['aa', 'bb']);
 });
 
-test('an inspection while an image is put in place is refused, and ends no worker', () => {
+test('an inspection during a snapshot restore is rejected without crashing the worker', () => {
   const { groups, handle, posted } = make();
   groups[0].driver.applier.isRestoring = true;
   handle({ kind: 'inspect', requestId: 1, groupId: 3, query: new Uint8Array(4) });

@@ -33,7 +33,7 @@ function make() {
   return { log, led, followed, states, flushes, watch, ticks };
 }
 
-test('a full log is a burden on every group and hands over those that it leads, until there is space', () => {
+test('a full log marks every group as unfit and transfers its leaderships, until there is space', () => {
   const { log, led, followed, states, watch, ticks } = make();
   ticks(5);
   assert.equal([states, led.transfers], [[], []]);
@@ -53,7 +53,7 @@ test('a full log is a burden on every group and hands over those that it leads, 
   assert.not(led.driver.replica.state.isBurdened);
 });
 
-test('a worker that stands still again and again hands over, whatever its log says', () => {
+test('a worker that stalls repeatedly transfers its leaderships, even with a healthy log', () => {
   const { led, states, watch, ticks } = make();
   ticks(1);
   watch.paused();
@@ -69,7 +69,7 @@ test('a worker that stands still again and again hands over, whatever its log sa
   assert.not(led.driver.replica.state.isBurdened);
 });
 
-test('a group that rests is left where it is until it wakes, unless the log takes nothing', () => {
+test('a quiesced group keeps its leader until it wakes, unless the log rejects writes', () => {
   const { log, led, watch, ticks } = make();
   const { state } = led.driver.replica;
   state.isQuiesced = true;
@@ -85,7 +85,7 @@ test('a group that rests is left where it is until it wakes, unless the log take
   assert.equal(led.transfers, [2, 2]);
 });
 
-test('where nobody is fit, and for a group that stopped, nothing moves', () => {
+test('no transfer happens if no other member is fit, or if the group has stopped', () => {
   const { log, led, ticks } = make();
   log.isFull = true;
   led.driver.replica.place.successor = -1;
@@ -96,7 +96,7 @@ test('where nobody is fit, and for a group that stopped, nothing moves', () => {
   assert.equal(led.transfers, []);
 });
 
-test('a slow flush alone moves nothing: the others may be as slow', () => {
+test('a slow flush alone causes no transfer, because the others may be equally slow', () => {
   const { log, led, states, ticks } = make();
   log.appendedPosition = 200;
   ticks(4 * SLOW_LOG_TICKS);
@@ -121,7 +121,7 @@ test('a flush is timed from its submission until it is durable, once per tick at
   assert.equal(flushes, ['start', 'end', 'start']);
 });
 
-test('a leader whose log is outrun by the others for too long is slow, and stays so for a while', () => {
+test('a leader whose log lags the others for too long is marked slow, and stays so for a while', () => {
   const { log, led, states, ticks } = make();
   log.appendedPosition = 200;
   ticks(1);
@@ -140,7 +140,7 @@ test('a leader whose log is outrun by the others for too long is slow, and stays
   assert.equal(states, [LOG_SLOW, LOG_SOUND]);
 });
 
-test('what was proposed before the sample proves nothing; neither does a follower', () => {
+test('slots proposed before the sample, and groups that only follow, do not mark a log as slow', () => {
   const { log, led, followed, states, ticks } = make();
   log.appendedPosition = 200;
   followed.driver.replica.commitWatermark = 50;
@@ -149,7 +149,7 @@ test('what was proposed before the sample proves nothing; neither does a followe
   assert.equal(states, []);
 });
 
-test('a failed log hands over at once', () => {
+test('a failed log transfers its leaderships at once', () => {
   const { log, led, states, watch, ticks } = make();
   log.device.errno = 5;
   watch.fail();

@@ -53,7 +53,7 @@ function make(...groups: Group[]) {
 
 const test = suite('replica/worker/wal-truncator');
 
-test('S14: the hard state of every group is appended anew and durable before a segment goes', () => {
+test('S14: the hard state of every group is rewritten and durable before a segment is removed', () => {
   const groups = [group(3 * LOG_SEGMENT_BYTES), group(5 * LOG_SEGMENT_BYTES)] as const;
   const { retired, attended, work } = make(...groups);
   assert.is(work(), 0, 'nothing moved');
@@ -73,7 +73,7 @@ test('S14: the hard state of every group is appended anew and durable before a s
   assert.is(work(), 0);
 });
 
-test('without a whole segment to give back nothing is written', () => {
+test('nothing is written unless a whole segment can be removed', () => {
   const only = group(LOG_SEGMENT_BYTES - 1);
   const { retired, work } = make(only);
   only.replica.state.truncationPoint = 7;
@@ -81,7 +81,7 @@ test('without a whole segment to give back nothing is written', () => {
   assert.equal([only.marks, retired, work()], [0, [], 0]);
 });
 
-test('S12: while a group is on its way back, the mark of its loss stays', () => {
+test('S12: the marker of lost state is kept while a group is rejoining', () => {
   const only = group(3 * LOG_SEGMENT_BYTES);
   const { work } = make(only);
   only.replica.state.truncationPoint = 7;
@@ -91,7 +91,7 @@ test('S12: while a group is on its way back, the mark of its loss stays', () => 
   assert.is(work(), 1);
 });
 
-test('where a mark finds no room, nothing is planned yet', () => {
+test('truncation is postponed if a marker does not fit in the log', () => {
   const groups = [group(3 * LOG_SEGMENT_BYTES), group(3 * LOG_SEGMENT_BYTES)] as const;
   const { work } = make(...groups);
   groups[1].canMark = false;
@@ -102,7 +102,7 @@ test('where a mark finds no room, nothing is planned yet', () => {
   assert.is(work(), 1);
 });
 
-test('a group that stopped in the middle of a step holds the log, also what was planned before', () => {
+test('a group that stopped in the middle of a step blocks truncation, even one that was already planned', () => {
   const groups = [group(3 * LOG_SEGMENT_BYTES), group(5 * LOG_SEGMENT_BYTES)] as const;
   const { retired, truncator, work } = make(...groups);
   groups[0].replica.state.truncationPoint = 7;
@@ -116,7 +116,7 @@ test('a group that stopped in the middle of a step holds the log, also what was 
   assert.is(work(), 0, 'nobody is left');
 });
 
-test('a truncation point that moves while marks are under way counts, though its group rests by then', () => {
+test('a truncation point that advances while markers are being written counts, even if its group has quiesced', () => {
   const only = group(3 * LOG_SEGMENT_BYTES);
   const { truncator, work } = make(only);
   for (const point of [7, 8]) {
@@ -128,7 +128,7 @@ test('a truncation point that moves while marks are under way counts, though its
   assert.is(only.marks, 2);
 });
 
-test('thousands of groups are not all looked at for each one that moves', () => {
+test('a change in one group does not cause a scan of thousands of groups', () => {
   const groups = Array.from({ length: 2048 }, () => group(0));
   const { truncator, work } = make(...groups);
   let plans = 0;

@@ -10,7 +10,7 @@ test('figures keep about three digits', () => {
   assert.equal([800, 5_600_000, 3.2e9, 1.5e12].map(bytes), ['1 kB', '5.6 MB', '3.2 GB', '1.5 TB']);
 });
 
-test('times are told in the unit that people would say', () => {
+test('durations are shown in a natural unit', () => {
   assert.equal([-5, 61_000, 600_000, 7_200_000, 4 * 86_400_000].map(ago), ['0 s', '61 s', '10 min', '2 h', '4 days']);
 });
 

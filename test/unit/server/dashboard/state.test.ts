@@ -8,7 +8,7 @@ const told = (at: number, rate: number, p99: number | null, leaders: string): Ov
 
 const test = suite('server/dashboard/state');
 
-test('what is told goes on behind the history, with the worst of each second, and shards that moved are marked for a while', () => {
+test('updates extend the history with the worst value of each second, and moved shards are highlighted briefly', () => {
   state.past = { from: 1000, rate: [5], p99: [1] };
   state.goneAt = 7;
   remember(told(2000, 10, 2, '01'));

@@ -11,7 +11,7 @@ interface Metric {
   get(): { name: string; type: string; help: string; values: { labels: object; value: number }[] };
 }
 
-test('every metric of a status is there, with what it is now', async () => {
+test('the registry has every metric of the status, with its current value', async () => {
   let [asked, commands] = [0, 7];
   const status = (): object => {
     asked += 1;
@@ -28,7 +28,7 @@ test('every metric of a status is there, with what it is now', async () => {
   assert.is(asked, 1);
 });
 
-test('stages that are timed only later are there too, as a histogram in seconds', async () => {
+test('stages that are first timed after registration appear as a histogram in seconds', async () => {
   const stages: object[] = [];
   const metrics: Metric[] = [];
   registerMetrics({ registerMetric: (metric: never) => void metrics.push(metric) }, { status: () => ({ stages }) });

@@ -18,7 +18,7 @@ const STATUS = {
   workers: [{ replica: 0, worker: 1, isUp: true, device: 'direct', logBytes: 2 ** 40 }],
 };
 
-test('numbers are values, identities and words are labels', () => {
+test('numbers become values, and identifiers and strings become labels', () => {
   const lines = renderMetrics(samplesOf(STATUS)).split('\n');
   for (const line of [
     'synod_shard_leader{shard="2"} 1',
@@ -33,7 +33,7 @@ test('numbers are values, identities and words are labels', () => {
   }
 });
 
-test('members are told apart by their node', () => {
+test('members are distinguished by a node label', () => {
   const member = { host: 'a', port: 7101, votes: true };
   const lines = renderMetrics(
     samplesOf({
@@ -49,7 +49,7 @@ test('members are told apart by their node', () => {
   assert.ok(samples.includes('synod_member_votes{node="2"} 1'));
 });
 
-test('types come once, before the samples of their name, which stand together', () => {
+test('samples are grouped by name, after a single TYPE line', () => {
   const two = { shards: [...STATUS.shards, { ...STATUS.shards[0], shard: 3 }] };
   const text = renderMetrics(samplesOf(two));
   assert.match(
@@ -62,26 +62,26 @@ test('types come once, before the samples of their name, which stand together', 
   assert.match(text, /\n$/);
 });
 
-test('a stopped shard is a metric; its words are not', () => {
+test('a stopped shard is exported as a flag, without its error message', () => {
   const text = renderMetrics(samplesOf({ shards: [{ shard: 0, leader: 0, error: 'disk "x"\nfull' }] }));
   assert.match(text, /^synod_shard_failed\{shard="0"\} 1$/m);
   assert.not.match(text, /disk/);
 });
 
-test('a field that nobody described, and one of a nested group, are gauges', () => {
+test('undescribed and nested fields are exported as gauges', () => {
   const text = renderMetrics(samplesOf({ links: [{ node: 2, heldFrames: 5, tls: { resumed: true } }] }));
   assert.match(text, /^# TYPE synod_link_held_frames gauge\nsynod_link_held_frames\{node="2"\} 5$/m);
   assert.match(text, /^synod_link_tls_resumed\{node="2"\} 1$/m);
 });
 
-test('labels are escaped, odd numbers are written as Prometheus reads them', () => {
+test('labels are escaped, and NaN and infinities use the Prometheus spelling', () => {
   const sample = (value: number, word: string) => ({ name: 'x', labels: { word }, value });
   const text = renderMetrics([sample(Number.POSITIVE_INFINITY, 'a"b\\c\nd'), sample(Number.NaN, '')]);
   assert.is(text, '# TYPE x gauge\nx{word="a\\"b\\\\c\\nd"} +Inf\nx{word=""} NaN\n');
   assert.is(renderMetrics([]), '');
 });
 
-test('times are told in seconds too, where there is one', () => {
+test('durations are also exported in seconds, unless they are absent', () => {
   const text = renderMetrics(samplesOf({ links: [{ node: 2, rttUs: 1500 }], workers: [{ worker: 1, flushMs: 20 }] }));
   assert.match(text, /^synod_link_rtt_us\{node="2"\} 1500$/m);
   assert.match(
@@ -93,7 +93,7 @@ test('times are told in seconds too, where there is one', () => {
   assert.not.match(none, /age_seconds/);
 });
 
-test('every description belongs to a name that Prometheus takes', () => {
+test('every described metric has a valid Prometheus name', () => {
   for (const [path, { help }] of Object.entries(DESCRIPTIONS)) {
     assert.match(path, /^[a-z]+(\.[a-zA-Z][a-zA-Z0-9]*)+$/);
     assert.not.match(help, /\n/);

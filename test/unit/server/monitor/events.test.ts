@@ -16,15 +16,15 @@ const words = (before: Seen, after: Seen): string[] => changesBetween(before, af
 
 const test = suite('server/monitor/events');
 
-test('nothing changed: nothing is told', () => assert.equal(words(seen('012'), seen('012')), []));
+test('no change produces no event', () => assert.equal(words(seen('012'), seen('012')), []));
 
-test('alike changes of leaders are one event', () => {
+test('similar leader changes are merged into one event', () => {
   assert.equal(words(seen('0120'), seen('0121')), ['shard 3 has a new leader']);
   assert.equal(words(seen('0000'), seen('1200')), ['2 shards have a new leader']);
   assert.equal(words(seen('00'), seen('--')), ['2 shards lost their leader']);
 });
 
-test('members: state, disk, votes, restarts, at the time of the second look', () => {
+test('changes of state, disk, votes and restarts produce events at the time of the second observation', () => {
   const events = changesBetween(seen('0'), seen('0', { state: 'down', log: 'full', votes: false, restarts: 1 }, 7));
   assert.equal(
     events.map(({ at, level, text }) => `${at} ${level} ${text}`),
@@ -37,7 +37,7 @@ test('members: state, disk, votes, restarts, at the time of the second look', ()
   );
 });
 
-test('a link is lost once, whichever end tells it, and only between members that are up', () => {
+test('a lost link is reported once from either end, and only between members that are up', () => {
   const of = (...unlinked: number[][]): Seen => ({
     at: 0,
     leaders: '0',

@@ -36,14 +36,14 @@ const cluster = (changes: Partial<HealthInput> = {}, ...nodes: Partial<MemberOve
 
 const test = suite('server/monitor/health');
 
-test('a whole cluster serves, and says how many may fail', () => {
+test('a healthy cluster reports how many members may fail', () => {
   const verdict = assessHealth(cluster());
   assert.equal([verdict.level, verdict.title, verdict.voting, verdict.needed], ['ok', 'Serving', 3, 2]);
   assert.match(verdict.text, /Any one node may fail/);
   assert.equal(verdict.problems, []);
 });
 
-test('one alone serves, and has no other that could fail', () => {
+test('a single member serves and reports that it is the only one', () => {
   const alone = { ...cluster(), nodes: [member(1)] };
   assert.equal(
     [assessHealth(alone).level, assessHealth(alone).text],
@@ -59,7 +59,7 @@ test('a missing member is named, with what to do', () => {
   assert.is(verdict.problems[0]?.where, 'on 10.0.0.2');
 });
 
-test('without a majority it does not serve: down, full, failed or learning members do not count', () => {
+test('a cluster without a majority is not serving, and down, full, failed or rejoining members do not count', () => {
   const losses: Partial<MemberOverview>[] = [{ state: 'down' }, { log: 'full' }, { log: 'failed' }, { votes: false }];
   for (const loss of losses) {
     const verdict = assessHealth(cluster({}, loss, { state: 'down' }));
@@ -68,25 +68,25 @@ test('without a majority it does not serve: down, full, failed or learning membe
   }
 });
 
-test('shards without a leader are told: at the start, while some elect, and where none has one', () => {
+test('shards without a leader are reported at startup, during elections, and when no shard has one', () => {
   assert.is(assessHealth(cluster({ leaderless: 4, isStarting: true })).title, 'Starting');
   assert.match(assessHealth(cluster({ leaderless: 1 })).text, /1 of 4 shards are electing a leader/);
   assert.is(assessHealth(cluster({ leaderless: 4 })).level, 'bad');
 });
 
-test('a sick disk and a learning member are told while all are up', () => {
+test('an unhealthy disk and a rejoining member are reported even if all members are up', () => {
   assert.is(assessHealth(cluster({}, {}, { log: 'slow' })).title, 'Serving, node 2 has a slow disk');
   assert.is(assessHealth(cluster({}, { votes: false })).title, 'Serving, node 1 is catching up');
 });
 
-test('of five with a missing link any one may fail, but not any two', () => {
+test('five members with a broken link tolerate any one failure, but not any two', () => {
   const nodes = [0, 1, 2, 3, 4].map((index) => member(index + 1, index === 0 ? { unlinked: [1] } : {}));
   assert.match(assessHealth({ ...cluster(), nodes }).text, /Any one node may fail\.$/);
   const whole = nodes.map((node) => ({ ...node, unlinked: [] }));
   assert.match(assessHealth({ ...cluster(), nodes: whole }).text, /Any 2 nodes may fail\.$/);
 });
 
-test('two that are up and have no link are told once; one that is down has none anyway', () => {
+test('a broken link between two running members is reported once, and not for a member that is down', () => {
   const verdict = assessHealth(cluster({}, { unlinked: [2] }, {}, { unlinked: [0] }));
   assert.equal([verdict.level, verdict.title], ['warn', 'Serving, node 1 has no link to node 3']);
   assert.match(verdict.text, /Writes will block if node 2 fails\.$/);
@@ -98,7 +98,7 @@ test('two that are up and have no link are told once; one that is down has none 
   assert.is(only?.what, 'node 3 is down');
 });
 
-test('a certificate that ends within a fortnight is told', () => {
+test('a certificate that expires within 14 days is reported', () => {
   const day = 86_400_000;
   const verdict = assessHealth(cluster({}, { certificateEnd: 15 * day }, { certificateEnd: 6.5 * day }));
   assert.is(verdict.title, 'Serving, the certificate of node 2 expires in 6 days');

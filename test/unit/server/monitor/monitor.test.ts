@@ -51,7 +51,7 @@ test('counters become rates per second', () => {
   assert.is(see(3000, { commands: 0 }).rate, 0, 'a counter that began anew is no negative rate');
 });
 
-test('a state has the time since when it holds', () => {
+test('each state records when it began', () => {
   const { see } = watching();
   see(0);
   const down = observation().nodes.map((node, index) => (index === 1 ? { ...node, state: 'down' as const } : node));
@@ -66,7 +66,7 @@ test('a state has the time since when it holds', () => {
   );
 });
 
-test('the past has one value per second, the worst of each, and a bounded length', () => {
+test('the history keeps the worst value of each second, up to a maximum length', () => {
   const { monitor, see } = watching();
   see(0);
   see(1000, { commands: 1000, p99: 4 });
@@ -79,7 +79,7 @@ test('the past has one value per second, the worst of each, and a bounded length
   assert.is(monitor.past.from, START + PAST_SECONDS * 1000);
 });
 
-test('a clock that is set begins a new past instead of a long gap', () => {
+test('a clock jump starts a new history instead of leaving a long gap', () => {
   const { monitor, see } = watching();
   see(0);
   see(1e12);
@@ -88,21 +88,21 @@ test('a clock that is set begins a new past instead of a long gap', () => {
   assert.equal([monitor.past.from, monitor.past.rate.length], [START + 5e11, 1]);
 });
 
-test('shards without a leader are a start until each had one, and trouble after that', () => {
+test('leaderless shards count as starting until each has had a leader, and as a problem afterwards', () => {
   const { see } = watching();
   assert.is(see(0, { leaders: '--0' }).title, 'Starting');
   see(1000);
   assert.is(see(2000, { leaders: '--0' }).level, 'warn');
 });
 
-test('a start that takes a minute is none', () => {
+test('a cluster that lacks leaders after a minute is no longer reported as starting', () => {
   const { see } = watching();
   assert.is(see(0, { leaders: '---' }).title, 'Starting');
   assert.is(see(59_000, { leaders: '---' }).title, 'Starting');
   assert.is(see(60_000, { leaders: '---' }).title, 'Not serving');
 });
 
-test('listeners hear each look until they end', () => {
+test('listeners receive each overview until they unsubscribe', () => {
   const { monitor, see } = watching();
   let heard = 0;
   const end = monitor.listen(() => {

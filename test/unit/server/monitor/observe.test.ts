@@ -39,7 +39,7 @@ test('a cluster has a row per replica: its workers together, and how far it lags
   assert.equal([second?.state, second?.snapshotAgeMs, second?.free], ['starting', 90, 7]);
 });
 
-test('stages are those of the workers that lead: the mean of their medians, the worst p99', () => {
+test('stage latencies combine the leading workers: the mean of their medians and the worst p99', () => {
   const timed = (p50Ms: number, p99Ms: number): object => ({ stages: [{ stage: 'log', timed: 1, p50Ms, p99Ms }] });
   const workers = [
     worker(timed(1, 9)),
@@ -64,7 +64,7 @@ const NODE = {
   ],
 } as unknown as NodeStatus;
 
-test('a node tells its own part, and who is without a link', () => {
+test('a node reports its own state and the peers that it has no link to', () => {
   const { nodes, leaders } = observeNode(NODE, [2, 5, 9], [], { address: '10.0.0.5:7101' }, EXTRAS);
   assert.is(leaders, '2-');
   assert.equal(
@@ -74,14 +74,14 @@ test('a node tells its own part, and who is without a link', () => {
   assert.equal([nodes[1]?.unlinked, nodes[1]?.address], [[2], '10.0.0.5:7101']);
 });
 
-test('rows of the others are what they told; one that others reach is up', () => {
+test('the rows of peers come from their reports, and a peer that others can reach is up', () => {
   const told = [{ member: { log: 'full', behind: 4, isHeard: true }, unlinked: [5, 77] } as const];
   const { nodes } = observeNode(NODE, [2, 5, 9], told, {}, EXTRAS, (id) => id === 9);
   assert.equal([nodes[0]?.log, nodes[0]?.behind, nodes[0]?.unlinked], ['full', 4, [1]]);
   assert.equal([nodes[2]?.state, nodes[2]?.isHeard, nodes[2]?.behind], ['up', false, null]);
 });
 
-test('a certificate of one day ends tomorrow', async () => {
+test('a certificate that is valid for one day expires tomorrow', async () => {
   const certificates = await TestCertificates.make();
   const { certificate, key } = await certificates.node(1);
   const days = ((certificateEndOf(certificate) ?? 0) - Date.now()) / 86_400_000;

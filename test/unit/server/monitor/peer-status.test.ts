@@ -48,7 +48,7 @@ function trio(applied: readonly number[]) {
   return { clock, nodes, ask, down, sent: () => sent };
 }
 
-test('whoever asks gets the rows of all others, and how far each is', () => {
+test('a requesting node gets the row and the progress of every peer', () => {
   const { nodes, ask, sent } = trio([100, 40, 130]);
   assert.is(sent(), 0);
   ask(0);
@@ -64,7 +64,7 @@ test('whoever asks gets the rows of all others, and how far each is', () => {
   assert.equal(nodes[1]?.told(), [undefined, undefined, undefined]);
 });
 
-test('who is silent for long has told nothing', () => {
+test('an old report is ignored', () => {
   const { clock, nodes, ask } = trio([1, 1, 1]);
   ask(0);
   clock.ms = 3500;
@@ -74,7 +74,7 @@ test('who is silent for long has told nothing', () => {
   assert.is(nodes[0]?.behind, 0);
 });
 
-test('a node that only this one cannot reach is seen by the others, once all had time to notice', () => {
+test('a node that only this one cannot reach counts as up, once the others have had time to notice a failure', () => {
   const { clock, nodes, ask, down } = trio([1, 1, 1]);
   down[0]?.add(3);
   for (; clock.ms <= 2500; clock.ms += 500) {
@@ -89,7 +89,7 @@ test('a node that only this one cannot reach is seen by the others, once all had
   assert.is(nodes[0]?.isSeen(3), false);
 });
 
-test('what is no news, or of another version, is taken as far as it goes', () => {
+test('malformed reports and reports from other versions are read as far as possible', () => {
   const { nodes } = trio([1, 1, 1]);
   const odd = [
     '',

@@ -19,7 +19,7 @@ async function serving(obey?: (order: Order) => void): Promise<{ endpoint: HttpS
   return { endpoint, streams };
 }
 
-test('the page, its news and what probes read; no command and no leadership', async () => {
+test('the monitor serves the page, its events and the probes, but no commands or transfers', async () => {
   const { endpoint, streams } = await serving();
   try {
     for (const path of ['/', '/app.js', '/healthz', '/readyz', '/status', '/metrics']) {
@@ -37,7 +37,7 @@ test('the page, its news and what probes read; no command and no leadership', as
   }
 });
 
-test('orders of the demo are read whole or refused', async () => {
+test('an action of the demo is either fully valid or rejected', async () => {
   const orders: Order[] = [];
   const { endpoint } = await serving((order) => orders.push(order));
   const order = (body: string, type = 'application/octet-stream') =>

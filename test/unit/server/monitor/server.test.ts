@@ -10,7 +10,7 @@ const target = { status: () => ({ shards: [] }), metrics: () => '' } as unknown 
 
 const test = suite('server/monitor/server');
 
-test('a change is looked at soon, and several together once', async () => {
+test('a change triggers an early update, and a burst of changes triggers only one', async () => {
   let looks = 0;
   const observe = () => {
     looks += 1;
@@ -33,7 +33,7 @@ test('a change is looked at soon, and several together once', async () => {
   }
 });
 
-test('free space is told once it is known, and null where there is no directory', async () => {
+test('free space is reported once it is known, and is null without a directory', async () => {
   const free = watchFreeSpace('.');
   assert.is(free(), null);
   await until(() => free() !== null);
@@ -44,14 +44,14 @@ test('free space is told once it is known, and null where there is no directory'
 const told = (overview: Overview | undefined): Record<string, number> =>
   Object.fromEntries(overviewSamples(overview as Overview).map(({ name, value }) => [name, value]));
 
-test('a node without a quorum says so, with its own disk and lag', () => {
+test('the metrics of a node without a quorum report that, with its disk space and lag', () => {
   const found = told(watchScene(SCENES['no-quorum'] ?? {}, Date.now()).overview);
   assert.equal([found['synod_cluster_level'], found['synod_cluster_voting'], found['synod_cluster_needed']], [3, 1, 2]);
   assert.equal([found['synod_calls_p50_seconds'], found['synod_node_disk_free_bytes']], [0.0014, 212e9]);
   assert.not.ok('synod_node_certificate_end_seconds' in found);
 });
 
-test('a cluster in one process has no node of its own', () => {
+test('an in-process cluster exports no per-node metrics', () => {
   const { overview } = watchScene({}, Date.now());
   const found = told({ ...(overview as Overview), kind: 'replica', p99: null });
   assert.not.ok('synod_node_disk_free_bytes' in found || 'synod_calls_p99_seconds' in found);

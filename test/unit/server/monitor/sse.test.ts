@@ -28,7 +28,7 @@ function monitor(): Monitor {
 
 const test = suite('server/monitor/sse');
 
-test('a reader gets the past, the last look, and each one after it', () => {
+test('a reader gets the history, the latest overview and every later one', () => {
   const watched = monitor();
   const streams = new EventStreams(watched);
   watched.look(1000);
@@ -42,7 +42,7 @@ test('a reader gets the past, the last look, and each one after it', () => {
   );
 });
 
-test('a reader that does not keep up is cut off, and one that left is forgotten', () => {
+test('a slow reader is disconnected, and one that left is removed', () => {
   const watched = monitor();
   const streams = new EventStreams(watched);
   const [slow, gone] = [new Sink(), new Sink()];
@@ -54,7 +54,7 @@ test('a reader that does not keep up is cut off, and one that left is forgotten'
   assert.equal([slow.ended, gone.texts.length, streams.count], ['destroy', 1, 0]);
 });
 
-test('their number is bounded, and closing ends them all', () => {
+test('the number of readers is limited, and closing disconnects them all', () => {
   const streams = new EventStreams(monitor());
   const sinks = Array.from({ length: STREAMS_MAX }, () => new Sink());
   for (const sink of sinks) {

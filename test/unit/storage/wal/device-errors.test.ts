@@ -8,12 +8,12 @@ const { EBUSY, EDQUOT, EIO, EMFILE, ENFILE, ENOMEM, ENOSPC } = constants.errno;
 
 const test = suite('storage/wal/device-errors');
 
-test('only what leaves the written bytes out of doubt is transient', () => {
+test('only errors that cannot affect written data are transient', () => {
   for (const errno of [ENOSPC, EDQUOT, ENOMEM, EMFILE, ENFILE]) assert.ok(isTransient(errno), String(errno));
   for (const errno of [EIO, EBUSY, constants.errno.EROFS, 0]) assert.not(isTransient(errno), String(errno));
 });
 
-test('errnos are positive; what has none counts as a failed medium', () => {
+test('errno values are positive, and an error without one counts as a disk failure', () => {
   assert.is(errnoOf(Object.assign(new Error(), { errno: -ENOSPC })), ENOSPC);
   assert.is(errnoOf(new TypeError()), EIO);
 });
@@ -29,12 +29,12 @@ test('each failure has its code, names the directory, and keeps its cause', () =
   assert.is(deviceError('/d', 'open', EIO, cause).cause, cause);
 });
 
-test('where files run out the limit is named, not the medium', () => {
+test('running out of file descriptors points to the limit, not to the disk', () => {
   for (const errno of [EMFILE, ENFILE]) assert.match(deviceError('/d', 'open', errno).message, /ulimit -n/);
   assert.match(deviceError('/d', 'open', EIO).message, /check the disk/);
 });
 
-test('a worker begins again by itself only where it would see the medium', () => {
+test('a worker restarts after a log failure only if recovery would read the disk and not a cache', () => {
   assert.equal(['direct', 'dax', 'buffered', 'fs'].map(startsAnew), [true, true, false, false]);
 });
 

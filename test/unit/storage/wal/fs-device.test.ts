@@ -59,7 +59,7 @@ test.after.each(({ directory, device }) => {
 const submit = (device: FsDevice, block: number): boolean =>
   device.submit(0, block * LOG_BLOCK_BYTES, LOG_BLOCK_BYTES, 0, false);
 
-test('half a write is written on', ({ device, fail }) => {
+test('a partial write is continued', ({ device, fail }) => {
   device.openSegment(0, header);
   new Uint8Array(chunk, LOG_BLOCK_BYTES, LOG_BLOCK_BYTES).fill(7);
   fail('writeSync', 1, SHORT);
@@ -80,7 +80,7 @@ test('a failed write latches', ({ device, fail }) => {
   assert.not(submit(device, 2));
 });
 
-test('no space for a segment passes; the segment is made from its first byte', ({ device, fail }) => {
+test('a lack of space for a segment is transient, and the retry starts from the first byte', ({ device, fail }) => {
   for (const call of ['openSync', 'writeSync', 'fdatasyncSync', 'renameSync'] as const) {
     fail(call, 1, ENOSPC);
     assert.throws(() => device.openAhead(0, header), hasCode('ERR_SYNOD_DISK_FULL'));
@@ -93,13 +93,13 @@ test('no space for a segment passes; the segment is made from its first byte', (
   assert.is(device.durableCount(), 1);
 });
 
-test('a segment whose name is not durable latches', ({ device, fail }) => {
+test('a failure to make the name of a segment durable latches the device', ({ device, fail }) => {
   fail('fsyncSync', 1, EIO);
   assert.throws(() => device.openSegment(0, header), hasCode('ERR_SYNOD_LOG_FAILED'));
   assert.is(device.error(), EIO);
 });
 
-test('what cannot be read back is an error with a code', ({ device, fail }) => {
+test('a read error has an error code', ({ device, fail }) => {
   device.openSegment(0, header);
   fail('readSync', 1, EIO);
   assert.throws(() => device.read(0, new Uint8Array(8), 0, 8), hasCode('ERR_SYNOD_LOG_FAILED'));

@@ -112,7 +112,7 @@ test('a record whose size and value length disagree is refused even with a right
   for (const size of [0, -1, 63, 64, 163, 165, 65 + VALUE_BYTES_MAX]) assert.not(withSize(size), `size ${size}`);
 });
 
-test('a vote again names a value that is not behind it', () => {
+test('a repeated vote refers to a value without containing it', () => {
   const words = new Int32Array(16);
   const header = new Float64Array(HEADER_FIELDS);
   header.set(FIELDS);
@@ -142,7 +142,7 @@ test('a submission header is bound to its position and its size', () => {
   }
 });
 
-test('a submission that leaves its segment is refused', () => {
+test('a submission that crosses the end of its segment is rejected', () => {
   const words = new Int32Array(16);
   const position = 3 * LOG_SEGMENT_BYTES - LOG_BLOCK_BYTES;
   writeSubmissionHeader(words, 0, LOG_BLOCK_BYTES, 1, Float64Array.of(1, 1, position, 0));
@@ -176,7 +176,7 @@ test('a segment header is read back and refused when any bit differs', () => {
   }
 });
 
-test('a stop-sign is read back as one: an older version takes its record for damage, not for commands', () => {
+test('a stop-sign record round-trips, and an older version treats it as damage rather than as commands', () => {
   const words = new Int32Array(16);
   const header = FIELDS.slice();
   header[M_VALUE_LENGTH] += STOP_SIGN;

@@ -32,7 +32,7 @@ function twoLives(): TestMedium {
   return first.medium;
 }
 
-test('segments, records by kind, the end, and what each group would know', ({ directory }) => {
+test('an inspection reports the segments, the records by kind, the end, and the state of each group', ({ directory }) => {
   save(twoLives(), directory);
   const log = inspectLog(directory);
   assert.equal(log.identity, IDENTITY);
@@ -67,7 +67,7 @@ test('segments, records by kind, the end, and what each group would know', ({ di
   assert.equal([log.tornTail, log.damage], [false, undefined]);
 });
 
-test('a torn tail is told, and is no damage', ({ directory }) => {
+test('a torn tail is reported, but not as damage', ({ directory }) => {
   const fixture = open(new TestMedium());
   appendDurably(fixture, 1, 'value');
   appendPromise(fixture.log, 2);
@@ -79,7 +79,7 @@ test('a torn tail is told, and is no damage', ({ directory }) => {
   assert.equal([tornTail, damage, records], [true, undefined, 1]);
 });
 
-test('damage has file, offset and the slot before it; forgotten groups are told', ({ directory }) => {
+test('damage is reported with its file, offset and preceding slot, and groups that lost state are listed', ({ directory }) => {
   const { medium } = open(new TestMedium());
   const fixture = open(medium);
   for (const slot of [1, 2, 3]) appendDurably(fixture, slot, 'value');
@@ -111,7 +111,7 @@ test('a dump shows every record in order', ({ directory }) => {
   );
 });
 
-test('an empty log, and one whose only header is rotten, are told as they are', ({ directory }) => {
+test('an empty log, and one whose only header is corrupt, are reported as such', ({ directory }) => {
   const { medium } = open(new TestMedium());
   medium.flip(10);
   save(medium, directory);
@@ -119,7 +119,7 @@ test('an empty log, and one whose only header is rotten, are told as they are', 
   assert.equal([identity, segments[0]?.hasHeader, records], [undefined, false, 0]);
 });
 
-test('logs are found in the directory of a log, a replica, a node and a cluster; nowhere else', ({ directory }) => {
+test('logs are found only in the directory of a log, a replica, a node or a cluster', ({ directory }) => {
   const medium = twoLives();
   const logs = ['replica-0/log-0', 'replica-0/log-1', 'replica-10/log-0', 'replica-2/log-0'].map((name) =>
     join(directory, name),

@@ -11,7 +11,7 @@ const test = suite('storage/wal/memory-chunks');
 const S = LOG_SEGMENT_BYTES;
 const MEMORY = Array.from({ length: 3 }, () => new SharedArrayBuffer(S));
 
-test('a chunk that was given back is the next one taken: the others stay untouched', () => {
+test('a released chunk is reused first, so that the others stay untouched', () => {
   const chunks = new MemoryChunks(MEMORY, makeVolatileControl(3));
   const taken = [chunks.chunkOf(0)];
   for (let segment = 1; segment < 9; segment++) {
@@ -24,7 +24,7 @@ test('a chunk that was given back is the next one taken: the others stay untouch
   assert.throws(() => chunks.retireFirst(), /current segment/);
 });
 
-test('a successor finds the segments where they were, and takes only what is free', () => {
+test('a restarted worker finds the segments in place, and takes only free chunks', () => {
   const control = makeVolatileControl(3);
   const chunks = new MemoryChunks(MEMORY, control);
   chunks.enterNext();
@@ -40,7 +40,7 @@ test('a successor finds the segments where they were, and takes only what is fre
   assert.not(next.hasFree);
 });
 
-test('a segment that was entered and held nothing yet is no loss', () => {
+test('a segment that was entered but is still empty does not count as lost', () => {
   const control = makeVolatileControl(2);
   const chunks = new MemoryChunks(MEMORY.slice(0, 2), control);
   chunks.end = S;

@@ -50,7 +50,7 @@ test('an empty memory is a first start', () => {
   assert.not(log.poll());
 });
 
-test('submit makes everything durable, poll tells once', () => {
+test('submit makes everything durable, and poll reports that once', () => {
   const { log } = start(memory(1));
   const position = appendVote(log, 1, 'abc');
   assert.ok(log.durablePosition <= position);
@@ -106,7 +106,7 @@ test('records are found in place by position', () => {
   assert.throws(() => log.locate(log.appendedPosition), /appended/);
 });
 
-test('the last chunk filled, values are refused, promises still find room, and the log is full once that lasts', () => {
+test('once the last chunk is full, values are rejected but promises still fit, and the log is soon reported as full', () => {
   const { log } = start(memory(2));
   let count = 0;
   while (appendVote(log, count, LARGEST) >= 0) count++;
@@ -126,7 +126,7 @@ test('the last chunk filled, values are refused, promises still find room, and t
   );
 });
 
-test('what is given back is written again, over replacements, and what is kept is found whole', () => {
+test('truncated space is reused across worker restarts, and retained records stay intact', () => {
   const shared = memory(3);
   const kept: { slot: number; position: number }[] = [];
   let slot = 0;
@@ -149,7 +149,7 @@ test('what is given back is written again, over replacements, and what is kept i
   assert.ok(start(shared).log.appendedPosition > 7 * LOG_SEGMENT_BYTES);
 });
 
-test('a full log takes values again once a segment is given back', () => {
+test('a full log accepts values again once a segment is truncated', () => {
   const { log } = start(memory(2));
   let slot = 0;
   while (appendVote(log, slot, LARGEST) >= 0) slot++;

@@ -72,7 +72,7 @@ test('fs needs no addon, and auto without one is fs', ({ directory }) => {
   assert.is(opened(directory, 'fs').reason.split(';')[0], `set by the durability option (${MEDIUM_FLUSH.means})`);
 });
 
-test('what only the addon can do is refused without it, with advice', ({ directory }) => {
+test('modes that need the addon are rejected without it, with a remedy', ({ directory }) => {
   for (const durability of ['dax', 'direct', 'buffered'] as const) {
     const open = () => openDevice({ durability, directory, chunks, block, binding: undefined });
     assert.throws(open, hasCode('ERR_SYNOD_DURABILITY'));
@@ -143,6 +143,6 @@ test('counts every submission at once', () => {
   assert.is(device.durableCount(), 3);
 });
 
-test('has no medium to read from', () => assert.throws(() => new MemoryDevice().read(), /no disk/));
+test('has no disk to read from', () => assert.throws(() => new MemoryDevice().read(), /no disk/));
 
 test.run();

@@ -30,7 +30,7 @@ test('the header of a new incarnation carries identity, cut, and higher numbers'
   assert.not(second.log.isBusy);
 });
 
-test('S12: with others to ask, damage is no end: what lies before it is knowledge, and every later opening says where memory ends', () => {
+test('S12: with peers, a damaged log keeps the records before the damage, and every later open reports the loss', () => {
   const first = open(new TestMedium());
   for (const slot of [0, 1, 2]) appendDurably(first, slot, 'value');
   appendDurably(first, 3, 'newest');
@@ -51,7 +51,7 @@ test('S12: with others to ask, damage is no end: what lies before it is knowledg
   }
 });
 
-test('S12: a medium that is known to be lost is forgotten from its start', () => {
+test('S12: a log that is known to be lost is marked as missing from its start', () => {
   const { medium } = open(new TestMedium(), true, true);
   assert.equal(open(medium).losses, [0]);
 });

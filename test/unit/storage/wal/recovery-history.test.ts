@@ -74,7 +74,7 @@ test('the oldest segment of a truncated log may not begin with a gap', () => {
   }
 });
 
-test('an oldest segment without any whole submission does not hide what it held', () => {
+test('an oldest segment without a complete submission does not hide the loss of its records', () => {
   const { medium } = threeSegments();
   medium.segments.delete(0);
   medium.write(LOG_SEGMENT_BYTES + LOG_BLOCK_BYTES, new Uint8Array(LOG_SEGMENT_BYTES - LOG_BLOCK_BYTES));
@@ -89,7 +89,7 @@ test('a file under the name of another segment is damage, not an empty log', () 
   assert.throws(() => open(renamed), isDamaged('no segment has a header'));
 });
 
-test('S12: a rotten segment header is damage once: the incarnation behind it has written it off', () => {
+test('S12: a corrupt segment header is reported as damage only until a later incarnation records the loss', () => {
   for (const segment of [0, 1, 2]) {
     const { medium } = threeSegments();
     medium.flip(segment * LOG_SEGMENT_BYTES + 20);
@@ -103,7 +103,7 @@ test('S12: a rotten segment header is damage once: the incarnation behind it has
   }
 });
 
-test('void segments may rot, and be truncated away with all before them', () => {
+test('obsolete segments may be corrupt, and are truncated with all earlier ones', () => {
   const fixture = open(new TestMedium());
   while (fixture.log.appendedPosition < LOG_SEGMENT_BYTES - 2 ** 21) appendDurably(fixture, 1, LARGEST);
   appendInFlight(fixture, 2, LARGEST);
@@ -120,7 +120,7 @@ test('void segments may rot, and be truncated away with all before them', () => 
   assert.equal(slotsOf(recover(fixture.medium).records), [9]);
 });
 
-test('a segment with an older generation behind a newer one is not part of the log', () => {
+test('a segment with an older generation that follows a newer one is not part of the log', () => {
   const fixture = open(new TestMedium());
   appendDurably(fixture, 1, 'first');
   const second = open(fixture.medium);
@@ -168,7 +168,7 @@ test('a torn submission is not completed by records of an older incarnation', ()
   assert.equal(slotsOf(recover(remade.medium).records), []);
 });
 
-test('a submission forged inside a torn value is never taken', () => {
+test('a fake submission inside a torn value is never accepted', () => {
   const fixture = open(new TestMedium());
   appendDurably(fixture, 1, 'first');
   const forger = logAt(0, 1, 1);

@@ -31,7 +31,7 @@ function isDamaged(part: string) {
     error.code === 'ERR_SYNOD_LOG_DAMAGED' && error.message.includes(part);
 }
 
-test('an empty medium is a first start', () => {
+test('an empty disk is a first start', () => {
   const { report, medium, log } = open(new TestMedium());
   assert.is(report.segments, 0);
   assert.is(report.endPosition, 0);
@@ -59,7 +59,7 @@ test('everything durable is recovered, in order, with its fields', () => {
   assert.is(report.endPosition, fixture.log.durablePosition);
 });
 
-test('a torn last submission is cut, whatever prefix of it reached the medium', () => {
+test('a torn last submission is cut, whatever prefix of it reached the disk', () => {
   const fixture = open(new TestMedium());
   appendDurably(fixture, 1, 'first');
   const end = fixture.log.durablePosition;
@@ -101,7 +101,7 @@ test('a torn submission of many blocks is cut, whichever sector is missing', () 
   }
 });
 
-test('a submission that is durable behind a gap is discarded, and stays so', () => {
+test('a durable submission after a gap is discarded permanently', () => {
   const fixture = open(new TestMedium());
   appendDurably(fixture, 1, 'first');
   appendInFlight(fixture, 2);
@@ -117,7 +117,7 @@ test('a submission that is durable behind a gap is discarded, and stays so', () 
   assert.equal(slotsOf(recover(fixture.medium).records), [1, 5]);
 });
 
-test('the gap filled after the cut does not revive what stands behind it', () => {
+test('filling the gap after the cut does not revive the submissions that follow it', () => {
   const fixture = open(new TestMedium());
   appendDurably(fixture, 1, 'first');
   appendInFlight(fixture, 2);
@@ -131,7 +131,7 @@ test('the gap filled after the cut does not revive what stands behind it', () =>
   assert.equal(slotsOf(recover(fixture.medium).records), [1, 5]);
 });
 
-test('a discarded segment of an older incarnation behind the cut stays void', () => {
+test('a discarded segment of an older incarnation after the cut stays obsolete', () => {
   const fixture = open(new TestMedium());
   let slot = 0;
   while (fixture.log.appendedPosition < LOG_SEGMENT_BYTES - 2 ** 21) appendDurably(fixture, slot++, LARGEST);
@@ -149,7 +149,7 @@ test('a discarded segment of an older incarnation behind the cut stays void', ()
   assert.is(third.report.lastIncarnation, 2);
 });
 
-test('a bit flipped below the durable floor is damage with its place, and nothing is cut', () => {
+test('a flipped bit below the durable floor is reported as damage with its location, and nothing is cut', () => {
   const fixture = open(new TestMedium());
   const first = appendDurably(fixture, 1, 'first');
   appendDurably(fixture, 2, 'second');
@@ -180,7 +180,7 @@ test('a flipped bit in the last submission is damage once a floor record follows
   assert.ok(recover(fixture.medium).report.damage);
 });
 
-test('a block that the medium cannot read is damage, also where a torn write would be cut', () => {
+test('an unreadable block is damage, even where a torn write would be cut', () => {
   for (const values of [['x'], ['x'.repeat(10_000)]]) {
     const fixture = open(new TestMedium());
     for (const slot of [0, 1]) appendDurably(fixture, slot, values[0] as string);
@@ -199,7 +199,7 @@ test('a block that the medium cannot read is damage, also where a torn write wou
   }
 });
 
-test('how far recovery has come is told, of the whole log', () => {
+test('recovery reports its progress through the whole log', () => {
   const fixture = open(new TestMedium());
   appendDurably(fixture, 0, 'x'.repeat(100_000));
   open(fixture.medium);
@@ -229,7 +229,7 @@ test('a new incarnation protects all that the older one held', () => {
   assert.throws(() => open(fixture.medium), isDamaged('last recovered'));
 });
 
-test('a block written to the wrong place is not taken for what belongs there', () => {
+test('a misdirected write is not mistaken for the block that belongs there', () => {
   const fixture = open(new TestMedium());
   appendDurably(fixture, 1, 'first');
   appendDurably(fixture, 2, 'second');
@@ -254,7 +254,7 @@ test('a lost write in the middle of durable ones is damage', () => {
   assert.equal(slotsOf(records), [0, 1]);
 });
 
-test('a gap at the end of a segment shows by the serials of the next', () => {
+test('a gap at the end of a segment is detected from the serial numbers of the next', () => {
   const fixture = open(new TestMedium());
   let slot = 0;
   while (fixture.log.appendedPosition < LOG_SEGMENT_BYTES - 2 ** 20) appendDurably(fixture, slot++, LARGEST);
@@ -267,7 +267,7 @@ test('a gap at the end of a segment shows by the serials of the next', () => {
   assert.is(report.damage?.position, lastOfSegment - 64);
 });
 
-test('a destroyed segment header is damage where submissions stand behind it', () => {
+test('a corrupt segment header is damage if submissions follow it', () => {
   const fixture = open(new TestMedium());
   while (fixture.log.appendedPosition < 2 * LOG_SEGMENT_BYTES + 2 ** 21) appendDurably(fixture, 1, LARGEST);
   for (const segment of [0, 1, 2]) {
@@ -284,7 +284,7 @@ test('a missing segment in the middle is damage', () => {
   assert.is(recover(fixture.medium).report.damage?.position, LOG_SEGMENT_BYTES);
 });
 
-test('a half-made last segment is no damage and is made anew', () => {
+test('a partly created last segment is not damage, and is created again', () => {
   for (const size of [0, 63, LOG_BLOCK_BYTES, 2 * LOG_BLOCK_BYTES]) {
     const fixture = open(new TestMedium());
     appendDurably(fixture, 1, 'first');
@@ -300,7 +300,7 @@ test('a half-made last segment is no damage and is made anew', () => {
   assert.is(open(first).log.incarnation, 1);
 });
 
-test('a recycled segment with the header of its former place does not count', () => {
+test('a recycled segment that still has its old header is ignored', () => {
   const fixture = open(new TestMedium());
   appendDurably(fixture, 1, 'first');
   const recycled = (fixture.medium.segments.get(0) as Uint8Array).slice();
@@ -328,7 +328,7 @@ test('a log whose first segments were truncated away is read from its oldest seg
   assert.ok(recover(fixture.medium).report.damage, 'a truncated log has at least one header');
 });
 
-test('opening again and again without appending changes nothing but the incarnation', () => {
+test('reopening repeatedly without appending changes only the incarnation', () => {
   const fixture = open(new TestMedium());
   appendDurably(fixture, 1, 'first');
   for (let round = 2; round < 6; round++) {
@@ -342,7 +342,7 @@ test('opening again and again without appending changes nothing but the incarnat
 
 const DAMAGE = { position: 20480, segment: '/data/0.seg', offset: 4096, reason: 'gone' };
 
-test('damage is told with file, offset, position, the slot before it, and the reason', () => {
+test('a damage report has the file, the offset, the position, the preceding slot and the reason', () => {
   assert.is(
     damageText({ ...DAMAGE, behind: { group: 3, slot: 77 } }),
     '/data/0.seg is damaged at offset 4096 (position 20480), after slot 77 of shard 3: gone',

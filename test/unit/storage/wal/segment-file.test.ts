@@ -41,7 +41,7 @@ for (const [name, makeBuffer] of [
   ['past the cache, where the file system allows it', () => SegmentFile.makeBuffer()],
   ['through the cache', () => undefined],
 ] as const) {
-  test(`${name}: any range gives its bytes`, ({ path, bytes }) => {
+  test(`${name}: reading any range returns its bytes`, ({ path, bytes }) => {
     const file = new SegmentFile(path, makeBuffer());
     assert.is(file.size, bytes.length);
     for (const [offset, size] of [
@@ -62,7 +62,7 @@ for (const [name, makeBuffer] of [
     file.close();
   });
 
-  test(`${name}: behind the end there is nothing`, ({ path, bytes }) => {
+  test(`${name}: reading past the end returns nothing`, ({ path, bytes }) => {
     const file = new SegmentFile(path, makeBuffer());
     assert.is(file.read(bytes.length, new Uint8Array(8), 0, 8), 0);
     assert.equal(readRange(file, bytes.length - 3, 50), bytes.slice(-3));
@@ -70,7 +70,7 @@ for (const [name, makeBuffer] of [
   });
 }
 
-test('what is not there is an error of node:fs', ({ directory }) => {
+test('a missing file throws the error of node:fs', ({ directory }) => {
   assert.throws(() => new SegmentFile(join(directory, 'none'), SegmentFile.makeBuffer()), /ENOENT/);
 });
 

@@ -27,7 +27,7 @@ function make(isForgotten = false) {
 
 const FIRST = 3 * LOG_SEGMENT_BYTES;
 
-test('every header says incarnation, cut and the next generation; only the first one that something is forgotten', () => {
+test('every header has the incarnation, the cut and the next generation, and only the first marks lost records', () => {
   const { opener, headerOf } = make(true);
   opener.openFirst(FIRST);
   assert.ok(opener.ensure(FIRST + LOG_SEGMENT_BYTES));
@@ -46,7 +46,7 @@ test('an open segment is not opened again, and none is skipped', () => {
   assert.throws(() => opener.openFirst(FIRST), /once/);
 });
 
-test('a device that is still at it is asked again, for the same header', () => {
+test('a pending open is polled again with the same header', () => {
   const { device, opener, headerOf } = make();
   opener.openFirst(FIRST);
   device.delays = 2;
@@ -57,14 +57,14 @@ test('a device that is still at it is asked again, for the same header', () => {
   assert.is(headerOf(4)?.generation, 11);
 });
 
-test('goOn stays one segment ahead of the one being filled', () => {
+test('the opener stays one segment ahead of the one being filled', () => {
   const { device, opener } = make();
   opener.openFirst(FIRST);
   for (let times = 0; times < 3; times++) opener.goOn(FIRST);
   assert.equal(device.openedBases, [FIRST, FIRST + LOG_SEGMENT_BYTES]);
 });
 
-test('a full medium is a state, asked again after SPACE_RETRY_TICKS', () => {
+test('a full disk is recorded as a state, and retried after SPACE_RETRY_TICKS', () => {
   const { device, opener } = make();
   opener.openFirst(FIRST);
   device.isDiskFull = true;
@@ -80,7 +80,7 @@ test('a full medium is a state, asked again after SPACE_RETRY_TICKS', () => {
   assert.not(opener.isFull);
 });
 
-test('a latched device is no full one; what is no refusal goes through', () => {
+test('a latched device is not reported as full, and other errors are rethrown', () => {
   const { device, opener } = make();
   opener.openFirst(FIRST);
   device.errno = 5;

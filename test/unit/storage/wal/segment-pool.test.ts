@@ -24,12 +24,12 @@ function make(directory: string, count: number): void {
   }
 }
 
-test('there is none at first', ({ directory }) => {
+test('a new pool has no spare segment', ({ directory }) => {
   assert.not(new SegmentPool(directory, nodeFs).take(0));
   assert.equal(readdirSync(directory), []);
 });
 
-test('a retired segment is taken under a new name', ({ directory }) => {
+test('a retired segment is reused under a new name', ({ directory }) => {
   make(directory, 1);
   const { ino } = statSync(pathOf(directory, 0));
   const spares = new SegmentPool(directory, nodeFs);
@@ -40,14 +40,14 @@ test('a retired segment is taken under a new name', ({ directory }) => {
   assert.not(spares.take(8 * LOG_SEGMENT_BYTES));
 });
 
-test('more than a few are removed', ({ directory }) => {
+test('surplus retired segments are deleted', ({ directory }) => {
   make(directory, LOG_SPARE_SEGMENTS_MAX + 2);
   const spares = new SegmentPool(directory, nodeFs);
   for (let segment = 0; segment < LOG_SPARE_SEGMENTS_MAX + 2; segment++) spares.retire(segment * LOG_SEGMENT_BYTES);
   assert.is(readdirSync(directory).length, LOG_SPARE_SEGMENTS_MAX);
 });
 
-test('a segment that cannot leave keeps the later ones, and leaves with the next', ({ directory }) => {
+test('a segment that cannot be removed blocks later ones, and is retried with the next', ({ directory }) => {
   make(directory, 3);
   let isBroken = true;
   const fs: FileCalls = {
@@ -66,7 +66,7 @@ test('a segment that cannot leave keeps the later ones, and leaves with the next
   for (const segment of [0, 1, 2]) assert.not(existsSync(pathOf(directory, segment)));
 });
 
-test('a segment whose going is not durable is not written into', ({ directory }) => {
+test('a segment is not reused until its removal is durable', ({ directory }) => {
   make(directory, 1);
   const fs: FileCalls = {
     ...nodeFs,
@@ -79,7 +79,7 @@ test('a segment whose going is not durable is not written into', ({ directory })
   assert.not(spares.take(LOG_SEGMENT_BYTES));
 });
 
-test('what an earlier opening left is used, unless it is not whole', ({ directory }) => {
+test('spares of an earlier run are reused unless they are incomplete', ({ directory }) => {
   make(directory, 1);
   new SegmentPool(directory, nodeFs).retire(0);
   writeFileSync(join(directory, 'spare-half.tmp'), 'x');
@@ -89,7 +89,7 @@ test('what an earlier opening left is used, unless it is not whole', ({ director
   assert.not(spares.take(2 * LOG_SEGMENT_BYTES));
 });
 
-test('a directory that cannot be synced says so', ({ directory }) => {
+test('a failure to sync the directory is reported', ({ directory }) => {
   assert.throws(() => syncDirectory(join(directory, 'missing'), nodeFs), /ENOENT/);
 });
 

@@ -53,7 +53,7 @@ test('lists segments by position and leaves other files alone', ({ directory }) 
   );
 });
 
-test('recovers a log from files, in memory the same', ({ directory }) => {
+test('recovery from files gives the same result as from memory', ({ directory }) => {
   const fixture = open(new TestMedium());
   for (let slot = 0; slot < 50; slot++) appendDurably(fixture, slot, 'v'.repeat(slot * 100));
   save(fixture.medium, directory);

@@ -15,7 +15,7 @@ function scanOf(medium: TestMedium): SegmentScan {
   return scan;
 }
 
-test('a submission is shown with its records, where it begins and nowhere else', () => {
+test('a submission and its records are found only at its start position', () => {
   const fixture = open(new TestMedium());
   appendPromise(fixture.log, 7);
   appendDurably(fixture, 8, 'x'.repeat(5000));
@@ -31,7 +31,7 @@ test('a submission is shown with its records, where it begins and nowhere else',
   assert.equal(slots, [7, 8]);
 });
 
-test('a submission with a changed value has a header and is not whole', () => {
+test('a submission with a changed value has a valid header but is incomplete', () => {
   const fixture = open(new TestMedium());
   const position = appendDurably(fixture, 8, 'x'.repeat(5000));
   fixture.medium.flip(position + 4000);
@@ -41,7 +41,7 @@ test('a submission with a changed value has a header and is not whole', () => {
   if (view !== undefined) assert.throws(() => scan.visit(view, () => {}), /complete/);
 });
 
-test('a block that cannot be read is missed alone; what is no failure of the medium is thrown', () => {
+test('an unreadable block does not hide other blocks, and errors that are not disk failures are thrown', () => {
   const fixture = open(new TestMedium());
   for (const slot of [1, 2, 3]) appendDurably(fixture, slot, 'x');
   fixture.medium.unreadable.add(2 * LOG_BLOCK_BYTES);
@@ -56,7 +56,7 @@ test('a block that cannot be read is missed alone; what is no failure of the med
   assert.throws(() => scanOf(fixture.medium).submissionAt(LOG_BLOCK_BYTES), /gone/);
 });
 
-test('what is loaded is told', () => {
+test('loading reports its progress', () => {
   const fixture = open(new TestMedium());
   appendDurably(fixture, 8, 'x'.repeat(200_000));
   const told: number[] = [];
@@ -66,7 +66,7 @@ test('what is loaded is told', () => {
   assert.equal(told, [fixture.medium.sizeOf(0)]);
 });
 
-test('memory let go of is loaded again', () => {
+test('a segment is loaded again after its buffer was released', () => {
   const fixture = open(new TestMedium());
   appendDurably(fixture, 8, 'x');
   const scan = scanOf(fixture.medium);

@@ -6,7 +6,7 @@ import { SubmissionQueue } from '../../../../src/storage/wal/submission-queue.ts
 
 const test = suite('storage/wal/submission-queue');
 
-test('submissions pass in order, for longer than the queue is', () => {
+test('submissions stay in order as the queue wraps around', () => {
   const queue = new SubmissionQueue();
   for (let serial = 0; serial < 1000; serial++) {
     queue.push(serial % 4, 4096, 100 + serial, serial + 1, 2 ** 30 + serial);
@@ -23,7 +23,7 @@ test('submissions pass in order, for longer than the queue is', () => {
   assert.is(queue.waiting, 0);
 });
 
-test('many small or two large ones are in flight', () => {
+test('many small or two large submissions may be in flight', () => {
   const small = new SubmissionQueue();
   for (let count = 0; count < SUBMISSIONS_IN_FLIGHT_MAX; count++) {
     assert.ok(small.canAccept);
@@ -42,7 +42,7 @@ test('many small or two large ones are in flight', () => {
   assert.not(large.canAccept);
 });
 
-test('refuses to hand out what is not there and to take what is empty', () => {
+test('taking from an empty queue and adding an empty submission are rejected', () => {
   const queue = new SubmissionQueue();
   assert.throws(() => queue.first(), /waiting/);
   assert.throws(() => queue.accept(), /waiting/);

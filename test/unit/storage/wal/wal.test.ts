@@ -20,7 +20,7 @@ const LOGS: Record<string, () => Wal> = {
 };
 
 for (const [kind, make] of Object.entries(LOGS)) {
-  test(`S23: a ${kind} log that is full of values still takes the hard state of as many groups as there can be`, () => {
+  test(`S23: a ${kind} log that is full of values still accepts the hard state of the maximum number of groups`, () => {
     const log = make();
     log.reserveBytes = reserveBytesFor(GROUPS_MAX);
     const value = new Uint8Array(1 << 17);

@@ -48,7 +48,7 @@ function fillTail(fixture: ReturnType<typeof open>): number {
   return count;
 }
 
-test('the first record stands behind segment header and submission header', () => {
+test('the first record follows the segment header and the submission header', () => {
   const { log } = open(new TestMedium());
   assert.is(appendVote(log, 1, 'a'), LOG_BLOCK_BYTES + 64);
   assert.is(appendPromise(log, 2), LOG_BLOCK_BYTES + 64 + 128);
@@ -66,7 +66,7 @@ test('a submission is whole blocks, padded with zeros over stale bytes', () => {
   assert.ok(bytes.subarray(131).every((byte) => byte === 0));
 });
 
-test('nothing appended is nothing submitted, also after an unused stage', () => {
+test('nothing is submitted if nothing was appended, even after an unused stage', () => {
   const { log, device } = open(new TestMedium());
   assert.is(log.submit(true), 0);
   log.stage(100);
@@ -134,7 +134,7 @@ test('two submissions are in flight once they hold a megabyte', () => {
   assert.is(device.submissions, 3);
 });
 
-test('a device that is full is asked again, with the same bytes', () => {
+test('a submission that the device has no capacity for is retried with the same bytes', () => {
   const { log, device } = open(new TestMedium());
   device.refusals = 2;
   appendVote(log, 1, 'a');
@@ -206,7 +206,7 @@ test('submissions wait for a segment that is not open yet; those before it do no
   assert.is(recover(medium).records.length, slot + 1);
 });
 
-test('S14: a full disk takes what is under way, then refuses values, takes records without value, loses nothing, and goes on when there is space', () => {
+test('S14: on a full disk, pending writes finish, values are rejected, records without values still fit, and writing resumes later', () => {
   const fixture = open(new TestMedium());
   const { log, device, medium } = fixture;
   device.isDiskFull = true;
@@ -245,7 +245,7 @@ test('the tail is full while it would overwrite bytes that are not durable, and 
   assert.ok(appendVote(log, count, LARGEST) >= ENTRY_CHUNKS * LOG_SEGMENT_BYTES);
 });
 
-test('records without value find room in a full tail, thousands of them', () => {
+test('a full tail still accepts thousands of records without values', () => {
   const fixture = open(new TestMedium());
   const { log } = fixture;
   let slot = fillTail(fixture);
@@ -260,7 +260,7 @@ test('records without value find room in a full tail, thousands of them', () => 
   );
 });
 
-test('a latched device gets nothing more, and its reserve ends in ERR_SYNOD_LOG_FAILED', () => {
+test('a latched device gets no more writes, and exhausting the reserve throws ERR_SYNOD_LOG_FAILED', () => {
   const fixture = open(new TestMedium());
   const { log, device } = fixture;
   fillTail(fixture);
@@ -315,7 +315,7 @@ test('bytes in flight never change, whatever is appended meanwhile', () => {
   }
 });
 
-test('a floor record is written once when the log is idle and owes one', () => {
+test('a floor record is written once when the log becomes idle and needs one', () => {
   const fixture = open(new TestMedium());
   const { log, device } = fixture;
   assert.not(log.writeFloor(), 'nothing to cover');
@@ -394,7 +394,7 @@ test('small submissions pipeline again once the large ones are durable', () => {
   assert.is(device.submissions, before + 5);
 });
 
-test('nothing is handed to a latched device that has room', () => {
+test('nothing is submitted to a latched device, even if it has capacity', () => {
   const { log, device } = open(new TestMedium());
   appendVote(log, 1, 'a');
   device.errno = 28;

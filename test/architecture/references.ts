@@ -1,0 +1,65 @@
+/** Checks that the rule numbers, source paths and links in comments and Markdown refer to something that exists. */
+import { existsSync } from 'node:fs';
+import { join, posix } from 'node:path';
+import type { SourceFile } from './source-file.ts';
+
+const RULE_NUMBER = /(?<![\w/.-])[A-Z]\d{1,2}(?![\w-])/g;
+/** A rule is defined by a table row of PROTOCOL.md, by a contract, or by a comment line that starts with its number. */
+const RULE_DEFINITION = /^\| `?([A-Z]\d+)\b|(?:\b(?:ensures|requires) +|'|^ *(?:\/\/|\/?\*+) +)([A-Z]\d+)(?::| {2})/gm;
+/** The JavaScript engine and the levels of CPU caches look like rule numbers. */
+const NOT_RULES = ['V8', 'L1', 'L2', 'L3'];
+
+const AREAS = 'src|test|bench|native|workers|base|api|config|paxos|platform|storage|transport|machine|replica|engine';
+/** A file name with a source extension, or a path that starts with a top-level folder or an area. */
+const PATH = new RegExp(
+  `(?<![\\w/.<>*$}-])(?:[\\w/-]+(?:\\.\\w+)*\\.(?:ts|md|cc)\\b|(?:${AREAS}|client|server|cli)/[\\w/.-]*\\w)`,
+  'g',
+);
+
+export function ruleNumberViolations(files: readonly SourceFile[]): string[] {
+  const definitions = files
+    .filter(({ path }) => !path.endsWith('.test.ts'))
+    .flatMap(({ text }) => Array.from(text.matchAll(RULE_DEFINITION), (match) => match[1] ?? match[2]));
+  const known = new Set([...definitions, ...NOT_RULES]);
+  return findInProse(files, RULE_NUMBER, (name) => known.has(name), 'is not a defined rule');
+}
+
+/** A cited path may omit its leading folders and its extension. */
+export function pathViolations(files: readonly SourceFile[], tree: readonly string[]): string[] {
+  const paths = ['README.md', 'CHANGELOG.md', ...tree].map((path) => `/${path}\n`).join('');
+  const exists = (cited: string): boolean => ['\n', '/', '.'].some((end) => paths.includes(`/${cited}${end}`));
+  return findInProse(files, PATH, exists, 'does not exist');
+}
+
+export function linkViolations(root: string, files: readonly SourceFile[]): string[] {
+  const pages = files.filter(({ path }) => path.endsWith('.md'));
+  const anchors = new Set(pages.flatMap(listAnchors));
+  const resolves = (link: string, page: SourceFile): boolean => {
+    const [file, anchor] = link.split('#');
+    const path = file === '' ? page.path : posix.join(posix.dirname(page.path), file);
+    return anchor === undefined ? existsSync(join(root, path)) : anchors.has(`${path}#${anchor}`);
+  };
+  return findInProse(pages, /(?<=\]\()(?!\w+:)[^)\s]+(?=\))/g, resolves, 'is a broken link');
+}
+
+/** Returns `path#anchor` for each heading, as GitHub derives it. */
+function listAnchors({ path, proseLines }: SourceFile): string[] {
+  return proseLines
+    .flatMap((line) => /^#+ (.*)/.exec(line)?.[1].toLowerCase() ?? [])
+    .map((heading) => `${path}#${heading.replace(/[^\w -]/g, '').replaceAll(' ', '-')}`);
+}
+
+function findInProse(
+  files: readonly SourceFile[],
+  pattern: RegExp,
+  isValid: (cited: string, file: SourceFile) => boolean,
+  problem: string,
+): string[] {
+  return files.flatMap((file) =>
+    file.proseLines.flatMap((line, index) =>
+      (line.match(pattern) ?? [])
+        .filter((cited) => !isValid(cited, file))
+        .map((cited) => `${file.path}:${index + 1}: ${cited} ${problem}`),
+    ),
+  );
+}
