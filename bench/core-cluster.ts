@@ -19,7 +19,7 @@ import { Replica } from '../src/paxos/replica.ts';
 const QUEUE_MASK = 4095;
 const START_TICKS_MAX = 1000;
 
-/** Messages in delivery order; the fields of message/message.ts. */
+/** Messages in delivery order; the fields of paxos/message.ts. */
 class MessageQueue {
   readonly words = new Float64Array((QUEUE_MASK + 1) * MESSAGE_FIELDS);
   head = 0;

@@ -2,7 +2,7 @@
  * A state machine in native code, with the contract of `StateMachine` (src/docs/machines.md): deterministic, no clock but log time, no randomness, no input
  * or output. Build it as a shared library that exports `synod_machine_v1`, and give its path as `machine`.
  *
- *   c++ -O2 -fPIC -shared -I <synod>/native/include -o total.so total.cc
+ *   c++ -O2 -fPIC -shared -I <synod>/native/include -o total.so ./total.cc
  *
  * All numbers are little-endian and stand at multiples of 8 where commands and answers begin. A machine is used by one thread at a time.
  */

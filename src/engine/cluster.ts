@@ -90,7 +90,10 @@ export class Cluster extends Engine {
    */
   async advanceLogTime(shard: number, ms: number): Promise<void> {
     if (this.#config.durability !== 'memory' || !Number.isSafeInteger(ms) || ms < 0)
-      throw new SynodError('ERR_SYNOD_CONFIG', "advanceLogTime needs durability 'memory' and a whole, non-negative number of milliseconds.");
+      throw new SynodError(
+        'ERR_SYNOD_CONFIG',
+        "advanceLogTime needs durability 'memory' and a whole, non-negative number of milliseconds.",
+      );
     const leader = this.router.leaderOf(shard);
     if (!this.#exists(shard, 0) || leader < 0) throw noSuch(shard, leader);
     this.slot(leader, shard).post({ kind: 'advance', groupId: shard, ms });
@@ -111,5 +114,8 @@ function isIndex(value: number, count: number): boolean {
 }
 
 function noSuch(shard: number, replica: number): SynodError {
-  return new SynodError('ERR_SYNOD_CONFIG', `There is no replica ${replica} of shard ${shard}. Replicas and shards are numbered from 0.`);
+  return new SynodError(
+    'ERR_SYNOD_CONFIG',
+    `There is no replica ${replica} of shard ${shard}. Replicas and shards are numbered from 0.`,
+  );
 }

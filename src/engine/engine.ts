@@ -198,7 +198,9 @@ export class Engine<_Router = unknown> extends Handle {
     if (replica >= 0) this.slot(replica, groupId).post({ kind: 'deviates', groupId, slot });
     else
       this.warn(
-        `The replies of node ${this.topology.nodeIds[memberIndex] ?? 0} differ from those of the majority ` + `(shard ${groupId}, at or below slot ${slot}). Its machine is not deterministic, or its state is ` + 'damaged.',
+        `The replies of node ${this.topology.nodeIds[memberIndex] ?? 0} differ from those of the majority ` +
+          `(shard ${groupId}, at or below slot ${slot}). Its machine is not deterministic, or its state is ` +
+          'damaged.',
       );
   }
 
@@ -301,7 +303,10 @@ export class Engine<_Router = unknown> extends Handle {
    */
   setVotePayload(payload: number): void {
     if (!Number.isInteger(payload) || payload < 0 || payload > VOTE_PAYLOAD_MAX)
-      throw new SynodError('ERR_SYNOD_CONFIG', `Invalid vote payload: expected a whole number from 0 to ${VOTE_PAYLOAD_MAX}, got ${String(payload)}.`);
+      throw new SynodError(
+        'ERR_SYNOD_CONFIG',
+        `Invalid vote payload: expected a whole number from 0 to ${VOTE_PAYLOAD_MAX}, got ${String(payload)}.`,
+      );
     this.#parts.leading.payload = payload;
     for (const slot of this.workers.slots) slot.post({ kind: 'payload', payload });
   }

@@ -26,8 +26,7 @@ const tests = loadTree(ROOT, ['test'], ['.ts']);
 const programs = [...sources, ...tests, ...loadTree(ROOT, ['native', 'bench'], ['.ts'])];
 const folders = TOP_LEVEL.filter((name) => !name.includes('.'));
 const paths = folders.flatMap((folder) => listFiles(ROOT, folder));
-const texts = loadTree(ROOT, folders,  ['.ts', '.md', '.cc', '.h', '.json', '.txt'],
-);
+const texts = loadTree(ROOT, folders, ['.ts', '.md', '.cc', '.h', '.json', '.txt']);
 
 const documented = [
   ...texts.filter(({ path }) => /\.(?:ts|md|cc|h)$/.test(path)),
@@ -71,7 +70,8 @@ test('hot files use no syntax that allocates', () => holds(programs, rules.hotVi
 test('messages of assertions are constant', () => holds(sources, rules.assertMessageViolations));
 test('sources have no index casts, and rings do not "commit"', () => holds(sources, rules.sourceViolations));
 test('tests do not sleep', () => holds(tests, rules.testViolations));
-test('no file has an unfinished-work marker, a private path or an unexplained suppression', () => holds(texts, rules.textViolations));
+test('no file has an unfinished-work marker, a private path or an unexplained suppression', () =>
+  holds(texts, rules.textViolations));
 
 test('every cited rule number is defined', () => none(ruleNumberViolations(documented)));
 test('every cited source path exists', () => none(pathViolations(documented, paths)));

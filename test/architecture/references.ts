@@ -24,7 +24,7 @@ export function ruleNumberViolations(files: readonly SourceFile[]): string[] {
   return findInProse(files, RULE_NUMBER, (name) => known.has(name), 'is not a defined rule');
 }
 
-/** A cited path may omit its leading folders and its extension. */
+/** A cited path may omit its leading folders and its extension. An example file can be written as `./name.ts`. */
 export function pathViolations(files: readonly SourceFile[], tree: readonly string[]): string[] {
   const paths = ['README.md', 'CHANGELOG.md', ...tree].map((path) => `/${path}\n`).join('');
   const exists = (cited: string): boolean => ['\n', '/', '.'].some((end) => paths.includes(`/${cited}${end}`));

@@ -184,7 +184,7 @@ test('leadership follows transferLeadership and canLead, and votes carry their p
       await cluster.propose('a', one);
       return [...cluster.votePayloads(0).values()].join() === '17,17';
     });
-    assert.throws(() => cluster.setVotePayload(-1), /A vote carries a whole number/);
+    assert.throws(() => cluster.setVotePayload(-1), /Invalid vote payload: .* got -1/);
   });
 });
 

@@ -132,7 +132,7 @@ test('a failed snapshot is logged and counted, commands continue, and the next s
   for (let i = 0; snapshotOf().failures === 0; i++) await cluster.propose('key-0', kv.put('key-0', `${i}`));
   assert.match(snapshotOf().error ?? '', /ENOTDIR|EEXIST|cannot be read/);
   while (warnings.length === 0) await cluster.read('key-0', kv.get('key-0'));
-  assert.match(warnings[0] ?? '', /A snapshot of shard 0 failed: .*The log is kept, and another try follows/);
+  assert.match(warnings[0] ?? '', /A snapshot of shard 0 failed: .*The log is kept, and the snapshot will be retried/);
   rmSync(inTheWay);
   cluster.snapshot(0);
   while (snapshotOf().taken === 0) await cluster.propose('key-0', kv.put('key-0', 'x'));

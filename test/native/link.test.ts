@@ -82,7 +82,9 @@ function testStream(test: LinkSuite): void {
     });
   });
 
-  test('an armed receiver is woken by a burst, and an armed sender by free space', async ({ pair: { left, right } }) => {
+  test('an armed receiver is woken by a burst, and an armed sender by free space', async ({
+    pair: { left, right },
+  }) => {
     await turns(() => right.take() !== 0 && right.arm());
     const before = right.wakes;
     await sendSoon(left, 1, 64);
@@ -135,10 +137,7 @@ function testDamage(test: LinkSuite, binding: NativeBinding): void {
     assert.is(right.state, NATIVE_LINK_CLOSED);
   });
 
-  test('a payload that does not match its checksum closes the link', async ({
-    maker,
-    pair: { left, right },
-  }) => {
+  test('a payload that does not match its checksum closes the link', async ({ maker, pair: { left, right } }) => {
     // Over a fabric the burst may be taken before the damage arrives; the receiver's code is the same.
     if (maker.kind !== 'shm') return;
     await sendSoon(left, 1, 128);
@@ -149,7 +148,9 @@ function testDamage(test: LinkSuite, binding: NativeBinding): void {
 }
 
 function testOwnership(test: LinkSuite, binding: NativeBinding): void {
-  test('when a peer closes, its remaining bursts are delivered before the link closes', async ({ pair: { left, right } }) => {
+  test('when a peer closes, its remaining bursts are delivered before the link closes', async ({
+    pair: { left, right },
+  }) => {
     await sendSoon(left, 5, 64);
     await turns(() => left.released === 1);
     left.close();

@@ -26,7 +26,8 @@ export class LocalLinks {
     if (one === other || ends.includes(undefined as never))
       throw new SynodError(
         'ERR_SYNOD_CONFIG',
-        `There is no link between replicas ${one} and ${other}. Pass two different replica indices, numbered ` + 'from 0.',
+        `There is no link between replicas ${one} and ${other}. Pass two different replica indices, numbered ` +
+          'from 0.',
       );
     setLinkUp(this.#blocks[one], this.#members[other], isUp);
     setLinkUp(this.#blocks[other], this.#members[one], isUp);

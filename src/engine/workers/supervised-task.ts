@@ -298,7 +298,8 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
     const { name, startTimeoutMs, suspect } = this.#options;
     return new SynodError(
       'ERR_SYNOD_WORKER_START',
-      `${name} reported no progress for ${startTimeoutMs / 1000} s during startup. Raise startTimeoutMs, or ` + `check ${suspect}.`,
+      `${name} reported no progress for ${startTimeoutMs / 1000} s during startup. Raise startTimeoutMs, or ` +
+        `check ${suspect}.`,
     );
   }
 

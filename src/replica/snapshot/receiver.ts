@@ -161,7 +161,10 @@ export class SnapshotReceiver {
     }
     this.#begin(from, watermark, size);
     if (CONTRACTS)
-      ensures(this.#receiving === undefined || this.#receiving.target.watermark === watermark, 'V1: only one snapshot may be received at a time');
+      ensures(
+        this.#receiving === undefined || this.#receiving.target.watermark === watermark,
+        'V1: only one snapshot may be received at a time',
+      );
   }
 
   #begin(from: MemberIndex, watermark: Slot, size: number): void {
@@ -321,7 +324,11 @@ export class SnapshotReceiver {
       driver.restored(watermark);
       this.installed += 1;
     }
-    if (CONTRACTS) ensures((driver.appliedWatermark === watermark) === isOver, "V4: the restored machine must be at the snapshot's watermark");
+    if (CONTRACTS)
+      ensures(
+        (driver.appliedWatermark === watermark) === isOver,
+        "V4: the restored machine must be at the snapshot's watermark",
+      );
     return 1;
   }
 

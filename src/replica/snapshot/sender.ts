@@ -223,7 +223,10 @@ export class SnapshotSender {
     for (const [watermark, state] of this.#checks) {
       const answer = state();
       if (answer === SNAPSHOT_PUBLISHING) continue;
-      assert(answer === SNAPSHOT_PUBLISHED || answer === SNAPSHOT_FAILED, 'a finished check must report an intact or a damaged snapshot');
+      assert(
+        answer === SNAPSHOT_PUBLISHED || answer === SNAPSHOT_FAILED,
+        'a finished check must report an intact or a damaged snapshot',
+      );
       this.#checks.delete(watermark);
       if (answer === SNAPSHOT_FAILED) this.#setAside(watermark);
       return 1;

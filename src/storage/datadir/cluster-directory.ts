@@ -4,7 +4,7 @@
  *   <directory>/cluster.json                 format, cluster id, replicas, shards, logs, starts that all counted
  *   <directory>/lock                         pid of the holder
  *   <directory>/replica-<i>/identity.json    cluster id, node id, incarnation, boot counter, whether it forgot
- *   <directory>/replica-<i>/stamp.json       whether this is a copy (stamp.ts)
+ *   <directory>/replica-<i>/stamp.json       whether this is a copy (stamp-file.ts)
  *   <directory>/replica-<i>/log-<k>/         segments
  *   <directory>/replica-<i>/snapshots/group-<g>/
  */

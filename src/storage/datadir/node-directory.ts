@@ -2,8 +2,8 @@
  * The directory of one node: made by an explicit act (S13), checked at every start, held by one process at a time.
  *
  *   <directory>/node.json     cluster, node, incarnation, starts, members, what peers showed of themselves
- *   <directory>/stamp.json    whether this is a copy (stamp.ts)
- *   <directory>/absent.json, given-up.json    after `synod accept` (absentees.ts)
+ *   <directory>/stamp.json    whether this is a copy (stamp-file.ts)
+ *   <directory>/absent.json, given-up.json    after `synod accept` (excluded-members.ts)
  *   <directory>/lock          the holder
  *   <directory>/log-<k>/      segments
  *   <directory>/snapshots/group-<g>/

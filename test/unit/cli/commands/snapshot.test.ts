@@ -19,7 +19,7 @@ test.after.each(() => endpoint.close());
 
 const run = (...args: string[]): Promise<CliResult> => runCli([...args, '--url', endpoint.url]);
 
-test('a shard is handed over', async () => {
+test('transfer moves the leadership of a shard', async () => {
   assert.equal(await run('transfer', '3', '2'), {
     code: 0,
     stdout: 'shard 3: requested a transfer to node 2\n',

@@ -57,7 +57,7 @@ test('a stalled thread is reported, terminated and replaced', async () => {
   await task.launch();
   task.supervise();
   await isBack;
-  assert.equal(told.slice(0, 5), ['up', 'It has stood still for 0.1 s', 'down', 'clean', 'up']);
+  assert.equal(told.slice(0, 5), ['up', 'It has made no progress for 0.1 s', 'down', 'clean', 'up']);
   await task.close();
 });
 

@@ -73,7 +73,7 @@ test('a dead worker takes its links down and comes back with the next epoch', as
   const { host, hears, linkStatus } = make(DIES_ONCE);
   new LinkStatusWriter(linkStatus, 1).setUp('tcp', 7);
   await host.start();
-  await hears('the transport worker ended: Error: once');
+  await hears('The transport worker exited: Error: once');
   assert.is(readLinkStatus(linkStatus, 1).state, 'down');
   await hears('ready 2');
   await host.close();
@@ -83,7 +83,7 @@ test('a stalled worker is reported, terminated and replaced', async () => {
   const { host, hears, linkStatus } = make(STANDS_STILL);
   new LinkStatusWriter(linkStatus, 1).setUp('tcp', 7);
   await host.start();
-  await hears('The transport worker has stood still for 0.1 s');
+  await hears('The transport worker has made no progress for 0.1 s');
   await hears('ready 2');
   assert.is(readLinkStatus(linkStatus, 1).state, 'down');
   await host.close();

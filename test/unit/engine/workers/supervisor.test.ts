@@ -169,7 +169,7 @@ test('a start that fails without a report says which worker, and why', async () 
 test('a worker that never becomes ready makes the start time out', async () => {
   const error = await refusal(new Watched(1, 'late', { startTimeoutMs: 100 }));
   assert.is(error.code, 'ERR_SYNOD_WORKER_START');
-  assert.match(error.message, /was silent for 0.1 s/);
+  assert.match(error.message, /reported no progress for 0.1 s/);
 });
 
 test('the start timeout measures silence, so a worker that reports progress may take longer', async () => {

@@ -138,7 +138,7 @@ test('S16: the start fails if the log begins after every snapshot', () => {
   medium.shelf.clear();
   const next = reborn(kit, medium);
   next.kit.driver.replica.state.truncationPoint = 3;
-  assert.throws(() => next.snapshots.start(), /truncated, and no snapshot stands before it/);
+  assert.throws(() => next.snapshots.start(), /truncated, and no snapshot covers/);
 });
 
 test('S16: a replica without a usable snapshot votes, applies nothing, and asks its peers in turn until it gets one', () => {
@@ -148,7 +148,7 @@ test('S16: a replica without a usable snapshot votes, applies nothing, and asks 
   state.window.advance(5);
   state.truncationPoint = 3;
   snapshots.start();
-  assert.match(warnings[0] ?? '', /this replica votes, and asks its peers/);
+  assert.match(warnings[0] ?? '', /This replica keeps voting and requests a snapshot/);
   assert.equal([state.lacksImage, state.truncationPoint, kit.driver.applyChosen(9)], [true, 5, 0]);
   const asked: number[][] = [];
   for (let tick = 0; tick < 400; tick++) {
@@ -204,7 +204,9 @@ test('a failed snapshot is reported once, and the log is kept', () => {
   const { snapshots, medium, warnings, reasons, kit } = lived();
   take({ snapshots, medium }, 'the disk is full');
   snapshots.work(0);
-  assert.equal(warnings, ['A snapshot of shard 6 failed: the disk is full. The log is kept, and another try follows.']);
+  assert.equal(warnings, [
+    'A snapshot of shard 6 failed: the disk is full. The log is kept, and the snapshot will be retried.',
+  ]);
   assert.equal(reasons, ['', '', 'the disk is full']);
   assert.is(kit.driver.replica.state.snapshotWatermark, 6);
 });
@@ -286,7 +288,7 @@ test('a disk read error is reported and does not stop the group', () => {
   medium.open = () => ({ size: 8, read: fail, close: () => {} });
   kit.receive(SNAPSHOT_FETCH, { from: 2, slot: 6, aux2: 1 });
   assert.is(snapshots.work(0), 1);
-  assert.equal(warnings, ['A snapshot of shard 6 cannot be served: EIO.']);
+  assert.equal(warnings, ['A snapshot of shard 6 cannot be sent to a peer: EIO.']);
   medium.list = fail;
   kit.receive(SNAPSHOT_FETCH, { from: 2, slot: 5, aux2: 1 });
   assert.is(warnings.length, 2);

@@ -1,4 +1,4 @@
-/** The table of paths: methods, and what a request of the wrong kind gets. What they do is told in client-endpoint.test.ts. */
+/** The table of paths: methods, and what a request of the wrong kind gets. server.test.ts tests the handlers. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { TargetStatus } from '../../../../src/server/http/context.ts';

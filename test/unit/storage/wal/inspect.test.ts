@@ -32,7 +32,9 @@ function twoLives(): TestMedium {
   return first.medium;
 }
 
-test('an inspection reports the segments, the records by kind, the end, and the state of each group', ({ directory }) => {
+test('an inspection reports the segments, the records by kind, the end, and the state of each group', ({
+  directory,
+}) => {
   save(twoLives(), directory);
   const log = inspectLog(directory);
   assert.equal(log.identity, IDENTITY);
@@ -79,7 +81,9 @@ test('a torn tail is reported, but not as damage', ({ directory }) => {
   assert.equal([tornTail, damage, records], [true, undefined, 1]);
 });
 
-test('damage is reported with its file, offset and preceding slot, and groups that lost state are listed', ({ directory }) => {
+test('damage is reported with its file, offset and preceding slot, and groups that lost state are listed', ({
+  directory,
+}) => {
   const { medium } = open(new TestMedium());
   const fixture = open(medium);
   for (const slot of [1, 2, 3]) appendDurably(fixture, slot, 'value');
