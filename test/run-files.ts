@@ -1,14 +1,15 @@
 /**
- * The child of test/run: loads the test files given as arguments and runs their suites, telling the parent on a pipe.
+ * The child process of test/run. It loads the given test files, runs their suites, and reports to the parent through a
+ * pipe.
  *
- * Counted as failures, where uvu itself is silent: a file that cannot be loaded, a file that called no `.run()`, a suite
- * without tests, a throwing hook, a thrown value that is no Error, an exception or rejection outside any test.
+ * Unlike uvu, it counts these as failures: a file that cannot be loaded or never calls `.run()`, a suite without tests,
+ * a hook that throws, a thrown value that is not an Error, and an exception or rejection outside any test.
  */
 import { writeSync } from 'node:fs';
 import { relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
-/** Descriptor of the pipe to the parent; written synchronously, so that nothing is lost in a crash. */
+/** The descriptor of the pipe to the parent. Writes are synchronous, so that a crash loses no event. */
 export const EVENTS_FD = 3;
 
 export type RunEvent =

@@ -15,29 +15,32 @@ import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { EVENTS_FD, type RunEvent } from './run-files.ts';
 
-/** Longest silence between two events of the child. A suite is one `.run()`. */
+/** The longest allowed silence between two events of the child. A suite is one `.run()`. */
 const SUITE_MS_MAX = 300_000;
-/** A child that has told all its results has so long to exit. One that does not is ended and named; its results stand. */
+/** How long a child may take to exit after its last result. It is then killed and named, but its results count. */
 const EXIT_MS_MAX = 20_000;
-/** Runs only when an argument names it: searches, and real processes under faults. */
+/** Files with this suffix run only with `--long`, or if an argument names them. */
 const LONG_SUFFIX = '.long.test.js';
 /** Files that import this do more with `--long`. */
 const EFFORT = 'support/effort.js';
-/** Short files of these folders share a process, and so the code that V8 has compiled. The others have one each. */
+/** Short files in these folders share a process, and thus V8's compiled code. Other files get a process each. */
 const SHARING = ['property', 'sim', 'unit'];
 const FILES_PER_BATCH = 16;
-/** Blocks from this size on are given back when they are freed. The C library would keep those of one cluster, and clear them for the next. */
+/**
+ * Freed blocks of at least this size are returned to the system. Otherwise the C library would keep one cluster's
+ * memory, and spend time clearing it for the next.
+ */
 const MAPPED_BYTES = 1 << 22;
-/** So many files are named with their time at the end of a longer run. */
+/** The number of slowest files that are listed at the end of a longer run. */
 const SLOWEST_SHOWN = 10;
 
 interface Options {
   root: string;
   suiteMs: number;
   filters: string[];
-  /** The long files alone, and those that do more when there is time. */
+  /** Runs only the long files, and those that scale with the effort. */
   isLong: boolean;
-  /** Processes side by side. */
+  /** The number of parallel processes. */
   jobs: number;
 }
 
@@ -47,7 +50,7 @@ interface Totals {
   skipped: number;
   /** How long each file took. */
   seconds: Map<string, number>;
-  /** Files with a failure. They are named at the end, which is often all that a reader gets of a long output. */
+  /** The files that failed. They are listed at the end, because readers often see only the end of a long output. */
   failing: Set<string>;
 }
 
@@ -86,7 +89,7 @@ function parseArguments(args: string[]): Options {
     suiteMs: SUITE_MS_MAX,
     filters: [],
     isLong: false,
-    // More than there are processors: many a test waits, for disks or for other processes.
+    // There are more jobs than CPUs, because many tests wait for disks or other processes.
     jobs: availableParallelism() + 2,
   };
   for (const arg of args) {
@@ -115,7 +118,10 @@ function findFiles({ root, filters, isLong }: Options): string[] {
     .map((path) => join(root, path));
 }
 
-/** What one child runs at a time. The long files come first, since unit tests are last in the alphabet and fill what is left. */
+/**
+ * Splits the files into one batch per child. Long files come first, and unit tests, which sort last, fill the remaining
+ * time.
+ */
 function batchesOf(files: readonly string[], root: string): string[][] {
   const isShort = (file: string): boolean =>
     !file.endsWith(LONG_SUFFIX) && SHARING.includes(relative(root, file).split(sep)[0]);
@@ -135,21 +141,23 @@ function isStale(file: string): boolean {
   return at >= 0 && !existsSync(`${file.slice(0, at)}${sep}test${sep}${file.slice(at + marker.length, -3)}.ts`);
 }
 
-/** Runs the files in one child; returns how many of them are done with: all, unless the child hung or died. */
+/**
+ * Runs the files in one child, and returns how many were finished. That is all of them unless the child hung or died.
+ */
 function runFiles(files: string[], options: Options, totals: Totals, output: 'inherit' | 'pipe'): Promise<number> {
   const program = fileURLToPath(new URL('./run-files.js', import.meta.url));
   const child = spawn(process.execPath, [...process.execArgv, program, ...files], {
     stdio: ['inherit', output, output, 'pipe'],
     env: {
       ...process.env,
-      // Tests bring their own authorities, and reading the system's triples the start of each process.
+      // Tests use their own CAs, and loading the system's triples the startup time of each process.
       NODE_EXTRA_CA_CERTS: undefined,
       SYNOD_CONTRACTS: '1',
       MALLOC_MMAP_THRESHOLD_: `${MAPPED_BYTES}`,
       ...(options.isLong && { TEST_EFFORT: 'long' }),
     },
   });
-  // What children say side by side is shown one after the other.
+  // The output of parallel children is buffered, so that it is not interleaved.
   const said: Buffer[] = [];
   for (const stream of [child.stdout, child.stderr]) stream?.on('data', (bytes: Buffer) => said.push(bytes));
   let fileIndex = 0;

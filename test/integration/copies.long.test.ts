@@ -1,4 +1,7 @@
-/** What people do with directories: copy them, put copies back, lose them, move them. Nothing acknowledged is lost, and nobody answers without it (I24, S13). */
+/**
+ * Tests copied, restored, lost and moved directories. No acknowledged write may be lost, and no node may answer without
+ * it (I24, S13).
+ */
 import { cpSync, linkSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,7 +18,7 @@ const SHORT = { timeout: 1500 };
 
 const test = suite('copies');
 
-/** One cluster serves the cases of nodes, the last of which leaves it without its disks. */
+/** The node tests share one cluster. The last of them destroys its disks. */
 let cluster: NodeCluster;
 test.before(async () => {
   cluster = await NodeCluster.make(3, { shards: 1, transport: 'tcp' });
@@ -23,7 +26,7 @@ test.before(async () => {
 });
 test.after(() => cluster.close());
 
-/** All three run, and none is in doubt: as long as one is it takes all to elect a leader. */
+/** Waits until all three nodes run and are verified. While one is unverified, an election needs all of them. */
 async function settled(): Promise<void> {
   await Promise.all([0, 1, 2].map((node) => cluster.nodes[node] ?? cluster.start(node)));
   await cluster.ready();
@@ -65,7 +68,7 @@ test('a copy of a running node, put back, has no vote: without the node that kno
   assert.is(await get(first, 'a'), 'new', 'the copy has learned what it lacked, and votes again');
 });
 
-/** The state of a whole volume: `stamp.json` stays the very file that it was, so nothing on the disk says that it went back. */
+/** Imitates a volume rollback. `stamp.json` stays the same file, so nothing on the disk reveals the rollback. */
 function volumeOf(home: string, volume: string): void {
   cpSync(home, volume, { recursive: true, filter: (path) => !path.endsWith('stamp.json') });
   linkSync(join(home, 'stamp.json'), join(volume, 'stamp.json'));

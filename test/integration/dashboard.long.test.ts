@@ -1,4 +1,7 @@
-/** The dashboard in a real browser: every state fits a screen and a telephone, shows what is true, and takes names as text. */
+/**
+ * Tests the dashboard in a real browser. Every state must fit desktop and phone screens, show the right figures, and
+ * escape names.
+ */
 import { accessSync, constants } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
@@ -21,7 +24,7 @@ const target = { status: () => ({ shards: [] }), metrics: () => '' } as unknown 
 
 const test = suite('integration/dashboard');
 
-/** The browser that the system has; none is downloaded. */
+/** Returns the path of an installed browser. None is downloaded. */
 function browserPath(): string | undefined {
   const folders = (process.env['PATH'] ?? '').split(delimiter);
   return folders
@@ -38,7 +41,7 @@ function isExecutable(path: string): boolean {
   }
 }
 
-/** Serves a scene, and gives the address of its page. */
+/** Serves a scenario, and returns the URL of its page. */
 async function serve(scene: Scene): Promise<{ url: string; close(): Promise<void> }> {
   const streams = new EventStreams(watchScene(scene, Date.now()));
   const routes = monitorRoutes(streams);
@@ -53,7 +56,7 @@ async function serve(scene: Scene): Promise<{ url: string; close(): Promise<void
   };
 }
 
-/** Opens the page and waits for its first news; errors of the page fail the test. */
+/** Opens the page and waits for its first update. An error in the page fails the test. */
 async function look(browser: Browser, scene: Scene, size: (typeof SIZES)[0], check: (page: Page) => Promise<void>) {
   const served = await serve(scene);
   const page = await browser.newPage({ viewport: size });
@@ -71,14 +74,14 @@ async function look(browser: Browser, scene: Scene, size: (typeof SIZES)[0], che
   }
 }
 
-/** Of a colour of the page's body, from 0 for black to 1 for white. */
+/** Returns the lightness of a color of the page's body, from 0 for black to 1 for white. */
 async function lightness(page: Page, property: string): Promise<number> {
   const colour = String(await page.evaluate(`getComputedStyle(document.body).${property}`));
   const [red, green, blue] = colour.match(/\d+/g)?.map(Number) ?? [];
   return (red + green + blue) / (3 * 255);
 }
 
-/** Presses Tab until the control has the focus, which must show. */
+/** Presses Tab until the control has the focus, and checks that the focus is visible. */
 async function tabTo(page: Page, id: string): Promise<void> {
   for (let presses = 0; (await page.evaluate('document.activeElement.id')) !== id; presses++) {
     assert.ok(presses < 20, `Tab does not reach #${id}`);
@@ -134,7 +137,7 @@ if (path === undefined) {
       assert.match((await page.textContent('#shard-says')) ?? '', /^is led by /);
     }));
 
-  // Of the three buttons this one does what lasts: no election or restart undoes it before the page has shown it.
+  // Only this button has a lasting effect. An election or restart could undo the others before the page shows them.
   test('a demo button cuts a link of a real cluster, and restores it', async () => {
     const page = await browser.newPage();
     const cluster = await openCluster({ durability: 'memory', shards: 1 });

@@ -1,11 +1,14 @@
-/** The disaster drills of the manual, one after the other in one shell, exactly as pasted: whatever a comment promises is printed. */
+/**
+ * Runs the manual's disaster drills exactly as written, in one shell, and checks the output that their comments
+ * promise.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { blocksOf, paste } from '../support/pasted-shell.ts';
 
 const test = suite('integration/drills');
 
-/** What the lines whose comment begins with an arrow promise, in order. */
+/** Returns the expected outputs, from the comments that begin with an arrow. */
 function promisesOf(script: string): string[] {
   return [...script.matchAll(/# → (.*)$/gm)].map(([, words]) => words as string);
 }

@@ -1,4 +1,4 @@
-/** A program written against the first release compiles and runs as it stands: calls, options, events, fields, names and defaults. */
+/** Checks that a program written for the first release still compiles and runs unchanged. */
 import { once } from 'node:events';
 import type * as api from 'synod';
 import {
@@ -19,7 +19,7 @@ import * as assert from 'uvu/assert';
 import { COMMANDS } from '../../src/cli/command-list.ts';
 import { ROUTES } from '../../src/server/http/routes.ts';
 
-/** Types that the first release exports, and fields that programs read of them. */
+/** The types that the first release exports, and the fields that programs read from them. */
 export type Old = [
   ...[
     api.Address,
@@ -62,7 +62,7 @@ const WORKER: (keyof api.WorkerStatus)[] = [
   ...(['recoveredRecords', 'recoveredBytes', 'log', 'flushMs', 'flushes', 'logBytes', 'logKeptBytes'] as const),
 ];
 
-/** Never called: what a program does with a node. */
+/** Uses a node as a program would. It is only type-checked and never called. */
 export async function useNode(node: api.Node, engine: api.Engine<never>): Promise<api.LinkStatus | undefined> {
   await node.ready(1000);
   node.transferLeadership(0, 2);
@@ -78,7 +78,7 @@ export async function useNode(node: api.Node, engine: api.Engine<never>): Promis
   return links.find(({ node: peer, state }) => peer === 2 && state === 'up');
 }
 
-/** As programs of the first release write it. */
+/** A machine as written for the first release. */
 export function createMachine({ groupId, replicaIndex }: api.MachineOptions): api.StateMachine {
   const sums = new Int32Array([groupId, replicaIndex]);
   return {
@@ -168,14 +168,14 @@ test('the lanes and sessions of the first release still work', async () => {
   again.close();
 });
 
-/** With its default, where it has one. */
+/** The settings of the first release, with their defaults. */
 const OLD_SETTINGS = `id members cluster=synod listen directory bootstrap=false replicas=3 shards=4 workers=auto machine=kv durability=auto
   tls.ca tls.cert tls.key tls.revoked insecure=false transport=auto rdmaProvider=auto client.listen=off client.insecure=false payloadBytesMax=65536
   laneBytes=1048576 completionBytes=4194304 batchBytes=131072 windowSlots=256 waitersMax=1000000 memoryLogBytes=1073741824 snapshotLogBytes=268435456
   snapshotIntervalMs=3600000 snapshotsKept=2 snapshotSendBytesPerSecond=134217728 tickMs=10 heartbeatTicks=5 electionTimeoutTicks=40
   electionJitterTicks=30 leaseMs=auto clockDriftPpm=1000 timeoutMs=30000 startTimeoutMs=60000 closeTimeoutMs=5000 native=auto lostReplicas=refuse
   seed logger`;
-/** Those that may be tried again have a plus. */
+/** The error codes of the first release. A plus marks the retryable ones. */
 const OLD_ERRORS = `CLOSED CONFIG PAYLOAD_TOO_LARGE KEY FULL+ ABORTED+ TIMEOUT+ OUTCOME_UNKNOWN REPLY_EVICTED SESSION_EXPIRED SESSIONS_FULL+
   MACHINE_FAILED NONDETERMINISTIC MACHINE_MODULE DIRECTORY DIRECTORY_MISMATCH DIRECTORY_LOCKED+ DISK_FULL+ LOG_FAILED+ LOG_DAMAGED SNAPSHOT_DAMAGED
   DURABILITY NO_LEADER+ LISTEN+ TLS UNREACHABLE+ WORKER_START+ INVARIANT`;

@@ -1,5 +1,6 @@
 /**
- * A cluster on a file system that somebody else fills: proposes until commands are refused, reads, makes room, proposes again; then starts anew. Prints one line of JSON.
+ * Runs a cluster on a file system that fills up. It writes until commands are rejected, reads, frees space, writes
+ * again, and restarts. It prints one line of JSON.
  */
 import { closeSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,7 +16,7 @@ export interface FullDiskReport {
   readWhileFull: string;
   warnings: string[];
   downs: number;
-  /** Keys acknowledged, and how many of them were there after a new start. */
+  /** The number of acknowledged keys, and how many of them existed after the restart. */
   acknowledged: number;
   found: number;
 }
@@ -60,7 +61,7 @@ async function open(): Promise<Cluster> {
   return opened;
 }
 
-/** True once it is acknowledged. */
+/** Returns true if the put was acknowledged. */
 async function put(to: Cluster, key: string): Promise<boolean> {
   try {
     await to.propose(key, kv.put(key, VALUE), { timeout: TIMEOUT_MS });
@@ -69,13 +70,13 @@ async function put(to: Cluster, key: string): Promise<boolean> {
   } catch (error) {
     const { code } = error as SynodError;
     if (code === 'ERR_SYNOD_DISK_FULL') report.refused += 1;
-    // Sent before the disk was full: it waits for room, and says honestly that it does not know.
+    // A command sent before the disk filled up waits for space, so its outcome is unknown.
     else if (code !== 'ERR_SYNOD_OUTCOME_UNKNOWN') report.otherErrors.push(code);
     return false;
   }
 }
 
-/** Takes all space that is left. */
+/** Fills the remaining disk space. */
 function fill(): string {
   const path = join(root, 'ballast');
   const file = openSync(path, 'w');

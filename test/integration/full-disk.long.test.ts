@@ -1,4 +1,7 @@
-/** A real file system without space, in a mount namespace of its own: commands are refused, reads go on, and room is used without anybody's help. */
+/**
+ * Tests a real full file system, in its own mount namespace. Commands are rejected, reads continue, and writes resume
+ * automatically once space is freed.
+ */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -18,7 +21,7 @@ const RUN_MS_MAX = 150_000;
 
 const test = suite('integration/full-disk');
 
-/** Not where namespaces are forbidden. */
+/** False if the system forbids namespaces. */
 const canMount = spawnSync('unshare', [...NAMESPACE, 'true']).status === 0;
 
 for (const durability of canMount ? ['buffered', 'fs'] : []) {

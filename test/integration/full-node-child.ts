@@ -1,6 +1,6 @@
 /**
- * Three nodes, of which the first has a small disk that somebody else fills: what it takes and answers while it is full, and once there is room. Prints
- * one line of JSON. The others go on all the time.
+ * Runs three nodes, of which only the first has a small disk that fills up. It prints, as one line of JSON, how that
+ * node responds while the disk is full and after space is freed.
  */
 import { closeSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
@@ -14,14 +14,14 @@ const FULL = 0;
 const OTHER = 1;
 
 export interface FullNodeReport {
-  /** Outcomes of commands at the full node, once it had said that it is full. */
+  /** The outcomes of commands at the node after it reported a full disk. */
   writes: string[];
-  /** A command at another node meanwhile. */
+  /** The outcome of a command at another node during that time. */
   elsewhere: string;
-  /** Reads at the full node behind that. */
+  /** The outcomes of later reads at the full node. */
   stale: string;
   linearizable: string;
-  /** A command at the full node as soon as there is room. */
+  /** The outcome of a command at the first node after space was freed. */
   afterwards: string;
 }
 
@@ -44,7 +44,7 @@ await cluster.startAll(true);
 await put(FULL, 'first');
 const ballast = fill(join(root, `node-${FULL + 1}`));
 while (!(await isFull())) await Promise.all(Array.from({ length: CALLS_AT_ONCE }, (_, i) => put(OTHER, `${i}`)));
-// It follows a little further, so that what was under way is answered.
+// The node follows the leader a little longer, so that commands in flight get their replies.
 while ((await read('linearizable')) === 'ok')
   await Promise.all(Array.from({ length: CALLS_AT_ONCE }, (_, i) => put(OTHER, `${i}`)));
 const report: FullNodeReport = {
@@ -61,7 +61,7 @@ await cluster.close().catch(() => {});
 console.log(JSON.stringify(report));
 process.exit(0);
 
-/** Takes all space that is left. */
+/** Fills the remaining disk space. */
 function fill(directory: string): string {
   const path = join(directory, 'ballast');
   const file = openSync(path, 'w');

@@ -1,6 +1,6 @@
 /**
- * The process that is killed: opens the cluster, tells what every counter holds, then increments each without end and tells every
- * acknowledgement before it asks for the next. Lines on standard output, written synchronously: what was told was acknowledged.
+ * The process that gets killed. It opens the cluster, prints every counter, and then increments each one endlessly. It
+ * prints each acknowledgement synchronously before the next increment, so every printed value was acknowledged.
  *
  *   open │ value <key> <number> … │ ready │ ack <key> <number> …
  */
@@ -31,7 +31,7 @@ async function increment(key: string): Promise<void> {
   }
 }
 
-/** Whole, or the process is gone: a pipe that is full for a moment is asked again. */
+/** Writes a whole line, and retries while the pipe is full. */
 function tell(line: string): void {
   const bytes = Buffer.from(`${line}\n`);
   for (let done = 0; done < bytes.length; ) {

@@ -1,6 +1,7 @@
 /**
- * `npm run verify -- kill9 [--kills N] [--seed N] [--durability auto|direct|buffered|fs] [--directory PATH]`: kills a cluster's process so many times
- * and says what was acknowledged. Exits 1 on a loss, a duplicate or a damaged log.
+ * `npm run verify -- kill9 [--kills N] [--seed N] [--durability auto|direct|buffered|fs] [--directory PATH]` repeatedly
+ * kills a cluster's process and reports the acknowledged writes. It exits with 1 on a loss, a duplicate or a damaged
+ * log.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';

@@ -1,4 +1,4 @@
-/** A few kills in every run; `npm run verify -- kill9` does hundreds. */
+/** Kills a loaded cluster a few times. `npm run verify -- kill9` does so hundreds of times. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,8 +1,9 @@
 /**
- * kill -9 of a process that runs a cluster under load, again and again. Each key is a counter with one writer, so that its value tells
+ * Repeatedly kills a loaded cluster's process with SIGKILL. Each key is a counter with one writer, so its value reveals
  * both losses and duplicates:
  *
- *   acknowledged ≤ value after a restart ≤ acknowledged + 1 (the one under way)          within a life: each answer = the last + 1
+ *   after a restart:  acknowledged ≤ value ≤ acknowledged + 1 (the increment in flight)
+ *   within a run:     each reply = the previous reply + 1
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -15,10 +16,10 @@ import { findLogs, inspectLog } from '../../src/storage/wal/inspect.ts';
 export const SHARDS = 2;
 const KEYS = 48;
 const CHILD = fileURLToPath(new URL('./kill9-child.js', import.meta.url));
-/** Share of kills that come while the process starts, and how soon after its begin at the latest. */
+/** The share of kills that happen during startup, and their maximum delay after the process starts. */
 const EARLY_CHANCE = 0.2;
 const EARLY_MS_MAX = 600;
-/** Acknowledgements of a life before it is killed, at most. */
+/** The maximum number of acknowledgements before a kill. */
 const ACKS_MAX = 2000;
 
 export interface ChildTask {
@@ -30,10 +31,10 @@ export interface ChildTask {
 
 export interface KillReport {
   kills: number;
-  /** Killed before it could serve. */
+  /** The number of processes killed before they could serve. */
   killedAtStart: number;
   acknowledged: number;
-  /** Values that counted an increment whose acknowledgement nobody had seen. */
+  /** The number of values that included an unacknowledged increment. */
   unseen: number;
   violations: string[];
 }
@@ -56,7 +57,7 @@ class KillLoop {
   readonly #options: KillOptions;
   readonly #prng: Prng;
   readonly #keys = Array.from({ length: KEYS }, (_, n) => `counter-${n}`);
-  /** Highest value that was acknowledged, or seen after a restart. */
+  /** The highest value of each key that was acknowledged, or seen after a restart. */
   readonly #known = new Map<string, number>();
   readonly #report: KillReport = { kills: 0, killedAtStart: 0, acknowledged: 0, unseen: 0, violations: [] };
   #isReady = false;
@@ -80,7 +81,7 @@ class KillLoop {
     return report;
   }
 
-  /** One life of the child, ended by a kill after so many acknowledgements, or soon after its begin. */
+  /** Runs the child once, and kills it after `acks` acknowledgements or during startup. */
   async #live(acks = this.#prng.range(1, ACKS_MAX)): Promise<void> {
     // A run whose kills all came at the start would have nothing to lose.
     const needsLoad = this.#report.acknowledged === 0 && this.#report.kills === this.#options.kills - 1;
@@ -107,7 +108,10 @@ class KillLoop {
     return spawn(process.execPath, [CHILD, JSON.stringify(task)], { stdio: ['ignore', 'pipe', 'inherit'] });
   }
 
-  /** One line of the child; true where it is an acknowledgement. A line that the kill cut short has no meaning. */
+  /**
+   * Handles one line from the child, and returns true for an acknowledgement. A line that the kill cut short is
+   * ignored.
+   */
   #hear(line: string): boolean {
     const [word, key = '', text] = line.split(' ');
     if (word === 'ready') this.#isReady = true;
@@ -128,7 +132,7 @@ class KillLoop {
     return true;
   }
 
-  /** A kill tears nothing that was durable: no log may look damaged. */
+  /** Checks that no log looks damaged, because a kill cannot tear durable writes. */
   #inspect(): void {
     for (const directory of this.#logs()) {
       const { damage } = inspectLog(directory);
@@ -136,7 +140,7 @@ class KillLoop {
     }
   }
 
-  /** None while the first life was killed before it had made any. */
+  /** Returns the log directories. There are none if the first run was killed before it created them. */
   #logs(): string[] {
     try {
       return findLogs(this.#options.directory);

@@ -1,4 +1,7 @@
-/** The JavaScript programs of the manual's pages, run as pasted: a block with a file name in its first comment is saved under it. */
+/**
+ * Runs the manual's JavaScript examples exactly as written. A block whose first comment names a file is saved under
+ * that name.
+ */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-/** One node becomes three, five, three and one again, each a process, under clients whose whole history is judged. */
+/** Changes a cluster of processes from 1 to 3, 5, 3 and 1 members, and checks the clients' whole history. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Clients, NodeCluster } from '../support/node-cluster.ts';
@@ -7,11 +7,11 @@ import { until } from '../support/until.ts';
 
 const test = suite('integration/members-history');
 const ALL = [1, 2, 3, 4, 5];
-/** Acknowledged under each set of members. */
+/** The number of writes to acknowledge under each set of members. */
 const WRITES = 40;
-/** A node that was removed is answered no more, and would wait for seconds when it closes. */
+/** A removed node gets no more responses, so it would otherwise wait for seconds when it closes. */
 const OPTIONS = { shards: 2, workers: 1, machine: 'kv', startTimeoutMs: 120_000, closeTimeoutMs: 100 };
-/** Refusals that pass: a new node does not listen yet, a link is not up yet, a change goes on. */
+/** Transient rejections: a new node is not listening yet, a link is not up yet, or a change is in progress. */
 const PASSING = /does not answer|no link to|ERR_SYNOD_MEMBERS_BUSY/;
 
 let cluster: NodeCluster;
@@ -21,7 +21,7 @@ test.before(async () => {
 test.after(() => cluster.close());
 
 const nodeOf = (id: number) => cluster.node(id - 1);
-/** Resolves once the node is taken in. */
+/** Resolves once the node has been added. */
 const join = (id: number) => cluster.start(id - 1, { join: true, members: cluster.members(...ALL.slice(0, id)) });
 
 /** Asks node `at` until these are the members. */
@@ -38,7 +38,7 @@ async function change(at: number, ids: number[], standbys: number[] = []): Promi
   });
 }
 
-/** Each of them says that exactly they vote, and clients go on. */
+/** Checks that each of these nodes reports exactly these voters, and that clients make progress. */
 async function hold(ids: number[], clients: Clients): Promise<void> {
   for (const id of ids)
     await until(async () => {
@@ -54,7 +54,10 @@ async function close(id: number): Promise<void> {
   await node.close();
 }
 
-/** Node 4 is away, so the change that lets it vote begins and cannot end: the kill meets it half done at any speed. */
+/**
+ * Node 4 is down, so the change that makes it a voter starts but cannot finish. The kill thus always interrupts the
+ * change.
+ */
 async function growThroughCrash(clients: Clients): Promise<void> {
   await Promise.all([join(4), change(1, [1, 2, 3, 4], [4])]);
   await close(4);
@@ -76,7 +79,7 @@ async function growThroughCrash(clients: Clients): Promise<void> {
   await Promise.all([cluster.start(leader - 1), cluster.start(3)]);
 }
 
-/** Clients ask those who leave until these say that they may be closed. */
+/** Clients keep using the leaving nodes until those report that they may be closed. */
 async function shrink(ids: number[], leaving: number[]): Promise<void> {
   await change(5, ids);
   for (const id of leaving) {

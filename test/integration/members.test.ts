@@ -1,4 +1,4 @@
-/** Members come and go as processes of the command line, while clients go on. */
+/** Adds and removes `synod node` processes while clients keep writing. */
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -19,7 +19,7 @@ import { until } from '../support/until.ts';
 const test = suite('integration/members');
 const more = effort(test.skip, test);
 
-/** Between two commands: more would take the processor from the nodes. */
+/** The pause between commands, which leaves CPU time for the nodes. */
 const THINK_MS = 5;
 
 let home = '';
@@ -46,7 +46,7 @@ async function kill(child: ChildProcess): Promise<void> {
   await exited;
 }
 
-/** Starts node `id`, which knows `members`; what it says goes to `said`. */
+/** Starts node `id` with the given members, and collects its output in `said`. */
 function start(id: number, members: readonly number[], ...flags: string[]): { child: ChildProcess; said: string } {
   const settings = ['--id', `${id}`, '--members', members.map(memberOf).join(), '--directory', join(home, `${id}`)];
   const client = ['--client-listen', `${clients[id - 1]}`, '--shards', '3', '--workers', '1'];
@@ -75,7 +75,7 @@ async function bootstrap(ids: readonly number[]): Promise<ChildProcess[]> {
   return nodes.map(({ child }) => child);
 }
 
-/** A new node that waits to be taken in. */
+/** Starts a new node that waits to be added. */
 async function joining(id: number, members: readonly number[]): Promise<{ child: ChildProcess; said: string }> {
   const node = start(id, [...members, id], '--join');
   await until(() => node.said.includes(`synod member add ${memberOf(id)}`), 60_000);
@@ -110,7 +110,7 @@ test('a node is replaced under load: no command fails, and nothing acknowledged 
   for (const key of [0, written >> 1, written - 1]) assert.is(await done(4, 'get', `key ${key}`), `value ${key}\n`);
   await client.close();
   if (effort(true, false)) return;
-  // All come back elsewhere, as the settings of each say; the first still name who left.
+  // All nodes restart at new addresses. The settings of the original nodes still list the removed member.
   await Promise.all(children.filter((child) => child.signalCode === null).map(kill));
   ports = await freePorts(5);
   const again = [start(1, [1, 2, 3, 4]), start(3, [1, 3, 4]), start(4, [1, 3, 4])];
@@ -120,7 +120,7 @@ test('a node is replaced under load: no command fails, and nothing acknowledged 
   assert.match(again[0]?.said ?? '', /different addresses .*synod member add 1@/);
   assert.match(await done(1, 'member', 'add', memberOf(3)), new RegExp(memberOf(3)));
   assert.equal(await idsAt(3), [1, 3, 4]);
-  // One loses its disk, and learns everything from the others.
+  // One node loses its disk and catches up from the others.
   await kill(again[2]?.child as ChildProcess);
   rmSync(join(home, '4'), { recursive: true });
   const back = start(4, [1, 3, 4], '--lost-replicas', 'rejoin');
@@ -163,7 +163,7 @@ more(
     await Promise.all(children.map(kill));
     const first = firstMembers(ids.map((id) => ({ id, host: '127.0.0.1', port: ports[id - 1] as number })));
     const [one] = first.members as [MemberEntry];
-    // As if each had heard of the change from a shard that the log has forgotten.
+    // Pretend that each node learned of the change from a shard whose log has since lost it.
     const last = nextMembers(first, [one], 15) as MemberSet;
     for (const id of ids) {
       const identity = { cluster: 'synod', id, memberIds: ids, shards: 3, workers: 1, bootstrap: false };

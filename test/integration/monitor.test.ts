@@ -1,4 +1,4 @@
-/** The monitor's address of a real cluster: it tells what happens, and closes with the handle. */
+/** Tests the monitor endpoint of a real cluster: it reports events, and closes with the handle. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv, openCluster, openNode } from '../../src/index.ts';
@@ -9,7 +9,7 @@ const SMALL = { durability: 'memory', shards: 2, workers: 1, memoryLogBytes: 2 *
 
 const test = suite('integration/monitor');
 
-/** Reads news until one fits. */
+/** Reads overviews from the event stream until one satisfies `fits`. */
 async function newsUntil(url: string, fits: (overview: Overview) => boolean): Promise<Overview> {
   const abort = new AbortController();
   const { body } = await fetch(`${url}/events`, { signal: abort.signal });

@@ -1,4 +1,4 @@
-/** A cluster begins in one process and goes on as three nodes, each with the home of one replica. */
+/** Converts an in-process cluster into three nodes, each of which takes over one replica's directory. */
 import { cpSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -26,7 +26,7 @@ async function expectAll(node: Node, value: string): Promise<void> {
   }
 }
 
-/** Copies know that they are copies: none of them counts before all have met. */
+/** Copied directories are detected, and none of them votes until all nodes have connected. */
 const WAYS: Readonly<Record<string, (from: string, to: string) => void>> = {
   moved: renameSync,
   copied: (from, to) => cpSync(from, to, { recursive: true }),

@@ -1,4 +1,7 @@
-/** Three nodes that are cut apart, in two, one way, or between one pair; links that are slow, lossy or reset. Every history is linearizable. */
+/**
+ * Tests three nodes under full, one-way and partial partitions, and with slow, lossy or reset links. Every history must
+ * be linearizable.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv } from '../../src/index.ts';
@@ -7,7 +10,7 @@ import { FaultStage } from '../support/fault-stage.ts';
 const test = suite('integration/node-partitions');
 const TIMEOUT = { timeout: 20_000 };
 
-/** All cases play on one stage. */
+/** All tests share one cluster. */
 let stage: FaultStage;
 test.before(async () => {
   stage = await FaultStage.open();

@@ -1,4 +1,7 @@
-/** Three nodes in three processes over loopback: the same calls at each, and nothing acknowledged is lost whoever dies. */
+/**
+ * Tests three nodes in three processes on loopback. Every node serves the same calls, and no acknowledged write is lost
+ * when one dies.
+ */
 import { existsSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { suite } from 'uvu';
@@ -16,10 +19,10 @@ const get = async (node: NodeProcess, key: string): Promise<string> =>
   text(kv.decodeReply(await node.read(key, kv.get(key))).value);
 
 const test = suite('integration/nodes');
-/** For cases that start many processes, beside a shorter one. */
+/** Tests that start many processes run only in the long run. */
 const more = effort(test.skip, test);
 
-/** One cluster serves all cases: each leaves three nodes that run. */
+/** All tests share one cluster, and each leaves three nodes running. */
 let cluster: NodeCluster;
 test.before(async () => {
   cluster = await NodeCluster.make(3, OPTIONS);
@@ -84,7 +87,7 @@ test('a paused leader is replaced, and serves no stale read when it resumes', as
   assert.equal(clients.violations(), []);
 });
 
-/** Shards exchange no heartbeats any more. */
+/** Waits until the shards have quiesced and send no more heartbeats. */
 async function haveRested(): Promise<void> {
   let frames = -1;
   let sinceMs = 0;

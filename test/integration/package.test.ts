@@ -1,4 +1,4 @@
-/** The packed tarball, unpacked beside nothing but its dependencies, runs the README's example as pasted. */
+/** Unpacks the tarball with only its dependencies, and runs the README's example exactly as written. */
 import { execFileSync } from 'node:child_process';
 import {
   existsSync,

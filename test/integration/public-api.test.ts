@@ -1,4 +1,4 @@
-/** The public API over real worker threads and logs: what a user meets, good and bad. */
+/** Tests the public API and its errors with real worker threads and logs. */
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -138,7 +138,7 @@ test('other application threads get their own handles, and one that exits abrupt
       assert.equal(answer, { replies: 500, shard });
     await gone;
     assert.is(wordOf(await cluster.read('a', one)), 3000);
-    // Its lanes are given back once this thread has heard of its end: there is room for as many as ever.
+    // The thread's lanes are released once its exit is noticed, so the full number can be opened again.
     const lanes: Lane[] = [];
     while (lanes.length < LANES_PER_GROUP_MAX - 7) {
       try {
@@ -176,7 +176,7 @@ test('leadership follows transferLeadership and canLead, and votes carry their p
     cluster.transferLeadership(0, 2);
     assert.is(await led, 2);
     assert.is(wordOf(await cluster.propose('a', one)), 2);
-    // Nodes of one process have their replica's number, from 1.
+    // In an in-process cluster, a replica's node id is its index plus 1.
     banned = 3;
     await until(() => [0, 1].includes(cluster.status().shards[0].leader));
     cluster.setVotePayload(17);

@@ -1,4 +1,7 @@
-/** A replica whose log is damaged, lost or old comes back by itself, and nothing acknowledged is missing (S12, S13). */
+/**
+ * A replica whose log is damaged, lost or outdated must rejoin automatically, without losing an acknowledged write
+ * (S12, S13).
+ */
 import { cpSync, mkdtempSync, openSync, readdirSync, readSync, rmSync, statSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -48,7 +51,7 @@ async function expectAll(cluster: Cluster, end: number): Promise<void> {
 const roles = (cluster: Cluster, replica: number): string[] =>
   cluster.status().shards.map(({ replicas }) => replicas[replica]?.role ?? '');
 
-/** Reads until no replica learns without voting, and all have applied the same. */
+/** Waits until all replicas vote and have applied the same slots. */
 async function whole(cluster: Cluster): Promise<void> {
   await until(async () => {
     await cluster.read('key-0', kv.get('key-0'));
@@ -69,7 +72,7 @@ function damage(replica: number): void {
   const descriptor = openSync(file, 'r+');
   const byte = new Uint8Array(1);
   const used = findEnd(descriptor, statSync(file).size);
-  // In the header of the submission in the middle: every one begins at a block.
+  // Hit the header of the middle submission. Every submission starts at a block boundary.
   const at = LOG_BLOCK_BYTES * Math.floor(used / 2 / LOG_BLOCK_BYTES) + 8;
   readSync(descriptor, byte, 0, 1, at);
   writeSync(descriptor, Uint8Array.of(byte[0] ^ 1), 0, 1, at);
@@ -96,7 +99,7 @@ test('a bit flipped in the middle of a log: told, and repaired from the others',
   await whole(second);
   await expectAll(second, 2 * COMMANDS);
   await second.close();
-  // The others may be lost now, one at a time: the damaged one remembers again.
+  // The repaired replica has all its data again, so each of the others can now be lost in turn.
   const third = await openCluster(options());
   assert.not(roles(third, 1).includes('rejoining'));
   await expectAll(third, 2 * COMMANDS);

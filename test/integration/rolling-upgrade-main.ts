@@ -1,6 +1,6 @@
 /**
- * `npm run verify -- upgrade --from PATH`: a rolling restart under load, from an earlier commit that was checked out and built in PATH. Exits 1 where something that
- * was acknowledged is missing.
+ * `npm run verify -- upgrade --from PATH` runs a rolling upgrade under load, from an earlier commit that is built in
+ * PATH. It exits with 1 if an acknowledged write is missing.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,8 +1,8 @@
 /**
- * Three nodes of an earlier build are restarted one by one with this one, while clients write. Every key is written once, so whatever was acknowledged must
- * stand there at the end, at every node.
+ * Upgrades three nodes from an earlier build to this one, one at a time, while clients write. Every key is written
+ * once, so each acknowledged key must exist on every node at the end.
  *
- *   earlier ×3 ─▶ load ─▶ stop one, start it from this build, wait until it serves ─▶ … ─▶ all keys of all nodes
+ *   three old nodes ─▶ load ─▶ for each: stop, start this build, wait until it serves ─▶ check all keys on all nodes
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -20,7 +20,7 @@ const WRITERS = 8;
 const READERS = 32;
 const TIMEOUT_MS = 5000;
 const LOOK_MS = 50;
-/** Load before the first restart, and after each. */
+/** How long the load runs before the first restart and after each one. */
 const SETTLED_MS = 2000;
 
 export interface UpgradeOptions {
@@ -32,11 +32,11 @@ export interface UpgradeOptions {
 
 export interface UpgradeReport {
   acknowledged: number;
-  /** Longest time without any acknowledgement. */
+  /** The longest time without any acknowledgement. */
   silentMs: number;
-  /** What was acknowledged, and is not there; at which node. */
+  /** The acknowledged keys that are missing, each with its node. */
   lost: string[];
-  /** What nodes said on their error streams, without mere information. */
+  /** The warnings and errors that the nodes printed. */
   said: string[];
 }
 
@@ -80,7 +80,7 @@ export async function upgradeUnderLoad({ earlier, directory, onStep }: UpgradeOp
   return { acknowledged: load.acknowledged.length, silentMs: Math.round(load.silentMs), lost, said };
 }
 
-/** Resolves once every shard can be written at a node. */
+/** Resolves once every shard accepts writes at the node. */
 async function served(url: URL): Promise<void> {
   const client = new HttpClient({ urls: [url], timeoutMs: TIMEOUT_MS, tls: {} });
   while (
@@ -103,7 +103,7 @@ class Load {
     this.#writers = Array.from({ length: WRITERS }, (_, writer) => this.#write(writer, urls));
   }
 
-  /** Each writer begins with another node, and goes on with the next one where one does not answer. */
+  /** Each writer starts at a different node, and moves to the next one if it gets no response. */
   async #write(writer: number, urls: readonly URL[]): Promise<void> {
     const first = writer % urls.length;
     const mine = [...urls.slice(first), ...urls.slice(0, first)];

@@ -1,4 +1,4 @@
-/** A log that does not grow for ever: snapshots, truncation, starting behind them, and catching up by a peer's. */
+/** Tests snapshots, log truncation, restarting from a snapshot, and catching up from a peer's snapshot. */
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -15,7 +15,7 @@ const VALUE = new Uint8Array(60_000).fill(7);
 const KEYS = 40;
 
 const test = suite('snapshots');
-/** These write hundreds of megabytes; the simulator plays the same. */
+/** These tests write hundreds of megabytes, so they run only in the long run. The simulator covers the same cases. */
 const more = effort(test.skip, test);
 let root = '';
 let warnings: string[] = [];
@@ -40,11 +40,11 @@ const options = (): ClusterOptions => ({
     error: () => {},
   },
 });
-/** Without the files of segments that were given back and wait to be used again. */
+/** Lists a replica's files, except for retired segments that are waiting to be reused. */
 const filesOf = (replica: number, folder: string): string[] =>
   readdirSync(join(root, 'data', `replica-${replica}`, folder)).filter((name) => !name.startsWith('spare-'));
 
-/** Writes as much as fills the segments, over few keys. */
+/** Writes enough to fill the segments, using only a few keys. */
 async function fill(cluster: Cluster, round: number): Promise<void> {
   const count = Math.ceil((SEGMENTS * LOG_SEGMENT_BYTES) / VALUE.length);
   for (let from = 0; from < count; from += 50) {
@@ -66,7 +66,7 @@ async function expectRound(cluster: Cluster, round: number): Promise<void> {
   }
 }
 
-/** Reads until every replica is a voting one that applied the same. */
+/** Waits until all replicas vote and have applied the same slots. */
 async function whole(cluster: Cluster): Promise<void> {
   await until(async () => {
     await cluster.read('key-0', kv.get('key-0'));
@@ -83,7 +83,7 @@ test('the log is truncated after snapshots, and a restart resumes from them', as
   const first = await openCluster(options());
   await fill(first, 1);
   await whole(first);
-  // Giving back waits for two snapshots of both shards, and for whoever lags; as commands go on there are more.
+  // Truncation waits for two snapshots of both shards and for lagging replicas, so keep writing until it happens.
   const value = VALUE.slice();
   value[0] = 1;
   while ([0, 1, 2].some((replica) => filesOf(replica, 'log-0').length >= SEGMENTS))
@@ -156,12 +156,12 @@ more('a replica that lost everything behind a truncated log comes back by a snap
   await third.close();
 });
 
-/** A counter that throws at a command of 5 bytes, unless it is mended. */
-const machineText = (isMended: boolean): string => `export function createMachine() {
+/** A counter that throws on a 5-byte command, unless it has been fixed. */
+const machineText = (isFixed: boolean): string => `export function createMachine() {
   let count = 0;
   const tell = (reply) => { reply.words[reply.offset >> 2] = count; reply.length = 4; };
   return {
-    apply(command, reply) { if (command.length === 5 && !${isMended}) throw new Error('five'); count += 1; tell(reply); },
+    apply(command, reply) { if (command.length === 5 && !${isFixed}) throw new Error('five'); count += 1; tell(reply); },
     query(query, reply) { tell(reply); },
     snapshot: () => [new Uint8Array(Int32Array.of(count).buffer)],
     restore(chunks) { for (const chunk of chunks) count = new Int32Array(chunk.slice().buffer)[0]; },

@@ -1,4 +1,4 @@
-/** Nodes as processes of the command line: one line when open, exit codes, kill -9, restarts, changed settings, probes. */
+/** Tests `synod node` processes: the startup line, exit codes, kill -9, restarts, changed settings and probes. */
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -30,7 +30,7 @@ test.after.each(async () => {
   rmSync(home, { recursive: true, force: true });
 });
 
-/** Starts node `id` on a port of the system's choice for clients; resolves with its first line. */
+/** Starts node `id` with a free client port, and resolves with its startup line. */
 async function start(id: number, ...flags: string[]): Promise<Opened> {
   const args = ['node', '--config', 'synod.yaml', '--id', `${id}`, '--directory', `node-${id}`, '--client-listen', '0'];
   const child = startCli([...args, '--json', ...flags], { directory: home });

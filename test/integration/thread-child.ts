@@ -1,4 +1,7 @@
-/** A thread of an application: adds to a counter through a handle of its own, by promises and by a lane, and goes without a word where it is told so. */
+/**
+ * An application thread that increments a counter through its own handle, with promises and with a lane. On request it
+ * exits without closing the handle.
+ */
 import { parentPort, workerData } from 'node:worker_threads';
 import { openPort, type ThreadHandle } from '../../src/index.ts';
 

@@ -1,4 +1,7 @@
-/** Links through a network that misbehaves (test/support/fault-proxy): noticed in time, made anew, memory bounded. */
+/**
+ * Tests links through a faulty network (test/support/fault-proxy). Faults must be detected in time, links
+ * re-established, and memory bounded.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { PEER_RING_BYTES, SEND_BYTES_MAX } from '../../src/base/limits.ts';
@@ -10,7 +13,7 @@ const test = suite('integration/transport-faults');
 let nodes: TestNode[] = [];
 let mesh: FaultMesh;
 
-/** `count` nodes, a proxy between any two of them, all links up. */
+/** Opens `count` nodes with a proxy between each pair, and waits until all links are up. */
 async function open(count: number): Promise<void> {
   nodes = await openNodes(
     Array.from({ length: count }, (_, memberIndex) => ({ memberIndex, memberCount: count })),
@@ -34,7 +37,7 @@ test.after.each(async () => {
   await mesh.close();
 });
 
-/** A frame sent now arrives. */
+/** Checks that a newly sent frame arrives. */
 async function arrives(from: number, to: number, mark: number): Promise<void> {
   const [source, target] = [nodes[from] as TestNode, nodes[to] as TestNode];
   await until(() => source.send(to, 0, mark));
@@ -98,14 +101,14 @@ test('a congested link blocks only its own traffic, and control frames overtake 
     while (nodes[0].send(1, 0, taken, 100_000)) taken += 1;
     nodes[1].poll();
   };
-  // Full from end to end: the ring takes no more. What is measured while the machine is busy with others may be late on both sockets.
+  // Fill the path until the ring accepts no more. On a busy machine, a measurement may be late on both sockets.
   await until(() => {
     feed();
     const { rttUs, bulkRttUs } = nodes[0].link(1);
     return bulkRttUs > 300_000 && rttUs < bulkRttUs / 5;
   });
   const underWay = (): number => taken - nodes[1].arrivals.filter(({ size }) => size > 64).length;
-  // The ring here, what sockets and proxy hold.
+  // The bound covers the local ring plus the buffers of the sockets and the proxy.
   assert.ok(underWay() * 100_000 < 2 * PEER_RING_BYTES + 8 * SEND_BYTES_MAX, `${underWay()} frames are under way`);
   assert.ok(nodes[0].send(1, 0, 1 << 20));
   await until(() => nodes[1].poll() >= 0 && nodes[1].arrivals.some(({ mark }) => mark === 1 << 20));

@@ -1,6 +1,6 @@
 /**
- * Peers that mean no good, or no sense: cut off with a reason and a count, while the links of the others do not notice. Before a
- * hello (scenario 49) and behind a valid one (scenarios 30, 31, 51, 52).
+ * Tests peers that send invalid data, both before and after a valid hello. Each must be disconnected with a reason and
+ * counted, without affecting the other links.
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -14,7 +14,7 @@ import { openNodes, type TestNode, writeFrame } from '../support/transport-kit.t
 import { until } from '../support/until.ts';
 
 const test = suite('integration/transport-hostile');
-/** Members 0 and 1 are nodes; member 2 is played by the tests. */
+/** Members 0 and 1 are real nodes, and the tests impersonate member 2. */
 let nodes: [TestNode, TestNode];
 const IMPOSTOR = { clusterId: 77, nodeId: 3, incarnation: 1002, bootCounter: 1, shards: 2 };
 
@@ -26,7 +26,7 @@ test.after.each(async () => {
   for (const node of nodes) await node.close();
 });
 
-/** The link of the two honest nodes stood all the time and carries frames. */
+/** Checks that the link between the two real nodes never went down and still carries frames. */
 async function undisturbed(): Promise<void> {
   assert.is(nodes[0].link(1).connects, 1);
   const before = nodes[1].arrivals.length;
@@ -96,7 +96,7 @@ test('a thousand short-lived or silent connections use a bounded number of socke
   await undisturbed();
 });
 
-/** Member 2 behind a valid hello, both lanes up. */
+/** Connects both streams as member 2, with a valid hello. */
 async function member(): Promise<[RawPeer, RawPeer]> {
   const link = 4242;
   const bulk = await dialLane(nodes[1].port, { ...IMPOSTOR }, 2, 0, link);
@@ -105,7 +105,7 @@ async function member(): Promise<[RawPeer, RawPeer]> {
   return [bulk, control];
 }
 
-/** The messages are asked, because the link's own last reason may be that of its next attempt already. */
+/** Checks the log messages, because the link's last reason may already belong to its next attempt. */
 function wasRefused(reason: Reason): boolean {
   return nodes[1].messages.some(
     (found) => found.kind === 'refused' && found.memberIndex === 2 && found.reason === reason,
@@ -123,7 +123,7 @@ interface Forged {
   frameSize?: number;
 }
 
-/** A burst with one frame, wrong in one way. */
+/** Returns a burst of one frame with the given defect. */
 function burst(change: Forged = {}): Uint8Array {
   const words = new Int32Array(16);
   writeFrame(words, 0, change.from ?? 2, change.group ?? 0, 5, 64);
@@ -188,7 +188,8 @@ test('a member that sends endless requests and reads no responses does not affec
   bulk.socket.pause();
   const headers = new BurstHeaders(1, 4242, 0);
   let sent = 0;
-  // Enough pings to fill every buffer on the way back, were each one answered and kept (transport/channel/socket-channel keeps few).
+  // These pings would fill every buffer on the return path if all responses were kept. The socket channel keeps only a
+  // few.
   await until(() => {
     for (let i = 0; i < 2000 && sent < 60_000; i++, sent++) {
       headers.write(BURST_PING, 0, 0, sent);

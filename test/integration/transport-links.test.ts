@@ -1,4 +1,7 @@
-/** Nodes over real sockets: every frame whole, in order and at its worker; a slow worker or peer holds up itself. */
+/**
+ * Tests the transport over real sockets. Every frame must reach its worker intact and in order, and a slow worker or
+ * peer must delay only itself.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { PEER_RING_BYTES, SEND_BYTES_MAX } from '../../src/base/limits.ts';
@@ -83,7 +86,7 @@ test('a stalled worker blocks no control frames, blocks other workers only brief
   const [a, b] = nodes as [TestNode, TestNode];
   await until(allUp);
   let taken = 0;
-  // Group 0 is fed until its ring here, the sockets and its ring there are full and its worker is given up.
+  // Send to group 0 until both rings and the sockets are full, and the transport starts dropping that worker's frames.
   await until(() => {
     while (a.send(1, 0, taken, 60_000)) taken += 1;
     b.poll(1);

@@ -1,4 +1,4 @@
-/** Mutual TLS between nodes: who proves to be a member is in, everybody else is out, and rotation needs no restart. */
+/** Tests mutual TLS between nodes. Only members with a valid certificate connect, and rotation needs no restart. */
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { connect as connectPlain } from 'node:net';
 import { connect as connectTls } from 'node:tls';
@@ -48,7 +48,7 @@ test('nodes with certificates from the same CA connect over TLS', async () => {
   assert.equal(refusals(a) + refusals(b), 0);
 });
 
-/** Certificates of the dialling node 1 that node 2 must not take. */
+/** Certificates of the dialing node 1 that node 2 must reject. */
 const WRONG: [string, () => Promise<TlsFiles>][] = [
   ['signed by itself', async () => selfSigned()],
   ['of another authority', async () => otherAuthority()],
@@ -72,7 +72,7 @@ for (const [what, files] of WRONG) {
   test(`an accepting node whose certificate is ${what} is rejected by the dialer`, async () => {
     const wrong = what === 'of another node' ? await certificates.node(3) : await files();
     const [a, b] = await open([await certificates.node(1), wrong]);
-    // A name that fits node 1 does not fit node 2: every wrong certificate is wrong here too.
+    // A name that is valid for node 1 is invalid for node 2, so every wrong certificate is wrong here too.
     await until(() => refusals(a) > 0);
     assert.is.not(a.link(1).state, 'up');
     assert.is.not(b.link(0).state, 'up');

@@ -1,4 +1,4 @@
-/** The transport worker as a thread of its own, as a piscina task: rings, doorbells and the control port between threads. */
+/** Tests the transport worker on its own thread, as a piscina task, with real rings, doorbells and control ports. */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { Piscina } from 'piscina';
 import { suite } from 'uvu';
@@ -62,7 +62,7 @@ class ThreadNode {
     this.#port?.postMessage(message);
   }
 
-  /** As a crash would: the thread ends where it stands. */
+  /** Terminates the thread abruptly, as a crash would. */
   async crash(): Promise<void> {
     await this.#pool.threads[0]?.terminate();
     await this.run.catch(() => {});
@@ -81,7 +81,7 @@ class ThreadNode {
   }
 }
 
-/** Two nodes that know each other, started. */
+/** Starts two nodes that know each other's addresses. */
 async function open(): Promise<[ThreadNode, ThreadNode]> {
   const [a, b] = [new ThreadNode(0), new ThreadNode(1)];
   b.start();
@@ -101,7 +101,7 @@ test('two transport workers exchange frames, wake on doorbells, and stop on requ
   await until(() => {
     for (let i = 0; i < 500 && sent < COUNT; i++, sent++) if (!a.node.send(1, 0, sent, 64 + (sent % 3) * 100)) break;
     b.node.poll();
-    // On a busy machine this thread may leave its ring full for longer than is waited for.
+    // On a busy machine this thread may leave its ring full for so long that frames are dropped.
     return b.node.arrivals.length + b.node.link(0).dropsIn === COUNT;
   });
   assert.ok(b.node.arrivals.length > 0);
@@ -117,7 +117,7 @@ test('the replacement of a crashed transport worker takes over the rings and rec
   const [a, b] = await open();
   await a.crash();
   await until(() => b.node.link(0).state !== 'up');
-  // The dead thread's word still says up: what is sent now is dropped by the replacement, with what was under way.
+  // The status still says that the link is up. The replacement drops this frame, along with those in flight.
   a.node.send(1, 0, 1);
   a.start();
   await until(() => isUp(a, b) && b.node.link(0).connects === 2);

@@ -1,4 +1,7 @@
-/** Durability `memory` goes on beyond its memory, and loses nothing that was acknowledged while the process lives (S4). */
+/**
+ * With durability `memory`, a cluster can write more than its log holds, and loses no acknowledged write while the
+ * process lives (S4).
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { QUIESCE_TICKS, TICK_MS } from '../../src/base/limits.ts';
@@ -54,7 +57,7 @@ test('an in-memory log that has wrapped around loses nothing when all workers di
     const expected = Array.from({ length: KEYS }, (_, key) => key + KEYS * Math.floor((count - 1 - key) / KEYS));
     assert.equal(await numbersIn(cluster), expected);
     const taken = cluster.status().shards[0]?.replicas.map(({ snapshot }) => snapshot.taken) ?? [];
-    // The one that came back may have got its image from another.
+    // The restarted replica may have received its snapshot from another one.
     assert.ok(taken.length === 3 && taken.filter((times) => times > 0).length >= 2, `images: ${taken}`);
     const allBack = Promise.all(taken.map((_, replica) => restartOf(cluster, replica)));
     for (let replica = 0; replica < 3; replica++) cluster.terminateWorker(replica, 0);
@@ -78,7 +81,7 @@ test('idle shards do not prevent truncating the log that they share with a busy 
   try {
     const keys = Array.from({ length: 4 }, (_, n) => `resting-${n}`);
     await Promise.all(keys.map((key) => cluster.propose(key, kv.put(key, key))));
-    // Log time tells when they rest.
+    // A key that expires by log time shows when the shards have quiesced.
     await cluster.propose('shard', kv.put('timer', '', 2 * QUIESCE_TICKS * TICK_MS));
     await until(async () => kv.decodeReply(await cluster.read('shard', kv.get('timer'))).status !== 'ok');
     await put(cluster, 0, (5 * MEMORY_LOG_BYTES) / VALUE_BYTES);

@@ -1,4 +1,7 @@
-/** Mutations of configuration, client endpoint, command line and placement: what would let somebody in, or say the wrong thing. */
+/**
+ * Mutations of the configuration, client endpoint, command line and placement that would grant access or report wrong
+ * results.
+ */
 import { type Mutation, m } from './mutation.ts';
 
 export const CLIENT_MUTATIONS: readonly Mutation[] = [

@@ -1,4 +1,7 @@
-/** Mutations of the log devices: what a power cut at any call, or a failing one, must find. Those of the addon are compiled anew. */
+/**
+ * Mutations of the log devices, which the power-cut and failed-call tests must detect. Mutations of the addon are
+ * recompiled.
+ */
 import { type Mutation, m } from './mutation.ts';
 
 /** `file` is a path under native/src/log. */

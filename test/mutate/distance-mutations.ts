@@ -1,4 +1,4 @@
-/** Mistakes that show where members are far from each other, links narrow, commands large, or descriptors few. */
+/** Mutations that matter only with high latency, low bandwidth, large commands or few file descriptors. */
 import { type Mutation, m } from './mutation.ts';
 
 export const DISTANCE_MUTATIONS: readonly Mutation[] = [

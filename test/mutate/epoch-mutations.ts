@@ -1,4 +1,4 @@
-/** What goes wrong between two epochs where a rule for changing members is left out; the letters are those of PROTOCOL.md. */
+/** Mutations that each remove one rule of reconfiguration. The rule numbers are those of PROTOCOL.md. */
 import { type Mutation, m } from './mutation.ts';
 
 const CORE = ['unit/paxos/reconfiguration', 'property/core'];

@@ -1,4 +1,4 @@
-/** All mutations, whatever they concern. */
+/** Collects the mutations of all areas. */
 import { CLIENT_MUTATIONS } from './client-mutations.ts';
 import { DISTANCE_MUTATIONS } from './distance-mutations.ts';
 import { EPOCH_MUTATIONS } from './epoch-mutations.ts';

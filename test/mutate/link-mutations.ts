@@ -1,4 +1,6 @@
-/** Mutations of links over shared memory and libfabric: what a channel keeps, whom an upgrade trusts, when both ends agree. */
+/**
+ * Mutations of shared-memory and libfabric links: their buffering, and the authentication and agreement of an upgrade.
+ */
 import { type Mutation, m } from './mutation.ts';
 
 const CHANNEL = ['unit/transport/channel/mailbox-channel'];

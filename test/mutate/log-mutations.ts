@@ -1,4 +1,4 @@
-/** Mutations of the log under failing media and power cuts: what opens, fills, recycles, recovers and hands over. */
+/** Mutations of how the log opens, fills, recycles and recovers under disk failures and power cuts. */
 import { type Mutation, m } from './mutation.ts';
 
 const CUTS = ['power-cuts'];

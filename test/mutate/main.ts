@@ -1,6 +1,7 @@
 /**
- * `npm run mutate [-- PART…]`: makes each mutation in a copy of the compiled tree and runs what must notice it. Prints survivors,
- * mutations whose text is gone, and those noticed only by what fails without them too; exits 1 if there are any. PART filters by file or reason.
+ * `npm run mutate [-- PART…]` applies each mutation to a copy of the compiled tree, and runs the tests that must detect
+ * it. It exits with 1 if a mutation survives, if its text no longer exists, or if its tests also fail without it. PART
+ * filters by file or description.
  */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -9,10 +10,10 @@ import { fileURLToPath } from 'node:url';
 import { EVERY_MUTATION } from './every-mutation.ts';
 import type { Mutation } from './mutation.ts';
 
-/** Some mistakes show in one seed of forty. The search ends with the first that does. */
+/** Some mutations show up in only one of forty seeds. The search stops at the first seed that fails. */
 const SEEDS = 300;
 const SIM_TICKS = 3000;
-/** The runner's patience with one suite, where a mutation made a test wait for ever: it ends its child itself. */
+/** The timeout for one suite, in case a mutation makes a test hang. The runner then kills its child. */
 const SUITE_MS = 120_000;
 const KILL_MS = 5 * SUITE_MS;
 
@@ -28,7 +29,7 @@ cpSync(join(root, 'dist'), join(copy, 'dist'), { recursive: true });
 const sources = ['test', 'src', 'workers', 'bench', 'native'];
 for (const folder of sources) cpSync(join(root, folder), join(copy, folder), { recursive: true });
 
-/** Whether a killer passes while nothing is changed: else its verdicts mean nothing. */
+/** Whether each test passes without a mutation. If it does not, its failure proves nothing. */
 const isSound = new Map<string, boolean>();
 let killed = 0;
 const survivors: string[] = [];

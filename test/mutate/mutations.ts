@@ -1,6 +1,6 @@
 /**
- * One-line mutations of the compiled code, each a mistake that somebody could make, and what must notice it: test files by
- * part of their path, or the simulator ('sim').
+ * One-line mutations of the compiled code, each of which is a plausible mistake. Each lists what must detect it: test
+ * files, by a part of their path, or the simulator ('sim').
  */
 
 import { LOG_MUTATIONS } from './log-mutations.ts';

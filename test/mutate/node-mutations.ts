@@ -1,4 +1,7 @@
-/** Mutations of lanes, of what nodes do for each other and what grows as it is needed: forwarding, reads of followers, leases, held sends; and what regressions hold. */
+/**
+ * Mutations of lanes, forwarding, follower reads, leases, held messages and growing buffers, and of fixes that have
+ * regression tests.
+ */
 import { type Mutation, m } from './mutation.ts';
 
 const SIM = ['sim'];

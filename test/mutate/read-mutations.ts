@@ -1,4 +1,4 @@
-/** Mistakes with leases, read indexes and sessions. */
+/** Mutations of leases, read indexes and sessions. */
 import { type Mutation, m } from './mutation.ts';
 
 export const READ_MUTATIONS: readonly Mutation[] = [

@@ -1,4 +1,4 @@
-/** Mistakes with groups that rest, and with who may lead. */
+/** Mutations of quiescence and of leader eligibility. */
 import { type Mutation, m } from './mutation.ts';
 
 export const REST_MUTATIONS: readonly Mutation[] = [

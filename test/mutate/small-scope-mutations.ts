@@ -1,4 +1,4 @@
-/** Mutations of the core that the walk through every state of a small scope must find, and those that the models of its roles must find. */
+/** Mutations of the core that the exhaustive search or the model-based property tests must detect. */
 import { type Mutation, m } from './mutation.ts';
 
 const WALK = ['exhaustive/exhaustive.test', 'exhaustive/exhaustive.long'];

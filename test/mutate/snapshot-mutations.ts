@@ -1,4 +1,7 @@
-/** Mutations of snapshots: the view of the kv machine, the format, taking, sending, receiving, and what is given up behind them. */
+/**
+ * Mutations of snapshots: the kv machine's copy-on-write view, the format, taking, sending, receiving and log
+ * truncation.
+ */
 import { type Mutation, m } from './mutation.ts';
 
 const MACHINES = ['property/machine-snapshots', 'unit/machine/'];

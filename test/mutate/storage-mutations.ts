@@ -1,4 +1,7 @@
-/** Mutations of what the simulator's faults of media, links and members must find: damage, loss, the way back, elections in partial meshes. */
+/**
+ * Mutations that the simulator's disk, link and member faults must detect: damage, lost state, rejoining, and elections
+ * with broken links.
+ */
 import { DEVICE_MUTATIONS } from './device-mutations.ts';
 import { type Mutation, m } from './mutation.ts';
 

@@ -1,4 +1,4 @@
-/** Mutations of the connections between nodes: who is let in, what is believed, when bytes are given back. */
+/** Mutations of connections between nodes: authentication, validation, and the release of buffers. */
 import { type Mutation, m } from './mutation.ts';
 
 export const TRANSPORT_MUTATIONS: readonly Mutation[] = [

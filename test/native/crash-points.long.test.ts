@@ -1,10 +1,10 @@
 /**
- * The power goes after every call of every device: whatever of the unflushed bytes and names reached the medium, recovery finds each
- * acknowledged submission, in order, nothing else, and no damage.
+ * Simulates a power cut after every system call of every device. Whichever unflushed bytes and names reached the disk,
+ * recovery must find every acknowledged submission in order, nothing else, and no damage.
  *
- *   WalWriter ─▶ device ─▶ recording medium ─▶ trace ─▶ PowerCut: images at each event ─▶ recoverWal
+ *   WalWriter ─▶ device ─▶ recording disk ─▶ trace ─▶ PowerCut: disk images at each event ─▶ recoverWal
  *
- * The medium holds writes of submissions back and lets them go in any order, so that completed ones stand behind open ones.
+ * The disk holds writes back and completes them in any order, so that completed writes can follow pending ones.
  */
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -36,17 +36,17 @@ const ROUNDS = 3;
 const RANDOM_IMAGES = 3;
 const VALUE_BYTES = 9000;
 const LARGE_VALUE_BYTES = 1 << 20;
-/** Few chunks and a reserve: more than one segment is written, and its memory used again. */
+/** There are few chunks, so that writing several segments reuses their memory. */
 const CHUNKS = 4;
-/** Files that a device makes before it uses a retired one. */
+/** The number of files that a device creates before it reuses a retired one. */
 const FILES_AHEAD = 3;
 const WAIT_MS = 1;
 const WAITS_MAX = 60_000;
 
-/** A device over a medium that can be watched, and what a test needs to steer it. */
+/** A device on a recording disk, with the controls that a test needs. */
 interface Watched {
   device: WalDevice;
-  /** Submissions that can be under way at a time. */
+  /** The maximum number of submissions in flight. */
   inFlightMax: number;
   record(): void;
   mark(acknowledged: number): void;
@@ -69,7 +69,7 @@ class CrashedLog {
   readonly #prng: Prng;
   #first = new Map<string, Uint8Array>();
   #slots = 0;
-  /** Slots of which submission n was the last. */
+  /** The last slot of each submission. */
   readonly #lastSlots: number[] = [];
   #durable = 0;
 
@@ -92,7 +92,7 @@ class CrashedLog {
     this.log = log;
   }
 
-  /** From here on; what stands in the directory is durable. */
+  /** Starts recording. The current contents of the directory count as durable. */
   record(): void {
     this.watched.record();
     const names = readdirSync(this.directory).filter((name) => name !== 'fill.tmp');
@@ -100,7 +100,7 @@ class CrashedLog {
     this.watched.mark(this.acknowledged);
   }
 
-  /** Until the segment that was asked for ahead has its name: nothing else is renamed then. */
+  /** Waits until the segment requested in advance has its name, after which no other file is renamed. */
   settleAhead(): void {
     const { appendedPosition } = this.log;
     const next = appendedPosition - (appendedPosition % LOG_SEGMENT_BYTES) + LOG_SEGMENT_BYTES;
@@ -121,7 +121,7 @@ class CrashedLog {
     });
   }
 
-  /** One submission of one to three records; returns once the medium has it, or the device lets others go first. */
+  /** Submits one to three records. Returns once the disk has the write, or the device has queued it behind others. */
   submit(alone = false): void {
     const records = this.#prng.range(1, 4);
     for (let nth = 0; nth < records; nth++) this.append(this.#prng.range(1, VALUE_BYTES));
@@ -160,7 +160,7 @@ class CrashedLog {
     watched.letGo();
   }
 
-  /** Waits for all. */
+  /** Waits for all submissions to complete. */
   settle(): void {
     waitUntil(() => this.#poll() === this.#lastSlots.length);
   }

@@ -1,4 +1,4 @@
-/** The kernel's lock on a log's directory: across processes, and gone with a process that was killed. */
+/** Tests the flock on a log directory. It excludes other processes, and is released when its holder is killed. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';

@@ -1,6 +1,6 @@
 /**
- * The addon over the test medium (test/native/double): the same sources, linked so that its system calls can be recorded, fail, and
- * be held back. Compiled when it is first needed; undefined where no compiler is.
+ * Loads the addon linked against the fake disk in test/native/double, which can record, fail and delay its system
+ * calls. It is compiled on first use, and is undefined if there is no compiler.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -13,21 +13,21 @@ const ADDON = fileURLToPath(new URL('./double.node', import.meta.url));
 const BUILD = fileURLToPath(new URL('../../native/build.js', import.meta.url));
 
 export interface MediumControls {
-  /** Forgets faults, marks, gates and the trace. */
+  /** Clears all faults, marks, held writes and the trace. */
   mediumReset(): void;
-  /** Which io_uring the next logs find. */
+  /** Selects the io_uring implementation for logs that are opened later. */
   mediumUring(mode: 'real' | 'refused' | 'fake' | 'old'): void;
-  /** The nth call of that name fails with the errno, or does half of its work where that is -1. */
+  /** Makes the nth call of that name fail with `errno`. With -1, the call does only half of its work. */
   mediumFail(call: string, nth: number, errno: number): void;
   /** How often each call was made since the last reset. */
   mediumCalls(): Record<string, number>;
-  /** The nth write to a segment from now on is done, and not told. */
+  /** Performs the nth segment write from now on, but withholds its completion. */
   mediumHold(nth: number): void;
-  /** So are all. */
+  /** Withholds the completion of every segment write. */
   mediumHoldAll(): void;
   /** Ids of the writes that are held. */
   mediumHeld(): number[];
-  /** Tells a held write, or all, and holds none from now on. */
+  /** Completes one held write. Without an id, it completes all and stops holding writes. */
   mediumLetGo(id?: number): void;
   mediumRecord(): void;
   mediumMark(id: number): void;

@@ -1,4 +1,7 @@
-/** What the addon declares of libfabric's interface against the installed headers: sizes, places and numbers, checked by a compiler. */
+/**
+ * Uses a compiler to compare the addon's libfabric declarations with the installed headers: sizes, offsets and
+ * constants.
+ */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -8,7 +11,7 @@ import * as assert from 'uvu/assert';
 const HEADERS = '/usr/include/rdma/fi_rma.h';
 const SOURCES = fileURLToPath(new URL('../../../native/src', import.meta.url));
 
-/** Ours, theirs, and fields that must stand at the same place. */
+/** Our struct, libfabric's struct, and the fields that must have equal offsets. */
 const STRUCTS: readonly [ours: string, theirs: string, fields: readonly (readonly [string, string])[]][] = [
   [
     'TxAttr',
@@ -151,7 +154,7 @@ const STRUCTS: readonly [ours: string, theirs: string, fields: readonly (readonl
   ['Context', 'fi_context2', []],
 ];
 
-/** Tables and objects of which only the front is declared: places alone. */
+/** Structs of which only a prefix is declared, so that only offsets are compared. */
 const PLACES: readonly [ours: string, theirs: string, fields: readonly (readonly [string, string])[]][] = [
   [
     'FidOps',

@@ -1,8 +1,10 @@
 /**
- * Every system call of every device fails, at its last call and in CI at its first one too, or does half of its work: the device says so or tries again, never lies, never hangs.
+ * Makes each system call of each device fail or complete only partly, at its last use and, in CI, also at its first.
+ * The device must report the error or retry. It must never hang or falsely report durability.
  *
  *   script: open, submit, next segment ahead, submit, retire, a third segment, submit, read, close
- *   first without faults, to learn the calls ── then once per call, place and errno
+ *
+ * The script first runs without faults to discover the calls, and then once for each call, occurrence and errno.
  */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { constants } from 'node:os';
@@ -20,13 +22,13 @@ import { type DoubleBinding, loadDouble } from './double.ts';
 import { makeSparse, nativeVariants, readBlock, SPARES, type Variant } from './log-bench.ts';
 
 const { EAGAIN, EBADF, EINTR, EIO, ENOMEM, ENOSPC, EOPNOTSUPP, EPERM } = constants.errno;
-/** Half of the work is done. */
+/** Makes a call do only half of its work. */
 const SHORT = -1;
 const CHUNKS = 2;
 const BLOCKS_PER_ROUND = 4;
 const WAIT_MS = 1;
 const WAITS_MAX = 30_000;
-/** A call that may be tried again is, so often. */
+/** The number of attempts for a call that may be retried. */
 const TRIES = 3;
 
 const chunks = Array.from({ length: CHUNKS }, () => alignedMemory(LOG_SEGMENT_BYTES));
@@ -38,11 +40,11 @@ interface Fault {
   errno: number;
 }
 
-/** What the script saw. */
+/** Runs the script and records its results. */
 class Script {
-  /** Codes of what was thrown, in order. */
+  /** The codes of the errors thrown, in order. */
   readonly thrown: string[] = [];
-  /** Names of blocks as they were submitted; the first `durable` of them count. */
+  /** The blocks in the order of submission. The first `durable` of them are durable. */
   readonly submitted: { segment: number; block: number }[] = [];
   durable = 0;
   errno = 0;
@@ -110,7 +112,7 @@ class Script {
     if (isTaken) this.submitted.push({ segment, block });
   }
 
-  /** What passes is tried again, as the log does. */
+  /** Retries transient errors, as the log does. */
   #retried(device: NativeDevice, action: () => void): boolean {
     for (let tries = 0; tries < TRIES && device.error() === 0; tries++) {
       const before = this.thrown.length;
@@ -130,7 +132,7 @@ class Script {
     }
   }
 
-  /** What counts as durable stands in its file, from segment `first` on, unless the file was given back. */
+  /** Checks that every durable block from segment `first` on is in its file, unless the file was retired. */
   #verify(durable: number, first = 0): void {
     for (const { segment, block } of this.submitted.slice(0, durable)) {
       const path = join(this.#directory, segmentFileName(segment * LOG_SEGMENT_BYTES));
@@ -155,7 +157,7 @@ function waitUntil(condition: () => boolean): void {
   }
 }
 
-/** Errnos that the call may meet, and the half of a write. */
+/** Returns the errors that the call can meet, including a partial write. */
 function errnosOf(call: string): number[] {
   if (call === 'uring_setup') return [EPERM, ENOMEM];
   if (call === 'uring_enter') return [EINTR, EAGAIN, EBADF];
@@ -224,7 +226,7 @@ function testFaults(medium: DoubleBinding, variant: Variant): void {
     });
 
     test('a failure of the io_uring latches the log', () => {
-      // How often it is entered depends on what is written at once; once to listen and once a round it surely is.
+      // The number of calls depends on how writes are merged, but there is at least one to listen and one per round.
       const { errno, durable } = run({ call: 'uring_enter', nth: 3, errno: EBADF });
       assert.is(errno, EBADF);
       assert.ok(durable < 4 * BLOCKS_PER_ROUND);

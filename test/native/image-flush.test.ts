@@ -1,4 +1,4 @@
-/** The addon's flushing of images: everything is written, also beside a busy log. */
+/** Tests that the addon flushes a whole snapshot file, even while a log is busy. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,6 +1,7 @@
 /**
- * A log belongs to the process, not to the isolate that opened it (S22): it outlives its worker, ends with the last isolate,
- * and in both cases everything that was in flight reaches the medium. Starts itself again as a worker and as a child process.
+ * A log belongs to the process and not to the isolate that opened it (S22). It outlives its worker and closes with the
+ * last isolate. In both cases all writes in flight must reach the disk. This file also runs itself as a worker and as a
+ * child process.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
@@ -47,7 +48,7 @@ function memoryIn(directory: string): Memory {
   return { directory, chunk: alignedMemory(LOG_SEGMENT_BYTES), block: new SharedArrayBuffer(WORKER_WORDS * 4) };
 }
 
-/** Leaves with submissions in flight: one is held, and block n is full of the byte n. */
+/** Returns with submissions in flight, one of which is held. Block n is filled with the byte n. */
 function submitAll(addon: DoubleBinding, { directory, chunk, block }: Memory): void {
   const device = openHeld(addon, { directory, chunk, block });
   for (let n = 1; n <= ALL; n++) {
@@ -57,7 +58,7 @@ function submitAll(addon: DoubleBinding, { directory, chunk, block }: Memory): v
   }
 }
 
-/** Stays inside its own write. */
+/** Blocks inside a write that the calling thread performs itself. */
 function submitAlone(addon: DoubleBinding, memory: Memory): void {
   new Uint8Array(memory.chunk, LOG_BLOCK_BYTES, LOG_BLOCK_BYTES).fill(1);
   openHeld(addon, memory).submit(0, LOG_BLOCK_BYTES, LOG_BLOCK_BYTES, 0, true);
@@ -93,7 +94,7 @@ function testIsolates(): void {
     const worker = new Worker(fileURLToPath(import.meta.url), { workerData: memory });
     await new Promise((resolve, reject) => worker.once('message', resolve).once('error', reject));
     await worker.terminate();
-    // Several threads write: the one that is held need not have the first block.
+    // Several threads write, so the held one may not have the first block.
     assert.ok(Atomics.load(words, WORKER_DURABLE_WORD) < ALL);
     binding?.mediumLetGo();
     binding?.logCloseDirectory(directory);

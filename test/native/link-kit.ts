@@ -1,6 +1,6 @@
 /**
- * Pairs of links of the addon for tests, both ends in one process: shared memory, and libfabric's provider tcp. (Its provider shm
- * hands pointers around within a process; test/integration/links has it between processes.)
+ * Creates pairs of native links with both ends in one process, over shared memory or libfabric's tcp provider. The shm
+ * provider passes pointers within a process, so test/integration/links tests it between processes.
  */
 import { constants } from 'node:os';
 import type { FabricStatus, NativeBinding, SharedMailbox } from '../../src/platform/addon/binding.ts';
@@ -11,11 +11,11 @@ export const LINK_KINDS = ['shm', 'rdma(tcp)'] as const;
 export type LinkKind = (typeof LINK_KINDS)[number] | 'rdma(verbs)';
 
 export const ENTRY_BYTES = 64;
-/** Places to send from: what is in flight keeps its bytes. */
+/** The number of send buffers. A buffer must stay unchanged while its burst is in flight. */
 const PLACES = 64;
 const PLACE_BYTES = 1 << 15;
 
-/** One end: a handle, memory to send from, memory to take into. */
+/** One end of a link, with its send and receive buffers. */
 export class LinkEnd {
   readonly link: number;
   readonly source: Uint8Array;
@@ -50,7 +50,7 @@ export class LinkEnd {
     return sent;
   }
 
-  /** Marks of the bursts taken, or -errno. */
+  /** Returns the marks of the received bursts, or -errno. */
   take(size = this.target.length): number[] | number {
     const filled = this.#binding.linkPoll(this.link, this.#targetId, 0, size);
     if (filled < 0) return filled;
@@ -103,7 +103,7 @@ export class LinkMaker {
     this.#host = host;
   }
 
-  /** False where libfabric cannot be had. */
+  /** Returns false if libfabric is unavailable. */
   async open(): Promise<boolean> {
     if (this.kind === 'shm') return true;
     const keep = setInterval(() => {}, 1000);
@@ -121,7 +121,7 @@ export class LinkMaker {
     return new LinkEnd(binding, (onWake) => binding.fabricLink(this.#domain, capacity, onWake), 4 * capacity);
   }
 
-  /** Lets `acceptor` and `dialer` meet; up when it resolves. */
+  /** Connects the two ends, and resolves when the link is up. */
   async meet(dialer: LinkEnd, acceptor: LinkEnd): Promise<void> {
     const binding = this.#binding;
     const check = (rc: number): void => {
@@ -165,12 +165,12 @@ export class LinkMaker {
   }
 }
 
-/** Lets the event loop run until the condition holds; the runner's deadline ends a test that waits in vain. */
+/** Runs the event loop until the condition holds. The runner's timeout ends a test that waits forever. */
 export async function turns(condition: () => boolean): Promise<void> {
   while (!condition()) await new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Takes until `count` marks are there. */
+/** Receives until `count` marks have arrived. */
 export async function takeAll(end: LinkEnd, count: number): Promise<number[]> {
   const marks: number[] = [];
   await turns(() => {
@@ -182,7 +182,7 @@ export async function takeAll(end: LinkEnd, count: number): Promise<number[]> {
   return marks;
 }
 
-/** Sends when there is room. */
+/** Sends as soon as there is space. */
 export async function sendSoon(end: LinkEnd, mark: number, length: number): Promise<void> {
   await turns(() => {
     const sent = end.send(mark, length);

@@ -1,4 +1,4 @@
-/** A thread for test/native/link: opens links and a provider of libfabric, lets them work, and never closes anything. */
+/** A thread for test/native/link. It opens and uses links and a libfabric provider, and never closes them. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { loadNative } from '../../src/platform/addon/binding.ts';
 import { type LinkKind, LinkMaker, sendSoon, takeAll } from './link-kit.ts';

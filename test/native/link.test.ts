@@ -113,7 +113,7 @@ function testStream(test: LinkSuite): void {
   });
 }
 
-/** Of this thread: how often it waited for something. */
+/** Returns how often this thread has blocked. */
 function voluntarySwitches(): number {
   const status = readFileSync('/proc/thread-self/status', 'utf8');
   return Number(/^voluntary_ctxt_switches:\s+(\d+)/m.exec(status)?.[1]);
@@ -138,7 +138,7 @@ function testDamage(test: LinkSuite, binding: NativeBinding): void {
   });
 
   test('a payload that does not match its checksum closes the link', async ({ maker, pair: { left, right } }) => {
-    // Over a fabric the burst may be taken before the damage arrives; the receiver's code is the same.
+    // Over libfabric the burst may be read before the corruption arrives. The receiver's code is the same for both.
     if (maker.kind !== 'shm') return;
     await sendSoon(left, 1, 128);
     assert.is(binding.linkScribble(left.link, 64, new Uint8Array(8).fill(9)), 0);
@@ -218,7 +218,7 @@ function testHandles(test: LinkSuite, binding: NativeBinding): void {
     };
     assert.is(stranger({ nonce: new Uint8Array(16) }), -EPROTO);
     assert.is(stranger({ capacity: CAPACITY * 2 }), -EPROTO);
-    // The standard output: a file is mapped and refused, a socket cannot even be opened.
+    // Descriptor 1 is stdout. If it is a file, it is mapped and rejected. If it is a socket, it cannot be opened.
     assert.ok([-EPROTO, -ENXIO].includes(stranger({ fd: 1 })));
     assert.ok(stranger({ fd: 12_345 }) < 0);
     assert.ok(stranger({ capacity: 12_345 }) < 0);

@@ -1,4 +1,7 @@
-/** A native log over the test medium in a directory of its own, with the worker block it is bound to; waits as a worker waits. */
+/**
+ * A test fixture: a native log on the fake disk, with its own directory and worker block. It waits on the doorbell as a
+ * worker does.
+ */
 import { closeSync, mkdtempSync, openSync, readSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,13 +19,13 @@ import { probeTemporary } from '../support/probe-path.ts';
 import type { DoubleBinding } from './double.ts';
 
 const PARK_US = 20_000;
-/** A minute of parks: longer than any device needs. */
+/** This many parks take a minute, which is longer than any device needs. */
 const PARKS_MAX = 3000;
 
-/** The code path of persistent memory runs here; what it stores is volatile. */
+/** The dax code path works on this tmpfs, although the data is volatile. */
 const SHARED_MEMORY = '/dev/shm';
 
-/** A native device, and which io_uring it finds. */
+/** A native device mode, and the io_uring implementation that it gets. */
 export interface Variant {
   label: string;
   mode: NativeMode;
@@ -30,7 +33,7 @@ export interface Variant {
   parent: string;
 }
 
-/** What the file systems here allow. */
+/** Returns the variants that the local file systems support. */
 export function nativeVariants(binding: DoubleBinding): Variant[] {
   const parent = tmpdir();
   const variants: Variant[] = [{ label: 'buffered', mode: 'buffered', uring: 'refused', parent }];
@@ -43,10 +46,10 @@ export function nativeVariants(binding: DoubleBinding): Variant[] {
   return variants;
 }
 
-/** The log takes these before it fills a file of its own. */
+/** The log uses these spare files before it creates its own. */
 export const SPARES: readonly string[] = ['spare-a.tmp', 'spare-b.tmp'];
 
-/** A file of a segment's size that takes no time and no room. */
+/** Creates a sparse file of a segment's size, which takes no time or space. */
 export function makeSparse(path: string): void {
   writeFileSync(path, '');
   truncateSync(path, LOG_SEGMENT_BYTES);
@@ -74,7 +77,7 @@ export class LogBench {
     this.medium = binding;
     this.directory = mkdtempSync(join(parent, 'synod-native-'));
     this.#blockId = binding.attach(new Uint8Array(this.block));
-    // Zeros for every log would make the tests as slow as the disk is busy.
+    // Zero-filling segments for every log would make the tests depend on the speed of the disk.
     for (const name of SPARES) makeSparse(join(this.directory, name));
     binding.mediumReset();
     binding.mediumUring(uring);
@@ -82,7 +85,7 @@ export class LogBench {
     this.device.openSegment(0, new Uint8Array(LOG_BLOCK_BYTES).fill(0xee));
   }
 
-  /** Submits block `n` of the chunk and segment, full of the byte n; 1 is the first after the header. */
+  /** Submits block `n`, filled with the byte n. Block 1 is the first after the header. */
   submit(n: number, alone = false): boolean {
     new Uint8Array(this.chunk, n * LOG_BLOCK_BYTES, LOG_BLOCK_BYTES).fill(n);
     return this.device.submit(0, n * LOG_BLOCK_BYTES, LOG_BLOCK_BYTES, 0, alone);
@@ -101,13 +104,13 @@ export class LogBench {
     this.waitUntil(() => this.device.durableCount() === count);
   }
 
-  /** What the file of a segment holds in block `n`: its byte, or -1 where the bytes differ. */
+  /** Returns the byte that fills block `n` of a segment file, or -1 if its bytes differ. */
   blockInFile(n: number, base = 0): number {
     const bytes = readBlock(join(this.directory, segmentFileName(base)), n);
     return bytes.every((byte) => byte === bytes[0]) ? bytes[0] : -1;
   }
 
-  /** Waits until so many writes are held. */
+  /** Waits until `count` writes are held. */
   waitHeld(count: number): void {
     this.waitUntil(() => this.medium.mediumHeld().length === count);
   }

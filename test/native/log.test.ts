@@ -1,4 +1,7 @@
-/** The addon's log: what counts as durable, and in which order; what a failure leaves; who may hold a directory. */
+/**
+ * Tests the native log: when and in which order writes become durable, its state after a failure, and directory
+ * locking.
+ */
 import { readdirSync, rmSync } from 'node:fs';
 import { constants } from 'node:os';
 import { basename } from 'node:path';
@@ -20,7 +23,7 @@ import { LogBench, nativeVariants, SPARES, type Variant } from './log-bench.ts';
 
 const { EIO, ENOENT, ENOSPC } = constants.errno;
 const ALL = SUBMISSIONS_IN_FLIGHT_MAX;
-/** More than a log under load makes for a segment. */
+/** More submissions per segment than a heavily loaded log makes. */
 const SMALL_SUBMISSIONS = 300;
 const hasCode = (code: string) => (error: unknown) => error instanceof SynodError && error.code === code;
 
@@ -138,7 +141,7 @@ function testBells(test: LogSuite): void {
   });
 }
 
-/** What writes a submission that is not the caller's own. */
+/** Returns the system call with which a flusher writes a submission. */
 function writeCall({ mode, uring }: Pick<Variant, 'mode' | 'uring'>): string {
   return mode === 'direct' && uring === 'fake' ? 'uring_write:seg' : 'pwrite:seg';
 }
@@ -159,7 +162,7 @@ function testRecycling(test: LogSuite): void {
     const open = (segment: number) => log.waitUntil(() => log.device.openAhead(segment * LOG_SEGMENT_BYTES, header));
     const isPrepared = () => log.medium.mediumCalls()['open:spare'] === SPARES.length;
     log.waitUntil(isPrepared);
-    log.medium.mediumFail('open:fill', 1, ENOSPC); // nothing else is at hand afterwards
+    log.medium.mediumFail('open:fill', 1, ENOSPC); // no other file is available afterwards
     open(1);
     log.medium.mediumRecord();
     log.device.retireSegment(0);

@@ -1,4 +1,4 @@
-/** A user's machine in native code: the example builds with nothing but a C compiler, and a cluster runs it through crashes. */
+/** Tests a native user machine. The example must build with only a C compiler, and survive crashes in a cluster. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

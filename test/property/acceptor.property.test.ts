@@ -1,6 +1,7 @@
 /**
- * The acceptor against a book of promises and votes. After each call its outbox is, action by action, what the book says:
- * A2, A3 (promises), A5, A6, A7, A17 (PREPARE), A9, A10, A11, A12, A13, A14, A16 (ACCEPT); requires A1, A4, A8, A15 hold throughout.
+ * Compares the acceptor with a model of its promises and votes. After each call, the outbox must match the model action
+ * by action: A2, A3 (promises), A5, A6, A7, A17 (PREPARE), A9, A10, A11, A12, A13, A14, A16 (ACCEPT). The preconditions
+ * A1, A4, A8 and A15 hold throughout.
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -23,8 +24,8 @@ interface Vote {
   isLearned: boolean;
 }
 
-/** The book: what was promised, voted and learned, and what was answered. */
-class Book {
+/** The model: the promises, votes, learned slots and responses so far. */
+class Model {
   promised = 0;
   promiseSequence = 0;
   sequence = 0;
@@ -32,7 +33,7 @@ class Book {
   answered = { ballot: 0, attempt: 0 };
   readonly votes = new Map<number, Vote>();
 
-  /** Slots from `first` on that hold something, lowest first. */
+  /** Returns the occupied slots from `first` on, in ascending order. */
   open(first: number): [number, Vote][] {
     const from = Math.max(first, this.commit);
     return [...this.votes].filter(([slot]) => slot >= from).sort(([a], [b]) => a - b);
@@ -47,7 +48,7 @@ interface Real {
 
 type Line = [what: string, ballot: number, slot: number, aux: number, sequence: number];
 
-/** What left since the last look, in order. */
+/** Drains the outbox and returns its actions in order. */
 function lines(real: Real): Line[] {
   return drain(real.state.outbox)
     .filter(({ op }) => op !== 'COMMIT')
@@ -55,7 +56,7 @@ function lines(real: Real): Line[] {
 }
 
 function promise(ballot: number) {
-  return command<Book, Real>(
+  return command<Model, Real>(
     `promise ${ballot}`,
     (book, real) => {
       const isNew = ballot > book.promised;
@@ -72,7 +73,7 @@ function promise(ballot: number) {
 }
 
 function prepare(ballot: number, slot: number, attempt: number) {
-  return command<Book, Real>(`prepare ${ballot} from ${slot}, attempt ${attempt}`, (book, real) => {
+  return command<Model, Real>(`prepare ${ballot} from ${slot}, attempt ${attempt}`, (book, real) => {
     const isTaken = real.acceptor.onPrepare(message(PREPARE, { ballot, slot, aux2: attempt }));
     const found = lines(real);
     if (ballot < book.promised) {
@@ -88,7 +89,7 @@ function prepare(ballot: number, slot: number, attempt: number) {
   });
 }
 
-function answer(book: Book, ballot: number, slot: number, attempt: number, wanted: Line[]): void {
+function answer(book: Model, ballot: number, slot: number, attempt: number, wanted: Line[]): void {
   book.answered = { ballot, attempt };
   if (ballot > book.promised) {
     book.promised = ballot;
@@ -103,7 +104,7 @@ function answer(book: Book, ballot: number, slot: number, attempt: number, wante
 }
 
 function accept(ballot: number, slot: number, crc: number) {
-  return command<Book, Real>(`accept ${ballot} in ${slot}: ${crc}`, (book, real) => {
+  return command<Model, Real>(`accept ${ballot} in ${slot}: ${crc}`, (book, real) => {
     const words = message(ACCEPT, { ballot, slot, crc, length: LENGTH });
     const vote = book.votes.get(slot);
     const isOpen = slot >= book.commit && slot < book.commit + ACCEPTOR_WINDOW_SLOTS;
@@ -123,7 +124,7 @@ function accept(ballot: number, slot: number, crc: number) {
   });
 }
 
-function castVote(book: Book, ballot: number, slot: number, crc: number, wanted: Line[]): void {
+function castVote(book: Model, ballot: number, slot: number, crc: number, wanted: Line[]): void {
   const known = book.votes.get(slot);
   if (known?.ballot !== ballot) {
     book.sequence += 1;
@@ -136,7 +137,7 @@ function castVote(book: Book, ballot: number, slot: number, crc: number, wanted:
 }
 
 function learn(slot: number, crc: number) {
-  return command<Book, Real>(
+  return command<Model, Real>(
     `learn ${slot}: ${crc}`,
     (book, real) => {
       real.learner.onLearned(message(LEARNED, { slot, crc, length: LENGTH }));
@@ -156,9 +157,9 @@ const ballot = ballots.map(([round, node]) => makeBallot(round, node));
 const slot = fc.oneof({ weight: 9, arbitrary: fc.nat(4) }, { weight: 1, arbitrary: fc.nat(ACCEPTOR_WINDOW_SLOTS + 2) });
 const crc = fc.integer({ min: 1, max: 2 });
 
-function make(): { model: Book; real: Real } {
+function make(): { model: Model; real: Real } {
   const state = makeState(0);
-  return { model: new Book(), real: { state, acceptor: new Acceptor(state), learner: new Learner(state) } };
+  return { model: new Model(), real: { state, acceptor: new Acceptor(state), learner: new Learner(state) } };
 }
 
 const test = suite('property: acceptor');

@@ -1,6 +1,7 @@
 /**
- * The applier over a random log: commands of several sessions in their order, mixed, repeated and with gaps, cut into values
- * at random. What the machine sees is each session's commands once, in order, and depends on the log only.
+ * Runs the applier on random logs, in which the commands of several sessions are interleaved, repeated or missing, and
+ * are split into values at random. The machine must see each session's commands once and in order, and the result must
+ * depend only on the log.
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -13,7 +14,7 @@ import { runSteps } from '../support/run-steps.ts';
 
 const SESSIONS = 3;
 
-/** Keeps the names of what it applied; each reply tells how many there were. */
+/** Records the commands that it applies, and replies with their count. */
 class Ledger implements StateMachine {
   readonly applied: string[] = [];
 
@@ -37,7 +38,7 @@ class Ledger implements StateMachine {
   }
 }
 
-/** The same, many at once. */
+/** The same machine with `applyBatch`. */
 class BatchLedger extends Ledger {
   applyBatch(batch: CommandBatch, replies: Replies): void {
     const { bytes, words, slot, logTimeMs } = batch;
@@ -72,14 +73,14 @@ class Rig {
     this.#slot += 1;
   }
 
-  /** A rig that begins where this one stands. */
+  /** Returns a rig that starts from this one's state. */
   copy(): Rig {
     const copy = new Rig();
     runSteps(copy.applier.restore(this.applier.image()));
     return copy;
   }
 
-  /** Applies a log cut into values of the lengths `cuts`, over and over. */
+  /** Applies a log that is split into values, whose lengths cycle through `cuts`. */
   run(log: readonly Item[], cuts: readonly number[]): this {
     for (let at = 0, n = 0; at < log.length; n++) {
       const count = cuts[n % cuts.length];
@@ -119,13 +120,13 @@ interface Item {
 
 const item = fc.record({
   session: fc.nat(SESSIONS - 1),
-  /** 1 = the next number that this session has not yet sent; below: sent again; above: a gap. */
+  /** 1 is the session's next number, a lower value is a retransmission, and a higher one leaves a gap. */
   ahead: fc.constantFrom(1, 1, 1, 1, 0, -1, -3, 2),
   length: fc.integer({ min: 1, max: 40 }),
   padding: fc.constantFrom(0, 0, 0, 1, 7),
 });
 
-/** Turns steps into log items with numbers, and says what must be applied of them. */
+/** Turns steps into numbered log items, and computes which of them must be applied. */
 const log = fc.array(item, { maxLength: 120 }).map((steps) => {
   const last = new Array<number>(SESSIONS).fill(0);
   const expected: [session: number, number: number][] = [];

@@ -1,4 +1,4 @@
-/** Whatever shards hold comes back from a backup, and no bit of it can change unseen. */
+/** Any state of the shards must be restored from a backup, and any flipped bit in the backup must be detected. */
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,9 +1,10 @@
 /**
- * Everything between a call and the workers under random faults: pump, proposals, sessions, lanes and held replies as in production, over groups on this
- * thread. Calls that cannot be sent, calls that are given up or out of time, leaders that change or are missing, disks that are full, lanes that break,
- * replies longer than a session remembers.
+ * Runs the production call path (proposals, sessions, lanes and held replies) against groups on this thread, under
+ * random faults: invalid calls, aborts, timeouts, changing or missing leaders, full disks, broken lanes, and replies
+ * too long for a session to store.
  *
- * Whatever happens, each call is settled once; what was refused did not happen, what was answered happened once; and the handle goes on.
+ * Each call must settle exactly once. A rejected command must not have been applied, a successful one must have been
+ * applied once, and the handle must stay usable.
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -21,14 +22,14 @@ const RUNS = effort(6, 12);
 const STEPS = 120;
 const PAYLOAD_MAX = 4096;
 const REPLY_MAX = 60_000;
-/** Calls that end so were never applied. */
+/** A call that fails with one of these codes was never applied. */
 const NOT_DONE = [
   ...['ERR_SYNOD_PAYLOAD_TOO_LARGE', 'ERR_SYNOD_CONFIG', 'ERR_SYNOD_ABORTED', 'ERR_SYNOD_FULL'],
   ...['ERR_SYNOD_TIMEOUT', 'ERR_SYNOD_DISK_FULL'],
 ];
-/** These say nothing about it. */
+/** These codes leave open whether the call was applied. */
 const IN_DOUBT = ['ERR_SYNOD_OUTCOME_UNKNOWN', 'ERR_SYNOD_REPLY_EVICTED', 'ERR_SYNOD_SESSION_EXPIRED'];
-/** What waited for room in a session that broke or was closed. */
+/** The codes of calls that were still queued when their session broke or was closed. */
 const NOT_SENT = ['ERR_SYNOD_INVARIANT', 'ERR_SYNOD_CLOSED'];
 const BREAKAGE = new Error('a ring makes no sense');
 
@@ -49,7 +50,7 @@ class Chaos {
       machine.apply = (command, reply) => {
         const id = command.words[command.offset >> 2];
         apply(command, reply);
-        // A function of the command alone: replicas agree.
+        // The reply depends only on the command, so that replicas agree.
         reply.length = id % 5 === 0 ? REPLY_MAX : 4;
       };
     }

@@ -1,4 +1,7 @@
-/** What a replica serves to others, and what a snapshot does to it: K1, K2, K3, K4, K6, K7, K8, K9 over any state and any question. */
+/**
+ * Checks what a replica serves to lagging peers, and how snapshots affect it, for any state and request: K1, K2, K3,
+ * K4, K6, K7, K8, K9.
+ */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -16,7 +19,7 @@ const LENGTH = 8;
 interface Shape {
   commit: number;
   truncation: number;
-  /** Slots behind the watermark with a vote in BALLOT. */
+  /** The slots after the watermark that have a vote in BALLOT. */
   votes: number[];
 }
 

@@ -1,6 +1,6 @@
 /**
- * The codecs against lists of what was written: frames of messages and records of the log, written one behind the other and read in any
- * order; what is damaged is never taken for whole where a checksum says so.
+ * Writes sequences of message frames and log records, and reads them back in any order. Corruption that a checksum
+ * covers must always be detected.
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -35,7 +35,7 @@ import { message } from '../support/core.ts';
 const FRAMES_MAX = 64;
 const FRAME_WORDS = FRAME_HEADER_BYTES / 4;
 const RECORD_WORDS = ENTRY_HEADER_BYTES / 4;
-/** Somewhere beyond 2^32, where two words differ from one. */
+/** A position beyond 2^32, which needs both of its words. */
 const BASE = 2 ** 40 + 4096;
 
 interface Model {
@@ -78,7 +78,7 @@ function readFrame(pick: number) {
   );
 }
 
-/** What arrives is believed about its size by nobody. */
+/** The size field of a received frame must be validated, not trusted. */
 function judgeFrame(pick: number, size: number) {
   return command<Model, Real>(
     `judge frame ${pick} at ${size} bytes`,

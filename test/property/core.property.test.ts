@@ -1,10 +1,12 @@
 /**
- * The core under every interleaving that fast-check thinks of: messages lost, repeated and overtaken, disks that write when they
- * like, crashes, time that runs unevenly. After every call all laws of invariants.ts hold, and what is applied is what
- * the disks say is chosen; when the faults end, everybody arrives at the same place and new values are chosen. Elections keep C1, C2, C3 and C4
- * throughout, and every recovery W1, W2 and W3. Members change meanwhile: each epoch has one configuration (I25), begins behind the first stop-sign
- * (L7, P19, W4) with an empty window and its own phase 1 (M5, M7, M14, M17, W5), takes only chosen values from others (M19), and no leader that
- * proposed a stop-sign confirms a read (M11, H3, Q4). Who has nothing to do rests, and lacks nothing then (Z1, Z2, Z4).
+ * Runs the core under random interleavings, with lost, duplicated and reordered messages, delayed disk writes, crashes
+ * and uneven clocks. After every call, all checks of invariants.ts must hold, and every applied value must be chosen
+ * according to the disks. Once the faults end, all replicas must converge and choose new values.
+ *
+ * Elections must satisfy C1, C2, C3 and C4, and every recovery W1, W2 and W3. The members change meanwhile. Each epoch
+ * has one configuration (I25), begins after the first stop-sign (L7, P19, W4) with an empty window and its own phase 1
+ * (M5, M7, M14, M17, W5), and takes only chosen values from other epochs (M19). A leader that proposed a stop-sign
+ * confirms no read (M11, H3, Q4). An idle replica quiesces only when it has caught up (Z1, Z2, Z4).
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -54,7 +56,7 @@ function apply(cluster: FaultyCore, [verb, a, b]: Event): void {
   else cluster.crash(a, b % 3);
 }
 
-/** Lets everything through until a new value is applied by all. */
+/** Delivers all messages until every replica has applied a new value. */
 function heal(cluster: FaultyCore): void {
   let target = -1;
   for (let round = 0; round < HEALING_ROUNDS_MAX; round++) {
@@ -62,7 +64,7 @@ function heal(cluster: FaultyCore): void {
     if (cluster.members.some(({ replica }) => replica.state.isRejoining)) continue;
     const watermarks = cluster.members.map(({ replica }) => replica.commitWatermark);
     if (target >= 0 && watermarks.every((watermark) => watermark >= target)) return;
-    // What was proposed in an epoch that was over counts for nothing: it is proposed again.
+    // A proposal in an epoch that has ended is void, so it is repeated.
     if (target >= 0 && round % PATIENCE_ROUNDS !== 0) continue;
     const epochs = cluster.members.map(({ replica }) => replica.state.configuration.epoch);
     const isNewest = (_: unknown, index: number): boolean => epochs[index] === Math.max(...epochs);

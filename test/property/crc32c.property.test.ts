@@ -1,4 +1,4 @@
-/** CRC-32C: equal to the bit-by-bit definition, and continuing over any split. */
+/** CRC-32C must equal its bit-by-bit definition, and be continuable across any split. */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import { crc32c } from '../../src/base/crc32c.ts';

@@ -1,4 +1,4 @@
-/** The receiving side of a connection against any bytes: a verdict, never a throw, never an unsound frame delivered. */
+/** Feeds arbitrary bytes to the receiving side of a connection. It must never throw or deliver an invalid frame. */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';

@@ -1,6 +1,7 @@
 /**
- * The lane against a plain list of commands: one client, three replicas' readers, routes moving at any time. Whatever a
- * reader confirms is what the client wrote, in order, without gaps, from the oldest command without completion on.
+ * Compares a lane with a plain list of commands, with one client, three readers and a route that changes at any time.
+ * Whatever a reader confirms must equal what the client wrote, in order and without gaps, starting at the oldest
+ * uncompleted command.
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -60,10 +61,10 @@ interface Seen {
 /** One replica's worker: copies a run in one step and confirms it in a later one, as a slow thread would. */
 class Worker {
   readonly reader: LaneReader;
-  /** Serial of the leadership that this worker believes to have. */
+  /** The serial of the leadership that this worker believes it holds. */
   serial = 0;
   copy: Uint8Array | undefined = undefined;
-  /** Serial of the adopted route, and the number that must come next on it. */
+  /** The serial of the adopted route, and the next command number expected on it. */
   adopted = 0;
   expected = 0;
 
@@ -81,7 +82,7 @@ class Worker {
   }
 }
 
-/** The client, the workers and what a lane must do between them. */
+/** The client, the workers, and the checks on the lane between them. */
 class World {
   readonly writer: LaneWriter;
   readonly workers: Worker[];
@@ -127,7 +128,7 @@ class World {
     this.claimed = [];
   }
 
-  /** What comes back are the newest commands, and nobody has passed them on, nor will. */
+  /** Withdraws commands. They must be the newest ones, and no worker may ever pass them on. */
   withdraw(): void {
     this.abandon();
     const back: Omit<Seen, 'number'>[] = [];
@@ -151,7 +152,10 @@ class World {
     this.writer.route(replicaIndex, this.serial);
   }
 
-  /** Completions reach the client through the routed worker, for what it passed, or after it skipped what others took. */
+  /**
+   * Completes commands through the routed worker, both those that it passed on and those that it skipped because
+   * another had.
+   */
   complete(count: number): void {
     const worker = this.workers[this.routed];
     let freed = Math.min(count, this.writer.inFlight);
@@ -169,7 +173,7 @@ class World {
   take(index: number, maxBytes: number): void {
     const worker = this.workers[index];
     if (worker.copy !== undefined) return;
-    // The others go on with what they believe, until something tells them.
+    // The other workers keep using the old route until they refresh.
     if (index === this.routed) worker.refresh(index);
     if (!worker.reader.take(maxBytes)) return;
     const { runOffset, runSize } = worker.reader;

@@ -1,4 +1,7 @@
-/** A leader that leaves with a last command, whatever its clients send meanwhile: P21, and every command still counts once and in order. */
+/**
+ * Tests a leadership transfer with a last command (P21) while clients keep sending. Every command must still be applied
+ * once and in order.
+ */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';

@@ -1,4 +1,7 @@
-/** A leader's rounds against a plain list of who answered what and when: Q2 (confirmed rounds), Q3 (contact), Q5 (payloads), R5 (questions that wait for rounds). */
+/**
+ * Compares a leader's heartbeat rounds with a list of all responses: Q2 (confirmed rounds), Q3 (contact), Q5 (payloads)
+ * and R5 (read requests that wait for a round).
+ */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -38,7 +41,7 @@ class Ledger {
   confirmed = 0;
   readonly newest = new Array<number>(MEMBERS).fill(0);
   readonly heardAt = new Array<number>(MEMBERS).fill(0);
-  /** By member: the rounds that its oldest and its newest question wait for. */
+  /** For each member, the rounds that its oldest and its newest read request wait for. */
   readonly waiting = new Map<number, number[]>();
 
   ask(member: number, round: number): void {
@@ -46,7 +49,7 @@ class Ledger {
     this.waiting.set(member, oldest === undefined ? [round] : [oldest, round]);
   }
 
-  /** Members whose questions are answered now, one entry for each question. */
+  /** Returns the members whose read requests can now be answered, with one entry per request. */
   settle(): number[] {
     const members: number[] = [];
     for (const [member, rounds] of [...this.waiting].sort(([a], [b]) => a - b)) {

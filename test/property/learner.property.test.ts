@@ -1,6 +1,7 @@
 /**
- * The learner against a plain table of slots: what is recorded, what is chosen, what the leader of which ballot has said. After each
- * call the watermark, the outbox and every open slot are what the table says: L1, L2, L5, L6; requires L3, L4 hold throughout.
+ * Compares the learner with a table of recorded and chosen slots and of each leader's announcements. After each call,
+ * the watermark, the outbox and every open slot must match the table: L1, L2, L5, L6. The preconditions L3 and L4 hold
+ * throughout.
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -36,7 +37,7 @@ class Table {
     return entry.isLearned || (slot < this.heardCommit && entry.ballot === this.heardBallot);
   }
 
-  /** Moves over what is known chosen without a gap; says where it arrived, if it moved. */
+  /** Advances over contiguous chosen slots, and returns the new watermark if it moved. */
   advance(): number[] {
     const before = this.commit;
     while (this.isKnownChosen(this.commit)) this.slots.delete(this.commit++);
@@ -50,7 +51,7 @@ interface Real {
   learner: Learner;
 }
 
-/** COMMIT actions that left, and how many chosen values were logged. */
+/** Checks the COMMIT actions and the number of chosen values that were logged. */
 function check(table: Table, real: Real, commits: number[], law: string): void {
   const actions = drain(real.state.outbox);
   const moved = actions.filter(({ op }) => op === 'COMMIT').map(({ commit }) => commit);
@@ -70,7 +71,7 @@ function check(table: Table, real: Real, commits: number[], law: string): void {
   }
 }
 
-/** A vote for a value that its ballot alone decides, so that no ballot has two. */
+/** A vote whose value depends only on its ballot, so that no ballot has two values. */
 function vote(ballot: number, slot: number) {
   return command<Table, Real>(
     `vote ${ballot} in ${slot}`,

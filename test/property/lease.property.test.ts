@@ -1,6 +1,7 @@
 /**
- * Leases against real time: while the leader holds one, no prepare quorum of others can be had, whatever messages and clocks do within the
- * bound (B2, B3, G2, G3, G4). And read indexes against a plain model of questions and rounds (R2, R4).
+ * Checks leases against real time. While the leader holds one, no other member can get a prepare quorum, for any
+ * message timing and any clock drift within the bound (B2, B3, G2, G3, G4). It also compares read indexes with a model
+ * of requests and rounds (R2, R4).
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -23,7 +24,7 @@ class Member {
   readonly lease: Lease;
   promise: LeaseGrant;
   #clock: number;
-  /** It has promised a later ballot: it grants nothing to this one any more. */
+  /** True once the member has promised a later ballot, after which it grants no lease to this one. */
   isTaken = false;
 
   constructor(index: number, members: number) {
@@ -39,7 +40,7 @@ class Member {
     this.#clock += ms * (1 - DRIFT + 2 * DRIFT * rate);
   }
 
-  /** A process that pauses acts later than it looked at its clock: so reading is apart from acting. */
+  /** Reading the clock is a separate step, because a paused process acts later than it read its clock. */
   read(): void {
     this.state.clock[0] = this.#clock;
   }
@@ -51,7 +52,7 @@ interface Grant {
   stamp: number;
 }
 
-/** One leader, its followers, and a network that does what it likes. */
+/** One leader, its followers, and an unreliable network. */
 class Group {
   readonly members: Member[];
   #round = 0;
@@ -111,7 +112,7 @@ class Group {
     member.promise.restart();
   }
 
-  /** Somebody else asks it for a later ballot. */
+  /** Another member asks this one to promise a later ballot. */
   #campaign(member: Member): void {
     member.read();
     if (member.promise.allows(2, 0) && member.promise.allows(-2, 0)) member.isTaken = true;

@@ -1,6 +1,7 @@
 /**
- * A log against a plain list, through any sequence of appends, submissions, completions in any order, torn writes, power
- * cuts and recoveries: whatever was durable is recovered, nothing is invented, and no record ever comes back from the dead.
+ * Compares a log with a plain list through any sequence of appends, submissions, reordered completions, torn writes,
+ * power cuts and recoveries. Every durable record must be recovered, none may be invented, and a discarded record must
+ * never reappear.
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -19,12 +20,12 @@ interface Appended {
 
 /** What the log must remember. */
 interface Model {
-  /** Recovered before: these come back for ever, exactly. */
+  /** Records that were recovered once. Every later recovery must return exactly these. */
   settled: Appended[];
   /** Appended in this incarnation, in order. */
   fresh: Appended[];
   nextSlot: number;
-  /** Totals over all runs: the test must not be vacuous. */
+  /** Totals over all runs, which show that the test is not vacuous. */
   crashes: number;
 }
 
@@ -102,7 +103,9 @@ class WriteFloor implements Command {
   }
 }
 
-/** A power cut: each write in flight reaches the medium wholly, partly or not at all; then the log is opened again. */
+/**
+ * Cuts the power, so that each write in flight reaches the disk fully, partly or not at all, and then reopens the log.
+ */
 class Crash implements Command {
   readonly fates: number[];
   constructor(fates: number[]) {

@@ -1,4 +1,7 @@
-/** An image is that of the call, whatever is applied while it is drained; a machine goes on from it as the first one did. */
+/**
+ * A snapshot must hold the state at the time of the call, whatever is applied while it is read. A restored machine must
+ * behave like the original.
+ */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';

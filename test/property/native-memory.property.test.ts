@@ -1,4 +1,7 @@
-/** The addon's copier while buffers come and go, as lanes and connections do: every copy is that of the portable one, and ids never mix up memory. */
+/**
+ * Tests the addon's copier while buffers are created and freed. Every copy must equal the portable one, and a reused id
+ * must never refer to the wrong memory.
+ */
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import fc from 'fast-check';
@@ -18,7 +21,7 @@ const collect = runInNewContext('gc') as () => void;
 const { binding } = loadNative('auto');
 const test = suite('property/native-memory');
 
-/** A view of shared memory of its own, often not at its begin, full of `mark`. */
+/** Returns a view of new shared memory, often at a non-zero offset, filled with `mark`. */
 function make(prng: Prng, mark: number): Uint8Array {
   const start = 4 * prng.range(0, 8);
   const length = prng.range(1, BYTES_MAX);

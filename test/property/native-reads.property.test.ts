@@ -1,4 +1,7 @@
-/** A lane of reads gets the same answers from the native kv machine, many in one call, as from the portable one. Skipped where there is no addon. */
+/**
+ * Batched reads on the native kv machine must return the same answers as the TypeScript machine. The test is skipped
+ * without the addon.
+ */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -26,7 +29,7 @@ const { binding } = loadNative('auto');
 const VALUE_BYTES = [0, 1, 7, 64, 1001, 4080, 4081];
 const QUERY_BYTES_MAX = 64;
 
-/** Each value is written by a session of its own, so that the table of sessions grows under the addon. */
+/** Each value is written by its own session, so that the session table grows while the addon uses it. */
 function filled(machine: StateMachine): Applier {
   const sessions = new SessionTable();
   const applier = new Applier(machine, sessions);

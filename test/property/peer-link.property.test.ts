@@ -1,7 +1,7 @@
 /**
- * Two ends of a link under any sequence of sends, turns, losses and new connections. What must hold: a frame arrives at most once,
- * the frames of a lane arrive in order, a frame sent before a connection never arrives over it, and once the network is quiet
- * everything sent on the last connection is there and every ring byte is free again.
+ * Tests two ends of a link under any sequence of sends, iterations, losses and reconnects. A frame must arrive at most
+ * once, in order within its stream, and never over a connection opened after it was sent. Once the network is quiet,
+ * every frame sent on the last connection must have arrived, and all ring space must be free.
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -76,7 +76,7 @@ class End {
     });
   }
 
-  /** Everything that was sent was released. */
+  /** True if all sent bytes have been released. */
   isFree(): boolean {
     return this.#out.every(({ words }) => words[RING_HEAD_WORD] === words[RING_TAIL_WORD]);
   }
@@ -119,7 +119,7 @@ const step = fc.oneof(
   },
 );
 
-/** What is on its way in streams moves on. */
+/** Delivers the bytes that are in flight in the streams. */
 async function pass(ends: readonly End[]): Promise<void> {
   for (let i = 0; i < 4; i++) await new Promise((resolve) => setImmediate(resolve));
   for (const { link } of ends) link.retryStalled();
@@ -133,7 +133,7 @@ class Pair {
   #streams: PairEnd[][] = [[], []];
   #links = 0;
   #mark = 0;
-  /** First mark of the connection that stands. */
+  /** The first mark sent on the current connection. */
   #since = 1;
 
   async take({ do: action, from, lane, size }: Step): Promise<void> {
@@ -164,7 +164,7 @@ class Pair {
     });
   }
 
-  /** A last frame on every lane; then the network is left in peace. */
+  /** Sends a last frame on every stream, and then runs without faults. */
   async finish(): Promise<void> {
     const last = [0, 1].map((from) => [0, 1].map((lane) => this.#send(from, lane, 200)));
     for (let round = 0; round < 200 && this.ends.some((end) => !end.isFree() || end.link.isDue()); round++) {
@@ -182,7 +182,7 @@ class Pair {
     });
   }
 
-  /** The mark of a frame that was taken; 0 where there was no room. */
+  /** Returns the mark of the frame, or 0 if there was no space for it. */
   #send(from: number, lane: number, size: number): number {
     if (this.ends[from]?.send(lane, this.#mark + 1, size) !== true) return 0;
     this.#mark += 1;

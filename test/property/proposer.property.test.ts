@@ -1,7 +1,8 @@
 /**
- * A proposer of five members against a plain plan: who promised, what was reported, what is proposed, who voted. After each call
- * role, proposals and watermark are what the plan says: P1, P2 (campaign), P3, P4, P5, P6, P17 (phase 1), P7, P12 (values of others),
- * P9, P10, P11 (phase 2), P13 (durability), P14, P15 (its end), P16 (time); requires P8 holds throughout.
+ * Compares a proposer among five members with a model of the promises, reports, proposals and votes. After each call,
+ * its role, proposals and watermark must match the model: P1, P2 (campaign), P3, P4, P5, P6, P17 (phase 1), P7, P12
+ * (values of others), P9, P10, P11 (phase 2), P13 (durability), P14, P15 (stepping down), P16 (time). The precondition
+ * P8 holds throughout.
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -43,7 +44,7 @@ class Plan {
   proposed = 100;
   readonly promised = new Set<number>();
   readonly answered = new Set<number>();
-  /** Best report per slot of this candidacy. */
+  /** The highest-ballot report of each slot in this candidacy. */
   readonly reports = new Map<number, Held>();
   readonly own = new Map<number, Held>();
   readonly proposals = new Map<number, Proposal>();
@@ -134,7 +135,9 @@ const campaign = (): PlanCommand =>
     (plan) => plan.role !== LEADER,
   );
 
-/** What a new leader does: per slot of the suffix the value of the highest ballot, a question for it, or a no-op. */
+/**
+ * For each open slot, a new leader proposes the value with the highest ballot, fetches that value, or proposes a no-op.
+ */
 function lead(plan: Plan, actions: Action[]): void {
   plan.role = LEADER;
   const end = Math.max(plan.next, ...[...plan.reports.keys()].map((slot) => slot + 1));
@@ -276,7 +279,7 @@ const stepDown = (): PlanCommand =>
     check(plan, real, 'P15');
   });
 
-/** Time for one retry passes: who is asked again is exactly who has not answered. */
+/** Lets one retry timeout pass. Exactly the members that have not responded must be asked again. */
 const retry = (): PlanCommand =>
   command(
     'retry',

@@ -1,4 +1,7 @@
-/** Read indexes through any order of questions, losses and answers: R2 and R6, nobody is answered by what was asked before. */
+/**
+ * Tests read indexes under any order of requests, losses and responses. A read must never use the response to an
+ * earlier request (R2, R6).
+ */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -16,7 +19,7 @@ test('R2, R6: local and relayed reads get an index that the leader issued after 
       const state = makeState();
       state.leaderHint = 1;
       const reads = new ReadIndex(state, new Prng(1));
-      /** The leader's index grows with every event: it tells what came first. */
+      /** The leader's index grows with every event, so it shows the order of events. */
       let now = 0;
       let nonce = 0;
       const underWay: { serial: number; nonce: number }[] = [];

@@ -12,7 +12,7 @@ const TARGET_BYTES = 1 << 20;
 /** What the store must remember: number, length and first word of each reply. */
 class Model {
   store = new ReplyStore();
-  /** The same replies without images in between: eviction must not differ (S18). */
+  /** A store that gets the same replies but is never restored. Its eviction must not differ (S18). */
   readonly #twin = new ReplyStore();
   readonly lengths: number[] = [0];
   readonly #source = new Int32Array(SOURCE_BYTES / 4);
@@ -57,7 +57,7 @@ class Model {
     return word + (((size + 7) & ~7) >> 2);
   }
 
-  /** Another store goes on from the image of this one. */
+  /** Replaces the store with one restored from its snapshot. */
   restore(): void {
     const restored = new ReplyStore();
     restored.restore(this.store.image());
@@ -73,7 +73,7 @@ class Model {
     this.#next = 1 + Math.floor(share * (this.lengths.length - 1));
   }
 
-  /** Everything that is left, to the last reply. */
+  /** Reads all remaining replies. */
   readAll(): void {
     while (this.#next < this.lengths.length) this.read(1 << 16);
   }
@@ -120,7 +120,7 @@ test('S16, S18: a store restored from a snapshot keeps and evicts the same repli
   fc.assert(
     fc.property(fc.array(withImages, { maxLength: 40 }), fc.integer({ min: 1, max: 60 }), (steps, repeats) => {
       const model = new Model();
-      // More than fits: the ring has come round.
+      // Append more than fits, so that the ring wraps around.
       for (let n = 0; n < 700; n++) model.append(8000);
       for (let round = 0; round < repeats; round++) {
         for (const { kind, value } of steps) {

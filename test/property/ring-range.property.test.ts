@@ -1,4 +1,7 @@
-/** Ranges against a plain list: every record read once, in order, whole; the producer never overwrites what is in flight. */
+/**
+ * Compares ring ranges with a plain list. Every record must be read once, in order and intact, and must not be
+ * overwritten while in flight.
+ */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';

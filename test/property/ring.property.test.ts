@@ -15,7 +15,7 @@ interface Item {
   mark: number;
 }
 
-/** What the ring must behave like: three lists and the bytes they take, padding included. */
+/** The model of the ring: three lists and their size in bytes, including padding. */
 class Model {
   claimed: Item[] = [];
   published: Item[] = [];
@@ -68,7 +68,7 @@ class Model {
   }
 }
 
-/** One ring from both ends. */
+/** Both ends of one ring. */
 class Real {
   readonly alignment: RecordAlignment;
   readonly #ring: SharedArrayBuffer;
@@ -139,7 +139,7 @@ const renewConsumer = command<Model, Real>('renew the consumer', (_model, real) 
 const claims = fc.integer({ min: 8, max: 256 }).map(claim);
 const polls = fc.integer({ min: 0, max: 5 }).map(poll);
 const publishes = fc.constant(publish);
-/** As often as they are listed. */
+/** A command that is listed several times is chosen more often. */
 const commands = fc.commands(
   [
     ...[claims, claims, claims, claims],

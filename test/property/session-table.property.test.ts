@@ -1,4 +1,4 @@
-/** The session table against a plain list of sessions, and two tables fed alike against each other. */
+/** Compares the session table with a plain list of sessions, and with a second table that gets the same commands. */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -17,7 +17,7 @@ interface ModelSession {
 /** What a table must do, written for clarity alone. */
 class Model {
   sessions: ModelSession[] = [];
-  /** By place in the table: the nonce of the last session that had it. */
+  /** For each table index, the nonce of the last session that used it. */
   readonly places: number[] = [];
   nowMs = 0;
 
@@ -25,7 +25,7 @@ class Model {
     return this.sessions.find((session) => session.nonce === nonce);
   }
 
-  /** Its place tells until another session gets it. */
+  /** A closed session is remembered until another session takes its index. */
   wasClosed(nonce: number): boolean {
     return this.of(nonce) === undefined && this.places.includes(nonce);
   }
@@ -37,7 +37,7 @@ class Model {
     this.sessions.push({ id, nonce, last: 0, usedMs: this.nowMs, attempts: [] });
   }
 
-  /** The session that must give way for a new one, if there is one. */
+  /** Returns the expired session that a new one would replace, if there is one. */
   expired(): ModelSession | undefined {
     const oldestMs = Math.min(...this.sessions.map(({ usedMs }) => usedMs));
     return this.nowMs - oldestMs < SESSION_EXPIRY_MS ? undefined : this.sessions.find((one) => one.usedMs === oldestMs);

@@ -1,6 +1,6 @@
 /**
- * Snapshots as files while any call of the file system may fail, and the process end between any two steps: no descriptors, no space, a medium that gives
- * up. What is listed is whole and was written so; what was told as published is listed; nothing half-made is left.
+ * Tests snapshot files while any file system call may fail and the process may crash between any two steps. Every
+ * listed snapshot must be complete and as written, every published one must be listed, and no partial file may remain.
  */
 import fs, { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
@@ -21,7 +21,7 @@ const STEPS = 40;
 const CALLS = ['openSync', 'writeSync', 'readSync', 'fsyncSync', 'fdatasyncSync', 'renameSync'] as const;
 const CODES = ['EMFILE', 'ENOSPC', 'EIO'];
 const NAME = { clusterId: 7, group: 2 };
-/** Hundreds of flushes: where there is a file system in memory they cost nothing. */
+/** The test makes hundreds of fsync calls, which are free on an in-memory file system. */
 const parent = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 
 interface Growing {
@@ -31,7 +31,7 @@ interface Growing {
 }
 
 class Disk {
-  /** Texts by watermark, as they were ended. */
+  /** The contents of each finished snapshot, by watermark. */
   readonly #ended = new Map<number, string>();
   readonly #published = new Set<number>();
   readonly #directory: string;
@@ -105,7 +105,7 @@ class Disk {
     }
   }
 
-  /** Whoever writes one gives it up at the first call that fails. */
+  /** The writer abandons a snapshot at the first failed call. */
   #try(growing: Growing, work: () => void): boolean {
     try {
       work();

@@ -1,6 +1,7 @@
 /**
- * A snapshot on its way between two members whose frames are lost, repeated and overtaken: V1, V2 (what is kept is always the beginning of the
- * image), V3, V4 (in the end, and not before, the receiver is where the image says), V5 (no more leaves than was asked for), V6 (there is no state in between).
+ * Transfers a snapshot between two members while frames are lost, duplicated and reordered. The received part is always
+ * a prefix of the snapshot (V1, V2). The receiver reaches the snapshot's state at the end and not before (V3, V4), with
+ * no intermediate state (V6). No more is sent than was requested (V5).
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -78,7 +79,7 @@ class Transfer {
     else this.receiver.onPart(words, bytes, 0);
   }
 
-  /** A turn of both, and a tick. */
+  /** Runs one iteration of both members, and one tick. */
   turn(): void {
     this.source.driver.onTick();
     this.kit.driver.onTick();

@@ -1,6 +1,7 @@
 /**
- * When a replica may speak: H2 (a heartbeat is answered at promise = its ballot only; requires H1), and on the way back of one that forgot
- * J2 and J3 (the floor is the highest promise of all others, and it ends only above it with everything learned; requires J1). J4: who is in doubt votes above it.
+ * Checks when a replica may respond and vote. A heartbeat is answered only if the promise equals its ballot (H2;
+ * requires H1). A member that lost its state takes the highest promise of all others as its floor, and rejoins only
+ * above it, after learning everything (J2, J3; requires J1). An unverified member votes only above that floor (J4).
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -29,7 +30,7 @@ interface Promised {
   ballot: number;
 }
 
-/** A ballot of another node, of which `from` is the member. */
+/** Returns a heartbeat with a ballot that belongs to member `from`. */
 const heartbeat = (round: number, from: number, serial: number) =>
   command<Promised, Replica>(`heartbeat ${round} of ${from}`, (model, replica) => {
     const ballot = makeBallot(round, from + 1);
@@ -47,7 +48,7 @@ const heartbeat = (round: number, from: number, serial: number) =>
     assert.ok((actions[0]?.sequence ?? 0) >= replica.state.promiseSequence, 'H2: it waits for the promise');
   });
 
-/** How many came all the way back: the property is not vacuous. */
+/** Counts the completed rejoins, which shows that the property is not vacuous. */
 const back = { count: 0 };
 
 interface WayBack {

@@ -1,4 +1,4 @@
-/** Writes the value of a slot, record by record, and mends or spoils it for tests. */
+/** Builds the value of a slot record by record, including invalid values for tests. */
 import { align, highWord } from '../../src/base/bits.ts';
 import {
   BATCH_HEADER_BYTES,
@@ -13,7 +13,7 @@ import {
   TYPE_PADDING,
 } from '../../src/platform/memory/layout.ts';
 
-/** Values stand behind other bytes, as they do in the log. */
+/** Values start at a non-zero offset, as they do in the log. */
 const START = 24;
 
 export class BatchWriter {
@@ -59,7 +59,7 @@ export class BatchWriter {
     return this;
   }
 
-  /** Room for one more record; returns its first word. */
+  /** Reserves space for one more record, and returns the index of its first word. */
   #grow(size: number): number {
     const at = START + this.length;
     this.length += align(size, 8);

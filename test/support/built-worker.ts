@@ -1,4 +1,4 @@
-/** A worker alone in its cluster, run in this thread. */
+/** Runs the worker of a single-replica cluster on this thread. */
 import { MessageChannel } from 'node:worker_threads';
 import * as assert from 'uvu/assert';
 import { createLane, LaneWriter } from '../../src/platform/memory/lane-writer.ts';
@@ -12,7 +12,7 @@ import { makeHostedLog, makeWorkerData } from './worker-data.ts';
 /** The group that it hosts. */
 export const GROUP = 3;
 
-/** A worker alone in its cluster, with one group, one lane and a volatile log. */
+/** Returns the startup data of a single-replica worker with one group, one lane and an in-memory log. */
 export function birth(native: WorkerData['native'], overrides: Partial<WorkerData> = {}) {
   const lane = createLane(1 << 14, LANE_WRITES, 9);
   const completions = createRing(1 << 14);

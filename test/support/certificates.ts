@@ -1,4 +1,4 @@
-/** Certificates for tests: good ones, and one for every way to be wrong. Made once per process; files in a directory of the test. */
+/** Valid and invalid certificates for tests. They are created once per process, and written to the test's directory. */
 import { createPrivateKey, webcrypto } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,12 +21,12 @@ export class TestCertificates {
     return new TestCertificates(mkdtempSync(join(tmpdir(), 'synod-tls-')), await makeAuthority('the test cluster'));
   }
 
-  /** Files of a node that proves to be `nodeId`. */
+  /** Returns the files of a valid certificate for `nodeId`. */
   async node(nodeId: number): Promise<TlsFiles> {
     return this.files(await signNode(this.authority, [nodeName(nodeId, '')], validFor(1)));
   }
 
-  /** Files of any signed pair, trusting `ca`. */
+  /** Returns the files of any certificate and key, with `ca` as the trusted CA. */
   files(signed: Signed, ca: string = this.authority.certificate): TlsFiles {
     this.#count += 1;
     const path = (name: string): string => join(this.directory, `${this.#count}-${name}.pem`);
@@ -37,7 +37,7 @@ export class TestCertificates {
     return files;
   }
 
-  /** A revocation list of the authority; it is not empty, because the standard wants none that is. */
+  /** Creates a revocation list from the CA. It always has an entry, because the standard forbids an empty list. */
   async list(revoked: string[]): Promise<string> {
     this.#count += 1;
     const path = join(this.directory, `${this.#count}-revoked.pem`);
@@ -56,7 +56,7 @@ export class TestCertificates {
       signingAlgorithm,
       signingKey: await webcrypto.subtle.importKey('pkcs8', der, signingAlgorithm, false, ['sign']),
     });
-    // OpenSSL knows the list by another label.
+    // OpenSSL expects a different PEM label.
     writeFileSync(path, list.toString('pem').replaceAll(/(BEGIN|END) CRL/g, '$1 X509 CRL'));
     return path;
   }

@@ -1,4 +1,4 @@
-/** The code of the error that a promise rejects with; 'none' where it resolves. */
+/** Returns the error code with which a promise rejects, or 'none' if it resolves. */
 export async function codeOf(promise: Promise<unknown>): Promise<string> {
   try {
     await promise;

@@ -1,7 +1,7 @@
 /** Commands of fast-check's model-based tests as plain functions. */
 import fc from 'fast-check';
 
-/** A command that prints as `label` and runs where `check` admits it. */
+/** Creates a command that prints as `label` and runs only if `check` allows it. */
 export function command<Model extends object, Real>(
   label: string,
   run: (model: Model, real: Real) => void,
@@ -10,7 +10,7 @@ export function command<Model extends object, Real>(
   return { check, run, toString: () => label };
 }
 
-/** Runs generated lists of commands, each on a model and a real thing of its own. */
+/** Runs generated lists of commands, each on a fresh model and a fresh implementation. */
 export function followsModel<Model extends object, Real>(
   commands: fc.Arbitrary<fc.Command<Model, Real>>[],
   make: () => { model: Model; real: Real },

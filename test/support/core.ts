@@ -1,4 +1,4 @@
-/** Small pieces for tests of the core: a state of three members, messages by field name, the outbox as readable records. */
+/** Helpers for tests of the core: a three-member state, messages by field name, and the outbox as readable records. */
 import { Configuration } from '../../src/paxos/configuration.ts';
 import * as M from '../../src/paxos/message.ts';
 import * as O from '../../src/paxos/outbox.ts';
@@ -14,10 +14,10 @@ export const TIMING: Timing = {
   quiesceTicks: 0,
 };
 
-/** Leases of 100 ms on clocks that run true to 1 %. */
+/** Leases of 100 ms, on clocks that drift by at most 1 %. */
 export const LEASE: LeaseTerms = { leaseMs: 100, driftPpm: 10_000, countsSuspend: true };
 
-/** `isSame`: what the driver answers about the staged value. */
+/** `isSame` stands in for the driver's comparison of the staged value. */
 export function makeState(self = 0, members = 3, isSame = (): boolean => true, timing = TIMING): ReplicaState {
   const nodeIds = Array.from({ length: members }, (_, i) => i + 1);
   return new ReplicaState(new Configuration(1, nodeIds, self), timing, isSame);
@@ -49,7 +49,7 @@ export function message(kind: number, fields: Fields): Float64Array {
   return words;
 }
 
-/** What the member `to` receives of a SEND. */
+/** Converts a SEND action into the message that member `to` receives. */
 export function toMessage(action: Float64Array, to: number): Float64Array {
   const words = action.slice(0, M.MESSAGE_FIELDS);
   words[M.M_TO] = to;

@@ -1,9 +1,9 @@
 /**
- * What every log device with a medium must do, as one list of claims; each device's own test brings the device.
+ * The conformance suite for all log devices that write to a disk. Each device's test file supplies the device.
  *
  *   DeviceBench: directory, two chunks (segment n is written from chunk n % 2), worker block ──▶ device under test
  *
- * Block n of a segment is filled with the byte n + 16 * segment, so that no two that are compared hold the same.
+ * Block n of a segment is filled with the byte n + 16 * segment, so that all compared blocks differ.
  */
 import { existsSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -24,14 +24,14 @@ import type { WalDevice } from '../../src/storage/wal/wal.ts';
 
 const CHUNKS = 2;
 const HEADER_BYTE = 0xee;
-/** One step of waiting, and how many a device may take: a minute. */
+/** The length of one waiting step, and the maximum number of steps, which add up to a minute. */
 const STEP_MS = 1;
 const STEPS_MAX = 60_000;
-/** A device keeps at most this many files open, the one that is being prepared included … */
+/** A device keeps at most this many files open, including the one being prepared. */
 const OPEN_FILES_MAX = 9;
-/** … and here are more segments. */
+/** More segments than a device may keep open. */
 const MANY_SEGMENTS = 12;
-/** Made ahead, and so in line before a retired one. */
+/** This many segments are prepared in advance, and are used before a retired one. */
 const FEW_SEGMENTS = 4;
 const OWN_FILES = '/proc/self/fd';
 
@@ -68,7 +68,7 @@ export class DeviceBench implements DeviceMedium {
     this.device.openSegment(segment * LOG_SEGMENT_BYTES, new Uint8Array(LOG_BLOCK_BYTES).fill(byte));
   }
 
-  /** Asks for the segment until it is open. */
+  /** Polls until the segment is open. */
   openAhead(segment: number): void {
     const header = new Uint8Array(LOG_BLOCK_BYTES).fill(HEADER_BYTE);
     this.waitUntil(() => this.device.openAhead(segment * LOG_SEGMENT_BYTES, header));
@@ -103,14 +103,14 @@ export class DeviceBench implements DeviceMedium {
     return readFileSync(this.pathOf(segment));
   }
 
-  /** Asserts that the block holds its byte, by the device's eyes. */
+  /** Asserts that reading the block through the device returns its byte. */
   reads(segment: number, n: number): void {
     const target = new Uint8Array(LOG_BLOCK_BYTES);
     this.device.read(segment * LOG_SEGMENT_BYTES + n * LOG_BLOCK_BYTES, target, 0, LOG_BLOCK_BYTES);
     assert.ok(holdsOnly(target, byteOf(segment, n)), `segment ${segment}, block ${n}`);
   }
 
-  /** Files of the directory that this process holds open; 0 where the system does not tell. */
+  /** The number of files in the directory that this process has open, or 0 if the system does not report it. */
   get openFiles(): number {
     if (!existsSync(OWN_FILES)) return 0;
     const targets = readdirSync(OWN_FILES).map((fd) => targetOf(join(OWN_FILES, fd)));
@@ -139,16 +139,16 @@ function holdsOnly(bytes: Uint8Array, byte: number): boolean {
 export const hasCode = (code: string) => (error: unknown) => error instanceof SynodError && error.code === code;
 
 export interface DeviceUnderTest {
-  /** What the device calls itself. */
+  /** The name that the device reports. */
   name: string;
-  /** What tells it from another one of that name. */
+  /** Distinguishes devices that have the same name. */
   variant?: string;
   /** Where its directories are made. */
   parent?: string;
   make: MakeDevice;
 }
 
-/** Runs the claims over a device. */
+/** Runs the conformance suite on a device. */
 export function testDevice({ name, variant = '', parent = tmpdir(), make }: DeviceUnderTest): void {
   for (const part of [testWriting, testSegments, testRecycling, testEnd]) {
     const claims = part.name.slice('test'.length).toLowerCase();
@@ -223,7 +223,7 @@ function testSegments(test: DeviceTest): void {
     bench.waitDurable(2);
     assert.is(bench.file(1)[0], HEADER_BYTE);
     bench.reads(1, 1);
-    bench.openAhead(1); // asked again, it is open still
+    bench.openAhead(1); // a repeated request finds it still open
   });
 
   test('a new segment holds its header and zeros', ({ bench }) => {

@@ -1,4 +1,7 @@
-/** One group driver alone: its log is durable on command, its peers are frames that the test writes and reads. */
+/**
+ * Runs one group driver in isolation. The test decides when its log becomes durable, and writes and reads its peers'
+ * frames.
+ */
 
 import { crc32c } from '../../src/base/crc32c.ts';
 import { Prng } from '../../src/base/prng.ts';
@@ -31,7 +34,7 @@ export interface SentFrame {
   value: string;
 }
 
-/** Keeps what is published; `full` members have no room. */
+/** Records the published frames. Sending to a member in `full` fails. */
 export class FrameRecorder implements Transport {
   readonly outBytes = new Uint8Array(FRAME_BYTES_MAX);
   readonly outWords = new Int32Array(this.outBytes.buffer);
@@ -77,7 +80,7 @@ export class FrameRecorder implements Transport {
   }
 }
 
-/** Writes down what the driver reports. */
+/** Records what the driver reports. */
 export class ObserverRecorder implements GroupObserver {
   roles: number[] = [];
   commits: Slot[] = [];
@@ -97,7 +100,7 @@ export class ObserverRecorder implements GroupObserver {
   }
 }
 
-/** A value that holds no command, told apart by its text. */
+/** Returns a value that holds no command and is identified by its text. */
 export function batchOf(text: string): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(48);
   const words = new Int32Array(bytes.buffer);
@@ -117,7 +120,7 @@ export class DriverKit {
   readonly sessions = new SessionTable();
   readonly applier: Applier;
   readonly fixture: Fixture;
-  /** What the clock shows when it is read; `clock.ms` is the last reading. */
+  /** The time that the next clock reading returns. `clock.ms` is the previous reading. */
   nowMs = 1000;
   readonly clock = {
     ms: new Float64Array(1),
@@ -146,7 +149,7 @@ export class DriverKit {
     this.driver.attachLog(fixture.log);
   }
 
-  /** Hands the driver one frame, with a value where its kind has one. */
+  /** Passes one frame to the driver, with a value if its kind has one. */
   receive(kind: number, fields: Fields, value: Uint8Array = new Uint8Array(0)): void {
     const crc = fields.crc ?? crc32c(value, 0, value.length, 0);
     const bytes = new Uint8Array(FRAME_HEADER_BYTES + value.length);
@@ -166,7 +169,7 @@ export class DriverKit {
     this.driver.onDurable();
   }
 
-  /** Ticks, frames out and back, until this member leads: others promise and have voted for nothing. */
+  /** Runs an election until this member leads. The others promise, and report no votes. */
   lead(): void {
     const quorum = this.driver.replica.state.configuration.quorums.acceptQuorum;
     for (let tick = 0; tick < 400 && !this.driver.replica.isLeader; tick++) {

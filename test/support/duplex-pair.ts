@@ -1,13 +1,13 @@
 /**
- * Two streams of which each reads what the other writes, like the ends of a connection; nothing leaves the process. As with a
- * socket, nobody is called back from within a write.
+ * A pair of in-process streams, each of which reads what the other writes. As with a socket, no callback runs from
+ * within a write.
  */
 import { Duplex } from 'node:stream';
 import type { PeerSocket } from '../../src/transport/connection/peer-socket.ts';
 
 export class PairEnd extends Duplex {
   other: PairEnd | undefined = undefined;
-  /** Writes wait for `letGo` while set: a network that takes nothing. */
+  /** While this is set, writes wait for `letGo`, as on a blocked network. */
   isHeld = false;
   #held: (() => void)[] = [];
   #wanted: (() => void) | undefined = undefined;
@@ -23,7 +23,7 @@ export class PairEnd extends Duplex {
   }
 
   override _write(chunk: Buffer, _encoding: string, done: (error?: Error) => void): void {
-    // The bytes as they are when the "system" takes them, not when they were handed over.
+    // Copy the bytes when they are delivered, as the kernel would, and not when they are written.
     const deliver = (): void => this.other?.arrive(Buffer.from(chunk), done);
     if (this.isHeld) this.#held.push(deliver);
     else process.nextTick(deliver);

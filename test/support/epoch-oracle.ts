@@ -1,6 +1,6 @@
 /**
- * What is chosen, by the definition of Paxos: durable votes of an accept quorum in one ballot of one epoch (I10). What stands above the
- * stop-sign of its epoch is void (M1), and an epoch has one configuration (I25).
+ * Computes the chosen values from the definition of Paxos: an accept quorum has durable votes in one ballot of one
+ * epoch (I10). A value after the stop-sign of its epoch is void (M1), and an epoch has one configuration (I25).
  */
 import * as assert from 'uvu/assert';
 import { M_BALLOT, M_EPOCH, M_SLOT, M_VALUE_CRC, M_VALUE_LENGTH } from '../../src/paxos/message.ts';
@@ -22,7 +22,7 @@ export class EpochOracle {
     this.epochs = [{ first: 0, quorums, chosen: new Map() }];
   }
 
-  /** Somebody enters an epoch that begins at `first`. */
+  /** Records that a member entered an epoch whose first slot is `first`. */
   onEntered(epoch: number, first: number, quorums: Quorums): void {
     const known = this.epochs[epoch - 1];
     if (known === undefined) {
@@ -50,7 +50,7 @@ export class EpochOracle {
     chosen.set(slot, value);
   }
 
-  /** The chosen value that counts in a slot. */
+  /** Returns the chosen value of a slot, ignoring void ones. */
   valueAt(slot: number): number | undefined {
     return this.epochs.findLast(({ first }) => first <= slot)?.chosen.get(slot);
   }

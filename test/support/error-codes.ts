@@ -1,4 +1,4 @@
-/** The code with which a call failed, or that it did not. */
+/** Returns the error code of a failed call, or a marker if it succeeded. */
 import { SynodError } from '../../src/base/errors.ts';
 
 export async function codeOf(promise: Promise<unknown> | undefined): Promise<string> {

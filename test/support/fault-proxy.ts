@@ -1,33 +1,33 @@
 /**
- * A TCP proxy that misbehaves on demand: put between a node that dials and one that accepts. What it does to packets it can only
- * imitate on streams: loss is a late or reset stream, never a missing byte.
+ * A TCP proxy between two nodes that injects faults on demand. It works on streams and can only imitate packet faults:
+ * a loss delays or resets the stream, but never removes a byte.
  *
- *   dialler ══▶ proxy ══▶ acceptor        forward
- *           ◀══       ◀══                 back          each way: delay, jitter, bandwidth, loss, a block
+ *   dialer ══▶ proxy ══▶ acceptor        forward
+ *          ◀══       ◀══                 back          per direction: delay, jitter, bandwidth, loss, blocking
  */
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { Prng } from '../../src/base/prng.ts';
 
-/** What is done to one way of every connection. Changes apply to bytes that arrive from then on. */
+/** The faults of one direction of every connection. A change applies to bytes that arrive afterwards. */
 export interface Faults {
   delayMs: number;
-  /** Up to so much more, per chunk; order is kept. */
+  /** The maximum extra delay per chunk. Chunks stay in order. */
   jitterMs: number;
   /** 0 = no limit. */
   bytesPerSecond: number;
-  /** Chance of a chunk to be late by a retransmission. */
+  /** The probability that a chunk is delayed by a retransmission. */
   loss: number;
-  /** Nothing gets through; what arrives waits, as behind a black hole that later heals. */
+  /** Blocks all traffic. Bytes are queued until the block is lifted. */
   isBlocked: boolean;
 }
 
 const HEALTHY: Readonly<Faults> = { delayMs: 0, jitterMs: 0, bytesPerSecond: 0, loss: 0, isBlocked: false };
-/** What a lost packet costs on a fresh TCP connection. */
+/** The delay that a lost packet causes on a new TCP connection. */
 const RETRANSMIT_MS = 200;
-/** Bytes under way in one direction of one connection; then the sender feels it. */
+/** The bytes in flight per direction and connection, beyond which the sender sees backpressure. */
 const UNDER_WAY_MAX = 1 << 20;
 
-/** One way of one connection. */
+/** One direction of one connection. */
 class Way {
   readonly #from: Socket;
   readonly #to: Socket;
@@ -114,29 +114,29 @@ export class FaultProxy {
     return (this.#server.address() as AddressInfo).port;
   }
 
-  /** The acceptor was started anew elsewhere. */
+  /** Points the proxy at the acceptor's new port. */
   retarget(port: number): void {
     this.#targetPort = port;
   }
 
-  /** Sets faults of both ways; what is not named stays. */
+  /** Sets faults in both directions. Omitted faults stay as they are. */
   set(faults: Partial<Faults>): void {
     Object.assign(this.forward, faults);
     Object.assign(this.back, faults);
     this.changed();
   }
 
-  /** After a change of `forward` or `back` by hand: what may move now, moves. */
+  /** Resumes forwarding after `forward` or `back` was changed directly. */
   changed(): void {
     for (const way of this.#ways) way.pump();
   }
 
-  /** No byte either way; connections stay open, as across a dead switch. */
+  /** Blocks both directions but keeps the connections open, like a dead switch. */
   block(): void {
     this.set({ isBlocked: true });
   }
 
-  /** No fault any more. */
+  /** Removes all faults. */
   heal(): void {
     this.isRefusing = false;
     this.set(HEALTHY);
@@ -176,7 +176,7 @@ export class FaultProxy {
       one.on('close', () => {
         this.#sockets.delete(one);
         for (const way of ways) this.#ways.delete(way);
-        // Whoever closes in an orderly way has its last bytes delivered by the other's `end`.
+        // After an orderly close, the other side's `end` still delivers the last bytes.
         if (!one.readableEnded) other.destroy();
       });
     }
@@ -184,12 +184,13 @@ export class FaultProxy {
 }
 
 /**
- * A proxy for every pair of nodes. Of a pair the node with the lower number dials, so `forward` leads from the lower to the higher.
+ * A proxy for every pair of nodes. The node with the lower number dials, so `forward` is the direction from lower to
+ * higher.
  */
 export class FaultMesh {
   readonly #proxies = new Map<string, FaultProxy>();
 
-  /** Ports by node, 0 first. */
+  /** `ports` is indexed by node, from 0. */
   static async open(ports: readonly number[], seed = 1): Promise<FaultMesh> {
     const mesh = new FaultMesh();
     for (let low = 0; low < ports.length; low++) {
@@ -204,12 +205,12 @@ export class FaultMesh {
     return this.#proxies.get(`${Math.min(one, other)} ${Math.max(one, other)}`) as FaultProxy;
   }
 
-  /** The port by which `from` reaches `to`, when it is `from` that dials. */
+  /** Returns the port that `from` dials to reach `to`. */
   port(from: number, to: number): number {
     return this.between(from, to).port;
   }
 
-  /** Nothing from `from` reaches `to`; the other way is as it was. */
+  /** Blocks traffic from `from` to `to`, and leaves the other direction unchanged. */
   blockOneWay(from: number, to: number): void {
     const proxy = this.between(from, to);
     (from < to ? proxy.forward : proxy.back).isBlocked = true;

@@ -1,10 +1,10 @@
-/** Three nodes in processes of their own, every link through a fault proxy, under clients: what tests of faults play on. */
+/** The setup for network fault tests: three node processes with clients, and a fault proxy on every link. */
 import * as assert from 'uvu/assert';
 import { FaultMesh } from './fault-proxy.ts';
 import { Clients, NodeCluster } from './node-cluster.ts';
 import { until } from './until.ts';
 
-/** Over shared memory the nodes would pass the proxies by. */
+/** Shared memory would bypass the proxies. */
 const OPTIONS = { shards: 1, workers: 1, machine: 'kv', transport: 'tcp' as const };
 
 export class FaultStage {
@@ -28,7 +28,7 @@ export class FaultStage {
     return stage;
   }
 
-  /** Plays a scene on sound links, heals, and judges the history of its clients. */
+  /** Runs a scenario that starts with healthy links, removes the faults, and checks the clients' history. */
   async play(scene: (clients: Clients) => Promise<void>): Promise<void> {
     const clients = new Clients(this.cluster, 3);
     clients.start(6);
@@ -44,7 +44,7 @@ export class FaultStage {
     assert.equal(clients.violations(), []);
   }
 
-  /** Index of the node that leads, as two of them say. */
+  /** Returns the index of the leader that two nodes agree on. */
   async leader(): Promise<number> {
     let leader: number | undefined;
     await until(async () => {

@@ -38,14 +38,14 @@ const TIMING: Timing = {
 };
 const NETWORK_MESSAGES_MAX = 300;
 const VALUE_LENGTH = 8;
-/** Stands in a log behind which records are lost. */
+/** A log entry that marks lost records. */
 const FORGOTTEN = -1;
 
 interface ReadRound {
   serial: number;
   leadership: number;
   index: number;
-  /** Everything applied anywhere when the round began lies below it. */
+  /** Every slot that any replica had applied when the round began is below this one. */
   required: number;
 }
 
@@ -108,7 +108,7 @@ export class FaultyCore {
     return new Configuration(epoch, ids, index, new Quorums(ids.length, undefined, undefined, voters));
   }
 
-  /** Calls a replica, holds every law against what it did, and executes its outbox. */
+  /** Calls a replica, checks all invariants, and executes its outbox. */
   #act(index: number, call: (replica: Replica) => void): void {
     const member = this.#member(index);
     const { state } = member.replica;
@@ -202,7 +202,7 @@ export class FaultyCore {
     member.durable = end;
   }
 
-  /** Proposes a new value where the member may; says whether it did. */
+  /** Proposes a new value if the member may, and returns whether it did. */
   propose(index: number): boolean {
     if (!this.#member(index).replica.canPropose) return false;
     this.proposed += 1;
@@ -210,7 +210,7 @@ export class FaultyCore {
     return true;
   }
 
-  /** Some member that may proposes a stop-sign: three members or more shall vote. */
+  /** Makes an eligible member propose a stop-sign with at least three voters. */
   changeVoters(choice: number): void {
     const all = 2 ** this.members.length - 1;
     const voters = popcount(choice & all) < 3 ? all : choice & all;
@@ -221,7 +221,7 @@ export class FaultyCore {
     this.#act(index, (replica) => replica.epochs.proposeStop(VALUE_LENGTH, this.proposed));
   }
 
-  /** The member enters the next epoch where it has learned everything through the stop-sign. */
+  /** Moves the member to the next epoch if it has learned every slot up to the stop-sign. */
   enter(index: number): void {
     const { replica, values } = this.#member(index);
     const { nextEpochSlot: border, configuration } = replica.state;
@@ -254,7 +254,10 @@ export class FaultyCore {
     this.confirmedReads += 1;
   }
 
-  /** The member forgets all but the durable prefix of its log, and `extra` records that reached the disk unannounced. */
+  /**
+   * Crashes the member. It keeps the durable prefix of its log, plus `extra` records that reached the disk without
+   * being reported.
+   */
   crash(index: number, extra: number): void {
     const member = this.#member(index);
     const self = index % this.members.length;
@@ -263,7 +266,7 @@ export class FaultyCore {
     this.#restart(self, member);
   }
 
-  /** The member loses records that were durable, and knows it; one at a time, and never without others to ask. */
+  /** Makes the member lose durable records, knowingly. Only one member does so at a time, and only if it has peers. */
   forget(index: number, kept: number): void {
     const member = this.#member(index);
     const isAnybodyAway = this.members.some((other) => hasForgotten(other.records.slice(0, other.durable)));
@@ -318,7 +321,7 @@ export class FaultyCore {
     recoverValue(state, slot, ballot, sequence, record[M.M_VALUE_LENGTH], crc);
   }
 
-  /** A round without faults: everybody ticks, everything is durable and delivered until nothing moves. */
+  /** Runs a round without faults: all members tick, and all records and messages complete until nothing changes. */
   settle(): void {
     for (let index = 0; index < this.members.length; index++) this.tick(index);
     for (let index = 0; index < this.members.length; index++) this.enter(index);
@@ -331,7 +334,7 @@ export class FaultyCore {
   }
 }
 
-/** Nothing durable stands behind the last loss yet that shows the way back to be done. */
+/** True if no durable record after the last loss shows that the rejoin is complete. */
 function hasForgotten(durable: readonly Float64Array[]): boolean {
   const isSilent = (op: number): boolean => op === O.PERSIST_LEARNED || op === O.PERSIST_EPOCH;
   const last = durable.findLast((record) => !isSilent(record[O.A_OP]));

@@ -1,12 +1,12 @@
 /**
- * The laws of the protocol over the whole state of a replica, numbered as in PROTOCOL.md. A contract looks at one call; these
- * look at what all calls together have made of the state.
+ * Checks the invariants of PROTOCOL.md on a replica's whole state. A contract covers one call, whereas these cover the
+ * result of all calls.
  *
- *   checkBasic(state)           what holds between any two calls, with the outbox not drained yet
- *   checkDelta(before, after)   what no call may undo
- *   checkAcross(states)         what no two replicas may contradict each other in
+ *   checkBasic(state)           must hold between any two calls, before the outbox is drained
+ *   checkDelta(before, after)   no call may undo these
+ *   checkAcross(states)         all replicas must agree on these
  *
- * They walk every open slot and allocate. Each throws at the first law that is broken.
+ * The checks visit every open slot and allocate memory. Each throws at the first violation.
  */
 import { ensures } from '../../src/base/assert.ts';
 import { ACCEPTOR_WINDOW_SLOTS } from '../../src/base/limits.ts';
@@ -93,7 +93,7 @@ export function snapshotOf(state: ReplicaState): Snapshot {
   };
 }
 
-/** What holds between any two calls. */
+/** Checks the invariants that hold between any two calls. */
 export function checkBasic(state: ReplicaState): void {
   const window = state.window;
   checkNumbers(state);
@@ -165,7 +165,7 @@ function checkProposal(state: ReplicaState, i: number): void {
   }
 }
 
-/** Behind the last occupied slot there is nothing: a slot that comes into the window comes clean. */
+/** Slots after the last occupied one must be empty, so that a slot is clean when it enters the window. */
 function checkEmpty(state: ReplicaState, slot: Slot): void {
   const window = state.window;
   const i = window.index(slot);
@@ -174,7 +174,7 @@ function checkEmpty(state: ReplicaState, slot: Slot): void {
   ensures(window.proposal[i] === PROPOSAL_NONE, 'I16: nothing proposed above the next slot');
 }
 
-/** A message about to leave says nothing that a crash before its sequence could take back. */
+/** An outgoing message must state nothing that a crash before its record is durable could undo. */
 function checkSend(state: ReplicaState, at: number): void {
   const words = state.outbox.words;
   const kind = words[at + M_KIND];
@@ -215,7 +215,7 @@ function checkAccepted(state: ReplicaState, at: number): void {
   }
 }
 
-/** What no call may undo: `before` and `after` are of one life of one replica. */
+/** Checks that no call undid anything. `before` and `after` come from one run of one replica. */
 export function checkDelta(before: Snapshot, after: Snapshot): void {
   ensures(after.promisedBallot >= before.promisedBallot, 'I1: a promise never decreases');
   ensures(after.seenBallot >= before.seenBallot, 'I6: what was seen stays seen');
@@ -247,7 +247,7 @@ function checkSlotDelta(before: SlotSnapshot, after: SlotSnapshot | undefined): 
   ensures(after.isLearned || after.voteBallot > before.voteBallot, 'I3: one value per ballot and slot');
 }
 
-/** What no two replicas of a group may contradict each other in. */
+/** Checks that no two replicas of a group contradict each other. */
 export function checkAcross(states: readonly ReplicaState[]): void {
   const snapshots = states.map(snapshotOf);
   snapshots.forEach((one, index) => {

@@ -30,7 +30,7 @@ export function put(writer: LaneWriter, value: number, type = TYPE_COMMAND, byte
 export interface Completion {
   number: number;
   status: number;
-  /** First word of the reply; undefined where it is empty. */
+  /** The first word of the reply, or undefined if it is empty. */
   word: number | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * A node of the transport in a process of its own, for tests of links between processes: rings, transport worker and group workers'
- * ends as in transport-kit, told what to do over the channel of `fork`. Run by test/support/links-suite.
+ * A transport node in its own process, for tests of links between processes. It is built like those of transport-kit,
+ * and is controlled through IPC by test/support/links-suite.
  */
 import { loadNative, NATIVE_LINK_UP } from '../../src/platform/addon/binding.ts';
 import type { TransportData } from '../../src/transport/link/worker-protocol.ts';
@@ -10,17 +10,17 @@ export type LinkNodeCommand =
   | { kind: 'open'; memberIndex: number; memberCount: number; overrides: Partial<TransportData> }
   | { kind: 'address'; host: string; ports: number[] }
   | { kind: 'start' }
-  /** Frames with marks from `first`, of mixed sizes; `count` of -1 goes on until the end. */
+  /** Sends frames of mixed sizes with marks from `first`. A `count` of -1 sends until the process ends. */
   | { kind: 'send'; to: number; first: number; count: number }
   | { kind: 'status' }
-  /** Writes garbage over the mailboxes of all peers, past everything that keeps order. */
+  /** Overwrites the mailboxes of all peers with garbage, bypassing the link's protocol. */
   | { kind: 'scribble' };
 
 /** What arrived from one member. */
 export interface Received {
   count: number;
   last: number;
-  /** Marks grow by one. */
+  /** True if each mark is one more than the previous one. */
   isInOrder: boolean;
 }
 
@@ -34,7 +34,7 @@ export interface LinkNodeStatus {
 }
 
 const POLL_MS = 1;
-/** Links of a process are few, and numbered from 1. */
+/** A process has few links, and their handles count from 1. */
 const HANDLES_MAX = 200;
 const SIZES = [64, 128, 1024, 64 + 4096, 64 + 16_384, 64 + 65_536];
 
@@ -105,7 +105,7 @@ class LinkNode {
 
   #note({ from, mark }: Arrival): void {
     const received = this.#received[from] as Received;
-    // The lanes overtake each other; each carries the marks of its sizes in order.
+    // The streams can overtake each other, so order is checked per stream. A frame's size determines its stream.
     const lane = from * 2 + (mark % SIZES.length === 0 ? 0 : 1);
     if (mark <= (this.#lastOfLane[lane] ?? -1)) received.isInOrder = false;
     this.#lastOfLane[lane] = mark;

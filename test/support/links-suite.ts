@@ -1,6 +1,6 @@
 /**
- * What must hold of links between processes, whatever carries them: three nodes, each in a process of its own. Run for shared
- * memory and libfabric's software providers by test/integration/links, and over kernel verbs by test/platforms/guest.
+ * The conformance suite for links between three node processes, over any transport. test/integration/links runs it over
+ * shared memory and libfabric's software providers, and test/platforms/guest over kernel verbs.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { extname } from 'node:path';
@@ -13,24 +13,27 @@ import type { LinkNodeCommand, LinkNodeStatus, Received } from './link-node.ts';
 
 const ENTRY = fileURLToPath(new URL(`./link-node${extname(import.meta.url)}`, import.meta.url));
 const NODES = 3;
-/** Frames of an exchange, unless told otherwise: several laps of every ring on the way. */
+/** The default number of frames per exchange, which wraps every ring several times. */
 const FRAMES = 1200;
-/** What has not come true by then never will. */
+/** A condition that is still false after this time fails the test. */
 const WAIT_MS_MAX = 60_000;
-/** Between two looks, so that the nodes have the processor. */
+/** The pause between polls, which leaves the CPU to the nodes. */
 const LOOK_MS = 2;
-/** More than a node that sends until its end comes to send. */
+/** More frames than an endlessly sending node can reach. */
 const ENDLESS = 10_000_000;
 
 export interface LinksKind {
   name: string;
-  /** Of TransportData. */
+  /** The `transport` field of TransportData. */
   transport: 'tcp' | 'shm' | 'rdma';
   provider: TransportData['rdmaProvider'];
   host: string;
-  /** Frames of an exchange, for slow machines. */
+  /** Overrides the frames per exchange, for slow machines. */
   frames?: number;
-  /** So slow that links are given up for silence now and then: what was in flight is lost, and what comes is still in order. */
+  /**
+   * True if the transport is so slow that links sometimes time out. Frames in flight are then lost, but the rest stay
+   * in order.
+   */
   isLossy?: boolean;
 }
 
@@ -105,7 +108,7 @@ class Cluster {
     return this.nodes[member] as NodeProcess;
   }
 
-  /** All links, or those between the given members, are carried as wanted. */
+  /** Waits until all links, or those between the given members, use the requested transport. */
   async agreed(members = [0, 1, 2]): Promise<void> {
     for (const member of members) {
       const peers = members.filter((other) => other !== member);
@@ -115,7 +118,7 @@ class Cluster {
     }
   }
 
-  /** Asks until it holds. */
+  /** Polls the member's status until the condition holds. */
   async until(member: number, condition: (status: LinkNodeStatus) => boolean): Promise<LinkNodeStatus> {
     const deadline = performance.now() + WAIT_MS_MAX;
     for (;;) {
@@ -126,7 +129,7 @@ class Cluster {
     }
   }
 
-  /** Sends frames and waits for the last, or for one that is sent later where some may be lost. */
+  /** Sends frames and waits for the last one. If frames may be lost, it waits for a later one instead. */
   async deliver(from: number, to: number, count: number): Promise<Received> {
     const end = await this.send(from, to, count);
     const { received } = await this.until(to, (status) => {
@@ -139,7 +142,7 @@ class Cluster {
     return received[from] as Received;
   }
 
-  /** Frames with marks that grow from call to call; resolves to the first mark that was not used. */
+  /** Sends frames whose marks keep increasing across calls, and resolves with the first unused mark. */
   async send(from: number, to: number, count: number): Promise<number> {
     const pair = from * NODES + to;
     const first = this.#marks[pair] ?? 0;
@@ -202,7 +205,7 @@ function testExchange(test: LinksTest, kind: LinksKind): void {
       assert.is(isInOrder, true);
       if (kind.isLossy !== true) assert.is(last, frames - 1);
     }
-    // The lanes overtake each other: all are there when their number is.
+    // The streams can overtake each other, so wait for the count and not for the last mark.
     for (const [from, to] of kind.isLossy === true ? [] : pairs) {
       await cluster.until(to, (status) => status.received[from]?.count === frames);
     }
@@ -251,7 +254,7 @@ function testLosses(test: LinksTest, kind: LinksKind): void {
     const old = cluster.node(0);
     const linkNumber = (await cluster.node(1).status()).linkNumbers[0];
     old.signal('SIGSTOP');
-    // Both have given it up, and its frames and its writes past all order wait for it to wake.
+    // Both peers have dropped the link. The paused node's frames and garbage writes continue when it resumes.
     for (const to of [1, 2]) await cluster.until(to, ({ states }) => states[0] !== 'up');
     const late = old.ask({ kind: 'scribble' });
     const lateFrames = cluster.send(0, 1, 50);

@@ -1,4 +1,4 @@
-/** Commands over one lane to an in-thread cluster whose machines keep lists: put, open a session, see what was answered. */
+/** Helpers that send commands over one lane to an in-thread cluster of list machines, and read the completions. */
 import * as assert from 'uvu/assert';
 import type { Command, Reply, StateMachine } from '../../src/api/state-machine.ts';
 import {

@@ -1,4 +1,4 @@
-/** A durable log on a test medium: opens it, appends records with recognizable values, reads back what survived. */
+/** Opens a durable log on a fake disk, appends recognizable records, and reads back those that survive. */
 
 import { crc32c, softwareChecksum } from '../../src/base/crc32c.ts';
 import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
@@ -34,11 +34,11 @@ export interface Fixture {
   log: WalWriter;
   report: RecoveryReport;
   records: Kept[];
-  /** Records shown before each loss that recovery told of. */
+  /** For each loss that recovery reported, the number of records before it. */
   losses: number[];
 }
 
-/** Touched pages only cost; suites share one tail, filled with stale bytes as after many rounds. */
+/** All suites share one tail cache, to touch fewer pages. It holds stale bytes, as after long use. */
 const sharedChunks = Array.from({ length: ENTRY_CHUNKS }, () => new SharedArrayBuffer(LOG_SEGMENT_BYTES));
 for (const chunk of sharedChunks) new Uint8Array(chunk).fill(0xa5);
 
@@ -54,7 +54,7 @@ function keeper(records: Kept[]): RecordVisitor {
   };
 }
 
-/** `mayRejoin`: others could give back what is damaged. */
+/** `mayRejoin` means that peers could restore damaged records. */
 export function open(medium: TestMedium, mayRejoin = false, isForgotten = false): Fixture {
   const device = new TestDevice(medium, sharedChunks);
   const records: Kept[] = [];
@@ -74,7 +74,7 @@ export function open(medium: TestMedium, mayRejoin = false, isForgotten = false)
   return { losses, medium, device, log, report: recovery, records };
 }
 
-/** Recovery alone: nothing is opened. */
+/** Runs only the recovery, without opening the log. */
 export function recover(medium: TestMedium): { report: RecoveryReport; records: Kept[] } {
   const records: Kept[] = [];
   return { report: recoverWal(medium, IDENTITY, softwareChecksum, keeper(records)), records };

@@ -1,4 +1,4 @@
-/** Snapshots of one group in memory: published when the test says so. */
+/** An in-memory snapshot store for one group. The test decides when a snapshot is published. */
 import type { Slot } from '../../src/base/types.ts';
 import {
   type OpenSnapshot,
@@ -67,7 +67,7 @@ export class MemorySnapshots implements SnapshotStore {
   }
 
   verified: Slot[] = [];
-  /** What `verify` says. */
+  /** The result that `verify` returns. */
   soundness = SNAPSHOT_PUBLISHED;
 
   verify(watermark: Slot): () => number {
@@ -91,7 +91,7 @@ export class MemorySnapshots implements SnapshotStore {
     this.shelf.delete(watermark);
   }
 
-  /** Ends the publishing of the newest target. */
+  /** Finishes publishing the newest snapshot. */
   settle(failure = ''): void {
     const target = this.targets.at(-1) as MemoryTarget;
     target.failure = failure;

@@ -1,6 +1,6 @@
-/** Sound code with a mistake in it for a while: what is there to find it must. */
+/** Temporarily injects a bug into correct code, to prove that a checker detects it. */
 
-/** Puts a mistake in place of a property for as long as `run` takes. */
+/** Replaces a property with a faulty one while `run` executes. */
 export function withMistake(target: object, name: string, mistake: PropertyDescriptor, run: () => void): void {
   const sound = Object.getOwnPropertyDescriptor(target, name) as PropertyDescriptor;
   Object.defineProperty(target, name, { ...mistake, configurable: true });

@@ -1,4 +1,4 @@
-/** Clusters in nine states, as a monitor sees them: what the dashboard must show right. */
+/** Nine cluster states, as a monitor observes them, that the dashboard must show correctly. */
 import type { Observation } from '../../src/server/monitor/monitor.ts';
 import { Monitor } from '../../src/server/monitor/monitor.ts';
 
@@ -7,11 +7,11 @@ type Member = Observation['nodes'][number];
 export interface Scene {
   nodes?: number;
   shards?: number;
-  /** Changes to members by their place. */
+  /** Overrides for members, by index. */
   members?: Readonly<Record<number, Partial<Member>>>;
-  /** Shards without a leader: each whose number this divides; 0 = none. */
+  /** Every shard whose number is a multiple of this has no leader. With 0, all have one. */
   leaderlessEach?: number;
-  /** True where no shard ever had a leader. */
+  /** True if no shard has ever had a leader. */
   isNew?: boolean;
 }
 
@@ -37,11 +37,11 @@ const STAGES: Observation['stages'] = [
   [0.02, 0.08],
 ];
 const HISTORY_SECONDS = 120;
-/** Of a cluster that starts. */
+/** The age of a cluster that is still starting. */
 const START_SECONDS = 20;
 const COMMANDS_PER_SECOND = 46_000;
 
-/** A monitor that has looked for two minutes, the last seconds at the scene's trouble. */
+/** Returns a monitor with two minutes of history, whose last seconds show the scenario's problem. */
 export function watchScene(scene: Scene, now: number): Monitor {
   const { nodes = 3, shards = 16 } = scene;
   let second = 0;

@@ -1,4 +1,4 @@
-/** Clients of nodes in one thread: each has a lane at one member, and keeps what it was answered. */
+/** Clients for in-thread nodes. Each has a lane at one member, and records its replies. */
 import { REPLY_SESSION_OPENED } from '../../src/platform/memory/layout.ts';
 import type { InThreadCluster, TestLane } from './in-thread-cluster.ts';
 import { type Completion, put, takeCompletions } from './lane-kit.ts';
@@ -14,7 +14,7 @@ export class NodeClient {
     this.lane.writer.publish();
   }
 
-  /** Takes what was completed; returns true once the session is open. */
+  /** Collects completions, and returns true once the session is open. */
   poll(): boolean {
     const { replies } = takeCompletions(this.lane.rings[0]);
     for (const reply of replies) {

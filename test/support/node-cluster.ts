@@ -1,4 +1,4 @@
-/** Nodes in processes of their own on this machine's loopback interface, under clients whose whole history is kept. */
+/** Runs nodes as separate processes on loopback, with clients that record their whole history. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,22 +8,22 @@ import { judgeUniqueWrites, type RegisterOperation } from '../sim/linearizabilit
 import { freePorts, NodeError, NodeProcess, ProcessGone } from './node-process.ts';
 import { until } from './until.ts';
 
-/** Codes that say: it surely did not happen. */
+/** The codes which guarantee that the command was not applied. */
 const NOT_DONE = new Set(['ERR_SYNOD_TIMEOUT', 'ERR_SYNOD_ABORTED', 'ERR_SYNOD_FULL', 'ERR_SYNOD_CLOSED']);
 const CALL_TIMEOUT_MS = 2000;
 const PROGRESS_MS_MAX = 170_000;
-/** Between two calls of a client: more would take the processor from what the test waits for. */
+/** The pause between a client's calls, which leaves CPU time for the nodes. */
 const THINK_MS = 5;
 
 export class NodeCluster {
   readonly directory: string;
   readonly nodes: (NodeProcess | undefined)[];
   readonly options: NodeOptions;
-  /** Addresses by which the others reach each node, and where it listens itself: a proxy may stand between. */
+  /** The port on which each node listens. Other nodes may reach it through a proxy instead. */
   readonly #listen: number[];
   readonly #reach: number[][];
 
-  /** `reach[from][to]` is the port at which `from` reaches `to`; their own where there is no proxy. */
+  /** `reach[from][to]` is the port that `from` dials to reach `to`: a proxy's, or else the node's own. */
   private constructor(listen: number[], reach: number[][], options: NodeOptions, directory: string) {
     this.directory = directory;
     this.#listen = listen;
@@ -47,7 +47,7 @@ export class NodeCluster {
     return this.nodes.length;
   }
 
-  /** Those with these ids, as node 1 reaches them. */
+  /** Returns the members with these ids, at the addresses that node 1 uses. */
   members(...ids: number[]): Member[] {
     return ids.map((id) => ({ id, host: '127.0.0.1', port: this.#reach[0]?.[id - 1] as number }));
   }
@@ -57,7 +57,7 @@ export class NodeCluster {
     await this.ready();
   }
 
-  /** Resolves when every node that runs knows leaders, and can do without any other one. */
+  /** Resolves when every running node knows all leaders and could tolerate the loss of any other node. */
   async ready(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node?.ready()));
   }
@@ -92,7 +92,7 @@ export class NodeCluster {
     await node.kill();
   }
 
-  /** Index of the node that leads a shard, as `asked` believes; -1 where it knows none. */
+  /** Returns the index of a shard's leader according to node `asked`, or -1 if it knows none. */
   async leaderOf(shard: number, asked: number): Promise<number> {
     const { shards } = await this.node(asked).status();
     return (shards[shard]?.leader ?? 0) - 1;
@@ -113,7 +113,10 @@ interface RecordedOperation extends RegisterOperation {
   key: string;
 }
 
-/** Clients that write every value once and read, each waiting for its answer; their history is judged key by key. Their keys are theirs alone. */
+/**
+ * Clients that write unique values and read them, one call at a time, on keys that no other test uses. Their history is
+ * checked per key.
+ */
 export class Clients {
   static #made = 0;
   readonly operations: RecordedOperation[] = [];
@@ -140,13 +143,13 @@ export class Clients {
     await this.#done;
   }
 
-  /** Resolves once so many further writes were acknowledged. */
+  /** Resolves once `writes` more writes have been acknowledged. */
   async progress(writes: number): Promise<void> {
     const target = this.acknowledged + writes;
     await until(() => this.acknowledged >= target || !this.#isRunning, PROGRESS_MS_MAX);
   }
 
-  /** Keys whose history no order explains. */
+  /** Returns the keys whose history is not linearizable. */
   violations(): string[] {
     return this.#keys.filter((key) => {
       const operations = this.operations.filter((operation) => operation.key === key);
@@ -196,7 +199,7 @@ export class Clients {
   }
 }
 
-/** What a client may be told while nodes come and go. */
+/** True for errors that a client may get while nodes start and stop. */
 function isExpected(error: unknown): boolean {
   if (error instanceof ProcessGone) return true;
   return (

@@ -1,4 +1,4 @@
-/** A process with one node, for tests: does what its parent asks over IPC, and answers each call by its number. */
+/** A test process with one node. It executes its parent's numbered IPC calls and replies to each. */
 import {
   type ChangeOptions,
   type Member,
@@ -10,7 +10,7 @@ import {
   SynodError,
 } from '../../src/index.ts';
 
-/** What the parent asks for, by name. */
+/** The calls that the parent can make. */
 export interface NodeCalls {
   open(options: NodeOptions): Promise<void>;
   ready(timeoutMs: number): Promise<void>;
@@ -23,7 +23,7 @@ export interface NodeCalls {
   transfer(shard: number, node: number): Promise<void>;
   snapshot(shard: number): Promise<void>;
   change(members: readonly Member[], options: ChangeOptions): Promise<void>;
-  /** Resolves to its bytes. */
+  /** Resolves with the size of the backup in bytes. */
   backup(file: string): Promise<number>;
   /** Blocks this process's main thread. */
   block(ms: number): Promise<void>;
@@ -51,7 +51,7 @@ function opened(): Node {
   return node;
 }
 
-/** A logger hears of what comes before the handle is there. */
+/** Warnings are collected through a logger, because some occur before the handle exists. */
 const WARNINGS = {
   debug: () => {},
   info: () => {},

@@ -1,4 +1,4 @@
-/** A node in a process of its own: its calls, and what can befall a process. */
+/** Controls a node in a separate process: its calls, and faults such as kills and pauses. */
 
 import { type ChildProcess, fork } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -17,10 +17,10 @@ import type {
 } from '../../src/index.ts';
 import type { AnswerMessage, NodeCalls } from './node-main.ts';
 
-/** The process ended before it answered: whatever was asked may or may not have happened. */
+/** The process exited before it replied, so the call may or may not have taken effect. */
 export class ProcessGone extends Error {}
 
-/** An error as the node gave it. */
+/** An error that the node reported. */
 export class NodeError extends Error {
   readonly code: string;
   readonly retryable: boolean;
@@ -168,7 +168,7 @@ export class NodeProcess {
   }
 }
 
-/** Where the system takes no port by itself, be it for a connection or for another test beside this one. */
+/** Test ports lie outside the range from which the system assigns ports automatically. */
 const PORTS_FROM = 20_000;
 const PORTS_TO = 32_000;
 

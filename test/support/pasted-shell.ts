@@ -1,4 +1,4 @@
-/** Shell blocks of the manual, run exactly as pasted, in a network of their own where the system allows that. */
+/** Runs the manual's shell blocks exactly as written, in a separate network namespace if the system allows that. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
@@ -11,7 +11,7 @@ const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..', '..', '..');
 const RUN_MS = 150_000;
 const ISOLATE = ['unshare', '--map-root-user', '--net'];
 
-/** Shell blocks of a section of the operator's page. */
+/** Returns the shell blocks of a section of operating.md. */
 export function blocksOf(heading: string): string[] {
   const page = readFileSync(join(ROOT, 'src/docs/operating.md'), 'utf8');
   const start = page.indexOf(`\n## ${heading}\n`);
@@ -20,7 +20,7 @@ export function blocksOf(heading: string): string[] {
   return [...section.matchAll(/```sh\n([\s\S]*?)```/g)].map((match) => match[1] as string);
 }
 
-/** What the script printed, once it ended with 0. */
+/** Runs the script, asserts that it exits with 0, and returns its output. */
 export async function paste(script: string): Promise<string> {
   const home = mkdtempSync(join(tmpdir(), 'synod-pasted-'));
   const tools = join(home, 'node_modules', '.bin');
@@ -59,13 +59,13 @@ async function run(script: string, home: string, tools: string): Promise<string>
   return output;
 }
 
-/** A network namespace keeps the ports of the example apart from everybody else's. */
+/** A network namespace keeps the example's fixed ports from conflicting with other tests. */
 function isolated(): string[] {
   const trial = spawnSync(ISOLATE[0] as string, [...ISOLATE.slice(1), 'ip', 'link', 'set', 'lo', 'up']);
   return trial.status === 0 ? ISOLATE : [];
 }
 
-/** The shell and every node that it started. */
+/** Kills the shell and every node that it started. */
 function endGroup({ pid }: ChildProcess): void {
   if (pid !== undefined) process.kill(-pid, 'SIGKILL');
 }

@@ -1,18 +1,21 @@
 /**
- * What a power cut may leave of a medium: from what it was asked, in order, the files that could stand on it at any moment.
+ * Computes the states in which a power cut could leave a disk, from a trace of the calls made to it.
  *
- *   trace ── up to the cut ──▶ durable: what was flushed      ──┐
- *                         └──▶ pending: asked and not flushed ──┴─ any part of it, torn ──▶ image ──▶ recovery
+ *   trace ── up to the cut ──▶ durable: flushed writes     ──┐
+ *                         └──▶ pending: unflushed writes   ──┴─ any subset, torn ──▶ disk image ──▶ recovery
  *
- * Blocks tear at sectors, stores at words. Names change durably with the next sync of the directory; until then any of the changes may have
- * reached it.
+ * Writes tear at sector boundaries, and stores at word boundaries. A rename or unlink becomes durable with the next
+ * sync of the directory. Until then, any subset of them may have reached the disk.
  */
 import { LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import type { SegmentReader } from '../../src/storage/wal/segment-reader.ts';
 
-/** What the medium was asked; names are those in the log's directory, DIRECTORY for itself. */
+/** One call to the disk. Names are relative to the log's directory, and DIRECTORY is the directory itself. */
 export interface MediumEvent {
-  /** 'write' asked and, by its id, 'written'; 'sync' and 'synced'; 'store' and the 'fence' behind it; 'mark', the test's own. */
+  /**
+   * 'write' and 'sync' start a call, and 'written' and 'synced' complete the call with that id. A 'fence' completes
+   * earlier stores. A 'mark' is inserted by the test.
+   */
   kind: 'write' | 'written' | 'sync' | 'synced' | 'store' | 'fence' | 'rename' | 'unlink' | 'mark';
   id: number;
   file: string;
@@ -46,11 +49,11 @@ interface Pending {
 
 interface Naming {
   from: string;
-  /** Undefined: removed. */
+  /** The new name, or undefined if the file was removed. */
   to: string | undefined;
 }
 
-/** A file's durable bytes: pages over what stood there at first. */
+/** A file's durable bytes, as written pages on top of its initial contents. */
 class DiskFile {
   readonly pages = new Map<number, Uint8Array>();
   readonly #first: Uint8Array | undefined;
@@ -92,7 +95,7 @@ function writePages(
   }
 }
 
-/** A medium after the cut, as recovery reads it. */
+/** The disk after the power cut, as recovery reads it. */
 export class DiskImage implements SegmentReader {
   readonly #names: Map<string, DiskFile>;
   readonly #torn = new Map<DiskFile, Map<number, Uint8Array>>();
@@ -101,7 +104,7 @@ export class DiskImage implements SegmentReader {
     this.#names = names;
   }
 
-  /** Bytes that were not durable, and reached the medium all the same. */
+  /** Adds bytes that reached the disk although they were not flushed. */
   tear(file: DiskFile, offset: number, bytes: Uint8Array): void {
     const pages = this.#torn.get(file) ?? new Map<number, Uint8Array>();
     this.#torn.set(file, pages);
@@ -143,19 +146,22 @@ export class DiskImage implements SegmentReader {
   }
 }
 
-/** Plays a trace event by event; after each, the power may go. */
+/** Replays a trace event by event. The power can be cut after each one. */
 export class PowerCut {
-  /** The mark met last. */
+  /** The most recent mark. */
   mark = 0;
   readonly #directory: string;
   readonly #live = new Map<string, DiskFile>();
   #durable = new Map<string, DiskFile>();
   #pending: Pending[] = [];
   #namings: Naming[] = [];
-  /** By the id of a sync that has begun: what it will have made durable. */
+  /** For each sync in progress, the writes that it will make durable. */
   readonly #syncs = new Map<number, Pending[] | number>();
 
-  /** `files`: what stands durably in the directory before the trace; the directory's own name is that of its syncs. */
+  /**
+   * `files` are the durable contents of the directory before the trace. Syncs of the directory use the name
+   * `directory`.
+   */
   constructor(directory: string, files: Iterable<readonly [string, Uint8Array]>) {
     this.#directory = directory;
     for (const [name, bytes] of files) this.#live.set(name, new DiskFile(bytes));
@@ -177,7 +183,10 @@ export class PowerCut {
     else this.#name(event.file, event.kind === 'rename' ? event.other : undefined);
   }
 
-  /** The images that are told apart here: nothing and all of what is pending, each write alone and each missing, and `random` torn ones. */
+  /**
+   * Yields disk images with none and all of the pending writes, with each write alone, with each write missing, and
+   * `random` torn ones.
+   */
   *images(random: number, prng: Chance): Generator<DiskImage> {
     yield this.#image(() => false);
     yield this.#image(() => true);
@@ -197,7 +206,7 @@ export class PowerCut {
     }
   }
 
-  /** `reached` decides over units of writes, and with unit -1 over changes of names. */
+  /** `reached` decides whether each unit of a write reached the disk. The unit -1 stands for a change of name. */
   #image(reached: (unit: number, write: Pending | undefined) => boolean): DiskImage {
     const names = new Map(this.#durable);
     for (const naming of this.#namings) if (reached(-1, undefined)) applyName(names, naming);
@@ -255,13 +264,13 @@ export class PowerCut {
     this.#fileOf(from);
     const naming = { from, to };
     applyName(this.#live, naming);
-    // A name that was never durable is not missed: the file is its first durable name's.
+    // If the old name was never durable, the file simply appears under its first durable name.
     if (!this.#durable.has(from) && !this.#namings.some((each) => each.to === from) && to !== undefined)
       this.#durable.set(from, this.#live.get(to) as DiskFile);
     this.#namings.push(naming);
   }
 
-  /** Files that the trace does not see made are full of zeros. */
+  /** A file that was created before the trace began is filled with zeros. */
   #fileOf(name: string): DiskFile {
     const file = this.#live.get(name) ?? new DiskFile(undefined);
     this.#live.set(name, file);

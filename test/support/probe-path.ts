@@ -1,4 +1,7 @@
-/** What the medium of a folder can do, asked in a folder of one's own: tests that probed the same one would remove each other's file. */
+/**
+ * Probes a file system's capabilities in a private folder, because tests that shared one would delete each other's
+ * probe file.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,10 +1,10 @@
-/** A peer that is no node: says the hello of one properly where asked to, then whatever a test wants it to say. */
+/** A fake peer that can send a valid hello, followed by any bytes that a test chooses. */
 import { connect, type Socket } from 'node:net';
 import { Handshake } from '../../src/transport/connection/handshake.ts';
 import type { Identity } from '../../src/transport/connection/hello.ts';
 import { lineOver } from './duplex-pair.ts';
 
-/** A connection that ignores errors and reads on; `isClosed` once the other end is gone. */
+/** A connection that ignores errors and keeps reading. `isClosed` becomes true when the other end closes. */
 export interface RawPeer {
   socket: Socket;
   received: Buffer[];
@@ -23,7 +23,7 @@ export function dialRaw(port: number, first?: Uint8Array | string): RawPeer {
   return peer;
 }
 
-/** One lane that has shaken hands as `self`. */
+/** Opens one stream and completes its handshake as `self`. */
 export function dialLane(port: number, self: Identity, nodeId: number, lane: number, link: number): Promise<RawPeer> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host: '127.0.0.1', port, noDelay: true });

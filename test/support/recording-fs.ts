@@ -1,4 +1,4 @@
-/** node:fs that tells what it was asked, in the words of support/power-cut: the medium under the device in pure Node. */
+/** Wraps node:fs and records its calls as the events of support/power-cut, for the device that needs no addon. */
 import * as nodeFs from 'node:fs';
 import { basename } from 'node:path';
 import type { FileCalls } from '../../src/storage/wal/segment-pool.ts';

@@ -1,4 +1,4 @@
-/** Runs the `synod` command without blocking the one that asks. */
+/** Runs the `synod` command asynchronously. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
@@ -14,12 +14,12 @@ export interface CliResult {
 
 export interface CliOptions {
   environment?: Record<string, string>;
-  /** What the standard input says. */
+  /** The text to send to stdin. */
   input?: string;
   directory?: string;
 }
 
-/** The process; its environment has nothing of ours but what is given. */
+/** Starts the command as a process. It inherits no Synod variables except those given. */
 export function startCli(args: readonly string[], options: CliOptions = {}): ChildProcess {
   const program = [fileURLToPath(MAIN), ...args];
   const child = spawn(process.execPath, program, {
@@ -35,10 +35,13 @@ function environmentOf({ environment }: CliOptions): Record<string, string> {
   return { PATH: process.env['PATH'] ?? '', ...environment };
 }
 
-/** These hear signals, or set what holds for a whole process. */
+/** These commands handle signals or change process-wide settings. */
 const NEED_PROCESS = ['node', 'tune', 'top'];
 
-/** On a thread, which starts in half the time of a process, where neither the command nor a directory needs one. */
+/**
+ * Runs the command on a thread, which starts twice as fast, unless the command or its working directory needs a
+ * process.
+ */
 export async function runCli(args: readonly string[], options: CliOptions = {}): Promise<CliResult> {
   const isProcess = options.directory !== undefined || NEED_PROCESS.includes(args[0] as string);
   const run = isProcess ? startCli(args, options) : startThread(args, options);

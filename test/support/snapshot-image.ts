@@ -1,10 +1,10 @@
-/** The bytes of a whole snapshot of a replica that applied nothing. */
+/** Builds a complete snapshot of an empty replica. */
 
 import { crc32c } from '../../src/base/crc32c.ts';
 import { SnapshotEncoder, type SnapshotName } from '../../src/storage/snapshot/format.ts';
 import { DriverKit } from './driver-kit.ts';
 
-/** It counts as having applied whatever `name` says. */
+/** The snapshot claims the watermark given in `name`. */
 export function snapshotImage(name: SnapshotName): Uint8Array {
   const blocks: Uint8Array[] = [];
   const encoder = new SnapshotEncoder(name, crc32c, (block) => blocks.push(block.slice()));

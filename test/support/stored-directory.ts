@@ -1,5 +1,6 @@
 /**
- * Directories in one small file, for tests that open what an earlier version stored. Segments are mostly zeros behind what was written: those are left out.
+ * Packs a data directory into one small file, for tests that open data from an earlier version. The trailing zeros of
+ * segments are omitted.
  *
  *   brotli( length of the list (4 bytes) │ list: path, size, bytes kept │ the kept bytes of each file )
  */
@@ -42,7 +43,7 @@ export function unpackDirectory(packed: Uint8Array, directory: string): void {
   }
 }
 
-/** What the first release stored: from the sources or from what was compiled of them. */
+/** Unpacks a fixture from an earlier release. It works both from the sources and from the build output. */
 export function unpackFixture(name: string, directory: string): void {
   const beside = new URL(`../fixtures/${name}`, import.meta.url);
   const source = existsSync(beside) ? beside : new URL(`../../../test/fixtures/${name}`, import.meta.url);

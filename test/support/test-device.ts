@@ -1,20 +1,20 @@
 /**
- * A log device in memory that fails on command, and the medium under it, which outlives it.
+ * An in-memory log device that fails on demand, and the fake disk under it, which outlives the device.
  *
  *   WalWriter ──submit──▶ TestDevice: in flight ──complete, tear──▶ TestMedium ──▶ recovery (SegmentReader)
  *
- * A submission's bytes are copied at submit, so that a writer which changes them later is caught (`hasChanged`).
+ * A submission's bytes are copied at submit, so that `hasChanged` catches a writer that modifies them later.
  */
 import { SynodError } from '../../src/base/errors.ts';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES, SUBMISSIONS_IN_FLIGHT_MAX } from '../../src/base/limits.ts';
 import type { SegmentReader } from '../../src/storage/wal/segment-reader.ts';
 import type { WalDevice } from '../../src/storage/wal/wal.ts';
 
-/** Segments by base; each grows as far as it was written. */
+/** A fake disk that holds segments by base position. Each grows as it is written. */
 export class TestMedium implements SegmentReader {
   readonly segments = new Map<number, Uint8Array>();
 
-  /** Retired segments give their files, with all that stands in them, to later ones. */
+  /** If set, later segments reuse the files of retired ones, including their old contents. */
   isRecycling = false;
   readonly #retired: Uint8Array[] = [];
   /** Positions of blocks that cannot be read any more. */
@@ -65,7 +65,7 @@ export class TestMedium implements SegmentReader {
     if (bytes !== undefined && this.isRecycling) this.#retired.push(bytes);
   }
 
-  /** The directory is lost, with everything in it. */
+  /** Deletes everything, as if the directory were lost. */
   wipe(): void {
     this.segments.clear();
     this.#retired.length = 0;
@@ -82,7 +82,7 @@ export class TestMedium implements SegmentReader {
     this.#segment(position - offset)[offset] ^= 0x10;
   }
 
-  /** The same bytes on a medium of their own. */
+  /** Returns an independent copy of the disk. */
   clone(): TestMedium {
     const copy = new TestMedium();
     for (const [base, bytes] of this.segments) copy.segments.set(base, bytes.slice());
@@ -96,7 +96,7 @@ export class TestMedium implements SegmentReader {
   }
 }
 
-/** The same bytes and zeros to `size`; what lies behind in the buffer makes the next growth cheap. */
+/** Extends the bytes with zeros to `size`. Spare capacity in the buffer makes the next extension cheap. */
 function grow(bytes: Uint8Array, size: number): Uint8Array {
   if (bytes.buffer.byteLength >= size) return new Uint8Array(bytes.buffer, 0, size);
   const larger = new Uint8Array(Math.min(LOG_SEGMENT_BYTES, size * 2));
@@ -120,13 +120,13 @@ export class TestDevice implements WalDevice {
   readonly openedBases: number[] = [];
   submissions = 0;
   reads = 0;
-  /** Refuses the next submissions as a full device does. */
+  /** The number of upcoming submissions to reject, as a device at capacity does. */
   refusals = 0;
   /** Completes each submission at once. */
   isPrompt = false;
   errno = 0;
   isDiskFull = false;
-  /** Calls of `openAhead` that find the device still at it. */
+  /** The number of upcoming `openAhead` calls that report the segment as not yet open. */
   delays = 0;
   readonly #chunks: readonly SharedArrayBuffer[];
   #durable = 0;

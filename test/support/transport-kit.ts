@@ -1,6 +1,6 @@
 /**
- * Nodes for tests of the transport, without engine: real rings and real sockets. The group workers' end is the production
- * RingTransport, driven by the test; the transport worker runs on the test's own event loop.
+ * Nodes for transport tests, with real rings and sockets but no engine. The test drives the group workers' side through
+ * the production RingTransport, and the transport worker runs on the test's event loop.
  */
 import { MessageChannel } from 'node:worker_threads';
 import type { LinkSnapshot } from '../../src/api/status.ts';
@@ -76,14 +76,14 @@ export class TestNode {
     return this.#built as BuiltTransport;
   }
 
-  /** Listens; the port of the data is that of the listener from then on. */
+  /** Starts listening, and stores the assigned port in the node's data. */
   async open(): Promise<void> {
     this.#built = await buildTransport(this.data, (message) => this.messages.push(message));
     const { ready } = this.#built;
     if (ready.kind === 'ready') this.port = ready.port;
   }
 
-  /** Starts the duty cycle, once the addresses of all are known. */
+  /** Starts the event loop. Call it once all addresses are known. */
   start(): void {
     this.#run = this.built.agent.run();
   }
@@ -105,7 +105,7 @@ export class TestNode {
     return readLinkStatus(this.data.linkStatus, STRANGERS_LINE);
   }
 
-  /** Sends a frame from the worker that hosts the group; false when it was not taken. */
+  /** Sends a frame from the worker that hosts the group. Returns false if it was not accepted. */
   send(to: number, group: number, mark: number, size = FRAME_HEADER_BYTES): boolean {
     const worker = this.data.workers.findIndex(({ groups }) => groups.includes(group));
     const end = this.ends[worker] as RingTransport;
@@ -148,7 +148,7 @@ export class TestNode {
 
 const STOP_WORD = 32;
 
-/** A sound frame: HEARTBEAT without value, ACCEPT with one; the mark stands where the value's checksum would. */
+/** Writes a valid frame: a HEARTBEAT without a value, or an ACCEPT with one. The mark replaces the value's checksum. */
 export function writeFrame(
   words: Int32Array,
   word: number,
@@ -216,8 +216,8 @@ export function makeTransportData(options: NodeOptions): TransportData {
 }
 
 /**
- * Opens nodes that know each other's addresses, and starts them. `via` may put something between two of them; `onOpened` sees them
- * once they listen.
+ * Opens and starts nodes that know each other's addresses. `via` can insert a proxy between two of them, and `onOpened`
+ * is called once they listen.
  */
 export async function openNodes(
   options: NodeOptions[],

@@ -1,16 +1,16 @@
 /**
- * Waits for what others bring about. Looking without a pause would take the processor from them: other threads and processes, and the tests
- * that run beside this one.
+ * Polls for a condition that other threads or processes bring about. It pauses between polls, to leave the CPU to them
+ * and to parallel tests.
  */
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
 
-/** What follows from what the event loop has at hand comes within so many turns. */
+/** Work that is already queued on the event loop finishes within this many iterations. */
 const TURNS = 50;
-/** What takes long is looked for less and less often: a look may ask other processes. */
+/** Polls become less frequent over time, because a poll may query other processes. */
 const PAUSE_MS_MAX = 10;
 const LIMIT_MS = 60_000;
 
-/** Resolves when `holds` does; a bound on waiting is a failure. */
+/** Resolves when `holds` returns true, and rejects after `limitMs`. */
 export async function until(holds: () => boolean | Promise<boolean>, limitMs = LIMIT_MS): Promise<void> {
   const deadline = performance.now() + limitMs;
   for (let looks = 1; !(await holds()); looks++) {

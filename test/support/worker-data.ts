@@ -1,4 +1,4 @@
-/** What a worker alone in its cluster is born with: one group, a volatile log, the counter machine. */
+/** Builds the startup data of a single-replica worker with one group, an in-memory log and the counter machine. */
 import type { MessagePort } from 'node:worker_threads';
 import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import { alignedMemory } from '../../src/platform/memory/aligned-memory.ts';

@@ -1,4 +1,4 @@
-/** The build of the addon, in a package of its own with a compiler that only records how it was called. */
+/** Tests the addon's build script in a temporary package, with a fake compiler that records its arguments. */
 import { spawnSync } from 'node:child_process';
 import {
   chmodSync,

@@ -1,4 +1,4 @@
-/** Joining modules, in a package of its own whose entries say little. */
+/** Tests the bundler in a temporary package with minimal entry points. */
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

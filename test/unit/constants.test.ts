@@ -1,4 +1,4 @@
-/** Joined modules compute the same with their constants written into them. */
+/** Checks that inlining constants does not change what the bundled modules compute. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

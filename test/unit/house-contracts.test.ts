@@ -1,10 +1,10 @@
-/** The rule about contracts can fail: it is shown what it must find, and what it must leave alone. */
+/** Shows that the rule which ties contracts to tests can fail. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { contractViolations } from '../architecture/contracts.ts';
 import { parse } from '../architecture/source-file.ts';
 
-// Made-up numbers, put together here so that they are no names of this file.
+// The numbers are assembled at run time, so that this file does not count as a test of those contracts.
 const NUMBER = ['Z', '1'].join('');
 const PATH = 'src/paxos/replica.ts';
 const ensuring = parse(PATH, `/**\n * ensures  ${NUMBER}: it holds\n */\n`);

@@ -1,6 +1,6 @@
 /**
- * The laws over the whole state: a healthy state passes, and each law fires when the one thing that it guards is broken.
- * I17 is the applier's part: test/property/applier.property.test.ts.
+ * Tests the invariant checks: a healthy state passes, and each check fires when its invariant is broken. I17 concerns
+ * the applier, and is tested in test/property/applier.property.test.ts.
  */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';

@@ -1,4 +1,4 @@
-/** A mutation whose text is gone proves nothing. */
+/** Checks that every mutation still finds its text, because one that does not proves nothing. */
 import { readFileSync } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';

@@ -1,10 +1,11 @@
 /**
- * Feeds the receiving side of a connection with bytes that no honest peer sends, and watches what it makes of them.
+ * Feeds malformed bytes to the receiving side of a connection, and checks how it handles them.
  *
- *   stream of bursts ─ mutated ─▶ BurstReader ─▶ FrameRouter ─▶ inbound rings ─▶ isFrame, decodeFrame, the numbers' ranges
+ *   stream of bursts ─ mutated ─▶ BurstReader ─▶ FrameRouter ─▶ inbound rings ─▶ isFrame, decodeFrame, range checks
  *                                     └ violation: a new connection
  *
- * Anything but a verdict is a failure: a throw, a frame delivered that is unsound, more memory than was made at the start, no progress.
+ * Every input must be accepted or rejected. It is a failure if the receiver throws, delivers an invalid frame,
+ * allocates more memory than at the start, or stops making progress.
  */
 
 import type { Reason } from '../../../src/api/link-reasons.ts';
@@ -29,7 +30,7 @@ export const FUZZ_GROUPS = 4;
 const LINK = 17;
 const BULK = makePortableBulk(crc32c);
 
-/** The receiving side of one peer's link; connections come and go. */
+/** The receiving side of one peer's link, across any number of connections. */
 export class FuzzTarget {
   delivered = 0;
   bursts = 0;
@@ -54,16 +55,16 @@ export class FuzzTarget {
       ],
       { peer: FUZZ_PEER, shards: FUZZ_GROUPS, bulk: BULK, now: () => 0, addIn: () => {}, addDropsIn: () => {} },
     );
-    // One reader is made per connection; its memory is what a peer can make this node hold.
+    // Each connection gets one reader, whose buffer is all the memory that a peer can make this node hold.
     this.#reader = new BurstReader(LINK, STREAM_CONTROL, BULK);
   }
 
-  /** A new connection on the control lane. */
+  /** Opens a new connection on the control stream. */
   connect(): void {
     this.#reader = new BurstReader(LINK, STREAM_CONTROL, BULK);
   }
 
-  /** Feeds bytes; true while the connection is believed. */
+  /** Feeds bytes to the reader. Returns false once the connection has been rejected. */
   feed(chunk: Uint8Array): boolean {
     const reader = this.#reader;
     for (let at = 0; at < chunk.length; ) {
@@ -101,7 +102,7 @@ export class FuzzTarget {
     }, 10_000);
   }
 
-  /** Every field of a delivered message is one that the core may be given. */
+  /** Checks that every field of a delivered message is valid input for the core. */
   #judge(words: Int32Array, word: number): void {
     const message = this.#message;
     decodeFrame(words, word, 0, message);
@@ -119,7 +120,7 @@ export class FuzzTarget {
   }
 }
 
-/** Makes streams of bursts with sound frames and spoils them, each in its own way; every choice comes from the seed. */
+/** Generates bursts of valid frames and corrupts them in various ways. All choices come from the seed. */
 export class FrameMutator {
   readonly #prng: Prng;
   #headers = new BurstHeaders(2, LINK, STREAM_CONTROL);
@@ -128,12 +129,12 @@ export class FrameMutator {
     this.#prng = new Prng(seed);
   }
 
-  /** A new connection: its bursts count from 0. */
+  /** Starts a new connection, whose bursts are numbered from 0. */
   connect(): void {
     this.#headers = new BurstHeaders(2, LINK, STREAM_CONTROL);
   }
 
-  /** One burst of `frames` frames. Most are spoiled, before the checksums are made or after. */
+  /** Returns one burst of `frames` frames. Most are corrupted, either before or after the checksums are computed. */
   next(frames: number): Uint8Array {
     const prng = this.#prng;
     if (prng.chance(0.02)) return this.#noise(prng.range(1, 200));
@@ -151,7 +152,7 @@ export class FrameMutator {
     return stream;
   }
 
-  /** A word of a frame becomes something else; the checksum will cover it. */
+  /** Changes a word of a frame before the checksum is computed. */
   #spoilWord(words: Int32Array, word: number): void {
     const prng = this.#prng;
     const values = [0, 1, -1, 63, 64, 65, 0x7fff_ffff, -0x8000_0000, prng.next32() | 0, 2 ** 21, 2 ** 21 - 1];
@@ -159,7 +160,7 @@ export class FrameMutator {
     words[at] = prng.chance(0.5) ? words[at] ^ (1 << prng.range(0, 32)) : prng.pick(values);
   }
 
-  /** Bits or bytes of a finished burst change, or its end is missing. */
+  /** Changes bits or bytes of a finished burst, or truncates it. */
   #spoilBytes(stream: Uint8Array): void {
     for (let flips = this.#prng.range(1, 4); flips > 0; flips--) {
       stream[this.#prng.range(0, stream.length)] ^= 1 << this.#prng.range(0, 8);
@@ -170,13 +171,13 @@ export class FrameMutator {
     return Uint8Array.from({ length: size }, () => this.#prng.next32() & 0xff);
   }
 
-  /** Bytes in place of a hello. */
+  /** Returns bytes to send instead of a hello. */
   hello(): Uint8Array {
     return this.#noise(HELLO_BYTES);
   }
 }
 
-/** Runs until `frames` frames were offered; throws at the first failure. Returns how it went. */
+/** Runs until `frames` frames have been sent, and returns statistics. Throws at the first failure. */
 export function fuzzFrames(seed: number, frames: number): { target: FuzzTarget; connections: number; hellos: number } {
   const target = new FuzzTarget();
   const mutator = new FrameMutator(seed);

@@ -1,14 +1,17 @@
 /**
- * `npm run verify -- fuzz --frames 10000000 [--seed N]`: random and mutated frames against the decoder, bench-like. Ends with 1 at the first
- * failure, with the line that replays it.
+ * `npm run verify -- fuzz --frames 10000000 [--seed N]` feeds random and mutated frames to the decoder. At the first
+ * failure it prints the command that replays it, and exits with 1.
  */
 import { parseArgs } from 'node:util';
 import { fuzzFrames } from './frame-fuzz.ts';
 
 const FRAMES_DEFAULT = 1_000_000;
-/** One seed's run: short enough to be replayed at once. */
+/** The frames per seed are few enough that a failure replays quickly. */
 const FRAMES_PER_SEED = 200_000;
-/** What the whole run may hold beyond its start: the receiving side's memory is made once per connection and let go. */
+/**
+ * The limit on memory growth during the whole run. The receiver allocates once per connection and then frees that
+ * memory.
+ */
 const GROWTH_BYTES_MAX = 256 << 20;
 
 function main(): void {

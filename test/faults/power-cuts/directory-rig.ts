@@ -1,8 +1,9 @@
 /**
- * A replica's directory with several logs through power cut after power cut. The production log writer, recovery and directory
- * code; below them a medium that drops, reorders and tears whatever was not durable, rots, is lost, or is an old copy.
+ * Takes a replica's directory with several logs through repeated power cuts. It runs the production log writer,
+ * recovery and directory code on a fake disk that drops, reorders and tears writes that are not durable. The disk may
+ * also be corrupted, lost, or replaced by an old copy.
  *
- *   life: open the directory (identity, starts) ─▶ recover all logs ─▶ judge ─▶ votes, promises, marks, completions in any order ─▶ cut
+ *   each run: open the directory ─▶ recover all logs ─▶ check ─▶ votes, promises and markers in any order ─▶ power cut
  */
 import { cpSync, existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -25,30 +26,30 @@ const ROT_CHANCE = 0.04;
 const LOSS_CHANCE = 0.03;
 const OLD_COPY_CHANCE = 0.03;
 const RETIRE_CHANCE = 0.15;
-/** Logs grow by a segment per life: they are truncated at the latest then. */
+/** Each run adds a segment, so a log is truncated when it has this many. */
 const SEGMENTS_MAX = 12;
-/** The replica under test; the two others only have identities. */
+/** The replica under test. The other two have only identity files. */
 const REPLICA = 0;
 
-/** How often each rule of safety mattered. A rule that never did proves nothing. */
+/** Counts how often each safety rule was exercised. A run proves nothing about a rule that it never exercised. */
 export class RuleCounts {
-  /** A cut while answers waited for their records. */
+  /** Power cuts while responses were waiting for their records. */
   S1 = 0;
-  /** A cut while a candidate's own promise was not durable. */
+  /** Power cuts while a candidate's own promise was not yet durable. */
   S2 = 0;
-  /** A recovery that met a hole or a torn write, and cut there. */
+  /** Recoveries that found a gap or a torn write, and cut the log there. */
   S11 = 0;
-  /** A loss that was found, told, and told again until the way back was over. */
+  /** Losses of state that were detected, and reported at each start until the replica had rejoined. */
   S12 = 0;
-  /** A directory that was empty, an old copy, foreign, or opened twice, and was refused. */
+  /** Directories that were rejected because they were empty, an old copy, foreign, or already open. */
   S13 = 0;
-  /** Segments given back behind marks, their files used again. */
+  /** Segments that were truncated after their markers, and whose files were reused. */
   S14 = 0;
-  /** A start with another number of workers, which recovered every log. */
+  /** Starts with a different number of workers that recovered every log. */
   S15 = 0;
 }
 
-/** Memory that logs write from; one life at a time uses it. */
+/** The write buffers of the logs. Only one run uses them at a time. */
 const CHUNKS = Array.from({ length: LOGS_MAX }, () =>
   Array.from({ length: 2 }, () => new SharedArrayBuffer(LOG_SEGMENT_BYTES)),
 );
@@ -60,13 +61,13 @@ interface RigLog {
   groups: GroupModel[];
 }
 
-/** A copy of any age: identity files and media. */
+/** A copy of the identity files and disks, taken at any earlier time. */
 interface Copy {
   home: string;
   media: TestMedium[];
 }
 
-/** Lost, or a copy that knows that it is one. */
+/** True if the directory was lost, or is known to be a copy. */
 function hasForgotten(opened: OpenedDirectory): boolean {
   return opened.isForgotten(REPLICA) || opened.isInDoubt(REPLICA);
 }
@@ -97,7 +98,7 @@ export class DirectoryRig {
     );
   }
 
-  /** Lives and power cuts, until so many or a violation. */
+  /** Alternates runs and power cuts until `cuts` is reached or a check fails. */
   run(cuts: number): void {
     try {
       this.#open(false);
@@ -148,7 +149,7 @@ export class DirectoryRig {
     for (const group of groups) group.onDurable(writer.durablePosition);
   }
 
-  /** Marks, durable, then segments: a cut may come after any of these steps. */
+  /** Writes the markers, makes them durable, and then removes segments. A power cut may follow any of these steps. */
   #truncate(log: RigLog): void {
     const { writer, groups } = log;
     if (groups.some(({ isForgetful }) => isForgetful)) return;
@@ -161,7 +162,10 @@ export class DirectoryRig {
     for (const group of groups) group.onRetired();
   }
 
-  /** Something durable of this life changes; a floor behind it tells it from a torn write. False where nothing is there yet. */
+  /**
+   * Corrupts a durable write of this run. A later floor record distinguishes that from a torn write. Returns false if
+   * there is no such write yet.
+   */
   #rot(log: RigLog): boolean {
     const { writer, medium, groups } = log;
     if (groups.some(({ isForgetful }) => isForgetful) || !writer.isBusy) return false;
@@ -172,7 +176,7 @@ export class DirectoryRig {
     return true;
   }
 
-  /** The power goes: of each write in flight all, some or no sectors reach the medium. */
+  /** Cuts the power. Of each write in flight, all, some or none of the sectors reach the disk. */
   #cut(): void {
     const prng = this.#prng;
     this.cuts += 1;
@@ -193,7 +197,7 @@ export class DirectoryRig {
     if (this.violation === '') this.#keep(this.#opened);
   }
 
-  /** The identity comes back where it was lost; every other time it must be there. */
+  /** Opens the directory. The identity is created again if it was lost, and must exist otherwise. */
   #openDirectory(lostReplicas: 'refuse' | 'rejoin', workers: number, isLost: boolean): OpenedDirectory {
     const mayRejoin = isLost ? 'rejoin' : lostReplicas;
     const isFirst = this.cuts === 0;
@@ -251,13 +255,16 @@ export class DirectoryRig {
     return { medium, device, writer, groups };
   }
 
-  /** All logs are open: the start counts. Sometimes somebody keeps a copy, or tries to open the directory again. */
+  /**
+   * Records the start once all logs are open. Sometimes it also takes a copy, or tries to open the directory a second
+   * time.
+   */
   #keep(opened: OpenedDirectory): void {
     for (let replica = 0; replica < 3; replica++)
       for (let log = 0; log < this.#logCount; log++)
         writeFileSync(join(opened.logDirectory(replica, log), 'made.seg'), '');
     opened.settle();
-    // Its logs say by now what it forgot, and the model is as strict about a copy.
+    // The logs have recorded the loss by now, and the model treats a copy just as strictly.
     opened.trust(REPLICA);
     if (this.#prng.chance(0.1)) this.#mustRefuse('ERR_SYNOD_DIRECTORY_LOCKED');
     if (!this.#prng.chance(0.05) || this.#groups.flat().some(({ isForgetful }) => isForgetful)) return;
@@ -284,7 +291,7 @@ export class DirectoryRig {
     this.#open(true);
   }
 
-  /** Refused; then the operator says that it may come back. */
+  /** Checks that the start is rejected, and then allows the replica to rejoin, as an operator would. */
   #comeBack(): void {
     this.#mustRefuse('ERR_SYNOD_DIRECTORY_MISMATCH');
     this.#open(true);

@@ -1,6 +1,6 @@
 /**
- * One acceptor as its log sees it, and what it said to others: nothing before it was durable. After a power cut the model says what
- * must have been recovered, what may have been, and what must not.
+ * Models one acceptor's log records and its responses, each of which is sent only after its record is durable. After a
+ * power cut, the model says which records must, may and must not be recovered.
  */
 
 import { crc32c } from '../../../src/base/crc32c.ts';
@@ -31,32 +31,32 @@ interface Vote {
   value: string;
 }
 
-/** A record whose answer waits for it (S1). */
+/** A record whose response is waiting for it to become durable (S1). */
 interface Pending {
   end: number;
   kind: number;
   ballot: number;
   slot: number;
   value: string;
-  /** The promise of a candidacy of its own: PREPARE waits for it (S2). */
+  /** True for a candidate's own promise, which PREPARE waits for (S2). */
   isOwn: boolean;
 }
 
 export class GroupModel {
   readonly id: number;
-  /** Every record ever appended, with its position: nothing else may be recovered. */
+  /** Every record ever appended, with its position. Recovery may return no others. */
   readonly #appended = new Set<string>();
   readonly #answered = new Map<number, Vote>();
   #answeredPromise = 0;
-  /** Ballot of the last PREPARE that left. */
+  /** The ballot of the last PREPARE sent. */
   #prepared = 0;
   #promised = 0;
   #pending: Pending[] = [];
   #sequence = 0;
   #nextSlot = 0;
-  /** Everything below is in a published snapshot. */
+  /** A published snapshot covers all slots below this one. */
   #truncation = 0;
-  /** Votes and promises may be forgotten: none is made until it is through (S12). */
+  /** True if votes and promises may have been lost. No new ones are made until the rejoin is complete (S12). */
   isForgetful = false;
   #mayBeThrough = false;
   readonly #header = new Float64Array(HEADER_FIELDS);
@@ -73,7 +73,7 @@ export class GroupModel {
     return this.#pending.some(({ isOwn }) => isOwn);
   }
 
-  /** Votes for a new slot; for one voted before, in a higher ballot. */
+  /** Votes for a new slot or, with a higher ballot, for one that it has voted for before. */
   vote(log: Wal, value: string, again: boolean): void {
     if (this.isForgetful) return;
     const known = this.#answered.get(this.#nextSlot - 1);
@@ -82,14 +82,16 @@ export class GroupModel {
     else this.#append(log, KIND_VOTE, this.#nextSlot++, value, false);
   }
 
-  /** Promises a higher ballot: to somebody else, or to itself. Of who forgot it is the promise that ends the way back. */
+  /**
+   * Promises a higher ballot to another member or to itself. After a loss of state, this promise completes the rejoin.
+   */
   promise(log: Wal, isOwn: boolean): void {
     this.#promised += 1;
     if (this.isForgetful) this.#mayBeThrough = true;
     this.#append(log, KIND_PROMISE, 0, '', isOwn);
   }
 
-  /** The hard state anew; what lies below its slots is in a snapshot (S14). */
+  /** Rewrites the hard state. A snapshot covers the slots before it (S14). */
   mark(log: Wal): void {
     this.#truncation = this.#nextSlot;
     this.#append(log, KIND_MARK, this.#truncation, '', false);
@@ -116,7 +118,7 @@ export class GroupModel {
     this.#pending.push({ end: log.appendedPosition, kind, ballot: this.#promised, slot, value, isOwn });
   }
 
-  /** The log is durable up to `position`: answers leave. */
+  /** Sends the responses whose records are durable, up to `position`. */
   onDurable(position: number): void {
     while (this.#pending.length > 0 && (this.#pending[0] as Pending).end <= position) {
       const { kind, ballot, slot, value, isOwn } = this.#pending.shift() as Pending;
@@ -132,12 +134,12 @@ export class GroupModel {
     this.#mayBeThrough = false;
   }
 
-  /** Segments below are gone: a vote that a snapshot covers may be, a promise may not. */
+  /** Notes that old segments were removed. Votes that a snapshot covers may now be gone, but the promise may not. */
   onRetired(): void {
     for (const slot of this.#answered.keys()) if (slot < this.#truncation) this.#answered.delete(slot);
   }
 
-  /** The log lost something, or all of it. */
+  /** Notes that the log lost some or all of its records. */
   forget(): void {
     this.isForgetful = true;
     this.#mayBeThrough = false;
@@ -146,7 +148,10 @@ export class GroupModel {
     this.#prepared = 0;
   }
 
-  /** After a power cut: what was recovered against what was said; '' where all is well. `tellsForgotten`: the log says that records are missing. */
+  /**
+   * Compares the recovered records with the responses that were sent. Returns a violation, or ''. `tellsForgotten` is
+   * true if the log reports missing records.
+   */
   judge(records: readonly Recovered[], tellsForgotten: boolean): string {
     const votes = new Map<number, Vote>();
     let promised = 0;
@@ -172,7 +177,7 @@ export class GroupModel {
     return '';
   }
 
-  /** The next life begins with what was recovered: unanswered votes that survived are votes. */
+  /** Starts the next run from the recovered state. A vote that survived counts even if it was never acknowledged. */
   #goOn(promised: number, votes: ReadonlyMap<number, Vote>): void {
     this.#pending = [];
     this.#promised = Math.max(promised, this.#promised);

@@ -1,6 +1,6 @@
 /**
- * `npm run verify -- powercuts [--cuts N] [--seed N] [--json]`: so many power cuts of directories with several logs, and how often each rule
- * mattered. Exits 1 on a violation or where a rule never did.
+ * `npm run verify -- powercuts [--cuts N] [--seed N] [--json]` simulates power cuts on directories with several logs,
+ * and reports how often each rule was exercised. It exits with 1 on a violation, or if a rule was never exercised.
  */
 import { parseArgs } from 'node:util';
 import { Prng } from '../../../src/base/prng.ts';
@@ -13,7 +13,7 @@ const { values } = parseArgs({
     json: { type: 'boolean', default: false },
   },
 });
-/** Cuts of one directory: then another one begins. */
+/** The number of power cuts on one directory before a new one is created. */
 const CUTS_PER_SEED = 100;
 
 const counts = new RuleCounts();

@@ -1,4 +1,6 @@
-/** A few hundred power cuts in every run, each rule exercised; `npm run verify -- powercuts` does ten thousand. */
+/**
+ * Simulates a few hundred power cuts, which exercise every rule. `npm run verify -- powercuts` simulates ten thousand.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Prng } from '../../../src/base/prng.ts';

@@ -1,9 +1,9 @@
 /**
- * Doorbell between real threads: a lost wake is the bug that no unit test finds.
+ * Tests the doorbell between real threads, because no unit test can find a lost wake-up.
  *
- * The waits here have no useful time limit, and every item is published only after the one before was taken, so a single
- * lost wake stops everything and the ringer's patience ends. Allowed outcomes of a park: rung; or woken while the word
- * says asleep, by the late second half (the notify) of a ring whose first half was seen awake. Nothing else ends a park.
+ * The waits have no effective timeout, and each item is published only after the previous one was taken. A single lost
+ * wake-up therefore stalls the test until the ringing thread gives up. A park may end in only two ways: the doorbell
+ * rang, or the late notify of an earlier ring woke the thread while the word still said asleep.
  */
 import { isMainThread, parentPort, workerData } from 'node:worker_threads';
 import { suite } from 'uvu';
@@ -16,7 +16,7 @@ import { Patience, runThreads } from './threads.ts';
 const BELL_WORD = 0;
 const WAIT_MS = 600_000;
 
-/** Lines of ringer `ringer`: items that it published, items that were taken from it. */
+/** Each ringer has its own cache lines, which count the items that it published and the items taken from it. */
 function publishedWord(ringer: number): number {
   return (1 + 2 * ringer) * LINE_WORDS;
 }
@@ -29,7 +29,7 @@ function createBlock(ringers: number): SharedArrayBuffer {
   return new SharedArrayBuffer((1 + 2 * ringers) * LINE_BYTES);
 }
 
-/** Sleeps far beyond the time limit asked for, so that no time limit hides a lost wake. */
+/** Sleeps much longer than requested, so that a timeout cannot hide a lost wake-up. */
 class PatientWaker extends AtomicsWaker {
   override park(word: number, expected: number): void {
     super.park(word, expected, WAIT_MS * 1000);
@@ -50,7 +50,7 @@ interface Result {
   rung: number;
 }
 
-/** Takes what all ringers published; true when there was something. */
+/** Takes the items of all ringers. Returns true if there were any. */
 function take(words: Int32Array, ringers: number, result: Result): boolean {
   const before = result.items;
   for (let ringer = 0; ringer < ringers; ringer += 1) {
@@ -69,7 +69,7 @@ function sleep({ block, items, ringers }: Task): Result {
   const result: Result = { items: 0, parks: 0, rung: 0 };
   while (result.items < items * ringers) {
     if (take(words, ringers, result)) continue;
-    // Ringers meet every stage of falling asleep.
+    // A random delay lets the ringers hit every stage of falling asleep.
     for (let spin = prng.range(0, 60); spin > 0; spin -= 1) Atomics.load(words, BELL_WORD);
     sleeper.prepare();
     if (take(words, ringers, result)) {

@@ -1,11 +1,10 @@
 /**
- * Lane between real threads: the client routes it to and fro while stale readers are in the middle of copying.
+ * Tests a lane between real threads, while the client changes its route under readers that are still copying.
  *
- * Two worker threads play the replicas' workers; each copies a run slowly and then confirms. The client accepts completions
- * only from the replica routed to, frees, and overwrites at once. Now and then it takes back what no worker has passed on, and
- * gives its numbers to other commands. Allowed outcomes of a copy: confirmed, then it is whole,
- * in order and what the client wrote; or refused. A confirmed torn copy makes a worker throw, a lane that stands still
- * makes the client throw.
+ * Two threads act as the replicas' workers. Each copies a run slowly and then confirms it. The client accepts
+ * completions only from the current route, and overwrites freed space at once. Sometimes it withdraws commands that no
+ * worker has passed on, and reuses their numbers. A copy must either be rejected, or be intact, in order and equal to
+ * what the client wrote. A worker throws on a confirmed torn copy, and the client throws if the lane stalls.
  */
 import { isMainThread, parentPort, workerData } from 'node:worker_threads';
 import { suite } from 'uvu';
@@ -29,12 +28,15 @@ const CAPACITY = 4096;
 const FIRST_NUMBER = 2 ** 32 - 30_000;
 const STOP_WORD = 0;
 
-/** Line of replica `index`: the leadership serial that it has, then the serial and the first number not yet completed. */
+/** The cache line of replica `index`: its leadership serial, then the serial and the first number not yet completed. */
 function lineOf(index: number): number {
   return (1 + index) * LINE_WORDS;
 }
 const LEADERSHIP = 0;
-/** Completions: seqlock, serial, next number (two words). One writer: the worker. On a line of their own. */
+/**
+ * Completions have their own cache line, written only by the worker: a seqlock, the serial and the next number (two
+ * words).
+ */
 const COMPLETION_LINE = WORKERS * LINE_WORDS;
 const CHANGE = 0;
 const SERIAL = 1;
@@ -45,7 +47,7 @@ interface Task {
   role: 'client' | 'worker';
   lane: SharedArrayBuffer;
   block: SharedArrayBuffer;
-  /** By command: how often it was written. */
+  /** How often each command number was written. */
   tries: SharedArrayBuffer;
   index: number;
   commands: number;
@@ -57,7 +59,7 @@ interface Result {
   withdrawn: number;
 }
 
-/** What stands under a number depends on how often it was given. */
+/** A command's contents depend on how often its number has been used. */
 function seedOf(number: number, tries: Int32Array): number {
   return lowWord(number) + (Atomics.load(tries, number - FIRST_NUMBER) << 20);
 }
@@ -83,7 +85,7 @@ function work({ lane, block, tries, index }: Task): Result {
   let next = 0;
   while (Atomics.load(words, STOP_WORD) === 0) {
     const serial = Atomics.load(words, lineOf(index) + LEADERSHIP);
-    // A slow worker looks at the route now and then only; meanwhile it goes on with what it believes.
+    // A slow worker checks the route only occasionally, and meanwhile acts on the old one.
     if ((prng.range(0, 4) === 0 || !reader.active) && reader.refresh(index, serial) && adopted !== serial) {
       adopted = serial;
       next = reader.routedNumber;
@@ -113,7 +115,7 @@ function work({ lane, block, tries, index }: Task): Result {
   return result;
 }
 
-/** Checks a confirmed copy against what the client must have written; returns the number behind its last command. */
+/** Checks a confirmed copy against what the client wrote. Returns the number after its last command. */
 function verify(copy: Int32Array, size: number, first: number, tries: Int32Array): number {
   let number = first;
   let at = 0;
@@ -133,7 +135,10 @@ function verify(copy: Int32Array, size: number, first: number, tries: Int32Array
   return number;
 }
 
-/** The number that the routed replica completed up to, or 0 when it says nothing about this leadership. */
+/**
+ * Returns the number up to which the routed replica has completed commands, or 0 if its report is from another
+ * leadership.
+ */
 function completedUpTo(words: Int32Array, index: number, serial: number): number {
   const completion = lineOf(index) + COMPLETION_LINE;
   const change = Atomics.load(words, completion + CHANGE);

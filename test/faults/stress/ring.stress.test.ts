@@ -1,8 +1,7 @@
 /**
- * Ring between two real threads, with a million records in CI: their order, sizes and bytes, over both wraps of positions.
- *
- * Allowed outcomes: each record once, in order, whole. Everything else (lost, doubled, torn, out of order, an endless wait)
- * makes one of the threads throw.
+ * Tests a ring between two real threads, with a million records in CI, across both wraparounds of the positions. Each
+ * record must arrive once, in order and intact. A thread throws if one is lost, duplicated, torn or reordered, or if it
+ * waits indefinitely.
  */
 import { isMainThread, parentPort, workerData } from 'node:worker_threads';
 import { suite } from 'uvu';
@@ -78,7 +77,7 @@ function produce(task: Task): Result {
   return { records: task.records, checksum };
 }
 
-/** A claim filled with garbage and given up: nobody may ever see it. */
+/** Fills a claim with garbage and abandons it. The consumer must never see it. */
 function abandonOne(producer: RingProducer, size: number): void {
   producer.publish();
   const offset = producer.claim(size, TYPE_COMMAND);

@@ -1,6 +1,6 @@
 /**
- * Real threads for stress tests: a test file starts itself again in workers, one per task, and gets their results.
- * A thread that stands still fails by itself: `Patience` bounds the idle steps in a row, not the time.
+ * Runs stress tests on real threads. A test file starts itself in one worker per task, and collects the results. A
+ * stalled thread fails on its own, because `Patience` limits its consecutive idle steps rather than its time.
  */
 import { Worker } from 'node:worker_threads';
 
@@ -25,7 +25,7 @@ export async function runThreads<Result>(url: string, tasks: readonly object[]):
 const SPINS = 100;
 const IDLE_STEPS_MAX = 60_000;
 
-/** Back-off of a thread that finds nothing to do: a few spins, then short waits that give the core away. */
+/** The back-off of an idle thread: a few spins, and then short waits that yield the CPU. */
 export class Patience {
   private readonly nobodyStoresHere = new Int32Array(new SharedArrayBuffer(4));
   private steps = 0;

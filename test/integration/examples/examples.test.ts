@@ -1,4 +1,7 @@
-/** Every TypeScript program of the manual, read from its page and run. Addresses, and numbers that would depend on the clock, are swapped in plain sight. */
+/**
+ * Extracts every TypeScript example from the manual and runs it. Addresses and clock-dependent numbers are replaced
+ * explicitly.
+ */
 import { once } from 'node:events';
 import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';

@@ -1,4 +1,4 @@
-/** A machine of one's own: accounts that are never overdrawn. */
+/** A custom machine with accounts that can never be overdrawn. */
 import { defineMachine, structured } from 'synod';
 
 interface Transfer {

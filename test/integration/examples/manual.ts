@@ -10,7 +10,7 @@ import * as assert from 'uvu/assert';
 
 const ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
 const PAGES = ['store', 'recipes', 'machines', 'using'];
-/** What the programs take from the application around them. */
+/** The names that the examples expect the surrounding application to define. */
 const AROUND = `
 declare const cluster: import('synod').Cluster, signal: AbortSignal, index: Map<string, string>;
 declare const id: string, today: string, tenant: string, amount: number, saved: string | undefined;
@@ -23,7 +23,7 @@ declare const latency: { observe(labels: Record<string, string>, seconds: number
 declare const z: { string(): string; array<T>(of: T): T[]; object<T>(shape: T): import('synod').Schema<T> };
 `;
 
-/** By heading; the second of a section is 'Heading 2'. */
+/** Returns the blocks by heading. The second block of a section is named 'Heading 2'. */
 function blocksOf(page: string): [string, string][] {
   const sections = readFileSync(join(ROOT, `src/docs/${page}.md`), 'utf8').split(/^## /m);
   return sections.flatMap((section) =>
@@ -59,7 +59,10 @@ export class Manual {
     return pathToFileURL(path).href;
   }
 
-  /** Resolves with its exports. It must print what the comments behind `console.log` say. `around`: its free names; `swaps`: texts to replace. */
+  /**
+   * Runs an example and resolves with its exports. It must print what the comments after `console.log` show. `around`
+   * supplies its free names, and `swaps` lists texts to replace.
+   */
   async run<Exports>(name: string, around: object = {}, swaps: Record<string, string> = {}): Promise<Exports> {
     let text = this.text(name);
     for (const [from, to] of Object.entries(swaps)) {

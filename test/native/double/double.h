@@ -1,7 +1,9 @@
-// A medium under the addon that tells what it was asked, fails on demand, and holds writes back.
-//   addon ── open, pwrite, fdatasync, rename, mmap, io_uring … ──▶ __wrap_* ──▶ trace, faults, gates ──▶ the real calls
-// The addon's own sources are linked with --wrap: nothing in them knows. Files are told apart by their names: a call's name is that of
-// the system call and the kind of file, as "pwrite:seg"; the first block of a segment is its header, "pwrite:header".
+// A fake disk under the addon, which records system calls, fails them on demand, and holds writes back.
+//
+//   addon ── open, pwrite, fdatasync, rename, mmap, io_uring … ──▶ __wrap_* ──▶ trace, faults, holds ──▶ the real calls
+//
+// The addon's sources are linked unchanged, with --wrap. A call is named after its system call and the kind of file,
+// such as "pwrite:seg". A write to the first block of a segment is "pwrite:header".
 #pragma once
 #include <condition_variable>
 #include <cstdint>
@@ -12,7 +14,8 @@
 
 namespace medium {
 
-// Writes say what was asked; "written" and "synced" that the call `id` came back; a store is durable at the next fence.
+// A write event records the request. "written" and "synced" record that the call `id` returned. A store is durable at
+// the next fence.
 struct Event {
   std::string kind;
   int id = 0;
@@ -51,16 +54,16 @@ class Medium {
   std::map<std::string, Fault> faults;
   std::map<std::string, int> calls;
 
-  // Completed writes that were not let go: all from now on, or the nth.
+  // Selects the writes whose completion is withheld: all from now on, or only the nth.
   bool holdsAll = false;
   int holdIn = 0;
   std::vector<int> held;
 
-  // 'real', 'refused', 'fake', or 'old': that of Linux 5.4, which neither reads nor writes.
+  // 'real', 'refused', 'fake', or 'old', which imitates Linux 5.4 and supports neither reads nor writes.
   std::string uringMode = "real";
 
-  // The following are called with the mutex.
-  // Counts the call; its errno, -1 for half a write, or 0.
+  // The caller of the following methods holds the mutex. This one counts a call, and returns its injected errno, -1 for
+  // a partial write, or 0.
   int faultOf(const std::string& call);
   void record(Event event);
   bool mustHold();
@@ -73,11 +76,11 @@ class Medium {
 std::string kindOf(const std::string& path, int64_t offset = -1);
 std::string nameOf(const std::string& path);
 
-// The emulated io_uring: true where the descriptor is one.
+// Returns true if the descriptor is an emulated io_uring.
 bool isFakeUring(int fd);
 void* mapFakeUring(int fd, int64_t offset);
 void forgetFakeUring(int fd);
-// Somebody let writes go: the emulated rings look again.
+// Wakes the emulated rings after held writes were released.
 void wakeFakeUrings();
 
 }  // namespace medium

@@ -1,4 +1,4 @@
-// What tests say to the medium, and hear of it: more exports on the addon's object.
+// Extra exports of the addon, through which tests control and observe the fake disk.
 #include <napi.h>
 
 #include "double.h"
@@ -33,7 +33,7 @@ void Uring(const Napi::CallbackInfo& info) {
   all.uringMode = textAt(info, 0);
 }
 
-// The nth call of that name from now on fails with the errno, or does half of its work where that is -1.
+// Makes the nth call of that name from now on fail with the errno. With -1, the call does only half of its work.
 void Fail(const Napi::CallbackInfo& info) {
   Medium& all = Medium::instance();
   std::lock_guard<std::mutex> lock(all.mutex);
@@ -68,7 +68,7 @@ Napi::Value Held(const Napi::CallbackInfo& info) {
   return result;
 }
 
-// One write by its id, or all and none from now on.
+// Completes one held write by its id. Without an id, it completes all and stops holding writes.
 void LetGo(const Napi::CallbackInfo& info) {
   Medium& all = Medium::instance();
   std::lock_guard<std::mutex> lock(all.mutex);
@@ -88,7 +88,7 @@ void Record(const Napi::CallbackInfo&) {
   all.isRecording = true;
 }
 
-// A mark of the test's own among the events.
+// Inserts a marker from the test into the trace.
 void Mark(const Napi::CallbackInfo& info) {
   Medium& all = Medium::instance();
   std::lock_guard<std::mutex> lock(all.mutex);

@@ -1,4 +1,4 @@
-// The wrapped calls on files, and the medium's state.
+// The wrapped file system calls, and the state of the fake disk.
 #include "double.h"
 
 #include <algorithm>
@@ -75,7 +75,7 @@ using medium::Medium;
 
 namespace {
 
-// A call that fails says so and does nothing.
+// Returns true if the call must fail, in which case it has no effect.
 bool fails(const std::string& call) {
   Medium& all = Medium::instance();
   std::lock_guard<std::mutex> lock(all.mutex);

@@ -1,4 +1,4 @@
-// The wrapped mappings and stores: which bytes were stored where, and which fence made them durable.
+// The wrapped mappings and stores. They record which bytes were stored where, and which fence made them durable.
 #include "double.h"
 
 #include <cerrno>

@@ -1,5 +1,5 @@
-// An io_uring of our own, at the level of its system calls: as much as the addon uses, with completions in the order that a test lets
-// them go, and failures and short writes where it wants them. Runs where the kernel forbids the real one.
+// Emulates the part of io_uring that the addon uses, at the level of its system calls. A test controls the order of
+// completions, failures and short writes. It also works if the kernel forbids the real io_uring.
 #include "double.h"
 
 #include <atomic>
@@ -44,14 +44,14 @@ struct Completion {
   uint32_t flags;
 };
 
-// Places in the ring's page: head, tail and mask of both rings, the array, the completions.
+// Offsets in the ring's page: the head, tail and mask of both rings, the index array, and the completions.
 enum : uint32_t { kHead = 0, kTail = 4, kMask = 8, kDoneHead = 64, kDoneTail = 68, kDoneMask = 72, kArray = 128, kDone = 1024 };
 
 struct Ring {
   uint8_t* rings = nullptr;
   Entry* entries = nullptr;
   uint32_t count = 0;
-  // Written and not told: waits until the medium lets it go.
+  // A write that was performed, but whose completion is being withheld.
   struct Waiting {
     int id;
     uint64_t tag;
@@ -75,7 +75,8 @@ struct Ring {
   uint32_t ready() { return word(kDoneTail)->load() - word(kDoneHead)->load(); }
 };
 
-// By descriptor. Has a mutex of its own: it is asked from within the medium's.
+// The emulated rings by descriptor. They have their own mutex, because they are looked up while the disk's mutex is
+// held.
 struct Rings {
   std::mutex mutex;
   std::map<int, std::unique_ptr<Ring>> all;
@@ -163,7 +164,7 @@ void tellDone(Ring* ring) {
   }
 }
 
-// Waits until a write is let go or the addon's own eventfd is rung.
+// Waits until a held write is released or the addon's eventfd is signaled.
 void sleep(Ring* ring) {
   pollfd sources[2] = {{ring->wakeFd, POLLIN, 0}, {ring->hasRead ? ring->read.fd : -1, POLLIN, 0}};
   if (poll(sources, 2, -1) <= 0) return;

@@ -1,7 +1,7 @@
 /**
- * Runs one suite in the guest: boots, passes the guest's console on, reads the counts of its suites, and ends it in time.
+ * Boots an emulated machine, runs one suite in it, relays its console, and collects the results.
  *
- * The emulator interprets (no kvm), so everything is slow and nothing may depend on time; it runs at the lowest priority.
+ * The emulator runs without KVM and at the lowest priority. Everything is slow, so no test may depend on timing.
  */
 import { spawn } from 'node:child_process';
 import { rmSync, truncateSync, writeFileSync } from 'node:fs';
@@ -25,7 +25,7 @@ const NVDIMM_BYTES = 512 * 1024 * 1024;
 /** Address of the soft-RoCE card's network. */
 const RDMA_HOST = '10.9.0.1';
 
-/** What the guest's shell does before the suite: the device that it is about. */
+/** The shell commands that set up each suite's device in the guest. */
 const SET_UP: Record<GuestTask, string> = {
   rdma: `ip link set lo up
 ip link add d0 type dummy
@@ -73,7 +73,7 @@ export async function runGuest({ task, directory, kernel, initramfs }: GuestRun)
 
 const argumentOf = (task: GuestTask): string => (task === 'rdma' ? RDMA_HOST : '/tmp/dax');
 
-/** Passes on what the guest prints, and counts; a guest that says nothing at its end, or is late, has failed. */
+/** Relays the guest's output and counts the results. A guest that times out or prints no summary has failed. */
 async function watch([command = '', ...args]: readonly string[]): Promise<Counts> {
   const guest = spawn(command, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   const timer = setTimeout(() => guest.kill('SIGKILL'), SECONDS_MAX * 1000);

@@ -1,6 +1,7 @@
 /**
- * Kernel and first file system of the guest: Debian's kernel package is unpacked, never installed; an initramfs holds busybox, the
- * modules in the order of their needs, and a script that shows the guest the host's files, read-only under a layer of memory.
+ * Builds the guest's kernel and initramfs. Debian's kernel package is unpacked but never installed. The initramfs holds
+ * busybox, the modules in dependency order, and a script that mounts the host's files read-only under an in-memory
+ * overlay.
  */
 import { spawnSync } from 'node:child_process';
 import {
@@ -22,7 +23,7 @@ export interface Kernel {
   release: string;
 }
 
-/** What a guest loads; crc32_generic first, without which rdma_rxe fails with ENOENT. */
+/** The modules that the guest loads. crc32_generic comes first, because rdma_rxe fails with ENOENT without it. */
 const MODULES: readonly string[] = [
   ...['crc32_generic', 'crc32c_generic', 'virtio_pci', '9p', '9pnet_virtio', 'overlay', 'ext4', 'dummy'],
   ...['ib_core', 'ib_uverbs', 'rdma_rxe', 'ib_cm', 'iw_cm', 'rdma_cm', 'rdma_ucm'],
@@ -67,7 +68,7 @@ export function makeInitramfs(directory: string, kernel: Kernel): string {
   return target;
 }
 
-/** Files of all modules, needs before those that need them. */
+/** Returns the files of all modules, dependencies first. */
 function modulesOf({ root, release }: Kernel): string[] {
   const base = join(root, 'lib/modules', release);
   const lines = readFileSync(join(base, 'modules.dep'), 'utf8').trim().split('\n');

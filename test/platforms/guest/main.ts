@@ -1,7 +1,7 @@
 /**
- * `npm run verify -- guest [rdma|dax]`: suites that need a kernel of their own, in an emulated machine: kernel verbs over soft-RoCE, and
- * persistent memory (an NVDIMM with MAP_SYNC). Apart from CI: it fetches a kernel package and takes minutes. As root it installs what
- * it needs; otherwise it says what is missing. The last line is `N passed, N failed`.
+ * `npm run verify -- guest [rdma|dax]` runs the suites that need their own kernel in an emulated machine: kernel verbs
+ * over soft-RoCE, and an NVDIMM with MAP_SYNC. CI skips it, because it downloads a kernel and takes minutes. As root it
+ * installs the tools that it needs, and otherwise it lists them. The last line is `N passed, N failed`.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { type GuestTask, runGuest } from './boot.ts';
 import { makeInitramfs, prepareKernel } from './image.ts';
 
-/** What a suite needs of the host, whose files the guest reads. */
+/** The tools that must be installed on the host, whose files the guest reads. */
 const TOOLS: readonly [file: string, debianPackage: string][] = [
   ['/usr/bin/qemu-system-x86_64', 'qemu-system-x86'],
   ['/usr/bin/busybox', 'busybox-static'],

@@ -61,7 +61,7 @@ test('after a fence an old leader’s late write lands nowhere, and it hears of 
   const after = new Uint8Array(4096);
   assert.is(binding.fabricFence(right.link), 0);
   assert.is(binding.fabricPeek(right.link, 0, before), 0);
-  // The new leader's link, with memory registered anew, is there before the old one writes.
+  // The new leader's link has registered its memory before the old leader writes.
   const next = await maker.pair(CAPACITY);
   for (let offset = 0; offset < 4096; offset += 64) binding.linkScribble(left.link, offset, new Uint8Array(64).fill(7));
   await turns(() => typeof left.take() === 'number');

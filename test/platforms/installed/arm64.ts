@@ -1,6 +1,7 @@
 /**
- * `npm run verify -- arm64`: the packed package in Node.js for arm64, under qemu's user emulation: with the prebuilt addon where `npm run binaries` made it,
- * and without. As root it installs the emulator where apt-get is; elsewhere it says that it was skipped.
+ * `npm run verify -- arm64` runs the packed package on Node.js for arm64 under qemu's user emulation, without the addon
+ * and, if `npm run binaries` has built it, with it. As root it installs the emulator with apt-get. Without the emulator
+ * it reports a skip.
  */
 import * as assert from 'node:assert/strict';
 import { existsSync, writeFileSync } from 'node:fs';

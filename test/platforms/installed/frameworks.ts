@@ -17,7 +17,7 @@ async function greet() {
 }
 `;
 const TEST = `${GREET}test('greets', async () => expect(await greet()).toBe('hello'), 60_000);\n`;
-/** The build runs a static route out of the server's bundle and keeps its answer, so no server is needed. */
+/** The build runs a static route from the server bundle and stores its response, so no server is needed. */
 const ROUTE = `${GREET}export const dynamic = 'force-static';\nexport const GET = async () => new Response(await greet());\n`;
 
 export function useFrameworks(steps: Steps, folder: string, tarball: string): void {

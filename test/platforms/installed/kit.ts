@@ -1,4 +1,4 @@
-/** What the suites of the installed package share: steps that are counted, commands, and tools of the registry. */
+/** Helpers for the tests of the installed package: counted checks, commands, and installing tools from the registry. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,7 +12,7 @@ export class Steps {
   passed = 0;
   failed = 0;
 
-  /** Counts a claim; what it throws is told. */
+  /** Runs and counts one check, and prints any error that it throws. */
   check(claim: string, prove: () => void): void {
     try {
       prove();
@@ -38,7 +38,7 @@ export function run(directory: string, command: string, ...args: string[]): stri
   return execFileSync(command, args, options);
 }
 
-/** True where the command runs; as root it is installed first, where apt-get is. */
+/** Returns true if the command is available. As root, it first installs a missing one with apt-get. */
 export function hasTool(command: string, ...debianPackages: string[]): boolean {
   const isThere = (): boolean => spawnSync(command, ['--version']).status === 0;
   if (isThere() || process.getuid?.() !== 0 || spawnSync('apt-get', ['--version']).status !== 0) return isThere();
@@ -48,7 +48,7 @@ export function hasTool(command: string, ...debianPackages: string[]): boolean {
   return isThere();
 }
 
-/** A scratch folder of this run; `use` gets it, and it is gone afterwards. */
+/** Calls `use` with a temporary folder, and deletes the folder afterwards. */
 export function withFolder(use: (folder: string) => void): void {
   const folder = mkdtempSync(join(tmpdir(), 'synod-installed-'));
   try {
@@ -58,7 +58,7 @@ export function withFolder(use: (folder: string) => void): void {
   }
 }
 
-/** Installs packages into a folder that has none. */
+/** Installs packages into a new project folder. */
 export function install(folder: string, ...packages: string[]): void {
   mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, 'package.json'), '{ "private": true }');

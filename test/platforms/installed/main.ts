@@ -1,7 +1,7 @@
 /**
- * `npm run verify -- installed [22 24]`: the packed package, installed by npm into an empty folder. Its size, what linters of packages say, how it runs on
- * each release of Node.js (all, or those named), and what a bundler makes of it. Apart from CI: it fetches 50 MB per release.
- * `npm run binaries` comes first.
+ * `npm run verify -- installed [22 24]` installs the packed package into an empty folder. It checks the size, runs
+ * package linters and bundlers, and runs the package on all or the named Node.js releases. Each release is a download
+ * of 50 MB. Run `npm run binaries` first.
  */
 import * as assert from 'node:assert/strict';
 import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -50,7 +50,10 @@ function main(releases: readonly string[]): void {
   steps.finish();
 }
 
-/** Takes this machine's own build away, which would be loaded first: the later steps in `app` run what other machines get. */
+/**
+ * Removes the locally built addon, which would be loaded first, so that later steps use the prebuilt one as other
+ * machines do.
+ */
 function usePrebuilt(steps: Steps, app: string): void {
   const synod = join(app, 'node_modules', 'synod');
   steps.check('it has all that npm run binaries makes', () => {
@@ -104,7 +107,7 @@ console.log(/^synod_replica_commands_total\\{.*\\} 1$/m.test(await registry.metr
 await cluster.close();
 `;
 
-/** The manual's example makes spans, and a registry of prom-client takes the metrics. */
+/** Checks that the manual's tracing example creates spans, and that a prom-client registry accepts the metrics. */
 function observe(steps: Steps, app: string, tarball: string): void {
   const folder = `${app}-observed`;
   install(folder, tarball, '@opentelemetry/api@1', '@opentelemetry/sdk-trace-base@2', 'prom-client@15');

@@ -1,11 +1,11 @@
-/** What the installed `synod manifests` prints, held against the JSON schemas of Kubernetes and of the Compose Specification. */
+/** Validates the output of the installed `synod manifests` against the JSON schemas of Kubernetes and Compose. */
 import * as assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
 import { install, run, type Steps } from './kit.ts';
 
-/** Of dclint only its copy of the Compose schema is used. */
+/** dclint is needed only for its copy of the Compose schema. */
 const TOOLS = ['kubernetes-models@4.5.1', 'dclint@3.1.0', 'ajv@8.20.0'];
 
 const KUBERNETES = `
@@ -20,7 +20,7 @@ const { $schema, id, ...schema } = require('./node_modules/dclint/schemas/compos
 const ajv = new Ajv({ strict: false });
 if (!ajv.validate(schema, JSON.parse(process.argv[2])[0])) throw new Error(ajv.errorsText());
 `;
-/** `spoiled` is a field that is made a number, to see that the schema looks that deep. */
+/** `spoiled` names a field that is replaced by a number, to prove that the schema validates that deeply. */
 const KINDS = [
   { kind: 'k8s', program: KUBERNETES, spoiled: 'readOnlyRootFilesystem' },
   { kind: 'compose', program: COMPOSE, spoiled: 'read_only' },

@@ -1,6 +1,7 @@
 /**
- * `npm run verify -- windows`: the packed package in Windows' Node.js, under Wine: a command survives a hard end of its process, and the demo verifies itself.
- * As root it installs Wine where apt-get is; elsewhere it says that it was skipped. Wine shows neither the drive's cache nor Windows' coarse timers.
+ * `npm run verify -- windows` runs the packed package on Node.js for Windows under Wine. A write must survive killing
+ * its process, and the demo must verify itself. As root it installs Wine with apt-get, and without Wine it reports a
+ * skip. Wine reproduces neither the drive's cache nor the coarse timers of Windows.
  */
 import * as assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
@@ -40,7 +41,7 @@ function testWindows(steps: Steps, folder: string): void {
   const tools = join(folder, 'tools');
   install(tools, '--force', '--os=win32', '--cpu=x64', `${NODE}@${RELEASE}`);
   const node = join(tools, 'node_modules', NODE, 'bin', 'node.exe');
-  // On a drive of its own: elsewhere Linux' files, /proc among them, would be seen.
+  // Use a separate drive, because on the default one the program would see Linux files such as /proc.
   const app = join(folder, 'prefix', 'drive_c', 'app');
   const wine = (...args: string[]): string => runWine(join(folder, 'prefix'), app, node, args);
   mkdirSync(join(folder, 'prefix', 'drive_c'), { recursive: true });
@@ -61,7 +62,7 @@ function testWindows(steps: Steps, folder: string): void {
   run(folder, 'env', `WINEPREFIX=${join(folder, 'prefix')}`, 'wineserver', '-w');
 }
 
-/** Its standard output must be a file: Wine's pipes are none that Node.js takes. */
+/** The output goes to a file, because Node.js does not accept Wine's pipes. */
 function runWine(prefix: string, app: string, node: string, args: readonly string[]): string {
   const path = join(prefix, 'output.txt');
   const output = openSync(path, 'w');

@@ -1,4 +1,4 @@
-/** Reasons: codes are the wire's and never collide. */
+/** Tests that the wire codes of link reasons are unique and round-trip. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { REASONS, type Reason, reasonOf } from '../../../src/api/link-reasons.ts';

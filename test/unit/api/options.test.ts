@@ -1,4 +1,4 @@
-/** Names of consistencies. */
+/** Tests the names of the consistency levels. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../src/base/errors.ts';

@@ -70,7 +70,7 @@ test('the portable implementation agrees with itself, attached or not, at any al
   compare();
 });
 
-/** A stand-in for the addon that notes its calls. */
+/** A fake addon that records its calls. */
 class Binding implements ChecksumBinding {
   readonly views: Uint8Array[] = [];
   readonly calls: string[] = [];

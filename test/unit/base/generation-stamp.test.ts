@@ -1,4 +1,4 @@
-/** What a member must know when others tell it of its own stamps. */
+/** Tests which of its own stamps a member recognizes when peers report them. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { remembers } from '../../../src/base/generation-stamp.ts';

@@ -1,4 +1,7 @@
-/** Relations that `limits.ts` cannot assert itself, because they tie it to layouts drawn elsewhere. */
+/**
+ * Checks the relations between limits and layouts that `limits.ts` cannot assert, because it may not import the
+ * layouts.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { isPowerOfTwo } from '../../../src/base/bits.ts';

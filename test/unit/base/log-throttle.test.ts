@@ -1,4 +1,4 @@
-/** News are told once, then not for a while; a flood of different ones shares a place. */
+/** Tests the throttling of repeated log messages. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LogThrottle } from '../../../src/base/log-throttle.ts';

@@ -1,4 +1,4 @@
-/** How long an answer is awaited. */
+/** Tests the adaptive timeout for retrying a request. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { RetryTimeout } from '../../../src/base/retry-timeout.ts';

@@ -1,4 +1,4 @@
-/** A misspelt name is recognized where few letters are wrong. */
+/** Tests the suggestions for misspelled names. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { suggestName } from '../../../src/base/suggest.ts';

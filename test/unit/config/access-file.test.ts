@@ -1,4 +1,4 @@
-/** Who may do what, as a file says it; what is wrong is told with file and line, and never with the value. */
+/** Tests the access file. Errors must give the file and line, but never the value. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

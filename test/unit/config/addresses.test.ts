@@ -1,4 +1,4 @@
-/** Addresses and members as written, as objects, and what is neither. */
+/** Tests the parsing of addresses and member lists. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { address, formatAddress, formatMember, isLoopback, members } from '../../../src/config/addresses.ts';

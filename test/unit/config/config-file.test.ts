@@ -1,4 +1,4 @@
-/** Files of either kind become layers with lines; whatever is wrong with a file is told with file and line. */
+/** Tests reading YAML and JSON configuration files. Errors must give the file and line. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

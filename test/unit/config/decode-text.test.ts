@@ -1,4 +1,4 @@
-/** A file is read as it was saved, or refused with the place that cannot be read. */
+/** Tests the detection of a text file's encoding. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { decodeText } from '../../../src/config/decode-text.ts';
@@ -26,7 +26,7 @@ test('other encodings are rejected with the line and the invalid byte', () => {
   const problemOf = (text: string): string => (decodeText(Buffer.from(text, 'latin1')) as { problem: string }).problem;
   assert.match(problemOf(TEXT), /^is not UTF-8 \(line 1, byte 0xe9; perhaps Windows-1252\): save it as UTF-8$/);
   assert.match(problemOf('a: 1\nb: \u00e9'), /line 2, byte 0xe9/);
-  // A replacement character that somebody saved is a character like others.
+  // A replacement character that the file really contains is not an encoding error.
   const saved = Buffer.from('\ufffd\n').toString('latin1');
   assert.match(problemOf(`${saved}b: \u00fc\n`), /line 2, byte 0xfc/);
   assert.equal(decodeText(Buffer.from('\ufffd')), { text: '\ufffd' });

@@ -1,4 +1,4 @@
-/** A node that only its own machine reaches is told so; nobody else is. */
+/** Tests the warnings about addresses that other nodes cannot reach. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { validateNodeOptions } from '../../../src/config/index.ts';

@@ -1,4 +1,4 @@
-/** Layers become one value per setting, the strongest wins, and whatever is wrong is told with its source. */
+/** Tests how layers resolve to one value per setting, and how errors name their source. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Layer, layerOfObject, resolveSettings } from '../../../src/config/resolve.ts';

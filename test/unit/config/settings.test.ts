@@ -1,4 +1,4 @@
-/** The table of settings is sound: names, defaults within their ranges, flags and variables that do not collide. */
+/** Checks that the settings table is consistent: valid defaults, and unique names, flags and variables. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { flagOf, SETTINGS, type Setting, settingHelp, settingsOf, variableOf } from '../../../src/config/settings.ts';

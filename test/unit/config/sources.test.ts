@@ -1,4 +1,4 @@
-/** Flags and environment become layers of values, not of texts; a misspelt variable is not silently ignored. */
+/** Tests the parsing of flags and environment variables, including misspelled ones. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { layerOfEnvironment, layerOfFlags } from '../../../src/config/sources.ts';

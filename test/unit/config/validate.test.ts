@@ -246,7 +246,7 @@ function resolved(options: object, settings = NODE_SETTINGS): Resolved {
   return resolveSettings(settings, [layerOfObject(settings, options, () => '')]);
 }
 
-/** What is missing; all else must hold. */
+/** Returns the missing settings, and asserts that all others are valid. */
 function missing(options: object): string[] {
   const values = resolved(options);
   const names = fillPerNode(values);

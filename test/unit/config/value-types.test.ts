@@ -1,11 +1,11 @@
-/** Ranges take what they say and nothing else, as values and as texts. */
+/** Tests which values and texts each value type accepts. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import * as ranges from '../../../src/config/value-types.ts';
 
 const test = suite('config/value-types');
 
-/** What a text becomes: as from a flag. */
+/** Parses and validates text as if it came from a flag. */
 const fromText = (range: ranges.Range, text: string): unknown => range.read(range.parse?.(text));
 
 function takes(range: ranges.Range, values: readonly unknown[], refused: readonly unknown[]): void {

@@ -1,4 +1,4 @@
-/** What a cluster in one process adds to an engine: operations on any of its replicas. */
+/** Tests the methods that `Cluster` adds to the engine, which address individual replicas. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { REPLY_OK, REPLY_QUERY_FAILED } from '../../../src/platform/memory/layout.ts';

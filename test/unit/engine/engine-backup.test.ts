@@ -1,4 +1,4 @@
-/** A handle is backed up from what its replicas have taken since the call, or says why they have nothing. */
+/** Tests that a backup uses snapshots taken after the call, or reports why there are none. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { Slot } from '../../../src/base/types.ts';

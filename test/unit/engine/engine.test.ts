@@ -1,4 +1,4 @@
-/** The engine behind a handle: workers that come and go, events, limits and close, over groups that run on this thread. */
+/** Tests the engine's handling of worker restarts, events, limits and closing, with groups that run on this thread. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LANES_PER_GROUP_MAX } from '../../../src/base/limits.ts';

@@ -1,6 +1,6 @@
 /**
- * The user's handle over groups that run on this thread: the production Cluster, Router, Pump and Proposals, and a supervisor
- * that hands control messages to FakeGroups instead of threads.
+ * A production Cluster whose groups run on this thread. Its supervisor passes control messages to FakeGroups instead of
+ * worker threads.
  */
 
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
@@ -23,7 +23,7 @@ import { until } from '../../support/until.ts';
 import { FakeGroup } from './calls/fake-group.ts';
 
 const REPLICAS = 3;
-/** Until the groups leave the processor to others. */
+/** The number of idle iterations after which the groups yield the CPU. */
 const IDLE_TURNS = 50;
 
 export class FakeCluster {
@@ -33,13 +33,13 @@ export class FakeCluster {
   /** Control messages, with the replica that got them. */
   readonly posted: { replica: number; message: ControlMessage }[] = [];
   readonly calls: string[] = [];
-  /** What stands on the shelves of a replica. */
+  /** Opens a replica's snapshot. Tests replace it. */
   openImage: (replica: number, group: number, from: number) => Promise<OpenImage | undefined> = async () => undefined;
   readonly #clientDoorbell: Doorbell;
   readonly #clientWords: Int32Array;
   #alive: NodeJS.Timeout | undefined;
   #isDriving = true;
-  /** Turns since somebody rang. */
+  /** The number of iterations since the doorbell last rang. */
   #idle = 0;
 
   /** All groups on one worker per replica; every group is led by replica 0. */
@@ -68,7 +68,7 @@ export class FakeCluster {
     for (const group of this.groups) group.elect(0);
   }
 
-  /** Runs `check` while the groups work after every turn of the event loop; then closes. */
+  /** Runs `check` while the groups work after every iteration of the event loop, and then closes the cluster. */
   static async run(
     check: (fake: FakeCluster) => Promise<void>,
     shards = 1,
@@ -87,7 +87,7 @@ export class FakeCluster {
     }
   }
 
-  /** Turns of the event loop until it holds. */
+  /** Runs the event loop until the condition holds. */
   until(condition: () => boolean): Promise<void> {
     return until(condition);
   }

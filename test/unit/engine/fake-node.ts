@@ -1,4 +1,4 @@
-/** A node's handle over a supervisor and a transport that only write down what they are told. */
+/** A production Node with a fake supervisor and transport, which only record the messages that they get. */
 import { type NodeOptions, validateNodeOptions } from '../../../src/config/index.ts';
 import { MachineDeployment } from '../../../src/engine/machine-deployment.ts';
 import type { MembershipChanges } from '../../../src/engine/membership/changes.ts';
@@ -30,7 +30,7 @@ export class FakeNode {
   readonly transported: TransportControl[] = [];
   readonly calls: string[] = [];
   isInDoubt = false;
-  /** Of its directory; undefined: it is new. */
+  /** The key routing stored in the directory; undefined if the directory is new. */
   readonly keys: { routesByTag: boolean | undefined; decideRouting(byTag: boolean): void };
 
   constructor(options: NodeOptions = {}, isNew = false) {
@@ -83,13 +83,13 @@ export class FakeNode {
       makeMembers: () => this.#members(),
       release: () => this.calls.push('release'),
     });
-    // Tests write into status blocks as they like.
+    // Tests write directly into the status blocks.
     const words = new Int32Array(this.memory.clientDoorbell);
     setInterval(() => Atomics.add(words, CLIENT_NEWS_WORD, 1), 1).unref();
     void this.node.begin();
   }
 
-  /** The worker is up, in its next life. */
+  /** Simulates a restart of the worker. */
   restart(): void {
     this.slot.epoch += 1;
     this.slot.restarts += 1;

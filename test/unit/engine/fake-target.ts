@@ -1,6 +1,4 @@
-/**
- * A ClientTarget without a cluster: answers with what it was asked, or as told.
- */
+/** A ClientTarget without a cluster. It echoes each request, unless a test sets `answer`. */
 
 import type { ProposeOptions } from '../../../src/api/options.ts';
 import type { ClientTarget, TargetStatus } from '../../../src/server/http/context.ts';
@@ -25,7 +23,7 @@ export class FakeTarget implements ClientTarget {
     return this.state;
   }
 
-  /** As many shards as keys have lengths. */
+  /** A key's shard is derived from its length. */
   shardOf(key: string): number {
     return key.length;
   }

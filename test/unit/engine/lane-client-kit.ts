@@ -1,4 +1,4 @@
-/** The fast lane's client over a FakeGroup: commands whose words tell which they are, and their replies. */
+/** Helpers for testing a LaneClient against a FakeGroup, with commands that carry their own number. */
 import * as assert from 'uvu/assert';
 import type { LaneClient } from '../../../src/engine/calls/lane-client.ts';
 import { REPLY_OK } from '../../../src/platform/memory/layout.ts';
@@ -22,7 +22,7 @@ export function poll(lane: LaneClient, limit = ALL): Reply[] {
   return replies;
 }
 
-/** Publishes commands whose first words are `from`, `from + 1`, …; returns how many found room. */
+/** Publishes commands whose first words are `from`, `from + 1`, …, and returns how many fit. */
 export function publish(lane: LaneClient, from: number, count: number, bytes = 8): number {
   for (let i = 0; i < count; i += 1) {
     const at = lane.claim(bytes);

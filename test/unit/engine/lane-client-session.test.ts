@@ -1,4 +1,4 @@
-/** The fast lane's session: ended in the log, resumed under the same numbers. */
+/** Tests ending a lane's session through the log, and resuming it with the same numbering. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { REPLY_SESSION_EXPIRED } from '../../../src/platform/memory/layout.ts';

@@ -1,4 +1,4 @@
-/** What keeps a node from opening is told before any thread starts, and leaves nothing behind. Open nodes: test/integration. */
+/** Tests the errors that `openNode` reports before any thread starts. test/integration tests running nodes. */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

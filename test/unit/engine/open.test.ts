@@ -1,4 +1,4 @@
-/** Whatever step of opening fails, threads end and the directory is free. */
+/** Tests that a failure in any step of opening stops the threads and releases the directory. */
 
 import { spawnSync } from 'node:child_process';
 import { suite } from 'uvu';
@@ -6,7 +6,7 @@ import * as assert from 'uvu/assert';
 import type { Engine } from '../../../src/engine/engine.ts';
 import { compileEarly, openHandle } from '../../../src/engine/open.ts';
 
-/** The steps of an opening, in order; `failing` throws. */
+/** Returns the steps of opening in order, with the step `failing` made to throw. */
 async function stepsOf(failing: string): Promise<string[]> {
   const steps: string[] = [];
   const step = (name: string): void => {

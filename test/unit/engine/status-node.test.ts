@@ -1,4 +1,4 @@
-/** A node's status names nodes by id, and says of every link how it is. */
+/** Tests that a node's status uses node ids and describes every link. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LinkStatusWriter } from '../../../src/transport/link-status.ts';

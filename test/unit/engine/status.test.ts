@@ -1,4 +1,4 @@
-/** status() says per shard and replica what the status blocks hold, per worker what it reported. */
+/** Tests that `status()` reflects the status blocks and the workers' reports. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_SLOW, SNAPSHOT_FIGURES } from '../../../src/platform/memory/layout.ts';

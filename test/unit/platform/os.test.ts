@@ -1,4 +1,4 @@
-/** What differs between systems is decided in one place. */
+/** Tests the behavior that differs between operating systems. */
 import { constants } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';

@@ -1,4 +1,4 @@
-/** A pool runs modules of this package. */
+/** Tests that a thread pool runs this package's modules. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { moduleUrl } from '../../../src/platform/module-url.ts';

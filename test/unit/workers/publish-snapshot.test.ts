@@ -1,4 +1,6 @@
-/** Flushing, verifying and naming: with the addon a file is read back part by part while it grows. */
+/**
+ * Tests flushing, verifying and renaming a snapshot. With the addon, the file is verified part by part while it grows.
+ */
 import { appendFileSync, closeSync, existsSync, mkdirSync, mkdtempSync, openSync, rmSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

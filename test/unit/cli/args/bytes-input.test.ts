@@ -1,4 +1,4 @@
-/** Bytes from words, digits and the standard input. */
+/** Tests reading bytes from arguments, hexadecimal and stdin. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { PAYLOAD_BYTES_MAX } from '../../../../src/base/limits.ts';

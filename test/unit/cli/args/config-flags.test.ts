@@ -1,4 +1,4 @@
-/** Settings are flags, and what the flags said are texts by setting. */
+/** Tests how settings are exposed as flags. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { CONFIG_FLAG, configFileOf, settingFlags, textsOf } from '../../../../src/cli/args/config-flags.ts';

@@ -1,4 +1,4 @@
-/** Words find their command, or an error that says which was meant. */
+/** Tests how a command is selected by its name. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type CommandTable, commandsHelp, dispatch } from '../../../../src/cli/args/dispatch.ts';

@@ -1,4 +1,4 @@
-/** Development certificates: one authority, a certificate per node, keys for their owner alone. */
+/** Tests the creation of a development CA and node certificates. */
 import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

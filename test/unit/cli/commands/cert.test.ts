@@ -1,4 +1,4 @@
-/** `synod cert` writes what nodes and clients need, and an endpoint with them lets in who has one. */
+/** Tests that `synod cert` writes certificates with which nodes and clients can connect. */
 import { X509Certificate } from 'node:crypto';
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,4 @@
-/** `synod config` as a user meets it. */
+/** Tests `synod config` through the command line. */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

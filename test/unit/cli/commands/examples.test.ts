@@ -1,4 +1,4 @@
-/** Every command shows how it is typed, with flags that it has. */
+/** Checks that the help of every command has an example, and that the example uses only existing flags. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { dispatch } from '../../../../src/cli/args/dispatch.ts';

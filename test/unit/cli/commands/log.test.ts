@@ -1,4 +1,4 @@
-/** `synod log` as an operator meets it: over the directory of a cluster that was closed, and over a damaged copy. */
+/** Tests `synod log` on the directory of a closed cluster, and on a damaged copy. */
 import { closeSync, cpSync, mkdtempSync, openSync, readdirSync, readSync, rmSync, statSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -24,7 +24,7 @@ test.after(() => rmSync(home, { recursive: true, force: true }));
 
 const run = (...args: string[]): Promise<CliResult> => runCli(['log', ...args]);
 
-/** Names, sizes and times of everything below. */
+/** Lists the names, sizes and modification times of all files below the path. */
 function look(path: string): string {
   return readdirSync(path, { recursive: true })
     .map((name) => {

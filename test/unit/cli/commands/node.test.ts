@@ -1,4 +1,4 @@
-/** `synod node` before anything is opened: its command line. The running node is told in integration/synod-node.test.ts. */
+/** Tests the command line of `synod node`. integration/synod-node.test.ts tests running nodes. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { runCli } from '../../../support/run-cli.ts';

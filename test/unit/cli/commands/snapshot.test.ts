@@ -1,4 +1,4 @@
-/** What an operator asks of a running node reaches it. */
+/** Tests that the transfer and snapshot commands reach a running node. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { GROUPS_MAX } from '../../../../src/base/limits.ts';
@@ -43,7 +43,6 @@ test('the commands print their help', async () => {
   assert.match((await run('snapshot', 'take', '--help')).stdout, /^synod snapshot take/);
 });
 
-// The commands about snapshots are found.
 
 test('the subcommands are listed, and a misspelled one gets a suggestion', async () => {
   assert.match((await runCli(['snapshot', '--help'])).stdout, /synod snapshot take/);

@@ -1,4 +1,4 @@
-/** `synod top`: one screen where no terminal reads, and JSON. */
+/** Tests the screen and the JSON output of `synod top`. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';

@@ -1,4 +1,4 @@
-/** Alerts ask for metrics that exist, and the manual shows these and no others. */
+/** Checks that the alerts use existing metrics and match the manual. */
 import { readFileSync } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -27,7 +27,7 @@ test('the rules file contains every alert', () => {
   assert.ok(groups[0].rules.every((rule: Record<string, string>) => rule['expr'] && rule['annotations']));
 });
 
-/** The alerts as the manual shows them. A bar would end a cell. */
+/** Formats the alerts as the manual's table. */
 function alertsTable(): string {
   const rows = ALERTS.map(
     ({ name, expression, for: held, severity, meaning, command }) =>

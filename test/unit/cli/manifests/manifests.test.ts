@@ -44,7 +44,7 @@ test('systemd accepts the generated unit', () => {
     writeFileSync(file, unit);
     assert.match(unit, /^ExecStart=\/usr\/bin\/env synod node .*--id %i/m);
     const { error, status, stderr } = spawnSync('systemd-analyze', ['verify', file], { encoding: 'utf8' });
-    // Where there is no systemd, only its own parser is missing.
+    // Without systemd, only the check by its parser is skipped.
     if (error === undefined) assert.equal([status, stderr.match(/.*synod@.*/g)], [0, null], stderr);
     else assert.is((error as NodeJS.ErrnoException).code, 'ENOENT');
   } finally {

@@ -1,4 +1,4 @@
-/** What a monitor saw is taken over whole; without one the status is judged here. */
+/** Tests how the command line gets a node's health, with and without a monitor. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { NodeStatus } from '../../../../src/api/status.ts';

@@ -1,4 +1,4 @@
-/** A line for people, after two seconds, and nothing of it left behind. */
+/** Tests the progress line, which appears after two seconds and is erased at the end. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Progress, sizeOf, withProgress } from '../../../../src/cli/output/progress.ts';

@@ -1,4 +1,4 @@
-/** A status as columns, of a node and of a cluster. */
+/** Tests the status tables of a node and of a cluster. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { statusTable } from '../../../../src/cli/output/status-table.ts';

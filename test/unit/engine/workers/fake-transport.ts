@@ -1,4 +1,4 @@
-/** A transport worker without sockets, for its host. The seed says how it behaves. */
+/** A fake transport worker without sockets, for supervisor tests. The seed selects its behavior. */
 import { receiveMessageOnPort } from 'node:worker_threads';
 import { WORKER_BEAT_WORD, WORKER_STOP_WORD } from '../../../../src/platform/memory/layout.ts';
 import { beginTask, noteLoaded } from '../../../../src/platform/memory/task-startup.ts';
@@ -8,7 +8,7 @@ export const SOUND = 0;
 export const REFUSES = 1;
 export const DIES_ONCE = 2;
 export const SILENT = 3;
-/** The first life does nothing once it is ready. */
+/** The first run stalls once it is ready. */
 export const STANDS_STILL = 4;
 
 const TURN_MS = 1;

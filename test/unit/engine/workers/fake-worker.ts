@@ -1,6 +1,6 @@
 /**
- * A worker without log and groups, for the supervisor. `machine` says how it behaves; each life counts in a word of its own,
- * so that a test can see whether the thread of a former life still runs.
+ * A fake worker without logs or groups, for supervisor tests. `machine` selects its behavior. Each run increments its
+ * own shared word, so a test can see whether the thread of an earlier run is still alive.
  */
 import { receiveMessageOnPort } from 'node:worker_threads';
 import { WORKER_BEAT_WORD, WORKER_CLOCK_WORD, WORKER_STOP_WORD } from '../../../../src/platform/memory/layout.ts';
@@ -8,15 +8,15 @@ import { beginTask, noteLoaded } from '../../../../src/platform/memory/task-star
 import type { WorkerData, WorkerMessage } from '../../../../src/replica/worker/protocol.ts';
 
 const TURN_MS = 1;
-/** So long 'tells' tells of its progress before it is ready. */
+/** How long the behavior 'tells' reports progress before it is ready. */
 export const TELLING_MS = 4000;
 const TELLS = 32;
-/** So long 'loads' loads its modules. */
+/** How long the behavior 'loads' takes to load its modules. */
 const LOADING_MS = 400;
-/** Lives that 'crashes' dies. */
+/** How many times the behavior 'crashes' crashes. */
 export const CRASHES = 3;
 
-/** Word in which the life with owner epoch `epoch` counts its turns. */
+/** The word in which the run with owner epoch `epoch` counts its iterations. */
 export const lifeWord = (epoch: number): number => WORKER_CLOCK_WORD + epoch;
 
 /** The piscina task. */
@@ -60,7 +60,7 @@ export async function run(data: WorkerData): Promise<void> {
   turnUntilStop(data, words, post);
 }
 
-/** Beats and echoes suspicions as warnings until STOP. */
+/** Updates the heartbeat, and echoes suspicions as warnings, until it receives STOP. */
 function turnUntilStop(data: WorkerData, words: Int32Array, post: (message: WorkerMessage) => void): void {
   while (Atomics.load(words, WORKER_STOP_WORD) === 0) {
     Atomics.add(words, WORKER_BEAT_WORD, 1);

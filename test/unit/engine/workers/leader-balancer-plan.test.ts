@@ -1,4 +1,4 @@
-/** Which hand-over evens out the load of the members that lead. */
+/** Tests which leadership transfer is chosen to balance the load. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { planTransfer } from '../../../../src/engine/workers/leader-balancer.ts';

@@ -1,4 +1,4 @@
-/** What workers are told of who should lead, and when. */
+/** Tests what workers are told about preferred and eligible leaders, and when. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LeaderBalancer } from '../../../../src/engine/workers/leader-balancer.ts';

@@ -1,4 +1,4 @@
-/** A link between replicas of one process is up until a drill cuts it, and is cut for both. */
+/** Tests cutting and restoring links between the replicas of one process. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LocalLinks } from '../../../../src/engine/workers/local-links.ts';

@@ -1,4 +1,4 @@
-/** Publishing on a thread of its own. */
+/** Tests publishing snapshots on the snapshot worker's thread. */
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

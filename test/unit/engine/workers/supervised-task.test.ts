@@ -1,4 +1,7 @@
-/** One task over its lives, on a real thread with a fake worker. What holds for several of them is in supervisor.test. */
+/**
+ * Tests one supervised task across restarts, on a real thread with a fake worker. supervisor.test.ts tests several
+ * together.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SupervisedTask } from '../../../../src/engine/workers/supervised-task.ts';

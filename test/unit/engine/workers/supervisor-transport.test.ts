@@ -1,4 +1,4 @@
-/** The transport worker is started, heard, brought back, and ended; on a real thread with a fake task. */
+/** Tests starting, restarting and stopping the transport worker, on a real thread with a fake task. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { SynodError } from '../../../../src/base/errors.ts';

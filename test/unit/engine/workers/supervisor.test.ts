@@ -1,4 +1,4 @@
-/** Workers are started, watched, brought back after any kind of death, and ended; on real threads with a fake task. */
+/** Tests starting, monitoring, restarting and stopping workers, on real threads with a fake task. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,11 +17,11 @@ const START_MS = 10_000;
 const NEVER_MS = 1_000_000;
 const ENTRY = new URL('./fake-worker.js', import.meta.url);
 
-/** A supervisor over `replicas` × 1 workers, and everything it told. */
+/** A supervisor with one worker per replica, and a record of its events. */
 class Watched {
   readonly told: string[] = [];
   readonly supervisor: Supervisor;
-  /** Turns of the first life of replica 0 when its log was closed. */
+  /** The iteration count of replica 0's first run when its log was closed. */
   turnsAtClose = -1;
   #waiting: { text: string; resolve(): void }[] = [];
 
@@ -52,7 +52,7 @@ class Watched {
     return Atomics.load(this.first.words, lifeWord(epoch));
   }
 
-  /** Resolves once the supervisor told, or had told, this. */
+  /** Resolves once the supervisor has reported this event, whether earlier or later. */
   async hears(text: string): Promise<void> {
     if (this.told.includes(text)) return;
     await new Promise<void>((resolve) => this.#waiting.push({ text, resolve }));

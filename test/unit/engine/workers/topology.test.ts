@@ -1,4 +1,4 @@
-/** Groups, logs, workers and leaders are dealt out alike everywhere. */
+/** Tests that groups, logs, workers and leaders are assigned deterministically. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type ClusterOptions, validateOptions } from '../../../../src/config/index.ts';
@@ -55,7 +55,7 @@ test('a group stays in its log, and a worker hosts whole logs, however many work
   }
 });
 
-// Workers host logs: as many as asked for, at most one per log.
+// There are as many workers as requested, but at most one per log.
 
 const config = (options: ClusterOptions) => validateOptions({ directory: '/d', shards: 6, ...options });
 

@@ -1,4 +1,4 @@
-/** Every worker gets what the settings say, its own memory, and nothing of another's. */
+/** Tests that each worker's startup data has the settings and only that worker's memory. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { validateOptions } from '../../../../src/config/index.ts';

@@ -1,4 +1,4 @@
-/** Which addon the loader takes, and what it says of those that it does not. */
+/** Tests which addons the loader accepts, and its reasons for rejecting others. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import {

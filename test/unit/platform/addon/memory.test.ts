@@ -1,4 +1,4 @@
-/** Copies, checksums and parking through the addon, against what the portable forms do with the same bytes. */
+/** Compares the addon's copies, checksums and parking with the portable implementations. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
@@ -9,7 +9,9 @@ import { Doorbell, Sleeper } from '../../../../src/platform/memory/doorbell.ts';
 import { countShared } from '../../../../src/platform/memory/gc-pressure.ts';
 import { DOORBELL_ASLEEP, DOORBELL_AWAKE } from '../../../../src/platform/memory/layout.ts';
 
-/** Around the length from which the addon copies, and around those at which its checksum changes its step. */
+/**
+ * Sizes around the threshold for copying through the addon, and around those at which its checksum changes strategy.
+ */
 const SIZES = [0, 1, 3, 4, 7, 8, 60, 127, 128, 129, 132, 255, 767, 768, 769, 4096, 24_575, 24_576, 24_577, 60_000];
 const BYTES = 1 << 16;
 const FILL = 0xa5;

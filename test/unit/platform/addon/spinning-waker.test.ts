@@ -1,4 +1,4 @@
-/** When a thread spins before it sleeps: against an addon whose answers the test gives, and against the real one. */
+/** Tests when a thread spins before it sleeps, with a scripted addon and with the real one. */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import fc from 'fast-check';
@@ -15,7 +15,7 @@ import {
 const SPIN_US = 300;
 const PARK_US = 10_000;
 
-/** Counts what a waker asks of its addon, whose spins end as `result` says. */
+/** A fake addon that counts the waker's calls, and ends each spin with `result`. */
 class Counted {
   result = SPIN_RUNG;
   spins = 0;
@@ -31,7 +31,7 @@ class Counted {
     this.#waker = new SpinningWaker(binding as unknown as NativeBinding, new SharedArrayBuffer(4), SPIN_US);
   }
 
-  /** Spins and sleeps of so many parks. */
+  /** Parks `count` times, and returns the numbers of spins and sleeps. */
   parks(count: number, result: number, timeoutUs = PARK_US): [number, number] {
     Object.assign(this, { result, spins: 0, sleeps: 0 });
     for (let n = 0; n < count; n++) this.#waker.park(0, 0, timeoutUs);

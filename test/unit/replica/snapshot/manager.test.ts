@@ -1,4 +1,4 @@
-/** Starting from snapshots, and when one is due. */
+/** Tests starting from snapshots, and scheduling new ones. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
@@ -55,7 +55,7 @@ function apply(kit: DriverKit, count: number): void {
   kit.driver.applyChosen(count);
 }
 
-/** Takes one to its end, which is `failure` where it is not empty. */
+/** Takes a complete snapshot. Publishing fails with `failure` unless that is empty. */
 function take({ snapshots, medium }: Pick<ReturnType<typeof make>, 'snapshots' | 'medium'>, failure = ''): void {
   snapshots.ask();
   while (snapshots.work(0) > 0);
@@ -70,7 +70,10 @@ function propose(kit: DriverKit, { bytes, offset, length }: BatchWriter): void {
   kit.driver.applyChosen(1);
 }
 
-/** A member alone with snapshots at 3 and 6 of its 8 slots: a session, opened in the first, and its commands. */
+/**
+ * Returns a single member with 8 slots and snapshots at slots 3 and 6. The first slot opens a session, and the rest
+ * hold its commands.
+ */
 function lived() {
   const kit = new DriverKit(0, 1);
   kit.lead();
@@ -85,8 +88,8 @@ function lived() {
   return made;
 }
 
-/** The next life over the same log. */
-function reborn(kit: DriverKit, medium: MemorySnapshots) {
+/** Restarts the member on the same log. */
+function restart(kit: DriverKit, medium: MemorySnapshots) {
   const fixture = open(kit.fixture.medium);
   const next = new DriverKit(0, 1, fixture);
   for (const record of fixture.records) if (record.kind !== 5) recoverRecord(next.driver, record);
@@ -99,7 +102,7 @@ const test = suite('replica/snapshot/manager');
 
 test('a start restores the newest snapshot and applies the log after it', () => {
   const { kit, medium } = lived();
-  const next = reborn(kit, medium);
+  const next = restart(kit, medium);
   next.snapshots.start();
   assert.is(next.kit.driver.appliedWatermark, 6);
   next.kit.driver.applyChosen(10);
@@ -110,7 +113,7 @@ test('a damaged snapshot is reported, and the previous one is used', () => {
   const { kit, medium } = lived();
   const bytes = medium.shelf.get(6) as Uint8Array;
   bytes[50] = bytes[50] ^ 1;
-  const next = reborn(kit, medium);
+  const next = restart(kit, medium);
   next.snapshots.start();
   assert.match(next.warnings[0] ?? '', /at slot 6 is damaged/);
   assert.is(next.kit.driver.appliedWatermark, 3);
@@ -123,7 +126,7 @@ test('S16: if the only snapshot is damaged midway and the log is complete, the l
   const bytes = medium.shelf.get(6) as Uint8Array;
   const late = bytes.length - 80;
   bytes[late] = bytes[late] ^ 1;
-  const next = reborn(kit, medium);
+  const next = restart(kit, medium);
   next.kit.driver.replica.state.truncationPoint = 0;
   next.snapshots.start();
   assert.is(next.warnings.length, 1);
@@ -136,7 +139,7 @@ test('S16: if the only snapshot is damaged midway and the log is complete, the l
 test('S16: the start fails if the log begins after every snapshot', () => {
   const { kit, medium } = lived();
   medium.shelf.clear();
-  const next = reborn(kit, medium);
+  const next = restart(kit, medium);
   next.kit.driver.replica.state.truncationPoint = 3;
   assert.throws(() => next.snapshots.start(), /truncated, and no snapshot covers/);
 });
@@ -343,7 +346,7 @@ test('a damaged snapshot cancels the pending truncation until snapshotsKept inta
     apply(kit, 3);
     take({ snapshots, medium });
   }
-  // A group that stands still: all up to the newest may go, but a member lags.
+  // An idle group could truncate up to its newest snapshot, but a member lags.
   Object.defineProperty(replica.state.configuration, 'nodeIds', { value: [1, 2, 3] });
   kit.receive(FETCH, { from: 2, slot: 5, aux: 6, commit: 5 });
   take({ snapshots, medium });
@@ -389,10 +392,10 @@ test('an unreadable snapshot counts as damaged, but one that the machine rejects
     };
     return watermark === 6 ? { ...source, read } : source;
   };
-  const next = reborn(kit, medium);
+  const next = restart(kit, medium);
   next.snapshots.start();
   assert.equal([next.kit.driver.appliedWatermark, medium.list()], [3, [3]]);
-  const other = reborn(kit, medium);
+  const other = restart(kit, medium);
   other.kit.machine.restore = (): never => {
     throw new SynodError('ERR_SYNOD_INVARIANT', 'an image of another machine');
   };

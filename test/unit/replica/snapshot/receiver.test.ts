@@ -51,7 +51,7 @@ function make() {
       receiver.work();
     }
   };
-  /** The whole of it arrives and is published: the next turn installs it. */
+  /** Delivers and publishes the whole snapshot, so that the next iteration installs it. */
   const arrive = (): void => {
     offer();
     part(0, bytes.length);

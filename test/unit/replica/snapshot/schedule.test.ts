@@ -10,7 +10,7 @@ const MS = 60_000;
 const make = (self = 0, seed = 1, options = {}): SnapshotSchedule =>
   new SnapshotSchedule({ everyBytes: BYTES, everyMs: MS, self, prng: new Prng(seed), ...options });
 
-/** Log bytes at which it is due. */
+/** Returns the number of log bytes at which the snapshot becomes due. */
 function dueBytes(schedule: SnapshotSchedule, isLeader = false): number {
   for (let position = 0; ; position++) if (schedule.isDue(0, position, 0, isLeader)) return position;
 }

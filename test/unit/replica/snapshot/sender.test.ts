@@ -1,4 +1,4 @@
-/** Serving snapshots: as much as the way holds, one part per turn, checks where a peer found its copy damaged. */
+/** Tests sending snapshots: flow control, one part per iteration, and verification after a peer reports damage. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SNAPSHOT_BLOCK_BYTES } from '../../../../src/base/limits.ts';
@@ -33,7 +33,7 @@ function make(bytesPerSecond = 0) {
   });
   const fetch = (from: number, offset: number, wish = FETCH_FROM, slot = 5): void =>
     sender.onFetch(message(SNAPSHOT_FETCH, { from, slot, aux: offset, aux2: wish }));
-  /** Works until there is nothing to do; what left. */
+  /** Runs the sender until it is idle, and returns the frames that it sent. */
   const drain = () => {
     while (sender.work() > 0);
     return kit.transport.take();

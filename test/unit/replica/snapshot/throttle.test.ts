@@ -1,4 +1,4 @@
-/** What the groups of a worker share: whose turn it is, and a rate. */
+/** Tests the snapshot permit and the send rate that a worker's groups share. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SNAPSHOT_TURN_BYTES } from '../../../../src/platform/memory/layout.ts';

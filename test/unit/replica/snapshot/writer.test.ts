@@ -1,4 +1,4 @@
-/** Taking a snapshot in slices, and what is given up behind it. */
+/** Tests taking a snapshot in steps, and truncating the log after it. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { crc32c } from '../../../../src/base/crc32c.ts';
@@ -140,7 +140,7 @@ test('an abandoned snapshot releases its file and its view', () => {
   take();
 });
 
-// An image put in the place of a state, step by step.
+// The following tests restore a snapshot in steps.
 
 function makeRestore() {
   const kit = new DriverKit(0, 3);

@@ -25,7 +25,7 @@ class TwiceMachine extends ListMachine {
   }
 }
 
-/** A worker of groups 3 and 8 that writes down what is asked of it. */
+/** Creates a worker with groups 3 and 8 that records the calls made to it. */
 function make() {
   const calls: unknown[][] = [];
   const groups = [3, 8].map((groupId) => ({

@@ -1,4 +1,4 @@
-/** When a log counts as full, slow or failed, and whom it makes lead. */
+/** Tests when a log counts as full, slow or failed, and where its leaderships are transferred. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { HEARTBEAT_TICKS, SLOW_LOG_PAUSE_TICKS, SLOW_LOG_TICKS } from '../../../../src/base/limits.ts';

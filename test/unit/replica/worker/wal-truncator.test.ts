@@ -1,4 +1,4 @@
-/** Segments go only behind marks that are durable. */
+/** Tests that segments are removed only after the rewritten hard state is durable. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';

@@ -1,4 +1,4 @@
-/** One status answers a whole scrape; the registry gets names, types and values as prom-client reads them. */
+/** Tests that a registry gets names, types and values in prom-client's format, from one status per scrape. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { registerMetrics } from '../../../../src/server/metrics/prom-client.ts';

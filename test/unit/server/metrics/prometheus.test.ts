@@ -1,4 +1,4 @@
-/** Whatever a status tells becomes a well-formed metric. */
+/** Tests that every field of a status becomes a well-formed metric. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { DESCRIPTIONS, renderMetrics, samplesOf } from '../../../../src/server/metrics/prometheus.ts';

@@ -25,7 +25,7 @@ const observation = (changes: Partial<Observation> = {}): Observation => ({
   ...changes,
 });
 
-/** A monitor whose source tells what the test put there last. */
+/** Creates a monitor whose source returns the observation that the test set last. */
 function watching(): {
   monitor: Monitor;
   see: (at: number, changes?: Partial<Observation>) => ReturnType<Monitor['look']>;

@@ -1,4 +1,4 @@
-/** Nodes that watch hear from all others; nobody speaks unasked, and nothing that another says can do harm. */
+/** Tests the exchange of status reports. Nodes report only on request, and a malformed report does no harm. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { NodeStatus } from '../../../../src/api/status.ts';
@@ -19,7 +19,7 @@ function statusOf(id: number, applied: number, down: readonly number[]): NodeSta
   } as unknown as NodeStatus;
 }
 
-/** Three nodes whose words arrive at once. */
+/** Creates three nodes whose messages are delivered immediately. */
 function trio(applied: readonly number[]) {
   const clock = { ms: 0 };
   const down = [new Set<number>(), new Set<number>(), new Set<number>()];

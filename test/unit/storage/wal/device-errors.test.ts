@@ -1,4 +1,4 @@
-/** What a failed call on the medium means. */
+/** Tests how failed disk operations are classified and reported. */
 import { constants } from 'node:os';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';

@@ -1,4 +1,4 @@
-/** The device in pure Node against what every device must do, and over a file system that fails. */
+/** Runs the conformance suite on the node:fs device, and tests it on a failing file system. */
 import * as nodeFs from 'node:fs';
 import { constants as osConstants, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ import { hasCode, testDevice } from '../../../support/device-suite.ts';
 testDevice({ name: 'fs', make: ({ directory, chunks }) => new FsDevice(directory, chunks, true) });
 
 const { EIO, ENOSPC } = osConstants.errno;
-/** Half of the work is done. */
+/** Makes a call do only half of its work. */
 const SHORT = -1;
 
 interface Faulty {

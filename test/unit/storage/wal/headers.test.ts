@@ -1,4 +1,4 @@
-/** Headers: what is written is read back, and any flipped bit, wrong place or wrong size is seen. */
+/** Tests that headers round-trip, and that a flipped bit, a wrong position or a wrong size is detected. */
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';

@@ -1,4 +1,4 @@
-/** What stands in a log is told as recovery would take it, and nothing is changed by telling. */
+/** Tests that an inspection reports a log as recovery would read it, and changes nothing. */
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

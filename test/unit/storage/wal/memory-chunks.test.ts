@@ -1,4 +1,4 @@
-/** Chunks of a volatile log: which segment lies where, over retiring and over the death of the worker. */
+/** Tests how an in-memory log assigns segments to chunks, across truncation and worker restarts. */
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';

@@ -1,4 +1,7 @@
-/** The volatile log: durable at once, found again by a replacement worker, its chunks written again once they are given back (S4). */
+/**
+ * Tests the in-memory log. Writes are durable at once, a restarted worker recovers them (S4), and truncated chunks are
+ * reused.
+ */
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -31,7 +34,7 @@ function memory(count: number): Memory {
   };
 }
 
-/** What a worker does at its start: read what the predecessor left, then go on. */
+/** Starts as a worker does: recovers the previous run's records, and then opens the log. */
 function start({ chunks, control }: Memory): { log: MemoryWal; slots: number[]; lengths: number[] } {
   const slots: number[] = [];
   const lengths: number[] = [];

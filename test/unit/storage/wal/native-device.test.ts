@@ -1,4 +1,4 @@
-/** The addon's devices against what every device must do; what is special to them is in native/log. */
+/** Runs the conformance suite on the addon's devices. test/native/log tests what is specific to them. */
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -8,7 +8,7 @@ import { type DeviceUnderTest, testDevice } from '../../../support/device-suite.
 import { probeTemporary } from '../../../support/probe-path.ts';
 
 const { binding } = loadNative('auto');
-/** The code path of persistent memory runs here, too; what it stores is volatile. */
+/** The dax code path also works on this tmpfs, although the data is volatile. */
 const SHARED_MEMORY = '/dev/shm';
 
 function device(name: NativeMode, mayUseRing = true): Pick<DeviceUnderTest, 'name' | 'make'> {

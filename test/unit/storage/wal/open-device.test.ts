@@ -1,4 +1,4 @@
-/** Which device a path gets, and what is said of its durability. */
+/** Tests which device is selected for a path, and how its durability is reported. */
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -32,14 +32,14 @@ test.before.each((context) => {
 });
 test.after.each(({ directory }) => rmSync(join(directory, '..'), { recursive: true }));
 
-/** What was opened, closed again. */
+/** Opens a device, closes it, and returns its description. */
 function opened(directory: string, durability: DeviceOptions['durability'], addon = binding): OpenedDevice {
   const result = openDevice({ durability, directory, chunks, block, binding: addon });
   result.device.close();
   return result;
 }
 
-/** The addon on a path that takes no direct writes. */
+/** Returns an addon that reports no support for direct writes. */
 function withoutDirect(addon: NativeBinding): NativeBinding {
   return { ...addon, probePath: (path) => ({ ...addon.probePath(path), direct: false }) };
 }

@@ -1,4 +1,4 @@
-/** Opening: the new incarnation and its cut are durable before anything else is. */
+/** Tests opening a log. The new incarnation and its cut must be durable before any record. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_BLOCK_BYTES, LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';

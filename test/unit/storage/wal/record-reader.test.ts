@@ -1,4 +1,4 @@
-/** Reading back: any size at any place in its block, in two reads at most. */
+/** Tests reading back a record of any size and alignment, in at most two reads. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { softwareChecksum } from '../../../../src/base/crc32c.ts';

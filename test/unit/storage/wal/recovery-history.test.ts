@@ -1,4 +1,4 @@
-/** Recovery of media with a past: older incarnations, recycled, truncated and forged segments (S11, S14). */
+/** Tests recovery from disks with older incarnations and with recycled, truncated or forged segments (S11, S14). */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { softwareChecksum } from '../../../../src/base/crc32c.ts';
@@ -43,7 +43,7 @@ function threeSegments(): Fixture {
   return fixture;
 }
 
-/** A log of its own that begins at `base`, as a writer of that incarnation would have made it. */
+/** Creates a separate log that begins at `base`, as a writer of that incarnation would. */
 function logAt(base: number, incarnation: number, generation: number): Fixture {
   const medium = new TestMedium();
   const device = new TestDevice(medium, chunks());

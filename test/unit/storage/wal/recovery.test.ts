@@ -1,4 +1,4 @@
-/** Recovery: what is torn is cut, what was durable and changed is damage, what is cut never comes back (S11). */
+/** Tests recovery (S11). A torn write is cut off, a changed durable write is damage, and cut records never reappear. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { softwareChecksum } from '../../../../src/base/crc32c.ts';
@@ -338,7 +338,6 @@ test('reopening repeatedly without appending changes only the incarnation', () =
   }
 });
 
-// What an operator is told of damage.
 
 const DAMAGE = { position: 20480, segment: '/data/0.seg', offset: 4096, reason: 'gone' };
 

@@ -1,4 +1,4 @@
-/** Reading a segment file: any range, past the cache or through it. */
+/** Tests reading any range of a segment file, with and without the page cache. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ test.before.each((context) => {
 });
 test.after.each(({ directory }) => rmSync(directory, { recursive: true }));
 
-/** Reads a range as recovery does: again until it is whole or the file ends. */
+/** Reads a range as recovery does, repeating until it is complete or the file ends. */
 function readRange(file: SegmentFile, offset: number, size: number): Uint8Array {
   const target = new Uint8Array(size + 20).fill(0x77);
   let done = 0;

@@ -1,4 +1,4 @@
-/** Opening segments: in order, with growing generations, patient with a device that is slow or full. */
+/** Tests that segments are opened in order with increasing generations, and retried on a slow or full device. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';

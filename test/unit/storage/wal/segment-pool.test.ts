@@ -1,4 +1,4 @@
-/** Retired segments in pure Node: they leave the log in order and durably, come back under a new name, and are few. */
+/** Tests the node:fs segment pool. Segments are retired in order and durably, and a few are reused under new names. */
 import * as nodeFs from 'node:fs';
 import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

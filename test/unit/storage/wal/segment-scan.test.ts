@@ -1,4 +1,4 @@
-/** One segment in memory: loads as far as asked, shows whole submissions only. */
+/** Tests scanning one segment, which is loaded on demand and yields only complete submissions. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { softwareChecksum } from '../../../../src/base/crc32c.ts';

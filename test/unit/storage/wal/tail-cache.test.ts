@@ -1,4 +1,4 @@
-/** The in-memory tail: who lives where, who may be evicted. */
+/** Tests how the tail cache assigns segments to chunks, and when it may evict them. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';

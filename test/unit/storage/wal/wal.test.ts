@@ -1,4 +1,4 @@
-/** What holds for both kinds of log. */
+/** Tests the behavior that the durable and the in-memory log share. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { GROUPS_MAX, LOG_SEGMENT_BYTES } from '../../../../src/base/limits.ts';

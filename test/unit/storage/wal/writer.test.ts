@@ -1,4 +1,6 @@
-/** The writer: layout of what it hands over, durable prefix, pipeline limits, segments, the tail's bounds. */
+/**
+ * Tests the log writer: the layout of submissions, the durable prefix, pipeline limits, segments and the tail cache.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { softwareChecksum } from '../../../../src/base/crc32c.ts';
@@ -38,7 +40,7 @@ const test = suite('storage/wal/writer');
 
 const LARGEST = new Uint8Array(VALUE_BYTES_MAX).fill(7);
 
-/** Appends largest votes and submits until the tail refuses; returns how many it took. */
+/** Appends and submits votes of the maximum size until the tail is full, and returns their number. */
 function fillTail(fixture: ReturnType<typeof open>): number {
   let count = 0;
   while (appendVote(fixture.log, count, LARGEST) >= 0) {
