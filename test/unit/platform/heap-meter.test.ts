@@ -32,7 +32,6 @@ test('a meter that is not running returns 0', () => {
   assert.is(meter.stop(), 0);
 });
 
-
 test('a forced collection frees unreachable objects and keeps reachable ones', async () => {
   const held = { name: 'held' };
   const [gone, kept] = [new WeakRef({ name: 'gone' }), new WeakRef(held)];

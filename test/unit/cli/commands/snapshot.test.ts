@@ -43,7 +43,6 @@ test('the commands print their help', async () => {
   assert.match((await run('snapshot', 'take', '--help')).stdout, /^synod snapshot take/);
 });
 
-
 test('the subcommands are listed, and a misspelled one gets a suggestion', async () => {
   assert.match((await runCli(['snapshot', '--help'])).stdout, /synod snapshot take/);
   const { code, stderr } = await runCli(['snapshot', 'tak']);

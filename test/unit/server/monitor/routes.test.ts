@@ -68,7 +68,6 @@ test('an action of the demo is either fully valid or rejected', async () => {
   }
 });
 
-
 test('every file that the page names is served, and no other', () => {
   const html = new TextDecoder().decode(pageFile('/')?.content);
   const named = [...html.matchAll(/(?:src|href)="([\w-]+\.\w+)"/g)].map((match) => `/${match[1]}`);

@@ -338,7 +338,6 @@ test('reopening repeatedly without appending changes only the incarnation', () =
   }
 });
 
-
 const DAMAGE = { position: 20480, segment: '/data/0.seg', offset: 4096, reason: 'gone' };
 
 test('a damage report has the file, the offset, the position, the preceding slot and the reason', () => {
