@@ -2,6 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { contractViolations } from './contracts.ts';
 import { dependencyViolations, importCycles, outboxViolations } from './dependencies.ts';
 import { linkViolations, pathViolations, ruleNumberViolations } from './references.ts';
 import * as rules from './rules.ts';
@@ -208,3 +209,33 @@ test('a link to a missing file or heading is reported', () => {
 });
 
 test.run();
+
+// Shows that the rule which ties contracts to tests can fail.
+// The numbers are assembled at run time, so that this file does not count as a test of those contracts.
+const NUMBER = ['Z', '1'].join('');
+const PATH = 'src/paxos/replica.ts';
+const ensuring = parse(PATH, `/**\n * ensures  ${NUMBER}: it holds\n */\n`);
+const requiring = parse(PATH, `if (CONTRACTS) requires(a,\n '${NUMBER}: it must hold');\n`);
+const unit = parse('test/unit/paxos/replica.test.ts', `houseContractsTest('${NUMBER}: holds', () => {});\n`);
+const property = parse(
+  'test/property/replica.property.test.ts',
+  `houseContractsTest('(${NUMBER}) holds', () => {});\n`,
+);
+const longer = parse('test/unit/paxos/other.test.ts', `houseContractsTest('${NUMBER}0: holds', () => {});\n`);
+
+const houseContractsTest = suite('architecture rules: contracts');
+
+houseContractsTest(
+  'an ensures contract needs a unit test and a property test, and a requires contract needs a unit test',
+  () => {
+    assert.is(contractViolations([ensuring], []).length, 2);
+    assert.is(contractViolations([ensuring], [unit]).length, 1);
+    assert.is(contractViolations([ensuring], [property]).length, 1);
+    assert.equal(contractViolations([ensuring], [unit, property]), []);
+    assert.is(contractViolations([requiring], [property]).length, 1);
+    assert.equal(contractViolations([requiring], [unit]), []);
+    assert.is(contractViolations([ensuring], [longer, property]).length, 1, 'a longer number is another one');
+  },
+);
+
+houseContractsTest.run();

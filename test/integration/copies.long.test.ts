@@ -44,7 +44,7 @@ function replaceBy(home: string, copy: string): void {
   cpSync(copy, home, { recursive: true });
 }
 
-test('a copy of a running node, put back, has no vote: without the node that knows better nobody answers', async () => {
+test('a restored copy of a running node does not vote, so nothing is served without the node that has newer data', async () => {
   await settled();
   const home = join(cluster.directory, 'node-1');
   const copy = join(cluster.directory, 'copy');
@@ -74,7 +74,7 @@ function volumeOf(home: string, volume: string): void {
   linkSync(join(home, 'stamp.json'), join(volume, 'stamp.json'));
 }
 
-test('a volume that went back is told so by the node that heard later answers, and outvotes nobody', async () => {
+test('a rolled-back volume is detected by a peer that saw later responses, and cannot outvote anyone', async () => {
   await settled();
   const home = join(cluster.directory, 'node-1');
   const volume = join(cluster.directory, 'volume');
@@ -96,7 +96,7 @@ test('a volume that went back is told so by the node that heard later answers, a
   assert.is(await get(first, 'a'), 'new', 'it has learned what it lacked, and votes again');
 });
 
-test('two volumes that went back and are accepted do not outvote the node that knows better', async () => {
+test('two rolled-back volumes do not outvote the node with newer data, even after accept', async () => {
   await settled();
   const homes = [1, 2].map((id) => join(cluster.directory, `node-${id}`));
   const killAll = () => Promise.all([0, 1, 2].map((node) => cluster.kill(node)));
@@ -123,7 +123,7 @@ test('two volumes that went back and are accepted do not outvote the node that k
   for (const node of [0, 1, 2]) assert.is(await get(cluster.node(node), 'a'), 'newest');
 });
 
-test('a member that an accepted copy went on without stays out, until it comes with an empty directory', async () => {
+test('a member that was excluded by accept stays out until it rejoins with an empty directory', async () => {
   await settled();
   const [absent, accepted] = [1, 2].map((id) => join(cluster.directory, `node-${id}`));
   await cluster.node(2).propose('a', kv.put('a', 'kept'), TIMEOUT);
@@ -148,7 +148,7 @@ test('a member that an accepted copy went on without stays out, until it comes w
   await until(async () => (await cluster.node(0).status()).shards.every(({ role }) => role !== 'rejoining'));
 });
 
-test('a whole cluster of nodes goes on from copies of its directories', async () => {
+test('a whole cluster of nodes can restart from copies of its directories', async () => {
   await settled();
   for (let n = 0; n < 20; n++) await cluster.node(n % 3).propose(`k${n}`, kv.put(`k${n}`, `v${n}`), TIMEOUT);
   for (const node of [0, 1, 2]) {
@@ -165,7 +165,7 @@ test('a whole cluster of nodes goes on from copies of its directories', async ()
   await cluster.node(1).propose('k', kv.put('k', 'later'), TIMEOUT);
 });
 
-test('two nodes that lost their disks make no new cluster beside the third, though bootstrap is said', async () => {
+test('two nodes that lost their disks do not form a second cluster, even with bootstrap', async () => {
   await settled();
   await cluster.node(0).propose('a', kv.put('a', 'precious'), TIMEOUT);
   for (const node of [1, 2]) {
@@ -194,7 +194,7 @@ async function withCluster(options: ClusterOptions, run: (cluster: Cluster) => P
   }
 }
 
-test('a cluster in one process goes on from a copy of its directory, and from one whose replica is a copy', async () => {
+test('an in-process cluster restarts from a copy of its directory, or with one replica replaced by a copy', async () => {
   const root = mkdtempSync(join(tmpdir(), 'synod-copies-'));
   const directory = join(root, 'data');
   const put = (key: string) => (cluster: Cluster) => cluster.propose(key, kv.put(key, key)).then(() => {});

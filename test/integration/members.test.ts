@@ -155,7 +155,7 @@ test('one node becomes three, and one again', async () => {
 });
 
 more(
-  'all nodes end while some shards are an epoch behind: those who leave are still asked for their votes',
+  'after a full stop with some shards an epoch behind, leaving members are still asked for their votes',
   async () => {
     const ids = [1, 2, 3];
     await bootstrap(ids);
@@ -179,7 +179,7 @@ more(
   },
 );
 
-more("a node that was down while all that it knew were replaced comes back by today's members", async () => {
+more('a node that was down while all members it knew were replaced rejoins through the current members', async () => {
   const [sleeper, ...founders] = await bootstrap([1, 2, 3]);
   await kill(sleeper);
   await joining(4, [1, 2, 3]);
@@ -195,7 +195,7 @@ more("a node that was down while all that it knew were replaced comes back by to
   assert.equal((await idsAt(1)).sort(), [1, 4, 5]);
 });
 
-test('what cannot be is refused with what to do, and nothing changes', async () => {
+test('an invalid membership change is rejected with a remedy, and changes nothing', async () => {
   await bootstrap([1]);
   const refusals: [string[], RegExp][] = [
     [['add', memberOf(2)], /does not answer .*join/],

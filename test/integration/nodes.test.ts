@@ -100,7 +100,7 @@ async function haveRested(): Promise<void> {
   });
 }
 
-more('shards that rested while their leader was killed or stood still answer whoever asks next', async () => {
+more('quiesced shards whose leader was killed or paused serve the next call', async () => {
   const keys = ['a', 'b', 'c', 'd'];
   const put = (node: NodeProcess, value: string): Promise<unknown> =>
     Promise.all(keys.map((key) => node.propose(key, kv.put(key, value))));
@@ -120,7 +120,7 @@ more('shards that rested while their leader was killed or stood still answer who
   }
 });
 
-more('all nodes restarted one after the other under load', async () => {
+more('a rolling restart of all nodes succeeds under load', async () => {
   const clients = new Clients(cluster, 3);
   clients.start(6);
   for (let index = 0; index < 3; index++) {
@@ -169,7 +169,7 @@ test('a directory that is in use, or that was lost, is rejected', async () => {
 });
 
 more(
-  'a node that lost its directory learns everything from the others; the lost one, found again, is refused',
+  'a node that lost its directory catches up from the others, and the old directory is rejected afterwards',
   async () => {
     for (let n = 0; n < 10; n++) await cluster.node(n % 3).propose(`k${n}`, kv.put(`k${n}`, `v${n}`));
     await cluster.kill(2);

@@ -17,7 +17,7 @@ test('with three processes, a value survives stopping a node, and the node rejoi
   assert.match(out, /^node 1 · 4 shards[\s\S]*node 1 · 4 shards/m);
 });
 
-more('three processes with certificates', async () => {
+more('three processes connect with TLS certificates', async () => {
   const out = await paste(blocksOf('TLS')[0] as string);
   assert.match(out, /^certs\/node-3-key\.pem$/m);
   assert.match(out, /^[23] +up +tls /m, out);

@@ -85,7 +85,7 @@ function findEnd(descriptor: number, size: number): number {
   return bytes.findLastIndex((byte) => byte !== 0);
 }
 
-test('a bit flipped in the middle of a log: told, and repaired from the others', async () => {
+test('a flipped bit in the middle of a log is reported, and repaired from the other replicas', async () => {
   const first = await openCluster(options());
   await write(first, 0);
   await first.close();
@@ -106,7 +106,7 @@ test('a bit flipped in the middle of a log: told, and repaired from the others',
   await third.close();
 });
 
-test('a replica that lost its directory comes back empty, when told so', async () => {
+test('a replica that lost its directory rejoins empty if lostReplicas allows it', async () => {
   const first = await openCluster(options());
   await write(first, 0);
   await first.close();
@@ -122,7 +122,7 @@ test('a replica that lost its directory comes back empty, when told so', async (
   await third.close();
 });
 
-test('an old copy of a replica learns from the others what it lacks, and the user is told', async () => {
+test('an old copy of a replica catches up from the others, with a warning', async () => {
   const first = await openCluster(options());
   await write(first, 0);
   await first.close();

@@ -140,7 +140,7 @@ test('a failed snapshot is logged and counted, commands continue, and the next s
   await cluster.close();
 });
 
-more('a replica that lost everything behind a truncated log comes back by a snapshot of a peer', async () => {
+more('a replica that lost its data after the log was truncated recovers from a snapshot of a peer', async () => {
   const first = await openCluster(options());
   await fill(first, 1);
   await first.close();
@@ -169,7 +169,7 @@ const machineText = (isFixed: boolean): string => `export function createMachine
 }`;
 
 more(
-  'a shard whose machine throws does not hold the log of others, and finds everything once the machine is mended',
+  'a shard whose machine throws does not block log truncation, and recovers fully once the machine is fixed',
   async () => {
     const machine = join(root, 'machine.mjs');
     writeFileSync(machine, machineText(false));

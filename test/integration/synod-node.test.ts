@@ -106,7 +106,7 @@ test('a killed node loses no acknowledged write and rejoins, and its probes repo
   assert.match(metrics, /^synod_link_connects_total\{node="2"\} [1-9]/m);
 });
 
-more('what a directory was made with stays: other shards are refused with what to do, workers may change', async () => {
+more('a different shard count is rejected with a remedy, but the number of workers may change', async () => {
   await writeConfig();
   assert.is(await end((await start(1, '--bootstrap', '--workers', '1')).child, 'SIGTERM'), 0);
   const args = ['node', '--config', 'synod.yaml', '--id', '1', '--directory', 'node-1', '--shards', '3'];

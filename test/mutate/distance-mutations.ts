@@ -42,7 +42,7 @@ export const DISTANCE_MUTATIONS: readonly Mutation[] = [
     'const patient = twice * 2 ** this.#losses;',
     'return this.#timeMin;',
     'asked again too soon',
-    ['unit/base/retry-timeout', 'unit/paxos/catch-up'],
+    ['unit/base/utilities', 'unit/paxos/catch-up'],
   ),
   m(
     'replica/snapshot/receiver',

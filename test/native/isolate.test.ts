@@ -102,7 +102,7 @@ function testIsolates(): void {
     assert.equal(blocksOf(directory), expected);
   });
 
-  withAddon('closing waits for a thread that writes by itself', async ({ directory }) => {
+  withAddon('closing waits for a thread that is performing its own write', async ({ directory }) => {
     const memory = memoryIn(directory);
     const words = new Int32Array(memory.block);
     const worker = new Worker(fileURLToPath(import.meta.url), { workerData: { ...memory, isAlone: true } });
@@ -116,7 +116,7 @@ function testIsolates(): void {
     await worker.terminate();
   });
 
-  withAddon('a process that runs out of work with writes in flight ends them first', ({ directory }) => {
+  withAddon('a process that exits with writes in flight completes them first', ({ directory }) => {
     const env = { ...process.env, SYNOD_TEST_CHILD_DIRECTORY: directory };
     const options = { encoding: 'utf8', env } as const;
     const { status, signal, stderr } = spawnSync(process.execPath, [fileURLToPath(import.meta.url)], options);
@@ -125,7 +125,7 @@ function testIsolates(): void {
     assert.equal(blocksOf(directory), expected);
   });
 
-  withAddon('many workers load the addon at once, and go again', async () => {
+  withAddon('many workers can load the addon concurrently and then exit', async () => {
     const program = `
       const { parentPort, workerData } = require('node:worker_threads');
       const addon = require(workerData);

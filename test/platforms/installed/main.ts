@@ -56,7 +56,7 @@ function main(releases: readonly string[]): void {
  */
 function usePrebuilt(steps: Steps, app: string): void {
   const synod = join(app, 'node_modules', 'synod');
-  steps.check('it has all that npm run binaries makes', () => {
+  steps.check('it contains every binary that npm run binaries builds', () => {
     const names = SYSTEMS.flatMap((system) => [`${system}-arm64.node`, `${system}-x64.node`]);
     assert.deepEqual(readdirSync(join(synod, 'prebuilds')).sort(), names);
   });
@@ -137,7 +137,7 @@ function bundle(steps: Steps, folder: string, app: string): void {
     run(app, tool('webpack'), '--config', 'webpack.config.cjs');
     assert.equal(run(app, process.execPath, 'out/webpack.cjs'), 'hello\n');
   });
-  steps.check('and else says so', () => {
+  steps.check('bundled without being external, it explains the problem', () => {
     build('app.cjs', '--format=cjs', '--outfile=out/inside.cjs');
     assert.match(run(app, process.execPath, 'out/inside.cjs'), /Mark it as external/);
     build('app.mjs', '--format=esm', '--outfile=out/inside.mjs');

@@ -49,7 +49,7 @@ function testWindows(steps: Steps, folder: string): void {
   wine('--version');
   cpSync(join(folder, 'app'), app, { recursive: true });
   writeFileSync(join(app, 'app.mjs'), PROGRAM);
-  steps.check('what was acknowledged is there after a hard end', () => {
+  steps.check('acknowledged writes survive killing the process', () => {
     const first = JSON.parse(wine('app.mjs', 'kill')) as Told;
     assert.deepEqual([first.value, first.durable], [undefined, true]);
     assert.match(first.deviceReason, /FlushFileBuffers/);

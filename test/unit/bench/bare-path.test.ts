@@ -15,7 +15,7 @@ test.before.each((context) => {
 });
 test.after.each(({ directory }) => rmSync(directory, { recursive: true }));
 
-test('each path that the machine has writes one block after the other', ({ directory }) => {
+test('each available write path writes consecutive blocks', ({ directory }) => {
   for (const mode of ['pwrite', 'uring', 'fdatasync', 'store'] as const) {
     const file = join(directory, mode);
     for (const path of openBarePaths(file, [mode], BLOCK, 4)) {
@@ -34,7 +34,7 @@ test('each path that the machine has writes one block after the other', ({ direc
   }
 });
 
-test('there is a path on every machine', ({ directory }) => {
+test('every machine has at least one write path', ({ directory }) => {
   const paths = openBarePaths(join(directory, 'any'), ['fdatasync', 'pwrite'], BLOCK, 1);
   assert.ok(paths.length > 0);
   for (const path of paths) path.close();

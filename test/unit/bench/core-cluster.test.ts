@@ -28,7 +28,7 @@ test('every replica learns every slot', () => {
   assert.ok(replicas[2].commitWatermark >= SLOTS - 64);
 });
 
-test('one seed, one run', () => {
+test('the same seed gives the same run', () => {
   assert.is(driven(3).messages, driven(3).messages);
 });
 

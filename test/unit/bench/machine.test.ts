@@ -9,15 +9,17 @@ import {
   parseWrittenBytes,
   STEAL_PERCENT_MAX,
 } from '../../../bench/machine.ts';
+import { predict } from '../../../bench/scaling.ts';
+import { threadTimes, usedBetween } from '../../../bench/thread-time.ts';
 
 const test = suite('bench machine');
 
-test('the first line of /proc/stat tells what processors did', () => {
+test('CPU times are parsed from the first line of /proc/stat', () => {
   const text = 'cpu  10 1 20 300 4 5 6 7 0 0\ncpu0 1 1 1 1 1 1 1 1 0 0\n';
   assert.equal(parseProcStat(text), { all: 353, busy: 42, steal: 7 });
 });
 
-test('other text tells nothing', () => {
+test('text in another format gives no reading', () => {
   assert.is(parseProcStat(''), null);
   assert.is(parseProcStat('cpu  1 2 3\n'), null);
 });
@@ -37,7 +39,7 @@ test('a run beside busy processes is disturbed', () => {
   assert.is(disturbanceBetween(before, { all: 100, busy: FOREIGN_PERCENT_MAX + 1, steal: 0 }, 0, 1).disturbed, true);
 });
 
-test('what this process used is not foreign', () => {
+test('CPU time of this process does not count as foreign load', () => {
   const cores = availableParallelism();
   const ticks = { all: 100, busy: 75, steal: 0 };
   const { foreignCpuPercent } = disturbanceBetween({ all: 0, busy: 0, steal: 0 }, ticks, cores / 4, 1);
@@ -53,12 +55,12 @@ test('without readings nothing is claimed', () => {
   });
 });
 
-test('children that have ended count as its own, whatever the process is called', () => {
+test("CPU time of exited children counts as the benchmark's own, whatever the process is called", () => {
   assert.is(parseChildSeconds('7 (a) b) S 1 7 7 0 -1 4194304 90 80 0 0 11 12 230 20 20 0 1'), 2.5);
   assert.is(parseChildSeconds(''), 0);
 });
 
-test('a device is found by its numbers, and tells the sectors that it wrote', () => {
+test('a disk is found by its device numbers, and reports the sectors written', () => {
   const text =
     ' 254      16 vdb 1 2 3 4 5 6 7 8\n 254       1 vda1 1 2 3 4 5 6 70 8\n 259     257 nvme9n1 1 2 3 4 5 6 2 8\n';
   const written = [0xfe01, 0x110301, 0x2a].map((device) => parseWrittenBytes(text, device));
@@ -66,3 +68,32 @@ test('a device is found by its numbers, and tells the sectors that it wrote', ()
 });
 
 test.run();
+
+// Predictions follow from the cost of a command by thread.
+const scalingTest = suite('bench scaling');
+
+scalingTest('the predicted limit is the CPU count, or else the busiest thread unless it can be replicated', () => {
+  const cost = { allNs: 800, callerNs: 200, workerNs: 160 };
+  assert.equal(predict(cost, 2), { perSecond: 2.5e6, spreadPerSecond: 2.5e6, stops: 'processors' });
+  assert.equal(predict(cost, 16), { perSecond: 5e6, spreadPerSecond: 20e6, stops: 'caller' });
+  assert.is(predict({ ...cost, workerNs: 400 }, 16).stops, 'worker');
+});
+
+scalingTest('CPU time is reported per thread if the system provides it', () => {
+  const before = threadTimes();
+  if (before.size === 0) return;
+  assert.ok(usedBetween(before, threadTimes()).own >= 0);
+  assert.equal(
+    usedBetween(
+      new Map([[1, 5]]),
+      new Map([
+        [process.pid, 7],
+        [1, 6],
+        [2, 3],
+      ]),
+    ),
+    { own: 7, others: [3, 1] },
+  );
+});
+
+scalingTest.run();

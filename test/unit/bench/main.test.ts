@@ -25,7 +25,7 @@ function rowsOf(stdout: string): Row[] {
     .map((line) => JSON.parse(line) as Row);
 }
 
-test('a wrong flag or suite ends with 2 and a sentence', () => {
+test('an invalid flag or suite exits with 2 and a message', () => {
   for (const args of [['--nonsense'], ['nosuite'], ['--payload', '1']]) {
     const { status, stderr } = bench(...args);
     assert.is(status, 2);
@@ -55,7 +55,7 @@ test('a smoke run prints one JSON line per case, the same hashes each time, and 
   assert.equal(readdirSync(directory), []);
 });
 
-effort(test.skip, test)('the core allocates nothing per command: what is left is that of the measurement', () => {
+effort(test.skip, test)('the core allocates nothing per command beyond the overhead of the measurement', () => {
   // A late compilation adds a fixed amount to a single run. Allocation per command would show in every run.
   let bytes = Number.POSITIVE_INFINITY;
   for (let run = 0; run < 4 && bytes >= 0.01; run++) {

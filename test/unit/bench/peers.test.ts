@@ -17,7 +17,7 @@ test.after.each(({ directory }) => rmSync(directory, { recursive: true }));
 
 const LOAD = { payloadBytes: 64, inFlight: 64, seconds: 0.05 };
 
-test('C raft answers what it is given, or what is missing is named', async ({ directory }) => {
+test('the C raft benchmark completes its commands, or names the missing dependency', async ({ directory }) => {
   const built = buildRaft(directory);
   if ('missing' in built) {
     assert.match(built.missing, /apt install|no C compiler/);
@@ -28,7 +28,7 @@ test('C raft answers what it is given, or what is missing is named', async ({ di
   assert.ok(run.p50 > 0 && run.p50 <= run.p99);
 });
 
-test('redis does so too', async ({ directory }) => {
+test('the Redis benchmark completes its commands, or names the missing dependency', async ({ directory }) => {
   const missing = missingRedis();
   if (missing !== undefined) {
     assert.match(missing, /apt install/);

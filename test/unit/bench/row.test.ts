@@ -2,7 +2,9 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { DEFAULTS } from '../../../bench/flags.ts';
 import type { Disturbance, Machine } from '../../../bench/machine.ts';
+import type { Row } from '../../../bench/row.ts';
 import { failedRow, makeRow, round, toJson, toText } from '../../../bench/row.ts';
+import { sweepTable } from '../../../bench/sweep-table.ts';
 
 const test = suite('bench row');
 
@@ -47,15 +49,47 @@ test('a disturbed run is marked', () => {
   assert.match(toText(make({}, { ...CALM, stealPercent: 9, disturbed: true })), /DISTURBED: steal 9 %, foreign 0 %/);
 });
 
-test('a failed case looks like one', () => {
+test('a failed case is marked as failed', () => {
   const row = failedRow('log', 'b', MACHINE, new Error('disk gone'));
   assert.is(row.ok, false);
   assert.match(toText(row), /log\/b +FAILED: disk gone/);
 });
 
-test('figures keep four digits, counts all', () => {
+test('figures are rounded to four digits, but counts are exact', () => {
   assert.is(round(123_456_789), 123_456_789);
   assert.is(round(1.23456), 1.235);
 });
 
 test.run();
+
+const sweepTableTest = suite('bench sweep table');
+
+const row = (shards: number, opsPerSecond: number, more: object = {}): Row => ({
+  name: 'bench',
+  ok: true,
+  suite: 'shards',
+  case: `shards-${shards}`,
+  shards,
+  opsPerSecond,
+  latencyUs: { p50: 10, p99: 20, p999: 30, max: 40 },
+  leaders: '1/1/0',
+  ...more,
+});
+
+sweepTableTest('one line per shard count, and the best is named', () => {
+  const lines = sweepTable([row(1, 1000), row(2, 3000), row(4, 2000)]);
+  assert.is(lines.length, 5);
+  assert.match(lines[2], /2 +3,000 +10 +20 +1\/1\/0/);
+  assert.match(lines[4], /--shards 2, 3,000/);
+});
+
+sweepTableTest('a disturbed run is not the best while others exist', () => {
+  assert.match(sweepTable([row(1, 1000), row(2, 3000, { disturbed: true })])[3], /--shards 1,/);
+  assert.match(sweepTable([row(2, 3000, { disturbed: true })])[2], /--shards 2,/);
+});
+
+sweepTableTest('rows of other suites and failed ones are left out', () => {
+  assert.equal(sweepTable([row(1, 1, { suite: 'engine' }), row(2, 1, { ok: false })]), []);
+});
+
+sweepTableTest.run();

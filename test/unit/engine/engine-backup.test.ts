@@ -7,7 +7,7 @@ import { collect } from '../../support/backup-kit.ts';
 import { codeOf } from '../../support/error-codes.ts';
 import { FakeCluster } from './fake-cluster.ts';
 
-const test = suite('engine/backed-engine');
+const test = suite('engine: backup');
 
 test('a backup requests a snapshot of every shard from every replica, and uses the first that is ready', () =>
   FakeCluster.run(async (fake) => {

@@ -1,8 +1,11 @@
 /** Tests the behavior that differs between operating systems. */
-import { constants } from 'node:fs';
+import { constants, existsSync } from 'node:fs';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import type { SynodError } from '../../../src/base/errors.ts';
+import { moduleUrl, moduleUrlFrom } from '../../../src/platform/module-url.ts';
 import { addonName, holdFlagsOf, mediumFlushOf, renameOver } from '../../../src/platform/os.ts';
+import { makeThreadPool } from '../../../src/platform/thread-pool.ts';
 
 const test = suite('platform');
 
@@ -40,3 +43,39 @@ test('the name of an addon identifies the system, the processor and the C librar
 });
 
 test.run();
+
+const moduleUrlTest = suite('platform/module-url');
+
+moduleUrlTest('the entry file of every thread exists at its resolved URL', () => {
+  for (const path of [
+    'workers/group-worker',
+    'workers/transport-worker',
+    'workers/snapshot-worker',
+    'src/machine/kv/machine',
+  ]) {
+    assert.ok(existsSync(moduleUrl(path)), path);
+  }
+});
+
+moduleUrlTest('inside a bundle, the error explains how to mark synod as external', () => {
+  for (const here of [undefined, 'file:///app/dist/server/main.mjs']) {
+    assert.throws(
+      () => moduleUrlFrom(here, 'workers/group-worker'),
+      (error: SynodError) => error.code === 'ERR_SYNOD_CONFIG' && /Mark it as external/.test(error.message),
+    );
+  }
+});
+
+moduleUrlTest.run();
+
+// Tests that a thread pool runs this package's modules.
+const threadPoolTest = suite('platform/thread-pool');
+
+threadPoolTest('a function of a module runs on a thread of its own', async () => {
+  const pool = makeThreadPool({ filename: moduleUrl('src/platform/os').href, maxThreads: 1 });
+  const flush = (await pool.run('win32', { name: 'mediumFlushOf' })) as object;
+  assert.equal(flush, { openFlag: 0, means: 'FlushFileBuffers' });
+  await pool.close();
+});
+
+threadPoolTest.run();

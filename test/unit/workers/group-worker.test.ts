@@ -17,8 +17,8 @@ import { makeWorkerData } from '../../support/worker-data.ts';
 
 const EPOCH = 4;
 
-/** Returns the startup data of a worker that is told to stop before its first iteration. */
-function makeWorkerData(machine = 'counter') {
+/** A worker that is told to stop before its first turn. */
+function makeStoppedWorker(machine = 'counter') {
   const { port1, port2 } = new MessageChannel();
   const block = new SharedArrayBuffer(WORKER_WORDS * 4);
   const words = new Int32Array(block);
@@ -40,7 +40,7 @@ const failureOf = (task: Promise<void>): Promise<{ code?: string }> =>
 const test = suite('workers/group-worker');
 
 test('a task that is told to stop reports that it was ready, and exits', async () => {
-  const { data, words, messages, closed } = makeWorkerData();
+  const { data, words, messages, closed } = makeStoppedWorker();
   await run(data);
   await closed;
   assert.equal(
@@ -54,7 +54,7 @@ test('a task that is told to stop reports that it was ready, and exits', async (
 });
 
 test('rings that another task owns are not touched (S22)', async () => {
-  const { data, words } = makeWorkerData();
+  const { data, words } = makeStoppedWorker();
   words[WORKER_OWNER_WORD] = EPOCH + 1;
   words[WORKER_THREAD_ID_WORD] = 77;
   const error = await failureOf(run(data));
@@ -64,7 +64,7 @@ test('rings that another task owns are not touched (S22)', async () => {
 });
 
 test('a failed start is reported with its code before the task throws', async () => {
-  const { data, words, messages, closed } = makeWorkerData('./no-such-machine.js');
+  const { data, words, messages, closed } = makeStoppedWorker('./no-such-machine.js');
   const error = await failureOf(run(data));
   await closed;
   assert.is(error.code, 'ERR_SYNOD_MACHINE_MODULE');

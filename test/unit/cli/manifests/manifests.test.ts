@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { membersOf, settingsOf } from '../../../../src/cli/manifests/deployment.ts';
 import { containerFile, runManifests, systemdFile } from '../../../../src/cli/manifests/manifests.ts';
 
 const test = suite('cli/manifests/manifests');
@@ -59,3 +60,14 @@ test('the systemd unit reads its certificates in place through a group, so that 
 });
 
 test.run();
+
+const deploymentTest = suite('cli/manifests/deployment');
+
+deploymentTest('the member list and the shared settings have the form that nodes accept', () => {
+  const members = membersOf(2, (id) => `host-${id}`);
+  assert.is(members, '1@host-1:7101,2@host-2:7101');
+  const settings = settingsOf({ name: 'a', nodes: 2, shards: 4, image: 'i', storage: '1Gi' }, members);
+  assert.equal([settings['SYNOD_MEMBERS'], settings['SYNOD_ID']], [members, undefined]);
+});
+
+deploymentTest.run();

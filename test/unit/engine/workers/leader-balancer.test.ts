@@ -1,7 +1,7 @@
 /** Tests what workers are told about preferred and eligible leaders, and when. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { LeaderBalancer } from '../../../../src/engine/workers/leader-balancer.ts';
+import { LeaderBalancer, planTransfer } from '../../../../src/engine/workers/leader-balancer.ts';
 import { ROLE_FOLLOWER, ROLE_LEADER } from '../../../../src/platform/memory/layout.ts';
 import { createStatusBlock, StatusWriter } from '../../../../src/platform/memory/status-block.ts';
 import type { ControlMessage } from '../../../../src/replica/worker/protocol.ts';
@@ -131,3 +131,40 @@ test('a heavy load or preferredNodes keeps leaders spread, and the padding of WA
 });
 
 test.run();
+
+// Tests which leadership transfer is chosen to balance the load.
+const leaderBalancerPlanTest = suite('engine/workers/leader-balancer: plan');
+
+leaderBalancerPlanTest(
+  'the busiest member transfers the shard that best evens the load to the least busy member',
+  () => {
+    const leaders = [0, 0, 1, 2, 0];
+    const rates = [9000, 4000, 3000, 1000, 500];
+    assert.equal(planTransfer(0, [0, 1, 2], leaders, rates), { shard: 1, member: 2 });
+    assert.is(planTransfer(1, [0, 1, 2], leaders, rates), undefined, 'others are left alone');
+  },
+);
+
+leaderBalancerPlanTest('no shard moves if the gain is small, the load is low, or there is no other voter', () => {
+  assert.is(planTransfer(0, [0, 1], [0, 1], [9000, 1000]), undefined, 'one hot shard is as hot elsewhere');
+  assert.is(planTransfer(0, [0, 1], [0, 0, 1], [5000, 1000, 4500]), undefined);
+  assert.is(planTransfer(0, [0, 1], [0, 0], [400, 300]), undefined);
+  assert.is(planTransfer(0, [0], [0, 0], [9000, 9000]), undefined);
+});
+
+leaderBalancerPlanTest('rebalancing converges: a second plan does not undo the first', () => {
+  const leaders = [0, 0, 0, 0, 1, 2];
+  const rates = [5000, 4000, 3000, 2000, 1000, 1000];
+  for (let round = 0; round < 10; round++) {
+    for (const self of [0, 1, 2]) {
+      const found = planTransfer(self, [0, 1, 2], leaders, rates);
+      if (found !== undefined) leaders[found.shard] = found.member;
+    }
+  }
+  const loads = [0, 1, 2].map((member) =>
+    rates.reduce((sum, rate, at) => (leaders[at] === member ? sum + rate : sum), 0),
+  );
+  assert.ok(Math.max(...loads) <= 7000, loads.join());
+});
+
+leaderBalancerPlanTest.run();

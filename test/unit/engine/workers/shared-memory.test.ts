@@ -8,6 +8,7 @@ import {
   PEER_RING_BYTES,
 } from '../../../../src/base/limits.ts';
 import { validateNodeOptions, validateOptions } from '../../../../src/config/index.ts';
+import { LocalLinks } from '../../../../src/engine/workers/local-links.ts';
 import { SharedMemory } from '../../../../src/engine/workers/shared-memory.ts';
 import {
   DOORBELL_WORDS,
@@ -122,3 +123,29 @@ test('the end position of each log is reported by replica and log number', () =>
 });
 
 test.run();
+
+// Tests cutting and restoring links between the replicas of one process.
+const localLinksTest = suite('engine/workers/local-links');
+
+localLinksTest('cutting and restoring a link affects both ends', () => {
+  const links = new LocalLinks([0, 1, 2]);
+  links.set(0, 2, false);
+  assert.equal(
+    [0, 1, 2].map((replica) => links.cutFrom(replica)),
+    [[2], [], [0]],
+  );
+  links.set(2, 0, true);
+  assert.equal(links.cutFrom(0), []);
+});
+
+localLinksTest('a link from a replica to itself or to an unknown replica is rejected', () => {
+  const links = new LocalLinks([0, 1, 2]);
+  for (const [one, other] of [
+    [1, 1],
+    [0, 3],
+    [-1, 0],
+  ] as const)
+    assert.throws(() => links.set(one, other, false), /There is no link between replicas/);
+});
+
+localLinksTest.run();

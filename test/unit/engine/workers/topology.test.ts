@@ -12,7 +12,7 @@ import {
   workersAsked,
 } from '../../../../src/engine/workers/topology.ts';
 
-const test = suite('placement');
+const test = suite('engine/workers/topology');
 
 test('workers and preferred leaders are assigned round-robin', () => {
   assert.equal(

@@ -5,7 +5,7 @@ import { validateOptions } from '../../../../src/config/index.ts';
 import type { Topology } from '../../../../src/engine/workers/topology.ts';
 import { WorkerDataFactory } from '../../../../src/engine/workers/worker-data.ts';
 
-const test = suite('births');
+const test = suite('engine/workers/worker-data');
 
 const make = (topology: Partial<Topology>): WorkerDataFactory =>
   new WorkerDataFactory(

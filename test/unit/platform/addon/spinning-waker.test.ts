@@ -82,7 +82,7 @@ test('a park always sleeps unless a spin saw the doorbell ring', () => {
 const { binding } = loadNative('auto');
 const onLinux = binding !== undefined && process.platform === 'linux' ? test : test.skip;
 
-onLinux('the addon ends a spin when another thread changes the word, and else by itself', async () => {
+onLinux('the addon ends a spin when another thread changes the word, and otherwise at its timeout', async () => {
   const addon = binding as NativeBinding;
   const block = new SharedArrayBuffer(4);
   const id = addon.attach(new Uint8Array(block));

@@ -9,13 +9,14 @@ import { loadNative, type NativeBinding } from '../../../../src/platform/addon/b
 import { alignedMemory } from '../../../../src/platform/memory/aligned-memory.ts';
 import { WORKER_WORDS } from '../../../../src/platform/memory/layout.ts';
 import { MEDIUM_FLUSH } from '../../../../src/platform/os.ts';
+import { NativeDevice, type NativeMode } from '../../../../src/storage/wal/native-device.ts';
 import {
   type DeviceOptions,
   MemoryDevice,
   type OpenedDevice,
   openDevice,
 } from '../../../../src/storage/wal/open-device.ts';
-import { hasCode } from '../../../support/device-suite.ts';
+import { type DeviceUnderTest, hasCode, testDevice } from '../../../support/device-suite.ts';
 import { probeTemporary } from '../../../support/probe-path.ts';
 
 const VOLATILE = '/dev/shm';
@@ -52,7 +53,7 @@ test('memory makes no directory and is not durable', ({ directory }) => {
   assert.not(existsSync(directory));
 });
 
-withAddon('a volume without locks is said to have none', ({ directory }) => {
+withAddon('a volume without flock causes a warning', ({ directory }) => {
   assert.is(opened(directory, 'buffered').warning, undefined);
   const addon: NativeBinding = { ...binding!, probePath: (path) => ({ ...binding!.probePath(path), locks: false }) };
   assert.match(
@@ -88,17 +89,17 @@ withAddon('auto is direct where the path allows it, buffered elsewhere', ({ dire
   assert.match(elsewhere.reason, /buffered/);
 });
 
-withAddon('direct where the path does not allow it is refused, not replaced', ({ directory }) => {
+withAddon('direct is rejected, not replaced, if the path does not support it', ({ directory }) => {
   assert.throws(() => opened(directory, 'direct', withoutDirect(binding!)), hasCode('ERR_SYNOD_DURABILITY'));
 });
 
-withAddon('buffered is what was asked for, although direct would work', ({ directory }) => {
+withAddon('buffered is used on request even if direct would work', ({ directory }) => {
   const { device, reason } = opened(directory, 'buffered');
   assert.is(device.name, 'buffered');
   assert.match(reason, /^set by the durability option \(write \+ fdatasync/);
 });
 
-withAddon('persistent memory is the first choice, and refused where stores are not durable', ({ directory }) => {
+withAddon('persistent memory is preferred, and rejected if its stores are not durable', ({ directory }) => {
   const { dax } = probeTemporary(binding!);
   if (!dax) assert.throws(() => opened(directory, 'dax'), hasCode('ERR_SYNOD_DURABILITY'));
   if (!dax) assert.throws(() => opened(directory, 'dax'), /MAP_SYNC/);
@@ -115,7 +116,7 @@ withAddon('persistent memory is the first choice, and refused where stores are n
   assert.equal(isTried, ['dax']);
 });
 
-withVolatile('nothing on a volatile file system is called durable', () => {
+withVolatile('no device on a volatile file system is reported as durable', () => {
   const directory = mkdtempSync(join(VOLATILE, 'synod-open-'));
   try {
     for (const durability of ['auto', 'dax', 'buffered', 'fs'] as const) {
@@ -146,3 +147,29 @@ test('counts every submission at once', () => {
 test('has no disk to read from', () => assert.throws(() => new MemoryDevice().read(), /no disk/));
 
 test.run();
+
+// Runs the conformance suite on the addon's devices. test/native/log tests what is specific to them.
+const { binding } = loadNative('auto');
+/** The dax code path also works on this tmpfs, although the data is volatile. */
+const SHARED_MEMORY = '/dev/shm';
+
+function device(name: NativeMode, mayUseRing = true): Pick<DeviceUnderTest, 'name' | 'make'> {
+  const make: DeviceUnderTest['make'] = ({ directory, chunks, block }) =>
+    new NativeDevice(binding!, directory, name, true, chunks, block, mayUseRing);
+  return { name, make };
+}
+
+if (binding !== undefined) {
+  testDevice(device('buffered'));
+  if (probeTemporary(binding).direct) {
+    testDevice(device('direct'));
+    testDevice({ ...device('direct', false), variant: ' by threads' });
+  }
+  if (binding.probePath(SHARED_MEMORY).volatile) testDevice({ ...device('dax'), parent: SHARED_MEMORY });
+}
+
+const nativeDeviceTest = suite('storage/wal/native-device');
+(binding === undefined ? nativeDeviceTest.skip : nativeDeviceTest)('the addon is there to be tested', () => {
+  assert.ok(binding!.abi() > 0);
+});
+nativeDeviceTest.run();

@@ -18,7 +18,7 @@ import {
 } from '../../../support/log-fixture.ts';
 import { TestDevice, TestMedium } from '../../../support/test-device.ts';
 
-const test = suite('log/recovery-history');
+const test = suite('storage/wal/recovery-history');
 
 const LARGEST = new Uint8Array(VALUE_BYTES_MAX).fill(9);
 

@@ -6,6 +6,7 @@ import * as assert from 'uvu/assert';
 import { softwareChecksum } from '../../../../src/base/crc32c.ts';
 import {
   ENTRY_CHUNKS,
+  GROUPS_MAX,
   LOG_BLOCK_BYTES,
   LOG_SEGMENT_BYTES,
   SPACE_RETRY_TICKS,
@@ -14,6 +15,7 @@ import {
   VALUE_BYTES_MAX,
 } from '../../../../src/base/limits.ts';
 import { M_KIND, M_VALUE_LENGTH } from '../../../../src/paxos/message.ts';
+import { makeVolatileControl } from '../../../../src/platform/memory/volatile-memory.ts';
 import {
   ENTRY_HEADER_BYTES,
   KIND_VOTE,
@@ -21,8 +23,10 @@ import {
   SUBMISSION_SIZE_WORD,
 } from '../../../../src/storage/wal/format.ts';
 import { readPair } from '../../../../src/storage/wal/headers.ts';
+import { MemoryChunks } from '../../../../src/storage/wal/memory-chunks.ts';
+import { MemoryWal } from '../../../../src/storage/wal/memory-wal.ts';
 import { TailCache } from '../../../../src/storage/wal/tail-cache.ts';
-import { HEADER_FIELDS } from '../../../../src/storage/wal/wal.ts';
+import { HEADER_FIELDS, reserveBytesFor, type Wal, type WalDevice } from '../../../../src/storage/wal/wal.ts';
 import { WalWriter } from '../../../../src/storage/wal/writer.ts';
 import {
   appendDurably,
@@ -405,3 +409,29 @@ test('nothing is submitted to a latched device, even if it has capacity', () => 
 });
 
 test.run();
+
+// Tests the behavior that the durable and the in-memory log share.
+const walTest = suite('storage/wal/wal');
+
+const LOGS: Record<string, () => Wal> = {
+  durable: () => open(new TestMedium()).log,
+  volatile: () => {
+    const chunks = new MemoryChunks([new SharedArrayBuffer(LOG_SEGMENT_BYTES)], makeVolatileControl(1));
+    return new MemoryWal({ name: 'memory', durable: false } as WalDevice, chunks);
+  },
+};
+
+for (const [kind, make] of Object.entries(LOGS)) {
+  walTest(
+    `S23: a ${kind} log that is full of values still accepts the hard state of the maximum number of groups`,
+    () => {
+      const log = make();
+      log.reserveBytes = reserveBytesFor(GROUPS_MAX);
+      const value = new Uint8Array(1 << 17);
+      for (let slot = 0; log.stage(value.length) >= 0; slot++) appendVote(log, slot, value);
+      for (let record = 0; record < 2 * GROUPS_MAX; record++) assert.ok(appendPromise(log, 1) > 0);
+    },
+  );
+}
+
+walTest.run();

@@ -1,6 +1,7 @@
-/** Tests the names of the consistency levels. */
+/** Tests the names of the consistency levels and the codes of the link reasons. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { REASONS, type Reason, reasonOf } from '../../../src/api/link-reasons.ts';
 import type { SynodError } from '../../../src/base/errors.ts';
 import { laneKindOf } from '../../../src/engine/calls/validate.ts';
 import {
@@ -33,3 +34,22 @@ test('an unknown consistency level is rejected with the allowed values', () => {
 });
 
 test.run();
+
+// Tests that the wire codes of link reasons are unique and round-trip.
+const linkReasonsTest = suite('api/link-reasons');
+
+linkReasonsTest('every reason has a unique code that fits its field in the hello and the status block', () => {
+  const codes = Object.values(REASONS).map(({ code }) => code);
+  assert.is(new Set(codes).size, codes.length);
+  assert.ok(codes.every((code) => code > 0 && code < 2 ** 15));
+});
+
+linkReasonsTest('a reason round-trips through its code', () => {
+  for (const reason of Object.keys(REASONS) as Reason[]) assert.is(reasonOf(REASONS[reason].code), reason);
+});
+
+linkReasonsTest('an unknown code from a later version is treated as a closed connection', () => {
+  assert.is(reasonOf(9999), 'closed');
+});
+
+linkReasonsTest.run();

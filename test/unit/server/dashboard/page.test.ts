@@ -1,0 +1,60 @@
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { ago, bytes, milliseconds, short } from '../../../../src/server/dashboard/format.ts';
+import { columnsOf, scaleFor } from '../../../../src/server/dashboard/scale.ts';
+import { remember, state } from '../../../../src/server/dashboard/state.ts';
+import type { Overview } from '../../../../src/server/monitor/overview.ts';
+
+const told = (at: number, rate: number, p99: number | null, leaders: string): Overview =>
+  ({ at, rate, p99, leaders }) as Overview;
+
+const test = suite('server/dashboard/state');
+
+test('updates extend the history with the worst value of each second, and moved shards are highlighted briefly', () => {
+  state.past = { from: 1000, rate: [5], p99: [1] };
+  state.goneAt = 7;
+  remember(told(2000, 10, 2, '01'));
+  remember(told(2400, 4, 1, '0-'));
+  remember(told(4000, 6, null, '00'));
+  assert.equal(state.past.rate, [5, 4, null, 6]);
+  assert.equal(state.past.p99, [1, 2, null, null]);
+  assert.equal(state.leaders, [0, 0]);
+  assert.equal([...state.movedAt], [[1, 4000]]);
+  assert.is(state.goneAt, undefined);
+  remember(told(11_000, 6, null, '00'));
+  assert.is(state.movedAt.size, 0);
+});
+
+test.run();
+
+const formatTest = suite('server/dashboard/format');
+
+formatTest('figures keep about three digits', () => {
+  assert.equal([0.041, 2.34, 41.7].map(milliseconds), ['0.04 ms', '2.3 ms', '42 ms']);
+  assert.equal([950, 12_345, 2.5e6].map(short), ['950', '12.3k', '2.5M']);
+  assert.equal([800, 5_600_000, 3.2e9, 1.5e12].map(bytes), ['1 kB', '5.6 MB', '3.2 GB', '1.5 TB']);
+});
+
+formatTest('durations are shown in a natural unit', () => {
+  assert.equal([-5, 61_000, 600_000, 7_200_000, 4 * 86_400_000].map(ago), ['0 s', '61 s', '10 min', '2 h', '4 days']);
+});
+
+formatTest.run();
+
+const scaleTest = suite('server/dashboard/scale');
+
+scaleTest('a scale ends at a round number above all values, grows at once and shrinks late', () => {
+  assert.is(scaleFor([3, null, 7.1]), 8);
+  assert.is(scaleFor([], 0), 1);
+  assert.is(scaleFor([100], 60), 150);
+  assert.is(scaleFor([60], 100), 100);
+  assert.is(scaleFor([20], 100), 30);
+});
+
+scaleTest('many shards share columns', () => {
+  assert.equal(columnsOf(64, 1000), { size: 1, columns: 64 });
+  assert.equal(columnsOf(4096, 1000), { size: 32, columns: 128 });
+  assert.equal(columnsOf(4096, 300), { size: 64, columns: 64 });
+});
+
+scaleTest.run();
