@@ -149,7 +149,6 @@ test('has no disk to read from', () => assert.throws(() => new MemoryDevice().re
 test.run();
 
 // Runs the conformance suite on the addon's devices. test/native/log tests what is specific to them.
-const { binding } = loadNative('auto');
 /** The dax code path also works on this tmpfs, although the data is volatile. */
 const SHARED_MEMORY = '/dev/shm';
 
