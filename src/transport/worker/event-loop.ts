@@ -101,7 +101,8 @@ export class TransportLoop {
 
   /** Announces sleep, looks at all sources again, then waits. A wait that is under way still counts. */
   #sleep(): void {
-    this.#pace();
+    // Only housekeeping may slow the pace. Each change restarts the timer, so a peer's probes could postpone it forever.
+    if (!this.#links.isSettled) this.#pace();
     if (this.#isWaiting) return;
     const { sleeper, words } = this.#ports;
     sleeper.prepare();

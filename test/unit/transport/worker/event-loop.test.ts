@@ -109,6 +109,17 @@ test('a stalled link is tried again soon without anybody ringing', async () => {
   await stop();
 });
 
+test('housekeeping continues while handshakes come and go faster than its slow pace', async () => {
+  const { links, doorbell, stop } = start();
+  const before = links.housekeepings;
+  await until(() => {
+    links.isSettled = !links.isSettled;
+    doorbell.ring();
+    return links.housekeepings > before + 1;
+  });
+  await stop();
+});
+
 test('STOP ends it', async () => {
   const { links, stop, agent } = start();
   await stop();
