@@ -177,7 +177,8 @@ export class SupervisedTask<Data extends Birth, Message extends { kind: string }
    */
   async #giveUp(): Promise<void> {
     Atomics.store(this.words, WORKER_OWNER_WORD, 0);
-    let isOver = false;
+    // A task that was never launched has no thread to wait for, as when a node fails before its transport starts.
+    let isOver = this.#run === undefined;
     const over = (): void => {
       isOver = true;
     };
