@@ -7,13 +7,13 @@
  */
 import { assert } from '../../base/assert.ts';
 import { fromWords, highWord } from '../../base/bits.ts';
+import { SynodError } from '../../base/errors.ts';
 import { AUDIT_CHUNKS } from './audit.ts';
 import { DUMP_VERSION } from './machine.ts';
 import { IMAGE_VERSION, IMAGE_VERSION_LATEST } from './protocol/layout.ts';
 import { isMark } from './sidecar.ts';
 
-/** The margin used only if the clock is behind the stored revision: an hour at a million changes a second. */
-export const REVISIONS_LOST_MAX = 2 ** 32;
+const US_PER_MS = 1000;
 
 /** Word of an image's head at which the last revision stands. */
 const DUMP_REVISION = 1;
@@ -25,7 +25,7 @@ const HISTORY_BYTES = 6;
  * `chunks` as `snapshot()` of the machine `machine` gave them, one at a time; each is valid until the next is asked for. The new revision is `least` at
  * least: with one that rises, a backup that is restored twice gives out no token twice either.
  */
-export function* bumpRevisions(machine: string, chunks: Iterable<Uint8Array>, least = 0): Generator<Uint8Array> {
+export function* bumpRevisions(machine: string, chunks: Iterable<Uint8Array>, least: number): Generator<Uint8Array> {
   const image = chunks[Symbol.iterator]();
   const next = (): Uint8Array | undefined => {
     const { value, done } = image.next();
@@ -57,13 +57,21 @@ function raise(head: Int32Array, least: number): number {
   );
   const at = version === DUMP_VERSION ? DUMP_REVISION : REVISION;
   const revision = fromWords(head[at], head[at + 1]);
-  // A shard issues less than one revision per microsecond, so the clock is above all that the lost cluster issued.
-  // Adding a margin to it would run ahead of the clock, on which the next restore relies.
-  const raised = least > revision ? least : revision + REVISIONS_LOST_MAX;
-  head.set([raised | 0, highWord(raised)], at);
+  // A shard issues less than one revision per microsecond, so the clock is above all that the lost cluster issued. No
+  // number derived from the stored revision would do, because the next restore could derive the same one.
+  if (least <= revision) throw behindRevision(revision, least);
+  head.set([least | 0, highWord(least)], at);
   if (version === DUMP_VERSION) return 0;
-  head.set([raised | 0, highWord(raised), 0], FLOOR);
+  head.set([least | 0, highWord(least), 0], FLOOR);
   return bytes;
+}
+
+function behindRevision(revision: number, least: number): SynodError {
+  const time = (us: number): string => new Date(us / US_PER_MS).toISOString();
+  return new SynodError(
+    'ERR_SYNOD_CONFIG',
+    `The data has revision ${revision}, which stands for ${time(revision)}, but the clock shows ${time(least)}, so fencing tokens could repeat. Correct the clock, wait until that time, or pass --min-revision with a number above every revision that was issued. Nothing was changed.`,
+  );
 }
 
 function present(chunk: Uint8Array | undefined): Uint8Array {

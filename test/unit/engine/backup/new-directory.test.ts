@@ -89,8 +89,7 @@ test('keys stay, sessions go, revisions rise above all that were given out', () 
   assert.is(reborn.sessions.lookup(second), -1);
   assert.ok(reborn.sessions.open(7, 8, 0) > second, 'no id comes twice');
   assert.ok(reborn.put('a', '3') > 10 ** 15);
-  const again = new KvShard().restore(rebornImage(old.applier.image(), 'kv', 0));
-  assert.ok(again.put('a', '3') > old.put('a', '3') + 1e9, 'also where the clock is wrong');
+  assert.throws(() => [...rebornImage(old.applier.image(), 'kv', 0)], /fencing tokens could repeat/);
 });
 
 test.run();

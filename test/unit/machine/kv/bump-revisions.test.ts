@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
 import { CounterMachine } from '../../../../src/machine/counter.ts';
 import { AUDIT_HEADER_BYTES, AuditMachine } from '../../../../src/machine/kv/audit.ts';
-import { bumpRevisions, REVISIONS_LOST_MAX } from '../../../../src/machine/kv/bump-revisions.ts';
+import { bumpRevisions } from '../../../../src/machine/kv/bump-revisions.ts';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
 import { readHistory } from '../../../../src/machine/kv/protocol/decode.ts';
 import { encodeHistory, encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
@@ -14,6 +14,7 @@ import { KvSidecar } from '../../../../src/machine/kv/sidecar.ts';
 import { MachineCalls } from '../../../support/machine-calls.ts';
 import { runSteps } from '../../../support/run-steps.ts';
 
+const CLOCK = 2 ** 50;
 const imageOf = (machine: StateMachine): Uint8Array[] => Array.from(machine.snapshot(), (chunk) => chunk.slice());
 
 /** Name, machine, and what stands before its kv commands and queries. */
@@ -35,13 +36,13 @@ for (const [name, make, before, beforeQuery] of MACHINES) {
       if (isUpgraded) apply(calls, encodeUpgrade());
       for (let n = 0; n < 300; n++) apply(calls, kv.put(`key-${n}`, new Uint8Array(1000).fill(n)));
       const restored = make();
-      runSteps(restored.restore(Array.from(bumpRevisions(name, imageOf(old)), (chunk) => chunk.slice())));
+      runSteps(restored.restore(Array.from(bumpRevisions(name, imageOf(old), CLOCK), (chunk) => chunk.slice())));
       const late = new MachineCalls(restored);
       assert.equal(query(late, kv.get('key-7')), query(calls, kv.get('key-7')));
-      assert.is(kv.decodeReply(apply(late, kv.put('key-7', 'x'))).revision, REVISIONS_LOST_MAX + 301);
+      assert.is(kv.decodeReply(apply(late, kv.put('key-7', 'x'))).revision, CLOCK + 1);
       if (!isUpgraded) return;
       assert.is(readHistory(query(late, encodeHistory(4000))).status, KV_NOT_FOUND);
-      const since = readHistory(query(late, encodeHistory(REVISIONS_LOST_MAX + 300)));
+      const since = readHistory(query(late, encodeHistory(CLOCK)));
       assert.equal([since.status, since.changes.length], [KV_OK, 1]);
     });
   }
@@ -63,10 +64,16 @@ test('a chain of restores does not run ahead of the clock', () => {
   }
 });
 
+test('a clock that is behind the stored revision is rejected, because the next restore could repeat tokens', () => {
+  const machine = new KvMachine();
+  runSteps(machine.restore(bumpRevisions('kv', imageOf(new KvMachine()), CLOCK)));
+  assert.throws(() => [...bumpRevisions('kv', imageOf(machine), CLOCK)], /revision 1125899906842624.*--min-revision/);
+});
+
 test('a machine without keys keeps its image', () => {
   const machine = new KvSidecar(new CounterMachine());
   new MachineCalls(machine).apply(Uint8Array.of(7, 0, 0, 0, 0, 0, 0, 0));
-  assert.equal([...bumpRevisions('counter', imageOf(machine))], imageOf(machine));
+  assert.equal([...bumpRevisions('counter', imageOf(machine), CLOCK)], imageOf(machine));
 });
 
 test.run();
