@@ -100,6 +100,7 @@ export function recoverLostState(state: ReplicaState): void {
     if (CONTRACTS) ensures(window.voteBallot[i] === 0, 'W2: who forgot has no votes');
   }
   state.isRejoining = true;
+  state.hasLostState = true;
 }
 
 /**
@@ -111,6 +112,7 @@ export function recoverUnverified(state: ReplicaState, isRefuted = false): void 
   if (state.isRejoining) return;
   state.isRejoining = true;
   state.isUnverified = !isRefuted;
+  state.hasLostState = false;
 }
 
 /**

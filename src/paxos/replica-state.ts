@@ -101,6 +101,8 @@ export class ReplicaState {
    * rejoin]
    */
   isRejoining = false;
+  /** While rejoining, true if the WAL records the reason, and false if the data directory does. [recovery] */
+  hasLostState = false;
   /**
    * True if the log is intact but may be an old copy, or may be empty in place of an earlier one (I24). This replica
    * then votes only above the others' promises, and flags its PROMISE. [set by recovery, cleared by rejoin]

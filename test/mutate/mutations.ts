@@ -362,13 +362,9 @@ export const MUTATIONS: readonly Mutation[] = [
     'retire segments before the hard state is durable (S14)',
     ['unit/replica/worker/wal-truncator'],
   ),
-  m(
-    'replica/worker/wal-truncator',
-    'if (driver.replica.state.isRejoining || !driver.canMark)',
-    'if (!driver.canMark)',
-    'retire the mark of a loss (S12)',
-    ['unit/replica/worker/wal-truncator'],
-  ),
+  m('replica/group/recovery', 'isRejoining && hasLostState ?', 'false ?', 'retire the mark of a loss (S12)', [
+    'unit/replica/group/recovery',
+  ]),
   m(
     'replica/apply/reply-store',
     'this.#head = head;\n        this.#tail',

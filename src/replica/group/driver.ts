@@ -22,6 +22,7 @@ import {
   M_KIND,
   M_SEQUENCE,
   M_SLOT,
+  M_VALUE_CRC,
   M_VALUE_LENGTH,
   MESSAGE_FIELDS,
   READ_INDEX,
@@ -64,6 +65,7 @@ import { FrameSender } from './frame-sender.ts';
 import { PendingSends } from './pending-sends.ts';
 import { PersistTracker } from './persist-tracker.ts';
 import { type DriverClock, type GroupObserver, isTimed, type SideFrameHandler, STILL_CLOCK } from './ports.ts';
+import { markFlags } from './recovery.ts';
 import { SlotIndex } from './slot-index.ts';
 import { StagedValue } from './staged-value.ts';
 
@@ -163,7 +165,7 @@ export class GroupDriver {
       return;
     }
     if (isTimed(kind) || this.replica.state.isQuiesced) this.readClock();
-    if (this.replica.isLeader) this.#sender.hear(message, this.#observer);
+    if (!this.#sender.admits(message, this.replica.isLeader, this.#observer)) return;
     if (hasValue(kind) && !this.#staged.copyIn(bytes, offset + FRAME_HEADER_BYTES, message)) {
       this.dropped += 1;
       return;
@@ -391,6 +393,7 @@ export class GroupDriver {
       case PERSIST_MARK:
       case PERSIST_EPOCH:
         words[at + M_SLOT] = this.replica.state.truncationPoint;
+        words[at + M_VALUE_CRC] = markFlags(this.replica.state);
         this.#persist(words, at, markKind(this));
         break;
       case SEND:

@@ -53,6 +53,8 @@ export class FrameSender {
   readonly #outbound = new Float64Array(MESSAGE_FIELDS);
   readonly #thrift = new QuorumWakeup();
   #log: Wal = undefined as unknown as Wal;
+  /** The mask of members whose last comparable reply digest differed from this replica's. */
+  #diverged = 0;
   /** The number of frames that were dropped because the link was down or its ring was full. */
   unsent = 0;
 
@@ -134,19 +136,29 @@ export class FrameSender {
     return ready;
   }
 
-  /** Inspects a message to the leader before the core handles it. */
-  hear(message: Float64Array, observer: GroupObserver): void {
-    if (message[M_KIND] === ACCEPTED) this.#thrift.hear(message, this.#applied.replica.state);
-    else if (message[M_KIND] === HEARTBEAT_REPLY) this.#compareDigest(message, observer);
+  /**
+   * Inspects a message before the core handles it. Returns false if the core must not count it, because its sender's
+   * state differs from this replica's. Two such replicas must not form a quorum, whichever of them is right.
+   */
+  admits(message: Float64Array, isLeader: boolean, observer: GroupObserver): boolean {
+    const kind = message[M_KIND];
+    if (kind === HEARTBEAT) this.#compareDigest(message, undefined);
+    else if (kind === HEARTBEAT_REPLY) this.#compareDigest(message, isLeader ? observer : undefined);
+    if (kind !== ACCEPTED && kind !== HEARTBEAT_REPLY) return true;
+    if (((this.#diverged >>> message[M_FROM]) & 1) === 1) return false;
+    if (isLeader && kind === ACCEPTED) this.#thrift.hear(message, this.#applied.replica.state);
+    return true;
   }
 
-  /** Compares a member's reply digest with the leader's own at the same watermark. */
-  #compareDigest(message: Float64Array, observer: GroupObserver): void {
+  /** Compares a member's reply digest with this replica's own at the same watermark. */
+  #compareDigest(message: Float64Array, observer: GroupObserver | undefined): void {
     const { applier } = this.#applied;
+    const from = message[M_FROM] as MemberIndex;
     const watermark = message[HEARTBEAT_APPLIED] as Slot;
     if (watermark === 0 || !applier.knowsDigestAt(watermark)) return;
     const isEqual = applier.digestAt(watermark) === message[HEARTBEAT_DIGEST];
-    observer.onDigest(message[M_FROM] as MemberIndex, watermark, isEqual);
+    this.#diverged = isEqual ? this.#diverged & ~(1 << from) : this.#diverged | (1 << from);
+    observer?.onDigest(from, watermark, isEqual);
   }
 
   /** Puts the applied watermark and digest into fields that heartbeats do not otherwise use. */

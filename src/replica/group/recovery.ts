@@ -24,6 +24,16 @@ import {
 } from '../../storage/wal/format.ts';
 import type { RecoveredRecord } from '../../storage/wal/wal.ts';
 
+/**
+ * The checksum field of a mark has this value while its group has lost state and has not rejoined. The mark then repeats
+ * the loss, so the segment that first recorded it can be truncated (S12, S14).
+ */
+const MARK_LOST_STATE = 1;
+
+export function markFlags({ isRejoining, hasLostState }: ReplicaState): number {
+  return isRejoining && hasLostState ? MARK_LOST_STATE : 0;
+}
+
 /** The target of recovery: a driver, or an offline tool that inspects a replica's state. */
 export interface Recovering {
   readonly groupId: GroupId;
@@ -54,6 +64,7 @@ export function recoverRecord(driver: Recovering, record: RecoveredRecord): void
     case KIND_EPOCH_MARK:
       recoverMark(state, record.ballot, record.slot, record.sequence);
       recoverCommit(state, record.commitWatermark);
+      if (record.valueCrc === MARK_LOST_STATE) recoverLostState(state);
       break;
     case KIND_VOTE:
     case KIND_VOTE_AGAIN:

@@ -68,7 +68,6 @@ export class StatusObserver implements GroupObserver {
     this.#deviatesAt.fill(0);
     this.#agreedAt.fill(0);
     this.#blamed = 0;
-    this.#disputes = 0;
     this.#ringClient();
   }
 
@@ -93,6 +92,8 @@ export class StatusObserver implements GroupObserver {
     for (let m = 0; m < MEMBERS_MAX; m++) if (this.#deviatesAt[m] > 0 && this.#votes(m)) deviating += 1;
     if (deviating * 2 >= this.#memberCount) this.#blame(this.#self, watermark);
     else for (let m = 0; m < MEMBERS_MAX; m++) this.#judge(m);
+    // The count outlasts a leadership, because a leader that cannot count this member's answers may lose its quorum.
+    if (this.#blamed !== 0) this.#disputes = 0;
     if (isEqual || ((this.#blamed >>> member) & 1) === 1) return;
     this.#disputes += 1;
     // Too few members answer to tell which side is wrong: -1 stands for neither.

@@ -79,14 +79,14 @@ export class WalTruncator {
     return work;
   }
 
-  /** Plans a truncation. There is none while a group is rejoining, because the WAL must keep the record of the loss. */
+  /** Plans a truncation. The mark of a rejoining group repeats its loss, so such a group does not prevent one. */
   #plan(): number {
     this.#pauseTicks = Math.floor(this.#drivers.length / GROUPS_PER_TICK);
     const undecided: GroupDriver[] = [];
     let decided = this.#log.appendedPosition;
     let oldest = this.#stopped.keptFrom;
     for (const driver of this.#drivers) {
-      if (driver.replica.state.isRejoining || !driver.canMark) return 0;
+      if (!driver.canMark) return 0;
       const needed = driver.oldestNeeded();
       oldest = Math.min(oldest, needed);
       if (isUndecided(driver)) undecided.push(driver);

@@ -301,6 +301,25 @@ test('a leader compares the digest of a member with its own of the same watermar
   ]);
 });
 
+test('the votes of a member with another digest do not count until its digest is equal again', () => {
+  const kit = leader();
+  const ballot = kit.driver.replica.state.promisedBallot;
+  const isChosenWith = (from: number): boolean => {
+    const slot = kit.propose(batchOf('a'));
+    kit.flush();
+    kit.receive(ACCEPTED, { from, ballot, slot: 0, aux: slot + 1 });
+    kit.driver.applyChosen(10);
+    return kit.driver.appliedWatermark > slot;
+  };
+  const report = (crc: number): void =>
+    kit.receive(HEARTBEAT_REPLY, { from: 1, ballot, slot: kit.driver.appliedWatermark, crc });
+  assert.ok(isChosenWith(1));
+  report(kit.applier.digest ^ 1);
+  assert.equal([isChosenWith(1), isChosenWith(2)], [false, true]);
+  report(kit.applier.digest);
+  assert.ok(isChosenWith(1));
+});
+
 test('heartbeats tell how far their sender applied, and its digest', () => {
   const kit = follower();
   accept(kit, 0, 'a');

@@ -2,11 +2,13 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { makeBallot } from '../../../../src/paxos/ballot.ts';
+import { recoverUnverified } from '../../../../src/paxos/recovery.ts';
 import type { GroupDriver } from '../../../../src/replica/group/driver.ts';
-import { recoverRecord } from '../../../../src/replica/group/recovery.ts';
+import { markFlags, recoverLoss, recoverRecord } from '../../../../src/replica/group/recovery.ts';
 import {
   KIND_FLOOR,
   KIND_LEARNED,
+  KIND_MARK,
   KIND_PROMISE,
   KIND_VOTE,
   KIND_VOTE_AGAIN,
@@ -95,6 +97,18 @@ test('unknown kinds, and the records of other groups, stop the recovery', () => 
   const { recover } = make();
   assert.throws(() => recover(record(99)), /every kind/);
   assert.throws(() => recover(record(KIND_VOTE, { group: 5 })), /its own group/);
+});
+
+test('S12: the mark of a group that lost its state repeats the loss, until a promise follows', () => {
+  const lost = make();
+  recoverLoss({ replica: lost } as unknown as GroupDriver);
+  const { state, recover } = make();
+  recover(record(KIND_MARK, { valueCrc: markFlags(lost.state) }));
+  assert.ok(state.isRejoining);
+  recover(record(KIND_PROMISE, { ballot: BALLOT + 1 }));
+  assert.equal([state.isRejoining, markFlags(state)], [false, 0]);
+  recoverUnverified(state, true);
+  assert.is(markFlags(state), 0, 'the directory records a rollback, so that synod accept can overrule it');
 });
 
 test.run();

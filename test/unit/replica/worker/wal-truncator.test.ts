@@ -81,13 +81,11 @@ test('nothing is written unless a whole segment can be removed', () => {
   assert.equal([only.marks, retired, work()], [0, [], 0]);
 });
 
-test('S12: the marker of lost state is kept while a group is rejoining', () => {
+test('S12: a rejoining group does not prevent truncation', () => {
   const only = group(3 * LOG_SEGMENT_BYTES);
   const { work } = make(only);
   only.replica.state.truncationPoint = 7;
   only.replica.state.isRejoining = true;
-  assert.is(work(), 0);
-  only.replica.state.isRejoining = false;
   assert.is(work(), 1);
 });
 
