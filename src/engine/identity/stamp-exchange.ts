@@ -7,7 +7,12 @@
  *   'told' ─────▶ update the exclusions ─▶ 'stamps': excluded members are refused
  *   'givenUp' ──▶ the directory no longer opens
  */
-import { ExcludedMembers, type Exclusion, givenUpText } from '../../storage/datadir/excluded-members.ts';
+import {
+  ExcludedMembers,
+  type Exclusion,
+  givenUpText,
+  type KnownMembers,
+} from '../../storage/datadir/excluded-members.ts';
 import type { OpenedNodeDirectory } from '../../storage/datadir/node-metadata.ts';
 import type { OwnStamps, TransportControl, TransportMessage } from '../../transport/link/worker-protocol.ts';
 import type { WorkerMemory } from '../workers/shared-memory.ts';
@@ -69,7 +74,7 @@ export class StampExchange {
       isSure: !isInDoubt && !isForgotten,
       givenUp,
       isShutOut: this.#isShutOut,
-      excluded: this.#absentees?.inherited ?? [],
+      excluded: this.#absentees?.refused ?? [],
       isPaused: this.#absentees?.isPending === true,
     };
   }
@@ -79,15 +84,21 @@ export class StampExchange {
     return this.#absentees?.shared ?? [];
   }
 
-  /** Stores the exclusions that node `id` knows. They are undefined if its version has none. */
-  onExclusions(id: number, isVoter: boolean, told: readonly Exclusion[] | undefined): void {
-    const wasPending = this.#absentees?.isPending;
-    let isNew = false;
+  /**
+   * Stores the exclusions that node `id` knows, which are undefined if its version has none. `known` has the newest
+   * members that either node knows, with the incarnations that node `id` has seen.
+   */
+  onExclusions(id: number, told: readonly Exclusion[] | undefined, known?: KnownMembers): void {
+    const before = JSON.stringify(this.own);
     this.#keep(`the exclusions of node ${id}`, () => {
-      isNew = this.#absentees?.merge(told ?? []) === true;
-      if (isVoter) this.#absentees?.confirm(id, told);
+      this.#absentees?.merge(told ?? []);
+      if (known !== undefined) this.#absentees?.review(known);
+      if (known?.voters.includes(id) !== false) this.#absentees?.confirm(id, told);
     });
-    if (isNew || wasPending !== this.#absentees?.isPending) this.tell();
+    if (JSON.stringify(this.own) !== before) this.tell();
+    if (this.#absentees?.isExcluded !== true || this.#isShutOut) return;
+    this.#node.tellTransport({ kind: 'leave' });
+    this.#shutOut(id);
   }
 
   /** Sends the current state to the transport worker. `isAnew` is true after a rollback. */
@@ -112,17 +123,20 @@ export class StampExchange {
   }
 
   /** A handshake with a member has succeeded. */
-  onHello({ memberIndex, level }: Told<'told'>): void {
+  onHello({ memberIndex, level, incarnation = 0 }: Told<'told'>): void {
     const id = this.#nodeIds[memberIndex] ?? 0;
     const before = this.#absentees?.givenUp;
-    this.#keep(`that node ${id} is there`, () => this.#absentees?.meet(id));
+    this.#keep(`that node ${id} is there`, () => this.#absentees?.meet(id, incarnation));
     if (this.#absentees?.givenUp !== before) this.tell();
     // The first release answers no probe, and so cannot confirm anything.
-    if (level === 0) this.onExclusions(id, true, undefined);
+    if (level === 0) this.onExclusions(id, undefined);
   }
 
   onGivenUp({ memberIndex }: Told<'givenUp'>): void {
-    const id = this.#nodeIds[memberIndex] ?? 0;
+    if (!this.#isShutOut) this.#shutOut(this.#nodeIds[memberIndex] ?? 0);
+  }
+
+  #shutOut(id: number): void {
     this.#isShutOut = true;
     this.#keep('that this node was given up', () => this.#absentees?.shutOut(id));
     this.#node.warn(`This node stays apart: ${givenUpText(id)}`);

@@ -6,6 +6,7 @@
  *
  * A node that could be a quorum with an outdated directory waits for such probes before it leads.
  */
+import { HOUSEKEEPING_MS_MAX, SILENT_MS_MAX } from '../../base/limits.ts';
 import { isMemberSet, type MemberEntry, type MemberSet } from '../../paxos/member-set.ts';
 import type { Standing } from '../../replica/worker/protocol.ts';
 import type { Exclusion } from '../../storage/datadir/excluded-members.ts';
@@ -15,9 +16,15 @@ import type { AboutCluster } from './description.ts';
 const PROBE_MS = 200;
 /** Without a change of members there is nothing to announce, and one probe in this many rounds is enough. */
 const QUIET_ROUNDS = 5;
-/** Rounds for which a node with one or two voters waits: a new directory, and one that may be outdated. */
+/** The timeout of a probe. */
+export const ANSWER_MS = 800;
+/** The rounds for which a new directory with one or two voters waits before it leads. */
 const FIRST_START_ROUNDS = 3;
-const RESTART_ROUNDS = 7;
+/**
+ * The same for a directory that may be outdated: 4 s. After a power cut, a peer first has to notice that its old link
+ * is silent, and then let a probe that is in flight time out, before its next probe can arrive.
+ */
+const RESTART_ROUNDS = Math.ceil((SILENT_MS_MAX + HOUSEKEEPING_MS_MAX + ANSWER_MS) / PROBE_MS) + 3;
 
 export interface AnnouncementPorts {
   id: number;

@@ -20,15 +20,13 @@ import type { TransportControl } from '../../transport/link/worker-protocol.ts';
 import { invalidOption, resolveTimeout } from '../calls/validate.ts';
 import type { StampExchange } from '../identity/stamp-exchange.ts';
 import type { SharedMemory } from '../workers/shared-memory.ts';
-import { Announcements } from './announcements.ts';
+import { ANSWER_MS, Announcements } from './announcements.ts';
 import type { AboutCluster } from './description.ts';
 import type { FeatureNegotiation } from './feature-negotiation.ts';
 import type { MemberTable } from './member-table.ts';
 import { ChangeProgress, type Told } from './progress.ts';
 import { MembershipTracker } from './tracker.ts';
 
-/** The timeout of a probe. */
-const ANSWER_MS = 800;
 const ASK_AGAIN_MS = 150;
 /** The longest delay that `setTimeout` supports. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
@@ -345,9 +343,13 @@ export class MembershipChanges {
     return aboutCluster(directory, shards, this.#membership.set, this.#own, exclusions?.exclusions);
   }
 
-  #onDescription(by: number, { exclusions }: AboutCluster): void {
-    const isVoter = this.entries.some((member) => member.id === by && member.isVoter);
-    this.#parts.exclusions?.onExclusions(by, isVoter, Array.isArray(exclusions) ? exclusions : undefined);
+  #onDescription(by: number, { exclusions, set, seen = {} }: AboutCluster): void {
+    const { members } = set.epoch > this.epoch ? set : this.#membership.set;
+    const others = members.filter(({ id }) => id !== this.#parts.id);
+    this.#parts.exclusions?.onExclusions(by, Array.isArray(exclusions) ? exclusions : undefined, {
+      voters: members.filter(({ isVoter }) => isVoter).map(({ id }) => id),
+      others: others.map(({ id, incarnation }) => ({ id, incarnation: seen[id]?.incarnation || incarnation })),
+    });
     this.#tell();
   }
 

@@ -52,14 +52,22 @@ export async function joinCluster(
     if (stored !== undefined && found !== undefined) directory.announcedEpoch = found.set.epoch;
     if (stored !== undefined && found !== undefined) directory.noteMembers(found.set, formerOf(stored, found.set));
     else if (found?.isBack === 'member' && directory.isJoined) directory.noteMembers(found.set);
-    if (directory.home !== undefined && found?.exclusions !== undefined)
-      new ExcludedMembers(directory.home, directory.incarnation).merge(found.exclusions);
+    if (found !== undefined) inheritExclusions(directory, [found]);
     if (directory.state === 'waiting') await waitForPlace(config, material, directory);
     return directory;
   } catch (error) {
     directory.release();
     throw error;
   }
+}
+
+/** Stores the members' exclusions before the first link, which could otherwise be one to an excluded node. */
+function inheritExclusions({ home, incarnation }: OpenedNodeDirectory, answers: readonly AboutCluster[]): void {
+  if (home !== undefined) new ExcludedMembers(home, incarnation).merge(exclusionsIn(answers));
+}
+
+function exclusionsIn(answers: readonly AboutCluster[]): Exclusion[] {
+  return answers.filter(({ clusterId }) => clusterId === answers[0].clusterId).flatMap((one) => one.exclusions ?? []);
 }
 
 export function storedExclusions({ home, incarnation }: OpenedNodeDirectory): readonly Exclusion[] {
@@ -93,7 +101,7 @@ async function findCluster(
       `Node ${config.id} is not a member of this cluster, so it cannot rejoin. Start it with join: true, then add it.`,
     );
   const lastIncarnation = Math.max(...answers.map(({ seen }) => seen?.[config.id]?.incarnation ?? 0));
-  return { ...about, lastIncarnation, isBack: epoch > 1 ? 'member' : 'founder' };
+  return { ...about, lastIncarnation, exclusions: exclusionsIn(answers), isBack: epoch > 1 ? 'member' : 'founder' };
 }
 
 /**
@@ -106,7 +114,9 @@ async function findNews(
   { clusterId, incarnation, memberIds, members: known }: NodeFile,
 ): Promise<(AboutCluster & JoinedCluster) | undefined> {
   const ids = known === undefined ? memberIds : [...known.members.map(({ id }) => id), ...known.removed];
-  const members = config.members.filter(({ id }) => !ids.includes(id));
+  // In the first epoch, settings that omit a founder are valid only if the members have changed.
+  const omitsFounder = known === undefined && ids.some((id) => config.members.every((member) => member.id !== id));
+  const members = config.members.filter(({ id }) => omitsFounder || !ids.includes(id));
   const [about] = await askMembers({ ...config, members }, material, { clusterId, incarnation });
   return about?.clusterId === clusterId && about.set.epoch > (known?.epoch ?? 1) ? about : undefined;
 }
@@ -151,6 +161,7 @@ async function waitForPlace(
         // A member that has not learned of the new node yet would refuse it and log a warning.
         const isHeard = others.every(({ set }) => set.epoch === newest.set.epoch);
         if (isHeard || turnsLeft === 0) {
+          inheritExclusions(directory, [newest, ...others]);
           directory.noteMembers(newest.set);
           return;
         }

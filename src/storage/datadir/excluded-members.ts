@@ -5,8 +5,9 @@
  *   accept ─▶ `absent.json`: all peers awaited ─▶ a majority has met: the rest is excluded ─▶ a majority has stored
  *   that ─▶ the accepted node's links carry frames
  *
- * Exclusions spread with probes, also to later members. The accepted node lifts one if the member returns and knows
- * nothing more than it does. Otherwise that member writes `given-up.json`, and its directory no longer opens.
+ * Exclusions spread with probes, also to later members. An excluded directory writes `given-up.json` when it learns of
+ * this, and no longer opens. There is one exception. If the accepted directory is a copy of one that was closed in order,
+ * a member that knows no later start of it holds nothing more, and the accepted node lifts its exclusion.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -30,6 +31,14 @@ export interface Exclusion {
   incarnation: number;
   decision: number;
   isLifted: boolean;
+  /** True if the exclusion can never be lifted. */
+  isFinal?: boolean;
+}
+
+/** The members as one node knows them, without that node's own entry in `others`. An unknown incarnation is 0. */
+export interface KnownMembers {
+  voters: readonly number[];
+  others: readonly { id: number; incarnation: number }[];
 }
 
 interface AbsentFile {
@@ -45,6 +54,8 @@ interface AbsentFile {
   confirmations?: number;
   /** Ids of the voters that have stored them. */
   confirmed?: number[];
+  /** The last run of `synod accept`, and the members that have been met since. Absent in files of earlier versions. */
+  last?: { decision: number; hasForgotten: boolean; met: number[] };
 }
 
 export class ExcludedMembers {
@@ -56,6 +67,7 @@ export class ExcludedMembers {
     this.#file = readOwn<AbsentFile>(home, ABSENT, incarnation) ?? { incarnation, needed: 0, awaited: [], givenUp: [] };
   }
 
+  /** The members that this node has excluded. */
   get givenUp(): readonly ExcludedMember[] {
     return this.#file.givenUp;
   }
@@ -64,16 +76,22 @@ export class ExcludedMembers {
     return this.#file.shared ?? [];
   }
 
-  /** Incarnations that other members have excluded. This node judges its own exclusions by `givenUp`. */
-  get inherited(): number[] {
-    const isOwn = (one: Exclusion): boolean => this.#file.givenUp.some((own) => isSame(one, toExclusion(own)));
-    return this.shared.filter((one) => !one.isLifted && !isOwn(one)).map(({ incarnation }) => incarnation);
+  /** The incarnations to refuse without any check. This node's own exclusions are not among them if it may lift them. */
+  get refused(): number[] {
+    const mayLift = (one: Exclusion): boolean =>
+      one.isFinal !== true && this.#file.givenUp.some((own) => isSame(one, toExclusion(own)));
+    return this.shared.filter((one) => !one.isLifted && !mayLift(one)).map(({ incarnation }) => incarnation);
+  }
+
+  /** True if this directory itself has been excluded permanently. */
+  get isExcluded(): boolean {
+    return this.shared.some(({ incarnation, isFinal }) => isFinal === true && incarnation === this.#file.incarnation);
   }
 
   /** True until the decision of `synod accept` is made and durable on a majority. */
   get isPending(): boolean {
-    const { needed, givenUp, confirmations = 0, confirmed = [] } = this.#file;
-    return needed > 0 || (givenUp.some(({ incarnation }) => incarnation !== 0) && confirmed.length < confirmations);
+    const { needed, confirmations = 0, confirmed = [] } = this.#file;
+    return needed > 0 || confirmed.length < confirmations;
   }
 
   /** Stores the exclusions that another member knows. Returns true if any was new. */
@@ -89,8 +107,8 @@ export class ExcludedMembers {
 
   /** Voter `id` has stored `told`; undefined if its version cannot store exclusions. */
   confirm(id: number, told: readonly Exclusion[] | undefined): void {
-    const { needed, confirmed = [] } = this.#file;
-    if (needed > 0 || !this.isPending || confirmed.includes(id)) return;
+    const { needed, confirmed = [], last } = this.#file;
+    if (needed > 0 || !this.isPending || confirmed.includes(id) || last?.met.includes(id) === false) return;
     const hasAll = told === undefined || this.shared.every((own) => told.some((one) => isSame(one, own)));
     if (hasAll) this.#keep({ ...this.#file, confirmed: [...confirmed, id] });
   }
@@ -98,37 +116,64 @@ export class ExcludedMembers {
   /** Starts waiting for the peers after `synod accept`. Earlier exclusions remain. */
   awaitPeers(node: NodeFile, hasForgotten: boolean): void {
     const voters = voterIdsOf(node);
-    const decision = mintId();
-    const needed = voters.length >> 1;
-    const awaited = (node.members?.members.map(({ id }) => id) ?? node.memberIds)
-      .filter((id) => id !== node.nodeId)
-      .map((id) => ({
-        id,
-        isVoter: voters.includes(id),
-        incarnation: node.peers[id]?.incarnation ?? 0,
-        hasForgotten,
-        decision,
-      }));
     // A standby does not vote, so accepting it excludes no member.
-    if (voters.includes(node.nodeId))
-      this.#keep({ ...this.#file, needed, awaited, confirmations: needed, confirmed: [] });
+    if (!voters.includes(node.nodeId)) return;
+    const others = (node.members?.members ?? node.memberIds.map((id) => ({ id, incarnation: 0 })))
+      .filter(({ id }) => id !== node.nodeId)
+      .map(({ id, incarnation }) => ({ id, incarnation: node.peers[id]?.incarnation ?? incarnation }));
+    const last = { decision: mintId(), hasForgotten, met: [] };
+    this.#file = { ...this.#file, awaited: [], last };
+    this.#await({ voters, others });
+  }
+
+  /**
+   * Extends a pending decision by what a peer knows. The accepted directory may be older than a change of members, or
+   * than the directory that an absent member has now.
+   */
+  review(known: KnownMembers): void {
+    if (this.isPending && this.#file.last !== undefined) this.#await(known);
+  }
+
+  #await({ voters, others }: KnownMembers): void {
+    const { awaited, givenUp, confirmations, last } = this.#file;
+    const { decision, hasForgotten, met } = last as NonNullable<AbsentFile['last']>;
+    const absent = others.filter(({ id }) => !met.includes(id));
+    const added = absent
+      .map((one) => ({ ...one, isVoter: voters.includes(one.id), hasForgotten, decision }))
+      .filter((one) => ![...awaited, ...givenUp].some((other) => isSame(toExclusion(one), toExclusion(other))));
+    const majority = voters.length >> 1;
+    if (added.length === 0 && majority === (confirmations ?? 0)) return;
+    this.#keep({
+      ...this.#file,
+      awaited: [...awaited, ...added].map((one) => ({ ...one, isVoter: voters.includes(one.id) })),
+      needed: Math.max(0, majority - met.filter((id) => voters.includes(id)).length),
+      confirmations: majority,
+      confirmed: [],
+    });
   }
 
   /**
    * Records a successful handshake with a member. Throws if the file cannot be written; `givenUp` is updated even then.
    */
-  meet(id: number): void {
-    const { needed, awaited, givenUp } = this.#file;
-    const isOther = (one: Absentee): boolean => one.id !== id;
-    if (awaited.every(isOther) && givenUp.every(isOther)) return;
-    const votes = awaited.filter((one) => one.id === id && one.isVoter).length;
-    const lifted = givenUp.filter((one) => one.id === id).map((one) => ({ ...toExclusion(one), isLifted: true }));
+  meet(id: number, incarnation: number): void {
+    const { needed, awaited, givenUp, last } = this.#file;
+    // A standby takes no part in the election, so it may keep commands that the new leader replaces.
+    const isArrived = (one: Absentee): boolean => one.id === id && (one.isVoter || !one.hasForgotten);
+    // The exclusion of an earlier directory of this member stays.
+    const isLifted = (one: Absentee): boolean =>
+      one.id === id && (one.incarnation === 0 || (one.incarnation === incarnation && !one.hasForgotten));
+    const [arrived, lifted] = [awaited.filter(isArrived), givenUp.filter(isLifted)];
+    if (arrived.length === 0 && lifted.length === 0) return;
     this.#keep({
       ...this.#file,
-      shared: merged(this.shared, lifted),
-      needed: needed - votes,
-      awaited: awaited.filter(isOther),
-      givenUp: givenUp.filter(isOther),
+      ...(last && { last: { ...last, met: [...last.met, id] } }),
+      shared: merged(
+        this.shared,
+        lifted.map((one) => ({ ...toExclusion(one), isLifted: true })),
+      ),
+      needed: needed - Number(arrived.some(({ isVoter }) => isVoter)),
+      awaited: awaited.filter((one) => !isArrived(one)),
+      givenUp: givenUp.filter((one) => !isLifted(one)),
     });
   }
 
@@ -144,8 +189,8 @@ export class ExcludedMembers {
   }
 }
 
-function toExclusion({ id, incarnation, decision = 0 }: Absentee): Exclusion {
-  return { id, incarnation, decision, isLifted: false };
+function toExclusion({ id, incarnation, decision = 0, hasForgotten }: Absentee): Exclusion {
+  return { id, incarnation, decision, isLifted: false, ...(hasForgotten && { isFinal: true }) };
 }
 
 function isSame(one: Exclusion, other: Exclusion): boolean {

@@ -33,7 +33,7 @@ interface StampFile {
   isInDoubt: boolean;
   /** A verified peer knows a later stamp, so this member takes no part in an election by all (T10). */
   isRefuted?: boolean;
-  /** The loss of state is proven, by a later stamp at a peer or by a log that is too short. */
+  /** Votes may be lost even if no peer knows a later stamp. `synod accept` then excludes absent members permanently. */
   hasForgotten?: boolean;
   /** The inode and birth time of this file; empty if the file system does not keep them stable. */
   file: string;
@@ -73,7 +73,7 @@ export class StampStore {
       ...newStart(start, before?.starts ?? []),
       isInDoubt: isCopy || origin === 'empty' || before?.isInDoubt === true,
       isRefuted: before?.isRefuted === true,
-      hasForgotten: before?.isInDoubt === true && before.hasForgotten === true,
+      hasForgotten: before !== undefined && mayLackUnseenVotes(before, isCopy),
       file: '',
       writtenMs: 0,
       isClosed: false,
@@ -168,6 +168,14 @@ export class StampStore {
   }
 }
 
+/**
+ * True if the peers' stamps cannot rule out that the directory lacks votes. A copy of a running member is such a case,
+ * because its original went on voting under the same stamp.
+ */
+function mayLackUnseenVotes({ isInDoubt, hasForgotten, isClosed }: StampFile, isCopy: boolean): boolean {
+  return (isInDoubt && hasForgotten === true) || (isCopy && !isClosed);
+}
+
 function newStart(start: number, before: readonly StoredStart[]): Pick<StampFile, 'start' | 'mark' | 'starts'> {
   const mark = mintMark();
   return { start, mark, starts: [...before, [start, mark, 0] as StoredStart].slice(-STARTS_MAX) };
@@ -194,8 +202,9 @@ export function acceptStamp(
   const before = readStamp(home) as StampFile;
   const wasInDoubt = before.isInDoubt || !isItself(home, before.file);
   const needsAll = before.isRefuted === true;
-  const accepted = { ...before, isInDoubt: needsAll, isRefuted: false, ends: [], writtenMs: Date.now() };
-  if (wasInDoubt && !needsAll) beforeVoting?.(before.isInDoubt && before.hasForgotten === true);
+  const hasForgotten = mayLackUnseenVotes(before, !isItself(home, before.file));
+  const accepted = { ...before, hasForgotten, isInDoubt: needsAll, isRefuted: false, ends: [], writtenMs: Date.now() };
+  if (wasInDoubt && !needsAll) beforeVoting?.(hasForgotten);
   if (wasInDoubt) writeDurably(home, join(home, STAMP), (file) => ({ ...accepted, file: nameOf(home, file) }));
   return { wasInDoubt, needsAll, madeMs: before.writtenMs };
 }
@@ -217,7 +226,16 @@ function readStamp(home: string): StampFile | undefined {
   try {
     return readJson<StampFile>(path);
   } catch {
-    return { start: 0, mark: 0, isInDoubt: true, file: '', writtenMs: 0, isClosed: false, starts: [] };
+    return {
+      start: 0,
+      mark: 0,
+      isInDoubt: true,
+      hasForgotten: true,
+      file: '',
+      writtenMs: 0,
+      isClosed: false,
+      starts: [],
+    };
   }
 }
 

@@ -51,7 +51,7 @@ export class Admission {
   }
 
   agreed(memberIndex: number, established: Established): void {
-    this.#drop(memberIndex);
+    this.drop(memberIndex);
     this.#waiting.set(memberIndex, established);
     this.#admit();
   }
@@ -64,14 +64,14 @@ export class Admission {
     if (this.#askedMs < 0) this.#askedMs = nowMs;
     if (nowMs - this.#askedMs >= (isTalking ? HANDSHAKE_MS_MAX : ASK_MS_MAX)) this.#unheard.clear();
     for (const [memberIndex, { lines }] of this.#waiting)
-      if (lines.some(({ stream }) => stream.destroyed)) this.#drop(memberIndex);
+      if (lines.some(({ stream }) => stream.destroyed)) this.drop(memberIndex);
     this.#admit();
   }
 
   /** Nothing is established until `release`. */
   hold(): void {
     this.#isHeld = true;
-    for (const memberIndex of [...this.#waiting.keys()]) this.#drop(memberIndex);
+    for (const memberIndex of [...this.#waiting.keys()]) this.drop(memberIndex);
   }
 
   /** While paused, handshakes complete but no link is established. */
@@ -84,7 +84,8 @@ export class Admission {
     this.#isHeld = false;
   }
 
-  #drop(memberIndex: number): void {
+  /** Closes the connection of a member that is waiting for admission, if there is one. */
+  drop(memberIndex: number): void {
     for (const { stream } of this.#waiting.get(memberIndex)?.lines ?? []) stream.destroy();
     this.#waiting.delete(memberIndex);
   }

@@ -196,6 +196,7 @@ export class LinkManager {
   #end(peer: Peer, reason: Reason): void {
     peer.attempt?.it.fail(reason, '');
     peer.accepting.drop();
+    this.admission.drop(peer.member.memberIndex);
     peer.link.disconnect(reason, '');
   }
 
@@ -384,7 +385,7 @@ export class LinkManager {
 
   #onHello({ member }: Peer, hello: Hello): void {
     const newMark = hello.stamp?.mark === member.mark ? undefined : hello.stamp?.mark;
-    this.#ports.reports.onTold(member.memberIndex, hello.keys, hello.level);
+    this.#ports.reports.onTold(member.memberIndex, hello.keys, hello.level, hello.incarnation);
     if (noteHello(member, hello)) this.#reportSeen(member);
     this.admission.heard(member.memberIndex, newMark);
   }

@@ -129,7 +129,7 @@ export type TransportMessage =
   /** A connection was refused or cut off. `memberIndex` is -1 if the peer was not identified as a member. */
   | { kind: 'refused'; memberIndex: number; isByPeer: boolean; address: string; reason: string; message: string }
   /** Sent for each hello: the member's routing rule and protocol level. */
-  | { kind: 'told'; memberIndex: number; keys: KeyRule; level: number }
+  | { kind: 'told'; memberIndex: number; keys: KeyRule; level: number; incarnation?: number }
   /** Sent for each handshake, even if the machine was refused. Earlier releases announce no machine. */
   | { kind: 'machine'; nodeId: number; level: number; machine: AnnouncedMachine | undefined }
   /** A message from that member's application thread. */
@@ -154,7 +154,7 @@ export interface LinkReports {
   onLink(memberIndex: number, isUp: boolean, kind: 'tcp' | 'tls', reason: Reason | ''): void;
   onRefusal(refusal: PeerRejection, message: string): void;
   /** Called for each hello with the member's routing rule and protocol level. */
-  onTold(memberIndex: number, keys: KeyRule | undefined, level: number): void;
+  onTold(memberIndex: number, keys: KeyRule | undefined, level: number, incarnation: number): void;
   /** A message from a member's application thread. */
   onNews?(memberIndex: number, bytes: Uint8Array): void;
   /** A higher boot counter, a newer stamp, or the incarnation of a member whose incarnation was not known. */

@@ -215,7 +215,8 @@ function makeReports(post: Post): LinkReports {
     onLink: (memberIndex, isUp, transport, reason) => post({ kind: 'link', memberIndex, isUp, transport, reason }),
     onRefusal: ({ memberIndex, isByPeer, address, reason }, message) =>
       post({ kind: 'refused', memberIndex, isByPeer, address, reason, message }),
-    onTold: (memberIndex, keys = 'plain', level) => post({ kind: 'told', memberIndex, keys, level }),
+    onTold: (memberIndex, keys = 'plain', level, incarnation) =>
+      post({ kind: 'told', memberIndex, keys, level, incarnation }),
     onNews: (memberIndex, bytes) => post({ kind: 'news', memberIndex, bytes }),
     onSeen: (memberIndex, incarnation, bootCounter, mark, beat) =>
       post({ kind: 'seen', memberIndex, incarnation, bootCounter, mark, beat }),

@@ -22,39 +22,39 @@ const opened = (): ExcludedMembers => new ExcludedMembers(home, OWN);
 const givenUp = (): number[] => opened().givenUp.map(({ incarnation }) => incarnation);
 
 /** Node 1 is accepted; the incarnation of each member is ten times its id. */
-function accept(memberIds: number[], standby = 0): void {
+function accept(memberIds: number[], standby = 0, hasForgotten = false): void {
   const peers = Object.fromEntries(memberIds.map((id) => [id, { incarnation: 10 * id, boots: 1 }]));
   const set = firstMembers(memberIds.map((id) => ({ id, host: 'here', port: id })));
   const members = { ...set, members: set.members.map((one) => ({ ...one, isVoter: one.id !== standby })) };
   opened().awaitPeers(
     { nodeId: 1, memberIds, peers, ...(standby > 0 && { members }) } as Partial<NodeFile> as NodeFile,
-    true,
+    hasForgotten,
   );
 }
 
 test('nobody is given up before a majority has met, and then the rest is', () => {
   accept([1, 2, 3, 4, 5]);
-  for (const id of [2, 2]) opened().meet(id);
+  for (const id of [2, 2]) opened().meet(id, 10 * id);
   assert.equal(givenUp(), []);
-  opened().meet(4);
+  opened().meet(4, 40);
   assert.equal(givenUp(), [30, 50]);
-  opened().meet(5);
+  opened().meet(5, 50);
   assert.equal(givenUp(), [30], 'a link that was admitted in the same moment counts');
 });
 
 test('a standby makes no majority, and gives up nobody', () => {
   accept([1, 2, 3, 4], 4);
-  opened().meet(4);
+  opened().meet(4, 40);
   assert.equal(givenUp(), []);
   rmSync(join(home, 'absent.json'));
   accept([1, 2, 3, 4], 1);
-  opened().meet(2);
+  opened().meet(2, 20);
   assert.equal(givenUp(), []);
 });
 
 test('a second consent takes nobody back, and another directory at the path knows of none', () => {
   accept([1, 2, 3]);
-  opened().meet(2);
+  opened().meet(2, 20);
   accept([1, 2, 3]);
   assert.equal(givenUp(), [30]);
   assert.equal(new ExcludedMembers(home, OWN + 1).givenUp, []);
@@ -69,20 +69,50 @@ test('a directory that was given up opens no more; its successor does', () => {
 
 test('the decision is pending until a majority has stored it, and only the accepted node lifts it', () => {
   accept([1, 2, 3]);
-  opened().meet(2);
+  opened().meet(2, 20);
   opened().confirm(2, []);
   assert.ok(opened().isPending);
   const peerHome = mkdtempSync(join(home, 'peer-'));
   const peer = (): ExcludedMembers => new ExcludedMembers(peerHome, 20);
   const decided = opened().shared;
   peer().merge(decided);
-  assert.equal(peer().inherited, [30]);
+  assert.equal(peer().refused, [30]);
   opened().confirm(2, peer().shared);
   assert.not(opened().isPending);
-  opened().meet(3);
+  opened().meet(3, 30);
   peer().merge(opened().shared);
   peer().merge(decided);
-  assert.equal(peer().inherited, []);
+  assert.equal(peer().refused, []);
+});
+
+test('after a loss of votes, exclusions are permanent and include the standbys that are up', () => {
+  accept([1, 2, 3, 4], 4, true);
+  for (const id of [4, 2, 3]) opened().meet(id, 10 * id);
+  assert.equal(opened().refused, [30, 40]);
+  const excluded = new ExcludedMembers(mkdtempSync(join(home, 'peer-')), 30);
+  excluded.merge(opened().shared);
+  assert.ok(excluded.isExcluded && !opened().isExcluded);
+});
+
+test('a member that rejoins with a new directory does not lift the exclusion of its old one', () => {
+  accept([1, 2, 3]);
+  opened().meet(2, 20);
+  opened().meet(3, 31);
+  assert.equal(givenUp(), [30]);
+});
+
+test('a pending decision also excludes the members and directories that only a peer knows', () => {
+  accept([1, 2, 3]);
+  opened().meet(2, 20);
+  const stored = opened().shared;
+  const others = [2, 3, 4].map((id) => ({ id, incarnation: 10 * id + 1 }));
+  opened().review({ voters: [1, 2, 3], others });
+  assert.equal(givenUp(), [30, 31, 41]);
+  opened().confirm(2, stored);
+  assert.ok(opened().isPending, 'the peer has not stored the extended decision');
+  opened().confirm(2, opened().shared);
+  opened().review({ voters: [1, 2, 5], others: [{ id: 5, incarnation: 50 }] });
+  assert.equal([givenUp(), opened().isPending], [[30, 31, 41], false]);
 });
 
 test.run();

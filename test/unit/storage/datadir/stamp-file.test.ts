@@ -42,6 +42,23 @@ test('an empty directory is in doubt, one of an earlier version is believed once
 });
 
 if (isSteady) {
+  test('the copy of a running member may lack votes that no stamp shows, and that of a closed one may not', () => {
+    const mayLackVotes = (isClosed: boolean, isStarted: boolean): boolean | undefined => {
+      const stamp = new StampStore(home, 1, 'new');
+      if (isClosed) stamp.close();
+      copyHome();
+      if (isStarted) new StampStore(home, 2, 'known').close();
+      let told: boolean | undefined;
+      acceptStamp(home, (value) => {
+        told = value;
+      });
+      rmSync(join(home, 'stamp.json'));
+      return told;
+    };
+    for (const isStarted of [false, true])
+      assert.equal([mayLackVotes(false, isStarted), mayLackVotes(true, isStarted)], [true, false]);
+  });
+
   test('a copy is in doubt, also when it starts twice, until it is trusted again', () => {
     new StampStore(home, 1, 'new').close();
     copyHome();

@@ -64,7 +64,10 @@ test('a node tells the others by which rule it finds a key', async () => {
     first.links.housekeep(performance.now());
     return heard() !== undefined;
   });
-  assert.equal(heard(), { kind: 'told', memberIndex: 1, keys: 'tag', level: LEVEL });
+  assert.equal(
+    { ...heard(), incarnation: 0 },
+    { kind: 'told', memberIndex: 1, keys: 'tag', level: LEVEL, incarnation: 0 },
+  );
   for (const { built, data } of [
     { built: first, data: one },
     { built: second, data: two },
