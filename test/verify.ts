@@ -20,6 +20,12 @@ const CHECKS: Readonly<Record<string, Check>> = {
     summary: 'simulates the 400 seeds derived from the current commit',
     command: [SWARM, '--from', 'commit', '--seeds', '400', '--ticks', '6000'],
   },
+  nodes: {
+    summary: 'simulates whole nodes: joins, old copies, accept, restore',
+    command: ['sim/nodes/main.js'],
+    nodeFlags: ['--single-threaded-gc', '--max-semi-space-size=64', '--min-semi-space-size=64'],
+    contracts: true,
+  },
   endurance: {
     summary: 'runs one long simulation and watches its memory',
     command: ['sim/endurance-main.js'],

@@ -1,0 +1,231 @@
+/**
+ * Histories that once forked data or stopped a cluster, as scripts for the node simulator. The simulator checks every
+ * call of the clients, and that each step ends in time. The seed varies timing and the ways in which nodes stop.
+ */
+import { fileURLToPath } from 'node:url';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import type { NodeOptions } from '../../../src/config/index.ts';
+import { forceNewCluster } from '../../../src/engine/backup/force-new-cluster.ts';
+import { restore } from '../../../src/engine/backup/restore.ts';
+import type { Node } from '../../../src/engine/node.ts';
+import { effort } from '../../support/effort.ts';
+import { ROOT } from './disk.ts';
+import { acceptUntilItVotes, EPISODES, expectVote } from './episodes.ts';
+import { expectToPass } from './expect.ts';
+import { trouble } from './fragile-machine.ts';
+import { DIRECTORY, type Host } from './host.ts';
+import type { Operator } from './operator.ts';
+import { type Script, seedsFrom } from './simulate.ts';
+
+const test = suite('sim node cases');
+
+function scripted(title: string, script: Script, settings?: NodeOptions): void {
+  test(title, async () => void (await expectToPass(seedsFrom(1, effort(1, 2)), script, settings)));
+}
+
+/** Node 1 starts alone, and the cluster grows to three voters. Returns node 1 with a copy from before. */
+async function grow(operator: Operator) {
+  const [first] = await operator.bootstrap([1]);
+  const copy = operator.keepCopy(first);
+  const added = [await operator.offer(2), await operator.offer(3)];
+  await operator.change(first, { voters: [first], standbys: added });
+  for (let round = 0; round < 10; round++) await operator.expectService(first);
+  await operator.change(first, { voters: [first, ...added], standbys: [] });
+  await operator.ready();
+  await operator.expectService(added[0]);
+  return copy;
+}
+
+test('a seed always gives the same run', async () => {
+  const [first, , again] = await expectToPass([7, 8, 7]);
+  assert.equal(again, first);
+  assert.ok(first.counts['writes'] > 0 && first.counts['reads'] > 0);
+});
+
+for (const members of [[1], [1, 2, 3]]) {
+  scripted(
+    `an old copy of the first node starts with members ${members} after a power cut, and votes again`,
+    async (operator) => {
+      const { host, directory } = await grow(operator);
+      await host.stop('power cut');
+      host.putBack(directory, false);
+      host.start({ members });
+      await expectVote(operator, host);
+    },
+  );
+}
+
+scripted('the first node does not serve if it bootstraps again with an empty directory', async (operator) => {
+  const { host } = await grow(operator);
+  await host.stop('kill');
+  host.wipe();
+  host.start({ members: [1], bootstrap: true });
+  await operator.around.world.sleep(6000);
+  await operator.rejoin(host);
+  await expectVote(operator, host);
+});
+
+scripted(
+  'a copy from the first epoch starts with the current members after the cluster has shrunk',
+  async (operator) => {
+    const [one, two] = await operator.bootstrap([1, 2, 3]);
+    const { directory } = operator.keepCopy(one);
+    await operator.change(one, { voters: [one, two], standbys: [] });
+    await operator.ready();
+    await operator.stop([one, ...operator.removed]);
+    one.putBack(directory, false);
+    one.commandLine = { members: [1, 2] };
+    await operator.ready();
+  },
+);
+
+scripted('a former sole voter rejoins with an empty directory', async (operator) => {
+  operator.network.latencyMs = 40;
+  const { host } = await grow(operator);
+  await operator.rejoin(host);
+  await expectVote(operator, host);
+});
+
+scripted('a rejoining node that starts before its peers takes their cluster id', async (operator) => {
+  const [one, , three] = await operator.bootstrap([1, 2, 3]);
+  const four = await operator.offer(4);
+  await operator.change(one, { voters: [one, three, four], standbys: [] });
+  await operator.ready();
+  await operator.stop([...operator.members, ...operator.removed]);
+  await operator.rejoin(four);
+  await operator.until('the start has failed', () => four.failure !== undefined);
+  assert.is(four.disk.find(`${DIRECTORY}/node.json`), undefined);
+  await operator.start(operator.members);
+  await expectVote(operator, four);
+});
+
+for (const isLaterMember of [false, true]) {
+  const met = isLaterMember ? 'a member that joins later' : 'the other member';
+  scripted(`${met} refuses a node that accept has excluded, while the accepted node is down`, async (operator) => {
+    const [accepted, witness, absent] = await operator.bootstrap([1, 2, 3]);
+    const later = await operator.offer(4);
+    await operator.stop([witness]);
+    const directory = accepted.copy();
+    await operator.expectService(absent);
+    await operator.stop([accepted, absent]);
+    accepted.putBack(directory, false);
+    operator.around.history.beginEra(new Map(), true);
+    await acceptUntilItVotes(operator, accepted, [witness]);
+    if (isLaterMember) await operator.change(accepted, { voters: [accepted, absent, later], standbys: [] });
+    await operator.ready(operator.members.filter((host) => host !== absent));
+    await operator.stop([accepted, ...operator.removed]);
+    absent.start();
+    await operator.until('node 3 is shut out', () => absent.disk.find(`${DIRECTORY}/given-up.json`) !== undefined);
+    await operator.around.world.sleep(2000);
+    await operator.start([accepted]);
+    await operator.expectService(accepted);
+  });
+}
+
+scripted('a start with the old members keeps the recovered state', async (operator) => {
+  const [, , survivor] = await operator.bootstrap([1, 2, 3]);
+  await operator.expectService(survivor);
+  const kept = operator.around.history.floors;
+  await operator.expectService(survivor);
+  await operator.stop(operator.members);
+  await survivor.tool(() => forceNewCluster(DIRECTORY));
+  operator.around.history.beginEra(kept);
+  survivor.start({ members: [1, 2, 3] });
+  await operator.until('node 3 is open', () => survivor.node !== undefined);
+  await operator.stop([survivor]);
+  operator.found([survivor], false);
+  await operator.expectService(survivor);
+});
+
+scripted('a majority serves although one of its members missed a change', async (operator) => {
+  await operator.bootstrap([1, 2, 3]);
+  await EPISODES['missed change'].run(operator);
+});
+
+scripted('the only voter serves after a restart while its standby is down', async (operator) => {
+  const [voter] = await operator.bootstrap([1]);
+  await operator.change(voter, { voters: [voter], standbys: [await operator.offer(2)] });
+  await operator.ready();
+  await operator.stop(operator.members);
+  await operator.expectService(voter);
+  await operator.change(voter, { voters: [voter], standbys: [] });
+});
+
+scripted('the addition of a dead learner is abandoned in a cluster with a standby', async (operator) => {
+  const voters = await operator.bootstrap([1, 2, 3]);
+  const standbys = [await operator.offer(4)];
+  await operator.change(voters[0], { voters, standbys });
+  const learner = await operator.offer(5);
+  const isListed = (): boolean => (voters[0].node as Node).status().members.length === 5;
+  await operator.until('node 5 is a learner', async () => {
+    await operator.request(voters[0], { voters: [...voters, learner], standbys }, 20);
+    return isListed();
+  });
+  learner.kill();
+  await operator.change(voters[0], { voters, standbys });
+  await operator.ready();
+});
+
+scripted(
+  'a node is replaced although one of its shards has stopped and it leads the other',
+  async (operator) => {
+    trouble.groupId = -1;
+    const [sick, two, three] = await operator.bootstrap([1, 2, 3]);
+    const shards = () => (sick.node as Node).status().shards;
+    sick.isFaulty = true;
+    Object.assign(trouble, { groupId: 1, replicaIndex: 0 });
+    let key = 0;
+    await operator.until('shard 1 has stopped at node 1', async () => {
+      await two.execute(() => (two.node as Node).propose(`k${key++}`, new Uint8Array(8)).catch(() => {}));
+      return shards()[1].role === 'stopped';
+    });
+    trouble.groupId = -1;
+    await operator.until('node 1 leads shard 0', () => shards()[0].role === 'leader');
+    await operator.change(two, { voters: [two, three, await operator.offer(4)], standbys: [] });
+    await operator.ready();
+  },
+  { shards: 2, machine: fileURLToPath(new URL('./fragile-machine.js', import.meta.url)) },
+);
+
+scripted('restores of a restored cluster do not repeat fencing tokens', async (operator) => {
+  const [host] = await operator.bootstrap([1]);
+  const { history, world } = operator.around;
+  const backUp = async (name: string) => {
+    const kept = history.floors;
+    await host.execute(() => (host.node as Node).backup(`${ROOT}/${name}`));
+    return { name, kept };
+  };
+  const restoreAndWrite = async ({ name, kept }: Awaited<ReturnType<typeof backUp>>): Promise<void> => {
+    await operator.stop([host]);
+    await world.sleep(1);
+    host.wipe();
+    await host.tool(() => restore(`${ROOT}/${name}`, DIRECTORY));
+    history.beginEra(kept);
+    await operator.expectService(host);
+  };
+  const first = await backUp('first');
+  await restoreAndWrite(first);
+  const second = await backUp('second');
+  for (const backup of [second, second, first]) await restoreAndWrite(backup);
+});
+
+scripted('a removed node keeps its id after another node has taken its index', async (operator) => {
+  const [one, two, three] = await operator.bootstrap([1, 2, 3]);
+  await operator.stop([three]);
+  await operator.change(one, { voters: [one, two], standbys: [] });
+  await operator.change(one, { voters: [one, two, await operator.offer(4)], standbys: [] });
+  three.start({ members: [1, 2, 3, 4] });
+  await operator.until('node 3 knows that it was removed', () => three.node?.status().removed?.includes(3) === true);
+});
+
+scripted("a node exits if its worker cannot start, as with another node's log", async (operator) => {
+  const [one, two]: Host[] = await operator.bootstrap([1, 2]);
+  await operator.stop([one, two]);
+  one.disk.put(`${DIRECTORY}/log-0`, two.disk.get(`${DIRECTORY}/log-0`));
+  one.start();
+  await operator.until('node 1 has exited', () => one.failure !== undefined);
+  assert.is(one.failure?.code, 'ERR_SYNOD_DIRECTORY_MISMATCH');
+});
+
+test.run();

@@ -1,0 +1,330 @@
+/**
+ * The episodes from which a seed draws its history. Each starts with all members up and ready, does something that the
+ * manual covers, and requires the progress that the manual promises. Clients call every running node meanwhile,
+ * including outdated and removed ones.
+ */
+import type { SynodError } from '../../../src/base/errors.ts';
+import { forceNewCluster } from '../../../src/engine/backup/force-new-cluster.ts';
+import { restore } from '../../../src/engine/backup/restore.ts';
+import type { Node } from '../../../src/engine/node.ts';
+import { acceptDirectory } from '../../../src/storage/datadir/accept.ts';
+import { ROOT } from './disk.ts';
+import { DIRECTORY, type Host, Killed } from './host.ts';
+import { idsOf, type Members, type Operator } from './operator.ts';
+import type { Process } from './world.ts';
+
+const BACKUP = `${ROOT}/backup`;
+const MEMBERS_MAX = 5;
+
+export interface Episode {
+  weight: number;
+  isPossible(operator: Operator): boolean;
+  run(operator: Operator): Promise<void>;
+}
+
+const always = (): boolean => true;
+const hasSpareVoter = ({ voters }: Operator): boolean => voters.length >= 3;
+const hasRoom = ({ members }: Operator): boolean => members.length < MEMBERS_MAX;
+
+export const EPISODES: Readonly<Record<string, Episode>> = {
+  restart: { weight: 1, isPossible: always, run: restart },
+  outage: { weight: 2, isPossible: ({ voters, standbys }) => voters.length > 2 || standbys.length > 0, run: outage },
+  change: { weight: 5, isPossible: always, run: change },
+  'missed change': { weight: 2, isPossible: (one) => hasSpareVoter(one) && hasRoom(one), run: missedChange },
+  'abandoned change': { weight: 1, isPossible: hasRoom, run: abandonedChange },
+  'removed node returns': { weight: 1, isPossible: ({ removed }) => removed.length > 0, run: removedNodeReturns },
+  'old copy': { weight: 4, isPossible: ({ copies, voters }) => copies.length > 0 && voters.length > 1, run: oldCopy },
+  'old volume': { weight: 1, isPossible: ({ members }) => members.length > 1, run: oldVolume },
+  'lost disk': { weight: 4, isPossible: hasSpareVoter, run: lostDisk },
+  accept: { weight: 2, isPossible: ({ voters }) => voters.length === 3, run: accept },
+  restore: { weight: 1, isPossible: always, run: backupAndRestore },
+  recover: { weight: 1, isPossible: ({ members }) => members.length > 1, run: recover },
+};
+
+/** Any members restart at once, perhaps all of them. */
+async function restart(operator: Operator): Promise<void> {
+  const { prng, members } = operator;
+  const hosts = operator.shuffled(members).slice(prng.range(0, members.length));
+  await operator.stop(hosts);
+  operator.keepCopy(prng.pick(hosts));
+  await operator.idle(500);
+  await operator.start(hosts);
+}
+
+/** Stops, pauses or isolates hosts. Returns the function that brings them back. */
+async function takeAway(operator: Operator, hosts: readonly Host[]): Promise<() => Promise<void>> {
+  const { prng, network, around } = operator;
+  for (const host of hosts) {
+    const how = prng.pick(['stop', 'stop', 'pause', 'isolate']);
+    if (how === 'stop') await operator.stop([host]);
+    else around.trace(`${how}: node ${host.id}`);
+    if (how === 'pause') around.world.pause(host.process as Process);
+    if (how === 'isolate') network.isolated.add(host.id);
+  }
+  return async () => {
+    around.trace(`nodes ${idsOf(hosts)} are back`);
+    for (const { id, process } of hosts) {
+      network.isolated.delete(id);
+      if (process !== undefined) around.world.resume(process);
+    }
+    await operator.start(hosts);
+  };
+}
+
+/** All standbys and a minority of the voters are away. The rest serves, even after a restart. */
+async function outage(operator: Operator): Promise<void> {
+  const voters = operator.shuffled(operator.voters);
+  const away = voters.splice(0, (voters.length - 1) >> 1);
+  const bringBack = await takeAway(operator, [...away, ...operator.standbys]);
+  if (operator.prng.chance(0.7)) {
+    await operator.stop([voters[0]]);
+    await operator.start([voters[0]]);
+  }
+  await operator.expectService(operator.prng.pick(voters));
+  await bringBack();
+}
+
+/** Draws a target that keeps `kept` as a member, and starts the new nodes in it. */
+async function drawMembers(operator: Operator, kept: Host): Promise<Members> {
+  const { prng } = operator;
+  const voters = prng.pick([1, 1, 2, 3, 3, 3, 3, 4]);
+  const size = voters + (voters < 4 && prng.chance(0.4) ? 1 : 0);
+  const others = operator.shuffled(operator.members.filter((host) => host !== kept && prng.chance(0.8)));
+  const hosts = [kept, ...others].slice(0, size);
+  while (hosts.length < size) hosts.push(await operator.offer());
+  const order = operator.shuffled(hosts);
+  return { voters: order.slice(0, voters), standbys: order.slice(voters) };
+}
+
+/** Stops the removed nodes, once the members no longer need them. */
+async function retire(operator: Operator): Promise<void> {
+  await operator.ready();
+  await operator.stop(operator.removed);
+}
+
+/** Any change of members, during which one of them may restart or a connection may be reset. */
+async function change(operator: Operator): Promise<void> {
+  const { prng } = operator;
+  const through = prng.pick(operator.members);
+  if (prng.chance(0.5)) operator.keepCopy(through);
+  const wanted = await drawMembers(operator, through);
+  const others = [...wanted.voters, ...wanted.standbys, ...operator.members].filter((host) => host !== through);
+  const disturb = async (): Promise<void> => {
+    await operator.idle(700);
+    operator.network.resetOne();
+    if (others.length === 0 || prng.chance(0.5)) return;
+    const victim = [prng.pick(others)];
+    operator.count('restart during a change');
+    await operator.stop(victim);
+    await operator.start(victim);
+  };
+  await Promise.all([operator.change(through, wanted), disturb()]);
+  await retire(operator);
+}
+
+/** A voter misses a replacement. Then only it and the newest members are up, which is a majority. */
+async function missedChange(operator: Operator): Promise<void> {
+  const [late, replaced, ...rest] = operator.shuffled(operator.voters);
+  const added = await operator.offer();
+  const bringBack = await takeAway(operator, [late]);
+  await operator.change(rest[0], { voters: [late, added, ...rest], standbys: [] });
+  await operator.ready([added, ...rest]);
+  await operator.stop([replaced, rest[0], ...operator.removed]);
+  await bringBack();
+  await operator.expectService(added);
+  await operator.start([rest[0]]);
+}
+
+/** A learner dies permanently. Another request must replace the pending one. */
+async function abandonedChange(operator: Operator): Promise<void> {
+  const { prng, voters, standbys } = operator;
+  const through = prng.pick(voters);
+  const learner = await operator.offer();
+  const isListed = (): boolean => (through.node as Node).status().members.some(({ id }) => id === learner.id);
+  // The learner reaches nobody once it is listed, so it cannot catch up.
+  const watch = operator.until(`node ${learner.id} is a learner`, isListed).then(() => learner.kill());
+  await operator.until('the change begins', async () => {
+    await operator.request(through, { voters: [...voters, learner], standbys }, 30);
+    return isListed();
+  });
+  await watch;
+  const hasVote = (through.node as Node).status().members.some(({ id, votes }) => id === learner.id && votes);
+  if (hasVote) learner.start();
+  await operator.change(through, { voters, standbys: standbys.filter(() => prng.chance(0.8)) });
+  learner.kill();
+  await retire(operator);
+}
+
+/** A service manager starts a removed node, with its old settings or with shared ones that name every node. */
+async function removedNodeReturns(operator: Operator): Promise<void> {
+  const host = operator.prng.pick(operator.removed);
+  const members = [...host.commandLine.members, ...idsOf(operator.members)];
+  host.start(operator.prng.chance(0.5) ? host.commandLine : { members });
+  await operator.idle(2500);
+  await operator.expectService(operator.prng.pick(operator.members));
+  await operator.stop([host]);
+}
+
+/** A member returns with a copy of any age, perhaps from a time when it was the only voter. */
+async function oldCopy(operator: Operator): Promise<void> {
+  const { host, directory, commandLine } = operator.prng.pick(operator.copies);
+  await operator.stop([host]);
+  host.putBack(directory, false);
+  host.start(operator.prng.chance(0.6) ? commandLine : { members: idsOf(operator.members) });
+  await operator.ready([host]);
+  await expectVote(operator, host);
+}
+
+/** A volume goes back to before the member's last start, which the other members have seen. */
+async function oldVolume(operator: Operator): Promise<void> {
+  const host = operator.prng.pick(operator.voters.length > 1 ? operator.members : operator.standbys);
+  const directory = host.copy();
+  await operator.stop([host]);
+  await operator.start([host]);
+  await operator.ready();
+  await operator.expectService(host);
+  await operator.until('all links are up', () => (host.node as Node).links.every(({ state }) => state === 'up'));
+  await operator.stop([host]);
+  host.putBack(directory, true);
+  host.start();
+  await operator.expectService(host);
+}
+
+/** Requires that the cluster serves while it needs the vote of `host`. */
+export async function expectVote(operator: Operator, host: Host): Promise<void> {
+  const others = operator.shuffled(operator.voters.filter((other) => other !== host));
+  const away = others.slice(0, (operator.voters.length - 1) >> 1);
+  await operator.ready();
+  await operator.stop(away);
+  await operator.expectService(host);
+  await operator.start(away);
+}
+
+/** A member loses its disk. It may have been the only voter once, and may start before the others. */
+async function lostDisk(operator: Operator): Promise<void> {
+  const { prng, members } = operator;
+  const former = members.find((member) => operator.soleVoters.has(member));
+  const host = former !== undefined && prng.chance(0.8) ? former : prng.pick(members);
+  if (prng.chance(0.2)) {
+    operator.count('rejoin before the others');
+    await operator.stop(members);
+  }
+  await operator.rejoin(host);
+  await operator.idle(300);
+  await operator.start(members);
+  await expectVote(operator, host);
+}
+
+/** Runs an offline tool, which a power cut may interrupt once. */
+async function runTool(operator: Operator, host: Host, tool: () => unknown, beforeRetry = () => {}): Promise<void> {
+  const cutAt = operator.prng.chance(0.3) ? operator.prng.range(1, 40) : Infinity;
+  await host.tool(tool, cutAt).catch(async (error: unknown) => {
+    if (!(error instanceof Killed)) throw error;
+    operator.count('power cut in a tool');
+    beforeRetry();
+    await host.tool(tool).catch((again: SynodError) => {
+      // The first run may have been complete.
+      if (host.disk.find(`${DIRECTORY}/restored.json`) === undefined) throw again;
+    });
+  });
+}
+
+/**
+ * Writes survive only at an absent voter, and an old copy is accepted. The absent one then returns while the accepted
+ * node is down, and meets either a witness of the decision or a member that was added later.
+ */
+async function accept(operator: Operator): Promise<void> {
+  const { prng, around, standbys } = operator;
+  const [accepted, witness, absent] = operator.shuffled(operator.voters);
+  const older = operator.copies.find(({ host, voters }) => host === accepted && voters >= 3);
+  await operator.stop([witness, ...standbys.filter(() => prng.chance(0.5))]);
+  if (prng.chance(0.5)) await operator.stop([accepted]);
+  const directory = older?.directory ?? accepted.copy();
+  await operator.start([accepted]);
+  await operator.expectService(absent);
+  await operator.expectService(absent);
+  await operator.stop([accepted, absent, ...standbys]);
+  accepted.putBack(directory, false);
+  around.history.beginEra(new Map(), true);
+  operator.copies = [];
+  await acceptUntilItVotes(operator, accepted, [witness, ...standbys]);
+  // A standby may have been excluded too.
+  for (const standby of standbys) await operator.rejoin(standby);
+  if (standbys.length === 0 && prng.chance(0.5)) {
+    operator.count('member added after accept');
+    await operator.change(accepted, { voters: [accepted, absent, await operator.offer()], standbys });
+    await operator.ready(operator.members.filter((host) => host !== absent));
+    await operator.stop(operator.removed);
+  }
+  await operator.stop([accepted]);
+  absent.start({ members: idsOf(operator.members) });
+  await around.world.sleep(2500);
+  await operator.start([accepted]);
+  await operator.rejoin(absent);
+}
+
+/** If a member knows a later stamp of the accepted directory, the command has to be repeated twice. */
+export async function acceptUntilItVotes(operator: Operator, accepted: Host, others: readonly Host[]): Promise<void> {
+  const run = (): unknown => acceptDirectory(DIRECTORY);
+  await runTool(operator, accepted, run);
+  await operator.start([accepted, ...others]);
+  await operator.until('the accepted node has a leader', async () => {
+    const shards = accepted.node?.status().shards ?? [];
+    if (accepted.process === undefined) accepted.start();
+    if (shards.some(({ role }) => role === 'rejoining')) {
+      operator.count('accept repeated');
+      await operator.stop([accepted]);
+      await accepted.tool(() => [run(), run()]);
+    }
+    return shards.some(({ leader }) => leader > 0) && accepted.node !== undefined;
+  });
+  await operator.expectService(accepted);
+}
+
+/** All nodes are lost. A backup is restored into one to three nodes, perhaps twice. */
+async function backupAndRestore(operator: Operator): Promise<void> {
+  const { prng, around } = operator;
+  const source = prng.pick(operator.members);
+  const kept = around.history.floors;
+  await source.execute(() => (source.node as Node).backup(BACKUP));
+  const backup = source.disk.get(BACKUP);
+  do {
+    await operator.expectService(prng.pick(operator.members));
+    await operator.stop(operator.members);
+    await around.world.sleep(10);
+    const hosts = Array.from({ length: prng.pick([1, 1, 2, 3]) }, () => operator.newHost({ members: [] }));
+    for (const host of hosts) {
+      host.disk.put(BACKUP, backup);
+      await runTool(
+        operator,
+        host,
+        () => restore(BACKUP, DIRECTORY),
+        () => host.wipe(),
+      );
+    }
+    around.history.beginEra(kept);
+    operator.found(hosts, false);
+    await operator.start(hosts);
+    await operator.ready();
+  } while (prng.chance(0.3));
+}
+
+/** All but one member are lost. The survivor becomes a cluster of its own, perhaps after a start with its old settings. */
+async function recover(operator: Operator): Promise<void> {
+  const { prng, around, members } = operator;
+  const survivor = prng.pick(members);
+  const kept = around.history.floors;
+  // The survivor must hold these writes once it has answered a later one in every shard.
+  await operator.expectService(survivor);
+  await operator.stop(members);
+  await runTool(operator, survivor, () => forceNewCluster(DIRECTORY));
+  around.history.beginEra(kept);
+  if (prng.chance(0.4)) {
+    operator.count('start with the old members after recover');
+    survivor.start({ members: idsOf(members) });
+    await operator.idle(500);
+    await operator.stop([survivor]);
+  }
+  operator.found([survivor], false);
+  await operator.start([survivor]);
+}

@@ -1,0 +1,96 @@
+/**
+ * Checks the calls of all clients as they complete. Each write has a unique value, and the store reports its revision,
+ * so linearizability reduces to comparing positions:
+ *
+ *   a write gets a position above all that were acknowledged for its key before it began
+ *   a read returns a position at least as high as those
+ *   no position is reported with two values
+ *
+ * A disaster tool may lose writes. It begins a new era, whose writes come after all earlier ones.
+ */
+
+/** The place of a write in its key's order. */
+interface Position {
+  era: number;
+  revision: number;
+  value: string;
+}
+
+/** The newest acknowledged position of each key. */
+export type Floors = ReadonlyMap<string, Position>;
+
+const NOTHING: Position = { era: 0, revision: 0, value: 'nothing' };
+
+export class History {
+  writes = 0;
+  reads = 0;
+  readonly #fail: (text: string) => void;
+  #floors = new Map<string, Position>();
+  /** The highest revision of each key, which later writes must exceed even after a restore. */
+  readonly #tokens = new Map<string, number>();
+  readonly #written = new Map<string, { key: string; era: number }>();
+  readonly #values = new Map<string, string>();
+  #era = 0;
+
+  constructor(fail: (text: string) => void) {
+    this.#fail = fail;
+  }
+
+  get floors(): Floors {
+    return new Map(this.#floors);
+  }
+
+  /**
+   * Begins an era in which only the writes up to `kept` must have survived. `synod accept` lets revisions go back, and a
+   * restore does not.
+   */
+  beginEra(kept: Floors, mayRepeatTokens = false): void {
+    this.#era += 1;
+    this.#floors = new Map(kept);
+    if (mayRepeatTokens) this.#tokens.clear();
+  }
+
+  /** Returns the value to write, and the function to call with the revision if the write is acknowledged. */
+  beginWrite(node: number, key: string): { value: string; onRevision(revision: number): void } {
+    const value = `v${this.#written.size + 1}`;
+    const era = this.#era;
+    const token = this.#tokens.get(key) ?? 0;
+    this.#written.set(value, { key, era });
+    const onRevision = (revision: number): void => {
+      this.writes += 1;
+      if (revision <= token)
+        this.#fail(`node ${node} wrote ${key} at revision ${revision}, after revision ${token} was acknowledged`);
+      this.#observe(node, key, { era, revision, value });
+    };
+    return { value, onRevision };
+  }
+
+  /** Returns the function to call with the result of a linearizable read. */
+  beginRead(node: number, key: string): (entry: { value: string; revision: number } | undefined) => void {
+    const floor = this.#floors.get(key) ?? NOTHING;
+    return (entry) => {
+      this.reads += 1;
+      const write = entry && this.#written.get(entry.value);
+      if (entry !== undefined && write?.key !== key) this.#fail(`node ${node} read ${entry.value} from ${key}`);
+      const position = entry === undefined ? NOTHING : { ...entry, era: write?.era ?? 0 };
+      if (isBelow(position, floor))
+        this.#fail(`node ${node} read ${position.value} from ${key}, after ${floor.value} was acknowledged`);
+      this.#observe(node, key, position);
+    };
+  }
+
+  #observe(node: number, key: string, position: Position): void {
+    const { era, revision, value } = position;
+    const name = `${key} ${era} ${revision}`;
+    const known = this.#values.get(name) ?? value;
+    if (known !== value)
+      this.#fail(`node ${node} has ${value} at revision ${revision} of ${key}, and another has ${known}`);
+    this.#values.set(name, value);
+    if (isBelow(this.#floors.get(key) ?? NOTHING, position)) this.#floors.set(key, position);
+    if (era === this.#era) this.#tokens.set(key, Math.max(revision, this.#tokens.get(key) ?? 0));
+  }
+}
+
+function isBelow(one: Position, other: Position): boolean {
+  return one.era < other.era || (one.era === other.era && one.revision < other.revision);
+}

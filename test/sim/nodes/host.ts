@@ -1,0 +1,232 @@
+/** One simulated machine: its disk, the process that runs its node, and a client inside that process. */
+import { SynodError } from '../../../src/base/errors.ts';
+import { kv } from '../../../src/client/store/open.ts';
+import type { NodeOptions } from '../../../src/config/index.ts';
+import type { Node } from '../../../src/engine/node.ts';
+import { openNode } from '../../../src/engine/open-node.ts';
+import { Disk, type Entry, ROOT } from './disk.ts';
+import type { History } from './history.ts';
+import { Process, type World } from './world.ts';
+
+export const DIRECTORY = `${ROOT}/data`;
+/** With two shards, these keys fall into both. */
+export const KEYS = ['a', 'b', 'c'];
+const CALL_MS = 1000;
+/** The longest pause between the calls of a client, in milliseconds. */
+const THINK_MS = 700;
+/** The errors with which a call may end while nodes fail and members change. */
+const CALL_ERRORS = /^ERR_SYNOD_(TIMEOUT|OUTCOME_UNKNOWN|NO_LEADER|CLOSED|UPGRADING)$/;
+/** The errors of a start that a service manager repeats until another member answers. */
+const START_ERRORS = /^ERR_SYNOD_(DIRECTORY_MISMATCH|UNREACHABLE|MEMBERS)$/;
+/** Log lines that no fault of the simulator may cause. */
+const ALARMS = /INVARIANT|stopped on replica|different states|differ from|is in the log, and not|worker ended/;
+
+export type Stop = 'close' | 'kill' | 'power cut';
+
+/** The part of a command line that differs between nodes and starts. */
+export interface CommandLine extends Pick<NodeOptions, 'bootstrap' | 'join' | 'lostReplicas'> {
+  members: readonly number[];
+}
+
+export interface Surroundings {
+  world: World;
+  history: History;
+  settings: NodeOptions;
+  trace(text: string): void;
+}
+
+export const entryOf = (id: number): string => `${id}@127.0.0.1:${7000 + id}`;
+
+export class Host {
+  readonly id: number;
+  readonly disk = new Disk();
+  /** What the service manager starts. */
+  commandLine: CommandLine;
+  /** Undefined while the host is down. */
+  process: Process | undefined;
+  /** Undefined until `openNode` has resolved. */
+  node: Node | undefined;
+  /** True if a test makes shards stop at this node. */
+  isFaulty = false;
+  /** Why the last start failed, once that process has exited. */
+  failure: SynodError | undefined;
+  readonly #around: Surroundings;
+
+  constructor(id: number, commandLine: CommandLine, around: Surroundings) {
+    this.id = id;
+    this.commandLine = commandLine;
+    this.#around = around;
+  }
+
+  /** Starts the node without waiting for it. */
+  start(commandLine = this.commandLine): Process {
+    const { world, settings, trace } = this.#around;
+    const log = (_fields: object, text: string): void => {
+      if (process.main.isDead) return;
+      trace(`  node ${this.id}: ${text}`);
+      if (ALARMS.test(text) && !this.isFaulty) world.fail(`node ${this.id} logged: ${text}`);
+    };
+    const options: NodeOptions = {
+      ...{ ...settings, ...commandLine, id: this.id, directory: DIRECTORY },
+      members: [...new Set([...commandLine.members, this.id])].sort((a, b) => a - b).map(entryOf),
+      logger: { debug: () => {}, info: log, warn: log, error: log },
+    };
+    trace(`start node ${this.id} with ${JSON.stringify(commandLine)}`);
+    const process = this.#spawn();
+    this.process = process;
+    this.failure = undefined;
+    world.schedule(process.main, 0, () => {
+      openNode(options).then(
+        (node) => this.#onOpen(process, node),
+        (error: unknown) => this.#onFailedStart(process, error),
+      );
+    });
+    return process;
+  }
+
+  /** All simulated processes have the same pid, so the lock of a dead one would look alive. */
+  #spawn(): Process {
+    if (this.disk.find(`${DIRECTORY}/lock`) !== undefined) this.disk.name([`${DIRECTORY}/lock`, undefined]);
+    return new Process(this.id, this.disk);
+  }
+
+  async #onOpen(process: Process, node: Node): Promise<void> {
+    const { world } = this.#around;
+    if (process !== this.process) return;
+    this.node = node;
+    if (node.status().id !== this.id) world.fail(`node ${this.id} runs as node ${node.status().id}`);
+    while (this.node === node) {
+      await this.call(world.prng.pick(KEYS), world.prng.chance(0.5));
+      await world.sleep(THINK_MS * world.prng.float());
+    }
+  }
+
+  async #onFailedStart(process: Process, error: unknown): Promise<void> {
+    const { world, trace } = this.#around;
+    if (process !== this.process) return;
+    if (!(error instanceof SynodError) || error.code === 'ERR_SYNOD_INVARIANT') throw error;
+    trace(`  node ${this.id} does not start: ${error.message}`);
+    await this.#exit(process, 'a failed start');
+    this.failure = error;
+    if (!START_ERRORS.test(error.code)) world.fail(`node ${this.id}: ${error.message}`);
+  }
+
+  /** Ends a process that must be able to exit by itself. */
+  async #exit(process: Process, after: string): Promise<void> {
+    const { world } = this.#around;
+    for (let waited = 0; world.handlesOf(process).length > 0 && waited < 3000; waited += 100) await world.sleep(100);
+    const handles = world.handlesOf(process);
+    if (handles.length > 0) world.fail(`node ${this.id} does not exit after ${after}: it has ${handles.join(', ')}`);
+    if (process === this.process) this.kill();
+  }
+
+  /** Makes one checked call from the node's own thread. Resolves with true if it was answered. */
+  async call(key: string, isWrite: boolean): Promise<boolean> {
+    const { world, history } = this.#around;
+    if (this.node === undefined) return false;
+    const store = kv(this.node);
+    const { main } = this.process as Process;
+    try {
+      if (isWrite) {
+        const { value, onRevision } = history.beginWrite(this.id, key);
+        onRevision(await store.put(key, value, { timeout: CALL_MS }));
+      } else {
+        const onEntry = history.beginRead(this.id, key);
+        const consistency = world.prng.chance(0.3) ? 'lease' : 'linearizable';
+        onEntry(await store.get(key, { timeout: CALL_MS, consistency }));
+      }
+      return true;
+    } catch (error) {
+      if (!main.isDead && !this.isFaulty && !CALL_ERRORS.test((error as SynodError).code))
+        world.fail(`node ${this.id}: ${error}`);
+      return false;
+    }
+  }
+
+  /** Runs `action` in the node's process, or in a new one as a tool. Rejects if the process ends first. */
+  execute<T>(action: () => Promise<T> | T, process = this.process ?? this.#spawn()): Promise<T> {
+    const { world } = this.#around;
+    const caller = world.current;
+    return new Promise((resolve, reject) => {
+      const command = { name: 'a command', abort: () => settle(() => reject(new Killed())) };
+      const settle = (answer: () => void): void => {
+        if (process.main.resources.delete(command)) world.schedule(caller, 0, answer);
+      };
+      process.main.resources.add(command);
+      world.schedule(process.main, 0, async () => {
+        try {
+          const result = await action();
+          settle(() => resolve(result));
+        } catch (error) {
+          settle(() => reject(error));
+        }
+      });
+    });
+  }
+
+  /** Runs an offline tool. The power fails before its change of the disk with the number `cutAt`, if there is one. */
+  tool<T>(action: () => Promise<T> | T, cutAt = Infinity): Promise<T> {
+    const process = this.#spawn();
+    this.process = process;
+    this.cutPowerAt(cutAt);
+    return this.execute(action, process).finally(() => this.kill());
+  }
+
+  /** Cuts the power before the process changes the disk for the `count`th time from now. */
+  cutPowerAt(count: number): void {
+    const process = this.process as Process;
+    let left = count;
+    process.beforeWrite = () => {
+      left -= 1;
+      if (left !== 0 || process !== this.process) return;
+      this.#around.trace(`the power fails at node ${this.id}`);
+      this.kill(true);
+    };
+  }
+
+  async stop(how: Stop): Promise<void> {
+    const { process, node } = this;
+    if (process === undefined) return;
+    this.#around.trace(`${how}: node ${this.id}`);
+    if (how === 'close' && node !== undefined) {
+      this.#around.world.resume(process);
+      this.node = undefined;
+      await this.execute(() => node.close());
+      await this.#exit(process, 'close()');
+    } else this.kill(how === 'power cut');
+  }
+
+  kill(isPowerCut = false): void {
+    this.process?.main.kill(isPowerCut);
+    this.process = undefined;
+    this.node = undefined;
+    if (isPowerCut) this.disk.cutPower(this.#around.world.prng);
+  }
+
+  describe(): string {
+    if (this.node === undefined) return this.process === undefined ? 'a stop' : 'its start';
+    const { epoch, isChanging, shards, links } = this.node.status();
+    const groups = shards.map(({ role, leader, commitWatermark }) => `${role} of ${leader} at slot ${commitWatermark}`);
+    const peers = links.map(({ node, state, reason }) => `${node} ${state === 'up' ? state : reason}`);
+    return `epoch ${epoch}${isChanging ? ', changing' : ''}; ${groups.join(', ')}; links ${peers.join(', ')}`;
+  }
+
+  /** Returns a snapshot of the data directory. */
+  copy(): Entry {
+    return this.disk.copy(this.disk.get(DIRECTORY), true);
+  }
+
+  /** Replaces the data directory with a copy, made by `cp` or by a volume snapshot. */
+  putBack(copy: Entry, isVolume: boolean): void {
+    this.#around.trace(`node ${this.id} gets an old ${isVolume ? 'volume' : 'copy'}`);
+    this.disk.put(DIRECTORY, this.disk.copy(copy, isVolume));
+  }
+
+  wipe(): void {
+    this.#around.trace(`node ${this.id} loses its disk`);
+    this.disk.put(DIRECTORY, undefined);
+  }
+}
+
+/** The process was killed while it ran a command. */
+export class Killed extends Error {}

@@ -1,0 +1,186 @@
+/**
+ * Replaces the parts of Node.js through which Synod reaches the outside: files, sockets, threads, clocks and random
+ * numbers. The production code from `openNode` down then runs unchanged, in one thread and in virtual time.
+ */
+import crypto from 'node:crypto';
+import fs from 'node:fs';
+import { createRequire, syncBuiltinESMExports } from 'node:module';
+import net from 'node:net';
+import timers from 'node:timers/promises';
+import v8 from 'node:v8';
+import workerThreads from 'node:worker_threads';
+import { RING_BYTES_MIN } from '../../../src/base/limits.ts';
+import { RING_DATA_BYTES } from '../../../src/platform/memory/layout.ts';
+import { ROOT } from './disk.ts';
+import { FIRST_DESCRIPTOR, FileCalls } from './file-calls.ts';
+import { Network, SimServer } from './network.ts';
+import { SimPool, SimPort, Waits } from './threads.ts';
+import { Timer, type World } from './world.ts';
+
+/** The wall-clock time at which every run starts. */
+const START_MS = Date.UTC(2030, 0, 1);
+const WASM_PAGE_BYTES = 1 << 16;
+
+type Call = (...args: unknown[]) => unknown;
+
+/** The simulated machine of one run. */
+interface Run {
+  world: World;
+  network: Network;
+  files: Record<string, Call>;
+  waits: Waits;
+}
+
+/** The memory that the last run has borrowed, and that of earlier runs by size. */
+const lent: SharedArrayBuffer[] = [];
+const spare = new Map<number, SharedArrayBuffer[]>();
+
+export class System {
+  readonly #undo: (() => void)[] = [];
+  #run = undefined as unknown as Run;
+
+  /**
+   * Takes effect at once, and lasts until `restore`. One system serves many runs, because replacing a global makes V8
+   * discard its optimized code.
+   */
+  constructor() {
+    this.#replaceClocks();
+    this.#replaceRandomness();
+    this.#replaceFiles();
+    this.#replaceThreads();
+    this.#replaceMemory();
+    this.#replace(net, {
+      connect: (target: { port: number }) => this.#run.network.connect(target),
+      createServer: (_options: object, onConnection: () => void) => new SimServer(this.#run.network, onConnection),
+    });
+    const onError = (error: unknown): void => this.#run.world.onError(error);
+    for (const event of ['uncaughtException', 'unhandledRejection']) {
+      process.on(event, onError);
+      this.#undo.push(() => process.off(event, onError));
+    }
+    syncBuiltinESMExports();
+  }
+
+  /** Starts a run, and returns its network. Nothing of the previous run may execute afterwards. */
+  begin(world: World): Network {
+    for (const buffer of lent.splice(0)) spare.get(buffer.byteLength)?.push(buffer);
+    const files = new FileCalls(world) as unknown as Run['files'];
+    this.#run = { world, files, network: new Network(world), waits: new Waits(world) };
+    return this.#run.network;
+  }
+
+  restore(): void {
+    for (const undo of this.#undo.splice(0).reverse()) undo();
+    syncBuiltinESMExports();
+  }
+
+  #replace(target: object, values: Record<string, unknown>): void {
+    for (const [name, value] of Object.entries(values)) {
+      const before = Object.getOwnPropertyDescriptor(target, name);
+      Object.defineProperty(target, name, { value, configurable: true, writable: true });
+      this.#undo.push(() =>
+        before === undefined ? Reflect.deleteProperty(target, name) : Object.defineProperty(target, name, before),
+      );
+    }
+  }
+
+  #replaceClocks(): void {
+    const timer = (ms: number, repeats: boolean, callback: Call, args: unknown[] = []): Timer =>
+      new Timer(this.#run.world, ms, repeats, () => callback(...args));
+    const clear = (started?: Timer): void => started?.close();
+    const after = (ms: number): Promise<unknown> => new Promise((resolve) => timer(ms, false, resolve));
+    this.#replace(globalThis, {
+      setTimeout: (callback: Call, ms = 1, ...args: unknown[]) => timer(Math.max(1, ms), false, callback, args),
+      setInterval: (callback: Call, ms = 1, ...args: unknown[]) => timer(Math.max(1, ms), true, callback, args),
+      setImmediate: (callback: Call, ...args: unknown[]) => timer(0, false, callback, args),
+      clearTimeout: clear,
+      clearInterval: clear,
+      clearImmediate: clear,
+    });
+    this.#replace(timers, { setTimeout: (ms = 1) => after(Math.max(1, ms)), setImmediate: () => after(0) });
+    this.#replace(performance, { now: () => this.#run.world.now });
+    this.#replace(Date, { now: () => Math.floor(START_MS + this.#run.world.now) });
+  }
+
+  #replaceRandomness(): void {
+    const random = (): number => this.#run.world.prng.float();
+    this.#replace(Math, { random });
+    this.#replace(crypto, {
+      randomBytes: (size: number) => Buffer.from(Array.from({ length: size }, () => Math.floor(256 * random()))),
+      randomInt: (low: number, high?: number) =>
+        high === undefined ? Math.floor(random() * low) : low + Math.floor(random() * (high - low)),
+    });
+  }
+
+  /** Calls for other paths, such as those of the module loader, reach the real file system. */
+  #replaceFiles(): void {
+    const isSimulated = (file: unknown): boolean =>
+      typeof file === 'number' ? file >= FIRST_DESCRIPTOR : typeof file === 'string' && file.startsWith(ROOT);
+    for (const name of Object.getOwnPropertyNames(FileCalls.prototype).filter((name) => name !== 'constructor')) {
+      const target = (name.endsWith('Sync') ? fs : fs.promises) as unknown as Record<string, Call>;
+      const real = target[name];
+      const call: Call = (...args) => (isSimulated(args[0]) ? this.#run.files[name](...args) : real(...args));
+      this.#replace(target, { [name]: Object.assign(call, real) });
+    }
+  }
+
+  #replaceThreads(): void {
+    const run = (): Run => this.#run;
+    this.#replace(Atomics, {
+      waitAsync: (...args: Parameters<Waits['waitAsync']>) => run().waits.waitAsync(...args),
+      notify: (words: Int32Array, word: number) => run().waits.notify(words, word),
+    });
+    this.#replace(workerThreads, {
+      receiveMessageOnPort: (port: SimPort) => port.receive(),
+      MessageChannel: class {
+        readonly port1 = new SimPort(run().world);
+        readonly port2 = new SimPort(run().world);
+
+        constructor() {
+          this.port1.peer = this.port2;
+          this.port2.peer = this.port1;
+        }
+      },
+    });
+    this.#replace(createRequire(import.meta.url)('piscina') as object, {
+      Piscina: class extends SimPool {
+        constructor({ filename }: { filename: string }) {
+          super(run().world, run().waits, filename);
+        }
+      },
+    });
+  }
+
+  /** WAL buffers and rings are reused, because allocating them would take a quarter of the time. */
+  #replaceMemory(): void {
+    const RealBuffer = SharedArrayBuffer;
+    const borrow = (bytes: number): SharedArrayBuffer => {
+      const spares = spare.get(bytes) ?? [];
+      const buffer = spares.pop() ?? new RealBuffer(bytes);
+      spare.set(bytes, spares);
+      lent.push(buffer);
+      return buffer;
+    };
+    this.#replace((globalThis as unknown as { WebAssembly: object }).WebAssembly, {
+      Memory: class {
+        readonly buffer: SharedArrayBuffer;
+
+        constructor({ initial }: { initial: number }) {
+          this.buffer = borrow(initial * WASM_PAGE_BYTES);
+        }
+      },
+    });
+    function allocate(bytes: number): SharedArrayBuffer {
+      const capacity = bytes - RING_DATA_BYTES;
+      if (capacity < RING_BYTES_MIN || !Number.isInteger(Math.log2(capacity))) return new RealBuffer(bytes);
+      const ring = borrow(bytes);
+      // Only the head and the tail of an empty ring must be zero.
+      new Uint8Array(ring, 0, RING_DATA_BYTES).fill(0);
+      return ring;
+    }
+    allocate.prototype = RealBuffer.prototype;
+    this.#replace(globalThis, { SharedArrayBuffer: allocate });
+    // A large heap keeps platform/memory/gc-pressure.ts from forcing collections.
+    this.#replace(v8, { getHeapStatistics: () => ({ used_heap_size: Infinity }) });
+  }
+}

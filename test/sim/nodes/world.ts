@@ -1,0 +1,241 @@
+/**
+ * The scheduler of the node simulator: virtual time, and the processes and threads that own its events.
+ *
+ *   event queue ─▶ one event ─▶ all promise callbacks that it causes ─▶ next event
+ *
+ * Everything that an event causes runs as the thread that owns the event. Killing or pausing a process therefore only
+ * has to drop or delay its events.
+ */
+import { Prng } from '../../../src/base/prng.ts';
+import type { Disk } from './disk.ts';
+
+const realSetImmediate = setImmediate;
+/** Node runs promise callbacks between two immediates, so one pass of its event loop can run this many events. */
+const EVENTS_PER_PASS = 128;
+/** More events than this at one instant are a busy loop. */
+const EVENTS_PER_INSTANT_MAX = 100_000;
+
+export interface SimEvent {
+  readonly time: number;
+  readonly serial: number;
+  readonly thread: Thread;
+  /** Undefined once the event is canceled. */
+  run: (() => void) | undefined;
+  /** The timer that the event belongs to. A referenced timer keeps its process from exiting. */
+  timer: { hasRef(): boolean } | undefined;
+}
+
+/** A socket, listener or thread, which keeps a process alive and ends with the thread that owns it. */
+export interface Resource {
+  readonly name: string;
+  /** `isSilent` is true after a power cut, of which no peer is told. */
+  abort(isSilent: boolean): void;
+}
+
+export class Thread {
+  readonly process: Process;
+  readonly resources = new Set<Resource>();
+  isDead = false;
+
+  constructor(process: Process) {
+    this.process = process;
+  }
+
+  kill(isSilent = false): void {
+    this.isDead = true;
+    for (const resource of [...this.resources]) resource.abort(isSilent);
+    this.resources.clear();
+  }
+}
+
+export class Process {
+  /** The id of the host, or 0 for the operator. */
+  readonly host: number;
+  readonly disk: Disk;
+  readonly main: Thread = new Thread(this);
+  /** The events that became due during a pause; undefined while the process runs. */
+  backlog: SimEvent[] | undefined;
+  /** Called before each change of the disk, so that the process can be killed between two of them. */
+  beforeWrite: (() => void) | undefined;
+
+  constructor(host: number, disk: Disk) {
+    this.host = host;
+    this.disk = disk;
+  }
+}
+
+export class World {
+  /** Virtual milliseconds since the start. */
+  now = 0;
+  events = 0;
+  /** The thread that is running. */
+  current: Thread;
+  /** The source of all randomness below the operator: ids, latencies and torn writes. */
+  readonly prng: Prng;
+  /** The first violation, or ''. It ends the run. */
+  violation = '';
+  readonly #heap: SimEvent[] = [];
+  #serial = 0;
+  #eventsAtInstant = 0;
+  #isOver = false;
+
+  constructor(seed: number, operator: Process) {
+    this.prng = new Prng(seed).fork('world');
+    this.current = operator.main;
+  }
+
+  schedule(thread: Thread, delayMs: number, run: () => void): SimEvent {
+    const event = { time: this.now + delayMs, serial: this.#serial++, thread, run, timer: undefined };
+    const heap = this.#heap;
+    let at = heap.length;
+    for (; at > 0 && isBefore(event, heap[(at - 1) >> 1]); at = (at - 1) >> 1) heap[at] = heap[(at - 1) >> 1];
+    heap[at] = event;
+    return event;
+  }
+
+  /** Resolves after `ms`, on the calling thread. */
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.schedule(this.current, ms, resolve));
+  }
+
+  /** Stops a process as SIGSTOP does. */
+  pause(process: Process): void {
+    process.backlog ??= [];
+  }
+
+  resume(process: Process): void {
+    const backlog = process.backlog ?? [];
+    process.backlog = undefined;
+    for (const event of backlog) this.schedule(event.thread, 0, () => event.run?.()).timer = event.timer;
+  }
+
+  /** Names what would keep the process from exiting. */
+  handlesOf(process: Process): string[] {
+    const timers = this.#heap.filter(({ thread, run, timer }) => thread === process.main && run && timer?.hasRef());
+    return [...timers.map(() => 'a timer'), ...[...process.main.resources].map(({ name }) => name)];
+  }
+
+  fail(text: string): void {
+    this.violation ||= `${(this.now / 1000).toFixed(3)} s: ${text}`;
+  }
+
+  /** Reports an uncaught error. A killed thread may throw anything, because its system calls fail. */
+  onError(error: unknown): void {
+    if (this.current.isDead) return;
+    this.fail(`uncaught at node ${this.current.process.host}: ${error instanceof Error ? error.stack : error}`);
+  }
+
+  /** Runs events until `main` has settled or something is violated. */
+  run(main: () => Promise<void>): Promise<void> {
+    this.schedule(this.current, 0, () => {
+      main()
+        .catch((error: unknown) => this.fail(error instanceof Error ? String(error.stack) : String(error)))
+        .then(() => {
+          this.#isOver = true;
+        });
+    });
+    return new Promise((resolve) => {
+      const step = (): void => this.#step();
+      const pass = (): void => {
+        if (this.#isOver || this.violation !== '') resolve();
+        else {
+          for (let n = 0; n < EVENTS_PER_PASS; n++) realSetImmediate(step);
+          realSetImmediate(pass);
+        }
+      };
+      pass();
+    });
+  }
+
+  #step(): void {
+    while (!this.#isOver && this.violation === '') {
+      const event = this.#pop();
+      if (event === undefined) this.fail('nothing is left to run');
+      else if (event.run === undefined || event.thread.isDead) continue;
+      else if (event.thread.process.backlog !== undefined) event.thread.process.backlog.push(event);
+      else {
+        this.#execute(event, event.run);
+        return;
+      }
+    }
+  }
+
+  #execute({ time, thread }: SimEvent, run: () => void): void {
+    this.#eventsAtInstant = time === this.now ? this.#eventsAtInstant + 1 : 0;
+    if (this.#eventsAtInstant > EVENTS_PER_INSTANT_MAX) this.fail(`node ${thread.process.host} is in a busy loop`);
+    this.now = time;
+    this.current = thread;
+    this.events += 1;
+    try {
+      run();
+    } catch (error) {
+      this.onError(error);
+    }
+  }
+
+  #pop(): SimEvent | undefined {
+    const heap = this.#heap;
+    const first = heap[0];
+    const last = heap.pop();
+    if (last === undefined || heap.length === 0) return last;
+    let at = 0;
+    for (let child = 1; child < heap.length; child = 2 * at + 1) {
+      if (child + 1 < heap.length && isBefore(heap[child + 1], heap[child])) child += 1;
+      if (!isBefore(heap[child], last)) break;
+      heap[at] = heap[child];
+      at = child;
+    }
+    heap[at] = last;
+    return first;
+  }
+}
+
+function isBefore(one: SimEvent, other: SimEvent): boolean {
+  return one.time < other.time || (one.time === other.time && one.serial < other.serial);
+}
+
+/** What `setTimeout`, `setInterval` and `setImmediate` return. */
+export class Timer {
+  readonly #world: World;
+  readonly #thread: Thread;
+  readonly #ms: number;
+  readonly #run: () => void;
+  #event: SimEvent | undefined;
+  #isReferenced = true;
+
+  constructor(world: World, ms: number, repeats: boolean, callback: () => void) {
+    this.#world = world;
+    this.#thread = world.current;
+    this.#ms = ms;
+    this.#run = () => {
+      if (repeats) this.refresh();
+      callback();
+    };
+    this.refresh();
+  }
+
+  refresh(): this {
+    this.close();
+    this.#event = this.#world.schedule(this.#thread, this.#ms, this.#run);
+    this.#event.timer = this;
+    return this;
+  }
+
+  close(): void {
+    if (this.#event !== undefined) this.#event.run = undefined;
+  }
+
+  hasRef(): boolean {
+    return this.#isReferenced;
+  }
+
+  ref(): this {
+    this.#isReferenced = true;
+    return this;
+  }
+
+  unref(): this {
+    this.#isReferenced = false;
+    return this;
+  }
+}
