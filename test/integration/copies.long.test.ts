@@ -138,7 +138,7 @@ test('a member that was excluded by accept stays out until it rejoins with an em
   await Promise.all([1, 2].map((node) => cluster.start(node)));
   await cluster.node(1).propose('a', kv.put('a', 'anew'), TIMEOUT);
   const { warnings } = await cluster.start(0);
-  await until(() => warnings.join().includes('node 2 went on without this node'));
+  await until(() => /node [23] went on without this node/.test(warnings.join()));
   assert.ok((await cluster.node(0).status()).links.every(({ state }) => state !== 'up'));
   for (const node of [1, 2]) assert.is(await get(cluster.node(node), 'a'), 'anew');
   await cluster.kill(0);

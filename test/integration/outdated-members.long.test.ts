@@ -138,8 +138,10 @@ test('a member excluded by accept is refused while the accepted node is down', a
   const [second] = await Promise.all([start(2, all), start(1, all)]);
   await put(1, 'new');
   await cluster.kill(0);
-  await start(3, all);
-  await until(() => second.warnings.some((text) => /Node 3 .*was refused.*excluded/.test(text)), CALL.timeout);
+  const third = await start(3, all);
+  // Node 3 learns of its exclusion from a probe or from a refused handshake, whichever comes first.
+  const isExcluded = (text: string): boolean => /Node 3 .*was refused.*excluded|without this node/.test(text);
+  await until(() => [...second.warnings, ...third.warnings].some(isExcluded), CALL.timeout);
   await start(1, all);
   assert.is(await get(2), 'new');
 });
