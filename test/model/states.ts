@@ -1,5 +1,6 @@
 /** All states that a search has found, in one array, with a hash table of their places. */
-import type { State } from './world.ts';
+
+export type State = Int32Array;
 
 export class States {
   readonly width: number;
