@@ -12,7 +12,7 @@ import {
   WINDOW_SLOTS_MAX,
 } from '../../src/base/limits.ts';
 import type { LeaseTerms, Timing } from '../../src/paxos/replica-state.ts';
-import type { DriverClock } from '../../src/replica/group/ports.ts';
+import type { WorkerClock } from '../../src/replica/worker/group-builder.ts';
 import type { FaultMix } from './faults.ts';
 
 /** Short waits and a small window reach their ends often; those of a real engine outlast the way between far members, or do not. */
@@ -36,7 +36,8 @@ const TICK_MS = 10;
 /** Clocks of different members have nothing to do with each other. */
 const APART_MS = 1e7;
 
-export class MemberClock implements DriverClock {
+export class MemberClock implements WorkerClock {
+  readonly countsSuspend = true;
   readonly ms = new Float64Array(1);
   /** Ticks of this member per virtual tick, and what is owed to it. */
   rate = 1;

@@ -5,7 +5,6 @@
 
 import type { MemberIndex } from '../../src/base/types.ts';
 import { MemberTable } from '../../src/engine/membership/member-table.ts';
-import { Configuration } from '../../src/paxos/configuration.ts';
 import { firstMembers, type MemberSet } from '../../src/paxos/member-set.ts';
 
 const HOSTING = { logs: 1, workers: 1 };
@@ -40,11 +39,9 @@ export class Seat {
     return this.idsByPlace.indexOf(index + 1);
   }
 
-  /** Who it is before its log is read. */
-  get configuration(): Configuration {
-    return this.#founders === undefined
-      ? Configuration.unknown(1, this.place, this.#id)
-      : new Configuration(1, this.#founders, this.place);
+  /** The ids of the first epoch; empty if the node joined later. */
+  get founders(): readonly number[] {
+    return this.#founders ?? [];
   }
 
   /** A node with an empty directory is told by the others who the members are. */

@@ -100,7 +100,6 @@ export class MemberSnapshots {
       warn: () => {},
       onFailure: () => {},
     });
-    snapshots.start();
     this.#installed = 0;
     return snapshots;
   }

@@ -3,25 +3,20 @@
  * disk outlives its crashes; everything else is made anew at each start. All its groups share one log, as those of a worker do.
  */
 
-import { crc32c, softwareChecksum } from '../../src/base/crc32c.ts';
+import { softwareChecksum } from '../../src/base/crc32c.ts';
 import { SynodError } from '../../src/base/errors.ts';
-import { LOG_BLOCK_BYTES } from '../../src/base/limits.ts';
+import { FORWARD_RUN_BYTES, LOG_BLOCK_BYTES } from '../../src/base/limits.ts';
 import type { Prng } from '../../src/base/prng.ts';
 import type { GroupId, MemberIndex } from '../../src/base/types.ts';
-import { makeReplyMemory } from '../../src/machine/command-batch.ts';
 import { recoverUnverified } from '../../src/paxos/recovery.ts';
 import { LEADER } from '../../src/paxos/replica-state.ts';
-import { makePortableBulk } from '../../src/platform/memory/bulk-copy.ts';
-import { Applier } from '../../src/replica/apply/applier.ts';
-import { SessionTable } from '../../src/replica/apply/session-table.ts';
-import { GroupDriver } from '../../src/replica/group/driver.ts';
+import type { GroupDriver } from '../../src/replica/group/driver.ts';
 import type { GroupObserver } from '../../src/replica/group/ports.ts';
-import { ReconfigurationRequest } from '../../src/replica/group/reconfiguration.ts';
 import { recoverLoss, recoverRecord } from '../../src/replica/group/recovery.ts';
-import { GroupRunner } from '../../src/replica/worker/group-runner.ts';
+import type { GroupData } from '../../src/replica/worker/protocol.ts';
 import { GroupScheduler, LogFailure } from '../../src/replica/worker/scheduler.ts';
 import { openWal } from '../../src/storage/wal/open.ts';
-import type { WalWriter } from '../../src/storage/wal/writer.ts';
+import { groupData, ReplicaAssembly } from '../support/replica-assembly.ts';
 import { MonotonyChecker } from './checkers.ts';
 import { visitRecords } from './durable-records.ts';
 import type { FaultCounts } from './fault-counts.ts';
@@ -29,7 +24,7 @@ import { CrashPoints, PowerLoss } from './fault-crash-points.ts';
 import type { FaultMix } from './faults.ts';
 import { MemberClock } from './member-clock.ts';
 import type { Life, LifeGroup, MemberEvents } from './member-events.ts';
-import { addLanes, makeDesk } from './member-lanes.ts';
+import { addLanes } from './member-lanes.ts';
 import { chunksOf, outboxOf } from './member-memory.ts';
 import { Seat } from './member-seat.ts';
 import { MemberSnapshots } from './member-snapshots.ts';
@@ -43,16 +38,10 @@ import { NoDescriptor } from './sim-snapshots.ts';
 /** An idle log has covered its last records by then (S11). */
 const IDLE_TICKS = 4;
 
-const replyMemory = makeReplyMemory();
+/** Four runs. A queue of the real size costs more to allocate than a start. */
+const QUEUE_BYTES = 4 * FORWARD_RUN_BYTES;
 
 export type { Life, LifeGroup, MemberEvents } from './member-events.ts';
-
-/** A group before its log is open. */
-interface MadeGroup {
-  machine: SimMachine;
-  sessions: SessionTable;
-  driver: GroupDriver;
-}
 
 export class SimMember {
   /** Of the node, which is one higher than this for ever. */
@@ -93,7 +82,7 @@ export class SimMember {
   /** Ticks of this life in which its log had nothing to write. */
   #idleTicks = 0;
   #submissions = 0;
-  readonly #leadershipSerials: number[];
+  readonly #groups: GroupData[];
 
   constructor(
     index: MemberIndex,
@@ -109,7 +98,7 @@ export class SimMember {
     this.index = index;
     this.clock = new MemberClock(index, faults());
     this.#memberCount = memberCount;
-    this.#leadershipSerials = new Array<number>(groupCount).fill(0);
+    this.#groups = Array.from({ length: groupCount }, (_, group) => groupData(group, group % memberCount));
     this.#onWayBack = new Array<boolean>(groupCount).fill(false);
     this.disk = new SimDisk(counts);
     this.points = new CrashPoints(counts);
@@ -155,7 +144,12 @@ export class SimMember {
   }
 
   #begin(device: SimDevice, clients: readonly SimClient[]): void {
-    const groups = this.#leadershipSerials.map((_, group) => this.#makeGroup(group));
+    const machines = this.#groups.map(() => new SimMachine(this.isMended));
+    const assembly = this.#assemble(
+      machines,
+      clients.some(({ home }) => home >= 0),
+    );
+    const { drivers } = assembly;
     this.disk.damage.isMisdirecting = false;
     this.#events.onStart(this.index);
     const { log } = openWal({
@@ -166,19 +160,28 @@ export class SimMember {
       identity: { clusterId: 1, nodeId: this.index + 1, logNumber: 0 },
       visitor: (record) => {
         this.#events.onRecord(this.index, record);
-        recoverRecord((groups[record.group] as MadeGroup).driver, record);
+        recoverRecord(drivers[record.group], record);
       },
       onForgotten: () => {
-        for (const { driver } of groups) recoverLoss(driver);
+        for (const driver of drivers) recoverLoss(driver);
       },
       mayRejoin: this.#memberCount > 2 || this.seat.epoch > 1,
       isForgotten: this.isWiped,
       aheadOffset: LOG_BLOCK_BYTES,
     });
     this.isWiped = false;
-    if (this.#doubt)
-      for (const { driver } of groups) recoverUnverified(driver.replica.state, this.#doubt === 'refuted');
-    const living = groups.map((made) => this.#makeHost(made, log, clients));
+    if (this.#doubt) for (const driver of drivers) recoverUnverified(driver.replica.state, this.#doubt === 'refuted');
+    const living = drivers.map((driver, group): LifeGroup => {
+      const host = assembly.start(group, log);
+      for (const client of clients) if (client.group === group) addLanes(host, this.index, client);
+      return {
+        host,
+        driver,
+        machine: machines[group],
+        desk: assembly.forwardings.get(group),
+        monotony: new MonotonyChecker(),
+      };
+    });
     const host = new GroupScheduler(
       log,
       this.#transport,
@@ -204,73 +207,50 @@ export class SimMember {
         this.#events.onViolation(`member ${this.index} forgot that it had forgotten`);
   }
 
-  #makeGroup(group: GroupId): MadeGroup {
-    const machine = new SimMachine(this.isMended);
-    const sessions = new SessionTable();
-    return { machine, sessions, driver: this.#makeDriver(group, machine, sessions) };
-  }
-
-  #makeHost({ driver, machine, sessions }: MadeGroup, log: WalWriter, clients: readonly SimClient[]): LifeGroup {
-    driver.attachLog(log);
-    driver.finishRecovery(this.#leadershipSerials[driver.groupId]);
-    const snapshots = this.snapshots.begin(driver, this.#transport, this.lives, this.#faults(), this.clock.ms);
-    const desk = clients.some(({ home }) => home >= 0)
-      ? makeDesk(driver, this.#transport, this.clock.ms, this.lives)
-      : undefined;
-    const host = new GroupRunner({
-      driver,
-      desk,
-      sessions,
-      log,
-      bulk: makePortableBulk(crc32c),
-      self: this.index,
-      batchBytesTarget: 1 << 12,
-      payloadBytesMax: LARGE_BYTES,
-      clockMs: this.clock.ms,
-      snapshots,
-      change: new ReconfigurationRequest(driver, this.#transport),
+  #assemble(machines: readonly SimMachine[], forwards: boolean): ReplicaAssembly {
+    const { clock, seat, index, lives } = this;
+    const { leaseMs, driftPpm } = clock.lease;
+    const assembly: ReplicaAssembly = new ReplicaAssembly({
+      nodeId: index + 1,
+      worker: {
+        ...{ memberIndex: seat.place, laneReplica: index, forwards, ownerEpoch: lives },
+        ...{ memberNodeIds: [...seat.founders], memberCount: this.#memberCount },
+        standing: { announcedEpoch: this.#announcedEpoch, isHeld: false },
+      },
+      tuning: { leaseMs, clockDriftPpm: driftPpm, batchBytesTarget: 1 << 12, payloadBytesMax: LARGE_BYTES },
+      groups: this.#groups,
+      transport: this.#transport,
+      clock,
+      createMachine: (group) => machines[group],
+      timing: clock.timing,
+      forwardQueueBytes: QUEUE_BYTES,
+      prngOf: (group) => this.#prng.fork(group === 0 ? `life ${lives}` : `life ${lives} of group ${group}`),
+      outboxOf: (group) => outboxOf(index, group),
+      observerOf: (group, status) => this.#observerOf(group, status, () => assembly.drivers[group]),
+      snapshotsOf: (driver) => this.snapshots.begin(driver, this.#transport, lives, this.#faults(), clock.ms),
     });
-    for (const client of clients) if (client.group === driver.groupId) addLanes(host, this.index, client);
-    return { host, driver, machine, desk, monotony: new MonotonyChecker() };
+    return assembly;
   }
 
-  #makeDriver(group: GroupId, machine: SimMachine, sessions: SessionTable): GroupDriver {
-    const observer: GroupObserver = {
-      onRole: (role, serial) => this.#onRole(group, role, serial),
+  #observerOf(group: GroupId, status: GroupObserver, driver: () => GroupDriver): GroupObserver {
+    return {
+      onRole: (role, serial, leader) => {
+        // The next start continues the leadership serials from the status block.
+        status.onRole(role, serial, leader);
+        if (role === LEADER && this.life !== undefined)
+          this.#events.onLeader(this.index, group, driver().replica.state.promisedBallot);
+      },
       onCommit: (watermark) => this.#events.onCommit(this.index, group, watermark),
       onApplied: (watermark, digest) => this.#events.onApplied(this.index, group, watermark, digest),
       onMembers: (set) => {
         this.seat.follow(set);
-        this.#events.onMembers(this.index, group, set, driver.replica.state.firstSlot);
+        this.#events.onMembers(this.index, group, set, driver().replica.state.firstSlot);
       },
       onDigest: (member, slot, isEqual) => {
         if (!isEqual)
           this.#events.onViolation(`member ${this.index} finds member ${member} deviating below slot ${slot}`);
       },
     };
-    const driver: GroupDriver = new GroupDriver({
-      groupId: group,
-      configuration: this.seat.configuration,
-      timing: this.clock.timing,
-      lease: this.clock.lease,
-      clock: this.clock,
-      outbox: outboxOf(this.index, group),
-      prng: this.#prng.fork(group === 0 ? `life ${this.lives}` : `life ${this.lives} of group ${group}`),
-      preferred: group % this.#memberCount,
-      transport: this.#transport,
-      bulk: makePortableBulk(crc32c),
-      applier: new Applier(machine, sessions, replyMemory),
-      observer,
-    });
-    driver.replica.state.announcedEpoch = this.#announcedEpoch;
-    return driver;
-  }
-
-  #onRole(group: GroupId, role: number, serial: number): void {
-    this.#leadershipSerials[group] = Math.max(this.#leadershipSerials[group], serial);
-    const driver = this.life?.groups[group]?.driver;
-    if (role === LEADER && driver !== undefined)
-      this.#events.onLeader(this.index, group, driver.replica.state.promisedBallot);
   }
 
   /** A failed or damaged log ends the life, as a supervisor would; anything else that stops a group is a violation. */

@@ -7,26 +7,22 @@ import type { StateMachine } from '../../src/api/state-machine.ts';
 import { crc32c } from '../../src/base/crc32c.ts';
 import { LOG_SEGMENT_BYTES } from '../../src/base/limits.ts';
 import { Prng } from '../../src/base/prng.ts';
-import { Configuration } from '../../src/paxos/configuration.ts';
 import { type BulkCopy, equalBytes } from '../../src/platform/memory/bulk-copy.ts';
 import { AtomicsWaker } from '../../src/platform/memory/doorbell.ts';
 import { createLane, LaneWriter } from '../../src/platform/memory/lane-writer.ts';
 import { LANE_READS, LANE_WRITES, WORKER_WORDS } from '../../src/platform/memory/layout.ts';
 import { createRing, RingConsumer } from '../../src/platform/memory/ring.ts';
 import { makeVolatileControl } from '../../src/platform/memory/volatile-memory.ts';
-import { Applier } from '../../src/replica/apply/applier.ts';
-import { SessionTable } from '../../src/replica/apply/session-table.ts';
-import { GroupDriver } from '../../src/replica/group/driver.ts';
+import type { SessionTable } from '../../src/replica/apply/session-table.ts';
+import type { GroupDriver } from '../../src/replica/group/driver.ts';
 import type { GroupObserver } from '../../src/replica/group/ports.ts';
-import { ReconfigurationRequest } from '../../src/replica/group/reconfiguration.ts';
-import { Forwarding } from '../../src/replica/requests/forwarding.ts';
 import { LaneServer } from '../../src/replica/requests/lane-server.ts';
-import { GroupRunner } from '../../src/replica/worker/group-runner.ts';
 import { GroupScheduler } from '../../src/replica/worker/scheduler.ts';
 import { MemoryChunks } from '../../src/storage/wal/memory-chunks.ts';
 import { MemoryWal } from '../../src/storage/wal/memory-wal.ts';
 import type { Wal, WalDevice } from '../../src/storage/wal/wal.ts';
 import { RingTransport } from '../../src/transport/ring-transport.ts';
+import { groupData, ReplicaAssembly } from './replica-assembly.ts';
 
 /** Routes of lanes name a node's worker by this. */
 export const NODE_SERIAL = 1;
@@ -128,8 +124,7 @@ export class InThreadCluster {
     }
     const transport = new RingTransport(links, (block) => new AtomicsWaker(block));
     const log = this.#makeLog(m);
-    const sessions = new SessionTable();
-    const member = { machine, sessions, role: 1, errors: [] as unknown[] } as unknown as Member;
+    const member = { machine, role: 1, errors: [] as unknown[] } as unknown as Member;
     const observer: GroupObserver = {
       onRole: (role) => {
         member.role = role;
@@ -140,49 +135,27 @@ export class InThreadCluster {
         if (!isEqual) member.errors.push(`member ${other} deviates below slot ${slot}`);
       },
     };
-    const nodeIds = Array.from({ length: this.#founders }, (_, i) => i + 1);
-    const driver = new GroupDriver({
-      groupId: 0,
-      configuration: m < this.#founders ? new Configuration(1, nodeIds, m) : Configuration.unknown(1, m, m + 1),
-      timing: TIMING,
-      prng: prng.fork(`member ${m}`),
-      preferred: m === 0 ? 0 : -1,
+    const memberNodeIds = m < this.#founders ? Array.from({ length: this.#founders }, (_, i) => i + 1) : [];
+    const assembly = new ReplicaAssembly({
+      nodeId: m + 1,
+      worker: {
+        ...{ memberIndex: m, laneReplica: m, memberNodeIds, memberCount: this.#count },
+        ...{ forwards: this.#asNodes, ownerEpoch: NODE_SERIAL },
+      },
+      tuning: { leaseMs: 0, batchBytesTarget: 1 << 16, payloadBytesMax: 1 << 16 },
+      groups: [groupData(0, m === 0 ? 0 : -1)],
       transport,
-      bulk: portableBulk,
-      applier: new Applier(machine, sessions),
-      observer,
+      clock: { ms: this.clockMs, read: () => {}, countsSuspend: true },
+      createMachine: () => machine,
+      timing: TIMING,
+      prngOf: () => prng.fork(`member ${m}`),
+      observerOf: () => observer,
     });
-    driver.attachLog(log);
-    driver.finishRecovery(0);
-    const group = new GroupRunner({
-      driver,
-      sessions,
-      log,
-      bulk: portableBulk,
-      self: m,
-      batchBytesTarget: 1 << 16,
-      payloadBytesMax: 1 << 16,
-      clockMs: this.clockMs,
-      desk: this.#asNodes ? this.#makeDesk(m, driver, transport) : undefined,
-      change: new ReconfigurationRequest(driver, transport),
-    });
-    member.driver = driver;
+    const group = assembly.start(0, log);
+    member.driver = group.driver;
+    member.sessions = assembly.sessionsOf(0);
     member.host = new GroupScheduler(log, transport, [group], (_group, error) => member.errors.push(error));
     return member;
-  }
-
-  #makeDesk(m: number, driver: GroupDriver, transport: RingTransport): Forwarding {
-    return new Forwarding({
-      groupId: 0,
-      self: m,
-      epoch: 1,
-      transport,
-      bulk: portableBulk,
-      clockMs: this.clockMs,
-      driver,
-      memberCount: this.#count,
-      serial: NODE_SERIAL,
-    });
   }
 
   /** A lane of a client at node `m`, routed there. */

@@ -12,6 +12,8 @@ import { makeReplyMemory, type ReplyMemory } from '../../machine/command-batch.t
 import type { MachineFactory } from '../../machine/load.ts';
 import { NativeMachine, nativeOpener } from '../../machine/native-machine.ts';
 import { Configuration } from '../../paxos/configuration.ts';
+import type { Outbox } from '../../paxos/outbox.ts';
+import type { Timing } from '../../paxos/replica-state.ts';
 import type { MachineBinding } from '../../platform/addon/binding.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { AtomicsWaker, Doorbell } from '../../platform/memory/doorbell.ts';
@@ -35,7 +37,7 @@ import type { Transport } from '../../transport/transport.ts';
 import { Applier, MachineFailure } from '../apply/applier.ts';
 import { SessionTable } from '../apply/session-table.ts';
 import { GroupDriver } from '../group/driver.ts';
-import type { DriverClock } from '../group/ports.ts';
+import type { DriverClock, GroupObserver } from '../group/ports.ts';
 import { ReconfigurationRequest } from '../group/reconfiguration.ts';
 import { Forwarding } from '../requests/forwarding.ts';
 import { LaneServer } from '../requests/lane-server.ts';
@@ -79,6 +81,26 @@ export function makeTap({ laneId, lane, completions, doorbell }: LaneData, forwa
   return tap;
 }
 
+/** The parts of a replica that a simulation replaces, apart from the network, the clock and the WAL. */
+export interface SimulationPorts {
+  /** Replaces the timeouts of `tuning`, and the two that are not settings. */
+  timing?: Timing;
+  /** Returns the random numbers of a group's core. */
+  prngOf?(groupId: GroupId): Prng;
+  /** Returns an outbox to reuse. */
+  outboxOf?(groupId: GroupId): Outbox;
+  /** Returns the observer of a group. `status` is the one that keeps its status block up to date. */
+  observerOf?(groupId: GroupId, status: GroupObserver): GroupObserver;
+  /** Returns the snapshots of a group on a simulated disk. The builder starts them. */
+  snapshotsOf?(driver: GroupDriver): SnapshotManager;
+  /** The size of the queue for forwarded commands. */
+  forwardQueueBytes?: number;
+  /** Receives the part of a group that forwards commands. */
+  onForwarding?(groupId: GroupId, forwarding: Forwarding): void;
+  /** Lets the members change even if all replicas share a process. */
+  isReconfigurable?: boolean;
+}
+
 export interface GroupBuilderOptions {
   data: WorkerData;
   transport: Transport;
@@ -95,6 +117,7 @@ export interface GroupBuilderOptions {
   addon: MachineBinding | undefined;
   /** Given if several workers share a thread, as in the simulator. */
   replyMemory?: ReplyMemory;
+  simulation?: SimulationPorts;
 }
 
 export class GroupBuilder {
@@ -112,6 +135,7 @@ export class GroupBuilder {
   readonly #checksum: Crc;
   readonly #addon: MachineBinding | undefined;
   readonly #stages: StageTimer | undefined;
+  readonly #simulation: SimulationPorts;
   #publishIds = 0;
   readonly #status = new Map<GroupId, StatusWriter>();
   readonly #sessions = new Map<GroupId, SessionTable>();
@@ -125,6 +149,7 @@ export class GroupBuilder {
     this.#clock = clock;
     this.#stages = data.tuning.timeStages === false ? undefined : new StageTimer(clock, new StageTimes(data.block));
     this.#turn = new SnapshotThrottle(clock.ms, data.snapshots.sendBytesPerSecond, undefined, data.snapshots.turn);
+    this.#simulation = options.simulation ?? {};
     this.#checksum = options.checksum;
     this.#addon = options.addon;
     this.#replyMemory = options.replyMemory ?? makeReplyMemory();
@@ -148,10 +173,12 @@ export class GroupBuilder {
     if (machine instanceof NativeMachine) machine.share(windowIdOf(group.status));
     const { heartbeatTicks, electionTimeoutTicks, electionJitterTicks, windowSlotsMax } = data.tuning;
     const { leaseMs, clockDriftPpm: driftPpm } = data.tuning;
+    const { timing, prngOf, outboxOf, observerOf } = this.#simulation;
+    const status = this.#observer(groupId, group.status);
     const driver = new GroupDriver({
       groupId,
       configuration: firstConfiguration(data),
-      timing: {
+      timing: timing ?? {
         heartbeatTicks,
         electionTimeoutTicks,
         electionJitterTicks,
@@ -161,13 +188,16 @@ export class GroupBuilder {
       },
       lease: { leaseMs, driftPpm, countsSuspend: this.#clock.countsSuspend },
       clock: this.#clock,
-      prng: new Prng(data.seed).fork(`group ${groupId} member ${data.memberIndex} epoch ${data.ownerEpoch}`),
+      ...(outboxOf && { outbox: outboxOf(groupId) }),
+      prng:
+        prngOf?.(groupId) ??
+        new Prng(data.seed).fork(`group ${groupId} member ${data.memberIndex} epoch ${data.ownerEpoch}`),
       preferred: group.preferredMember,
       sibling: this.#sibling?.replica,
       transport: this.#transport,
       bulk: this.#bulk,
       applier: new Applier(machine, sessions, this.#replyMemory),
-      observer: this.#observer(groupId, group.status),
+      observer: observerOf?.(groupId, status) ?? status,
     });
     this.#sibling ??= driver;
     driver.replica.state.mayLead = group.mayLead;
@@ -189,7 +219,7 @@ export class GroupBuilder {
     status.setRole(driver.replica.state.isRejoining ? ROLE_REJOINING : ROLE_FOLLOWER);
     driver.attachLog(log);
     driver.finishRecovery(serial);
-    const snapshots = this.#makeSnapshots(group, driver, logData);
+    const snapshots = this.#simulation.snapshotsOf?.(driver) ?? this.#makeSnapshots(group, driver, logData);
     snapshots?.start();
     const setup = this.#data.machineSetup ?? {};
     const replayFailure = this.#replay(driver, snapshots);
@@ -198,7 +228,7 @@ export class GroupBuilder {
       reporter: new MachineReporter(driver, snapshots, this.#post),
       checkpoints: setup.checksReplay === true ? new CheckpointWriter(driver, log) : undefined,
       driver,
-      sessions: this.#sessions.get(group.groupId) as SessionTable,
+      sessions: this.sessionsOf(group.groupId),
       log,
       bulk: this.#bulk,
       self: this.#data.laneReplica,
@@ -208,7 +238,10 @@ export class GroupBuilder {
       snapshots,
       stages: this.#stages,
       desk: this.#data.forwards ? this.#makeDesk(driver) : undefined,
-      change: this.#data.forwards ? new ReconfigurationRequest(driver, this.#transport) : undefined,
+      change:
+        this.#data.forwards || this.#simulation.isReconfigurable === true
+          ? new ReconfigurationRequest(driver, this.#transport)
+          : undefined,
     });
     host.replayFailure = replayFailure;
     host.reporter?.reportVersion();
@@ -233,7 +266,8 @@ export class GroupBuilder {
 
   #makeDesk(driver: GroupDriver): Forwarding {
     const { memberIndex, memberCount, ownerEpoch } = this.#data;
-    return new Forwarding({
+    const queueBytes = this.#simulation.forwardQueueBytes;
+    const forwarding = new Forwarding({
       groupId: driver.groupId,
       self: memberIndex,
       epoch: driver.replica.state.configuration.epoch,
@@ -243,7 +277,10 @@ export class GroupBuilder {
       driver,
       memberCount,
       serial: ownerEpoch,
+      ...(queueBytes !== undefined && { queueBytes }),
     });
+    this.#simulation.onForwarding?.(driver.groupId, forwarding);
+    return forwarding;
   }
 
   /**
@@ -313,6 +350,10 @@ export class GroupBuilder {
         this.#post({ kind: 'deviates', groupId, memberIndex: member, slot });
       },
     );
+  }
+
+  sessionsOf(groupId: GroupId): SessionTable {
+    return this.#sessions.get(groupId) as SessionTable;
   }
 
   stopped(group: GroupRunner, error: unknown): void {
