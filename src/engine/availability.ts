@@ -101,6 +101,8 @@ export class AvailabilityLog {
 
   #checkMajority(): void {
     const view = this.#view();
+    // A removed node drops its links on purpose.
+    if (view.members.every(({ id }) => id !== view.id)) return;
     const loss = describeLostMajority(view);
     if (loss === undefined) {
       if (this.#majority === 'lost')

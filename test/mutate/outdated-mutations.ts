@@ -1,7 +1,8 @@
 /** Mutations that let an outdated member fork the data, or keep a live majority from serving. */
 import { type Mutation, m } from './mutation.ts';
 
-const SIM = ['sim/nodes/nodes.long.test'];
+/** Random histories find each of these. The scripted cases keep doing so when a change shifts the seeds. */
+const SIM = ['sim/nodes/nodes.long.test', 'sim/nodes/cases.test'];
 
 export const OUTDATED_MUTATIONS: readonly Mutation[] = [
   m(
@@ -23,7 +24,7 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
     'if (this.#asked === 0) {',
     "if (this.#asked === 0) { assert(!state.isRejoining || state.isUnverified, 'alone');",
     'outdated: a former sole voter cannot rejoin',
-    [...SIM, 'sim/grown-clusters.long.test'],
+    SIM,
   ),
   m(
     'engine/membership/announcements',

@@ -73,8 +73,10 @@ const REPLACE: Change = {
   change: (present, [old, word]) => {
     const gone = presentOf(present, old);
     const member = memberOf(word);
-    // The new one learns already where this command was broken off.
-    const others = present.filter(({ id, isLearning }) => id !== gone.id && !(id === member.id && isLearning));
+    if (present.some(({ id, votes, isLearning }) => id === member.id && id !== gone.id && votes && !isLearning))
+      throw new FlagError('<id@host:port>', `node ${member.id} votes already; use synod member remove ${gone.id}`);
+    // The new node may be a standby, or a learner if this command was interrupted.
+    const others = present.filter(({ id }) => id !== gone.id && id !== member.id);
     return [...others, { ...member, votes: gone.votes }];
   },
   isMade: (status, [old, word]) => {
@@ -131,6 +133,8 @@ async function runChange(command: Change, args: readonly string[]): Promise<numb
   // A learner of the pending change is still meant to vote.
   const intended = members.map((member) => ({ ...member, votes: member.votes || member.isLearning === true }));
   const wanted = isMade ? intended : command.change(intended, words, values['standby'] === true);
+  if (!wanted.some(({ votes }) => votes))
+    throw new SynodError('ERR_SYNOD_MEMBERS', 'No voter would be left. Add another voter first. Nothing was changed.');
   const standbys = wanted.filter(({ votes }) => !votes).map(({ id }) => id);
   const deadline = performance.now() + Number(values['wait']) * MS_PER_S;
   let failure: unknown;

@@ -8,7 +8,7 @@ import { forceNewCluster, type Recovery } from '../../engine/backup/force-new-cl
 import { timeOf } from '../../storage/datadir/stamp-file.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG, MACHINE_FLAG } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_NO, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
-import { anyText, FlagError, parseCall } from '../args/flags.ts';
+import { anyText, FlagError, integerIn, parseCall } from '../args/flags.ts';
 import { startOf, tellingShards } from './restore.ts';
 
 const HELP: CommandHelp = {
@@ -28,6 +28,14 @@ const HELP: CommandHelp = {
       ...anyText('id@host:port, comma-separated; default: what the directory says'),
       doc: 'where the members listened',
     },
+    {
+      ...{ name: 'with', default: undefined, ...anyText('paths, comma-separated') },
+      doc: 'directories of other stopped survivors; each shard comes from the one that knows most',
+    },
+    {
+      ...{ name: 'minRevision', default: undefined, ...integerIn(0, 2 ** 52) },
+      doc: 'revisions continue above this number; needed only if the clock is behind the stored revisions',
+    },
     MACHINE_FLAG,
     JSON_FLAG,
     HELP_FLAG,
@@ -46,8 +54,10 @@ export async function runRecover(args: readonly string[]): Promise<number> {
   const isForced = values['forceNewCluster'] === true;
   const addresses = addressesOf(values['members'] as string | undefined);
   const machine = values['machine'] as string | undefined;
+  const others = (values['with'] as string | undefined)?.split(',');
+  const minRevision = values['minRevision'] as number | undefined;
   const recovery = await tellingShards((onProgress) =>
-    forceNewCluster(directory, { addresses, machine, isTrial: !isForced, onProgress }),
+    forceNewCluster(directory, { addresses, machine, others, minRevision, isTrial: !isForced, onProgress }),
   );
   if (values['json'] === true) console.log(JSON.stringify({ ok: isForced, ...recovery }));
   else for (const line of isForced ? told(recovery) : explained(recovery)) console.log(line);
@@ -80,9 +90,9 @@ function known({ directory, node, members, workedMs, shards, damages }: Recovery
   const others = members.filter((id) => id !== node).join(', ');
   return [
     `${directory} is node ${node} of ${members.join(', ')}, and worked last at ${timeOf({ madeMs: workedMs })} or later.`,
-    ...shards.map(({ shard, chosen, held, missing }) => {
+    ...shards.map(({ shard, chosen, held, missing, from }) => {
       const more = held > chosen ? `, and ${held - chosen - missing} more that may have been acknowledged` : '';
-      return `  shard ${shard}: all slots below ${chosen}${more}`;
+      return `  shard ${shard}: all slots below ${chosen}${more}${from === undefined ? '' : `, from node ${from}`}`;
     }),
     ...damages.map((text) => `  DAMAGE: ${text}`),
     `What nodes ${others || '-'} acknowledged without it is lost.`,

@@ -32,6 +32,10 @@ export interface RecoverOptions {
   machine?: string | undefined;
   /** Only looks. */
   isTrial?: boolean;
+  /** The directories of other stopped survivors. Each shard is taken from the directory that knows most of it. */
+  others?: readonly string[] | undefined;
+  /** Revisions continue above this number. It is needed only if the clock is behind the stored revisions. */
+  minRevision?: number | undefined;
   onProgress?(progress: BackupProgress): void;
 }
 
@@ -44,7 +48,8 @@ export interface Recovery {
   machine: string;
   /** Wall-clock milliseconds at which the node last noted that it works. */
   workedMs: number;
-  shards: ShardReach[];
+  /** `from` is the id of the node whose copy of the shard is used, if that is another survivor. */
+  shards: (ShardReach & { from?: number })[];
   damages: readonly string[];
 }
 
@@ -52,36 +57,55 @@ export interface Recovery {
 export async function forceNewCluster(path: string, options: RecoverOptions = {}): Promise<Recovery> {
   takeBackMove(path);
   const home = lockOfflineDirectory(path);
+  const homes = [home];
   try {
-    await refuseQuorum(home, options.addresses ?? home.addresses);
-    const member = await OfflineReplica.open(home, options.machine);
+    for (const other of options.others ?? []) homes.push(lockOfflineDirectory(other));
+    const foreign = homes.find(({ clusterId }) => clusterId !== home.clusterId);
+    if (foreign !== undefined)
+      throw mismatch(`${foreign.directory} belongs to another cluster than ${home.directory}. Nothing was changed.`);
+    for (const one of homes) await refuseQuorum(one, { ...one.addresses, ...options.addresses });
+    const replicas = await Promise.all(homes.map((one) => OfflineReplica.open(one, options.machine)));
     const { directory, nodeId: node, voterIds: members, workedMs } = home;
-    const { machine, damages } = member;
-    const recovery = { directory, node, members, machine, workedMs, shards: member.reach(), damages };
+    const [{ machine }] = replicas;
+    const damages = replicas.flatMap((replica) => replica.damages);
+    const recovery = { directory, node, members, machine, workedMs, shards: furthest(replicas), damages };
     if (recovery.shards.every(({ held }) => held === 0))
       throw mismatch(
         `${directory} holds no state, so the new cluster would be empty. Use the directory of another node.`,
       );
-    if (options.isTrial !== true) await begin(member, recovery, options);
+    if (options.isTrial !== true) await begin(replicas, recovery, options);
     return recovery;
   } finally {
-    home.release();
+    for (const one of homes) one.release();
   }
 }
 
+/** Chosen slots count before votes, because a longer run of votes may be a deposed leader's. */
+function furthest([own, ...others]: readonly OfflineReplica[]): Recovery['shards'] {
+  const shards: Recovery['shards'] = own.reach();
+  for (const other of others) {
+    for (const reach of other.reach()) {
+      const { chosen, held } = shards[reach.shard];
+      if ((reach.chosen - chosen || reach.held - held) > 0) shards[reach.shard] = { ...reach, from: other.home.nodeId };
+    }
+  }
+  return shards;
+}
+
 async function begin(
-  member: OfflineReplica,
+  replicas: readonly OfflineReplica[],
   { directory, node, members, machine, shards }: Recovery,
-  { onProgress }: RecoverOptions,
+  { onProgress, minRevision = 0 }: RecoverOptions,
 ): Promise<void> {
+  const [member] = replicas;
   const clusterId = restoredClusterId(mintId());
   const home = new NewDirectory(directory, clusterId, snapshotChecksum(loadNative('auto').binding), true);
-  const leastRevision = Date.now() * US_PER_MS;
+  const leastRevision = Math.max(Date.now() * US_PER_MS, minRevision);
   try {
-    for (const { shard, held } of shards) {
+    for (const { shard, held, from } of shards) {
       // A shard of which this member never heard may have given out revisions all the same.
       const end = Math.max(1, held) as Slot;
-      const steps = member.replay(shard, end);
+      const steps = (replicas.find(({ home }) => home.nodeId === from) ?? member).replay(shard, end);
       let step = steps.next();
       while (step.done !== true) {
         onProgress?.({ done: shard, shards: shards.length, bytes: home.bytes });
@@ -116,6 +140,7 @@ async function refuseQuorum(home: OfflineDirectory, addresses: Readonly<Record<s
       `${home.directory} does not say where nodes ${unknown.join(', ')} listen, so nobody can ask whether they live: name them with --members.`,
     );
   }
+  await refuseLaterMembers(home, addresses);
   const answers = await Promise.all(others.map((id) => answersAt(addresses[id] as string)));
   const alive = others.filter((_, index) => answers[index]);
   const isVoter = others.length < voterIds.length;
@@ -125,6 +150,18 @@ async function refuseQuorum(home: OfflineDirectory, addresses: Readonly<Record<s
     `Node ${alive.join(' and node ')} still answer${alive.length === 1 ? 's' : ''}: with this one that is a majority, which has lost nothing. ` +
       'Start this node as it is; or stop those that are to be given up. Nothing was changed.',
   );
+}
+
+/** A node that the directory does not know was added by a change that it missed, and may be part of a live majority. */
+async function refuseLaterMembers(home: OfflineDirectory, addresses: Readonly<Record<string, string>>): Promise<void> {
+  const known = [home.nodeId, ...home.voterIds, ...Object.keys(home.addresses).map(Number)];
+  for (const id of Object.keys(addresses).filter((id) => !known.includes(Number(id)))) {
+    if (!(await answersAt(addresses[id]))) continue;
+    throw new SynodError(
+      'ERR_SYNOD_QUORUM',
+      `Node ${id} answers, but ${home.directory} does not know it, so this node has missed a change of members. Start it with the current members, or stop node ${id} and recover from its directory. Nothing was changed.`,
+    );
+  }
 }
 
 /** True where something listens: it gets no byte. */

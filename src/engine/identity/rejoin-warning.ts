@@ -62,7 +62,7 @@ function noticeOf(node: Noticed, { doubt, isRefuted }: Doubtful, path: string | 
 function lossOf(node: Noticed): string {
   const away = node.links.filter(({ state }) => state !== 'up');
   if (away.length === 0 || node.status().shards.every(({ role }) => role !== 'rejoining')) return '';
-  return `This node lost log, and does not vote yet: it waits for ${namesOf(away)}, and keeps all of its log until then. Start ${namesOf(away)} with the directory that it had, or replace what is gone for good: synod member replace.`;
+  return `This node lost its log and does not vote yet: it waits for ${namesOf(away)}. Start ${namesOf(away)} with the existing directory. If that is gone, use synod member replace, or synod recover if the other voters are no majority.`;
 }
 
 const namesOf = (links: readonly { node: number }[]): string =>

@@ -188,7 +188,9 @@ export class MembershipChanges {
     this.#membership.adopt(set);
     const { id } = this.#parts;
     if (set.removed.includes(id))
-      this.#host.warn(`node ${id} was removed from the cluster in epoch ${set.epoch} or earlier`);
+      this.#host.warn(
+        `node ${id} was removed from the cluster in epoch ${set.epoch} or earlier. Close it and delete its directory; to add the machine again, use a new id.`,
+      );
   }
 
   #publishStanding(): void {
@@ -267,7 +269,8 @@ export class MembershipChanges {
 
   async #wait(wanted: readonly WantedMember[], patienceMs: number): Promise<void> {
     const late = (): void => {
-      const text = 'The members are not changed yet. What was begun goes on: ask again, or look at status().members.';
+      const text =
+        'The members are not changed yet. What was begun goes on: ask again, or look at status().members. A change needs a majority that votes; without one, see synod recover.';
       this.#membership.giveUp(new SynodError('ERR_SYNOD_MEMBERS_BUSY', text));
     };
     const timer = Number.isFinite(patienceMs) ? setTimeout(late, Math.min(patienceMs, TIMER_MS_MAX)) : undefined;

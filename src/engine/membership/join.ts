@@ -93,7 +93,7 @@ async function findCluster(
   if (members.filter(({ isVoter }) => isVoter).length < MEMBERS_TO_REJOIN)
     throw new SynodError(
       'ERR_SYNOD_MEMBERS',
-      `Too few members vote to give back what node ${config.id} lost: where they have a majority, replace it by a new node (synod member replace).`,
+      `Node ${config.id} cannot rejoin, because that needs three voters. If the other voters are a majority, use synod member replace. Otherwise run synod recover on a node that has the data.`,
     );
   if (members.every(({ id }) => id !== config.id))
     throw new SynodError(

@@ -402,9 +402,10 @@ export function keyRuleOf(cluster: string, routesByTag: boolean | null | undefin
   return routesByTag === true && movedCluster(cluster) === undefined ? 'tag' : 'plain';
 }
 
-function doubtOf({ copy, isInDoubt, isRefuted }: StampStore, nodeId: number): string {
+function doubtOf({ copy, isInDoubt, isRefuted, mayLackVotes }: StampStore, nodeId: number): string {
   if (copy !== undefined) return `the directory of node ${nodeId} is a copy of ${timeOf(copy)}`;
   if (isRefuted) return `the disk of node ${nodeId} had gone back, and others knew later answers of it`;
+  if (mayLackVotes) return `the directory of node ${nodeId} is an old copy, so every member must answer once`;
   return isInDoubt ? FIRST_START : '';
 }
 

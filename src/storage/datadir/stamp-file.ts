@@ -99,6 +99,11 @@ export class StampStore {
     return this.#file.isRefuted === true;
   }
 
+  /** True if the directory is unverified because it is an old copy, rather than new. */
+  get mayLackVotes(): boolean {
+    return this.#file.isInDoubt && this.#file.hasForgotten === true;
+  }
+
   /** The position that a log must reach, or 0 if unknown. */
   endOf(log: number): number {
     return this.#file.ends?.[log] ?? 0;

@@ -30,7 +30,7 @@ async function grow(operator: Operator) {
   const copy = operator.keepCopy(first);
   const added = [await operator.offer(2), await operator.offer(3)];
   await operator.change(first, { voters: [first], standbys: added });
-  for (let round = 0; round < 10; round++) await operator.expectService(first);
+  for (let round = 0; round < 40; round++) await operator.expectService(first);
   await operator.change(first, { voters: [first, ...added], standbys: [] });
   await operator.ready();
   await operator.expectService(added[0]);
@@ -136,6 +136,35 @@ scripted('a start with the old members keeps the recovered state', async (operat
   await operator.stop([survivor]);
   operator.found([survivor], false);
   await operator.expectService(survivor);
+});
+
+scripted(
+  'recover takes each shard from the survivor that knows most of it',
+  async (operator) => {
+    const [one, two] = await operator.bootstrap([1, 2, 3]);
+    await operator.stop([one]);
+    await operator.expectService(two);
+    const kept = operator.around.history.floors;
+    await operator.expectService(two);
+    await operator.stop(operator.members);
+    two.disk.put(`${DIRECTORY}/lock`, undefined);
+    one.disk.put(`${ROOT}/other`, two.copy());
+    const { shards } = await one.tool(() => forceNewCluster(DIRECTORY, { others: [`${ROOT}/other`] }));
+    assert.ok(shards.every(({ from }) => from === 2));
+    operator.around.history.beginEra(kept);
+    operator.found([one], false);
+    await operator.expectService(one);
+  },
+  { shards: 2 },
+);
+
+scripted('recover is refused while a member answers that the directory has not heard of', async (operator) => {
+  const [late, two, three] = await operator.bootstrap([1, 2, 3]);
+  await operator.stop([late]);
+  await operator.change(two, { voters: [two, three, await operator.offer(4)], standbys: [] });
+  await operator.stop([two, three]);
+  const recover = late.tool(() => forceNewCluster(DIRECTORY, { addresses: { 4: '127.0.0.1:7004' } }));
+  assert.match(await recover.then(() => 'recovered', String), /Node 4 answers, .* missed a change/);
 });
 
 scripted('a majority serves although one of its members missed a change', async (operator) => {

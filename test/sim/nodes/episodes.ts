@@ -9,7 +9,7 @@ import { restore } from '../../../src/engine/backup/restore.ts';
 import type { Node } from '../../../src/engine/node.ts';
 import { acceptDirectory } from '../../../src/storage/datadir/accept.ts';
 import { ROOT } from './disk.ts';
-import { DIRECTORY, type Host, Killed } from './host.ts';
+import { DIRECTORY, type Host, KEYS, Killed } from './host.ts';
 import { idsOf, type Members, type Operator } from './operator.ts';
 import type { Process } from './world.ts';
 
@@ -30,6 +30,7 @@ export const EPISODES: Readonly<Record<string, Episode>> = {
   restart: { weight: 1, isPossible: always, run: restart },
   outage: { weight: 2, isPossible: ({ voters, standbys }) => voters.length > 2 || standbys.length > 0, run: outage },
   change: { weight: 5, isPossible: always, run: change },
+  'lost disk after growth': { weight: 1, isPossible: ({ voters }) => voters.length === 1, run: lostDiskAfterGrowth },
   'missed change': { weight: 2, isPossible: (one) => hasSpareVoter(one) && hasRoom(one), run: missedChange },
   'abandoned change': { weight: 1, isPossible: hasRoom, run: abandonedChange },
   'removed node returns': { weight: 1, isPossible: ({ removed }) => removed.length > 0, run: removedNodeReturns },
@@ -209,10 +210,29 @@ async function lostDisk(operator: Operator): Promise<void> {
     operator.count('rejoin before the others');
     await operator.stop(members);
   }
+  // On a slow network, ticks pass while the node replays epochs that are over.
+  const { latencyMs } = operator.network;
+  operator.network.latencyMs = prng.pick([latencyMs, 60]);
   await operator.rejoin(host);
   await operator.idle(300);
   await operator.start(members);
+  await operator.ready([host]);
+  operator.network.latencyMs = latencyMs;
   await expectVote(operator, host);
+}
+
+/** The only voter writes more slots than one catch-up request covers, gets two more voters, and may lose its disk. */
+async function lostDiskAfterGrowth(operator: Operator): Promise<void> {
+  const [voter] = operator.voters;
+  const standbys = [...operator.standbys];
+  while (standbys.length < 2) standbys.push(await operator.offer());
+  await operator.change(voter, { voters: [voter], standbys });
+  await voter.execute(async () => {
+    for (let left = operator.prng.range(50, 200); left > 0; left--) await voter.call(KEYS[0], true);
+  });
+  await operator.change(voter, { voters: [voter, ...standbys], standbys: [] });
+  await operator.ready();
+  await lostDisk(operator);
 }
 
 /** Runs an offline tool, which a power cut may interrupt once. */

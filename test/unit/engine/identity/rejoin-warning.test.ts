@@ -56,7 +56,7 @@ test('where most disks went back nobody can lead, though all are up', async () =
 
 test('a node that lost log names those without whom it neither votes nor gives its log back', async () => {
   const text = await notice([{ node: 4, state: 'down', reason: 'unreachable' }], './data', false, false);
-  assert.match(text, /lost log, .* waits for node 4, and keeps all of its log until then. Start node 4/);
+  assert.match(text, /lost its log .* waits for node 4. Start node 4 .*synod recover/);
 });
 
 test('while all members are up, shards are not looked at: there may be thousands that nobody uses', async () => {
