@@ -54,7 +54,7 @@ export function openLogTarget(durability: string, directory: string): LogTarget 
       nodeId: 1,
       logNumber: 0,
       mayRejoin: false,
-      isForgotten: false,
+      hasLostState: false,
       groupIds: new Set([0]),
     },
     { onRecord: () => {}, onForgotten: () => {} },

@@ -36,7 +36,7 @@ export interface NodeParts extends EngineParts {
   /** Makes the transport worker, which reports to the node; it is started later. */
   makeTransport(node: Node): TransportSupervisor;
   /** Its votes do not count yet without those of all others (I24). */
-  isInDoubt(): boolean;
+  isUnverified(): boolean;
   /** Renews the stamp of the directory for the last time, once the workers have stopped, and tells the others. */
   closeStamps(): Promise<void>;
   makeMembers(host: MembersHost): MembershipChanges;
@@ -49,7 +49,7 @@ export class Node extends Engine {
   readonly #config: NodeConfig;
   readonly #linkStatus: SharedArrayBuffer;
   readonly #transport: TransportSupervisor;
-  readonly #isInDoubt: () => boolean;
+  readonly #isUnverified: () => boolean;
   readonly #accord: FeatureNegotiation;
   readonly #closeStamps: () => Promise<void>;
   readonly #members: MembershipChanges;
@@ -66,7 +66,7 @@ export class Node extends Engine {
     this.#accord = parts.accord;
     this.#linkStatus = parts.memory.linkStatus;
     this.#transport = parts.makeTransport(this);
-    this.#isInDoubt = parts.isInDoubt;
+    this.#isUnverified = parts.isUnverified;
     this.#closeStamps = parts.closeStamps;
     this.#members = parts.makeMembers({
       post: (group, message) => this.slot(HERE, group).post(message),
@@ -180,7 +180,7 @@ export class Node extends Engine {
 
   #withoutVote(): number[] {
     const roles = this.#statuses().map(({ role }) => ROLES[role] ?? 'starting');
-    return shardsWithoutVote({ id: this.id, members: this.#members.members }, roles, this.#isInDoubt());
+    return shardsWithoutVote({ id: this.id, members: this.#members.members }, roles, this.#isUnverified());
   }
 
   #memberView(): MemberView {

@@ -105,13 +105,13 @@ export function recoverLostState(state: ReplicaState): void {
 
 /**
  * Marks the replica as unverified: its directory may be an old copy, so the recovered records are true but may be
- * incomplete. A replica that is already known to have lost state stays so. With `isRefuted`, peers know that records
+ * incomplete. A replica that is already known to have lost state stays so. With `isRolledBack`, peers know that records
  * are missing, so it does not even take part in a unanimous election (I24). Its votes are kept.
  */
-export function recoverUnverified(state: ReplicaState, isRefuted = false): void {
+export function recoverUnverified(state: ReplicaState, isRolledBack = false): void {
   if (state.isRejoining) return;
   state.isRejoining = true;
-  state.isUnverified = !isRefuted;
+  state.isUnverified = !isRolledBack;
   state.hasLostState = false;
 }
 

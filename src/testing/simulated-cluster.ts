@@ -11,7 +11,7 @@ import { LaneClient } from '../engine/calls/lane-client.ts';
 import { Router } from '../engine/calls/router.ts';
 import { volatileDirectory } from '../engine/open-cluster.ts';
 import type { Topology } from '../engine/workers/topology.ts';
-import { type ReplicaDirectories, WorkerDataFactory } from '../engine/workers/worker-data.ts';
+import { WorkerDataFactory, type WorkerDirectories } from '../engine/workers/worker-data.ts';
 import { makeReplyMemory } from '../machine/command-batch.ts';
 import { KV_VERSION_LATEST } from '../machine/kv/protocol/layout.ts';
 import type { MachineFactory } from '../machine/load.ts';
@@ -78,9 +78,9 @@ export class SimulatedMemory {
     this.config = validateOptions({ replicas, shards: 1, workers: 1, ...memory, ...TIMING });
     const hosted = Array.from({ length: replicas }, (_, member) => member);
     this.topology = { logs: 1, workers: 1, nodeIds: hosted.map((member) => member + 1), hosted };
-    const homes: ReplicaDirectories = {
+    const homes: WorkerDirectories = {
       ...volatileDirectory(),
-      isForgotten: (replica) => this.#forgotten.has(replica),
+      hasLostState: (replica) => this.#forgotten.has(replica),
     };
     this.births = new WorkerDataFactory(this.config, this.topology, homes);
     this.completions = hosted.map(() => createRing(this.config.completionBytes));

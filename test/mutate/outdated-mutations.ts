@@ -7,8 +7,8 @@ const SIM = ['sim/nodes/nodes.long.test', 'sim/nodes/cases.test'];
 export const OUTDATED_MUTATIONS: readonly Mutation[] = [
   m(
     'engine/membership/announcements',
-    'isHeld: isInDoubt ? voters <= 2 :',
-    'isHeld: isInDoubt ? false :',
+    'isHeld: isUnverified ? voters <= 2 :',
+    'isHeld: isUnverified ? false :',
     'outdated: an old copy of the first node serves at once (T19)',
     SIM,
   ),
@@ -36,7 +36,7 @@ export const OUTDATED_MUTATIONS: readonly Mutation[] = [
   m(
     'engine/membership/changes',
     'this.#adoptAnnounced(about.set);',
-    'if (directory.isInDoubt) this.#adoptAnnounced(about.set);',
+    'if (directory.isUnverified) this.#adoptAnnounced(about.set);',
     'outdated: a member that missed a change adopts no later members (T19)',
     SIM,
   ),

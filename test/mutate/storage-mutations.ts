@@ -11,15 +11,15 @@ export const STORAGE_MUTATIONS: readonly Mutation[] = [
   ...DEVICE_MUTATIONS,
   m(
     'storage/wal/open',
-    'recovery.damage !== undefined || options.isForgotten === true',
+    'recovery.damage !== undefined || options.hasLostState === true',
     'recovery.damage !== undefined',
     'a lost directory votes as a new one (S13)',
     SIM,
   ),
   m(
     'storage/wal/open',
-    'cut: recovery.endPosition,\n        isForgotten,',
-    'cut: recovery.endPosition,\n        isForgotten: options.isForgotten === true,',
+    'cut: recovery.endPosition,\n        hasLostState,',
+    'cut: recovery.endPosition,\n        hasLostState: options.hasLostState === true,',
     'damage is forgotten at the next restart (S12)',
     SIM,
   ),
@@ -46,7 +46,7 @@ export const STORAGE_MUTATIONS: readonly Mutation[] = [
   ),
   m(
     'storage/wal/recovery',
-    'if (segments[0].header?.isForgotten === true)\n            this.#onForgotten();',
+    'if (segments[0].header?.hasLostState === true)\n            this.#onForgotten();',
     '',
     'the mark of who forgot is not read (S12)',
     SIM,

@@ -26,9 +26,9 @@ function submission(position: number, floor: number, kind = KIND_PROMISE): Uint8
   return new Uint8Array(words.buffer);
 }
 
-function segmentHeader(cut: number, isForgotten: boolean): Uint8Array {
+function segmentHeader(cut: number, hasLostState: boolean): Uint8Array {
   const words = new Int32Array(LOG_BLOCK_BYTES / 4);
-  writeSegmentHeader(words, IDENTITY, 2, 2, 1 << 24, cut, isForgotten);
+  writeSegmentHeader(words, IDENTITY, 2, 2, 1 << 24, cut, hasLostState);
   return new Uint8Array(words.buffer);
 }
 

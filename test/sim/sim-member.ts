@@ -166,7 +166,7 @@ export class SimMember {
         for (const driver of drivers) recoverLoss(driver);
       },
       mayRejoin: this.#memberCount > 2 || this.seat.epoch > 1,
-      isForgotten: this.isWiped,
+      hasLostState: this.isWiped,
       aheadOffset: LOG_BLOCK_BYTES,
     });
     this.isWiped = false;
@@ -310,17 +310,17 @@ export class SimMember {
   }
 
   /** An old copy of the directory is put in its place while the member is down. */
-  putBack(copy: DiskCopy, isRefuted: boolean): void {
+  putBack(copy: DiskCopy, isRolledBack: boolean): void {
     this.disk.putBack(copy.segments);
     this.snapshots.putBack(copy.shelves);
-    this.doubt(isRefuted);
+    this.doubt(isRolledBack);
     // The probes of the other members arrive while the node is still held (T19).
     this.#announcedEpoch = this.seat.epoch;
   }
 
   /** The directory is a copy: nobody knows yet of what age. */
-  doubt(isRefuted = false): void {
-    this.#doubt = isRefuted ? 'refuted' : 'copy';
+  doubt(isRolledBack = false): void {
+    this.#doubt = isRolledBack ? 'refuted' : 'copy';
     this.isForgetful = true;
   }
 

@@ -55,7 +55,7 @@ function keeper(records: Kept[]): RecordVisitor {
 }
 
 /** `mayRejoin` means that peers could restore damaged records. */
-export function open(medium: TestMedium, mayRejoin = false, isForgotten = false): Fixture {
+export function open(medium: TestMedium, mayRejoin = false, hasLostState = false): Fixture {
   const device = new TestDevice(medium, sharedChunks);
   const records: Kept[] = [];
   const losses: number[] = [];
@@ -69,7 +69,7 @@ export function open(medium: TestMedium, mayRejoin = false, isForgotten = false)
     visitor,
     onForgotten: () => losses.push(records.length),
     mayRejoin,
-    isForgotten,
+    hasLostState,
   });
   return { losses, medium, device, log, report: recovery, records };
 }

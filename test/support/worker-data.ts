@@ -17,8 +17,8 @@ export function makeHostedLog(logNumber: number, groups: GroupData[]): HostedLog
     nodeId: 1,
     chunks: Array.from({ length: ENTRY_CHUNKS }, () => alignedMemory(LOG_SEGMENT_BYTES)),
     volatileControl: new SharedArrayBuffer(4096),
-    isForgotten: false,
-    isInDoubt: false,
+    hasLostState: false,
+    isUnverified: false,
   };
   return { log, groups };
 }

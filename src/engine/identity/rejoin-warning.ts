@@ -17,7 +17,7 @@ export interface Noticed {
   warn(text: string): void;
 }
 
-type Doubtful = Pick<OpenedNodeDirectory, 'isInDoubt' | 'isRefuted' | 'doubt'>;
+type Doubtful = Pick<OpenedNodeDirectory, 'isUnverified' | 'isRolledBack' | 'doubt'>;
 
 /**
  * Starts the warnings and returns a function that stops them. `path` is the data directory, or undefined for volatile
@@ -33,16 +33,16 @@ export function warnWhileRejoining(
   const timer = setInterval(() => {
     notices += 1;
     const isEarly = directory.doubt === FIRST_START && notices < FIRST_START_NOTICES;
-    const text = directory.isInDoubt ? noticeOf(node, directory, isEarly ? undefined : path) : lossOf(node);
+    const text = directory.isUnverified ? noticeOf(node, directory, isEarly ? undefined : path) : lossOf(node);
     if (text !== '') node.warn(text);
   }, everyMs);
   timer.unref();
   return () => clearInterval(timer);
 }
 
-function noticeOf(node: Noticed, { doubt, isRefuted }: Doubtful, path: string | undefined): string {
+function noticeOf(node: Noticed, { doubt, isRolledBack }: Doubtful, path: string | undefined): string {
   const away = node.links.filter(({ state }) => state !== 'up');
-  const standsStill = isRefuted && node.status().shards.some(({ leader }) => leader === 0);
+  const standsStill = isRolledBack && node.status().shards.some(({ leader }) => leader === 0);
   if (away.length === 0 && !standsStill) return '';
   const why = `This node does not vote yet: ${doubt}.`;
   const knowing = away.filter(({ reason }) => reason === 'wrongIncarnation');

@@ -67,11 +67,11 @@ export class StampExchange {
 
   /** The state that the transport worker uses in handshakes. */
   get own(): OwnStamps {
-    const { starts, isInDoubt, isForgotten } = this.#directory;
+    const { starts, isUnverified, hasLostState } = this.#directory;
     const givenUp = this.#absentees?.givenUp ?? [];
     return {
       starts,
-      isSure: !isInDoubt && !isForgotten,
+      isSure: !isUnverified && !hasLostState,
       givenUp,
       isShutOut: this.#isShutOut,
       excluded: this.#absentees?.refused ?? [],

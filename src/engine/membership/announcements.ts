@@ -28,7 +28,7 @@ const RESTART_ROUNDS = Math.ceil((SILENT_MS_MAX + HOUSEKEEPING_MS_MAX + ANSWER_M
 
 export interface AnnouncementPorts {
   id: number;
-  directory: Pick<OpenedNodeDirectory, 'clusterId' | 'isInDoubt' | 'boots' | 'hasLedUnconfirmed'>;
+  directory: Pick<OpenedNodeDirectory, 'clusterId' | 'isUnverified' | 'boots' | 'hasLedUnconfirmed'>;
   /** Shared with the start data of the workers. */
   standing: Standing;
   set(): MemberSet;
@@ -47,11 +47,11 @@ export interface AnnouncementPorts {
 /** The standing with which a node starts. */
 export function initialStanding(
   set: MemberSet,
-  { isInDoubt }: Pick<OpenedNodeDirectory, 'isInDoubt'>,
+  { isUnverified }: Pick<OpenedNodeDirectory, 'isUnverified'>,
   announcedEpoch = 0,
 ): Standing {
   const voters = set.members.filter(({ isVoter }) => isVoter).length;
-  return { announcedEpoch, isHeld: isInDoubt ? voters <= 2 : voters === 1 && set.members.length > 1 };
+  return { announcedEpoch, isHeld: isUnverified ? voters <= 2 : voters === 1 && set.members.length > 1 };
 }
 
 export class Announcements {
@@ -119,12 +119,12 @@ export class Announcements {
   /** Ends the hold once all members are linked or the wait is over, and records whether a peer has confirmed the node. */
   #review(unlinked: number): void {
     const { directory, standing, set, publish } = this.#ports;
-    const isConfirmed = !directory.isInDoubt && unlinked === 0;
+    const isConfirmed = !directory.isUnverified && unlinked === 0;
     const isLate = this.#rounds >= (directory.boots > 1 ? RESTART_ROUNDS : FIRST_START_ROUNDS);
     const isReleased = standing.isHeld && (isConfirmed || isLate);
     try {
       if (isConfirmed && set().members.length > 1) directory.hasLedUnconfirmed = false;
-      else if (isReleased && !directory.isInDoubt) directory.hasLedUnconfirmed = true;
+      else if (isReleased && !directory.isUnverified) directory.hasLedUnconfirmed = true;
     } catch {
       // reason: a full disk must not keep the node from serving, and the next write of the file includes the flag.
     }

@@ -173,7 +173,7 @@ export class MembershipChanges {
   get hasLedAlone(): boolean {
     const { id, directory } = this.#parts;
     const isSoleVoter = this.entries.every((member) => member.isVoter === (member.id === id));
-    return isSoleVoter && !directory.isInDoubt && (!this.#standing.isHeld || directory.hasLedUnconfirmed === true);
+    return isSoleVoter && !directory.isUnverified && (!this.#standing.isHeld || directory.hasLedUnconfirmed === true);
   }
 
   /** This node never leads or probes again. */

@@ -2,6 +2,7 @@
 import type { CommonConfig } from '../../config/index.ts';
 
 import type { HostedLog, LaneData, WorkerData } from '../../replica/worker/protocol.ts';
+import type { ReplicaDirectories } from '../../storage/datadir/replica-directories.ts';
 import type { TransportWorker } from '../../transport/link/worker-protocol.ts';
 import type { MachineDeployment } from '../machine-deployment.ts';
 import { LeaderBalancer } from './leader-balancer.ts';
@@ -9,30 +10,11 @@ import { type LogMemory, SharedMemory, type WorkerMemory } from './shared-memory
 import type { Supervisor } from './supervisor.ts';
 import { groupsOfLog, isWhole, type Topology, workerOfGroup } from './topology.ts';
 
-/** Where the local replicas store their data. The paths are empty if logs are volatile. */
-export interface ReplicaDirectories {
-  clusterId: number;
-  /** True if a key's hash tag decides its shard. False for directories created before hash tags existed. */
-  routesByTag: boolean;
-  logDirectory(replica: number, log: number): string;
-  snapshotDirectory(replica: number): string;
-  /** True if the replica has lost its state. Its logs must record that before it votes. */
-  isForgotten(replica: number): boolean;
+/** The directories of the local replicas, and what a node knows about its members in addition. */
+export interface WorkerDirectories extends ReplicaDirectories {
   /** The node ids of the first epoch's members, if membership has changed since. Empty if the replica joined later. */
   firstMembers?: readonly number[];
-  /** True if the replica's directory may be a stale copy, or replaces a lost one (I24). */
-  isInDoubt(replica: number): boolean;
-  /**
-   * True if peers know of later responses from this replica, so it was rolled back (S12). Absent if all replicas are
-   * local.
-   */
-  isRefuted?(replica: number): boolean;
-  /** The position that a log must reach at least (T18), or 0 if it is unknown. */
-  endOf(replica: number, log: number): number;
-  /** Marks the replica as verified, once each of its groups has caught up with its peers. */
-  trust(replica: number): void;
   standing?(): WorkerData['standing'];
-  lock: WorkerData['lock'];
 }
 
 /** Returns the lanes that are currently open. */
@@ -41,12 +23,12 @@ type LanesOf = (replica: number, group: number) => LaneData[];
 export class WorkerDataFactory {
   readonly config: CommonConfig;
   readonly topology: Topology;
-  readonly homes: ReplicaDirectories;
+  readonly homes: WorkerDirectories;
   readonly memory: SharedMemory;
   readonly leading: LeaderBalancer;
   machine: MachineDeployment | undefined;
 
-  constructor(config: CommonConfig, topology: Topology, homes: ReplicaDirectories) {
+  constructor(config: CommonConfig, topology: Topology, homes: WorkerDirectories) {
     this.config = config;
     this.topology = topology;
     this.homes = homes;
@@ -129,9 +111,9 @@ export class WorkerDataFactory {
         durability: this.config.durability,
         clusterId: this.homes.clusterId,
         nodeId: nodeIds[hosted[replica]],
-        isForgotten: this.homes.isForgotten(replica),
-        isInDoubt: this.homes.isInDoubt(replica),
-        isRefuted: this.homes.isRefuted?.(replica) === true,
+        hasLostState: this.homes.hasLostState(replica),
+        isUnverified: this.homes.isUnverified(replica),
+        isRolledBack: this.homes.isRolledBack?.(replica) === true,
         end: this.homes.endOf(replica, logNumber),
       },
       groups: groupsOfLog(logNumber, logs, this.config.shards).map((groupId) => ({

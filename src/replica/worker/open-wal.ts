@@ -60,9 +60,10 @@ export function openHostedLog(
   const drivers = new Map<GroupId, GroupDriver>();
   for (const group of hosted.groups) drivers.set(group.groupId, builder.makeDriver(group));
   const log = recover(data, hosted, opened, binding, builder, drivers);
-  const { isInDoubt, isRefuted = false, end = 0 } = hosted.log;
+  const { isUnverified, isRolledBack = false, end = 0 } = hosted.log;
   const isShort = log.endPosition < end;
-  if (isInDoubt || isShort) for (const { replica } of drivers.values()) recoverUnverified(replica.state, isRefuted);
+  if (isUnverified || isShort)
+    for (const { replica } of drivers.values()) recoverUnverified(replica.state, isRolledBack);
   if (log.damage !== undefined) {
     const message = `${damageText(log.damage)}. Replica ${data.memberIndex} keeps what lies before it, votes no more, and gets the rest from the others.`;
     post({ kind: 'warning', message });
@@ -103,7 +104,7 @@ function recover(
       logNumber: log.logNumber,
       groupIds: new Set(groups.map(({ groupId }) => groupId)),
       mayRejoin: data.memberCount >= REJOIN_MEMBERS_MIN,
-      isForgotten: log.isForgotten,
+      hasLostState: log.hasLostState,
     },
     {
       onRecord: (record) => recoverRecord(drivers.get(record.group) as GroupDriver, record),
@@ -153,7 +154,7 @@ export interface WorkerLogOptions {
   /** True if there are enough other members to supply what is damaged here (S12). */
   mayRejoin: boolean;
   /** The directory is known to be lost or rolled back. */
-  isForgotten: boolean;
+  hasLostState: boolean;
 }
 
 export interface WorkerLog {
@@ -196,7 +197,7 @@ function openVolatile(
   listener: LogListener,
 ): WorkerLog {
   const chunks = new MemoryChunks(options.chunks, options.volatileControl);
-  if (options.isForgotten && chunks.first === 0) listener.onForgotten();
+  if (options.hasLostState && chunks.first === 0) listener.onForgotten();
   const { records, bytes } = recoverVolatileLog(chunks, visitor);
   for (const chunk of chunks.bytes) options.checksum.attach(chunk);
   const log = new MemoryWal(options.device, chunks);
@@ -224,7 +225,7 @@ function openDurable(
     onForgotten: () => listener.onForgotten(),
     onProgress: (bytes, total) => listener.onProgress?.(bytes, total),
     mayRejoin: options.mayRejoin,
-    isForgotten: options.isForgotten,
+    hasLostState: options.hasLostState,
   });
   const { records, bytes, endPosition, damage } = recovery;
   return { log, recoveredRecords: records, recoveredBytes: bytes, endPosition, damage };

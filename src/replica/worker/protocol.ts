@@ -31,11 +31,11 @@ export interface LogData {
   clusterId: number;
   nodeId: number;
   /** The directory was lost or rolled back, so its groups rejoin (S12). */
-  isForgotten: boolean;
+  hasLostState: boolean;
   /** The directory is unverified: it may be a stale copy, or the replacement of a lost one (I24). */
-  isInDoubt: boolean;
+  isUnverified: boolean;
   /** Members that lost nothing have seen later responses from this member, so it was rolled back (S12). */
-  isRefuted?: boolean;
+  isRolledBack?: boolean;
   /**
    * The position at which the WAL ended when the directory was closed; 0 if unknown. A WAL that ends earlier was
    * restored on its own, and is unverified.

@@ -25,7 +25,7 @@ import {
 } from './files.ts';
 import { installStage, removeStages } from './generation-switch.ts';
 import { type HeldDirectory, lockDirectory } from './lock.ts';
-import type { LockOwner } from './lock-heartbeat.ts';
+import type { ReplicaDirectories } from './replica-directories.ts';
 import { forgetRestored, readRestored, shareState } from './restored-directory.ts';
 import { type Origin, StampStore, timeOf } from './stamp-file.ts';
 
@@ -75,30 +75,14 @@ interface IdentityFile {
   shape?: ClusterShape;
 }
 
-export interface OpenedDirectory {
-  clusterId: number;
+export interface OpenedDirectory extends ReplicaDirectories {
   /** The number of logs per replica, which only resharding changes. */
   logs: number;
-  /** The part of a key within `{…}` decides on its shard. */
-  routesByTag: boolean;
-  logDirectory(replica: number, log: number): string;
-  /** Empty where the logs are volatile. */
-  snapshotDirectory(replica: number): string;
-  /** The replica's logs must say that they forgot, before anything is voted. */
-  isForgotten(replica: number): boolean;
-  /** The replica's directory may be an old copy (I24): its groups take part accordingly. */
-  isInDoubt(replica: number): boolean;
-  /** Where a log must end at least (T18); 0 = not known. */
-  endOf(replica: number, log: number): number;
-  /** Every group of the replica holds what the others know. */
-  trust(replica: number): void;
-  /** What the user should know of this start. */
+  /** What the user should know about this start. */
   warnings: readonly string[];
-  /** All logs are open: this start counts, and what was forgotten is written where it must be. `short`: replicas with a log that ends too early. */
+  /** Counts this start, once all logs are open and record any lost state. `short` lists replicas whose log ends early. */
   settle(short?: readonly number[]): void;
-  /** Whoever writes to the directory looks at it again; undefined where nobody can take it over. */
-  lock: LockOwner | undefined;
-  /** `ends`: by replica and log, where it ended in order. */
+  /** `ends` has the end position of each log after an orderly close, by replica and then by log. */
   release(ends?: readonly (readonly number[])[]): void;
 }
 
@@ -125,8 +109,8 @@ export function openDirectory(asked: StoredConfig, lock?: HeldDirectory): Opened
       routesByTag: cluster.routesByTag === true,
       logDirectory: (replica, log) => join(config.directory, `replica-${replica}`, `log-${log}`),
       snapshotDirectory: (replica) => join(config.directory, `replica-${replica}`, 'snapshots'),
-      isForgotten: (replica) => identities[replica]?.isForgotten === true,
-      isInDoubt: (replica) => stamps[replica]?.isInDoubt === true,
+      hasLostState: (replica) => identities[replica]?.isForgotten === true,
+      isUnverified: (replica) => stamps[replica]?.isUnverified === true,
       endOf: (replica, log) => (losses.get(replica) === 'lost' ? 0 : (stamps[replica]?.endOf(log) ?? 0)),
       trust: (replica) => stamps[replica]?.settle(),
       warnings,

@@ -112,7 +112,7 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
   const isNew = identity.bootstrap || (joined !== undefined && joined.isBack === undefined);
   const peers = new Map<number, SeenPeer>();
   let members: MemberSet | undefined;
-  let isInDoubt = identity.bootstrap && joined === undefined;
+  let isUnverified = identity.bootstrap && joined === undefined;
   let routesByTag = joined?.routesByTag ?? firstRouting(identity.cluster);
   const starts = [{ start: 1, mark: mintMark(), beat: 0 }];
   return {
@@ -122,14 +122,14 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
     boots: 1,
     starts,
     isReplacement: !isNew,
-    isForgotten: !isNew,
-    get isInDoubt() {
-      return isInDoubt;
+    hasLostState: !isNew,
+    get isUnverified() {
+      return isUnverified;
     },
-    isRefuted: false,
-    doubt: isInDoubt ? FIRST_START : '',
+    isRolledBack: false,
+    doubt: isUnverified ? FIRST_START : '',
     markVerified: () => {
-      isInDoubt = false;
+      isUnverified = false;
     },
     get routesByTag() {
       return routesByTag ?? undefined;
@@ -165,7 +165,7 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
     settle: () => {},
     lock: undefined,
     release: () => {
-      isInDoubt = false;
+      isUnverified = false;
     },
   };
 }

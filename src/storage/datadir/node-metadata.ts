@@ -83,13 +83,13 @@ export interface OpenedNodeDirectory {
   readonly starts: readonly GenerationStamp[];
   /** True if the directory replaces a lost one. */
   isReplacement: boolean;
-  isForgotten: boolean;
+  hasLostState: boolean;
   /** True if the directory is unverified: it may be an old copy, or was empty (I24). False after `release`. */
-  readonly isInDoubt: boolean;
+  readonly isUnverified: boolean;
   /**
    * True if a verified peer knows a later stamp. The node then votes only after a leader was elected without it (S12).
    */
-  readonly isRefuted: boolean;
+  readonly isRolledBack: boolean;
   /** Why the directory is unverified, for messages; otherwise ''. */
   readonly doubt: string;
   /** Records that every group holds what the other members know. */
@@ -210,16 +210,16 @@ export class NodeMetadata implements OpenedNodeDirectory {
     return this.#file.isReplacement;
   }
 
-  get isForgotten(): boolean {
+  get hasLostState(): boolean {
     return this.#file.isForgotten;
   }
 
-  get isInDoubt(): boolean {
-    return !this.#isReleased && this.#stamp.isInDoubt;
+  get isUnverified(): boolean {
+    return !this.#isReleased && this.#stamp.isUnverified;
   }
 
-  get isRefuted(): boolean {
-    return this.#stamp.isRefuted;
+  get isRolledBack(): boolean {
+    return this.#stamp.isRolledBack;
   }
 
   get doubt(): string {
@@ -360,7 +360,7 @@ export class NodeMetadata implements OpenedNodeDirectory {
   }
 
   endOf(log: number): number {
-    return this.isForgotten ? 0 : this.#stamp.endOf(log);
+    return this.hasLostState ? 0 : this.#stamp.endOf(log);
   }
 
   settle(short: readonly number[] = []): void {
@@ -402,11 +402,11 @@ export function keyRuleOf(cluster: string, routesByTag: boolean | null | undefin
   return routesByTag === true && movedCluster(cluster) === undefined ? 'tag' : 'plain';
 }
 
-function doubtOf({ copy, isInDoubt, isRefuted, mayLackVotes }: StampStore, nodeId: number): string {
+function doubtOf({ copy, isUnverified, isRolledBack, mayLackVotes }: StampStore, nodeId: number): string {
   if (copy !== undefined) return `the directory of node ${nodeId} is a copy of ${timeOf(copy)}`;
-  if (isRefuted) return `the disk of node ${nodeId} had gone back, and others knew later answers of it`;
+  if (isRolledBack) return `the disk of node ${nodeId} had gone back, and others knew later answers of it`;
   if (mayLackVotes) return `the directory of node ${nodeId} is an old copy, so every member must answer once`;
-  return isInDoubt ? FIRST_START : '';
+  return isUnverified ? FIRST_START : '';
 }
 
 export interface NodeIdentity {

@@ -91,11 +91,11 @@ export class StampStore {
     return this.starts[this.#file.starts.length - 1];
   }
 
-  get isInDoubt(): boolean {
+  get isUnverified(): boolean {
     return this.#file.isInDoubt;
   }
 
-  get isRefuted(): boolean {
+  get isRolledBack(): boolean {
     return this.#file.isRefuted === true;
   }
 
@@ -125,7 +125,7 @@ export class StampStore {
 
   /** Records that the disk was rolled back. `isFinal` is true if a verified peer reported it (T11). */
   doubt(isFinal: boolean): void {
-    this.#change({ isInDoubt: true, hasForgotten: true, isRefuted: isFinal || this.isRefuted });
+    this.#change({ isInDoubt: true, hasForgotten: true, isRefuted: isFinal || this.isRolledBack });
   }
 
   /** Remembers the stamp that a peer `told`, and begins the higher start `start`. */
@@ -153,7 +153,7 @@ export class StampStore {
   close(ends: readonly number[] = []): void {
     if (this.#file.isClosed) return;
     try {
-      this.#change({ isClosed: true, ends: this.isInDoubt ? [] : ends });
+      this.#change({ isClosed: true, ends: this.isUnverified ? [] : ends });
     } catch {
       // The disk may be full. An unrecorded close counts as a crash, which loses nothing.
     }

@@ -43,7 +43,7 @@ export interface SegmentHeader {
   base: number;
   cut: number;
   /** True if durable records from before this incarnation were lost (S12). */
-  isForgotten: boolean;
+  hasLostState: boolean;
 }
 
 /** True if records of this kind have a value after the header. */
@@ -174,7 +174,7 @@ export function writeSegmentHeader(
   incarnation: number,
   base: number,
   cut: number,
-  isForgotten: boolean,
+  hasLostState: boolean,
 ): void {
   assert(block.length * 4 === LOG_BLOCK_BYTES, 'a segment header must fit in one block');
   assert(base % LOG_SEGMENT_BYTES === 0, 'a segment must start at a multiple of the segment size');
@@ -189,7 +189,7 @@ export function writeSegmentHeader(
   writePair(block, layout.SEGMENT_INCARNATION_WORD, incarnation);
   writePair(block, layout.SEGMENT_BASE_WORD, base);
   writePair(block, layout.SEGMENT_CUT_WORD, cut);
-  block[layout.SEGMENT_FORGOTTEN_WORD] = isForgotten ? 1 : 0;
+  block[layout.SEGMENT_FORGOTTEN_WORD] = hasLostState ? 1 : 0;
   block[layout.SEGMENT_CRC_WORD] = crc32cWords(block, 0, layout.SEGMENT_CRC_WORD, 0);
 }
 
@@ -206,7 +206,7 @@ export function readSegmentHeader(words: Int32Array): SegmentHeader | undefined 
     incarnation: readPair(words, layout.SEGMENT_INCARNATION_WORD),
     base: readPair(words, layout.SEGMENT_BASE_WORD),
     cut: readPair(words, layout.SEGMENT_CUT_WORD),
-    isForgotten: words[layout.SEGMENT_FORGOTTEN_WORD] === 1,
+    hasLostState: words[layout.SEGMENT_FORGOTTEN_WORD] === 1,
   };
 }
 

@@ -165,7 +165,7 @@ function readSegments(
       generation: header?.generation ?? 0,
       incarnation: header?.incarnation ?? 0,
       cut: header?.cut ?? 0,
-      isForgotten: header?.isForgotten ?? false,
+      isForgotten: header?.hasLostState ?? false,
     };
     if (header === undefined) return { inspection, identity: undefined };
     const { clusterId, nodeId, logNumber } = header;

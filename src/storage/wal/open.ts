@@ -32,7 +32,7 @@ export interface OpenLogOptions {
   /** True if other replicas can supply what is damaged here. Otherwise damage is an error. */
   mayRejoin: boolean;
   /** True if the disk is known to have been lost or rolled back, regardless of its contents. */
-  isForgotten?: boolean;
+  hasLostState?: boolean;
   /** The offset in a segment at which the next segment is requested. */
   aheadOffset?: number;
 }
@@ -51,9 +51,9 @@ export interface OpenedLog {
 export function openWal(options: OpenLogOptions): OpenedLog {
   const { device, reader, chunks, checksum, identity, visitor, onForgotten } = options;
   const recovery = recoverWal(reader, identity, checksum, visitor, onForgotten, options.onProgress, chunks[0]);
-  const isForgotten = recovery.damage !== undefined || options.isForgotten === true;
+  const hasLostState = recovery.damage !== undefined || options.hasLostState === true;
   if (recovery.damage !== undefined && !options.mayRejoin) throw damageError(recovery.damage);
-  if (isForgotten) onForgotten();
+  if (hasLostState) onForgotten();
   assert(recovery.endPosition <= recovery.nextBase, 'a new incarnation must begin after the cut');
   const store = new TailCache(chunks);
   for (const bytes of store.bytes) checksum.attach(bytes);
@@ -65,11 +65,11 @@ export function openWal(options: OpenLogOptions): OpenedLog {
     firstBase: recovery.firstBase,
     aheadOffset: options.aheadOffset ?? LOG_SEGMENT_BYTES / 2,
     cut: recovery.endPosition,
-    isForgotten,
+    hasLostState,
   });
   log.open();
   // The cut is durable now, so no recovery will read past it. Without this, every restart would cost a whole segment.
-  if (!isForgotten) for (const { base, usedBytes } of recovery.unusedTails) reader.trim?.(base, usedBytes);
+  if (!hasLostState) for (const { base, usedBytes } of recovery.unusedTails) reader.trim?.(base, usedBytes);
   return { log, recovery };
 }
 

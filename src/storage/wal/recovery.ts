@@ -182,7 +182,7 @@ class Recovery {
     for (const { base, header } of segments.toReversed()) {
       if (header === undefined) continue;
       if (newer !== undefined && newer.incarnation > header.incarnation) {
-        if (newer.isForgotten) break;
+        if (newer.hasLostState) break;
         limit = Math.min(limit, newer.cut);
       }
       newer = header;
@@ -246,7 +246,7 @@ class Recovery {
   #walkIncarnation(segments: Segment[], incarnation: number, limit: LogPosition, isOldest: boolean): void {
     assert(segments.length > 0, 'an incarnation must have a segment');
     if (segments[0].base >= limit) return;
-    if (segments[0].header?.isForgotten === true) this.#onForgotten();
+    if (segments[0].header?.hasLostState === true) this.#onForgotten();
     this.#incarnation = incarnation;
     this.#serial = isOldest ? 0 : 1;
     this.#prefixEnd = segments[0].base + LOG_BLOCK_BYTES;

@@ -25,7 +25,7 @@ export interface Incarnation {
   /** Data of older incarnations at or after this position is void (S11). */
   cut: LogPosition;
   /** True if durable records from before this incarnation were lost (S12). */
-  isForgotten: boolean;
+  hasLostState: boolean;
 }
 
 /** Indices into `#numbers`. */
@@ -60,7 +60,7 @@ export class SegmentOpener {
   /** Blocks until the incarnation's first segment, and with it the cut, is durable (S11). */
   openFirst(base: LogPosition): void {
     assert(this.#numbers[OPENED] === NONE, 'a log must be opened only once');
-    this.#ask(base, this.#incarnation.isForgotten);
+    this.#ask(base, this.#incarnation.hasLostState);
     this.#device.openSegment(base, this.#block);
     this.#finish(base);
   }
@@ -97,10 +97,10 @@ export class SegmentOpener {
     if (this.#waitTicks > 0) this.#waitTicks -= 1;
   }
 
-  #ask(base: LogPosition, isForgotten: boolean): void {
+  #ask(base: LogPosition, hasLostState: boolean): void {
     const { identity, incarnation, cut } = this.#incarnation;
     const generation = this.#numbers[GENERATION] + 1;
-    writeSegmentHeader(this.#words, identity, generation, incarnation, base, cut, isForgotten);
+    writeSegmentHeader(this.#words, identity, generation, incarnation, base, cut, hasLostState);
     this.#numbers[ASKED] = base;
   }
 

@@ -69,7 +69,7 @@ interface Copy {
 
 /** True if the directory was lost, or is known to be a copy. */
 function hasForgotten(opened: OpenedDirectory): boolean {
-  return opened.isForgotten(REPLICA) || opened.isInDoubt(REPLICA);
+  return opened.hasLostState(REPLICA) || opened.isUnverified(REPLICA);
 }
 
 export class DirectoryRig {
@@ -217,7 +217,7 @@ export class DirectoryRig {
   #openLog(log: number): RigLog {
     const medium = this.#media[log] as TestMedium;
     const groups = this.#groups[log] as GroupModel[];
-    const isForgotten = this.#opened !== undefined && hasForgotten(this.#opened);
+    const hasLostState = this.#opened !== undefined && hasForgotten(this.#opened);
     const device = new TestDevice(medium, CHUNKS[log] as SharedArrayBuffer[]);
     const records: Recovered[] = [];
     const forgetful = new Set<number>();
@@ -238,10 +238,10 @@ export class DirectoryRig {
         for (const { id } of groups) forgetful.add(id);
       },
       mayRejoin: true,
-      isForgotten,
+      hasLostState,
       aheadOffset: this.#prng.chance(0.5) ? LOG_BLOCK_BYTES : LOG_SEGMENT_BYTES,
     });
-    if (recovery.damage !== undefined || isForgotten) {
+    if (recovery.damage !== undefined || hasLostState) {
       this.counts.S12 += 1;
       for (const group of groups) group.forget();
     } else if (recovery.isTorn) this.counts.S11 += 1;

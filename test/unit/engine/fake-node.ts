@@ -29,7 +29,7 @@ export class FakeNode {
   readonly posted: ControlMessage[] = [];
   readonly transported: TransportControl[] = [];
   readonly calls: string[] = [];
-  isInDoubt = false;
+  isUnverified = false;
   /** The key routing stored in the directory; undefined if the directory is new. */
   readonly keys: { routesByTag: boolean | undefined; decideRouting(byTag: boolean): void };
 
@@ -78,7 +78,7 @@ export class FakeNode {
       images: () => ({ open: async () => undefined }),
       makeWorkers: () => this.#supervisor(),
       makeTransport: () => this.#transport(),
-      isInDoubt: () => this.isInDoubt,
+      isUnverified: () => this.isUnverified,
       closeStamps: async () => void this.calls.push('close stamps'),
       makeMembers: () => this.#members(),
       release: () => this.calls.push('release'),

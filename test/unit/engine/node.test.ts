@@ -209,7 +209,7 @@ test('an unverified node is ready only once it votes, and ready() rejects at its
   run(async (fake) => {
     for (const status of fake.statuses) status.setLeaderHint(2);
     for (const status of fake.statuses) status.setRole(ROLE_FOLLOWER);
-    fake.isInDoubt = true;
+    fake.isUnverified = true;
     assert.is(await codeOf(fake.node.ready(5)), 'ERR_SYNOD_NO_LEADER');
     let isReady = false;
     const ready = fake.node.ready().then(() => {
@@ -217,7 +217,7 @@ test('an unverified node is ready only once it votes, and ready() rejects at its
     });
     await new Promise(setImmediate);
     assert.not(isReady);
-    fake.isInDoubt = false;
+    fake.isUnverified = false;
     await ready;
   }));
 

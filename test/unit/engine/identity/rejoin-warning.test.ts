@@ -9,7 +9,7 @@ const test = suite('doubt-notice');
 type Link = Pick<LinkStatus, 'node' | 'state' | 'reason'>;
 
 /** The first notice. */
-function notice(links: Link[], path?: string, isRefuted = false, isInDoubt = true): Promise<string> {
+function notice(links: Link[], path?: string, isRolledBack = false, isUnverified = true): Promise<string> {
   // The notice itself keeps no process alive.
   const alive = setInterval(() => {}, 1000);
   return new Promise((resolve) => {
@@ -28,7 +28,7 @@ function notice(links: Link[], path?: string, isRefuted = false, isInDoubt = tru
       },
     };
     const doubt = 'its directory is a copy';
-    const end = warnWhileRejoining(node, { isInDoubt, isRefuted, doubt }, path, 1);
+    const end = warnWhileRejoining(node, { isUnverified, isRolledBack, doubt }, path, 1);
   });
 }
 
@@ -77,7 +77,7 @@ test('while all members are up, shards are not looked at: there may be thousands
         status: () => assert.unreachable('nothing is asked of the shards') as never,
         warn: () => assert.unreachable('nothing is amiss'),
       },
-      { isInDoubt: false, isRefuted: false, doubt: '' },
+      { isUnverified: false, isRolledBack: false, doubt: '' },
       undefined,
       1,
     );

@@ -18,8 +18,8 @@ function setUp(failure = '') {
   };
   const directory = {
     starts: [{ start: 2, mark: 4, beat: 1 }],
-    isInDoubt: false,
-    isForgotten: false,
+    isUnverified: false,
+    hasLostState: false,
     doubt: 'the disk went back',
     peer: () => peer,
     notePeer: (id: number, seen: SeenPeer) => {

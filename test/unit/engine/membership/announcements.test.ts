@@ -15,7 +15,7 @@ const setOf = (epoch: number, voters: number[], standbys: number[] = []): Member
 
 /** Node 2, which has no link. */
 function make(set: MemberSet) {
-  const directory = { clusterId: 7, isInDoubt: false, boots: 1, hasLedUnconfirmed: false };
+  const directory = { clusterId: 7, isUnverified: false, boots: 1, hasLedUnconfirmed: false };
   const standing = initialStanding(set, directory);
   const probed = new Set<number>();
   const announcements = new Announcements({
@@ -46,7 +46,7 @@ test('only a later member set of the same cluster and history is believed', () =
 });
 
 test('a node is held if it could be a quorum with an outdated directory', () => {
-  const isHeld = (set: MemberSet, isInDoubt: boolean): boolean => initialStanding(set, { isInDoubt }).isHeld;
+  const isHeld = (set: MemberSet, isUnverified: boolean): boolean => initialStanding(set, { isUnverified }).isHeld;
   const sets = [setOf(1, [1]), setOf(2, [1], [2]), setOf(1, [1, 2]), setOf(1, [1, 2, 3])];
   assert.equal(
     sets.map((set) => isHeld(set, true)),

@@ -16,10 +16,10 @@ const make = (topology: Partial<Topology>): WorkerDataFactory =>
       routesByTag: true,
       logDirectory: (replica, log) => `${replica}/${log}`,
       snapshotDirectory: (replica) => `${replica}`,
-      isInDoubt: () => false,
+      isUnverified: () => false,
       endOf: () => 0,
       trust: () => {},
-      isForgotten: (replica) => replica === 1,
+      hasLostState: (replica) => replica === 1,
       lock: undefined,
     },
   );
@@ -38,7 +38,7 @@ test('a worker has the logs of its replica, with their groups and lanes', () => 
   );
   assert.equal([memberIndex, forwards, snapshots.directory, snapshots.turn.worker], [1, false, '1', 3]);
   const [{ log, groups }] = logs;
-  assert.equal([logs.length, log.logNumber, log.directory, log.nodeId, log.isForgotten], [1, 1, '1/1', 20, true]);
+  assert.equal([logs.length, log.logNumber, log.directory, log.nodeId, log.hasLostState], [1, 1, '1/1', 20, true]);
   assert.equal(
     groups.map(({ groupId, preferredMember, lanes }) => [groupId, preferredMember, lanes.length]),
     [

@@ -137,7 +137,7 @@ function open(place: Place, device: WalDevice, groups = [GROUP], nodeId = 1) {
       logNumber: 0,
       groupIds: new Set(groups),
       mayRejoin: false,
-      isForgotten: false,
+      hasLostState: false,
     },
     { onRecord: (record) => records.push({ ...record }), onForgotten: () => {} },
   );

@@ -24,7 +24,7 @@ const NODE = { cluster: 'c', id: 1, memberIds: [1, 2, 3], shards: 1, workers: 1,
 test('a node of a first start votes without the member that never came, and this is on record', () => {
   const open = () => openNodeDirectory({ ...NODE, directory: root, lostReplicas: 'refuse' });
   const first = open();
-  assert.ok(first.isInDoubt);
+  assert.ok(first.isUnverified);
   assert.throws(() => acceptDirectory(root), /held by process/);
   first.release();
   assert.equal(
@@ -34,7 +34,7 @@ test('a node of a first start votes without the member that never came, and this
   assert.ok(existsSync(join(root, 'accepted.log')));
   assert.not(acceptDirectory(root)[0]?.wasInDoubt);
   const second = open();
-  assert.not(second.isInDoubt);
+  assert.not(second.isUnverified);
   second.release();
 });
 

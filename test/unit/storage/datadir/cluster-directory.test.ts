@@ -54,7 +54,7 @@ function visit(changes: Parameters<typeof open>[0] = {}): OpenedDirectory {
 /** A start that gets through: every log has a segment, and the start counts. */
 function run(changes: Parameters<typeof open>[0] = {}): boolean[] {
   const opened = open(changes);
-  const forgotten = [0, 1, 2].map((replica) => opened.isForgotten(replica));
+  const forgotten = [0, 1, 2].map((replica) => opened.hasLostState(replica));
   for (let replica = 0; replica < 3; replica++) {
     for (let log = 0; log < 2; log++) writeFileSync(join(opened.logDirectory(replica, log), '0.seg'), 'x');
   }
@@ -173,7 +173,7 @@ test('S13: one old copy of a replica comes back in doubt; two are refused, since
   rmSync(home(2), { recursive: true });
   renameSync(join(root, 'aside'), home(2));
   const opened = visit();
-  assert.equal([opened.isForgotten(2), opened.isInDoubt(2), opened.isInDoubt(0)], [false, true, false]);
+  assert.equal([opened.hasLostState(2), opened.isUnverified(2), opened.isUnverified(0)], [false, true, false]);
   for (const replica of [1, 2])
     writeFileSync(join(home(replica), 'identity.json'), JSON.stringify({ ...identity(replica), boots: 1 }));
   mismatch(/replica-1 is an old copy .start 1 of 2.; .*replica-2 is an old copy/);

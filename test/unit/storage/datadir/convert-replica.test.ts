@@ -43,7 +43,7 @@ test('a home goes on as a directory of its node, with its logs, its cluster and 
   cpSync(join(root, 'data/replica-1'), home, { recursive: true });
   for (const start of [1, 2]) {
     const opened = openNodeDirectory(asked(home, `moved-${clusterId}`));
-    assert.equal([opened.clusterId, opened.logs, opened.routesByTag, opened.isForgotten], [clusterId, 2, true, false]);
+    assert.equal([opened.clusterId, opened.logs, opened.routesByTag, opened.hasLostState], [clusterId, 2, true, false]);
     assert.is(opened.boots, 1 + start);
     assert.not(existsSync(join(home, 'identity.json')));
     opened.release();

@@ -58,7 +58,7 @@ test('only a bootstrap makes a member with votes out of an empty directory', () 
   assert.is(refusal().code, 'ERR_SYNOD_DIRECTORY_MISMATCH');
   assert.match(refusal().message, /bootstrap: true/);
   const directory = open({ bootstrap: true });
-  assert.not(directory.isForgotten);
+  assert.not(directory.hasLostState);
   assert.is(directory.boots, 1);
   assert.is(directory.logs, 2);
   directory.release();
@@ -89,13 +89,13 @@ test('a first start that broke off before its stamp was written is in doubt like
   open({ bootstrap: true }).release();
   rmSync(join(root, 'data', 'stamp.json'));
   const directory = open({ bootstrap: true });
-  assert.ok(directory.isInDoubt);
+  assert.ok(directory.isUnverified);
   directory.release();
 });
 
 test('one that may have been lost comes back without votes, where others can teach it', () => {
   const directory = open({ lostReplicas: 'rejoin' });
-  assert.ok(directory.isForgotten && directory.isReplacement);
+  assert.ok(directory.hasLostState && directory.isReplacement);
   directory.release();
   rmSync(join(root, 'data'), { recursive: true });
   assert.is(refusal({ lostReplicas: 'rejoin', memberIds: [1, 2] }).code, 'ERR_SYNOD_DIRECTORY_MISMATCH');
@@ -119,12 +119,12 @@ test('a directory made later has the higher incarnation, and says that it replac
 test('what was forgotten stays so until the logs say it', () => {
   open({ lostReplicas: 'rejoin' }).release();
   const again = open();
-  assert.ok(again.isForgotten, 'a crash before the logs were open');
+  assert.ok(again.hasLostState, 'a crash before the logs were open');
   for (let log = 0; log < again.logs; log++) writeFileSync(join(again.logDirectory(log), '0.seg'), 'x');
   again.settle();
   again.release();
   const later = open();
-  assert.not(later.isForgotten);
+  assert.not(later.hasLostState);
   later.release();
 });
 
@@ -169,7 +169,7 @@ test('a member that lost everything finds its cluster again, without votes', () 
   const joined = { clusterId: 77, memberIds: [1, 3], shards: 4, givenName: 'c' };
   for (const isBack of ['founder', 'member'] as const) {
     const directory = open({ lostReplicas: 'rejoin', joined: { ...joined, isBack } });
-    assert.equal([directory.clusterId, directory.isForgotten, directory.isReplacement], [77, true, true]);
+    assert.equal([directory.clusterId, directory.hasLostState, directory.isReplacement], [77, true, true]);
     assert.is(directory.isJoined, isBack === 'member');
     directory.release();
     rmSync(join(root, 'data'), { recursive: true });
@@ -183,7 +183,7 @@ test('a member that lost everything and is stopped at once knows its place among
   const joined = { clusterId: 77, memberIds: [1, 2, 3], shards: 4, givenName: 'c', isBack: 'member', set } as const;
   open({ lostReplicas: 'rejoin', joined }).release();
   const directory = open({ lostReplicas: 'rejoin' });
-  assert.equal([directory.members, directory.place, directory.isForgotten], [set, 2, true]);
+  assert.equal([directory.members, directory.place, directory.hasLostState], [set, 2, true]);
   directory.release();
 });
 
@@ -193,14 +193,14 @@ test('a log that was used and is empty now is a loss', () => {
   assert.match(refusal().message, /log-1 was used/);
   assert.match(refusal({ bootstrap: true }).message, /log-1 was used/, 'and bootstrap does not hide it');
   const directory = open({ lostReplicas: 'rejoin' });
-  assert.ok(directory.isForgotten);
+  assert.ok(directory.hasLostState);
   directory.release();
 });
 
 test('a crash during the first start is a first start again', () => {
   open({ bootstrap: true }).release();
   const directory = open();
-  assert.not(directory.isForgotten);
+  assert.not(directory.hasLostState);
   directory.release();
 });
 
@@ -290,8 +290,8 @@ test('who was suspended while another took over changes nothing there', () => {
 });
 
 test('without a directory only a bootstrap begins with votes (S4)', () => {
-  assert.not(volatileNodeDirectory({ ...BASE, bootstrap: true }).isForgotten);
-  assert.ok(volatileNodeDirectory({ ...BASE, lostReplicas: 'rejoin' }).isForgotten);
+  assert.not(volatileNodeDirectory({ ...BASE, bootstrap: true }).hasLostState);
+  assert.ok(volatileNodeDirectory({ ...BASE, lostReplicas: 'rejoin' }).hasLostState);
   assert.throws(() => volatileNodeDirectory(BASE), /bootstrap: true/);
   const directory = volatileNodeDirectory({ ...BASE, bootstrap: true });
   directory.notePeer(1, { incarnation: 5, boots: 1 });
@@ -301,7 +301,7 @@ test('without a directory only a bootstrap begins with votes (S4)', () => {
 test('once every log says that it forgot, none is told to forget again', () => {
   const directory = open({ lostReplicas: 'rejoin' });
   directory.settle();
-  assert.not(directory.isForgotten, 'a worker that is restarted asks anew');
+  assert.not(directory.hasLostState, 'a worker that is restarted asks anew');
   directory.release();
 });
 

@@ -65,28 +65,32 @@ test('a node that others know better begins a start above what it was told, and 
   const directory = open();
   const told = { start: 9, mark: 123, beat: 4 };
   directory.markRolledBack(told, 3, true);
-  assert.equal([directory.boots, directory.isInDoubt, directory.isRefuted], [10, true, true]);
+  assert.equal([directory.boots, directory.isUnverified, directory.isRolledBack], [10, true, true]);
   assert.match(directory.doubt, /node 2 went back to 20.*, node 3 knows later answers/);
   directory.release();
   const again = open();
-  assert.equal([again.boots, again.isRefuted, remembers(again.starts, told)], [11, true, true]);
+  assert.equal([again.boots, again.isRolledBack, remembers(again.starts, told)], [11, true, true]);
   again.markVerified();
-  assert.equal([again.isInDoubt, again.isRefuted], [false, false]);
+  assert.equal([again.isUnverified, again.isRolledBack], [false, false]);
   again.markRolledBack({ start: 20, mark: 1, beat: 0 }, 1, false);
-  assert.equal([again.isInDoubt, again.isRefuted], [true, false], 'who forgot something itself refutes nobody (T11)');
+  assert.equal(
+    [again.isUnverified, again.isRolledBack],
+    [true, false],
+    'who forgot something itself refutes nobody (T11)',
+  );
   again.release();
 });
 
 test('logs that end before the place noted at the close make doubt, also after a crash', () => {
   open().release([8192, 4096]);
   const directory = open();
-  assert.equal([directory.endOf(0), directory.endOf(1), directory.isInDoubt], [8192, 4096, false]);
+  assert.equal([directory.endOf(0), directory.endOf(1), directory.isUnverified], [8192, 4096, false]);
   directory.settle([0]);
-  assert.ok(directory.isInDoubt);
+  assert.ok(directory.isUnverified);
   assert.match(directory.doubt, /logs of node 2 are older/);
   directory.release();
   const again = open();
-  assert.ok(again.isInDoubt);
+  assert.ok(again.isUnverified);
   again.markVerified();
   again.release();
   const sound = open();

@@ -30,7 +30,7 @@ const asked = (directory: string, changes: Partial<NodeIdentity> = {}): NodeIden
 
 test('the member with the lowest id brings the state, and all wait for each other', ({ root }) => {
   const first = openNodeDirectory(asked(root));
-  assert.equal([first.clusterId, first.logs, first.routesByTag, first.isInDoubt], [99, 3, true, true]);
+  assert.equal([first.clusterId, first.logs, first.routesByTag, first.isUnverified], [99, 3, true, true]);
   first.release();
   assert.ok(existsSync(join(root, IMAGE)) && existsSync(join(root, 'origin.json')));
   assert.is(readRestored(root, 2), undefined);
@@ -53,7 +53,7 @@ test('a start with the wrong members deletes nothing, and the node can still sta
 test('every replica of a cluster in one process has it', ({ root }) => {
   const options = { directory: root, replicas: 3, shards: 2, workers: 1, lostReplicas: 'refuse' as const };
   const cluster = openDirectory(options);
-  assert.equal([cluster.clusterId, cluster.isInDoubt(1)], [99, false]);
+  assert.equal([cluster.clusterId, cluster.isUnverified(1)], [99, false]);
   cluster.release();
   for (const replica of [0, 1, 2]) assert.ok(existsSync(join(root, `replica-${replica}`, IMAGE)));
   assert.not(existsSync(join(root, 'snapshots')));

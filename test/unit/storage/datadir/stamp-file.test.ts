@@ -31,14 +31,14 @@ test('starts, crashes and renames leave a directory sound; every start has a mar
   renameSync(home, `${home}.copy`);
   renameSync(`${home}.copy`, home);
   const second = new StampStore(home, 2, 'known');
-  assert.equal([first.isInDoubt, second.isInDoubt, second.copy], [false, false, undefined]);
+  assert.equal([first.isUnverified, second.isUnverified, second.copy], [false, false, undefined]);
   assert.is.not(first.stamp.mark, second.stamp.mark);
 });
 
 test('an empty directory is in doubt, one of an earlier version is believed once', () => {
-  assert.ok(new StampStore(home, 1, 'empty').isInDoubt);
+  assert.ok(new StampStore(home, 1, 'empty').isUnverified);
   rmSync(join(home, 'stamp.json'));
-  assert.not(new StampStore(home, 7, 'known').isInDoubt);
+  assert.not(new StampStore(home, 7, 'known').isUnverified);
 });
 
 if (isSteady) {
@@ -63,12 +63,12 @@ if (isSteady) {
     new StampStore(home, 1, 'new').close();
     copyHome();
     const copy = new StampStore(home, 2, 'known');
-    assert.equal([copy.isInDoubt, copy.copy?.isWhole], [true, true]);
+    assert.equal([copy.isUnverified, copy.copy?.isWhole], [true, true]);
     assert.match(timeOf(copy.copy as { madeMs: number }), /^20\d\d-\d\d-\d\d \d\d:\d\d$/);
     const again = new StampStore(home, 3, 'known');
-    assert.equal([again.isInDoubt, again.copy], [true, undefined], 'T7');
+    assert.equal([again.isUnverified, again.copy], [true, undefined], 'T7');
     again.settle();
-    assert.not(new StampStore(home, 4, 'known').isInDoubt);
+    assert.not(new StampStore(home, 4, 'known').isUnverified);
   });
 
   test('a copy that an operator accepts votes from its next start on', () => {
@@ -76,20 +76,20 @@ if (isSteady) {
     assert.not(acceptStamp(home).wasInDoubt);
     copyHome();
     assert.ok(acceptStamp(home).wasInDoubt);
-    assert.not(new StampStore(home, 2, 'known').isInDoubt);
+    assert.not(new StampStore(home, 2, 'known').isUnverified);
   });
 }
 
 test('a stamp that cannot be read makes doubt, and no work for an operator', () => {
   new StampStore(home, 1, 'new');
   writeFileSync(join(home, 'stamp.json'), '{ half');
-  assert.ok(new StampStore(home, 2, 'known').isInDoubt);
+  assert.ok(new StampStore(home, 2, 'known').isUnverified);
   assert.is(timeOf({ madeMs: 0 }), 'unknown age');
 });
 
 test('a stamp of a later start than the identity beside it: one of the two is a copy', () => {
   new StampStore(home, 5, 'new');
-  assert.ok(new StampStore(home, 3, 'known').isInDoubt);
+  assert.ok(new StampStore(home, 3, 'known').isUnverified);
 });
 
 test('the end of a process is written once', () => {
@@ -106,11 +106,11 @@ test('a member that was refuted is a copy once it is accepted, and sound only th
   const proofs: boolean[] = [];
   const accept = () => acceptStamp(home, (hasForgotten) => proofs.push(hasForgotten));
   assert.ok(accept().needsAll);
-  const { isInDoubt, isRefuted } = new StampStore(home, 2, 'known');
-  assert.equal([isInDoubt, isRefuted], [true, false]);
+  const { isUnverified, isRolledBack } = new StampStore(home, 2, 'known');
+  assert.equal([isUnverified, isRolledBack], [true, false]);
   assert.not(accept().needsAll);
   assert.equal(proofs, [true], 'the second consent gives members up, and knows that answers were forgotten');
-  assert.not(new StampStore(home, 3, 'known').isInDoubt);
+  assert.not(new StampStore(home, 3, 'known').isUnverified);
 });
 
 test.run();

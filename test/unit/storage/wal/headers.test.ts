@@ -162,7 +162,7 @@ test('a segment header is read back and refused when any bit differs', () => {
     incarnation: 2 ** 35,
     base,
     cut: base - 4096,
-    isForgotten: true,
+    hasLostState: true,
   });
   assert.ok(
     block.subarray(16).every((word) => word === 0),

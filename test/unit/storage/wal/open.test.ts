@@ -24,7 +24,7 @@ test('the header of a new incarnation carries identity, cut, and higher numbers'
     incarnation: 2,
     base: LOG_SEGMENT_BYTES,
     cut,
-    isForgotten: false,
+    hasLostState: false,
   });
   assert.is(second.device.submissions, 0);
   assert.not(second.log.isBusy);

@@ -56,7 +56,7 @@ function logAt(base: number, incarnation: number, generation: number): Fixture {
     firstBase: base,
     aheadOffset: LOG_SEGMENT_BYTES,
     cut,
-    isForgotten: false,
+    hasLostState: false,
   };
   const log = new WalWriter(device, new TailCache(chunks()), softwareChecksum, start);
   log.open();

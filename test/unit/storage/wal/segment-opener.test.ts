@@ -10,7 +10,7 @@ import { TestDevice, TestMedium } from '../../../support/test-device.ts';
 
 const test = suite('storage/wal/segment-opener');
 
-function make(isForgotten = false) {
+function make(hasLostState = false) {
   const medium = new TestMedium();
   const device = new TestDevice(medium, chunks());
   const opener = new SegmentOpener(device, {
@@ -18,7 +18,7 @@ function make(isForgotten = false) {
     incarnation: 4,
     generation: 9,
     cut: 100,
-    isForgotten,
+    hasLostState,
   });
   const headerOf = (segment: number): SegmentHeader | undefined =>
     readSegmentHeader(new Int32Array(medium.segments.get(segment * LOG_SEGMENT_BYTES)!.slice().buffer));
@@ -32,8 +32,8 @@ test('every header has the incarnation, the cut and the next generation, and onl
   opener.openFirst(FIRST);
   assert.ok(opener.ensure(FIRST + LOG_SEGMENT_BYTES));
   const expected = { ...IDENTITY, version: 1, incarnation: 4, cut: 100 };
-  assert.equal(headerOf(3), { ...expected, generation: 10, base: FIRST, isForgotten: true });
-  assert.equal(headerOf(4), { ...expected, generation: 11, base: FIRST + LOG_SEGMENT_BYTES, isForgotten: false });
+  assert.equal(headerOf(3), { ...expected, generation: 10, base: FIRST, hasLostState: true });
+  assert.equal(headerOf(4), { ...expected, generation: 11, base: FIRST + LOG_SEGMENT_BYTES, hasLostState: false });
 });
 
 test('an open segment is not opened again, and none is skipped', () => {

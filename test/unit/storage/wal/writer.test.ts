@@ -351,7 +351,7 @@ test('positions and serials beyond 2^32 are written, found and counted', () => {
     firstBase: base,
     aheadOffset: LOG_SEGMENT_BYTES,
     cut: base - 4096,
-    isForgotten: false,
+    hasLostState: false,
   };
   const log = new WalWriter(device, new TailCache(chunks()), softwareChecksum, start);
   log.open();
