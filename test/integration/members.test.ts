@@ -200,7 +200,7 @@ test('an invalid membership change is rejected with a remedy, and changes nothin
   const refusals: [string[], RegExp][] = [
     [['add', memberOf(2)], /does not answer .*join/],
     [['remove', '7'], /no member; members are 1/],
-    [['remove', '1'], /1 to 15/],
+    [['remove', '1'], /last member cannot be removed/],
     [['replace', '1', memberOf(1)], /cannot replace itself/],
     [['replace', '1', '4'], /no member; write/],
   ];

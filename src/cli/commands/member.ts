@@ -133,8 +133,11 @@ async function runChange(command: Change, args: readonly string[]): Promise<numb
   // A learner of the pending change is still meant to vote.
   const intended = members.map((member) => ({ ...member, votes: member.votes || member.isLearning === true }));
   const wanted = isMade ? intended : command.change(intended, words, values['standby'] === true);
-  if (!wanted.some(({ votes }) => votes))
-    throw new SynodError('ERR_SYNOD_MEMBERS', 'No voter would be left. Add another voter first. Nothing was changed.');
+  if (wanted.length === 0)
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      'The last member cannot be removed. Add another one first. Nothing was changed.',
+    );
   const standbys = wanted.filter(({ votes }) => !votes).map(({ id }) => id);
   const deadline = performance.now() + Number(values['wait']) * MS_PER_S;
   let failure: unknown;

@@ -12,8 +12,7 @@ import { makeReplyMemory, type ReplyMemory } from '../../machine/command-batch.t
 import type { MachineFactory } from '../../machine/load.ts';
 import { NativeMachine, nativeOpener } from '../../machine/native-machine.ts';
 import { Configuration } from '../../paxos/configuration.ts';
-import type { Outbox } from '../../paxos/outbox.ts';
-import type { Timing } from '../../paxos/replica-state.ts';
+import type { ReplicaState, Timing } from '../../paxos/replica-state.ts';
 import type { MachineBinding } from '../../platform/addon/binding.ts';
 import type { BulkCopy } from '../../platform/memory/bulk-copy.ts';
 import { AtomicsWaker, Doorbell } from '../../platform/memory/doorbell.ts';
@@ -88,7 +87,7 @@ export interface SimulationPorts {
   /** Returns the random numbers of a group's core. */
   prngOf?(groupId: GroupId): Prng;
   /** Returns an outbox to reuse. */
-  outboxOf?(groupId: GroupId): Outbox;
+  outboxOf?(groupId: GroupId): ReplicaState['outbox'];
   /** Returns the observer of a group. `status` is the one that keeps its status block up to date. */
   observerOf?(groupId: GroupId, status: GroupObserver): GroupObserver;
   /** Returns the snapshots of a group on a simulated disk. The builder starts them. */

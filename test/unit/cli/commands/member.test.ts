@@ -62,6 +62,12 @@ test('each command asks for all members as they shall be, and names the epoch th
   ]);
 });
 
+test('a standby replaces a voter, and a voter does not', async () => {
+  assert.is((await run('add', '4@127.0.0.1:7104', '--standby')).code, 0);
+  assert.match((await run('replace', '2', '1@127.0.0.1:7101')).stderr, /votes already; use synod member remove 2/);
+  assert.is((await run('replace', '2', '4@127.0.0.1:7104')).stdout, '1@127.0.0.1:7101\n4@127.0.0.1:7104\n');
+});
+
 test('what names nobody is a wrong command line, and asks for nothing', async () => {
   assert.is((await run('remove', '9')).code, 2);
   assert.is((await run('add', '9')).code, 2);
