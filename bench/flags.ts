@@ -30,6 +30,7 @@ export const SUITES: readonly string[] = [
     'reshard',
     'snapshots',
     'store',
+    'recipes',
     'machines',
     'model',
     'peers',

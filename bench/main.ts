@@ -28,6 +28,7 @@ const SUITE_CASES: Readonly<Record<string, (settings: Settings) => Promise<Bench
   transport: async () => (await import('./transport.bench.ts')).transportCases(),
   nodes: async () => (await import('./nodes.bench.ts')).nodesCases(),
   store: async () => (await import('./store.bench.ts')).storeCases(),
+  recipes: async (settings) => (await import('./recipes.bench.ts')).recipesCases(settings),
   machines: async () => (await import('./machines.bench.ts')).machinesCases(),
   model: async (settings) => (await import('./model.bench.ts')).modelCases(settings),
   peers: async (settings) => [

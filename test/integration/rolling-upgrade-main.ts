@@ -1,24 +1,25 @@
 /**
- * `npm run verify -- upgrade --from PATH` runs a rolling upgrade under load, from an earlier commit that is built in
- * PATH. It exits with 1 if an acknowledged write is missing.
+ * `npm run verify -- upgrade --from PATH`: a rolling upgrade under load, from an earlier release that is built in PATH.
+ * Exits with 1 if an acknowledged write is missing, or if a lock, queue, lease or cursor misbehaved.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { loadRelease } from './release-api.ts';
 import { upgradeUnderLoad } from './rolling-upgrade.ts';
 
 const { values } = parseArgs({ options: { from: { type: 'string', default: '../synod-before' } } });
 const directory = mkdtempSync(join(tmpdir(), 'synod-upgrade-'));
-const { acknowledged, silentMs, lost, said } = await upgradeUnderLoad({
+const { acknowledged, silentMs, lost, recipeFaults, said } = await upgradeUnderLoad({
   earlier: resolve(values.from, 'dist/src/cli/main.js'),
+  earlierApi: await loadRelease(resolve(values.from)),
   directory,
   onStep: (text) => console.log(text),
 });
 for (const text of said) console.log(text);
-console.log(
-  `${acknowledged} commands acknowledged, ${lost.length} lost; nobody was answered for ${silentMs} ms at most`,
-);
+console.log(`${acknowledged} commands acknowledged, ${lost.length} lost; the longest pause was ${silentMs} ms`);
 for (const text of lost.slice(0, 10)) console.log(`lost: ${text}`);
+for (const text of recipeFaults.slice(0, 10)) console.log(`recipes: ${text}`);
 rmSync(directory, { recursive: true });
-process.exitCode = lost.length === 0 ? 0 : 1;
+process.exitCode = lost.length + recipeFaults.length === 0 ? 0 : 1;

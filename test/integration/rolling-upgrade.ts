@@ -1,6 +1,6 @@
 /**
- * Upgrades three nodes from an earlier build to this one, one at a time, while clients write. Every key is written
- * once, so each acknowledged key must exist on every node at the end.
+ * Restarts three nodes of an earlier build one by one with this build, while clients write. Each key is written once, so
+ * every acknowledged key must exist at every node in the end. Clients of both releases also share recipes meanwhile.
  *
  *   three old nodes ─▶ load ─▶ for each: stop, start this build, wait until it serves ─▶ check all keys on all nodes
  */
@@ -13,6 +13,8 @@ import { fileURLToPath } from 'node:url';
 import { HttpClient } from '../../src/client/http/http-client.ts';
 import { kv } from '../../src/machine/kv/protocol/single-key.ts';
 import { freePorts } from '../support/node-process.ts';
+import type { ReleaseApi } from './release-api.ts';
+import { MixedRecipes } from './rolling-upgrade-recipes.ts';
 
 const HERE = fileURLToPath(new URL('../../src/cli/main.js', import.meta.url));
 const IDS = [1, 2, 3] as const;
@@ -26,6 +28,8 @@ const SETTLED_MS = 2000;
 export interface UpgradeOptions {
   /** `main.js` of the earlier build. */
   earlier: string;
+  /** The API of the earlier build, if it has recipes. */
+  earlierApi: ReleaseApi | undefined;
   directory: string;
   onStep(text: string): void;
 }
@@ -36,11 +40,14 @@ export interface UpgradeReport {
   silentMs: number;
   /** The acknowledged keys that are missing, each with its node. */
   lost: string[];
-  /** The warnings and errors that the nodes printed. */
+  /** The violations that the clients of the recipes observed. */
+  recipeFaults: string[];
+  /** The warnings and errors that the nodes logged. */
   said: string[];
 }
 
-export async function upgradeUnderLoad({ earlier, directory, onStep }: UpgradeOptions): Promise<UpgradeReport> {
+export async function upgradeUnderLoad(options: UpgradeOptions): Promise<UpgradeReport> {
+  const { earlier, earlierApi, directory, onStep } = options;
   const said: string[] = [];
   const ports = await freePorts(2 * IDS.length);
   const members = IDS.map((id) => `${id}@127.0.0.1:${ports[id - 1]}`).join();
@@ -66,18 +73,25 @@ export async function upgradeUnderLoad({ earlier, directory, onStep }: UpgradeOp
   for (const url of urls) await served(url);
   onStep('three nodes of the earlier build serve');
   const load = new Load(urls);
-  await delay(SETTLED_MS);
+  const recipes = earlierApi && new MixedRecipes(earlierApi, urls);
+  await recipes?.start();
+  const settle = async (): Promise<void> => {
+    await delay(SETTLED_MS);
+    if (recipes !== undefined) onStep(`  ${await recipes.nextPhase()}`);
+  };
+  await settle();
   for (const id of IDS) {
     await stop(id);
     start(id, HERE);
     await served(urls[id - 1] as URL);
     onStep(`node ${id} is upgraded; ${load.acknowledged.length} commands acknowledged`);
-    await delay(SETTLED_MS);
+    await settle();
   }
   await load.end();
+  const recipeFaults = (await recipes?.end()) ?? [];
   const lost = (await Promise.all(urls.map((url) => missingAt(url, load.acknowledged)))).flat();
   await Promise.all(IDS.map(stop));
-  return { acknowledged: load.acknowledged.length, silentMs: Math.round(load.silentMs), lost, said };
+  return { acknowledged: load.acknowledged.length, silentMs: Math.round(load.silentMs), lost, recipeFaults, said };
 }
 
 /** Resolves once every shard accepts writes at the node. */
@@ -103,7 +117,7 @@ class Load {
     this.#writers = Array.from({ length: WRITERS }, (_, writer) => this.#write(writer, urls));
   }
 
-  /** Each writer starts at a different node, and moves to the next one if it gets no response. */
+  /** Each writer starts at a different node, and moves to the next one if its node does not answer. */
   async #write(writer: number, urls: readonly URL[]): Promise<void> {
     const first = writer % urls.length;
     const mine = [...urls.slice(first), ...urls.slice(0, first)];

@@ -10,7 +10,8 @@ import type { ByteHost } from '../../src/client/store/kv-calls.ts';
 import { CounterMachine } from '../../src/machine/counter.ts';
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { encodeUpgrade } from '../../src/machine/kv/protocol/encode.ts';
-import { KV_VERSION_LATEST } from '../../src/machine/kv/protocol/layout.ts';
+import { KV_INFO, KV_VERSION_LATEST } from '../../src/machine/kv/protocol/layout.ts';
+import { KV_MALFORMED } from '../../src/machine/kv/protocol/single-key.ts';
 import { KvSidecar } from '../../src/machine/kv/sidecar.ts';
 import { MachineCalls } from './machine-calls.ts';
 
@@ -89,7 +90,9 @@ export class KvProcess implements ByteHost {
   isCut = false;
   /** The next so many commands are applied, and their answers lost. */
   lostAnswers = 0;
-  /** Calls on their way. */
+  /** Hides the shard's version, so that this process sends the commands of the previous release. */
+  isPreviousRelease = false;
+  /** The number of calls in flight. */
   travelling = 0;
 
   constructor(cluster: KvCluster) {
@@ -107,6 +110,8 @@ export class KvProcess implements ByteHost {
 
   async read(key: string, query: Uint8Array, options: ProposeOptions = {}): Promise<Uint8Array> {
     await this.#travel(options);
+    if (this.isPreviousRelease && query[0] === KV_INFO)
+      return new Uint8Array(Int32Array.of(KV_MALFORMED, 0, 0, 0).buffer);
     return this.#cluster.query(key, query);
   }
 

@@ -74,6 +74,36 @@ test('jobs that were added or delayed before the upgrade run after it, ahead of 
   assert.equal(await after.status(), { waiting: 0, taken: 0, failed: 0 });
 });
 
+test('producers and workers with the commands of both releases share a queue, and no attempt runs twice', async () => {
+  const cluster = new KvCluster().upgrade();
+  const queues = [true, false].map((isPreviousRelease) =>
+    queue<number>(Object.assign(cluster.process(), { isPreviousRelease }), 'jobs'),
+  );
+  const add = (i: number) => queues[i % 2].add(i, { delayMs: i % 5 === 0 ? 60_000 : 0 });
+  const attempts: string[] = [];
+  const jobsOf = queues.map(() => new Set<number>());
+  const stop = new AbortController();
+  const working = queues.map((jobs, side) => {
+    const work = async ({ value, attempt }: { value: number; attempt: number }): Promise<void> => {
+      attempts.push(`${value} ${attempt}`);
+      jobsOf[side].add(value % 2);
+      // Each side holds on to a job until the other has one too, so that both have claims at the same time.
+      await until(() => jobsOf[1 - side].size > 0);
+      if (value % 3 === 0 && attempt === 1) throw new Error('the first attempt fails');
+    };
+    return jobs.process(work, { concurrency: 3, signal: stop.signal, ttlMs: 1e12 });
+  });
+  await Promise.all(range(120).map(add));
+  await until(async () => {
+    cluster.advance(10_000);
+    return Object.values(await queues[1].status()).every((count) => count === 0);
+  });
+  stop.abort();
+  await Promise.all(working);
+  const expected = range(120).flatMap((i) => (i % 3 === 0 ? [`${i} 1`, `${i} 2`] : [`${i} 1`]));
+  assert.equal(attempts.sort(), expected.sort());
+});
+
 both('a failed attempt is repeated after a pause, and counts as delayed meanwhile', async (cluster) => {
   const jobs = queue<number>(cluster.process(), 'jobs', { attemptsMax: 12 });
   await jobs.add(1);

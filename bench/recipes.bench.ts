@@ -1,0 +1,224 @@
+/**
+ * What watches, locks, leases and queues cost. Each figure is a ratio within one run, of CPU time unless it says so.
+ *
+ *   idle-watch-N     percent of a core with one idle watch on N shards, and without it
+ *   watch-delay      wall time from a write's acknowledgement to its watcher, over the time of the write
+ *   job-cost         a job behind 100,000 delayed ones, and at concurrency 200, over a job alone
+ *   lock-hand-over   a hand-over with 1,000 waiters over one with 10
+ *   lease            commands per renewal of a lease with 100,000 keys
+ *   queue-bullmq     durable jobs per second, added and processed, over BullMQ on redis with `appendfsync always`
+ *   memory           peak resident memory over fills of many value sizes, over that of the largest fill alone
+ */
+import { execFile } from 'node:child_process';
+import { setTimeout as pause } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { assert } from '../src/base/assert.ts';
+import { lock, type Queue, queue } from '../src/client/recipes/index.ts';
+import { type Cluster, kv, openCluster } from '../src/index.ts';
+import type { Settings } from './flags.ts';
+import type { BenchCase, Context } from './harness.ts';
+import { missingRedis, withRedis } from './peers/redis.ts';
+import type { Figures } from './row.ts';
+
+const FULL = {
+  rounds: 3,
+  jobs: 5000,
+  delayedJobs: 100_000,
+  waiters: 1000,
+  leaseKeys: 100_000,
+  leaseMs: 3000,
+  writes: 1000,
+  /** Shards quiesce, and V8 finishes compiling, before idle time is measured. */
+  settleMs: 5000,
+  idleMs: 4000,
+  shards: 256,
+  fillBytes: 100e6,
+  valueSizes: [200, 4000, 6000, 9000, 13_000, 20_000, 30_000, 45_000],
+};
+type Scale = typeof FULL;
+const SMOKE: Scale = {
+  ...{ rounds: 1, jobs: 50, delayedJobs: 200, waiters: 20, leaseKeys: 200, leaseMs: 3000, writes: 10 },
+  ...{ settleMs: 0, idleMs: 30, shards: 8, fillBytes: 1e5, valueSizes: [4000] },
+};
+const IN_FLIGHT = 100;
+const LONG_MS = 3_600_000;
+
+export function recipesCases({ smoke }: Settings): BenchCase[] {
+  const scale = smoke ? SMOKE : FULL;
+  const named = (name: string, run: (scale: Scale, context: Context) => Promise<Figures>): BenchCase => ({
+    suite: 'recipes',
+    name,
+    run: (context) => run(scale, context),
+  });
+  return [
+    ...[4, scale.shards].map((shards) => named(`idle-watch-${shards}`, () => idleWatch(scale, shards))),
+    named('watch-delay', watchDelay),
+    named('job-cost', jobCost),
+    named('lock-hand-over', lockHandOver),
+    named('lease', leaseRenewal),
+    named('queue-bullmq', queueAndPeer),
+    named('memory', memoryAfterFills),
+  ];
+}
+
+const inMemory = (shards = 1): Promise<Cluster> =>
+  openCluster({ durability: 'memory', replicas: 1, shards, spinUs: 0 });
+const round = (value: number): number => Number(value.toPrecision(3));
+const median = (values: number[]): number => round(values.sort((a, b) => a - b)[values.length >> 1]);
+
+async function cpuMs(work: () => Promise<unknown>): Promise<number> {
+  const before = process.cpuUsage();
+  await work();
+  const { user, system } = process.cpuUsage(before);
+  return (user + system) / 1000;
+}
+
+/** Calls `work` `count` times, with IN_FLIGHT calls pending. */
+async function repeat(count: number, work: (index: number) => Promise<unknown>): Promise<void> {
+  let next = 0;
+  const loop = async (): Promise<void> => {
+    while (next < count) await work(next++);
+  };
+  await Promise.all(Array.from({ length: IN_FLIGHT }, loop));
+}
+
+/** Runs the measurements in turns, after one round to warm up, and returns the median of each. */
+async function interleave({ rounds }: Scale, ...measures: (() => Promise<number>)[]): Promise<number[]> {
+  const results = measures.map((): number[] => []);
+  for (let turn = 0; turn <= rounds; turn++)
+    for (const [at, measure] of measures.entries()) results[at].push(await measure());
+  return results.map((values) => median(values.slice(1)));
+}
+
+/** A watch of all shards, an idle queue worker and a lock waiter wait together. The figures are of the whole process. */
+async function idleWatch({ settleMs, idleMs }: Scale, shards: number): Promise<Figures> {
+  await using cluster = await inMemory(shards);
+  const idlePercent = async (): Promise<number> => {
+    await pause(settleMs);
+    return round((100 * (await cpuMs(() => pause(idleMs)))) / idleMs);
+  };
+  const held = await lock(cluster, 'line');
+  const stop = new AbortController();
+  await using changes = kv(cluster).watch('flag');
+  const first = changes[Symbol.asyncIterator]().next();
+  const jobs = queue(cluster, 'jobs');
+  const working = jobs.process(async () => stop.abort(), { signal: stop.signal });
+  const waiting = lock(cluster, 'line');
+  const waitingPercent = await idlePercent();
+  await Promise.all([kv(cluster).put('flag', 'on'), jobs.add('job'), held.release(), working]);
+  assert((await first).value.key === 'flag', 'the watch was live');
+  await (await waiting).release();
+  return { shards, waitingPercent, withoutPercent: await idlePercent() };
+}
+
+async function watchDelay({ writes: count }: Scale, { scratch }: Context): Promise<Figures> {
+  await using cluster = await openCluster({ directory: scratch(), shards: 4 });
+  const store = kv(cluster);
+  await using watch = store.watch('flag');
+  const changes = watch[Symbol.asyncIterator]();
+  const [writes, delays]: number[][] = [[], []];
+  for (let i = 0; i < count; i++) {
+    const heard = changes.next().then(() => performance.now());
+    const sent = performance.now();
+    await store.put('flag', `${i}`);
+    const acknowledged = performance.now();
+    writes.push(acknowledged - sent);
+    delays.push((await heard) - acknowledged);
+  }
+  return { writeMs: median(writes), delayMs: median(delays), ratio: round(median(delays) / median(writes)) };
+}
+
+async function drain(jobs: Queue<number>, count: number, concurrency: number): Promise<void> {
+  const stop = new AbortController();
+  let done = 0;
+  await jobs.process(async () => void (++done === count && stop.abort()), { concurrency, signal: stop.signal });
+}
+
+async function jobCost(scale: Scale): Promise<Figures> {
+  await using cluster = await inMemory();
+  const [plain, crowded] = ['plain', 'crowded'].map((name) => queue<number>(cluster, name));
+  await repeat(scale.delayedJobs, (i) => crowded.add(i, { delayMs: LONG_MS }));
+  const cost = (jobs: Queue<number>, concurrency: number) => async (): Promise<number> => {
+    await repeat(scale.jobs, (i) => jobs.add(i));
+    return (await cpuMs(() => drain(jobs, scale.jobs, concurrency))) / scale.jobs;
+  };
+  const [aloneMs, delayed, concurrent] = await interleave(scale, cost(plain, 1), cost(crowded, 1), cost(plain, 200));
+  return { aloneMs, delayedRatio: round(delayed / aloneMs), concurrencyRatio: round(concurrent / aloneMs) };
+}
+
+async function lockHandOver(scale: Scale): Promise<Figures> {
+  await using cluster = await inMemory();
+  const turns = 3 * scale.waiters;
+  // Each waiter joins again after its turn, so the queue keeps its length.
+  const cost = (waiters: number) => async (): Promise<number> => {
+    let left = turns - waiters;
+    const loop = async (): Promise<void> => {
+      do await (await lock(cluster, 'line', { ttlMs: LONG_MS })).release();
+      while (left-- > 0);
+    };
+    return (await cpuMs(() => Promise.all(Array.from({ length: waiters }, loop)))) / turns;
+  };
+  const [tenMs, thousandMs] = await interleave(scale, cost(10), cost(scale.waiters));
+  return { tenMs, thousandMs, ratio: round(thousandMs / tenMs) };
+}
+
+async function leaseRenewal({ leaseKeys, leaseMs, idleMs }: Scale): Promise<Figures> {
+  await using cluster = await inMemory(4);
+  const store = kv(cluster);
+  const lease = await store.lease({ ttlMs: leaseMs });
+  await repeat(leaseKeys, (i) => store.put(`service/${i}`, '', { lease }));
+  const commands = (): number => cluster.status().shards.reduce((sum, { replicas }) => sum + replicas[0].commands, 0);
+  const before = commands();
+  const heldPercent = round((100 * (await cpuMs(() => pause(idleMs)))) / idleMs);
+  const commandsPerSecond = round((1000 * (commands() - before)) / idleMs);
+  const keysKept = await store.count('service/');
+  const since = performance.now();
+  await lease.release();
+  const releaseMs = round(performance.now() - since);
+  assert(keysKept === leaseKeys && (await store.count('service/')) === 0, 'the keys live as long as the lease');
+  return { shards: 4, keysKept, heldPercent, commandsPerSecond, releaseMs };
+}
+
+/** Three durable replicas against one redis server. Both fsync each write before they answer. */
+async function queueAndPeer(scale: Scale, { scratch }: Context): Promise<Figures> {
+  const missing = missingRedis();
+  if (missing !== undefined) return { skipped: missing };
+  const { jobs } = scale;
+  const perSecond = async (run: () => Promise<unknown>): Promise<number> => {
+    const since = performance.now();
+    await run();
+    return (1000 * jobs) / (performance.now() - since);
+  };
+  const bull = await import('bullmq');
+  return withRedis(scratch(), async (port) => {
+    await using cluster = await openCluster({ directory: scratch(), replicas: 3, shards: 1 });
+    const own = queue<number>(cluster, 'jobs');
+    const connection = { host: '127.0.0.1', port: Number(port) };
+    const theirs = new bull.Queue('jobs', { connection, defaultJobOptions: { removeOnComplete: true } });
+    const worker = new bull.Worker('jobs', async () => {}, { connection, concurrency: IN_FLIGHT });
+    const completed = (): Promise<void> =>
+      new Promise((resolve) => {
+        let done = 0;
+        worker.removeAllListeners('completed').on('completed', () => ++done === jobs && resolve());
+      });
+    const [synod, bullmq] = await interleave(
+      scale,
+      () => perSecond(() => Promise.all([drain(own, jobs, IN_FLIGHT), repeat(jobs, (i) => own.add(i))])),
+      () => perSecond(() => Promise.all([completed(), repeat(jobs, (i) => theirs.add('job', i))])),
+    ).finally(() => Promise.all([worker.close(), theirs.close()]));
+    return { operation: 'jobs', opsPerSecond: synod, bullmqPerSecond: bullmq, ratio: round(synod / bullmq) };
+  });
+}
+
+/** Every fill has the same number of value bytes, so the one with the smallest values needs the most memory. */
+async function memoryAfterFills({ fillBytes, valueSizes }: Scale, { scratch }: Context): Promise<Figures> {
+  const program = fileURLToPath(new URL('recipes-memory.js', import.meta.url));
+  const peakMb = async (sizes: number[]): Promise<number> => {
+    const args = [program, scratch(), fillBytes, ...sizes].map(String);
+    return round(Number((await promisify(execFile)(process.execPath, args)).stdout) / 1e6);
+  };
+  const aloneMb = await peakMb(valueSizes.slice(0, 1));
+  const sequenceMb = await peakMb([...valueSizes, valueSizes[0]]);
+  return { aloneMb, sequenceMb, ratio: round(sequenceMb / aloneMb) };
+}
