@@ -1,7 +1,7 @@
 /**
  * What watches, locks, leases and queues cost. Each figure is a ratio within one run, of CPU time unless it says so.
  *
- *   idle-watch-N     percent of a core with one idle watch on N shards, and without it
+ *   idle-watch-N     percent of a core on N shards with an idle watch and queue worker, and with a lock waiter
  *   watch-delay      wall time from a write's acknowledgement to its watcher, over the time of the write
  *   job-cost         a job behind 100,000 delayed ones, and at concurrency 200, over a job alone
  *   lock-hand-over   a hand-over with 1,000 waiters over one with 10
@@ -30,8 +30,9 @@ const FULL = {
   leaseMs: 3000,
   writes: 1000,
   /** Shards quiesce, and V8 finishes compiling, before idle time is measured. */
-  settleMs: 5000,
-  idleMs: 4000,
+  settleMs: 6000,
+  /** One renewal period of a lock with the default time to live. */
+  idleMs: 3334,
   shards: 256,
   fillBytes: 100e6,
   valueSizes: [200, 4000, 6000, 9000, 13_000, 20_000, 30_000, 45_000],
@@ -39,7 +40,7 @@ const FULL = {
 type Scale = typeof FULL;
 const SMOKE: Scale = {
   ...{ rounds: 1, jobs: 50, delayedJobs: 200, waiters: 20, leaseKeys: 200, leaseMs: 3000, writes: 10 },
-  ...{ settleMs: 0, idleMs: 30, shards: 8, fillBytes: 1e5, valueSizes: [4000] },
+  ...{ settleMs: 0, idleMs: 10, shards: 8, fillBytes: 1e5, valueSizes: [4000] },
 };
 const IN_FLIGHT = 100;
 const LONG_MS = 3_600_000;
@@ -91,25 +92,31 @@ async function interleave({ rounds }: Scale, ...measures: (() => Promise<number>
   return results.map((values) => median(values.slice(1)));
 }
 
-/** A watch of all shards, an idle queue worker and a lock waiter wait together. The figures are of the whole process. */
+/**
+ * The figures are of the whole process. A held lock has a time to live, which keeps its shard from quiescing, so a
+ * waiter is compared with the holder alone.
+ */
 async function idleWatch({ settleMs, idleMs }: Scale, shards: number): Promise<Figures> {
   await using cluster = await inMemory(shards);
+  const sample = async (): Promise<number> => (100 * (await cpuMs(() => pause(idleMs)))) / idleMs;
   const idlePercent = async (): Promise<number> => {
     await pause(settleMs);
-    return round((100 * (await cpuMs(() => pause(idleMs)))) / idleMs);
+    return median([await sample(), await sample(), await sample()]);
   };
-  const held = await lock(cluster, 'line');
   const stop = new AbortController();
   await using changes = kv(cluster).watch('flag');
   const first = changes[Symbol.asyncIterator]().next();
   const jobs = queue(cluster, 'jobs');
   const working = jobs.process(async () => stop.abort(), { signal: stop.signal });
+  const watchAndWorkerPercent = await idlePercent();
+  const held = await lock(cluster, 'line');
+  const heldLockPercent = await idlePercent();
   const waiting = lock(cluster, 'line');
-  const waitingPercent = await idlePercent();
+  const withWaiterPercent = await idlePercent();
   await Promise.all([kv(cluster).put('flag', 'on'), jobs.add('job'), held.release(), working]);
   assert((await first).value.key === 'flag', 'the watch was live');
   await (await waiting).release();
-  return { shards, waitingPercent, withoutPercent: await idlePercent() };
+  return { shards, watchAndWorkerPercent, heldLockPercent, withWaiterPercent };
 }
 
 async function watchDelay({ writes: count }: Scale, { scratch }: Context): Promise<Figures> {

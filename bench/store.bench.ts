@@ -1,10 +1,10 @@
 /**
- * What applications use, over three replicas in memory, so that no disk hides what it costs.
+ * Measures the store on three in-memory replicas, so that disk time does not hide its cost.
  *
- *   put, get        the typed handle, and between its windows the same through raw promises: the ratio is that of one run
- *   range-1000      a thousand keys of one shard
- *   watch-10000     from a put until ten thousand watches of one process have heard of it
- *   memory          bytes of a kv machine per key, with the order of keys
+ *   put, get        the typed store, alternating with the same calls through raw promises
+ *   range-1000      a listing of 1,000 keys of one shard
+ *   watch-10000     the time from a put until 10,000 watches of one process have received it
+ *   memory          the bytes that a kv machine uses per key, including the ordered index
  */
 import { assert } from '../src/base/assert.ts';
 import { Histogram } from '../src/base/histogram.ts';
@@ -23,7 +23,9 @@ const RANGE_KEYS = 1000;
 const WATCHERS = 10_000;
 const VALUE_BYTES = 64;
 const COMMAND_BYTES_MAX = 1024;
-/** So many times the keys of the other suites: the history of a shard has one size, however many keys there are. */
+/**
+ * The memory case uses this many times the keys of other suites, so that the fixed size of the history matters less.
+ */
 const MEMORY_KEYS = 10;
 const encoder = new TextEncoder();
 
@@ -82,7 +84,7 @@ function turns(keys: readonly string[]): () => string {
   };
 }
 
-/** A get that finds no key decodes nothing. */
+/** Writes all keys first, because a get that finds no key decodes nothing. */
 async function fill(cluster: Cluster, keys: readonly string[]): Promise<void> {
   const { typed } = putCalls(cluster, keys);
   for (let done = 0; done < keys.length; done += IN_FLIGHT)
@@ -161,7 +163,7 @@ async function watches(settings: Settings): Promise<Subject> {
     });
   };
   await store.put('watched', 'x');
-  // Each hears first of what is there: from then on it misses no change.
+  // Each watch first receives the existing state, which proves that it will miss no later change.
   const begun = nextOfAll();
   const watches = Array.from({ length: WATCHERS }, () => store.watch('watched', { initial: true }));
   const loops = watches.map(async (watch) => {
@@ -192,7 +194,9 @@ async function watches(settings: Settings): Promise<Subject> {
   };
 }
 
-/** What the machine takes, history included. Command and reply use the same memory again: it would be counted. */
+/**
+ * Measures the machine's memory, including its history. The command and reply buffers are reused, so they do not count.
+ */
 function memoryPerKey(settings: Settings): Figures {
   const keys = MEMORY_KEYS * settings.keys;
   const value = new Uint8Array(VALUE_BYTES);

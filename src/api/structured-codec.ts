@@ -66,7 +66,7 @@ class Writer {
     else if (typeof value === 'string') this.#content('s', encoder.encode(value));
     else if (typeof value === 'bigint') this.#content('b', encoder.encode(String(value)));
     else if (typeof value === 'object') this.#object(value, depth + 1);
-    else throw noValue(`A ${typeof value} is no value.`);
+    else throw noValue(`The codec \`structured\` cannot store a ${typeof value}.`);
     return this;
   }
 
@@ -96,7 +96,9 @@ class Writer {
     } else {
       const prototype = Object.getPrototypeOf(value);
       if (prototype !== Object.prototype && prototype !== null)
-        throw noValue(`An object of ${value.constructor?.name} is no plain value.`);
+        throw noValue(
+          `The codec \`structured\` cannot store an instance of ${value.constructor?.name}. Convert it to plain data.`,
+        );
       const entries = Object.entries(value);
       this.#entries('o', entries.length, entries, depth);
     }
@@ -192,7 +194,7 @@ class Reader {
       case 'o':
         return Object.fromEntries(this.#entries(depth));
       default:
-        throw new RangeError(`'${tag}' is no kind of value`);
+        throw new RangeError(`unknown type tag '${tag}'`);
     }
   }
 }
@@ -207,11 +209,11 @@ export const structured: Codec<any> = {
     try {
       const reader = new Reader(value);
       const read = reader.read();
-      if (!reader.isAtEnd) throw new RangeError('something stands behind the value');
+      if (!reader.isAtEnd) throw new RangeError('extra bytes follow the value');
       return read;
     } catch (cause) {
       if (cause instanceof SynodError) throw cause;
-      throw noValue(`What stands there is no value of \`structured\`: ${String(cause)}`, { cause });
+      throw noValue(`The stored value is not in the format of \`structured\`: ${String(cause)}`, { cause });
     }
   },
 };

@@ -28,10 +28,11 @@ export async function openTestCluster<M = unknown>(
 async function advanceAll(cluster: Cluster, ms: number): Promise<void> {
   const routing = await cluster.routing;
   const calls = KvCalls.of(cluster as ByteHost);
-  // The shard's calendar must be set before it can move with log time. A shard below kv version 3 ignores this command.
-  const setCalendar = encodeAtomic([], [item.clock(Date.now())]);
-  await Promise.all(keysOfShards(routing).map((key) => calls.propose(key, setCalendar)));
+  // The calendar moves with log time, and is then put back. A shard below kv version 3 ignores this command.
+  const setCalendar = (key: string) => calls.propose(key, encodeAtomic([], [item.clock(Date.now())]));
+  await Promise.all(keysOfShards(routing).map(setCalendar));
   await Promise.all(Array.from({ length: routing.shards }, (_, shard) => cluster.advanceLogTime(shard, ms)));
   // An empty command carries the new time to every replica, and due keys expire before it is applied.
   await Promise.all(keysOfShards(routing).map((key) => calls.atomic(key, { operations: [] })));
+  await Promise.all(keysOfShards(routing).map(setCalendar));
 }

@@ -1,4 +1,7 @@
-/** A process that holds one of everything through a client, tells its tokens, and goes on as if nothing had happened once it has lost all. */
+/**
+ * A child process that acquires one hold of each kind through a client and prints its tokens. After it has lost them,
+ * it keeps acting as the holder.
+ */
 import { once } from 'node:events';
 import { kv, openClient } from '../../src/client/index.ts';
 import { barrier, election, lock, queue } from '../../src/client/recipes/index.ts';

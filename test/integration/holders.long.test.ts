@@ -1,4 +1,4 @@
-/** A real process that holds one of everything is killed, or stopped until its leases have run out in real time. */
+/** A real process with one hold of each kind is killed, or stopped until its holds have expired in real time. */
 import { fork } from 'node:child_process';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -10,7 +10,7 @@ import { openTestCluster } from '../../src/testing/index.ts';
 import { until } from '../support/until.ts';
 
 const TTL_MS = 8000;
-/** Successors lose nothing, however slow the machine is. */
+/** The successors' holds must not expire, however slow the machine is. */
 const LONG = { ttlMs: 600_000 };
 
 const test = suite('integration: holders');
@@ -69,8 +69,8 @@ async function play(fault: 'SIGKILL' | 'SIGSTOP'): Promise<void> {
   }
 }
 
-test('after a kill and after a pause others take over, and the former holder spoils nothing', async () => {
-  // Side by side: both mostly wait.
+test('other processes take over after a holder is killed or paused, and its late writes are rejected', async () => {
+  // Both scenarios mostly wait, so they run concurrently.
   await Promise.all([play('SIGKILL'), play('SIGSTOP')]);
 });
 

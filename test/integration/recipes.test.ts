@@ -1,4 +1,4 @@
-/** Recipes on a real cluster whose leaders die meanwhile. */
+/** Tests the recipes on a real cluster while its leaders fail. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { lock, queue } from '../../src/client/recipes/index.ts';
@@ -7,7 +7,7 @@ import { until } from '../support/until.ts';
 
 const test = suite('integration: recipes');
 
-test('a lock protects a counter, and every job is done, while workers are ended', async () => {
+test('a lock protects a counter, and every job is done, while worker threads are terminated', async () => {
   await using cluster = await openCluster({ durability: 'memory', replicas: 3, shards: 1 });
   const store = kv(cluster);
   const tokens: number[] = [];

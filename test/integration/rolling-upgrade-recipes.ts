@@ -16,6 +16,7 @@ const LEASE_MS = 15_000;
 const LEASED_KEYS = 20;
 const CHANGES_PER_TURN = 5;
 const SETTLE_MS_MAX = 30_000;
+const EXPECTED_ERRORS = ['ERR_SYNOD_OUTCOME_UNKNOWN', 'ERR_SYNOD_CLOSED', 'ERR_SYNOD_ABORTED'];
 
 interface Side extends ReleaseApi {
   name: 'old' | 'new';
@@ -49,6 +50,10 @@ export class MixedRecipes {
   }
 
   async start(): Promise<void> {
+    const [old] = this.#sides;
+    const changes = old.kv(old.host).watch('event/', { initial: true });
+    for await (const { type } of changes) if (type === 'ready') break;
+    this.#cursor = changes.cursor;
     for (const side of this.#sides) {
       const store = side.kv(side.host);
       const lease = await store.lease({ ttlMs: LEASE_MS });
@@ -66,7 +71,8 @@ export class MixedRecipes {
     const loop = async (): Promise<void> => {
       while (!signal.aborted) {
         await step().catch((error) => {
-          if (!String(error?.code).startsWith('ERR_SYNOD_')) this.#faults.push(`unexpected ${error?.stack}`);
+          if (!error?.retryable && !EXPECTED_ERRORS.includes(error?.code))
+            this.#faults.push(`unexpected ${error?.stack}`);
         });
         await delay(PAUSE_MS);
       }
@@ -123,7 +129,7 @@ export class MixedRecipes {
   /** Reads a few changes from the cursor that the other release saved. */
   async #follow({ kv, host, name }: Side): Promise<void> {
     const { signal } = this.#stopConsuming;
-    const changes = kv(host).watch('event/', { after: this.#cursor ?? 0, signal });
+    const changes = kv(host).watch('event/', { after: this.#cursor, signal });
     let left = CHANGES_PER_TURN + (this.#unseenEvents.size >> 1);
     for await (const { key } of changes) {
       if (this.#seenEvents.has(key)) this.#faults.push(`the ${name} watch repeated ${key}`);
@@ -152,7 +158,7 @@ export class MixedRecipes {
   /** Ends the load and returns everything that went wrong. */
   async end(): Promise<string[]> {
     const { kv, queue, host } = this.#sides[1];
-    await this.#expect('the queue is at kv version 3', () => KvCalls.of(host).knownCurrent('jobs'));
+    await this.#expect('the queue is at kv version 3', () => KvCalls.of(host).isCurrent('jobs'));
     this.#stopProducing.abort();
     await this.#expect('every job is done and every change is seen', async () => {
       const isIdle = Object.values(await queue(host, 'jobs').status()).every((count) => count === 0);

@@ -1,4 +1,4 @@
-/** The typed store and a lock over three nodes in three processes, one of which is killed: each process works through its own node. */
+/** Tests the store and a lock on three node processes, one of which is killed. Each process uses its own node. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { lock } from '../../src/client/recipes/index.ts';
@@ -18,7 +18,7 @@ const hostOf = (node: NodeProcess): ByteHost => ({
 
 const test = suite('integration: store over nodes');
 
-test('changes made at one node are seen at the others, and a lock passes from a killed one', async () => {
+test("changes made at one node are visible at the others, and a killed node's lock passes to a waiter", async () => {
   const cluster = await NodeCluster.make(3, OPTIONS);
   try {
     await cluster.startAll(true);

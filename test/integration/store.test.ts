@@ -1,4 +1,7 @@
-/** The typed store on a real cluster: over restarts from log and snapshot, fail-over in the middle of a watch, and time that passes alone. */
+/**
+ * Tests the store on a real cluster: restarts from the log and from a snapshot, failover during a watch, and expiry
+ * without writes.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,7 +20,7 @@ test.after.each(() => rmSync(directory, { recursive: true, force: true }));
 
 const open = (): Promise<Cluster> => openCluster({ directory, durability: 'buffered', replicas: 3, shards: 2 });
 
-test('a watch goes on after a restart, from the log and from a snapshot', async () => {
+test('a watch resumes after a restart from the log and from a snapshot', async () => {
   let cursor: string | undefined;
   const seen: string[] = [];
   for (let start = 0; start < 3; start++) {
@@ -29,7 +32,7 @@ test('a watch goes on after a restart, from the log and from a snapshot', async 
     ({ cursor } = changes);
     if (start !== 1) continue;
     const replicas = () => cluster.status().shards.flatMap((shard) => shard.replicas);
-    // Who has applied nothing yet has nothing to take.
+    // A replica that has applied nothing yet cannot take a snapshot.
     await until(() => replicas().every(({ appliedWatermark }) => appliedWatermark > 0));
     for (let shard = 0; shard < 2; shard++) cluster.snapshot(shard);
     await until(() => replicas().every(({ snapshot }) => snapshot.taken > 0));
@@ -37,7 +40,7 @@ test('a watch goes on after a restart, from the log and from a snapshot', async 
   assert.is(new Set(seen).size, 30);
 });
 
-test('no change is lost or given twice while leaders change', async () => {
+test('a watch loses and repeats no change while leaders change', async () => {
   await using cluster = await openCluster({ durability: 'memory', replicas: 3, shards: 1 });
   const store = kv(cluster);
   const changes = store.watch('k');
@@ -57,7 +60,7 @@ test('no change is lost or given twice while leaders change', async () => {
   );
 });
 
-test('a key expires, and a watch tells it, where nobody writes', async () => {
+test('a key expires and a watch reports it, even if the shard gets no writes', async () => {
   await using cluster = await openCluster({ durability: 'memory', replicas: 3, shards: 1 });
   const store = kv(cluster);
   const changes = store.watch('');

@@ -7,6 +7,7 @@ import * as assert from 'uvu/assert';
 import { election, liveConfig, lock, type Queue, queue, rateLimiter } from '../../src/client/recipes/index.ts';
 import { KvCalls, keysOfShards } from '../../src/client/store/kv-calls.ts';
 import { type Cluster, kv, openCluster } from '../../src/index.ts';
+import { item } from '../../src/machine/kv/protocol/encode.ts';
 import { unpackFixture } from '../support/stored-directory.ts';
 import { until } from '../support/until.ts';
 
@@ -29,10 +30,17 @@ test.after.each(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** Advances log time until the holds of the previous process have expired. */
+/** Cuts short every time to live that ends within TTL_MS, because log time cannot be advanced on a durable cluster. */
 async function outliveHolds(): Promise<void> {
-  await Promise.all([0, 1].map((shard) => cluster.advanceLogTime(shard, TTL_MS)));
-  await Promise.all(keysOfShards(await cluster.routing).map((key) => KvCalls.of(cluster).atomic(key, { operations: [] })));
+  const calls = KvCalls.of(cluster);
+  for (const route of keysOfShards(await cluster.routing)) {
+    const { entries } = await calls.range(route, { from: Uint8Array.of(0), to: new Uint8Array() });
+    const expiring = entries.map(({ key }) => key);
+    const shorten = (key: Uint8Array) => [item.guard(item.expiresWithin(key, TTL_MS + 1)), item.touch(key, 1)];
+    await calls.atomic(route, { operations: expiring.flatMap(shorten) });
+    const checks = expiring.map((key) => item.not(item.expiresWithin(key, TTL_MS + 1)));
+    await until(async () => (await calls.atomic(route, { checks, operations: [] })).failed.length === 0);
+  }
 }
 
 async function drain(jobs: Queue<string>, count: number): Promise<string[]> {
@@ -50,7 +58,7 @@ test('locks, a leader and leased keys last until their time to live ends, and to
   const scheduler = election(cluster, 'scheduler', { ttlMs: 10 * TTL_MS });
   assert.is(await lock(cluster, 'report', { ifAvailable: true }), undefined);
   assert.is(await lock(cluster, 'catalog', { ifAvailable: true }), undefined);
-  await using reader = await lock(cluster, 'catalog', { mode: 'shared', ifAvailable: true });
+  await using reader = await lock(cluster, 'catalog', { mode: 'shared', ifAvailable: true, ttlMs: 10 * TTL_MS });
   assert.ok(reader);
   assert.equal([(await scheduler.leader())?.value, await store.count('service/')], ['old leader', 6]);
   const waiting = [lock(cluster, 'report', { ttlMs: 10 * TTL_MS }), scheduler.campaign('new leader')];

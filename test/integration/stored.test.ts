@@ -1,6 +1,7 @@
 /**
- * What the first release stored opens whole, and goes on. The directories in `fixtures` were written by commit 4fc4c1e: a cluster of three replicas and two
- * shards with snapshots, sessions, and a log behind them; and a node that is alone. They are never made anew.
+ * Directories of the first release must open with all their data and accept new commands. Commit 4fc4c1e wrote the
+ * fixtures: a cluster of three replicas and two shards with snapshots, sessions and a later log, and a single node.
+ * They must never be regenerated.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -12,7 +13,7 @@ import { freePorts } from '../support/node-process.ts';
 import { unpackFixture } from '../support/stored-directory.ts';
 
 const KEYS = 120;
-/** Keys from here on were written again behind the snapshot. */
+/** Keys from this index on were written again after the snapshot. */
 const SECOND = 50;
 const COUNTED = 15;
 const NODE_KEYS = 40;

@@ -1,6 +1,7 @@
 /**
- * The native kv machine against the one in TypeScript: the same commands, damaged ones among them, in batches of any size, give equal replies, digests and
- * images, byte by byte; each goes on from an image of the other. Skipped where there is no addon.
+ * Compares the native kv machine with the TypeScript one. The same commands, including damaged ones, must give
+ * identical replies, digests and images in batches of any size, and each machine must restore the other's image. The
+ * tests are skipped without the addon.
  */
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -42,7 +43,7 @@ function makeNative(): StateMachine {
   return machine;
 }
 
-/** A machine behind the applier, which gives it batches. */
+/** A machine with the applier that feeds it batches. */
 class Replica {
   machine: StateMachine;
   readonly sessions = new SessionTable();
@@ -105,7 +106,7 @@ class Pair {
     for (const query of queries) assert.equal(one.query(query, this.#nowMs), other.query(query, this.#nowMs));
   }
 
-  /** Each goes on from the image of the other, which changed while it was read. */
+  /** Restores each machine from the other's image, which is read while `commands` are applied. */
   exchange(commands: readonly Uint8Array[]): void {
     const images = [this.portable, this.native].map(({ machine }) => machine.snapshot()[Symbol.iterator]());
     const chunks = images.map((image) => [image.next().value.slice()]);
@@ -145,12 +146,12 @@ const atomic = fc
   )
   .map(([checks, operations, others]) => encodeAtomic(checks, operations, others));
 
-/** Few ids, so that some commands arrive twice. */
+/** There are few ids, so that some commands arrive twice. */
 const once = fc
   .tuple(fc.nat(5), fc.constantFrom(1, 30, 1000), fc.oneof(wellFormed, atomic))
   .map(([id, keptMs, inner]) => encodeOnce(new Uint8Array(16).fill(id), keptMs, inner));
 
-/** Cut off, with another word in its head, or nothing but noise. */
+/** Commands that are truncated, have one byte changed, or are random bytes. */
 const damaged = fc.oneof(
   fc
     .tuple(fc.oneof(wellFormed, atomic, fc.constant(encodeUpgrade())), fc.nat(90))
@@ -244,9 +245,9 @@ const latestCommands = fc.array(fc.oneof(latest, latest, latest, latestDamaged, 
 const test = suite('property: native kv');
 
 if (binding === undefined) {
-  test('skipped: there is no addon', () => {});
+  test('skipped: the addon is not available', () => {});
 } else {
-  test('replies, digests and images are those of the portable machine, and each goes on from an image of the other', () => {
+  test("the native and the portable machine give equal replies, digests and images, and restore each other's images", () => {
     fc.assert(
       fc.property(fc.array(batch, { maxLength: 12 }), fc.nat(12), (batches, at) => {
         const pair = new Pair();
@@ -276,7 +277,7 @@ if (binding === undefined) {
     );
   });
 
-  test('tables that grow, shrink and are cleared of what was removed stay equal, also while an image is read', () => {
+  test('both machines stay equal while the hash table grows, shrinks and is rebuilt, also during a snapshot', () => {
     const pair = new Pair();
     for (let round = 0; round < 60; round++) {
       const commands = Array.from({ length: 1000 }, (_, i) => {
@@ -289,7 +290,7 @@ if (binding === undefined) {
     pair.compare(['key-7', 'key-14']);
   });
 
-  test('history that forgets, keys that go in time order, and images of many chunks stay equal', () => {
+  test('both machines stay equal when history overflows, keys expire and images span many chunks', () => {
     const pair = new Pair();
     pair.apply([kv.put('before', 'the upgrade', 9), encodeUpgrade()], 1);
     for (let round = 0; round < 30; round++) {
@@ -328,7 +329,7 @@ if (binding === undefined) {
     for (const side of [0, 1]) assert.ok((shares.at(-1)?.[side] as number) < 1.5 * shares[0][side], `${shares}`);
   });
 
-  test('an answer whose length needs more than 32 bits is too long for either', () => {
+  test('both machines reject a reply whose length exceeds 32 bits as too long', () => {
     const pair = new Pair();
     const name = Buffer.from('long');
     // 8,192 results of 2^19 bytes each: 2^32 in all.

@@ -1,4 +1,7 @@
-/** An upgraded key-value machine against plain maps: commands of several operations, ranges, history, time, and images taken at any moment. */
+/**
+ * Compares an upgraded kv machine with a model of plain maps: transactions, ranges, history, expiry, and snapshots at
+ * any point.
+ */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -52,7 +55,7 @@ class Pair {
     assert.equal(readAtomic(reply), model.atomic(checks, operations, others));
   }
 
-  /** Goes on with a machine that was restored from an image, taken apart while the original went on. */
+  /** Continues with a machine restored from an image that was read while the original applied more commands. */
   #takeImage(operations: readonly Item[]): void {
     const whole = Buffer.concat(Array.from(this.#machine.snapshot(), (chunk) => Buffer.from(chunk)));
     const image: Uint8Array[] = [];
@@ -70,7 +73,7 @@ class Pair {
     assert.is(Buffer.compare(again, whole), 0, 'an image depends on the state alone');
   }
 
-  /** Ranges of all kinds, and the history from each revision on. */
+  /** Compares every kind of range query, and the history from each revision. */
   check(from: Uint8Array, to: Uint8Array, limit: number): void {
     const { model } = this;
     const ask = (query: Uint8Array): Uint8Array => this.#calls.query(query, model.nowMs);
@@ -101,7 +104,7 @@ if (binding !== undefined)
   machines.push(['in native code', () => createMachine({ groupId: 0, replicaIndex: 0, openNative })]);
 
 for (const [name, make] of machines) {
-  test(`${name}: answers every command and query as plain maps would, across images`, () => {
+  test(`${name}: every command and query agrees with a model of plain maps, across snapshots`, () => {
     fc.assert(
       fc.property(
         fc.array(step, { maxLength: 25 }),

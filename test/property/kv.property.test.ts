@@ -1,4 +1,4 @@
-/** The key-value machine against a plain map: every operation, expiry by log time, a snapshot taken at any moment. */
+/** Compares the kv machine with a plain map: every single-key operation, expiry, and snapshots at any point. */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -18,7 +18,7 @@ interface Step {
   key: string;
   value: Uint8Array;
   ttlMs: number;
-  /** Whether a swap expects the revision that is there, or another one. */
+  /** True if a swap expects the key's actual revision. */
   isRight: boolean;
   delta: number;
   elapsedMs: number;
@@ -26,7 +26,7 @@ interface Step {
 
 const NOTHING = { value: undefined, number: undefined };
 
-/** What the machine must answer, written for clarity alone. */
+/** The reference model, written for clarity and not for speed. */
 class Model {
   readonly entries = new Map<string, Entry>();
   revision = 0;
@@ -75,7 +75,7 @@ class Model {
   }
 }
 
-/** The 8-byte number in a value. Values of this test that are no numbers have other lengths. */
+/** Returns the 8-byte number in a value. In this test, all other values have a different length. */
 function numberIn(value: Uint8Array): number | undefined {
   if (value.length !== 8) return undefined;
   return Number(new DataView(value.buffer, value.byteOffset).getBigInt64(0, true));
@@ -116,7 +116,7 @@ class Pair {
     }
   }
 
-  /** Goes on with a machine restored from an image that was taken apart while the original changed. */
+  /** Continues with a machine restored from an image that was read while the original changed. */
   #snapshot(): void {
     const image: Uint8Array[] = [];
     for (const chunk of this.#machine.snapshot()) {
@@ -149,7 +149,7 @@ const step: fc.Arbitrary<Step> = fc.record({
 
 const test = suite('property: key-value machine');
 
-test('answers every command and query as a plain map would, across snapshots', () => {
+test('every command and query agrees with a plain map, across snapshots', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const pair = new Pair();

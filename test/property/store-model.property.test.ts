@@ -1,108 +1,36 @@
-/** Random store calls with conditions, times to live and a lease, against a map: embedded and remote, with leader changes. */
+/** Random store calls with all their options, against a map: embedded and remote, with leader changes. */
 import fc from 'fast-check';
 import { suite } from 'uvu';
-import * as assert from 'uvu/assert';
 import { openClient } from '../../src/client/http/client.ts';
-import { kv } from '../../src/client/store/open.ts';
-import type { Store } from '../../src/client/store/types.ts';
+import { KvCalls, keysOfShards } from '../../src/client/store/kv-calls.ts';
+import { encodeAtomic, item } from '../../src/machine/kv/protocol/encode.ts';
 import { HttpServer } from '../../src/server/http/server.ts';
 import { openTestCluster } from '../../src/testing/test-cluster.ts';
 import { effort } from '../support/effort.ts';
 import { KvCluster } from '../support/kv-cluster.ts';
+import { StoreModel, storeSteps } from '../support/store-model.ts';
 import { until } from '../support/until.ts';
 
 const SEED = 28;
-const HOUR_MS = 3_600_000;
 
-const step = fc.record({
-  call: fc.constantFrom(
-    'put',
-    'put',
-    'delete',
-    'increment',
-    'touch',
-    'update',
-    'clear',
-    'advance',
-    'release',
-    'failover',
-  ),
-  key: fc.constantFrom('a', 'ab', 'b', 'c'),
-  number: fc.nat(3),
-  condition: fc.constantFrom(undefined, 'absent' as const, 'present' as const, { value: '1' }),
-  expiry: fc.constantFrom('none', 'ttl', 'lease'),
-  hasId: fc.boolean(),
-});
-type Step = typeof step extends fc.Arbitrary<infer Value> ? Value : never;
-
-/** A time to live is an hour and a half, and time advances by hours, so the test's own duration does not matter. */
-const ttlMs = 1.5 * HOUR_MS;
-
-interface World {
-  advance(ms: number): unknown;
-  failOver?(): Promise<void>;
-}
-
-async function check(cluster: World, store: Store, steps: readonly Step[]): Promise<void> {
-  const model = new Map<string, { value: string; expiry: number | 'lease' }>();
-  const drop = (isGone: (key: string, expiry: number | 'lease') => boolean): number =>
-    [...model].filter(([key, { expiry }]) => isGone(key, expiry) && model.delete(key)).length;
-  let lease = await store.lease({ ttlMs: 500 * HOUR_MS });
-  let now = 0;
-  for (const { call, key, number, condition, expiry, hasId } of steps) {
-    const old = model.get(key);
-    const holds = typeof condition === 'object' ? old?.value === '1' : condition !== (old ? 'absent' : 'present');
-    const options = { if: condition as never, ...(hasId ? { id: crypto.randomUUID() } : {}) };
-    const expiring = expiry === 'ttl' ? { ttlMs } : expiry === 'lease' ? { lease } : {};
-    const given = expiry === 'ttl' ? now + ttlMs : expiry === 'lease' ? 'lease' : undefined;
-    const sum = Number(old?.value ?? 0) + number;
-    if (call === 'put') {
-      assert.is((await store.put(key, `${number}`, { ...options, ...expiring })) !== undefined, holds);
-      if (holds) model.set(key, { value: `${number}`, expiry: given ?? Infinity });
-    } else if (call === 'delete') assert.is(await store.delete(key, options), holds && model.delete(key));
-    else if (call === 'increment') {
-      assert.is(await store.increment(key, number, { ...options, ttlMs }), holds ? sum : undefined);
-      if (holds) model.set(key, { value: `${sum}`, expiry: old?.expiry ?? now + ttlMs });
-    } else if (call === 'touch' && old?.expiry !== 'lease') {
-      assert.is(await store.touch(key, { ...options, ttlMs }), holds && old !== undefined);
-      if (holds && old) old.expiry = now + ttlMs;
-    } else if (call === 'update') {
-      await store.update(key, (value) => `${Number(value ?? 0) + number}`, expiring);
-      model.set(key, { value: `${sum}`, expiry: given ?? old?.expiry ?? Infinity });
-    } else if (call === 'clear')
-      assert.is(
-        await store.clear(key),
-        drop((name) => name.startsWith(key)),
-      );
-    else if (call === 'advance') {
-      now += HOUR_MS;
-      await cluster.advance(HOUR_MS);
-      drop((_, at) => at !== 'lease' && at <= now);
-    } else if (call === 'failover') await cluster.failOver?.();
-    else if (call === 'release') {
-      await lease.release();
-      drop((_, at) => at === 'lease');
-      lease = await store.lease({ ttlMs: 500 * HOUR_MS });
-    }
-    const listed = (await store.list('').toArray()).map((entry) => `${entry.key}=${entry.value}`);
-    assert.equal(
-      listed,
-      [...model.keys()].sort().map((name) => `${name}=${model.get(name)?.value}`),
-    );
-  }
-  await lease.release();
-}
-
-const steps = fc.array(step, { minLength: 20, maxLength: 40 });
 const test = suite('store model');
 
-test('the store agrees with the model at kv version 2', async () => {
-  const property = fc.asyncProperty(steps, (all) => {
-    const cluster = new KvCluster(2);
-    return check(cluster, kv(cluster.process()), all);
+for (const isCurrent of [false, true])
+  test(`the store agrees with the model on two shards at kv version ${isCurrent ? 3 : 2}`, async () => {
+    const property = fc.asyncProperty(storeSteps, fc.constantFrom('', '{tag}'), (steps, prefix) => {
+      const cluster = isCurrent ? new KvCluster(2).upgrade() : new KvCluster(2);
+      const setCalendars = (): void => {
+        for (const key of keysOfShards(cluster.routing)) cluster.apply(key, encodeAtomic([], [item.clock(Date.now())]));
+      };
+      const advance = (ms: number): void => {
+        setCalendars();
+        cluster.advance(ms);
+        setCalendars();
+      };
+      return new StoreModel({ host: cluster.process(), isCurrent, advance }, prefix).run(steps);
+    });
+    await fc.assert(property, { seed: SEED, numRuns: effort(25, 300), endOnFailure: true, includeErrorInReport: true });
   });
-  await fc.assert(property, { seed: SEED, numRuns: effort(60, 600) });
-});
 
 for (const isRemote of [false, true])
   test(`the store agrees with the model across leader changes, ${isRemote ? 'remote' : 'embedded'}`, async () => {
@@ -116,12 +44,13 @@ for (const isRemote of [false, true])
       await cluster.transferLeadership(0, (former + 1) % 3);
       await until(() => leader() !== former);
     }
-    const world = { advance: cluster.advance, failOver };
-    const open = (): Store => kv(isRemote ? client : cluster, { prefix: crypto.randomUUID() });
+    const host = isRemote ? client : cluster;
+    const modeled = { host, isCurrent: true, advance: cluster.advance, failOver };
     try {
+      await until(() => KvCalls.of(host).isCurrent('any'));
       await fc.assert(
-        fc.asyncProperty(steps, (all) => check(world, open(), all)),
-        { seed: SEED, numRuns: effort(4, 30), endOnFailure: true },
+        fc.asyncProperty(storeSteps, (steps) => new StoreModel(modeled, crypto.randomUUID()).run(steps)),
+        { seed: SEED, numRuns: effort(4, 30), endOnFailure: true, includeErrorInReport: true },
       );
     } finally {
       await client.close();

@@ -1,6 +1,6 @@
 /**
- * Shards of real kv machines in this thread, without replicas: what the typed store and the recipes are tested on. Log time follows the clock, and can be
- * moved ahead. Each process of a test has a handle of its own, which can be cut off.
+ * A test cluster of real kv machines in this thread, without replication. Log time follows the clock and can be
+ * advanced. Each simulated process has its own handle, which can be cut off.
  */
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
 import type { ProposeOptions } from '../../src/api/options.ts';
@@ -26,7 +26,7 @@ export class KvCluster {
   lastCommand = new Uint8Array();
   queries = 0;
 
-  /** `isKvBeside`: beside a counter. */
+  /** With `isKvBeside`, each kv machine is the sidecar of a counter machine. */
   constructor(shards = 1, byTag = true, isKvBeside = false) {
     this.routing = { shards, byTag, isKvBeside };
     const make = () => (isKvBeside ? new KvSidecar(new CounterMachine()) : new KvMachine());
@@ -44,13 +44,13 @@ export class KvCluster {
     return Math.floor(performance.now() - START + this.#aheadMs);
   }
 
-  /** Log time passes at once, for all shards. */
+  /** Advances the log time of all shards at once. */
   advance(ms: number): void {
     this.#aheadMs += ms;
     this.elapse();
   }
 
-  /** What a leader does where nobody writes. */
+  /** Expires the keys that are due, as the leader of an idle shard would. */
   elapse(): void {
     for (const machine of this.machines) if (machine.dueMs() <= this.logTimeMs) machine.elapse(this.logTimeMs);
   }
@@ -86,9 +86,9 @@ export function atBothVersions(
 export class KvProcess implements ByteHost {
   readonly #cluster: KvCluster;
   readonly routing: Routing;
-  /** Nothing arrives while it is cut off: calls end when their time is over. */
+  /** While this is true, calls do not reach the cluster, and they time out. */
   isCut = false;
-  /** The next so many commands are applied, and their answers lost. */
+  /** This many of the next commands are applied but lose their replies. */
   lostAnswers = 0;
   /** Hides the shard's version, so that this process sends the commands of the previous release. */
   isPreviousRelease = false;

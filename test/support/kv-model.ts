@@ -1,4 +1,4 @@
-/** What an upgraded kv machine must answer, written for clarity alone: plain maps, sorted anew for each question. */
+/** The reference model of an upgraded kv machine. It uses plain maps, which it sorts for each query. */
 
 import type { AtomicAnswer, HistoryChange, ItemResult, RangeEntry } from '../../src/machine/kv/protocol/decode.ts';
 import type { Item } from '../../src/machine/kv/protocol/encode.ts';

@@ -1,4 +1,4 @@
-/** Arbitrary checks and operations of an upgraded kv machine, on few keys, so that they meet. */
+/** Generates checks and operations for an upgraded kv machine. They use few keys, so that they often collide. */
 import fc from 'fast-check';
 import { type Item, item } from '../../src/machine/kv/protocol/encode.ts';
 

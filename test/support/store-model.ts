@@ -4,7 +4,8 @@
  */
 import fc from 'fast-check';
 import * as assert from 'uvu/assert';
-import { type Host, lock } from '../../src/client/recipes/index.ts';
+import { lock } from '../../src/client/recipes/lock.ts';
+import type { Host } from '../../src/client/store/kv-calls.ts';
 import { kv } from '../../src/client/store/open.ts';
 import type { Change, Expected, Lease, Lock, PutOptions, Store, Watch } from '../../src/client/store/types.ts';
 import { codeOf } from './code-of.ts';
@@ -111,10 +112,16 @@ export class StoreModel {
       const after = this.#watch.cursor;
       await this.#watch[Symbol.asyncDispose]();
       if (after === 'begin') this.#watch = this.#store.watch('');
-      assert.equal(await this.#store.deleteMany(keys), keys.map((key) => this.#drop(false, (name) => name === key) > 0));
+      assert.equal(
+        await this.#store.deleteMany(keys),
+        keys.map((key) => this.#drop(false, (name) => name === key) > 0),
+      );
       if (after !== 'begin') this.#watch = this.#store.watch('', { after });
     } else if (call === 'batch') {
-      await this.#store.putMany(keys.map((key) => [key, `${number}`]), { ttlMs: TTL_MS });
+      await this.#store.putMany(
+        keys.map((key) => [key, `${number}`]),
+        { ttlMs: TTL_MS },
+      );
       for (const key of keys) this.#set(key, number, this.#nowMs + TTL_MS);
     } else await this.#write(step);
   }
@@ -122,7 +129,8 @@ export class StoreModel {
   /** The `if` option of a step, and whether it holds. */
   #condition({ condition, keys: [key] }: Step): [Expected<string> | undefined, boolean] {
     const old = this.#entries.get(key);
-    if (condition === 'absent' || condition === 'present') return [condition, condition === (old ? 'present' : 'absent')];
+    if (condition === 'absent' || condition === 'present')
+      return [condition, condition === (old ? 'present' : 'absent')];
     if (condition === 'value') return [{ value: '1' }, old?.value === '1'];
     if (condition === 'none') return [undefined, true];
     return condition === 'revision' ? [old?.revision ?? 0, true] : [1e9, false];
@@ -132,7 +140,8 @@ export class StoreModel {
   #expiry({ expiry }: Step): [Pick<PutOptions, 'ttlMs' | 'lease' | 'expiresAt'>, Expiry | undefined] {
     if (expiry === 'none') return [{}, undefined];
     if (expiry === 'lease') return [{ lease: this.#lease }, 'lease'];
-    if (expiry === 'date' && this.#cluster.isCurrent) return [{ expiresAt: Date.now() + DATE_MS }, this.#nowMs + DATE_MS];
+    if (expiry === 'date' && this.#cluster.isCurrent)
+      return [{ expiresAt: Date.now() + DATE_MS }, this.#nowMs + DATE_MS];
     return [{ ttlMs: TTL_MS }, this.#nowMs + TTL_MS];
   }
 
@@ -200,7 +209,8 @@ export class StoreModel {
       const update = async () => (await store.update(key, add, { ...common, ...expiring })).value;
       return [update, setting(sum, expiry ?? old?.expiry ?? Infinity, `${sum}`)];
     }
-    if (call === 'clear') return [() => store.clear(key, common), () => this.#drop(false, (name) => name.startsWith(key))];
+    if (call === 'clear')
+      return [() => store.clear(key, common), () => this.#drop(false, (name) => name.startsWith(key))];
     return this.#planForTwoKeys(step, common);
   }
 
@@ -244,15 +254,24 @@ export class StoreModel {
     const listed = await store.list('').toArray();
     for (const { key, revision } of listed) (this.#entries.get(key) ?? ({} as Modeled)).revision ??= revision;
     const all = [...this.#entries].map(([key, { value, revision }]) => ({ key, value, revision }));
-    assert.equal(listed, all.sort((a, b) => (a.key < b.key ? -1 : 1)));
+    assert.equal(
+      listed,
+      all.sort((a, b) => (a.key < b.key ? -1 : 1)),
+    );
     const [page, count, entry] = await Promise.all([
       store.list('', { after, limit: number, reverse, keysOnly: true }).toArray(),
       store.count({ from: after }),
       store.get(after),
     ]);
     const rest = reverse ? all.filter(({ key }) => key < after).reverse() : all.filter(({ key }) => key > after);
-    assert.equal(page, rest.slice(0, number).map(({ key, revision }) => ({ key, revision })));
-    assert.equal([count, entry?.value], [all.filter(({ key }) => key >= after).length, this.#entries.get(after)?.value]);
+    assert.equal(
+      page,
+      rest.slice(0, number).map(({ key, revision }) => ({ key, revision })),
+    );
+    assert.equal(
+      [count, entry?.value],
+      [all.filter(({ key }) => key >= after).length, this.#entries.get(after)?.value],
+    );
     const expected = this.#expectedEvents.splice(0).sort();
     const changes = this.#watch[Symbol.asyncIterator]();
     const events: string[] = [];

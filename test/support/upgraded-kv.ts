@@ -1,4 +1,4 @@
-/** An upgraded kv machine to be called with texts. */
+/** Wraps an upgraded kv machine so that tests can call it with strings. */
 import { KvMachine } from '../../src/machine/kv/machine.ts';
 import { type AtomicAnswer, readAtomic } from '../../src/machine/kv/protocol/decode.ts';
 import { encodeAtomic, encodeUpgrade, type Item } from '../../src/machine/kv/protocol/encode.ts';
@@ -19,7 +19,7 @@ export class UpgradedKv {
     return readAtomic(this.calls.apply(encodeAtomic(checks, operations, others), logTimeMs));
   }
 
-  /** Statuses of the results, and their values as texts. */
+  /** Returns the status of each result, and its value as a string. */
   results(answer: AtomicAnswer): [status: number, value: string][] {
     return answer.results.map(({ status, value }) => [status, text(value)]);
   }

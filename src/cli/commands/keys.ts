@@ -1,5 +1,5 @@
 /** `synod list | watch | locks`: ranges of keys, their changes, and the holders of locks. */
-import { bytes, json } from '../../api/codecs.ts';
+import { json } from '../../api/codecs.ts';
 import { keysOfShards } from '../../api/routing.ts';
 import { type Client, openClient } from '../../client/http/client.ts';
 import type { QueueTicket } from '../../client/recipes/wait-queue.ts';
@@ -17,7 +17,7 @@ const LIMIT_FLAG = {
   name: 'limit',
   default: undefined,
   ...integerIn(1, Number.MAX_SAFE_INTEGER),
-  doc: 'stop after this many lines',
+  doc: 'stop after this many keys or changes',
 };
 
 const LIST: CommandHelp = {
@@ -52,9 +52,11 @@ function connect(values: FlagValues): Client {
   return openClient({ url: urls.map(String), timeout: values['timeout'] as number, tls, token });
 }
 
+const textOrHex = (value: Uint8Array): string => textOf(value) ?? `0x${Buffer.from(value).toString('hex')}`;
+
 /** Quotes text with control characters, so that stored data cannot add lines or drive the terminal. */
 function printable(value: string | Uint8Array): string {
-  const text = typeof value === 'string' ? value : (textOf(value) ?? `0x${Buffer.from(value).toString('hex')}`);
+  const text = typeof value === 'string' ? value : textOrHex(value);
   if (!/\p{Cc}/u.test(text)) return text;
   return JSON.stringify(text).replace(/\p{Cc}/gu, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
@@ -73,8 +75,9 @@ export async function runList(args: readonly string[]): Promise<number> {
     limit: (values['limit'] as number) ?? Number.POSITIVE_INFINITY,
     keysOnly: values['keysOnly'] === true,
   };
-  for await (const { key, value, revision } of kv(client, { codec: bytes }).list(words[0] ?? '', options)) {
-    const record = { key, revision, value: value && jsonBytes(value) };
+  const entries = kv(client, { keys: 'bytes' }).list(Buffer.from(words[0] ?? ''), options);
+  for await (const { key, value, revision } of entries) {
+    const record = { key: textOrHex(key), revision, value: value && jsonBytes(value) };
     if (!(await print(values, record, options.keysOnly ? [key] : [key, value]))) break;
   }
   return EXIT_OK;
@@ -84,10 +87,10 @@ export async function runWatch(args: readonly string[]): Promise<number> {
   const { values, words } = parseCall(WATCH.flags, args, ['prefix?']);
   if (values['help'] === true) return printHelp(WATCH);
   await using client = connect(values);
-  // A watch retries indefinitely. This call reports a wrong address instead.
-  await client.routing;
+  // A watch retries indefinitely. This call reports a wrong address or a missing majority instead.
+  await kv(client).count(words[0] ?? '');
   const options = { after: values['after'] as string | undefined, initial: (values['initial'] === true) as true };
-  const changes = kv(client, { codec: bytes }).watch(words[0] ?? '', options);
+  const changes = kv(client, { keys: 'bytes' }).watch(Buffer.from(words[0] ?? ''), options);
   let left = (values['limit'] as number) ?? Number.POSITIVE_INFINITY;
   for await (const change of changes) {
     const columns = [
@@ -97,10 +100,11 @@ export async function runWatch(args: readonly string[]): Promise<number> {
     ];
     const record = {
       ...change,
+      key: 'key' in change ? textOrHex(change.key) : undefined,
       value: 'value' in change ? jsonBytes(change.value) : undefined,
       cursor: changes.cursor,
     };
-    if (!(await print(values, record, columns)) || --left === 0) break;
+    if (!(await print(values, record, columns)) || ('key' in change && --left === 0)) break;
   }
   return EXIT_OK;
 }

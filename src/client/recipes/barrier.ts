@@ -1,6 +1,5 @@
 /** A barrier opens when `parties` processes wait at the same time. It opens once, so each round needs its own name. */
-import { SynodError } from '../../base/errors.ts';
-import { checkOptions } from '../store/check-options.ts';
+import { checkInteger, checkOptions } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
 import type { HoldOptions, Lock } from '../store/types.ts';
 import { aborted, type RecipeStore, recipeStore, ttlOf, withDeadline } from './namespace.ts';
@@ -10,15 +9,18 @@ import { putHeldKey } from './wait-queue.ts';
 const OPEN_MS = 86_400_000;
 const OPEN = 'open';
 
+/**
+ * Resolves when `parties` processes are waiting under this name. The barrier then stays open for a day.
+ * @param options `ttlMs` is how long a process that died still counts as waiting. Default: 10,000.
+ * @throws {SynodError} `ERR_SYNOD_ABORTED` or `ERR_SYNOD_TIMEOUT`: `signal` or `timeout` ended the wait.
+ */
 export async function barrier(
   host: Host,
   name: string,
   options: Partial<HoldOptions> & { parties: number },
 ): Promise<void> {
   checkOptions('barrier', options);
-  const { parties } = options;
-  if (!Number.isSafeInteger(parties) || parties < 1)
-    throw new SynodError('ERR_SYNOD_CONFIG', `parties is a whole number from 1 on, not ${parties}.`);
+  const parties = checkInteger('parties', options?.parties, 1);
   const line = recipeStore<string>(host, 'barrier', name);
   const ttlMs = ttlOf(options);
   return withDeadline(options, (signal) => waitForParties(line, parties, ttlMs, signal));

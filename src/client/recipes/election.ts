@@ -9,16 +9,25 @@ import { enter, type QueueTicket } from './wait-queue.ts';
 export interface Election {
   /** Waits until this process leads. `value`, such as an address, is published to the others. */
   campaign(value?: string, options?: { signal?: AbortSignal; timeout?: number }): Promise<Lock>;
+  /** Reads the current leader. Resolves with undefined if there is none. */
   leader(options?: ReadOptions): Promise<Leader | undefined>;
   /** Yields the current leader and then each change, with undefined while there is no leader. */
   watch(options?: { signal?: AbortSignal }): AsyncIterable<Leader | undefined>;
 }
 
 export interface Leader {
+  /** The value that the leader passed to `campaign`. */
   value: string;
+  /** The fencing token, which is higher for each new leader. */
   token: number;
 }
 
+/**
+ * Opens an election. Candidates become leader in the order of their calls to `campaign`.
+ * @param options `ttlMs` is how long a leader that died keeps the others waiting. Default: 10,000.
+ * @example
+ * await using term = await election(cluster, 'scheduler').campaign('http://10.0.0.1:8080');
+ */
 export function election(host: Host, name: string, options: Partial<HoldOptions> = {}): Election {
   checkOptions('election', options);
   const line = recipeStore<QueueTicket>(host, 'election', name);

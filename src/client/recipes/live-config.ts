@@ -1,14 +1,25 @@
 /** Settings that all processes follow. A process that is cut off keeps the last value that it received. */
 import { EventEmitter } from 'node:events';
-import { bytes, type Codec, json } from '../../api/codecs.ts';
+import { bytes, type Codec, json, noValue } from '../../api/codecs.ts';
 import type { ProposeOptions } from '../../api/options.ts';
-import { checkOptions } from '../store/check-options.ts';
+import { checkFunction, checkOptions, invalid, show } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
 import type { Store } from '../store/types.ts';
 import { recipeStore } from './namespace.ts';
 
 const KEY = 'value';
 
+/** Copies plain data at any depth. Instances of other classes are shared, because a clone would lose their methods. */
+function copyOf<Value>(value: Value): Value {
+  if (Array.isArray(value)) return value.map(copyOf) as Value;
+  if (value instanceof Map) return new Map(copyOf([...value])) as Value;
+  if (value instanceof Set) return new Set(value) as Value;
+  if (value instanceof Date) return new Date(value) as Value;
+  if (typeof value !== 'object' || value === null || Object.getPrototypeOf(value) !== Object.prototype) return value;
+  return Object.fromEntries(copyOf(Object.entries(value))) as Value;
+}
+
+/** Settings that follow the stored value. It emits `change` with each new value, and `error` if one is unusable. */
 export class LiveConfig<Value extends object>
   extends EventEmitter<{ change: [value: Value]; error: [error: unknown] }>
   implements AsyncDisposable
@@ -34,7 +45,7 @@ export class LiveConfig<Value extends object>
     return this.#value;
   }
 
-  /** Resolves once the stored settings are loaded. */
+  /** @internal Resolves once the stored settings are loaded. */
   async begin(): Promise<this> {
     await new Promise<void>((resolve, reject) => {
       this.#follow(resolve).catch((error: unknown) => {
@@ -88,7 +99,13 @@ export class LiveConfig<Value extends object>
    */
   async update(change: (value: Value) => Value, options?: ProposeOptions): Promise<Value> {
     checkOptions('liveConfig.update', options);
-    const encodeChanged = (stored?: Uint8Array): Uint8Array => this.#codec.encode(change(this.#current(stored)));
+    checkFunction('update function', change);
+    const encodeChanged = (stored?: Uint8Array): Uint8Array => {
+      // The function may modify its argument and then throw, or run again, so it gets a copy.
+      const changed = change(copyOf(this.#current(stored)));
+      if (typeof changed === 'object' && changed !== null) return this.#codec.encode(changed);
+      throw noValue(`The update function must return the new settings as an object, but returned ${show(changed)}.`);
+    };
     const { value, revision } = await this.#store.update(KEY, encodeChanged, options);
     if (revision > this.#revision) this.#receive(value, revision);
     return this.#value;
@@ -114,6 +131,7 @@ export function liveConfig<Value extends object>(
   options: { defaults: Value; codec?: Codec<Value> },
 ): Promise<LiveConfig<Value>> {
   checkOptions('liveConfig', options);
+  if (options === undefined || options === null) throw invalid('options of liveConfig', '{ defaults }', options);
   const { store } = recipeStore(host, 'config', name, bytes);
   return new LiveConfig(store, options.defaults, options.codec ?? json).begin();
 }

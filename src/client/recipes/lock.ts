@@ -1,12 +1,12 @@
 /** Exclusive and shared locks. */
-import { SynodError } from '../../base/errors.ts';
-import { checkOptions } from '../store/check-options.ts';
+import { checkOptions, invalid } from '../store/check-options.ts';
 import type { Host } from '../store/kv-calls.ts';
 import type { HoldOptions, Lock } from '../store/types.ts';
 import { recipeStore } from './namespace.ts';
 import { enter } from './wait-queue.ts';
 
 export interface LockOptions extends Partial<HoldOptions> {
+  /** Default: 'exclusive'. */
   mode?: 'exclusive' | 'shared';
 }
 
@@ -31,7 +31,6 @@ export async function lock(
 ): Promise<Lock | undefined> {
   checkOptions('lock', options);
   const { mode = 'exclusive' } = options;
-  if (mode !== 'exclusive' && mode !== 'shared')
-    throw new SynodError('ERR_SYNOD_CONFIG', `mode is 'exclusive' or 'shared', not ${mode}.`);
+  if (mode !== 'exclusive' && mode !== 'shared') throw invalid('mode', "'exclusive' or 'shared'", mode);
   return enter(recipeStore(host, 'lock', name), { mode }, options);
 }

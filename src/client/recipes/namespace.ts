@@ -2,7 +2,7 @@
 
 import { type Codec, type CodecsByPrefix, codecByKey, json } from '../../api/codecs.ts';
 import { SynodError } from '../../base/errors.ts';
-import { show } from '../store/check-options.ts';
+import { checkInteger, show } from '../store/check-options.ts';
 import { HALF_PAIR, recipeKeys } from '../store/keyspace.ts';
 import { type Host, KvCalls } from '../store/kv-calls.ts';
 import { StoreHandle } from '../store/store.ts';
@@ -41,15 +41,11 @@ export function recipeStore<Value>(
 }
 
 export function ttlOf({ ttlMs = TTL_MS_DEFAULT }: Partial<HoldOptions>): number {
-  if (Number.isSafeInteger(ttlMs) && ttlMs >= TTL_MS_MIN) return ttlMs;
-  throw new SynodError(
-    'ERR_SYNOD_CONFIG',
-    `ttlMs is a whole number of milliseconds from ${TTL_MS_MIN} on, not ${ttlMs}.`,
-  );
+  return checkInteger('ttlMs', ttlMs, TTL_MS_MIN);
 }
 
 export function aborted(signal: AbortSignal): SynodError {
-  return new SynodError('ERR_SYNOD_ABORTED', 'Aborted while waiting: nothing is held.', { cause: signal.reason });
+  return new SynodError('ERR_SYNOD_ABORTED', 'Aborted while waiting. Nothing is held.', { cause: signal.reason });
 }
 
 /** Runs `wait` with a signal that is also aborted after `timeout`, and then rejects with ERR_SYNOD_TIMEOUT. */

@@ -147,7 +147,7 @@ export function queue<Job>(host: Host, name: string, options: QueueOptions<Job> 
       const { id = crypto.randomUUID(), delayMs = 0, ...calling } = adding;
       if (id === '' || (typeof id !== 'string' && typeof id !== 'number'))
         throw invalid('id', 'a non-empty string', id);
-      if (delayMs !== 0) wholeMs('delayMs', delayMs);
+      if (checkInteger('delayMs', delayMs, 0) > 0) wholeMs('delayMs', delayMs);
       const added = { id, payload: codec.encode(job), delayMs };
       const isCurrent = calls.knownCurrent(name) || (await calls.isCurrentWithin(name, calling));
       const checks = [item.revision(handle.keys.encode(`id/${id}`), 0)];

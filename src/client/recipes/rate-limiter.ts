@@ -4,9 +4,10 @@ import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
-import { checkOptions } from '../store/check-options.ts';
+import { checkInteger, checkOptions, invalid, show } from '../store/check-options.ts';
 import { recipeKeys } from '../store/keyspace.ts';
 import { type Host, KvCalls } from '../store/kv-calls.ts';
+import { calling as withoutId } from '../store/operations.ts';
 
 export interface RateLimiter {
   /** Takes `count` tokens (default 1). If there are too few, it resolves with `ok: false` and takes none. */
@@ -19,28 +20,40 @@ export interface RateLimiter {
 
 const US_PER_MS = 1000;
 
+/**
+ * Opens a rate limiter that admits `limit` tokens per `perMs` milliseconds for each key, across all processes.
+ * @throws {SynodError} `ERR_SYNOD_CONFIG`: an option is not a positive integer, or the rate exceeds a million per second.
+ * @example
+ * const { ok, retryAfterMs } = await rateLimiter(cluster, 'api', { limit: 100, perMs: 60_000 }).take(user.id);
+ */
 export function rateLimiter(host: Host, name: string, options: { limit: number; perMs: number }): RateLimiter {
   checkOptions('rateLimiter', options);
-  const { limit, perMs } = options;
-  const areCounts = Number.isSafeInteger(limit) && limit > 0 && Number.isSafeInteger(perMs) && perMs > 0;
-  if (!areCounts || limit > US_PER_MS * perMs)
-    throw new SynodError(
-      'ERR_SYNOD_CONFIG',
-      'limit and perMs are whole numbers from 1 on, and a microsecond has one at most.',
-    );
+  const limit = checkInteger('limit', options?.limit, 1);
+  const perMs = checkInteger('perMs', options.perMs, 1);
+  if (limit > US_PER_MS * perMs) throw invalid('limit', `at most ${US_PER_MS * perMs} per ${perMs} ms`, limit);
   const calls = KvCalls.of(host);
   const keys = recipeKeys('rate', name);
   const holdsUs = US_PER_MS * perMs;
   const eachUs = holdsUs / limit;
   return {
-    async take(key, count = 1, calling) {
+    async take(given, count = 1, calling) {
       checkOptions('rateLimiter.take', calling);
+      // Any other value would be converted to a string that many callers share, such as '[object Object]'.
+      if (!['string', 'number', 'bigint'].includes(typeof given))
+        throw new SynodError('ERR_SYNOD_KEY', `Invalid key: expected a string or a number, got ${show(given)}.`);
+      const key = `${given}`;
       if (!Number.isSafeInteger(count) || count < 0 || count > limit)
-        throw new SynodError('ERR_SYNOD_CONFIG', `From 0 to ${limit} can be taken at once, not ${count}.`);
+        throw invalid('count', `an integer from 0 to the limit of ${limit}`, count);
       const costUs = Math.floor(count * eachUs);
       const operations = [item.take(keys.encode(key), costUs, holdsUs)];
       const { results } = await calls.atomic(keys.route(key), { operations }, calling);
-      const usedUs = Number(new TextDecoder().decode(results[0]?.value));
+      let usedUs = Number(new TextDecoder().decode(results[0]?.value));
+      // Only a limiter with a longer `perMs` can leave the bucket below empty. It refills from empty at the new rate.
+      if (usedUs - costUs > holdsUs) {
+        const empty = [item.delete(keys.encode(key)), item.take(keys.encode(key), holdsUs, holdsUs)];
+        await calls.atomic(keys.route(key), { operations: empty }, withoutId(calling));
+        usedUs = holdsUs + costUs;
+      }
       const ok = results[0]?.status === KV_OK;
       const leftUs = holdsUs - (ok ? usedUs : usedUs - costUs);
       const retryAfterMs = ok ? 0 : Math.ceil((usedUs - holdsUs) / US_PER_MS);

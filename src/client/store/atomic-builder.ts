@@ -6,7 +6,7 @@ import { KV_CONFLICT, KV_NOT_A_NUMBER, KV_OK } from '../../machine/kv/protocol/s
 import { checkOptions } from './check-options.ts';
 import type { StoreContext } from './context.ts';
 import type { AnyKey } from './keyspace.ts';
-import { checkAddend, checkOf, checkTtl, decodeValue, notANumber, putOf, sameShard } from './operations.ts';
+import { checkAddend, checkOf, checkTtl, decodeValue, notANumber, putOf, routingFor, sameShard } from './operations.ts';
 import type { Expected, GuardOptions, Named, PutOptions } from './types.ts';
 
 interface Operation {
@@ -57,7 +57,7 @@ export class AtomicBuilder {
     if (this.#operations.some((other) => other.read === undefined && Buffer.compare(other.item.key, name) === 0))
       throw new SynodError(
         'ERR_SYNOD_CONFIG',
-        `'${String(key)}' is written and added to in one command: do one of both.`,
+        `Cannot increment '${String(key)}' after writing or deleting it in the same command. Put the final value instead.`,
       );
     const read = ({ value }: ItemResult): number => Number(decoder.decode(value));
     return this.#add({ key, item: item.increment(name, checkAddend(by), checkTtl(options?.ttlMs)), read });
@@ -83,13 +83,13 @@ export class AtomicBuilder {
     const routes = all.map(({ key }) => this.#store.keys.route(key));
     const route = routes[0];
     if (route === undefined)
-      throw new SynodError('ERR_SYNOD_CONFIG', 'A command has an operation or a check at least.');
-    const routing = await this.#store.calls.host.routing;
+      throw new SynodError('ERR_SYNOD_CONFIG', 'Cannot commit an empty command. Add a check or an operation.');
+    const routing = await routingFor(this.#store.calls, options);
     for (const other of routes) sameShard(routing, route, other);
     if (options?.held !== undefined && this.#others.length > 0)
       throw new SynodError(
         'ERR_SYNOD_CONFIG',
-        'A command that a lock guards has no `else`: it would be done without the lock.',
+        'A command with `held` cannot have an else branch, because that branch would run without the lock.',
       );
     const itemsOf = (operations: readonly Operation[]): Item[] => operations.map((operation) => operation.item);
     const items = {

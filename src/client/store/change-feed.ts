@@ -44,7 +44,7 @@ const PAUSE_MS_MAX = 20;
 const RETRY_MS = 100;
 const QUESTION_MS = 2000;
 /** An abort without a reason would create an error and capture its stack. */
-const NOBODY = 'nobody listens';
+const NO_LISTENERS = 'no listeners';
 const LATER_THAN_ALL = Number.MAX_SAFE_INTEGER;
 
 /** Receives the answer or the error of a poll, once. A listener that awaits the promise needs no `hear`. */
@@ -91,7 +91,7 @@ export class ChangePoll {
     if (!this.#listeners.delete(listener) || !this.isOver) return;
     // This poll is ending, so a later watch must start a new one.
     this.#forget(this);
-    this.#end.abort(NOBODY);
+    this.#end.abort(NO_LISTENERS);
   }
 
   #tell(answer: HistoryAnswer | undefined, error?: unknown): void {
@@ -190,7 +190,7 @@ export class ChangeFeeds {
       if (applySignals !== undefined) await applySignals.wait(shard, mark, question.signal);
       else if (host.moved === undefined) await pause(pauseMs);
       else await host.moved(shard, after, question.signal);
-      if (isOver()) throw new SynodError('ERR_SYNOD_ABORTED', 'Nobody listens any more.');
+      if (isOver()) throw new SynodError('ERR_SYNOD_ABORTED', 'The watch has ended.');
     }
   }
 
@@ -238,6 +238,6 @@ export function readCursor(cursor: string, shards: readonly number[]): Map<numbe
   if (places.size === shards.length && shards.every((shard) => places.has(shard))) return places;
   throw new SynodError(
     'ERR_SYNOD_CONFIG',
-    `'${cursor}' is no cursor of a watch of these keys: give the one that such a watch had, or none.`,
+    `Invalid cursor '${cursor}'. Pass the cursor of a watch of the same keys, or omit it.`,
   );
 }

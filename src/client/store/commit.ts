@@ -14,7 +14,7 @@ import { KV_CONFLICT, KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import { type NamedOptions, replyEvicted } from './idempotency.ts';
 import { KeepAlive, lost } from './keep-alive.ts';
 import type { KvCalls } from './kv-calls.ts';
-import { guardOf, naming, type Operation, sameShard } from './operations.ts';
+import { guardOf, naming, type Operation, routingFor, sameShard } from './operations.ts';
 import type { GuardOptions, Named } from './types.ts';
 
 export interface Command {
@@ -58,7 +58,10 @@ export function commit<Value>(
     };
     const send = (isCurrent: boolean): Promise<Value> => {
       if (hasDate && !isCurrent)
-        throw new SynodError('ERR_SYNOD_UPGRADING', 'expiresAt needs every node at this version. Nothing was written.');
+        throw new SynodError(
+          'ERR_SYNOD_UPGRADING',
+          'expiresAt is available once every node runs this release. Nothing was written.',
+        );
       return (hasLease && isCurrent ? sendBound : sendTracked)(calls, route, guarded, named, onAnswer);
     };
     const start = (routing?: Routing): Promise<Value> => {
@@ -67,7 +70,7 @@ export function commit<Value>(
       return calls.isCurrentWithin(route, named).then(send);
     };
     const routing = guard === undefined ? undefined : calls.host.routing;
-    return routing instanceof Promise ? routing.then(start) : start(routing);
+    return routing instanceof Promise ? Promise.resolve(routingFor(calls, options)).then(start) : start(routing);
   } catch (error) {
     return Promise.reject(error);
   }

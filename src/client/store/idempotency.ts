@@ -40,7 +40,7 @@ export function checkingId<Context>(id: string, receiver: Receiver<Context>): Re
 }
 
 function idReused(id: string): SynodError {
-  const message = `The id ${show(id)} was already used for another write to this key. Nothing was written. Use one id per write.`;
+  const message = `The id ${show(id)} was already used for another write to this key. Nothing was written. A repetition needs the same value and options, and a new write needs a new id.`;
   return new SynodError('ERR_SYNOD_REJECTED', message);
 }
 

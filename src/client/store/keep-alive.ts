@@ -239,5 +239,5 @@ export class KeepAlive implements Lease, Lock {
 }
 
 export function lost(name: string, why: string): SynodError {
-  return new SynodError('ERR_SYNOD_LOST', `'${name}' is not held any more: ${why}.`);
+  return new SynodError('ERR_SYNOD_LOST', `'${name}' is no longer held: ${why}.`);
 }

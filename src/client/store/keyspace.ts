@@ -65,7 +65,10 @@ function behind(prefix: Uint8Array): Uint8Array {
 /** Checks the length of a key or range bound, so that the machine never has to reject it. */
 function checked(key: Uint8Array): Uint8Array {
   if (key.length > 0 && key.length <= KEY_BYTES_MAX) return key;
-  throw new SynodError('ERR_SYNOD_KEY', `A key has 1 to ${KEY_BYTES_MAX} bytes; this one has ${key.length}.`);
+  throw new SynodError(
+    'ERR_SYNOD_KEY',
+    `Invalid key: expected 1 to ${KEY_BYTES_MAX} bytes including the prefix, got ${key.length}.`,
+  );
 }
 
 const isKey = (key: unknown): key is AnyKey => typeof key === 'string' || key instanceof Uint8Array;
@@ -140,10 +143,10 @@ export function textKeys(prefix: string): Keyspace {
   const inside = encodeUtf8(prefix);
   const encode = (key: AnyKey): Uint8Array => {
     if (typeof key !== 'string')
-      throw new SynodError('ERR_SYNOD_KEY', `A key of this store is a string, not ${typeof key}.`);
+      throw new SynodError('ERR_SYNOD_KEY', `Invalid key: expected a string, got ${show(key)}.`);
     // UTF-8 encodes every lone surrogate as U+FFFD, so distinct keys would collide.
     if (HALF_PAIR.test(key))
-      throw new SynodError('ERR_SYNOD_KEY', 'A key is whole Unicode: no half of a surrogate pair.');
+      throw new SynodError('ERR_SYNOD_KEY', `Invalid key ${show(key)}: it contains a lone surrogate.`);
     return checked(encodeUtf8(prefix + key));
   };
   return {

@@ -14,7 +14,7 @@ import { RANGE_COUNT, RANGE_KEYS, RANGE_REVERSE } from '../../machine/kv/protoco
 import type { StoreContext } from './context.ts';
 import type { AnyKey, KeyRange } from './keyspace.ts';
 import { keysOfShards } from './kv-calls.ts';
-import { calling, decodeValue, guardOf, sameShard } from './operations.ts';
+import { calling, decodeValue, guardOf, routingFor, sameShard } from './operations.ts';
 import type { GuardOptions, Keys, ListOptions } from './types.ts';
 
 type Options = ListOptions<AnyKey> & { keysOnly?: boolean };
@@ -24,8 +24,8 @@ type Listed = { key: AnyKey; value?: unknown; revision: number };
 const LIMIT_MAX = 2 ** 31 - 1;
 
 /** One route for each shard that may hold some of the keys. */
-export async function routesOf(store: StoreContext, keys: Keys<AnyKey>): Promise<string[]> {
-  const routing = await store.calls.host.routing;
+export async function routesOf(store: StoreContext, keys: Keys<AnyKey>, options?: ReadOptions): Promise<string[]> {
+  const routing = await routingFor(store.calls, options);
   const only = store.keys.onlyRoute(keys, routing);
   return only === undefined ? keysOfShards(routing) : [only];
 }
@@ -124,7 +124,7 @@ class Merged {
     const all = keys.ranges(wanted);
     const behind = after === undefined ? all : all.map((range) => rest(range, keys.encode(after), reverse));
     const ranges = (reverse ? behind.reverse() : behind).filter((range) => !isEmpty(range));
-    const routes = await routesOf(store, wanted);
+    const routes = await routesOf(store, wanted, options);
     const shards = routes.map((route) => new Pages(store, route, ranges, options));
     return new Merged(store, shards, options);
   }
@@ -197,7 +197,7 @@ export class MergedListing implements AsyncIterable<Listed> {
 }
 
 export async function countKeys(store: StoreContext, keys: Keys<AnyKey>, options?: ReadOptions): Promise<number> {
-  const routes = await routesOf(store, keys);
+  const routes = await routesOf(store, keys, options);
   const asked = routes.flatMap((route) => store.keys.ranges(keys).map((range) => ({ route, range })));
   const pages = await Promise.all(
     asked.map(({ route, range }) => store.calls.range(route, { ...range, flags: RANGE_COUNT }, store.reading(options))),
@@ -206,7 +206,7 @@ export async function countKeys(store: StoreContext, keys: Keys<AnyKey>, options
 }
 
 export async function clearKeys(store: StoreContext, keys: Keys<AnyKey>, options?: GuardOptions): Promise<number> {
-  const routes = await routesOf(store, keys);
+  const routes = await routesOf(store, keys, options);
   const guard = guardOf(options ?? {});
   // A lock can fence only its own shard. Check all of them before anything is deleted.
   if (guard !== undefined) for (const route of routes) sameShard(await store.calls.host.routing, route, guard.route);

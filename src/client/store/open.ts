@@ -1,7 +1,8 @@
 /** The export `kv`: it opens a store on a handle, and its properties build raw commands. */
 
-import { bytes, type Codec, type CodecsByPrefix, codecByKey, text } from '../../api/codecs.ts';
+import { bytes, type Codec, type CodecsByPrefix, codecByKey, json, text } from '../../api/codecs.ts';
 import type { Consistency } from '../../api/options.ts';
+import { structured } from '../../api/structured-codec.ts';
 import { kv as commands } from '../../machine/kv/protocol/single-key.ts';
 import { checkOptions, invalid } from './check-options.ts';
 import { type AnyKey, byteKeys, textKeys } from './keyspace.ts';
@@ -49,6 +50,12 @@ export interface OpenStore {
 
 type AnyOptions = StoreOptions & { keys?: 'bytes'; codec?: Codec<unknown> | CodecsByPrefix };
 
+/** Also reads the decimal text that `increment` stores. The text '0' is the encoding of null, and remains so. */
+const STRUCTURED_OR_COUNTER: Codec<unknown> = {
+  encode: (value) => structured.encode(value),
+  decode: (stored) => (/[-1-9]/.test(String.fromCharCode(stored[0])) ? json : structured).decode(stored),
+};
+
 function openStore(host: Host, options: AnyOptions = {}): unknown {
   checkOptions('kv', options);
   const { prefix = '', consistency, keys: kind, codec = kind === 'bytes' ? bytes : text } = options;
@@ -56,7 +63,10 @@ function openStore(host: Host, options: AnyOptions = {}): unknown {
   if (kind !== undefined && kind !== 'bytes') throw invalid('keys', "'bytes'", kind);
   if (options.idsKeptMs !== undefined) wholeMs('idsKeptMs', options.idsKeptMs);
   const find = codecByKey(codec as Codec<unknown>);
-  const codecOf = (key: AnyKey): Codec<unknown> => find(typeof key === 'string' ? key : '');
+  const codecOf = (key: AnyKey): Codec<unknown> => {
+    const found = find(typeof key === 'string' ? key : '');
+    return found === structured ? STRUCTURED_OR_COUNTER : found;
+  };
   const keys = kind === 'bytes' ? byteKeys(prefix) : textKeys(prefix);
   return new StoreHandle(KvCalls.of(host), keys, codecOf, consistency, options.idsKeptMs);
 }

@@ -10,7 +10,7 @@ import { TTL_KEPT } from '../../machine/kv/protocol/layout.ts';
 import { invalid, show } from './check-options.ts';
 import { KeepAlive, lost } from './keep-alive.ts';
 import type { AnyKey, Keyspace } from './keyspace.ts';
-import type { NamedOptions } from './kv-calls.ts';
+import type { KvCalls, NamedOptions } from './kv-calls.ts';
 import type { Expected, GuardOptions, Lease, Named, PutOptions } from './types.ts';
 
 /** An operation of a command. A put with a lease names it, and the route of its key. */
@@ -31,7 +31,7 @@ const UNIX_MS_MIN = 1e11;
 /** Validates a required duration. */
 export function wholeMs(name: string, ms: number | undefined): number {
   if (Number.isSafeInteger(ms) && (ms as number) > 0 && (ms as number) <= TTL_MS_MAX) return ms as number;
-  throw new SynodError('ERR_SYNOD_CONFIG', `${name} is a whole number of milliseconds from 1 to 2^52, not ${ms}.`);
+  throw invalid(name, 'an integer from 1 to 2^52 milliseconds', ms);
 }
 
 /** Validates an optional time to live. Returns 0 if there is none. */
@@ -46,16 +46,13 @@ export function checkOf({ keys, codecOf }: Coding, key: AnyKey, expected: Expect
   if (Number.isSafeInteger(expected) && (expected as number) >= 0) return item.revision(name, expected as number);
   if (typeof expected === 'object' && expected !== null && 'value' in expected)
     return item.equals(name, codecOf(key).encode(expected.value));
-  throw new SynodError(
-    'ERR_SYNOD_CONFIG',
-    `'absent', 'present', a revision or { value } can be expected, not ${expected}.`,
-  );
+  throw invalid('condition', "'absent', 'present', a revision or { value }", expected);
 }
 
 /** Returns the lease's keep-alive. Throws ERR_SYNOD_LOST if the lease has expired or was released. */
 function holdOf(lease: Lease): KeepAlive {
-  if (!(lease instanceof KeepAlive)) throw new SynodError('ERR_SYNOD_CONFIG', 'A lease is what `store.lease(…)` gave.');
-  if (lease.isOver) throw lost(lease.name, 'the lease has run out, or was given back');
+  if (!(lease instanceof KeepAlive)) throw invalid('lease', 'the result of await store.lease()', lease);
+  if (lease.isOver) throw lost(lease.name, 'the lease expired or was released');
   return lease;
 }
 
@@ -107,7 +104,7 @@ export function decodeValue({ codecOf }: Coding, key: AnyKey, value: Uint8Array)
 /** Returns the check that the lock in `held` is still held, and the route of the shard that can evaluate it. */
 export function guardOf({ held }: GuardOptions): { check: Item; route: string; name: string } | undefined {
   if (held === undefined) return undefined;
-  if (!(held instanceof KeepAlive)) throw new SynodError('ERR_SYNOD_CONFIG', '`held` is what `lock(…)` gave.');
+  if (!(held instanceof KeepAlive)) throw invalid('held', 'the result of await lock()', held);
   if (held.signal.aborted) throw held.signal.reason;
   const { key, revision, route } = held.heldKey;
   return { check: item.revision(key, revision), route, name: held.name };
@@ -117,19 +114,29 @@ export function guardOf({ held }: GuardOptions): { check: Item; route: string; n
 export function sameShard(routing: Routing, one: string, other: string): void {
   const [first, second] = [shardOf(one, routing), shardOf(other, routing)];
   if (first === second) return;
-  const tag = tagOf(one) === one ? '{…}' : `'{${tagOf(one)}}'`;
-  const cure = routing.byTag
-    ? `give both keys the same ${tag}, or write in two steps that can be repeated.`
-    : 'here the whole key decides on its shard: write in two steps that can be repeated.';
   throw new SynodError(
     'ERR_SYNOD_CROSS_SHARD',
-    `'${one}' lies in shard ${first}, '${other}' in shard ${second}. One command has one shard: ${cure}`,
+    `'${one}' is in shard ${first} and '${other}' is in shard ${second}, but a command can use only one shard. ${crossShardRemedy(routing, one, other)}`,
   );
+}
+
+function crossShardRemedy({ byTag }: Routing, one: string, other: string): string {
+  if (!byTag) return 'This cluster ignores hash tags, so write in two idempotent steps.';
+  const [tag, otherTag] = [tagOf(one), tagOf(other)];
+  const asLatin1 = (text: string): string => Buffer.from(text).toString('latin1');
+  if (asLatin1(tag) === otherTag || asLatin1(otherTag) === tag)
+    return 'Keys that are not valid UTF-8 need an ASCII hash tag. Encode the tag, for example with encodeURIComponent.';
+  return `Give both keys the same hash tag ${tag === one ? '{…}' : `'{${tag}}'`}, or write in two idempotent steps.`;
+}
+
+/** The cluster's routing. A client that has to fetch it does so within the timeout and signal of the call. */
+export function routingFor({ host }: KvCalls, options: ProposeOptions | undefined): Routing | Promise<Routing> {
+  return host.routingWithin?.(calling(options)) ?? host.routing;
 }
 
 export function notANumber(key: AnyKey): SynodError {
   return noValue(
-    `What stands under '${String(key)}' is no whole number within 2^53, or the sum would be none. Nothing was changed.`,
+    `Cannot increment '${String(key)}': its value is not a decimal integer, or the sum is not a safe integer. Nothing was changed.`,
   );
 }
 
@@ -138,7 +145,7 @@ export function naming(options: (ProposeOptions & Named) | undefined, idsKeptMs?
   const { id } = options ?? {};
   if (id === undefined) return calling(options);
   if (typeof id === 'string' && id.length > 0) return { ...calling(options), id, idsKeptMs };
-  throw new SynodError('ERR_SYNOD_CONFIG', `id is a text that no other write has, not ${JSON.stringify(id)}.`);
+  throw invalid('id', 'a non-empty string that is unique to this write', id);
 }
 
 /** Extracts the timeout and the signal. */

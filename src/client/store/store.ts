@@ -20,7 +20,7 @@ import {
   kv,
 } from '../../machine/kv/protocol/single-key.ts';
 import { AtomicBuilder } from './atomic-builder.ts';
-import { checkFunction, checkInteger, checkOptions } from './check-options.ts';
+import { checkFunction, checkInteger, checkOptions, invalid } from './check-options.ts';
 import { type Command, commit } from './commit.ts';
 import type { StoreContext } from './context.ts';
 import { KeepAlive } from './keep-alive.ts';
@@ -170,7 +170,8 @@ export class StoreHandle implements StoreContext {
   touch(key: AnyKey, options: PutOptions & Conditional): Promise<boolean> {
     try {
       checkOptions('touch', options);
-      const ttlMs = options?.expiresAt === undefined ? wholeMs('ttlMs', options?.ttlMs) : expiryOf(options);
+      const ttlMs = expiryOf(options ?? {});
+      if (ttlMs === 0) throw invalid('options of touch', 'ttlMs or expiresAt', options);
       if (options.held === undefined && options.expiresAt === undefined)
         return this.#keyCalls.touch(key, ttlMs, options);
       return this.#write(key, item.touch(this.keys.encode(key), ttlMs), options.if, options, isDone);
@@ -249,7 +250,10 @@ export class StoreHandle implements StoreContext {
   shardOf(key: AnyKey): number {
     const { routing } = this.calls.host;
     if (!(routing instanceof Promise)) return shardOf(this.keys.route(key), routing);
-    throw new SynodError('ERR_SYNOD_CONFIG', 'This client has not heard of its cluster yet: ask after a first call.');
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      'The client does not know the number of shards yet. Await client.routing first.',
+    );
   }
 }
 

@@ -17,7 +17,7 @@ import { checkOptions } from './check-options.ts';
 import type { StoreContext } from './context.ts';
 import type { AnyKey } from './keyspace.ts';
 import { behindKey } from './listing.ts';
-import { decodeValue, putOf, sameShard } from './operations.ts';
+import { decodeValue, putOf, routingFor, sameShard } from './operations.ts';
 import type { Entry, GuardOptions, PutOptions } from './types.ts';
 
 interface Write {
@@ -125,7 +125,7 @@ export class BufferedTransaction {
   async #routeOf(key: AnyKey): Promise<string> {
     const route = this.#store.keys.route(key);
     this.#route ??= route;
-    sameShard(await this.#store.calls.host.routing, this.#route, route);
+    sameShard(await routingFor(this.#store.calls, this.#options), this.#route, route);
     return route;
   }
 

@@ -183,7 +183,7 @@ export class Watcher implements Watch<Event> {
       this.#begins = places === undefined && initial;
     } else if (after !== undefined || from !== undefined) {
       const revision = after ?? Math.max(0, (from as number) - 1);
-      if (!Number.isSafeInteger(revision) || revision < 0) throw noRevision(after ?? from);
+      if (!Number.isSafeInteger(revision) || revision < 0) throw invalidStart(after ?? from);
       if (shards.length > 1 && revision !== 0) throw severalShards();
       for (const shard of shards) shard.place = { after: revision, skip: 0 };
     } else if (initial) this.#begins = true;
@@ -412,17 +412,17 @@ function isListed({ listed }: Shard, { key, revision }: HistoryChange): boolean 
 function gone(after: number): SynodError {
   return new SynodError(
     'ERR_SYNOD_REVISION_GONE',
-    `Changes behind revision ${after} are not kept here: watch with initial: true, which begins again with all that stands there.`,
+    `Changes after revision ${after} are not available. Watch with initial: true to reload the current state.`,
   );
 }
 
-function noRevision(given: number | undefined): SynodError {
-  return new SynodError('ERR_SYNOD_CONFIG', `A watch begins at a revision or behind a cursor, not at ${given}.`);
+function invalidStart(given: number | undefined): SynodError {
+  return new SynodError('ERR_SYNOD_CONFIG', `Invalid start of a watch: expected a revision or a cursor, got ${given}.`);
 }
 
 function severalShards(): SynodError {
   return new SynodError(
     'ERR_SYNOD_CROSS_SHARD',
-    'The keys lie in several shards, and each counts its revisions for itself: go on from the `cursor` of a watch, or from 1.',
+    'These keys span several shards, and each shard has its own revisions. Resume from the `cursor` of a watch, or start from 1.',
   );
 }

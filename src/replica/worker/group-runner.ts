@@ -390,9 +390,13 @@ export class GroupRunner {
     const serial = this.driver.replica.state.leadershipSerial;
     if (serial !== this.#timedSerial) {
       this.#timedSerial = serial;
+      time[0] = -1;
+      this.#toldMs = this.driver.applier.takesCalendar ? Number.NEGATIVE_INFINITY : 0;
+    }
+    // A new leader may still be applying the batches of its predecessor. Log time would stand still for their span.
+    if (this.driver.applier.logTimeMs > time[0]) {
       time[1] = this.driver.applier.logTimeMs;
       time[2] = this.#clockMs[0];
-      this.#toldMs = this.driver.applier.takesCalendar ? Number.NEGATIVE_INFINITY : 0;
     }
     time[0] = Math.floor(time[1] + this.#clockMs[0] - time[2]);
     assert(time[0] >= 0, 'log time is never negative');

@@ -34,8 +34,7 @@ test('the examples print the output that their comments show', async () => {
   const schema = { '~standard': { validate: (value: unknown) => ({ value }) } };
   const around = { cluster, id: 'a', today: 'mon', z: { object: () => schema, array() {}, string() {} } };
   const store = ['Values and types', 'Values and types 2', 'Keys that expire', 'Keys that expire 2', 'Leases'];
-  for (const name of [...store, 'Keys that belong together 2', 'Shared lock', 'Live configuration'])
-    await manual.run(name, around);
+  for (const name of [...store, 'Transactions 2', 'Shared lock', 'Live configuration']) await manual.run(name, around);
   await cluster.advance(1_800_000);
   assert.is(await kv(cluster).get('session/a'), undefined);
   await manual.run('Testing your program');
@@ -98,8 +97,7 @@ test('the example that copies changes resumes where it stopped', async () => {
 });
 
 test('the transfer example moves money exactly once', async () => {
-  const transfer = (id: string, amount: number) =>
-    manual.run('Keys that belong together', { cluster, tenant: 'acme', id, amount });
+  const transfer = (id: string, amount: number) => manual.run('Transactions', { cluster, tenant: 'acme', id, amount });
   const accounts = kv<number>(cluster, { prefix: '{acme}:', codec: json });
   await accounts.put('ann', 100);
   for (let i = 0; i < 2; i++) await transfer('order-17', 30);
@@ -116,8 +114,7 @@ test("a machine of one's own, its test, and its clients", async () => {
   const listen = { host: '127.0.0.1', port: 0 };
   const endpoint = await HttpServer.open({ target, listen, payloadBytesMax: 1 << 16, timeoutMs: 60_000 });
   try {
-    for (const name of ['Without embedding', 'Remote callers']) await manual.run(name, {}, { [NODES]: endpoint.url });
-    assert.is((await kv(bank).get('account-7'))?.value, 'hello');
+    await manual.run('Remote callers', {}, { [NODES]: endpoint.url });
   } finally {
     await endpoint.close(10);
   }

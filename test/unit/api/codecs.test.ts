@@ -1,4 +1,4 @@
-/** Values as bytes and back. */
+/** Tests the built-in codecs and schemas. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { bytes, codecByKey, json, type Schema, text } from '../../../src/api/codecs.ts';
@@ -9,7 +9,7 @@ const written = (value: Uint8Array): string => new TextDecoder().decode(value);
 
 const test = suite('api/codecs');
 
-test('each codec gives back what it took, and refuses what it does not take', () => {
+test('each codec round-trips its values and rejects values of other types', () => {
   for (const one of ['Zoë', '\ufeffa', '']) assert.is(text.decode(text.encode(one)), one);
   assert.equal(bytes.decode(bytes.encode(Uint8Array.of(255, 0))), Uint8Array.of(255, 0));
   assert.equal(json.decode(json.encode({ a: [1, null] })), { a: [1, null] });
@@ -19,7 +19,7 @@ test('each codec gives back what it took, and refuses what it does not take', ()
   assert.throws(() => json.decode(text.encode('{')), noValue);
 });
 
-test('a schema checks when written and when read', () => {
+test('a schema validates on write and on read', () => {
   const schema: Schema<number> = {
     '~standard': {
       validate: (value) => (typeof value === 'number' ? { value: value + 0 } : { issues: [{ message: 'no number' }] }),
@@ -33,7 +33,7 @@ test('a schema checks when written and when read', () => {
   assert.throws(() => json.of(late).encode(1), /synchronous schema/);
 });
 
-test('the longest prefix of a key decides on its codec; a key without one is refused', () => {
+test("the longest matching prefix selects a key's codec, and a key without a match is rejected", () => {
   const find = codecByKey({ 'a/': text, 'a/b/': json });
   assert.is(find('a/x'), text);
   assert.is(find('a/b/x'), json);

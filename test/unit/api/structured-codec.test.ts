@@ -1,4 +1,4 @@
-/** Values that JSON loses. */
+/** Tests the codec for values that JSON cannot represent. */
 import { inspect, isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import { suite } from 'uvu';
@@ -7,14 +7,15 @@ import { structured } from '../../../src/api/structured-codec.ts';
 
 const test = suite('api/structured-codec');
 
-test('every value comes back as it was, and has one form', () => {
+test('every value round-trips and has one encoding', () => {
   const value = fc.anything({ withBigInt: true, withDate: true, withMap: true, withSet: true, maxDepth: 3 });
   fc.assert(
     fc.property(value, (one) => {
       const bytes = structured.encode(one);
       const back = structured.decode(bytes);
       assert.equal(structured.encode(back), bytes);
-      // Two dates without a time are never equal. Keys of a map may be: so `assert.equal`, which takes the first that fits, is not enough.
+      // Two invalid dates never compare equal. A map may have equal keys, so `assert.equal`, which uses the first
+      // match, is not sufficient.
       if (!inspect(one, { depth: null }).includes('Invalid Date'))
         assert.ok(isDeepStrictEqual(back, structuredClone(one)));
     }),
@@ -33,9 +34,9 @@ test('every value comes back as it was, and has one form', () => {
   assert.equal(structured.decode(structured.encode(parts)), parts);
 });
 
-test('what is no number has one form, however it was reached', () => {
+test('every NaN has the same encoding', () => {
   const zeros = Float64Array.of(0, 0);
-  // Most processors set the sign of what they compute themselves, and compilers do not.
+  // Most processors set the sign bit of a NaN that they compute, and compilers do not.
   const computed = zeros[0] / zeros[1];
   for (const one of [computed, -computed]) {
     assert.equal(structured.encode(one), structured.encode(Number.NaN));
@@ -44,7 +45,7 @@ test('what is no number has one form, however it was reached', () => {
   assert.ok(Number.isNaN((structured.decode(structured.encode(new Date(Number.NaN))) as Date).getTime()));
 });
 
-test('what is no value is refused, and so are bytes that are none', () => {
+test('unsupported values and malformed bytes are rejected', () => {
   const ring: unknown[] = [];
   ring.push(ring);
   class Account {}
@@ -54,7 +55,7 @@ test('what is no value is refused, and so are bytes that are none', () => {
       (error: { code: string }) => error.code === 'ERR_SYNOD_VALUE',
     );
   for (const bytes of [[], [1], [115, 9, 0, 0, 0], [116, 116]])
-    assert.throws(() => structured.decode(Uint8Array.from(bytes)), /is no value of/);
+    assert.throws(() => structured.decode(Uint8Array.from(bytes)), /not in the format of/);
 });
 
 test.run();

@@ -93,7 +93,10 @@ export class CommandWriter {
 /** Returns `length`, which is the size of the key in bytes. */
 function checkKey(key: Field, length: number): number {
   if (length === 0 || length > KEY_BYTES_MAX)
-    throw new SynodError('ERR_SYNOD_KEY', `A key has 1 to ${KEY_BYTES_MAX} bytes; this one has ${length}.`);
+    throw new SynodError(
+      'ERR_SYNOD_KEY',
+      `Invalid key: expected 1 to ${KEY_BYTES_MAX} bytes including the prefix, got ${length}.`,
+    );
   // UTF-8 encodes every lone surrogate as U+FFFD, so distinct keys would collide.
   if (length !== key.length && LONE_SURROGATE.test(key as string))
     throw new SynodError('ERR_SYNOD_KEY', 'Invalid key: it contains half of a surrogate pair.');

@@ -1,86 +1,94 @@
 /**
- * What the kv machine understands since it was upgraded, drawn once: commands of several operations, queries of ranges and of history, and
- * the image. The five operations on one key stand in machine/kv/protocol/single-key, and stay as they are. All words are little-endian, keys and
- * values are followed by zeros up to a multiple of 4, and numbers of two words are whole, low word first.
+ * The formats of an upgraded kv machine: transactions, range and history queries, and the image. The five single-key
+ * operations in machine/kv/protocol/single-key are unchanged. All words are little-endian, keys and values are padded
+ * with zeros to a multiple of 4 bytes, and a number of two words is an integer with its low word first.
  *
- * UPGRADE, a command of 24 bytes. Until it stands in the log everything below is malformed and changes nothing, so that old logs give the
- * replies that they gave. From then on each deletion and each expiry takes a revision, and changes are remembered for watches.
+ * UPGRADE is a command of 24 bytes. Until it is in the log, everything below is malformed and changes nothing, so old
+ * logs replay with their original replies. After it, each deletion and expiry takes a revision, and changes are
+ * recorded for watches. Its reply is that of a get without a value, with the machine's last revision.
  *
- *   0   OP = 6 | 16 << 8             4   2, the version
- *   8   'synod.kv.version'                                    reply: as that of get without a value, with the machine's last revision
+ *   0   OP = 6 | 16 << 8             4   the version, 2
+ *   8   'synod.kv.version'
  *
- * ATOMIC, a command: where all checks hold the first branch is done, else the second one, under one revision.
+ * ATOMIC is a command. If all checks hold, it applies the first branch, and otherwise the else branch. All its changes
+ * share one revision.
  *
- *   0   OP = 7                       4   CHECKS, how many
+ *   0   OP = 7                       4   number of CHECKS
  *   8   OPERATIONS of the branch     12  OPERATIONS of the else branch
- *   16  checks, operations, operations of the else branch; each:
+ *   16  the checks, the operations, and the operations of the else branch, each as an item:
  *
  *       0   KIND | KEY_LENGTH << 8   4   VALUE_LENGTH
  *       8   OPERAND: low, high       16  TTL_MS: low, high
  *       24  key, value
  *
- *   check      REVISION   the key's revision is OPERAND; 0: there is no key
- *              PRESENT    there is the key
- *              EQUALS     there is the key, with this value
- *   operation  PUT        sets the value; TTL_MS 0: it stays, -1: the time that runs goes on (none for a new key)
- *              GET        answers value and revision
- *              DELETE     answers the revision that it removed
- *              INCREMENT  adds OPERAND to a whole number in decimal digits, from 0; TTL_MS is for a new key, others keep theirs
- *              TOUCH      gives the key TTL_MS anew and no new revision; only where its revision is OPERAND, unless that is 0
- *              CLEAR      deletes [key, value), value '' = to the last key, OPERAND keys at most; answers how many as its revision, and as its
- *                         value the first key that is left, if one is
- *              TAKE       takes OPERAND us from an allowance that refills steadily and holds TTL_MS us (not ms) at most. The value is the moment,
- *                         in decimal us of log time, at which it is full again; the key expires then. Answers that moment less now; where
- *                         there is not enough NOT_FOUND, what it would be, and nothing changes
+ *   check      REVISION   The key's revision is OPERAND. 0 means that the key does not exist.
+ *              PRESENT    The key exists.
+ *              EQUALS     The key exists and has this value.
+ *   operation  PUT        Sets the value. TTL_MS 0 makes the key permanent, and -1 keeps its current expiry.
+ *              GET        Returns the value and the revision.
+ *              DELETE     Returns the revision of the deleted key.
+ *              INCREMENT  Adds OPERAND to a decimal integer, starting from 0. TTL_MS applies only to a new key.
+ *              TOUCH      Sets TTL_MS without taking a revision. Unless OPERAND is 0, the key must have that revision.
+ *              CLEAR      Deletes up to OPERAND keys in [key, value); an empty value means no upper bound. Returns the
+ *                         count as its revision, and the first remaining key, if any, as its value.
+ *              TAKE       Takes OPERAND us from a token bucket that holds at most TTL_MS us (not ms). The key stores the
+ *                         log time, in decimal us, at which the bucket is full again, and expires then. Returns the
+ *                         time until then. If the bucket has too little, it returns NOT_FOUND with the time that would
+ *                         have resulted, and changes nothing.
  *
- * All checks, then all numbers are judged before anything is written, by what stood there before the command. Where an operation before it made a
- * number something else, INCREMENT and TAKE answer NOT_A_NUMBER and leave it. Reply:
+ * The checks, and then the numbers, are validated against the state before the command, before anything is written. If
+ * an earlier operation of the command replaces a number with other text, INCREMENT and TAKE return NOT_A_NUMBER and
+ * leave the key alone. The reply:
  *
- *   0   STATUS                       4   FAILED, how many checks did not hold
- *   8   the machine's last revision, which is that of the command where it changed something
- *   16  places of the failed checks, a word each
- *   ..  per operation of the branch that was done:  STATUS | VALUE_LENGTH | revision: low, high | value
+ *   0   STATUS                       4   number of FAILED checks
+ *   8   the machine's last revision, which is the command's if it changed something
+ *   16  the indexes of the failed checks, one word each
+ *   ..  for each operation of the applied branch:  STATUS | VALUE_LENGTH | revision: low, high | value
  *
- *   STATUS   OK; CONFLICT: a check failed, the else branch was done; NOT_A_NUMBER, MALFORMED: nothing was done, and 16 bytes are the reply
+ * STATUS is OK, or CONFLICT if a check failed. With NOT_A_NUMBER or MALFORMED nothing was applied, and the reply has 16
+ * bytes.
  *
- * RANGE, a query: keys in [from, to) in the order of their bytes.
+ * RANGE is a query for the keys in [from, to), in byte order.
  *
  *   0   OP = 8 | FLAGS << 8          4   LIMIT, 0 = as many as fit
- *   8   FROM_LENGTH                  12  TO_LENGTH, 0 = to the last key
- *   16  from, to                                              FLAGS   1 = the last one first, 2 = only count them, 4 = without `from` itself
+ *   8   FROM_LENGTH                  12  TO_LENGTH, 0 = no upper bound
+ *   16  from, to                     FLAGS: 1 = reverse order, 2 = count only, 4 = exclude `from`
  *
  *   0   STATUS = OK                  4   COUNT
- *   8   the machine's last revision  16  1 where there are more, 0       then COUNT times: KEY_LENGTH | VALUE_LENGTH | revision | key | value
+ *   8   the machine's last revision  16  1 if there are more entries, else 0
+ *   24  COUNT entries:  KEY_LENGTH | VALUE_LENGTH | revision | key | value
  *
- * An answer ends at LIMIT, or before the entry that would make it longer than RANGE_BYTES_MAX; one entry is always given.
+ * A reply ends at LIMIT, or before the entry that would make it longer than RANGE_BYTES_MAX. The first entry is always
+ * included.
  *
- * HISTORY, a query: the changes after a revision, in order.
+ * HISTORY is a query for the changes after a revision, in order. The newest HISTORY_BYTES_MAX of changes are kept, in
+ * the layout of the reply. STATUS is OK, or NOT_FOUND if the history starts later.
  *
- *   0   OP = 9                       4   SKIP, so many changes of the next revision are known already
+ *   0   OP = 9                       4   SKIP, the number of changes of the next revision to omit
  *   8   AFTER: low, high
  *
- *   0   STATUS: OK, or NOT_FOUND where history begins later        4   COUNT
- *   8   the machine's last revision  16  1 where there are more, 0       then COUNT changes: KIND | KEY_LENGTH << 8 | VALUE_LENGTH | revision | key | value
+ *   0   STATUS                       4   COUNT
+ *   8   the machine's last revision  16  1 if there are more changes, else 0
+ *   24  COUNT changes:  CHANGE_ kind | KEY_LENGTH << 8 | VALUE_LENGTH | revision | key | value
  *
- *   KIND     CHANGE_PUT, CHANGE_DELETE, CHANGE_EXPIRY             The newest HISTORY_BYTES_MAX of changes, in this layout, are kept.
- *
- * ONCE, a command: another one that may arrive twice. The first time it is done, and its reply is kept for KEPT_MS of log time; a repeated one is answered
- * with that and changes nothing. Of a reply above ONCE_REPLY_BYTES_MAX the first 16 bytes are kept. It takes a revision that no change has.
+ * ONCE wraps a command that may arrive twice. The first copy is applied, and its reply is kept for KEPT_MS of log time.
+ * A later copy gets that reply and changes nothing. Only the first 16 bytes of a reply above ONCE_REPLY_BYTES_MAX are
+ * kept. The record takes a revision that does not appear in the history.
  *
  *   0   OP = 10                      4   KEPT_MS
  *   8   ID, 16 bytes                 24  the command
  *
- * Time. A key is gone when its expiry <= log time. Before each command, and where log time passes without one, those that are due go in the order of
- * (expiry, key), EXPIRIES_MAX at most; one that is named before its turn goes then. Each takes a revision of its own. Before the upgrade keys go where log time
- * passes without a command, and as they are named, and take none.
+ * EXPIRY. A key has expired when its expiry is at most the log time. Before each command, and when log time advances
+ * without one, up to EXPIRIES_MAX expired keys are removed in the order of (expiry, key). A command that names an
+ * expired key removes it at once. Each removal takes its own revision. Before the upgrade, keys are removed only when
+ * log time advances without a command or when a command names them, and they take no revision.
  *
- * IMAGE, version 3, written by an upgraded machine; others write version 2, which nodes of the first release read. It depends on the state alone.
+ * IMAGE version 3 is written by an upgraded machine, and depends only on the state. Other machines write version 2,
+ * which the first release can read. A chunk ends with the change or key that brings it to IMAGE_CHUNK_BYTES.
  *
- *   first chunk    3 | 0 | last revision ×2 | revision of the last change that history forgot ×2 | bytes of history | 0 | keys: low, high
- *   then history   changes as above, without a gap, in chunks of whole changes
- *   then all keys  KEY_LENGTH | VALUE_LENGTH | expiry ×2, 0 = never | revision ×2 | key | value     in the order of keys, in chunks of whole keys
- *
- * A chunk ends with the change or key by which it reaches IMAGE_CHUNK_BYTES.
+ *   first chunk    3 | 0 | last revision ×2 | last revision dropped from history ×2 | history bytes | 0 | key count ×2
+ *   history        the changes as above, without gaps
+ *   keys           KEY_LENGTH | VALUE_LENGTH | expiry ×2, 0 = never | revision ×2 | key | value, in key order
  *
  * VERSION 3 starts with an UPGRADE that names version 3 and is not nested in another command. Before it, the commands
  * below are malformed and change nothing. The queries below need only version 2.
@@ -92,8 +100,8 @@
  *   RANGE       Is also a command. The flag 8 omits the values.
  *   IDEMPOTENT  11 | 0 | id, 16 bytes | fingerprint, 8 bytes | KEPT_MS ×2 | the command
  *   RUN         See machine/kv/protocol/run.
- *   CHANGES     13 | FLAGS << 8, SKIP, AFTER ×2, RANGES, then for each range FROM_LENGTH, TO_LENGTH, from, to. The reply is
- *               that of HISTORY, with one more word before each key: index in its revision << 1 | 1 if it is the last.
+ *   CHANGES     13 | FLAGS << 8, SKIP, AFTER ×2, RANGES, then for each range FROM_LENGTH, TO_LENGTH, from, to. The reply
+ *               is that of HISTORY, with one more word before each key: index in its revision << 1 | 1 if it is the last.
  *   INFO        14, 0. Reply: STATUS | version | last revision ×2 | log time ×2
  *   IMAGE       Version 4. The two zero words of the first chunk hold the calendar time minus the log time: low, high.
  */

@@ -1,5 +1,5 @@
 /**
- * The kv machine's commands and replies, drawn once, with encoders for clients.
+ * The formats of the kv machine's single-key commands and replies, with encoders for clients.
  *
  * Command, 8-byte aligned:
  *
@@ -29,7 +29,7 @@ export const KV_INCREMENT = 5;
 
 export const KV_OK = 0;
 export const KV_NOT_FOUND = 1;
-/** The key has another revision than expected. The reply carries the actual one. */
+/** The key's revision is not the expected one. The reply carries the actual revision. */
 export const KV_CONFLICT = 2;
 /** The value is not an 8-byte number, or the sum is not a safe integer. Nothing changed. */
 export const KV_NOT_A_NUMBER = 3;
@@ -38,7 +38,7 @@ export const KV_MALFORMED = 4;
 export const KV_TTL_WORD = 1;
 /** About 24 days, the most that a signed word holds. */
 export const KV_TTL_MS_MAX = 2 ** 31 - 1;
-/** Expected revision or delta. */
+/** The word that holds the expected revision or the delta. */
 export const KV_OPERAND_WORD = 2;
 export const KV_HEADER_BYTES = 8;
 export const KV_OPERAND_BYTES = 8;
@@ -105,16 +105,20 @@ function encode(op: number, key: Bytes, value: Bytes, ttlMs: number, operand: nu
   const keyPart = isShortAscii(key) ? key : bytesOf(key);
   const valuePart = isShortAscii(value) ? value : bytesOf(value);
   if (keyPart === undefined || !isText(keyPart, key))
-    throw new SynodError('ERR_SYNOD_KEY', 'A key is bytes, or a string without half a surrogate pair.');
-  if (valuePart === undefined) throw new SynodError('ERR_SYNOD_CONFIG', 'A value is a string or a Uint8Array.');
+    throw new SynodError('ERR_SYNOD_KEY', 'Invalid key: expected a Uint8Array, or a string without lone surrogates.');
+  if (valuePart === undefined)
+    throw new SynodError('ERR_SYNOD_CONFIG', 'Invalid value: expected a string or a Uint8Array.');
   if (keyPart.length === 0 || keyPart.length > KEY_BYTES_MAX) {
-    throw new SynodError('ERR_SYNOD_KEY', `A key has 1 to ${KEY_BYTES_MAX} bytes; this one has ${keyPart.length}.`);
+    throw new SynodError('ERR_SYNOD_KEY', `Invalid key: expected 1 to ${KEY_BYTES_MAX} bytes, got ${keyPart.length}.`);
   }
   if (!Number.isInteger(ttlMs) || ttlMs < 0 || ttlMs > KV_TTL_MS_MAX) {
-    throw new SynodError('ERR_SYNOD_CONFIG', `ttlMs is a whole number from 0 to ${KV_TTL_MS_MAX}, not ${ttlMs}.`);
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      `Invalid ttlMs: expected an integer from 0 to ${KV_TTL_MS_MAX}, got ${ttlMs}.`,
+    );
   }
   if (!Number.isSafeInteger(operand)) {
-    throw new SynodError('ERR_SYNOD_CONFIG', `A revision or delta is a whole number within 2^53, not ${operand}.`);
+    throw new SynodError('ERR_SYNOD_CONFIG', `Invalid revision or delta: expected a safe integer, got ${operand}.`);
   }
   const bytes = new Uint8Array(kvCommandBytes(op, keyPart.length, valuePart.length));
   head[0] = op | (keyPart.length << 8);

@@ -16,7 +16,9 @@ test('keys, changes and locks are printed one per line, with control characters 
     await kv(target).put('a/2', 'two\nlines');
     await using held = await lock(target, 'report', { ttlMs: 600_000 });
     assert.is(await run('list', 'a/'), 'a/1\tone\na/2\t"two\\nlines"\n');
-    assert.is(await run('watch', 'a/1', '--initial', '--limit', '3'), 'reset\nput\ta/1\tone\nready\n');
+    assert.is(await run('watch', 'a/1', '--initial', '--limit', '1'), 'reset\nput\ta/1\tone\n');
+    await kv(target, { keys: 'bytes' }).put(Uint8Array.of(255, 0), Uint8Array.of(7));
+    assert.is(await run('list', '--keys-only'), 'a/1\na/2\n0xff00\n');
     assert.is(await run('locks'), `lock\treport\texclusive\ttoken ${held.token}\t0 waiting\n`);
   } finally {
     await endpoint.close(10);

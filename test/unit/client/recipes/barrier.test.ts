@@ -1,4 +1,4 @@
-/** Processes that wait for each other. */
+/** Tests the barrier recipe. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { barrier } from '../../../../src/client/recipes/barrier.ts';
@@ -9,7 +9,7 @@ import { until } from '../../../support/until.ts';
 
 const test = suite('client/recipes/barrier');
 
-test('nobody passes before all wait; one that was killed meanwhile does not count', async () => {
+test('a barrier opens only when all parties wait, and a killed party does not count', async () => {
   const cluster = new KvCluster();
   let passed = 0;
   const wait = (host = cluster.process(), options = {}) =>
@@ -34,7 +34,7 @@ test('nobody passes before all wait; one that was killed meanwhile does not coun
   assert.is(await never, 'ERR_SYNOD_ABORTED');
 });
 
-test('who tries again after a lost answer counts once', async () => {
+test('a party that retries after a lost reply counts once', async () => {
   const cluster = new KvCluster();
   const host = cluster.process();
   await kv(host).put('x', '');
@@ -50,7 +50,7 @@ test('who tries again after a lost answer counts once', async () => {
   await again;
 });
 
-test('a number of parties that cannot be is refused', async () => {
+test('an invalid number of parties is rejected', async () => {
   assert.is(await codeOf(barrier(new KvCluster().process(), 'start', { parties: 0 })), 'ERR_SYNOD_CONFIG');
 });
 

@@ -1,4 +1,4 @@
-/** The application's leader: one at a time, known to others, replaced when it dies. */
+/** Tests the election recipe: there is one leader at a time, others can observe it, and it is replaced when it dies. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { election, type Leader } from '../../../../src/client/recipes/election.ts';
@@ -7,7 +7,7 @@ import { until } from '../../../support/until.ts';
 
 const test = suite('client/recipes/election');
 
-test('the leader is known by its value; when it is cut off the next one leads', async () => {
+test("leader() returns the leader's value, and the next candidate leads when the leader is cut off", async () => {
   const cluster = new KvCluster();
   const host = cluster.process();
   const first = await election(host, 'boss', { ttlMs: 1500 }).campaign('http://one');
@@ -23,7 +23,7 @@ test('the leader is known by its value; when it is cut off the next one leads', 
   assert.is(await others.leader(), undefined);
 });
 
-test('a watch tells the leader as of now, then each change, and nothing of those who wait', async () => {
+test('watch() yields the current leader and each change, but not waiting candidates', async () => {
   const cluster = new KvCluster();
   const seen: (Leader | undefined)[] = [];
   const controller = new AbortController();

@@ -4,7 +4,7 @@ import * as assert from 'uvu/assert';
 
 const test = suite('recipes');
 
-test('synod/recipes gives every recipe', async () => {
+test('synod/recipes exports every recipe', async () => {
   const name = 'synod/recipes';
   const recipes = (await import(name)) as Record<string, unknown>;
   const expected = ['barrier', 'election', 'liveConfig', 'lock', 'queue', 'rateLimiter', 'schedule'];

@@ -1,9 +1,10 @@
-/** Settings that every process sees changing. */
+/** Tests the liveConfig recipe. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { text } from '../../../../src/api/codecs.ts';
 import { liveConfig } from '../../../../src/client/recipes/live-config.ts';
 import { recipeStore } from '../../../../src/client/recipes/namespace.ts';
+import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { until } from '../../../support/until.ts';
 
@@ -11,7 +12,7 @@ const DEFAULTS = { defaults: { currency: 'EUR', itemsMax: 50 } };
 
 const test = suite('client/recipes/live-config');
 
-test('an update reaches all processes; one that is cut off goes on with what it has', async () => {
+test('an update reaches all processes, and a process that is cut off keeps its last value', async () => {
   const cluster = new KvCluster();
   const host = cluster.process();
   await using one = await liveConfig(cluster.process(), 'checkout', DEFAULTS);
@@ -42,6 +43,23 @@ test('a throwing listener and a bad value are reported, and later changes arrive
   await until(() => errors.length === 3);
   await writer.update(({ limit }) => ({ limit: limit + 1 }));
   await until(() => reader.value.limit === 2);
+});
+
+test('an update that throws or returns no object changes neither the settings nor the defaults', async () => {
+  const host = new KvCluster().process();
+  const defaults = { hosts: ['a'], limit: 1 };
+  await using config = await liveConfig(host, 'app', { defaults });
+  const failed = config.update(({ hosts }) => {
+    hosts.push('rejected');
+    throw new Error('invalid');
+  });
+  assert.is(await failed.catch(({ message }) => message), 'invalid');
+  assert.is(await codeOf(config.update(({ limit }) => (limit + 1) as never)), 'ERR_SYNOD_VALUE');
+  assert.equal(
+    [await config.update((now) => ({ ...now, limit: 2 })), defaults.hosts],
+    [{ hosts: ['a'], limit: 2 }, ['a']],
+  );
+  assert.throws(() => liveConfig(host, 'app', undefined as never), /Invalid options of liveConfig/);
 });
 
 test.run();

@@ -1,4 +1,4 @@
-/** Locks whose holder is killed, paused past its lease, and cut off; readers and writers; the token at the store. */
+/** Tests exclusive and shared locks, fencing in the store, and holders that are killed, paused or cut off. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { lock } from '../../../../src/client/recipes/lock.ts';
@@ -9,7 +9,7 @@ import { until } from '../../../support/until.ts';
 
 const test = suite('client/recipes/lock');
 
-test('one holder at a time; the next one has a higher token; one command to take it and one to give it back', async () => {
+test('a lock has one holder at a time, tokens rise, and acquiring and releasing take one command each', async () => {
   const cluster = new KvCluster();
   const host = cluster.process();
   await kv(host).put('warm', 'x');
@@ -26,7 +26,7 @@ test('one holder at a time; the next one has a higher token; one command to take
   assert.is(cluster.commands - taken, 3);
 });
 
-test('a holder that was killed loses it when its time is over', async () => {
+test('a killed holder loses the lock after ttlMs', async () => {
   const cluster = new KvCluster();
   const killed = cluster.process();
   const first = await lock(killed, 'job', { ttlMs: 500 });
@@ -37,7 +37,7 @@ test('a holder that was killed loses it when its time is over', async () => {
   await second.release();
 });
 
-test('a holder that was paused past its lease is refused by the store before it knows', async () => {
+test('the store rejects a write from a holder that was paused for longer than ttlMs', async () => {
   const cluster = new KvCluster();
   const paused = cluster.process();
   const first = await lock(paused, 'job', { ttlMs: 10_000 });
@@ -54,7 +54,7 @@ test('a holder that was paused past its lease is refused by the store before it 
   await second.release();
 });
 
-test('a holder that is cut off is told by its signal, and gives nothing back that is not its own', async () => {
+test('a holder that is cut off sees its signal aborted, and its release does not affect the next holder', async () => {
   const cluster = new KvCluster();
   const host = cluster.process();
   const first = await lock(host, 'job', { ttlMs: 200 });
@@ -68,7 +68,7 @@ test('a holder that is cut off is told by its signal, and gives nothing back tha
   await second.release();
 });
 
-test('many read or one writes, in the order in which they came', async () => {
+test('a shared lock admits many readers or one writer, in the order of arrival', async () => {
   const cluster = new KvCluster();
   const take = (mode: 'shared' | 'exclusive') => lock(cluster.process(), 'book', { mode });
   const tryToRead = () => lock(cluster.process(), 'book', { ifAvailable: true, mode: 'shared' });
@@ -86,7 +86,7 @@ test('many read or one writes, in the order in which they came', async () => {
   await (await take('shared')).release();
 });
 
-test('a mode that is none does not make readers of writers', async () => {
+test('an unknown mode is rejected', async () => {
   assert.is(await codeOf(lock(new KvCluster().process(), 'book', { mode: 'write' as never })), 'ERR_SYNOD_CONFIG');
 });
 

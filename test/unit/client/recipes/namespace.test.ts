@@ -1,4 +1,4 @@
-/** The keys of one recipe: apart from all others, and what names and times they take. */
+/** Tests the isolation of a recipe's keys, and the validation of names and times to live. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { aborted, recipeStore, TTL_MS_DEFAULT, ttlOf } from '../../../../src/client/recipes/namespace.ts';
@@ -7,7 +7,7 @@ import { KvCluster } from '../../../support/kv-cluster.ts';
 
 const test = suite('client/recipes/namespace');
 
-test('a recipe sees its own keys alone, and a store none of them', async () => {
+test('a recipe sees only its own keys, and a store sees none of them', async () => {
   const host = new KvCluster(4).process();
   const [one, other] = [recipeStore<number>(host, 'queue', 'a'), recipeStore<number>(host, 'queue', 'b')];
   await one.store.put('x', 1);
@@ -22,12 +22,12 @@ test('a recipe sees its own keys alone, and a store none of them', async () => {
   assert.is((await other.store.get('x'))?.value, 2);
 });
 
-test('names and times that cannot be are refused', () => {
+test('invalid names and times to live are rejected', () => {
   const host = new KvCluster().process();
   for (const name of ['', 'a\0b', 'x'.repeat(201), 5 as never])
     assert.throws(() => recipeStore(host, 'lock', name), /A name has 1 to 200 characters/);
   assert.is(ttlOf({}), TTL_MS_DEFAULT);
-  for (const ttlMs of [0, 99, 1000.5, Number.POSITIVE_INFINITY]) assert.throws(() => ttlOf({ ttlMs }), /from 100 on/);
+  for (const ttlMs of [0, 99, 1000.5, Number.POSITIVE_INFINITY]) assert.throws(() => ttlOf({ ttlMs }), /at least 100/);
   assert.is(aborted(AbortSignal.abort('why')).cause, 'why');
 });
 

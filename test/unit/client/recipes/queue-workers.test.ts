@@ -1,4 +1,7 @@
-/** Workers that die, are paused and are cut off: every job is done, and tokens tell who had it last. */
+/**
+ * Tests queue workers that die, pause or are cut off. Every job must be done, and the last worker has the highest
+ * token.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
@@ -10,7 +13,7 @@ import { until } from '../../../support/until.ts';
 const test = suite('client/recipes/queue-workers');
 const both = atBothVersions(test);
 
-both('many workers of many processes do each job once while all is well', async (cluster) => {
+both('without faults, the workers of several processes run each job exactly once', async (cluster) => {
   const jobs = queue<number>(cluster.process(), 'jobs');
   for (let n = 0; n < 40; n++) await jobs.add(n);
   const done: number[] = [];
@@ -55,7 +58,7 @@ both('a job whose worker is cut off or paused goes to another, with a higher tok
   assert.equal(await queue(lost, 'jobs').status(), { waiting: 0, taken: 0, failed: 0 });
 });
 
-both('workers outlast a time without a leader, and lost answers', async (cluster) => {
+both('workers survive a period without a leader, and lost replies', async (cluster) => {
   const host = cluster.process();
   const jobs = queue<string>(host, 'jobs');
   await jobs.add('report');

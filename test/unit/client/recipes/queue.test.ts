@@ -1,4 +1,4 @@
-/** Jobs are kept, told apart by id, delayed and given new tries; workers: queue-workers. */
+/** Tests job ids, delays and retries. queue-workers.test covers faults of workers. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Codec, json } from '../../../../src/api/codecs.ts';
@@ -10,7 +10,7 @@ import { until } from '../../../support/until.ts';
 const test = suite('client/recipes/queue');
 const both = atBothVersions(test);
 
-both('a repeated add is one job, also after it was done', async (cluster) => {
+both('a repeated add creates no second job, even after the first is done', async (cluster) => {
   const mails = queue<string>(cluster.process(), 'mails');
   await mails.add('hello', { id: 'order-17' });
   await mails.add('hello', { id: 'order-17' });
@@ -27,14 +27,14 @@ both('a repeated add is one job, also after it was done', async (cluster) => {
   assert.is(done.filter((id) => id === 'order-17').length, 1);
 });
 
-both('a delayed job comes when log time says so', async (cluster) => {
+both('a delayed job runs when its delay has passed in log time', async (cluster) => {
   const mails = queue<string>(cluster.process(), 'mails');
   await mails.add('later', { delayMs: 60_000 });
   await mails.add('now');
   const controller = new AbortController();
   const done: string[] = [];
   const working = mails.process(async ({ value }) => void done.push(value), { signal: controller.signal });
-  // Taken jobs are held by log time too: the first one is given back before time is moved.
+  // Claims also expire in log time, so the first job must be finished before time is advanced.
   await until(async () => (await mails.status()).waiting === 1 && (await mails.status()).taken === 0);
   cluster.advance(60_000);
   await until(() => done.length === 2);
@@ -43,7 +43,7 @@ both('a delayed job comes when log time says so', async (cluster) => {
   assert.equal(done, ['now', 'later']);
 });
 
-both('a job that cannot be read fails alone', async (cluster) => {
+both('a job that cannot be decoded fails without affecting others', async (cluster) => {
   const host = cluster.process();
   await queue<number>(host, 'sums').add(1, { id: 'old' });
   const word: Codec<string> = {
@@ -65,7 +65,7 @@ both('a job that cannot be read fails alone', async (cluster) => {
   await working;
 });
 
-both('a job that fails too often is put aside with its error, and can be tried again', async (cluster) => {
+both('a job that fails too often is listed as failed with its error, and can be retried', async (cluster) => {
   const mails = queue<string>(cluster.process(), 'mails', { attemptsMax: 1 });
   await mails.add('broken', { id: 'b' });
   const controller = new AbortController();

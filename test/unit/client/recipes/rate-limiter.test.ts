@@ -1,4 +1,4 @@
-/** So many per time, for all processes together, by log time. */
+/** Tests the rate limiter, which counts for all processes together in log time. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { rateLimiter } from '../../../../src/client/recipes/rate-limiter.ts';
@@ -9,7 +9,7 @@ const LIMIT = { limit: 3, perMs: 300_000 };
 
 const test = suite('client/recipes/rate-limiter');
 
-test('all processes take from one allowance, which refills steadily', async () => {
+test('all processes share one bucket per key, which refills steadily', async () => {
   const cluster = new KvCluster(4);
   const take = (count?: number) => rateLimiter(cluster.process(), 'api', LIMIT).take('ann', count);
   assert.equal([(await take()).remaining, (await take(2)).remaining], [2, 0]);
@@ -23,9 +23,11 @@ test('all processes take from one allowance, which refills steadily', async () =
   assert.is((await take(0)).remaining, 3);
 });
 
-test('what can never be taken is an error', async () => {
+test('invalid counts, keys and limits are rejected', async () => {
   const host = new KvCluster().process();
   assert.is(await codeOf(rateLimiter(host, 'api', LIMIT).take('ann', 4)), 'ERR_SYNOD_CONFIG');
+  for (const key of [undefined, null, { id: 7 }])
+    assert.is(await codeOf(rateLimiter(host, 'api', LIMIT).take(key as never)), 'ERR_SYNOD_KEY');
   const impossible = [
     [0, 1],
     [1.5, 1],
@@ -33,7 +35,16 @@ test('what can never be taken is an error', async () => {
     [1, 0],
   ] as const;
   for (const [limit, perMs] of impossible)
-    assert.throws(() => rateLimiter(host, 'api', { limit, perMs }), /whole numbers from 1 on/);
+    assert.throws(() => rateLimiter(host, 'api', { limit, perMs }), /Invalid (limit|perMs)/);
+});
+
+test('after perMs is shortened, an exhausted bucket refills at the new rate', async () => {
+  const cluster = new KvCluster();
+  await rateLimiter(cluster.process(), 'api', { limit: 3, perMs: 1e9 }).take('ann', 3);
+  const relaxed = rateLimiter(cluster.process(), 'api', LIMIT);
+  assert.equal(await relaxed.take('ann'), { ok: false, remaining: 0, retryAfterMs: 100_000 });
+  cluster.advance(100_000);
+  assert.equal([(await relaxed.take('ann')).ok, (await relaxed.take('ann')).ok], [true, false]);
 });
 
 test.run();

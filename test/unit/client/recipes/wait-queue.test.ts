@@ -1,4 +1,4 @@
-/** Standing in line: in order, out of it when a place is lost, and nobody left behind. */
+/** Tests the wait queue of locks: its order, its cost, and the removal of abandoned tickets. */
 import { getEventListeners } from 'node:events';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -12,13 +12,13 @@ import { until } from '../../../support/until.ts';
 const line = (host: KvProcess) => recipeStore<QueueTicket>(host, 'lock', 'a');
 const come = (host: KvProcess, options = {}) => enter(line(host), { mode: 'exclusive' }, options);
 
-/** Resolves when so many stand in line. */
+/** Resolves when the queue has `count` tickets. */
 const standing = (cluster: KvCluster, count: number): Promise<void> =>
   until(async () => (await line(cluster.process()).store.count('')) === count);
 
 const test = suite('client/recipes/wait-queue');
 
-test('who came first has it first', async () => {
+test('waiters get the lock in the order of arrival', async () => {
   const cluster = new KvCluster();
   const order: number[] = [];
   const first = await come(cluster.process());
@@ -37,7 +37,7 @@ test('who came first has it first', async () => {
   await standing(cluster, 0);
 });
 
-test('a waiter that was cut off for longer than its time stands behind again', async () => {
+test('a waiter that was cut off for longer than ttlMs rejoins at the end of the queue', async () => {
   const cluster = new KvCluster();
   const host = cluster.process();
   const first = await come(cluster.process(), { ttlMs: 100_000 });
@@ -92,7 +92,7 @@ test('a failing try does not make another try fail, and a timeout ends the wait'
   await second?.release();
 });
 
-test('a lost answer leaves nobody in the line', async () => {
+test('a lost reply leaves no ticket in the queue', async () => {
   const cluster = new KvCluster();
   const host = cluster.process();
   await line(host).store.put('x', { mode: 'shared' });
@@ -102,7 +102,7 @@ test('a lost answer leaves nobody in the line', async () => {
   await standing(cluster, 0);
 });
 
-test('an aborted waiter leaves the line', async () => {
+test('an aborted waiter leaves the queue', async () => {
   const cluster = new KvCluster();
   const first = await come(cluster.process());
   const controller = new AbortController();

@@ -1,4 +1,4 @@
-/** Several operations as one command. */
+/** Tests `store.atomic()`, which sends several operations as one command. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs.ts';
@@ -10,14 +10,14 @@ const open = () => kv<number>(new KvCluster(8).process(), { prefix: '{t}', codec
 
 const test = suite('client/store/atomic-builder');
 
-test('results stand in the order of the calls that give one', async () => {
+test('the results of get and increment are returned in call order', async () => {
   const store = open();
   await store.put('a', 1);
   const done = await store.atomic().get('a').put('b', 5).increment('a', 2).get('c').commit();
   assert.equal(done, { ok: true, revision: 2, results: [{ value: 1, revision: 1 }, 3, undefined] });
 });
 
-test('where a check fails the keys are named, and the other branch is done instead', async () => {
+test('if a check fails, the else branch runs and the result names the failed keys', async () => {
   const store = open();
   const refused = await store
     .atomic()
@@ -31,11 +31,11 @@ test('where a check fails the keys are named, and the other branch is done inste
   assert.is(await store.get('a'), undefined);
 });
 
-test('what cannot be one command is refused before anything is written', async () => {
+test('an invalid command is rejected before anything is written', async () => {
   const store = kv(new KvCluster(64).process());
   assert.is(await codeOf(store.atomic().put('a', 'x').put('b', 'x').commit()), 'ERR_SYNOD_CROSS_SHARD');
   assert.is(await codeOf(store.atomic().commit()), 'ERR_SYNOD_CONFIG');
-  assert.throws(() => store.atomic().put('a', 'x').increment('a'), /written and added to/);
+  assert.throws(() => store.atomic().put('a', 'x').increment('a'), /Cannot increment 'a' after writing/);
   await store.put('a', 'text');
   assert.is(await codeOf(store.atomic().increment('a').commit()), 'ERR_SYNOD_VALUE');
   assert.is(await store.count(''), 1);

@@ -1,4 +1,4 @@
-/** The next changes of a shard, asked for once by all who stand at one place. */
+/** Tests the polls for a shard's changes, which watches at the same position share. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { BEGIN, ChangeFeeds, readCursor, writeCursor } from '../../../../src/client/store/change-feed.ts';
@@ -10,7 +10,7 @@ const PLACE = { after: 0, skip: 0 };
 
 const test = suite('client/store/change-feed');
 
-test('many who wait at one place hear of a change by one answer', async () => {
+test('listeners at the same position share one query', async () => {
   const cluster = new KvCluster();
   const host = cluster.process();
   const feeds = ChangeFeeds.of(host);
@@ -21,7 +21,7 @@ test('many who wait at one place hear of a change by one answer', async () => {
   assert.ok(cluster.queries < 100);
 });
 
-test('it goes on where nobody answered for a while, and ends when nobody listens', async () => {
+test('a poll survives an outage, and ends when its last listener leaves', async () => {
   const cluster = new KvCluster();
   const host = cluster.process();
   await kv(host).count('');
@@ -39,7 +39,7 @@ test('it goes on where nobody answered for a while, and ends when nobody listens
   await until(() => isOver);
 });
 
-test('who comes as the last one leaves is answered', async () => {
+test('a listener that joins as the last one leaves still gets an answer', async () => {
   for (let turns = 0; turns < 40; turns++) {
     const cluster = new KvCluster();
     const host = cluster.process();
@@ -72,15 +72,15 @@ const PLACES = new Map([
   [3, { after: 2 ** 40, skip: 2 }],
 ]);
 
-test('a cursor leads back to its places', () => {
+test('a cursor round-trips its positions', () => {
   assert.is(writeCursor(PLACES), `0:120.0,3:${2 ** 40}.2`);
   assert.equal(readCursor(writeCursor(PLACES), [0, 3]), PLACES);
   assert.is(readCursor(BEGIN, [0, 3]), undefined);
 });
 
-test('what is no cursor of these keys is refused', () => {
+test('a malformed cursor, or one for other shards, is rejected', () => {
   for (const cursor of ['', '0:1.0', '0:1.0,2:1.0', '0:1.0,3:x.0', '0:1.0,3:1.0,4:1.0', '120'])
-    assert.throws(() => readCursor(cursor, [0, 3]), /is no cursor/, cursor);
+    assert.throws(() => readCursor(cursor, [0, 3]), /Invalid cursor/, cursor);
 });
 
 test.run();

@@ -1,4 +1,4 @@
-/** What is held for a while: renewed, lost in time, given back. */
+/** Tests how a hold is renewed, lost and released. */
 import { setImmediate as turn } from 'node:timers/promises';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -24,7 +24,7 @@ const isThere = async (cluster: KvCluster): Promise<boolean> => {
   return results[0]?.status === 0;
 };
 
-/** The clock and the timers of this process, moved by hand: timers that are due come once the event loop is free. */
+/** Replaces this process's clock and timers, to simulate a blocked event loop. Due timers run when the block ends. */
 class BlockedLoop {
   #ms = performance.now();
   readonly #timers = new Map<object, { at: number; call(): void }>();
@@ -40,7 +40,7 @@ class BlockedLoop {
     globalThis.clearTimeout = (timer) => void this.#timers.delete(timer as object);
   }
 
-  /** Work takes so long, then timers that are due are called. */
+  /** Blocks the loop for `ms`, and then runs the timers that are due. */
   block(ms: number): void {
     this.#ms += ms;
     for (const [timer, { at, call }] of [...this.#timers]) if (at <= this.#ms && this.#timers.delete(timer)) call();
@@ -55,12 +55,12 @@ class BlockedLoop {
 
 const test = suite('client/store/keep-alive');
 
-test('work that blocks the event loop for half of its time, again and again, loses nothing', async () => {
+test('a hold survives work that repeatedly blocks the event loop for half of ttlMs', async () => {
   using loop = new BlockedLoop();
   for (const freeMs of [0, 1, 1000, 1999, 2000]) {
     const cluster = new KvCluster();
     const host = cluster.process();
-    // Other threads apply what was sent; its answer waits for the event loop.
+    // Other threads apply a command at once, but its reply waits for the event loop.
     host.propose = async (key, command) => {
       const reply = cluster.apply(key, command);
       await turn();
@@ -80,7 +80,7 @@ test('work that blocks the event loop for half of its time, again and again, los
   }
 });
 
-test('it renews itself, and its key is gone once it is released', async () => {
+test('a hold renews its key, and release deletes it', async () => {
   const cluster = new KvCluster();
   const hold = await take(cluster.process(), 1500);
   const before = cluster.commands;
@@ -92,7 +92,7 @@ test('it renews itself, and its key is gone once it is released', async () => {
   assert.not(hold.signal.aborted, 'released is not lost');
 });
 
-test('a holder that is cut off loses it by its own clock', async () => {
+test('a holder that is cut off declares the hold lost by its own clock', async () => {
   const cluster = new KvCluster();
   const host = cluster.process();
   const hold = await take(host, 150);
@@ -102,7 +102,7 @@ test('a holder that is cut off loses it by its own clock', async () => {
   await hold.release();
 });
 
-test('one whose key is gone learns it from the next renewal, and leaves the key of another alone', async () => {
+test('a holder whose key was replaced notices at the next renewal, and leaves the new key alone', async () => {
   const cluster = new KvCluster();
   const hold = await take(cluster.process(), 3000);
   cluster.advance(4000);
@@ -114,7 +114,7 @@ test('one whose key is gone learns it from the next renewal, and leaves the key 
   await other.release();
 });
 
-test('what went by a command of the holder is not given back again', async () => {
+test('release does nothing after the hold was settled', async () => {
   const cluster = new KvCluster();
   const hold = await take(cluster.process(), 10_000);
   hold.settle();

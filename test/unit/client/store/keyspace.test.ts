@@ -1,4 +1,4 @@
-/** Keys of programs as keys of the machine, and ranges of them. */
+/** Tests the mapping of application keys and ranges to stored keys and routes. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import {
@@ -16,16 +16,16 @@ const ranges = (found: { from: Uint8Array; to: Uint8Array }[]) => found.map(({ f
 
 const test = suite('client/store/keyspace');
 
-test('a prefix stands before every key and is not seen', () => {
+test("the store's prefix is added to every key and removed from results", () => {
   const keys = textKeys('{acme}:');
   assert.is(keys.route('ann'), '{acme}:ann');
   assert.is(keys.decode(keys.encode('Zoë')), 'Zoë');
   assert.is(textKeys('').decode(textKeys('').encode('\ufeffa')), '\ufeffa');
-  assert.throws(() => keys.encode(Uint8Array.of(1)), /is a string/);
-  assert.throws(() => keys.encode('a\ud800'), /whole Unicode/);
+  assert.throws(() => keys.encode(Uint8Array.of(1)), /expected a string/);
+  assert.throws(() => keys.encode('a\ud800'), /lone surrogate/);
 });
 
-test('a prefix, one key and a range mean what they say, within the prefix of the store', () => {
+test("a prefix, a single key and a range select the right keys within the store's prefix", () => {
   const keys = textKeys('p/');
   assert.equal(ranges(keys.ranges('')), [['p/', 'p0']]);
   assert.equal(ranges(keys.ranges('a')), [['p/a', 'p/b']]);
@@ -34,7 +34,7 @@ test('a prefix, one key and a range mean what they say, within the prefix of the
   assert.equal(ranges(keys.ranges({ from: 'a' })), [['p/a', 'p0']]);
 });
 
-test('texts and bytes never meet the keys of recipes', () => {
+test('the ranges of string and byte keys exclude the keys of recipes', () => {
   const own = recipeKeys('lock', 'job').encode('x');
   assert.not(contains(textKeys('').ranges(''), own));
   const all = byteKeys('').ranges(new Uint8Array());
@@ -45,14 +45,14 @@ test('texts and bytes never meet the keys of recipes', () => {
   assert.ok(contains(recipeKeys('lock', 'job').ranges(''), own));
 });
 
-test('bytes that are a text lie where the text does; others have a place too', () => {
+test('a byte key that is valid UTF-8 is routed like the string, and other byte keys also have a route', () => {
   const keys = byteKeys('');
   assert.is(keys.route(new TextEncoder().encode('ann')), 'ann');
   assert.is(keys.route(Uint8Array.of(0xc3, 0x28)), 'Ã(');
   assert.throws(() => keys.encode('ann'), /expected a Uint8Array/);
 });
 
-test('one shard is asked where all keys surely lie there', () => {
+test('a range uses one shard if all its keys must be there', () => {
   assert.is(textKeys('{acme}:').onlyRoute('x', ROUTING), '{acme}:x');
   assert.is(textKeys('').onlyRoute('{acme', ROUTING), undefined);
   assert.is(textKeys('').onlyRoute({ key: 'a' }, ROUTING), 'a');

@@ -1,4 +1,4 @@
-/** Calls of an upgraded machine, and the upgrade by the first of them. */
+/** Tests the calls that need an upgraded machine, and the upgrade that the first of them triggers. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { shardOf } from '../../../../src/api/routing.ts';
@@ -12,7 +12,7 @@ const NONE = new Uint8Array();
 
 const test = suite('client/store/kv-calls');
 
-test('a shard of an old cluster is upgraded by the first call that needs it, once', async () => {
+test('a shard of an old cluster is upgraded once, by the first call that needs it', async () => {
   const cluster = new KvCluster(2, false);
   const calls = KvCalls.of(cluster.process());
   const operations = [item.put(bytes('a'), bytes('x'))];
@@ -27,7 +27,7 @@ test('a shard of an old cluster is upgraded by the first call that needs it, onc
   assert.is(cluster.commands, 5, 'the other shard, by a query');
 });
 
-test('a shard of a new one before its first change, so that its history is whole', async () => {
+test('a shard of a new cluster is upgraded before its first write, so that its history is complete', async () => {
   const cluster = new KvCluster();
   const calls = KvCalls.of(cluster.process());
   await Promise.all(['x', 'y'].map((value) => calls.propose('a', kv.put('a', value))));
@@ -35,7 +35,7 @@ test('a shard of a new one before its first change, so that its history is whole
   assert.is((await calls.history('a', 0, 0)).changes.length, 2);
 });
 
-test('a machine that is none of ours says so', async () => {
+test('a call to a machine other than kv is rejected', async () => {
   const malformed = async (): Promise<Uint8Array> => Uint8Array.of(4, ...new Uint8Array(15));
   const host: ByteHost = { routing: { shards: 1, byTag: true }, propose: malformed, read: malformed };
   let message = '';
@@ -45,7 +45,7 @@ test('a machine that is none of ours says so', async () => {
   assert.match(message, /is not `kv`/);
 });
 
-test('there is a key for each shard', () => {
+test('keysOfShards returns a key for each shard', () => {
   const routing = { shards: 16, byTag: false };
   assert.equal(
     keysOfShards(routing).map((key) => shardOf(key, routing)),
@@ -53,7 +53,7 @@ test('there is a key for each shard', () => {
   );
 });
 
-test('what is written after a watch began comes after it', async () => {
+test('a write waits until an earlier watch has its position', async () => {
   const calls = KvCalls.of(new KvCluster().process());
   const order: string[] = [];
   let begin = (): void => {};

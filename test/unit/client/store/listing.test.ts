@@ -1,4 +1,4 @@
-/** Many keys, over shards and pages. */
+/** Tests list, count and clear across shards and pages. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv } from '../../../../src/client/store/open.ts';
@@ -17,7 +17,7 @@ async function filled(shards: number) {
 
 const test = suite('client/store/listing');
 
-test('entries of all shards come in the order of their keys, both ways, page by page', async () => {
+test('list merges the pages of all shards in key order, in both directions', async () => {
   for (const shards of [1, 4]) {
     const store = await filled(shards);
     const keys = async (options: object): Promise<string[]> =>
@@ -30,7 +30,7 @@ test('entries of all shards come in the order of their keys, both ways, page by 
   }
 });
 
-test('a limit that is none is refused', () => {
+test('an invalid limit is rejected', () => {
   const store = kv(new KvCluster().process());
   for (const limit of [-1, Number.NaN]) assert.throws(() => store.list('', { limit }), /Invalid limit/);
 });
@@ -58,7 +58,7 @@ test('count and clear take prefixes, keys and ranges, in all shards', async () =
   );
 });
 
-test('keys of any bytes are listed, the longest too', async () => {
+test('byte keys of any content are listed, including keys of the maximum length', async () => {
   const store = kv(new KvCluster(4).process(), { keys: 'bytes' });
   const keys = [Uint8Array.of(0), Uint8Array.of(0, 0), Uint8Array.of(128, 255), new Uint8Array(1024).fill(255)];
   for (const key of keys) await store.put(key, Uint8Array.of(1));

@@ -1,7 +1,8 @@
-/** `kv` builds commands as ever, and opens stores whose types the compiler knows. */
+/** Tests `kv`, which builds raw commands and opens typed stores. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { bytes, json } from '../../../../src/api/codecs.ts';
+import { structured } from '../../../../src/api/structured-codec.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { kv as commands } from '../../../../src/machine/kv/protocol/single-key.ts';
 import { codeOf } from '../../../support/code-of.ts';
@@ -13,7 +14,7 @@ interface Cart {
 
 const test = suite('client/store/open');
 
-test('commands are those of before', () => {
+test('kv still exposes the raw command builders', () => {
   assert.equal(kv.put('a', 'x'), commands.put('a', 'x'));
   assert.is(kv.decodeReply, commands.decodeReply);
 });
@@ -34,7 +35,7 @@ test('each prefix has its codec and its type', async () => {
   assert.is(await codeOf(shop.get('other')), 'ERR_SYNOD_KEY');
 });
 
-test('one codec types all values, and keys may be bytes', async () => {
+test('a single codec types all values, and keys can be bytes', async () => {
   const host = new KvCluster().process();
   const carts = kv<Cart>(host, { prefix: 'c/', codec: json });
   await carts.put('1', { items: [] });
@@ -44,6 +45,27 @@ test('one codec types all values, and keys may be bytes', async () => {
   await raw.put(Uint8Array.of(0, 255), Uint8Array.of(1));
   const value: Uint8Array | undefined = (await raw.get(Uint8Array.of(0, 255)))?.value;
   assert.equal(value, Uint8Array.of(1));
+});
+
+test('a store with the codec structured reads the counters that increment writes', async () => {
+  const store = kv<number>(new KvCluster().process(), { codec: structured });
+  await Promise.all([store.increment('a', 12), store.increment('b', -3), store.put('c', 5)]);
+  assert.equal(
+    (await store.list('').toArray()).map(({ value }) => value),
+    [12, -3, 5],
+  );
+});
+
+test('a command on byte keys that a non-ASCII tag leaves in two shards is rejected with the remedy', async () => {
+  const host = new KvCluster(8).process();
+  const write = (tag: string) =>
+    kv(host, { prefix: `{${tag}}:`, keys: 'bytes' })
+      .atomic()
+      .put(Uint8Array.of(1), Uint8Array.of(1))
+      .put(Uint8Array.of(255), Uint8Array.of(1))
+      .commit();
+  assert.match(await write('müller').then(String, String), /need an ASCII hash tag/);
+  assert.ok((await write(encodeURIComponent('müller'))).ok);
 });
 
 test.run();

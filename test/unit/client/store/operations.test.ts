@@ -1,4 +1,4 @@
-/** What single operations are made of, and what they refuse. */
+/** Tests the conversion and validation of the arguments of store calls. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { text } from '../../../../src/api/codecs.ts';
@@ -19,7 +19,7 @@ const coding = { keys: textKeys('p/'), codecOf: () => text as never };
 
 const test = suite('client/store/operations');
 
-test('what is expected becomes a check', () => {
+test('each kind of condition becomes the matching check', () => {
   assert.equal([checkOf(coding, 'a', 'absent').kind, checkOf(coding, 'a', 'absent').operand], [CHECK_REVISION, 0]);
   assert.is(checkOf(coding, 'a', 7).operand, 7);
   assert.is(checkOf(coding, 'a', 'present').kind, CHECK_PRESENT);
@@ -28,29 +28,31 @@ test('what is expected becomes a check', () => {
     key: text.encode('p/a'),
     value: text.encode('x'),
   });
-  assert.throws(() => checkOf(coding, 'a', 'missing' as never), /can be expected, not missing/);
+  assert.throws(() => checkOf(coding, 'a', 'missing' as never), /Invalid condition.*got 'missing'/);
 });
 
-test('a time to live is a whole number from 1 on; an update keeps the one that runs', () => {
+test('a time to live must be a positive integer, and an update keeps the current one', () => {
   assert.is(checkTtl(undefined), 0);
-  for (const ttl of [0, -1, 1.5, Number.NaN, '5' as never])
-    assert.throws(() => checkTtl(ttl), /ttlMs is a whole number/);
+  for (const ttl of [0, -1, 1.5, Number.NaN, '5' as never]) assert.throws(() => checkTtl(ttl), /Invalid ttlMs/);
   assert.is(putBytes(coding, 'a', text.encode('x'), {}, true).ttl, -1);
   assert.is(putBytes(coding, 'a', text.encode('x'), { ttlMs: 5 }, true).ttl, 5);
 });
 
-test('locks and leases are those that were given out', () => {
+test('held and lease accept only objects that the library returned', () => {
   assert.is(guardOf({}), undefined);
-  assert.throws(() => guardOf({ held: { token: 5 } as Lock }), /is what `lock/);
-  assert.throws(() => putOf(coding, 'a', 'x', { lease: {} as Lease }), /is what `store.lease/);
+  assert.throws(() => guardOf({ held: { token: 5 } as Lock }), /Invalid held/);
+  assert.throws(() => putOf(coding, 'a', 'x', { lease: {} as Lease }), /Invalid lease/);
 });
 
-test('keys of two shards are named, with the cure', () => {
+test('a cross-shard error names both keys and the remedy', () => {
   const routing = { shards: 64, byTag: true };
   sameShard(routing, '{t}a', '{t}b');
-  assert.throws(() => sameShard(routing, '{t}a', 'b'), /'\{t\}a' lies in shard \d+, 'b' in shard \d+.*same '\{t\}'/);
-  assert.throws(() => sameShard({ shards: 64, byTag: false }, '{t}a', '{t}b'), /the whole key decides/);
-  assert.match(notANumber('n').message, /'n' is no whole number/);
+  assert.throws(
+    () => sameShard(routing, '{t}a', 'b'),
+    /'\{t\}a' is in shard \d+ and 'b' is in shard \d+.*same hash tag '\{t\}'/,
+  );
+  assert.throws(() => sameShard({ shards: 64, byTag: false }, '{t}a', '{t}b'), /ignores hash tags/);
+  assert.match(notANumber('n').message, /Cannot increment 'n'/);
 });
 
 test.run();

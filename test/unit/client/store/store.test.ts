@@ -1,4 +1,4 @@
-/** The typed store, call by call. */
+/** Tests each call of the store. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs.ts';
@@ -9,7 +9,7 @@ import { until } from '../../../support/until.ts';
 
 const test = suite('client/store/store');
 
-test('a value comes with its revision; an empty one is told from none', async () => {
+test('get returns the value and its revision, and distinguishes an empty value from a missing key', async () => {
   const store = kv(new KvCluster(4).process());
   assert.is(await store.get('a'), undefined);
   const revision = await store.put('a', '');
@@ -18,7 +18,7 @@ test('a value comes with its revision; an empty one is told from none', async ()
   assert.is(await store.delete('a'), false);
 });
 
-test('a conditional write says whether it was done', async () => {
+test('a conditional write reports whether it was applied', async () => {
   const store = kv(new KvCluster().process());
   const first = await store.put('a', 'x', { if: 'absent' });
   assert.is(await store.put('a', 'y', { if: 'absent' }), undefined);
@@ -29,7 +29,7 @@ test('a conditional write says whether it was done', async () => {
   assert.is(await store.delete('a', { if: 'present' }), true);
 });
 
-test('a time to live passes where nothing is written, and ends with the value', async () => {
+test('a key expires without further writes, and a new put removes its time to live', async () => {
   const cluster = new KvCluster();
   const store = kv(cluster.process());
   await store.put('a', 'x', { ttlMs: 60_000 });
@@ -45,7 +45,7 @@ test('a time to live passes where nothing is written, and ends with the value', 
   );
 });
 
-test('a counter is what the codec reads as a number, and what was put can be added to', async () => {
+test('a counter is readable through the codec, and a number that was put can be incremented', async () => {
   const host = new KvCluster().process();
   const store = kv<number>(host, { codec: json });
   assert.is(await store.increment('n', 5), 5);
@@ -58,7 +58,7 @@ test('a counter is what the codec reads as a number, and what was put can be add
   assert.is(await codeOf(store.increment('n', 0.5)), 'ERR_SYNOD_CONFIG');
 });
 
-test('a write that is made again under its id takes effect once, and gets the first answer', async () => {
+test('a write that is repeated with its id takes effect once and returns the first result', async () => {
   for (const byTag of [true, false]) {
     const store = kv(new KvCluster(4, byTag).process());
     assert.is(await store.increment('n', 5, { id: 'order-17' }), 5);
@@ -77,7 +77,7 @@ test('a write that is made again under its id takes effect once, and gets the fi
   }
 });
 
-test('no update of another is lost, and the time that runs is kept', async () => {
+test('concurrent updates are not lost, and update keeps the time to live', async () => {
   const cluster = new KvCluster();
   const stores = Array.from({ length: 10 }, () => kv<number>(cluster.process(), { codec: json }));
   await stores[0]?.put('n', 0, { ttlMs: 60_000 });
@@ -87,7 +87,7 @@ test('no update of another is lost, and the time that runs is kept', async () =>
   assert.is(await stores[0]?.get('n'), undefined);
 });
 
-test('a write whose lease was lost meanwhile is still told as done', async () => {
+test('a write that was applied resolves even if its lease was lost meanwhile', async () => {
   const host = new KvCluster().process();
   const store = kv(host);
   const lease = await store.lease({ ttlMs: 300 });
@@ -105,7 +105,7 @@ test('a write whose lease was lost meanwhile is still told as done', async () =>
   assert.is(await codeOf(store.put('a', 'x', { lease })), 'ERR_SYNOD_LOST');
 });
 
-test('a lease that was given back takes no more keys', async () => {
+test('a put with a released lease is rejected', async () => {
   const store = kv(new KvCluster().process());
   const lease = await store.lease({ ttlMs: 60_000 });
   await lease.release();
@@ -113,7 +113,7 @@ test('a lease that was given back takes no more keys', async () => {
   assert.is(await store.get('a'), undefined);
 });
 
-test('keys vanish with their lease, unless somebody else wrote them', async () => {
+test('keys are deleted with their lease, unless another writer replaced them', async () => {
   const cluster = new KvCluster(4);
   const [own, other] = [kv(cluster.process()), kv(cluster.process())];
   const lease = await own.lease({ ttlMs: 2000 });
@@ -130,7 +130,7 @@ test('keys vanish with their lease, unless somebody else wrote them', async () =
   assert.is(await codeOf(own.put('d', 'x', { lease: { ...lease } as never })), 'ERR_SYNOD_CONFIG');
 });
 
-test('what would do something else than it says is refused, and nothing is done', async () => {
+test('ambiguous arguments are rejected, and nothing is written', async () => {
   const host = new KvCluster().process();
   const store = kv(host);
   await store.put('a', 'x');
@@ -156,7 +156,7 @@ test('what would do something else than it says is refused, and nothing is done'
   assert.equal(await store.list('').toArray(), [{ key: 'a', value: 'x', revision: 1 }]);
 });
 
-test('an option of the store is that of reads that name none', async () => {
+test("the store's consistency is the default for its reads", async () => {
   const host = new KvCluster().process();
   const asked: unknown[] = [];
   const read = host.read.bind(host);

@@ -1,4 +1,4 @@
-/** Reading, deciding and writing as if alone. */
+/** Tests that transactions are serializable. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json } from '../../../../src/api/codecs.ts';
@@ -11,7 +11,7 @@ const accounts = (cluster: KvCluster) => kv<number>(cluster.process(), { prefix:
 
 const test = suite('client/store/transaction');
 
-test('transfers between few accounts by many processes lose and make no money', async () => {
+test('concurrent transfers between a few accounts preserve the total', async () => {
   const cluster = new KvCluster(4);
   const first = accounts(cluster);
   const names = ['ann', 'bob', 'eve'];
@@ -33,7 +33,7 @@ test('transfers between few accounts by many processes lose and make no money', 
   );
 });
 
-test('it sees what it wrote itself, and writes nothing where it throws', async () => {
+test('a transaction reads its own writes, and writes nothing if it throws', async () => {
   const store = accounts(new KvCluster());
   await store.transaction(async (tx) => {
     tx.put('a', 1);
@@ -54,7 +54,7 @@ test('it sees what it wrote itself, and writes nothing where it throws', async (
   assert.is((await store.get('b'))?.value, 2);
 });
 
-test('what was read and has changed makes it run again, also where it only read', async () => {
+test('a transaction runs again if a key that it read has changed, even if it only reads', async () => {
   const store = accounts(new KvCluster());
   await store.put('a', 1);
   await store.put('b', 1);
@@ -67,7 +67,7 @@ test('what was read and has changed makes it run again, also where it only read'
   assert.equal([sum, runs], [10, 2]);
 });
 
-test('keys of two shards are told at the first that does not belong', async () => {
+test('the first key of another shard causes a cross-shard error', async () => {
   const store = kv(new KvCluster(64).process());
   const mixed = store.transaction(async (tx) => {
     await tx.get('a');

@@ -1,4 +1,7 @@
-/** Watches: every change once and in order, over restarts, lists, lost history and fail-over to a replica that is behind. */
+/**
+ * Tests that a watch delivers every change once and in order, across restarts, initial listings, lost history and
+ * failover to a lagging replica.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { kv } from '../../../../src/client/store/open.ts';
@@ -18,7 +21,7 @@ const keysOf = (seen: Seen[]): string[] => seen.map(({ type, key = '' }) => `${t
 
 const test = suite('client/store/watcher');
 
-test('a watch sees what is written after its call, of its keys alone', async () => {
+test('a watch delivers the writes after its call, for its keys only', async () => {
   const store = kv(new KvCluster().process());
   await store.put('p/0', 'before');
   const changes = store.watch('p/');
@@ -33,7 +36,7 @@ test('a watch sees what is written after its call, of its keys alone', async () 
   ]);
 });
 
-test('who asks for several changes at once gets each of them once, in order', async () => {
+test('concurrent calls of next() each get one change, in order', async () => {
   const store = kv(new KvCluster().process());
   const changes = store.watch('p/')[Symbol.asyncIterator]();
   const asked = Array.from({ length: 4 }, () => changes.next());
@@ -44,7 +47,7 @@ test('who asks for several changes at once gets each of them once, in order', as
   assert.is((await asked[3])?.done, true);
 });
 
-test('a cursor goes on behind the last change, also within a command and over several shards', async () => {
+test('a cursor resumes after the last change, also within a command and across shards', async () => {
   const cluster = new KvCluster(4);
   const store = kv(cluster.process());
   const first = store.watch('');
@@ -65,7 +68,7 @@ test('a cursor goes on behind the last change, also within a command and over se
   );
 });
 
-test('with initial a copy is never wrong: a list, then all changes, while others write', async () => {
+test('with initial, a copy converges while other processes write', async () => {
   const store = kv(new KvCluster().process());
   await Promise.all(Array.from({ length: 300 }, (_, n) => store.put(`k${n}`, 'v'.repeat(1000))));
   const copy = new Map<string, string>();
@@ -87,7 +90,7 @@ test('with initial a copy is never wrong: a list, then all changes, while others
   assert.equal(short([...copy]).sort(), short(expected).sort());
 });
 
-test('where history is gone a watch says so, or begins again', async () => {
+test('if history is lost, a watch rejects, or reloads with initial', async () => {
   const store = kv(new KvCluster().process());
   await store.count('');
   for (let n = 0; n < 90; n++) await store.put('large', 'x'.repeat(60_000));
@@ -96,14 +99,14 @@ test('where history is gone a watch says so, or begins again', async () => {
   assert.is((await take(store.watch('', { from: 90 }), 1))[0]?.revision, 90);
 });
 
-test('without a cursor yet a watch begins; at what is no revision it does not', async () => {
+test('watch accepts a null cursor and rejects an invalid revision', async () => {
   const store = kv(new KvCluster(4).process());
   await store.put('a', 'x');
   assert.equal(keysOf(await take(store.watch('', { after: null, initial: true }), 3)), ['reset', 'put a', 'ready']);
   assert.is(await codeOf(take(store.watch({ key: 'a' }, { after: Number.NaN }), 1)), 'ERR_SYNOD_CONFIG');
 });
 
-test('a place of another cluster is no place here', async () => {
+test('a position that is ahead of the shard counts as lost history', async () => {
   const store = kv(new KvCluster().process());
   await store.put('a', 'x');
   const options = { after: '0:7.0' };
@@ -111,7 +114,7 @@ test('a place of another cluster is no place here', async () => {
   assert.equal(keysOf(await take(store.watch('', { ...options, initial: true }), 2)), ['reset', 'put a']);
 });
 
-test('thousands of watches that begin together ask once, and miss nothing', async () => {
+test('thousands of watches that start together share one query and miss nothing', async () => {
   const cluster = new KvCluster();
   const store = kv(cluster.process());
   await store.put('a', 'before');
@@ -122,14 +125,14 @@ test('thousands of watches that begin together ask once, and miss nothing', asyn
   for (const watch of watches) assert.is((await take(watch, 1))[0]?.value, 'after');
 });
 
-test('revisions of several shards say nothing together', async () => {
+test('a watch of several shards rejects a starting revision', async () => {
   const store = kv(new KvCluster(4).process());
   assert.is(await codeOf(take(store.watch('', { after: 5 }), 1)), 'ERR_SYNOD_CROSS_SHARD');
   await store.put('a', 'x');
   assert.equal(keysOf(await take(store.watch({ key: 'a' }, { from: 1 }), 1)), ['put a']);
 });
 
-test('a signal ends the loop without an error, and so does its end', async () => {
+test('a signal and disposal both end the loop without an error', async () => {
   const store = kv(new KvCluster().process());
   assert.equal(await take(store.watch('', { signal: AbortSignal.timeout(5) }), 1), []);
   assert.equal(await take(store.watch('', { signal: AbortSignal.abort() }), 1), []);
@@ -146,7 +149,7 @@ test('a signal ends the loop without an error, and so does its end', async () =>
   }
 });
 
-test('a cursor moves on while nothing happens to the keys', async () => {
+test('a cursor advances while only other keys change', async () => {
   const store = kv(new KvCluster().process());
   const changes = store.watch('a');
   const loop = take(changes, 1);

@@ -1,4 +1,4 @@
-/** Blocks of the kv store's memory: pages that never move, released blocks used again. */
+/** Tests the arena of the kv machine: pages never move, and freed blocks are reused. */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -6,7 +6,7 @@ import { ARENA_PAGE_BITS, ARENA_PAGE_MASK, ARENA_PAGE_WORDS, KvArena } from '../
 
 const test = suite('machine/kv/arena');
 
-test('blocks are apart, within one page and inside the memory there is', () => {
+test('blocks do not overlap, cross a page or exceed the arena', () => {
   fc.assert(
     fc.property(fc.array(fc.tuple(fc.integer({ min: 4, max: 19 }), fc.boolean()), { maxLength: 60 }), (steps) => {
       const arena = new KvArena();
@@ -53,7 +53,7 @@ test('pages do not move when the arena grows beyond the first', () => {
   });
 });
 
-test('a cleared arena has room for what fills it', () => {
+test('a cleared arena has capacity for the image that is loaded into it', () => {
   const arena = new KvArena();
   arena.clear(arena.freeBlocks());
   const page = new Int32Array(ARENA_PAGE_WORDS).fill(6);

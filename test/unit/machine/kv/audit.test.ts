@@ -1,4 +1,4 @@
-/** The audit machine: counts, digests, numbers out of order, and the kv machine behind it. */
+/** Tests the audit machine: its counts, its digests, numbers out of order, and the kv machine that it wraps. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { AUDIT_HEADER_BYTES, AuditMachine, createMachine } from '../../../../src/machine/kv/audit.ts';
@@ -19,7 +19,7 @@ const digestOf = (commands: Uint8Array[]): number =>
 
 const test = suite('machine/kv/audit');
 
-test('keeps per client a count, the last number and the digest that a client computes', () => {
+test("the audit keeps each client's count, last number and digest", () => {
   const calls = new MachineCalls(new AuditMachine());
   const mine = [command(7, 1, kv.put('a', 'x')), command(7, 2, kv.put('a', 'y'))];
   const others = [command(9, 1, kv.put('b', 'z'))];
@@ -33,7 +33,7 @@ test('keeps per client a count, the last number and the digest that a client com
   });
 });
 
-test('a number left out or applied twice counts as out of order', () => {
+test('a number that is skipped or applied twice counts as out of order', () => {
   for (const numbers of [[1, 3], [1, 1], [2]]) {
     const calls = new MachineCalls(new AuditMachine());
     for (const number of numbers) calls.apply(command(1, number, kv.put('a', 'x')));
@@ -47,7 +47,7 @@ test('commands and queries reach the kv machine', () => {
   assert.is(kv.decodeReply(calls.query(kv.get('a'))).status, 'ok');
 });
 
-test('a restored snapshot reports and answers the same', () => {
+test('a restored snapshot gives the same report and replies', () => {
   const machine = new AuditMachine();
   const calls = new MachineCalls(machine);
   for (let n = 1; n <= 100; n++) calls.apply(command(n % 3, Math.ceil(n / 3), kv.put(`k${n}`, 'x')));

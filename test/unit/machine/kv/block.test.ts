@@ -12,7 +12,7 @@ const wordsOf = (key: Uint8Array, filler: number): Int32Array => {
 
 const test = suite('machine/kv/block');
 
-test('a class holds what it was chosen for, and wastes at most half, or a fifth where sizes are fine', () => {
+test('a size class fits its block and wastes at most half, or a fifth with fine classes', () => {
   for (const words of [1, 16, 17, 33, 48, 49, 65, 80, 81, 97, 129, 1000, 2 ** 18 + 4096]) {
     const plain = classWords(classOf(words, false));
     const fine = classWords(classOf(words, true));
@@ -22,7 +22,7 @@ test('a class holds what it was chosen for, and wastes at most half, or a fifth 
   }
 });
 
-test('keys compare as their bytes do, whatever stands behind them', () => {
+test('keys compare bytewise, whatever bytes follow them', () => {
   const key = fc.uint8Array({ maxLength: 10, max: 3 });
   fc.assert(
     fc.property(key, key, (one, other) => {
@@ -33,7 +33,7 @@ test('keys compare as their bytes do, whatever stands behind them', () => {
   );
 });
 
-test('bytes above 127 come last', () => {
+test('bytes above 127 sort last', () => {
   const [low, high] = [Uint8Array.of(1, 2, 3, 127), Uint8Array.of(1, 2, 3, 128)];
   assert.ok(compareKeys(wordsOf(low, 0), 0, 4, wordsOf(high, 0), 0, 4) < 0);
   assert.is(lastWord(-1, 2), 0xffff);

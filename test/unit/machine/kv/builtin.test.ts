@@ -1,4 +1,4 @@
-/** Which kv machine is loaded; what the native one does is judged by property/kv-native. */
+/** Tests which kv machine is loaded. property/kv-native tests the behavior of the native one. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { createMachine } from '../../../../src/machine/kv/builtin.ts';
@@ -13,12 +13,12 @@ const test = suite('machine/kv/builtin');
 const OPTIONS = { groupId: 0, replicaIndex: 0 };
 const { binding } = loadNative('auto');
 
-test('without an addon, or with one that has no memory for it, the machine is the portable one', () => {
+test('the portable machine is used if the addon is missing or cannot allocate memory', () => {
   assert.instance(createMachine(OPTIONS), KvMachine);
   assert.instance(createMachine({ ...OPTIONS, openNative: () => 'there is no memory for it' }), KvMachine);
 });
 
-test('with the addon it is the native one, which takes single commands and queries too', () => {
+test('with the addon, the native machine is used, and it accepts single commands and queries', () => {
   if (binding === undefined) return;
   const machine = createMachine({ ...OPTIONS, openNative: nativeOpener(binding, 0, 0) });
   assert.instance(machine, NativeMachine);

@@ -1,4 +1,7 @@
-/** A restored machine gives out revisions that the lost one cannot have had, and tells watches of it that their place is gone. */
+/**
+ * A restored machine must assign revisions that the lost cluster cannot have used, and must report old watch positions
+ * as lost.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
@@ -17,7 +20,7 @@ import { runSteps } from '../../../support/run-steps.ts';
 const CLOCK = 2 ** 50;
 const imageOf = (machine: StateMachine): Uint8Array[] => Array.from(machine.snapshot(), (chunk) => chunk.slice());
 
-/** Name, machine, and what stands before its kv commands and queries. */
+/** Each entry has a name, a machine, and the prefix of its kv commands and queries. */
 const MACHINES: [name: string, make: () => StateMachine, before: Uint8Array, beforeQuery: Uint8Array][] = [
   ['kv', () => new KvMachine(), new Uint8Array(), new Uint8Array()],
   ['audit', () => new AuditMachine(), new Uint8Array(AUDIT_HEADER_BYTES), new Uint8Array()],
@@ -28,7 +31,7 @@ const test = suite('machine/kv/bump-revisions');
 
 for (const [name, make, before, beforeQuery] of MACHINES) {
   for (const isUpgraded of [false, true]) {
-    test(`${name}, ${isUpgraded ? 'upgraded' : 'as the first release had it'}: keys stay, the next revision is new, history is gone`, () => {
+    test(`${name}, ${isUpgraded ? 'upgraded' : 'not upgraded'}: a bump keeps the keys, raises the revision and drops the history`, () => {
       const old = make();
       const calls = new MachineCalls(old);
       const apply = (to: MachineCalls, command: Uint8Array) => to.apply(Uint8Array.of(...before, ...command));
@@ -48,13 +51,13 @@ for (const [name, make, before, beforeQuery] of MACHINES) {
   }
 }
 
-test('a revision that is asked for is the least', () => {
+test('a requested revision is a lower bound', () => {
   const restored = new KvMachine();
   runSteps(restored.restore(bumpRevisions('kv', imageOf(new KvMachine()), 2 ** 50)));
   assert.is(kv.decodeReply(new MachineCalls(restored).apply(kv.put('a', 'x'))).revision, 2 ** 50 + 1);
 });
 
-test('a chain of restores does not run ahead of the clock', () => {
+test('repeated restores do not push the revision ahead of the clock', () => {
   let machine = new KvMachine();
   for (const clock of [2 ** 50, 2 ** 50 + 1000, 2 ** 50 + 2000]) {
     const image = imageOf(machine);

@@ -1,4 +1,4 @@
-/** A view of words that change while it is read. */
+/** Tests the point-in-time view of memory that changes while the view is read. */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -13,7 +13,7 @@ const filled = (pages: number): Int32Array[] =>
 
 const test = suite('machine/kv/copy-on-write');
 
-test('gives the words of its moment, whatever is changed between units', () => {
+test('a view returns the words as of its start, whatever changes between reads', () => {
   fc.assert(
     fc.property(
       fc.array(fc.array(fc.tuple(fc.nat(2 * PAGE_WORDS - 64), fc.integer({ min: 1, max: 60 })), { maxLength: 30 }), {
@@ -45,7 +45,7 @@ test('gives the words of its moment, whatever is changed between units', () => {
   );
 });
 
-test('keeps each line once, none that was read, and none of a page that took the place of one', () => {
+test('a view copies each line once, and skips lines that were read and pages that were replaced', () => {
   const pages = filled(1);
   const page = pages[0] as Int32Array;
   const view = new CopyOnWriteView(pages, PAGE_BITS, PAGE_WORDS, new Int32Array(UNIT_WORDS));
@@ -66,7 +66,7 @@ test('keeps each line once, none that was read, and none of a page that took the
   assert.throws(() => view.read(), /there is a unit to read/);
 });
 
-test('what is kept takes the room of what was given back', () => {
+test('a view reuses the space of copies that it has released', () => {
   const pages = filled(1);
   const page = pages[0] as Int32Array;
   const view = new CopyOnWriteView(pages, PAGE_BITS, PAGE_WORDS, new Int32Array(UNIT_WORDS));

@@ -1,4 +1,4 @@
-/** Whole numbers as decimal digits. */
+/** Tests the conversion of integers to and from decimal text. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { DECIMAL_WORDS, readDecimal, writeDecimal } from '../../../../src/machine/kv/decimal.ts';
@@ -8,7 +8,7 @@ const wordsOf = (text: string): Int32Array =>
 
 const test = suite('machine/kv/decimal');
 
-test('a number is written as JavaScript writes it, and read again', () => {
+test('an integer is formatted as in JavaScript, and round-trips', () => {
   for (const number of [
     0,
     7,
@@ -29,7 +29,7 @@ test('a number is written as JavaScript writes it, and read again', () => {
   }
 });
 
-test('anything but a whole number within 2^53 is none', () => {
+test('any text other than a safe integer is read as NaN', () => {
   for (const text of ['', '-', '1.5', '1e3', ' 1', '+1', '0x1', '9007199254740992', '12345678901234567', '"1"'])
     assert.ok(Number.isNaN(readDecimal(wordsOf(text), 0, text.length)), text);
   assert.is(readDecimal(wordsOf('-0'), 0, 2), 0);

@@ -1,4 +1,4 @@
-/** The store under the kv machine against a plain map: random puts, resizes, expiries and removals over few and many keys. */
+/** Compares the kv machine's hash table with a plain map, under random puts, resizes, expiries and removals. */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -32,7 +32,7 @@ function get(store: KvHashTable, key: string): { values: number[]; expiry: numbe
   return { values, expiry: store.expiry(block), revision: store.revision(block) };
 }
 
-/** Brings what a view tells to an empty store. */
+/** Loads a view into an empty store. */
 function load(store: KvHashTable, view: KvView): void {
   store.clear(view.header, view.free);
   for (let at = 0; !view.table.isRead; at += UNIT_WORDS) store.fillTable(at, view.unit.subarray(0, view.table.read()));
@@ -56,7 +56,7 @@ const step = fc.record({
 
 const test = suite('machine/kv/hash-table');
 
-test('behaves like a map under any sequence of changes', () => {
+test('the table behaves like a map under any sequence of changes', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
       const store = new KvHashTable();
@@ -77,7 +77,7 @@ test('behaves like a map under any sequence of changes', () => {
   );
 });
 
-test('grows over many keys and finds each of them', () => {
+test('the table grows with many keys and finds each of them', () => {
   const store = new KvHashTable();
   for (let i = 0; i < 30_000; i++) put(store, `key-${i}`, i, 1 + (i % 20), 0);
   for (let i = 0; i < 30_000; i += 3) remove(store, `key-${i}`);
@@ -88,7 +88,7 @@ test('grows over many keys and finds each of them', () => {
   assert.is(store.count, 20_000);
 });
 
-test('keys of one hash are told apart by length, words and last bytes', () => {
+test('keys with the same hash are distinguished by length and content', () => {
   const store = new KvHashTable();
   const keys = ['abc\0', 'abc', 'a', 'b', 'ab', 'abcd', 'abce', 'abcda', 'abcdb', 'abcdabcd'].map(keyWords);
   const blocks = keys.map(({ words, length }) => store.insert(words, 0, length, 1, 4));
@@ -97,7 +97,7 @@ test('keys of one hash are told apart by length, words and last bytes', () => {
   });
 });
 
-test('a loaded store uses the place of removed keys again', () => {
+test('a restored table reuses the slots of removed keys', () => {
   const store = new KvHashTable();
   for (let i = 0; i < 6000; i++) put(store, `key-${i}`, i, 4, 0);
   for (let i = 0; i < 6000; i++) remove(store, `key-${i}`);
@@ -108,7 +108,7 @@ test('a loaded store uses the place of removed keys again', () => {
   assert.is(loaded.freeze().header[2], before);
 });
 
-test('a view is that of its moment while keys come, go, grow and the table doubles; what it keeps aside is given back', () => {
+test('a view stays consistent while keys change and the table doubles, and its copies are freed', () => {
   const store = new KvHashTable();
   for (let i = 0; i < 20_000; i++) put(store, `key-${i}`, i, 1 + (i % 20), i % 5);
   const view = store.freeze();
@@ -144,7 +144,7 @@ test('a view is that of its moment while keys come, go, grow and the table doubl
   }
 });
 
-test('bytes behind a key in its last word do not count', () => {
+test('padding bytes after a key are ignored', () => {
   const store = new KvHashTable();
   put(store, 'abcde', 1, 1, 0);
   const words = new Int32Array(new TextEncoder().encode('abcdeXYZ').buffer);

@@ -1,4 +1,4 @@
-/** The newest changes: found by revision, forgotten by bytes. */
+/** Tests the history of changes, which is searched by revision and bounded in bytes. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { KvHistory } from '../../../../src/machine/kv/history.ts';
@@ -15,7 +15,7 @@ function answer(history: KvHistory, after: number, skip: number, capacity: numbe
 const read = (history: KvHistory, after: number, skip = 0): HistoryAnswer =>
   readHistory(answer(history, after, skip, 1 << 20));
 
-/** A change with a key of 4 bytes, which is its revision, and a value of so many. */
+/** Adds a change whose 4-byte key is its revision, with a value of `valueLength` bytes. */
 function add(history: KvHistory, revision: number, valueLength: number): void {
   const words = new Int32Array(1 + ((valueLength + 3) >> 2)).fill(revision);
   history.add(CHANGE_PUT, revision, words, 0, 4, 1, valueLength);
@@ -23,7 +23,7 @@ function add(history: KvHistory, revision: number, valueLength: number): void {
 
 const test = suite('machine/kv/history');
 
-test('forgets its oldest changes and says up to which', () => {
+test('history drops its oldest changes and records the last revision dropped', () => {
   const history = new KvHistory(0);
   const size = 1000;
   const count = 3 * Math.floor(HISTORY_BYTES_MAX / (20 + size));
@@ -35,7 +35,7 @@ test('forgets its oldest changes and says up to which', () => {
   assert.equal(read(history, count).changes, []);
 });
 
-test('an answer ends where it is long enough, and the next one goes on', () => {
+test('a reply stops at its size limit, and the next one continues there', () => {
   const history = new KvHistory(0);
   for (let revision = 1; revision <= 100; revision++) add(history, revision, 10_000);
   const first = read(history, 0);
@@ -46,7 +46,7 @@ test('an answer ends where it is long enough, and the next one goes on', () => {
   assert.ok(tooLong.subarray(24).every((byte) => byte === 0));
 });
 
-test('changes of one revision are passed over one by one', () => {
+test('skip passes over single changes within one revision', () => {
   const history = new KvHistory(5);
   for (let i = 0; i < 4000; i++) add(history, 6, 8);
   add(history, 7, 8);
@@ -54,7 +54,7 @@ test('changes of one revision are passed over one by one', () => {
   assert.is(read(history, 6).changes[0]?.revision, 7);
 });
 
-test('a copy is taken over whole', () => {
+test('a copied history is restored completely', () => {
   const history = new KvHistory(0);
   for (let revision = 1; revision <= 50; revision++) add(history, revision, revision);
   const other = new KvHistory(0);

@@ -1,4 +1,4 @@
-/** Commands that arrive twice are done once. */
+/** Tests that a command with an id is applied once, even if it arrives twice. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
@@ -14,7 +14,7 @@ const increment = encodeAtomic([], [item.increment(bytes('n'), 1)]);
 
 const test = suite('machine/kv/idempotency');
 
-test('a repeated command is answered as the first time, over a snapshot too, until its time is over', () => {
+test('a repeated command gets its first reply, also after a snapshot, until its id expires', () => {
   const { calls, machine } = new UpgradedKv();
   const first = calls.apply(encodeOnce(id(1), 100, increment), 0);
   assert.equal(calls.apply(encodeOnce(id(1), 100, increment), 50), first);
@@ -26,7 +26,7 @@ test('a repeated command is answered as the first time, over a snapshot too, unt
   assert.not.equal(late.apply(encodeOnce(id(1), 100, increment), 100), first);
 });
 
-test('of a long reply status and revision are kept', () => {
+test('only the status and revision of a long reply are kept', () => {
   const { calls } = new UpgradedKv();
   calls.apply(kv.put('large', new Uint8Array(ONCE_REPLY_BYTES_MAX)));
   const get = encodeOnce(id(1), 100, kv.get('large'));
@@ -34,13 +34,13 @@ test('of a long reply status and revision are kept', () => {
   assert.equal(kv.decodeReply(calls.apply(get)), { status: 'ok', revision: 1, value: undefined, number: undefined });
 });
 
-test('a command without another one in it is malformed, and so is one in itself', () => {
+test('an idempotent command that is empty or nested in another is malformed', () => {
   const { calls } = new UpgradedKv();
   for (const inner of [new Uint8Array(), encodeOnce(id(2), 100, increment)])
     assert.is(kv.decodeReply(calls.apply(encodeOnce(id(1), 100, inner))).status, 'malformed');
 });
 
-test('a command may write where its own reply is kept', () => {
+test('a command may write to the key of its own idempotency record', () => {
   const { calls } = new UpgradedKv();
   const key = Uint8Array.of(...ONCE_KEY, ...id(1));
   const put = encodeOnce(id(1), 100, encodeAtomic([], [item.put(key, new Uint8Array(900))]));

@@ -1,4 +1,7 @@
-/** Images of an upgraded machine: large ones in chunks, read while everything changes. Small ones of all kinds: the property test. */
+/**
+ * Tests large images of an upgraded machine, read in chunks while the state changes. The property tests cover small
+ * images.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
@@ -16,7 +19,7 @@ const contentOf = (n: number): Uint8Array => new Uint8Array(1 + ((n * 31) % 700)
 
 const test = suite('machine/kv/image');
 
-test('an image read slowly is that of its moment; what was kept aside for it is given back', () => {
+test('a slowly read image reflects the state at its start, and its copies are freed', () => {
   const store = new UpgradedKv();
   for (let n = 0; n < COUNT; n++) store.run([item.put(bytes(name(n)), contentOf(n), n % 3 === 0 ? 50 : 0)]);
   const whole = Buffer.concat(Array.from(store.machine.snapshot(), (chunk) => Buffer.from(chunk)));
@@ -47,7 +50,7 @@ test('an image read slowly is that of its moment; what was kept aside for it is 
   assert.is(kv.decodeReply(calls.query(kv.get(name(0)), 50)).status, 'notFound');
 });
 
-test('a view that is given up, or that another took the place of, keeps nothing aside any more', () => {
+test('an abandoned or superseded view stops copying', () => {
   const store = new UpgradedKv();
   for (let n = 0; n < 1000; n++) store.run([item.put(bytes(name(n)), contentOf(n))]);
   const first = store.machine.snapshot()[Symbol.iterator]();
@@ -61,7 +64,7 @@ test('a view that is given up, or that another took the place of, keeps nothing 
   assert.is(store.machine.snapshotBytesKept(), 0);
 });
 
-test('keys that all changed are passed over once, not once per chunk', () => {
+test('changed keys are skipped once, not once per chunk', () => {
   const store = new UpgradedKv();
   const write = (): void => {
     for (let n = 0; n < COUNT; n++) store.run([item.put(bytes(name(n)), contentOf(n))]);

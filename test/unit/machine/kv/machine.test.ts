@@ -21,14 +21,14 @@ function oversizedKey(): Uint8Array {
 
 const test = suite('machine/kv/machine');
 
-test('put stores, get as command and as query finds', () => {
+test('get finds a stored key, as a command and as a query', () => {
   const calls = make();
   assert.is(run(calls, kv.put('a', 'hello')).revision, 1);
   assert.is(text(run(calls, kv.get('a')).value), 'hello');
   assert.is(text(ask(calls, kv.get('a')).value), 'hello');
 });
 
-test('each change takes the next revision, a read none', () => {
+test('each change takes the next revision, and a read takes none', () => {
   const calls = make();
   run(calls, kv.put('a', 'x'));
   run(calls, kv.get('a'));
@@ -40,7 +40,7 @@ test('an absent key is not found and has revision 0', () => {
   assert.equal(run(make(), kv.get('a')), { status: 'notFound', revision: 0, value: undefined, number: undefined });
 });
 
-test('delete removes, and tells whether there was something', () => {
+test('delete removes a key and reports whether it existed', () => {
   const calls = make();
   run(calls, kv.put('a', 'x'));
   assert.is(run(calls, kv.delete('a')).status, 'ok');
@@ -57,21 +57,21 @@ test('compare-and-swap writes only at the expected revision', () => {
   assert.is(text(run(calls, kv.get('a')).value), 'second');
 });
 
-test('increment counts from 0, also down and beyond 32 bits', () => {
+test('increment starts from 0, and handles negative numbers and more than 32 bits', () => {
   const calls = make();
   assert.is(run(calls, kv.increment('n', 5)).number, 5);
   assert.is(run(calls, kv.increment('n', -7)).number, -2);
   assert.is(run(calls, kv.increment('n', 2 ** 40)).number, 2 ** 40 - 2);
 });
 
-test('increment of something that is no number changes nothing', () => {
+test('incrementing a value that is not a number changes nothing', () => {
   const calls = make();
   run(calls, kv.put('a', 'text'));
   assert.is(run(calls, kv.increment('a')).status, 'notANumber');
   assert.is(text(run(calls, kv.get('a')).value), 'text');
 });
 
-test('an increment whose sum is no safe integer changes nothing', () => {
+test('an increment whose sum is not a safe integer changes nothing', () => {
   for (const [start, delta] of [
     [Number.MAX_SAFE_INTEGER, 1],
     [Number.MIN_SAFE_INTEGER, -1],
@@ -97,7 +97,7 @@ test('a key expires by log time, for commands and queries alike', () => {
   assert.is(run(calls, kv.compareAndSwap('a', 0, 'y'), 1100).status, 'ok');
 });
 
-test('a put without expiry takes the expiry away; a swap keeps it', () => {
+test('a put without a time to live removes the expiry, and a swap keeps it', () => {
   const calls = make();
   run(calls, kv.put('a', 'x', 100), 0);
   run(calls, kv.compareAndSwap('a', 1, 'a value that is much longer than the one before it'), 50);
@@ -107,7 +107,7 @@ test('a put without expiry takes the expiry away; a swap keeps it', () => {
   assert.is(ask(calls, kv.get('b'), 1000).status, 'ok');
 });
 
-test('malformed commands change nothing and say so', () => {
+test('malformed commands answer KV_MALFORMED and change nothing', () => {
   const calls = make();
   for (const bytes of [
     new Uint8Array(0),
@@ -122,7 +122,7 @@ test('malformed commands change nothing and say so', () => {
   assert.is(ask(calls, kv.put('a', 'x')).status, 'malformed');
 });
 
-test('hearing of commands changes nothing, whatever they are', () => {
+test('prefetching changes nothing, whatever the commands contain', () => {
   const machine = new KvMachine();
   const calls = new MachineCalls(machine);
   run(calls, kv.put('a', 'x'));
@@ -142,7 +142,7 @@ test('hearing of commands changes nothing, whatever they are', () => {
   );
 });
 
-test('a value that does not fit the reply is not written; its length tells, and nothing is thrown', () => {
+test('a value that does not fit the reply is reported by its length, without an exception', () => {
   const machine = new KvMachine();
   run(new MachineCalls(machine), kv.put('a', 'x'.repeat(100)));
   const query = kv.get('a');
@@ -164,7 +164,7 @@ test('a value that does not fit the reply is not written; its length tells, and 
   assert.ok(reply.bytes.subarray(64).every((byte) => byte === 0));
 });
 
-test('a restored snapshot answers like the original and goes on with its revisions', () => {
+test('a restored snapshot answers like the original and continues its revisions', () => {
   const machine = new KvMachine();
   const calls = new MachineCalls(machine);
   for (let i = 0; i < 5000; i++)

@@ -1,4 +1,4 @@
-/** The order of blocks against a sorted array; blocks are numbers here, and their own rank. */
+/** Compares the ordered index with a sorted array. In these tests a block is a number that sorts by its value. */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -22,7 +22,7 @@ const remove = (order: OrderedIndex, block: number): void => {
 
 const test = suite('machine/kv/ordered-index');
 
-test('keeps blocks in order under any sequence of changes', () => {
+test('the index keeps blocks in order under any sequence of changes', () => {
   const step = fc.record({ from: fc.integer({ min: 1, max: 3000 }), count: fc.nat(700), isRemoval: fc.boolean() });
   fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
@@ -46,7 +46,7 @@ test('keeps blocks in order under any sequence of changes', () => {
   );
 });
 
-test('is walked backwards over the borders of its leaves', () => {
+test('the index can be walked backwards across leaves', () => {
   const order = new OrderedIndex();
   for (let block = 1; block <= 3 * LEAF_BLOCKS; block++) add(order, block);
   order.last();
@@ -54,7 +54,7 @@ test('is walked backwards over the borders of its leaves', () => {
   assert.is(order.previous(), 0);
 });
 
-test('a block that moved keeps its place; one that was not found cannot be taken away', () => {
+test('a moved block keeps its position, and a block that was not found cannot be removed', () => {
   const order = new OrderedIndex();
   for (const block of [10, 20, 30]) add(order, block);
   order.seek(sought(20));

@@ -1,4 +1,4 @@
-/** Ranges in pages; the property test compares all kinds with a sorted list. */
+/** Tests the paging of range queries. The property tests compare all kinds of range with a sorted list. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
@@ -14,7 +14,7 @@ const ask = (kv: UpgradedKv, query: Uint8Array, at = 0): RangeAnswer => readRang
 
 const test = suite('machine/kv/range');
 
-test('a page ends before it is too long; the last key leads to the next one', () => {
+test('a page stops at its size limit, and its last key starts the next page', () => {
   const kv = new UpgradedKv();
   for (let n = 0; n < 40; n++) kv.run([item.put(bytes(`k${10 + n}`), new Uint8Array(10_000))]);
   const keys: string[] = [];
@@ -32,7 +32,7 @@ test('a page ends before it is too long; the last key leads to the next one', ()
   );
 });
 
-test('keys whose time is over are neither given nor counted, before anything removed them', () => {
+test('expired keys are neither listed nor counted, even before they are removed', () => {
   const kv = new UpgradedKv();
   kv.run([item.put(bytes('a'), NONE, 10), item.put(bytes('b'), NONE)]);
   assert.is(ask(kv, encodeRange(NONE, NONE, 0, RANGE_COUNT), 9).count, 2);
@@ -43,7 +43,7 @@ test('keys whose time is over are neither given nor counted, before anything rem
   );
 });
 
-test('a range that ends before it begins is empty; one with a key too long is malformed', () => {
+test('a reversed range is empty, and a range with an overlong key is malformed', () => {
   const kv = new UpgradedKv();
   kv.run([item.put(bytes('k'), NONE)]);
   assert.equal(ask(kv, encodeRange(bytes('z'), bytes('a'))).entries, []);
@@ -52,7 +52,7 @@ test('a range that ends before it begins is empty; one with a key too long is ma
   assert.is(ask(kv, encodeRange(bytes('abc'), NONE).slice(0, 18)).status, KV_MALFORMED);
 });
 
-test('a machine that was not upgraded takes neither; one that was knows nothing of before', () => {
+test('range and history queries need the upgrade, and history starts at the upgrade', () => {
   const calls = new MachineCalls(new KvMachine());
   assert.is(readRange(calls.query(encodeRange(NONE, NONE))).status, KV_MALFORMED);
   assert.is(readHistory(calls.query(encodeHistory(0))).status, KV_MALFORMED);

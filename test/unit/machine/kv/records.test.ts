@@ -1,4 +1,4 @@
-/** What happens to keys by time, before and after the upgrade. */
+/** Tests the expiry of keys before and after the upgrade. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { KvMachine } from '../../../../src/machine/kv/machine.ts';
@@ -11,7 +11,7 @@ import { bytes, text, UpgradedKv } from '../../../support/upgraded-kv.ts';
 
 const test = suite('machine/kv/records');
 
-test('what is due goes in the order of its time, then of its key, each with a revision of its own', () => {
+test('keys expire in the order of their deadline and then their key, each with its own revision', () => {
   const store = new UpgradedKv();
   store.run([
     item.put(bytes('c'), bytes(''), 5),
@@ -32,7 +32,7 @@ test('what is due goes in the order of its time, then of its key, each with a re
   assert.is(store.machine.dueMs(), Number.POSITIVE_INFINITY);
 });
 
-test('only so many go at once; the others are gone for whoever asks', () => {
+test('one step removes a limited number of expired keys, and the rest are invisible', () => {
   const store = new UpgradedKv();
   const names = Array.from({ length: EXPIRIES_MAX + 3 }, (_, n) => bytes(`k${String(n).padStart(5, '0')}`));
   store.run(names.map((name) => item.put(name, bytes(''), 5)));
@@ -44,7 +44,7 @@ test('only so many go at once; the others are gone for whoever asks', () => {
   assert.is(store.machine.dueMs(), Number.POSITIVE_INFINITY);
 });
 
-test('before the upgrade keys go too, which takes no revision and changes no reply', () => {
+test('before the upgrade, expiry takes no revision and changes no reply', () => {
   const [machine, other] = [new KvMachine(), new KvMachine()];
   const [calls, expected] = [new MachineCalls(machine), new MachineCalls(other)];
   const both = (command: Uint8Array, at: number): void =>

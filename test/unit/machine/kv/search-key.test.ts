@@ -17,7 +17,7 @@ function store(expiries: Record<string, number>): { store: KvHashTable; blocks: 
 
 const test = suite('machine/kv/search-key');
 
-test('a key is found by its bytes, whenever it expires', () => {
+test('a search by key ignores the expiry', () => {
   const { store: made, blocks } = store({ b: 5, a: 9 });
   const sought = new SearchKey([made.page(blocks[0] as number)]);
   assert.ok(sought.key(word('a'), 0, 1).compare(blocks[0] as number) < 0);
@@ -25,7 +25,7 @@ test('a key is found by its bytes, whenever it expires', () => {
   assert.ok(sought.block(blocks[0] as number).compare(blocks[1] as number) > 0);
 });
 
-test('what expires comes first by its moment, then by its key', () => {
+test('expiring keys sort by deadline and then by key', () => {
   const { store: made, blocks } = store({ b: 5, a: 9, c: 5 });
   const order: number[] = [];
   for (made.expiries.first(); made.expiries.block !== 0; made.expiries.next()) order.push(made.expiries.block);

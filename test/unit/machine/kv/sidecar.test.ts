@@ -1,4 +1,7 @@
-/** A kv machine beside another one: neither hears of the other's commands, and without it nothing changes. */
+/**
+ * Tests the kv sidecar of a user's machine. Neither machine sees the other's commands, and an unused sidecar changes
+ * nothing.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
@@ -18,7 +21,7 @@ const imageOf = (machine: StateMachine): Uint8Array[] => Array.from(machine.snap
 
 const test = suite('machine/kv/sidecar');
 
-test('without a command for it there is no kv machine: replies and images are those of the own one', () => {
+test("until its first command, the sidecar changes neither the replies nor the images of the user's machine", () => {
   const [machine, alone] = [new KvSidecar(new CounterMachine()), new CounterMachine()];
   const [calls, expected] = [new MachineCalls(machine), new MachineCalls(alone)];
   for (let i = 0; i < 3; i++) assert.equal(calls.apply(one), expected.apply(one));
@@ -30,7 +33,7 @@ test('without a command for it there is no kv machine: replies and images are th
   assert.is(machine.dueMs(), Number.POSITIVE_INFINITY);
 });
 
-test('both go on from one image, which is that of its moment', () => {
+test('both machines are restored from one point-in-time image', () => {
   const machine = new KvSidecar(new CounterMachine());
   const calls = new MachineCalls(machine);
   calls.apply(one);
@@ -51,7 +54,7 @@ test('both go on from one image, which is that of its moment', () => {
   assert.is(kv.decodeReply(late.query(marked(kv.get('a')), 50)).status, 'notFound');
 });
 
-test('a machine that hears of its commands hears of its own alone', () => {
+test("the user's machine prefetches only its own commands", () => {
   const heard: number[] = [];
   const own = new CounterMachine() as StateMachine;
   own.prefetch = (words, payloads, count) => {
@@ -65,7 +68,7 @@ test('a machine that hears of its commands hears of its own alone', () => {
   assert.is(new KvSidecar(new CounterMachine()).prefetch, undefined);
 });
 
-test('methods of the first release that have a name of today are left to their machine', () => {
+test('the sidecar does not call methods of a first-release machine that only share a name with new hooks', () => {
   const own = (methods: object): StateMachine => Object.assign(new CounterMachine(), { contract: undefined }, methods);
   const fail = (): never => {
     throw new Error('not meant for the engine');
@@ -83,7 +86,7 @@ test('methods of the first release that have a name of today are left to their m
   }
 });
 
-test('a machine that hears of time does so, whether it says its contract or was written before that', () => {
+test('a machine with dueMs and elapse receives log time, with or without a declared contract', () => {
   for (const contract of [2, undefined]) {
     const times: number[] = [];
     const machine = new KvSidecar(
@@ -99,7 +102,7 @@ test('a machine that hears of time does so, whether it says its contract or was 
   }
 });
 
-test('a machine that takes its commands at once still does, and answers alike where one of them is for the other machine', () => {
+test('a machine with applyBatch still gets batches, and replies are equal if a batch contains a kv command', () => {
   const sizes: number[] = [];
   const make = (): KvSidecar => {
     const own: StateMachine = new CounterMachine();

@@ -1,4 +1,4 @@
-/** Walking over the items of a command; what is malformed is seen before anything is done. */
+/** Tests the iteration over a command's items. A malformed command must be detected before anything is applied. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { encodeAtomic, item } from '../../../../src/machine/kv/protocol/encode.ts';
@@ -31,7 +31,7 @@ const whole = (): Uint8Array =>
 
 const test = suite('machine/kv/transaction-reader');
 
-test('items come one after the other, checks first', () => {
+test('items are read in order, with the checks first', () => {
   const { items, isWhole } = open(whole());
   assert.ok(isWhole);
   items.rewind();
@@ -44,7 +44,7 @@ test('items come one after the other, checks first', () => {
   assert.not(items.next());
 });
 
-test('a command that is cut, too long, or of other counts is malformed; so is any item that is none', () => {
+test('a command with a wrong length, wrong counts or an unknown item is malformed', () => {
   const changes: [at: number, word: number][] = [
     [1, 2],
     [1, -1],

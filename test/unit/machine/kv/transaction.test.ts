@@ -1,4 +1,7 @@
-/** Commands of several operations: all or nothing, one revision, and what each answers. The property test has every combination. */
+/**
+ * Tests atomic commands: they apply entirely or not at all, under one revision. The property tests cover combinations
+ * of operations.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { item } from '../../../../src/machine/kv/protocol/encode.ts';
@@ -16,7 +19,7 @@ const [a, b] = [bytes('a'), bytes('b')];
 
 const test = suite('machine/kv/transaction');
 
-test('all changes of a command have one revision, and an empty value is a value', () => {
+test('all changes of a command share one revision, and an empty value is stored', () => {
   const kv = new UpgradedKv();
   const answer = kv.run([item.put(a, bytes('')), item.put(b, bytes('x')), item.get(a)]);
   assert.equal(
@@ -27,7 +30,7 @@ test('all changes of a command have one revision, and an empty value is a value'
   assert.is(kv.run([item.get(bytes('c'))]).results[0]?.status, KV_NOT_FOUND);
 });
 
-test('where a check fails the other branch is done, and the places of the checks are told', () => {
+test('if a check fails, the else branch runs and the reply lists the failed checks', () => {
   const kv = new UpgradedKv();
   const checks = [item.revision(a, 0), item.present(b), item.equals(a, bytes('x'))];
   const answer = kv.run([item.put(a, bytes('never'))], 0, checks, [item.put(b, bytes('else'))]);
@@ -39,21 +42,21 @@ test('where a check fails the other branch is done, and the places of the checks
   ]);
 });
 
-test('where something is no number nothing is done', () => {
+test('if a counter is not a number, the whole command does nothing', () => {
   const kv = new UpgradedKv();
   kv.run([item.put(a, bytes('text'))]);
   assert.is(kv.run([item.put(b, bytes('x')), item.increment(a, 1)]).status, KV_NOT_A_NUMBER);
   assert.is(kv.run([item.get(b)]).results[0]?.status, KV_NOT_FOUND);
 });
 
-test('a counter keeps the time that its first increment gave it', () => {
+test('a counter keeps the expiry of its first increment', () => {
   const kv = new UpgradedKv();
   assert.equal(kv.results(kv.run([item.increment(a, 5, 100)], 0)), [[KV_OK, '5']]);
   assert.equal(kv.results(kv.run([item.increment(a, 2, 100)], 99)), [[KV_OK, '7']]);
   assert.equal(kv.results(kv.run([item.increment(a, 1, 100)], 100)), [[KV_OK, '1']]);
 });
 
-test('a touch moves the end of a key and nothing else, and leaves a key alone that somebody else wrote', () => {
+test('a touch changes only the expiry, and skips a key with another revision', () => {
   const kv = new UpgradedKv();
   const { revision } = kv.run([item.put(a, bytes('x'), 100)]);
   assert.is(kv.run([item.touch(a, 100, revision)], 50).revision, revision);
@@ -63,7 +66,7 @@ test('a touch moves the end of a key and nothing else, and leaves a key alone th
   assert.is(kv.run([item.get(a)], 1000).results[0]?.status, KV_OK);
 });
 
-test('a large range is cleared in steps that say where to go on', () => {
+test('a large range is cleared in steps, each of which returns the next key', () => {
   const kv = new UpgradedKv();
   const key = (n: number): Uint8Array => bytes(`k${String(n).padStart(5, '0')}`);
   kv.run(Array.from({ length: EXPIRIES_MAX + 5 }, (_, n) => item.put(key(n), a)));
@@ -82,7 +85,7 @@ test('an allowance refills steadily, by log time', () => {
   assert.is(kv.run([item.get(a)], 40).results[0]?.status, KV_NOT_FOUND, 'a full allowance takes no memory');
 });
 
-test('a malformed command says so', () => {
+test('a malformed command answers KV_MALFORMED', () => {
   const kv = new UpgradedKv();
   assert.is(new DataView(kv.calls.apply(Uint8Array.of(7, 0, 0, 0, 1, 0, 0, 0)).buffer).getInt32(0, true), KV_MALFORMED);
 });

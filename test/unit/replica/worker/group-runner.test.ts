@@ -218,6 +218,18 @@ test('a machine that goes on waiting for a moment in the past is told the time o
   for (const pause of pauses) assert.ok(pause >= 1000 && pause < 1100, `${pauses}`);
 });
 
+test('log time continues from a later time that the leader applies after it has taken over', () => {
+  const cluster = led();
+  const lane = openLane(cluster);
+  Object.defineProperty(groupOf(cluster, 0).driver.applier, 'logTimeMs', { value: 3_600_000 });
+  for (const value of [1, 2]) {
+    put(lane.writer, value);
+    cluster.settle();
+    cluster.clockMs[0] += 70;
+  }
+  assert.equal(machineOf(cluster, 0).logTimes, [3_600_000, 3_600_070]);
+});
+
 test('log time is recorded every second while something is due later, and never if nothing is', () => {
   const cluster = led();
   const recorded: number[] = [];

@@ -1,4 +1,4 @@
-/** Answers as their layout draws them. */
+/** Checks the decoders against replies that are built by hand from the documented layout. */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -10,14 +10,14 @@ const A = 65;
 
 const test = suite('machine/kv/protocol/decode');
 
-test('results stand behind the places of failed checks', () => {
+test('results follow the indexes of the failed checks', () => {
   const { status, revision, failed, results } = readAtomic(answer(2, 2, 7, 1, 0, 3, 0, 1, 5, 0, A));
   assert.equal([status, revision, failed], [2, 2 ** 32 + 7, [0, 3]]);
   assert.equal(results, [{ status: 0, revision: 5, value: bytes('A') }]);
   assert.equal(readAtomic(answer(3, 0, 7, 0)), { status: 3, revision: 7, failed: [], results: [] });
 });
 
-test('entries and changes are copies with their revisions', () => {
+test('entries and changes are decoded as copies with their revisions', () => {
   const entry = { key: bytes('A'), value: bytes('AA'), revision: 9 };
   const page = answer(0, 1, 9, 0, 1, 0, 1, 2, 9, 0, A, A | (A << 8));
   assert.equal(readRange(page), { status: 0, revision: 9, count: 1, hasMore: true, entries: [entry] });
@@ -25,7 +25,7 @@ test('entries and changes are copies with their revisions', () => {
   assert.equal(readHistory(changes), { status: 0, revision: 9, hasMore: false, changes: [{ kind: 1, ...entry }] });
 });
 
-test('a page is read in place, as texts or copies', () => {
+test('a page is read in place, as strings or as copies', () => {
   const page = new RangePage(
     answer(0, 2, 9, 0, 1, 0, 1, 2, 9, 1, A, A | (A << 8), 3, 0, 8, 0, A | (A << 8) | (A << 16)),
   );
@@ -39,12 +39,12 @@ test('a page is read in place, as texts or copies', () => {
   assert.ok(new RangePage(answer(4, 0, 0, 0)).isAtEnd);
 });
 
-test('a refusal is a head alone', () => {
+test('an error reply has only a header', () => {
   assert.equal(readRange(answer(4, 0, 0, 0)), { status: 4, revision: 0, count: 0, hasMore: false, entries: [] });
   assert.equal(readHistory(answer(4, 0, 0, 0)), { status: 4, revision: 0, hasMore: false, changes: [] });
 });
 
-test('a page gives back texts of every kind and length, in whatever order they are asked for', () => {
+test('a page returns strings of every script and length, in any order of access', () => {
   const text = fc.oneof(fc.string({ maxLength: 300, size: 'max' }), fc.string({ unit: 'binary' }));
   const inWords = (one: string) => Buffer.concat([Buffer.from(one)], (Buffer.byteLength(one) + 3) & ~3);
   const entryOf = (texts: string[]) => [

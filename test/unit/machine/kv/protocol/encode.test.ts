@@ -1,4 +1,4 @@
-/** Requests as their layout draws them. */
+/** Checks the encoders against the documented layout. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import {
@@ -18,12 +18,12 @@ const word = (text: string): number => new Int32Array(bytes(text.padEnd(4, '\0')
 
 const test = suite('machine/kv/protocol/encode');
 
-test('an upgrade names its version and itself', () => {
+test('an upgrade command contains its version and its marker key', () => {
   const parts = ['syno', 'd.kv', '.ver', 'sion'].map(word);
   assert.equal(words(encodeUpgrade()), [6 | (16 << 8), 2, ...parts]);
 });
 
-test('a command of several operations has its counts, then its items', () => {
+test('an atomic command has its counts, followed by its items', () => {
   const command = encodeAtomic(
     [item.revision(bytes('a'), 2 ** 33 + 5)],
     [item.put(bytes('b'), bytes('value'), 2 ** 32)],
@@ -33,7 +33,7 @@ test('a command of several operations has its counts, then its items', () => {
   assert.equal(words(command), [7, 1, 1, 0, ...check, ...put]);
 });
 
-test('a range has its ends, history its revision', () => {
+test('a range query encodes its bounds, and a history query its revision', () => {
   assert.equal(words(encodeRange(bytes('a'), bytes('bcdef'), 9, 3)), [
     8 | (3 << 8),
     9,
@@ -51,7 +51,7 @@ const value = new Uint8Array(7);
 const atomic = (...operations: ReturnType<typeof item.get>[]): Uint8Array =>
   encodeAtomic([item.equals(key, value)], operations, [item.get(key)]);
 
-test('what reads or deletes adds nothing, alone, together and once', () => {
+test('mayGrow is false for reads and deletions, also in atomic and idempotent commands', () => {
   const shrinking = [
     kv.get('a'),
     kv.delete('a'),
@@ -62,7 +62,7 @@ test('what reads or deletes adds nothing, alone, together and once', () => {
   assert.not(mayGrow(encodeOnce(new Uint8Array(16), 1000, kv.delete('a'))));
 });
 
-test('whatever else may add to the state, also what is no command', () => {
+test('mayGrow is true for every other command, including malformed ones', () => {
   const growing = [
     kv.put('a', 'b'),
     kv.increment('a'),

@@ -7,17 +7,17 @@ import * as commands from '../../../../../src/machine/kv/protocol/single-key.ts'
 
 const test = suite('machine/kv/protocol/layout');
 
-test('operations have numbers that no earlier operation has', () => {
+test('new operations do not reuse the numbers of earlier ones', () => {
   const old = [commands.KV_PUT, commands.KV_GET, commands.KV_DELETE, commands.KV_SWAP, commands.KV_INCREMENT];
   const grown = [layout.KV_UPGRADE, layout.KV_ATOMIC, layout.KV_RANGE, layout.KV_HISTORY];
   assert.is(new Set([...old, ...grown]).size, old.length + grown.length);
 });
 
-test('the upgrade is a well-formed command of the first release, whose key nobody has by chance', () => {
+test('the first release parses the upgrade as a well-formed command on a reserved key', () => {
   assert.is(layout.KV_UPGRADE_KEY.length, 16);
 });
 
-test('headers keep words aligned, an answer fits a reply, and history holds largest commands', () => {
+test('headers are word-aligned, a page fits a reply, and history holds commands of the maximum size', () => {
   for (const bytes of [layout.ATOMIC_HEADER_BYTES, layout.ITEM_HEADER_BYTES, layout.PAGE_HEADER_BYTES])
     assert.is(bytes % 8, 0);
   assert.ok(layout.RANGE_BYTES_MAX < REPLY_BYTES_MAX);

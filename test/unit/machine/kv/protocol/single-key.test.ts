@@ -16,7 +16,7 @@ import { codeThrown } from '../../../../support/error-codes.ts';
 
 const test = suite('machine/kv/protocol/single-key');
 
-test('a put is header, padded key, value', () => {
+test('a put consists of a header, the padded key and the value', () => {
   assert.equal(Array.from(kv.put('ab', 'xyz', 7)), [KV_PUT, 2, 0, 0, 7, 0, 0, 0, 97, 98, 0, 0, 120, 121, 122]);
 });
 
@@ -27,18 +27,18 @@ test('a swap carries the expected revision in two words', () => {
   assert.is(view.getInt32(12, true), 1);
 });
 
-test('a negative delta is the two words of its floor', () => {
+test("a negative delta is encoded as two words in two's complement", () => {
   const view = new DataView(kv.increment('k', -1).buffer);
   assert.is(view.getInt32(8, true), -1);
   assert.is(view.getInt32(12, true), -1);
 });
 
-test('kvCommandBytes says what the encoders make', () => {
+test('kvCommandBytes returns the length of the encoded command', () => {
   assert.is(kv.put('abc', 'xy').length, kvCommandBytes(KV_PUT, 3, 2));
   assert.is(kv.increment('abcde').length, kvCommandBytes(KV_INCREMENT, 5, 0));
 });
 
-test('an empty key and one that is too long are refused with a typed error', () => {
+test('an empty or overlong key is rejected with a typed error', () => {
   for (const key of ['', 'x'.repeat(KEY_BYTES_MAX + 1)]) {
     assert.throws(
       () => kv.get(key),
@@ -47,7 +47,7 @@ test('an empty key and one that is too long are refused with a typed error', () 
   }
 });
 
-test('keys that UTF-8 cannot tell apart are refused, and so is what is no key or value', () => {
+test('keys with lone surrogates, and keys or values of the wrong type, are rejected', () => {
   const codeOf = (key: unknown, value: unknown): string => codeThrown(() => kv.put(key as string, value as string));
   for (const key of ['\ud800', '\udc00', 'a\ud800b', undefined, null, 7, new Uint16Array(1)])
     assert.is(codeOf(key, 'x'), 'ERR_SYNOD_KEY');
@@ -57,7 +57,7 @@ test('keys that UTF-8 cannot tell apart are refused, and so is what is no key or
   assert.equal(kv.get(runInNewContext('Uint8Array.of(97)') as Uint8Array), kv.get('a'));
 });
 
-test('a time to live or an operand that its words cannot hold is refused, not bent', () => {
+test('a time to live or an operand that is out of range is rejected, not truncated', () => {
   const refused = (encode: () => Uint8Array): void => {
     assert.throws(encode, (error: unknown) => error instanceof SynodError && error.code === 'ERR_SYNOD_CONFIG');
   };
@@ -76,7 +76,7 @@ test('a reply is decoded with its revision beyond 32 bits', () => {
   assert.is(kv.decodeReply(reply).revision, 2 ** 33 - 1);
 });
 
-test('texts and bytes of any length and script give the same command', () => {
+test('strings and bytes of any length and script give the same command', () => {
   const texts = ['a', 'key-17', 'x'.repeat(64), 'x'.repeat(65), 'grün', '鍵', '\ud83d\udd11', 'y'.repeat(1000)];
   for (const key of texts) {
     for (const value of ['', ...texts]) {

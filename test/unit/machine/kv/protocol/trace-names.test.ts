@@ -1,4 +1,4 @@
-/** A trace names a call as the store does, whatever it is sent as. */
+/** A trace must name a call after the store's method, whichever command carries it. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import {
