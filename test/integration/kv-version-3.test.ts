@@ -7,8 +7,8 @@ import * as assert from 'uvu/assert';
 import { lock, queue } from '../../src/client/recipes/index.ts';
 import { type ByteHost, KvCalls } from '../../src/client/store/kv-calls.ts';
 import { kv, openCluster } from '../../src/index.ts';
-import { readInfo } from '../../src/machine/kv/protocol/decode.ts';
-import { calendar, encodeInfo, item } from '../../src/machine/kv/protocol/encode.ts';
+import { readAtomic, readInfo, readInspection } from '../../src/machine/kv/protocol/decode.ts';
+import { calendar, encodeAtomic, encodeInfo, item } from '../../src/machine/kv/protocol/encode.ts';
 import { unpackFixture } from '../support/stored-directory.ts';
 import { until } from '../support/until.ts';
 
@@ -101,5 +101,30 @@ for (const isSnapshotted of [false, true])
       rmSync(directory, { recursive: true, force: true });
     }
   });
+
+test('the time that a quiet shard has run counts against a time to live after a leader change and a restart', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'synod-kv3-'));
+  const open = () => openCluster({ directory, shards: 1, replicas: 3, spinUs: 0 });
+  const ttlMs = 3_600_000;
+  let cluster = await open();
+  const usedMs = async (): Promise<number> => {
+    const reply = await cluster.read('code', encodeAtomic([], [item.inspect(Buffer.from('code'))]));
+    return ttlMs - readInspection(readAtomic(reply).results[0]).remainingMs;
+  };
+  try {
+    await kv(cluster).put('code', '4711', { ttlMs });
+    await until(async () => (await usedMs()) >= 1000);
+    const former = cluster.status().shards[0].leader ?? 0;
+    await cluster.transferLeadership(0, (former + 1) % 3);
+    await until(() => cluster.status().shards[0].leader !== former);
+    assert.ok((await usedMs()) >= 1000);
+    await cluster.close();
+    cluster = await open();
+    assert.ok((await usedMs()) >= 1000);
+  } finally {
+    await cluster.close();
+    rmSync(directory, { recursive: true, force: true });
+  }
+});
 
 test.run();

@@ -121,4 +121,28 @@ test('a write wakes a watch, and closing the cluster ends it', async () => {
   assert.is(await ended, 'ERR_SYNOD_CLOSED');
 });
 
+test('a watch of many shards reads an idle shard no more after it has started', async () => {
+  await using own = await openCluster({ durability: 'memory', replicas: 1, shards: 16, spinUs: 0 });
+  const busy = kv(own).shardOf('flag');
+  let idleReads = 0;
+  const host = {
+    routing: own.routing,
+    applySignals: own.applySignals,
+    propose: own.propose.bind(own),
+    read(...call: Parameters<Cluster['read']>) {
+      if (kv(own).shardOf(call[0]) !== busy) idleReads += 1;
+      return own.read(...call);
+    },
+  };
+  await using watch = kv(host).watch('flag');
+  const changes = watch[Symbol.asyncIterator]();
+  // Polling would read the idle shards during any 100 ms. The first rounds may see the reads of the start.
+  await until(async () => {
+    const before = idleReads;
+    for (const end = performance.now() + 100; performance.now() < end; await changes.next())
+      await kv(host).put('flag', 'on');
+    return idleReads === before;
+  });
+});
+
 test.run();

@@ -58,4 +58,18 @@ test('unsupported values and malformed bytes are rejected', () => {
     assert.throws(() => structured.decode(Uint8Array.from(bytes)), /not in the format of/);
 });
 
+test('a cycle is rejected when it closes, and a value that is only referenced twice is not', () => {
+  let visits = 0;
+  const order = {
+    get customer(): object {
+      visits += 1;
+      return { order };
+    },
+  };
+  assert.throws(() => structured.encode(order), /contains itself/);
+  assert.is(visits, 1);
+  const shared = { n: 1 };
+  assert.equal(structured.decode(structured.encode([shared, shared])), [shared, shared]);
+});
+
 test.run();
