@@ -398,7 +398,7 @@ export class GroupRunner {
       time[1] = this.driver.applier.logTimeMs;
       time[2] = this.#clockMs[0];
     }
-    time[0] = Math.floor(time[1] + this.#clockMs[0] - time[2]);
+    time[0] = Math.floor(time[1] + (this.#clockMs[0] - time[2]));
     assert(time[0] >= 0, 'log time is never negative');
   }
 

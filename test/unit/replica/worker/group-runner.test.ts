@@ -221,12 +221,14 @@ test('a machine that goes on waiting for a moment in the past is told the time o
 test('log time continues from a later time that the leader applies after it has taken over', () => {
   const cluster = led();
   const lane = openLane(cluster);
-  Object.defineProperty(groupOf(cluster, 0).driver.applier, 'logTimeMs', { value: 3_600_000 });
-  for (const value of [1, 2]) {
-    put(lane.writer, value);
-    cluster.settle();
-    cluster.clockMs[0] += 70;
-  }
+  const { applier } = groupOf(cluster, 0).driver;
+  Object.defineProperty(applier, 'logTimeMs', { value: 3_600_000, configurable: true });
+  put(lane.writer, 1);
+  cluster.settle();
+  Reflect.deleteProperty(applier, 'logTimeMs');
+  cluster.clockMs[0] += 70;
+  put(lane.writer, 2);
+  cluster.settle();
   assert.equal(machineOf(cluster, 0).logTimes, [3_600_000, 3_600_070]);
 });
 
