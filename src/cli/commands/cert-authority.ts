@@ -6,7 +6,8 @@
  *   ca.pem          trusted by every node      ca-key.pem         keep it secret: its holder can join the cluster
  *   node-<id>.pem   a node's certificate       node-<id>-key.pem  its key, for that node only
  */
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { X509Certificate } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
@@ -95,9 +96,30 @@ export async function makeCertificates(
   }
 }
 
+/** Returns the cluster name in the node certificates of a directory, or undefined if there is none. */
+export function clusterNameIn(directory: string): string | undefined {
+  try {
+    const names = readdirSync(directory).filter((name) => /^node-\d+(\.pem)?$/.test(name));
+    const [path] = names.map((name) => (name.endsWith('.pem') ? name : join(name, `${name}.pem`)));
+    if (path === undefined) return undefined;
+    const { subjectAltName = '' } = new X509Certificate(readFileSync(join(directory, path)));
+    return /DNS:synod-node-\d+\.([^,]+)/.exec(subjectAltName)?.[1];
+  } catch {
+    // reason: a missing directory has no name yet, and makeCertificates reports one that is unusable.
+    return undefined;
+  }
+}
+
 async function loadOrCreateAuthority(certificatePath: string, keyPath: string): Promise<Signed> {
   if (existsSync(certificatePath) && existsSync(keyPath)) {
     return { certificate: readFileSync(certificatePath, 'utf8'), key: readFileSync(keyPath, 'utf8') };
+  }
+  if (existsSync(certificatePath) || existsSync(keyPath)) {
+    const [found, missing] = existsSync(keyPath) ? [keyPath, certificatePath] : [certificatePath, keyPath];
+    throw new SynodError(
+      'ERR_SYNOD_TLS',
+      `${found} exists, but ${missing} is missing. Put it back to sign with this CA, or use an empty directory for a new CA.`,
+    );
   }
   const authority = await makeAuthority('Synod development authority');
   writeFileSync(certificatePath, authority.certificate);

@@ -4,7 +4,7 @@ import { NODE_ID_MAX } from '../../base/limits.ts';
 import { type CommandHelp, commandHelp, HELP_FLAG, JSON_FLAG } from '../args/client-flags.ts';
 import { EXIT_FAILED, EXIT_OK, EXIT_USAGE } from '../args/exit-codes.ts';
 import { anyText, FlagError, parseCall } from '../args/flags.ts';
-import { makeCertificates } from './cert-authority.ts';
+import { clusterNameIn, makeCertificates } from './cert-authority.ts';
 
 const HELP: CommandHelp = {
   usage: 'synod cert <directory> [flags]',
@@ -34,7 +34,12 @@ const HELP: CommandHelp = {
       ...anyText('DNS names, separated by commas'),
       doc: 'clients that get a certificate, client-<name>.pem',
     },
-    { name: 'cluster', default: 'synod', ...anyText('a name'), doc: 'must equal the cluster setting of the nodes' },
+    {
+      name: 'cluster',
+      default: undefined,
+      ...anyText("a name; default that of the directory's certificates, or synod"),
+      doc: 'must equal the cluster setting of the nodes',
+    },
     {
       name: 'folders',
       default: false,
@@ -59,7 +64,7 @@ export async function runCert(args: readonly string[]): Promise<number> {
   if (!hasNodes && hosts.length > 0) throw new FlagError('--hosts', 'applies to node certificates; add --nodes');
   const nodes = hasNodes ? parseNodeIds('--nodes', String(values['nodes'] ?? '1,2,3')) : [];
   const files = await makeCertificates(words[0] as string, nodes, {
-    clusterName: String(values['cluster']),
+    clusterName: String(values['cluster'] ?? clusterNameIn(words[0] as string) ?? 'synod'),
     hasFolders: values['folders'] === true,
     hosts,
     clients,

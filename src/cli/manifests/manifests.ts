@@ -72,7 +72,12 @@ export async function runManifests(args: readonly string[]): Promise<number> {
   if (!Object.hasOwn(KINDS, kind)) {
     throw new FlagError('<kind>', `expected one of ${Object.keys(KINDS).join(', ')}, got '${kind.slice(0, 40)}'`);
   }
-  process.stdout.write(KINDS[kind]?.(parseDeployment(kind, values)) ?? '');
+  const deployment = parseDeployment(kind, values);
+  const text = KINDS[kind](deployment);
+  for (const { name, default: value } of HELP.flags)
+    if (value !== undefined && values[name] !== value && KINDS[kind]({ ...deployment, [name]: value }) === text)
+      console.error(`synod manifests: --${name} has no effect on the ${kind} file.`);
+  process.stdout.write(text);
   return EXIT_OK;
 }
 

@@ -12,6 +12,8 @@ export interface HealthInput {
   shards: number;
   /** True until every shard has had a leader. */
   isStarting: boolean;
+  /** True if the reporting node is no longer a member. */
+  isRemoved?: boolean;
   /** The current time in milliseconds since 1970. */
   at: number;
 }
@@ -20,6 +22,10 @@ export function assessHealth(cluster: HealthInput): Verdict {
   const { nodes, kind, leaderless, shards, at } = cluster;
   const voting = nodes.filter(isVoting).length;
   const needed = majorityOf(nodes);
+  if (cluster.isRemoved === true) {
+    const text = 'This node is no longer a member, so stop it. Ask a current member about the health of the cluster.';
+    return { level: 'warn', title: 'Removed', text, voting, needed, problems: [] };
+  }
   const problems = [
     ...nodes.flatMap(problemsOf),
     ...findBrokenLinks(nodes),
@@ -45,8 +51,11 @@ export function assessHealth(cluster: HealthInput): Verdict {
   if (voting < needed) return say('bad', 'Not serving', withoutQuorum(cluster, needed - voting));
   const missing = nodes.filter(({ state }) => state !== 'up').map(({ name }) => name);
   const title = missing.length > 0 ? `Serving without ${joined(missing)}` : 'Serving';
-  if (leaderless === shards)
-    return say('bad', 'Not serving', `No shard has a leader, although ${voting} ${kind}s vote.`);
+  if (leaderless === shards) {
+    // A member without a report is only known to be connected.
+    const verb = nodes.every((node) => node.isHeard || !isVoting(node)) ? 'vote' : 'are connected';
+    return say('bad', 'Not serving', `No shard has a leader, although ${voting} ${kind}s ${verb}.`);
+  }
   if (leaderless > 0) {
     return say('warn', title, `${leaderless} of ${shards} shards are electing a leader. The others are serving.`);
   }
@@ -137,6 +146,10 @@ function probeCommand({ address }: MemberOverview): string {
 function problemsOf(member: MemberOverview): Problem[] {
   const { name, state, log, since } = member;
   const where = whereOf(member);
+  if (state === 'down' && member.refusal !== undefined) {
+    const why = `The last handshake failed: ${member.refusal}. The logs of both nodes have the details.`;
+    return [{ level: 'bad', since, what: `${name} cannot connect`, why, where, command: 'synod status' }];
+  }
   if (state === 'down') {
     const why = 'No other member can reach it. Start it again, and it will catch up automatically.';
     return [{ level: 'bad', since, what: `${name} is down`, why, where, command: probeCommand(member) }];

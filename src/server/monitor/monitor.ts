@@ -24,6 +24,7 @@ export interface Observation {
   device: string;
   durable: boolean;
   lost: number | null;
+  isRemoved?: boolean;
 }
 
 export interface MonitorSource {
@@ -42,6 +43,8 @@ const EVENTS_SHOWN = 8;
 const SECOND_MS = 1000;
 /** A cluster that still lacks leaders after this time is reported as failing rather than starting. */
 const START_MS_MAX = 60_000;
+/** The same limit while a member is down, because waiting is then unlikely to help. */
+const DEGRADED_START_MS_MAX = 10_000;
 
 type Listener = (overview: Overview) => void;
 
@@ -85,7 +88,7 @@ export class Monitor {
 
   #describe(at: number, observation: Observation): Overview {
     const { cluster, kind, self, canBreak } = this.#source;
-    const { leaders, inFlight, p50, p99, stages, device, durable, lost, commands } = observation;
+    const { leaders, inFlight, p50, p99, stages, device, durable, lost, commands, isRemoved = false } = observation;
     const before = this.#seen;
     const seconds = before === undefined ? 0 : (at - before.at) / SECOND_MS;
     const perSecond = (grown: number): number => (seconds > 0 ? Math.max(0, Math.round(grown / seconds)) : 0);
@@ -98,11 +101,13 @@ export class Monitor {
     const leaderless = countOf(leaders, '-');
     this.#hadLeaders ||= leaderless === 0;
     this.#startedAt ??= at;
-    const isStarting = !this.#hadLeaders && at - this.#startedAt < START_MS_MAX;
-    const verdict = assessHealth({ kind, nodes, leaderless, shards: leaders.length, isStarting, at });
+    const startMs = nodes.some(({ state }) => state === 'down') ? DEGRADED_START_MS_MAX : START_MS_MAX;
+    const isStarting = !this.#hadLeaders && at - this.#startedAt < startMs;
+    const verdict = assessHealth({ kind, nodes, leaderless, shards: leaders.length, isStarting, isRemoved, at });
     const isSame = before?.overview.title === verdict.title;
     return {
       ...verdict,
+      ...(isRemoved && { isRemoved }),
       at,
       since: isSame ? before.overview.since : at,
       ...{ cluster, kind, self, canBreak, device, durable, inFlight, p50, p99, stages, leaders, nodes, lost },

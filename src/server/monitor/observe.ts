@@ -2,6 +2,7 @@
 
 import { X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { REASONS, type Reason } from '../../api/link-reasons.ts';
 import type { ClusterStatus, NodeStatus, ReplicaStatus, WorkerStatus } from '../../api/status.ts';
 import type { Observation } from './monitor.ts';
 import type { LogState, Overview } from './overview.ts';
@@ -12,6 +13,22 @@ export type Extras = Pick<Observation, 'inFlight' | 'p50' | 'p99' | 'lost'> & { 
 
 const LOG_STATES: readonly LogState[] = ['sound', 'slow', 'full', 'failed'];
 const BASE_36 = 36;
+/** The reasons for a missing link that a plain restart does not remove. */
+const REFUSALS: readonly Reason[] = [
+  'wireVersion',
+  'wrongCluster',
+  'notMember',
+  'wrongReceiver',
+  'wrongIncarnation',
+  'oldBoot',
+  'shards',
+  'plainText',
+  'certificate',
+  'keys',
+  'runsElsewhere',
+  'givenUp',
+  'machine',
+];
 
 /** `unlinkedOf` returns the replicas that fault injection has disconnected from the given one. */
 export function observeCluster(
@@ -78,9 +95,12 @@ export function observeNode(
       return { ...describeMember(status.workers, status.shards), free, ...own, ...identity, unlinked: placesOf(away) };
     const { member = {}, unlinked = [] } = told[index] ?? {};
     const isUp = !away.includes(id) || isSeen(id);
+    const link = status.links.find(({ node }) => node === id);
+    const refusal = isUp ? undefined : REFUSALS.find((reason) => reason === link?.reason);
     return {
       ...SILENT,
       ...member,
+      ...(refusal !== undefined && { refusal: REASONS[refusal].text }),
       ...identity,
       unlinked: placesOf(unlinked),
       state: isUp ? (member.state ?? 'up') : 'down',
@@ -89,7 +109,9 @@ export function observeNode(
   const commands = status.shards.reduce((sum, part) => sum + part.commands, 0);
   const leaders = lettersOf(status.shards.map(({ leader }) => ids.indexOf(leader)));
   const stages = stagesOf(status.shards.some(({ leader }) => leader === status.id) ? status.workers : []);
-  return { ...measured, ...deviceOf(status.workers), stages, nodes, commands, leaders };
+  const isRemoved =
+    status.removed?.includes(status.id) === true || status.shards.some(({ role }) => role === 'removed');
+  return { ...measured, ...deviceOf(status.workers), stages, nodes, commands, leaders, isRemoved };
 }
 
 /** Ids of the nodes that this one has no link to. */

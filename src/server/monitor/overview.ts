@@ -24,6 +24,8 @@ export interface MemberOverview {
   votes: boolean;
   /** True for a standby or a learner. It counts in no quorum figure. */
   isNonVoting?: boolean;
+  /** Why the last handshake with a member that counts as down failed, if it did. Such a member may be running. */
+  refusal?: string;
   flushMs: number | null;
   /** The slots that the member has not applied yet, over all shards; null if unknown. */
   behind: number | null;
@@ -84,6 +86,8 @@ export interface Overview extends Verdict {
   kind: 'node' | 'replica';
   /** The index in `nodes` of the reporting node. */
   self: number;
+  /** True if the reporting node was removed from the cluster. It then knows nothing about the cluster's health. */
+  isRemoved?: boolean;
   /** True if the page may inject faults, which only the demo allows. */
   canBreak: boolean;
   device: string;

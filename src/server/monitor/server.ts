@@ -130,7 +130,9 @@ export function overviewSamples(overview: Overview): Sample[] {
     ['node', 'diskFreeBytes', own?.free],
     ['node', 'certificateEndSeconds', inSeconds(own?.certificateEnd)],
   ];
-  return figures.flatMap(([group, field, value]) =>
+  // A removed node cannot see the cluster, and its view would raise alerts about a healthy one.
+  const known = figures.filter(([group]) => group !== 'cluster' || overview.isRemoved !== true);
+  return known.flatMap(([group, field, value]) =>
     typeof value === 'number' ? [{ name: nameOf(group, field), labels: {}, value }] : [],
   );
 }

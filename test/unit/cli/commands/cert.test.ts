@@ -106,4 +106,18 @@ test('the command line connects to a TLS endpoint with the CA and a certificate 
   await endpoint.close(100);
 });
 
+test('a later run keeps the cluster name, and never replaces a CA whose key is missing', async () => {
+  const cert = (...flags: string[]) => runCli(['cert', 'orders', ...flags], { directory: home });
+  const read = (name: string) => readFileSync(join(home, 'orders', name), 'utf8');
+  await cert('--nodes', '1', '--cluster', 'orders');
+  await cert('--nodes', '2');
+  assert.is(new X509Certificate(read('node-2.pem')).subjectAltName, 'DNS:synod-node-2.orders');
+  const authority = read('ca.pem');
+  rmSync(join(home, 'orders', 'ca-key.pem'));
+  const { code, stderr } = await cert('--nodes', '3');
+  assert.is.not(code, 0);
+  assert.match(stderr, 'ca-key.pem is missing');
+  assert.is(read('ca.pem'), authority);
+});
+
 test.run();

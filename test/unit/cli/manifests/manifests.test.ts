@@ -6,6 +6,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { membersOf, settingsOf } from '../../../../src/cli/manifests/deployment.ts';
 import { containerFile, runManifests, systemdFile } from '../../../../src/cli/manifests/manifests.ts';
+import { runCli } from '../../../support/run-cli.ts';
 
 const test = suite('cli/manifests/manifests');
 
@@ -57,6 +58,11 @@ test('the systemd unit reads its certificates in place through a group, so that 
   const [, group, folder] = /^# +install .*-g (\S+) -m 640 -t (\S+)/m.exec(unit) ?? [];
   assert.match(unit, `--tls-cert ${folder}/node-%i.pem --tls-key ${folder}/node-%i-key.pem\n`);
   assert.match(unit, `\nSupplementaryGroups=${group}\n`);
+});
+
+test('a flag that does not change the file is reported', async () => {
+  assert.match((await runCli(['manifests', 'systemd', '--nodes', '5'])).stderr, '--nodes has no effect');
+  assert.is((await runCli(['manifests', 'compose', '--nodes', '5'])).stderr, '');
 });
 
 test.run();

@@ -131,4 +131,10 @@ test('standbys count in no quorum figure', () => {
   assert.equal([withDown(1, 2).level, withDown(1, 2).voting], ['bad', 1]);
 });
 
+test('a member that is refused gets the reason instead of the advice to restart it', () => {
+  const [problem] = assessHealth(cluster({}, { state: 'down', refusal: 'the shard counts differ' })).problems;
+  assert.is(problem.what, 'node 1 cannot connect');
+  assert.match(problem.why, 'the shard counts differ');
+});
+
 test.run();

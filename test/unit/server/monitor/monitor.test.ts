@@ -1,6 +1,7 @@
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { Monitor, type MonitorSource, type Observation, PAST_SECONDS } from '../../../../src/server/monitor/monitor.ts';
+import { overviewSamples } from '../../../../src/server/monitor/server.ts';
 
 const START = 1_800_000_000_000;
 
@@ -112,6 +113,20 @@ test('listeners receive each overview until they unsubscribe', () => {
   end();
   see(1000);
   assert.is(heard, 1);
+});
+
+test('a node that starts without a majority reports an outage after ten seconds', () => {
+  const { see } = watching();
+  const nodes = observation().nodes.map((node, index) => (index === 0 ? node : { ...node, state: 'down' as const }));
+  const titles = [0, 9999, 10_000].map((at) => see(at, { nodes, leaders: '---' }).title);
+  assert.equal(titles, ['Starting', 'Starting', 'Not serving']);
+});
+
+test('a removed node says so, and exports no figures about the cluster', () => {
+  const nodes = observation().nodes.map((node) => ({ ...node, state: 'down' as const }));
+  const overview = watching().see(0, { nodes, leaders: '---', isRemoved: true });
+  assert.equal([overview.title, overview.problems], ['Removed', []]);
+  assert.not(overviewSamples(overview).some(({ name }) => name.startsWith('synod_cluster')));
 });
 
 test.run();

@@ -90,4 +90,17 @@ test('a certificate that is valid for one day expires tomorrow', async () => {
   certificates.remove();
 });
 
+test('a node reports that it was removed, and why a peer was refused', () => {
+  const observe = (changes: object) => observeNode({ ...NODE, ...changes }, [2, 5, 9], [], {}, EXTRAS);
+  assert.equal([observe({ removed: [4] }).isRemoved, observe({ removed: [5] }).isRemoved], [false, true]);
+  const links = [
+    { node: 2, state: 'down', reason: 'unreachable' },
+    { node: 9, state: 'down', reason: 'shards' },
+  ];
+  assert.equal(
+    observe({ links }).nodes.map(({ refusal }) => refusal),
+    [undefined, undefined, 'the shard counts differ'],
+  );
+});
+
 test.run();
