@@ -1,6 +1,7 @@
 /**
- * `synod/client` on three durable node processes, against ioredis on one redis with `appendfsync always`. Both get the
- * same number of awaiting callers, in alternating rounds. The figures are medians and their ratios.
+ * `synod/client` on three durable node processes, against ioredis on one redis with `appendfsync always`, and against
+ * etcd3 on three etcd members. All get the same number of awaiting callers, in alternating rounds. The figures are
+ * medians and their ratios. Further cases have 1,000 clients, a paused node, and plain HTTP.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -8,7 +9,9 @@ import { Redis } from 'ioredis';
 import { kv, openClient } from '../src/client/index.ts';
 import { freePorts } from '../test/support/node-process.ts';
 import { startServedNodes } from '../test/support/served-nodes.ts';
+import { measureHttpPuts } from './client-http.ts';
 import type { BenchCase, Context } from './harness.ts';
+import { missingEtcd, startEtcd } from './peers/etcd.ts';
 import { missingRedis } from './peers/redis.ts';
 import { median } from './repeat.ts';
 import type { Figures } from './row.ts';
@@ -16,15 +19,32 @@ import type { Figures } from './row.ts';
 const ROUNDS = 3;
 const KEYS = Array.from({ length: 10_000 }, (_, index) => `key-${index}`);
 
-export function clientCases(): BenchCase[] {
-  return [1, 64, 4096].map((callers) => ({
-    suite: 'peers',
-    name: `client-${callers}`,
-    run: (context) => compare(context, callers),
-  }));
+type Call = (key: string) => PromiseLike<unknown>;
+
+interface Peer extends AsyncDisposable {
+  put(key: string, value: string): PromiseLike<unknown>;
+  get: Call;
 }
 
-async function callsPerSecond(call: (key: string) => Promise<unknown>, callers: number, ms: number): Promise<number> {
+const PEERS = {
+  redis: { missing: missingRedis, start: startRedis },
+  etcd: { missing: missingEtcd, start: startEtcdPeer },
+};
+
+export function clientCases(): BenchCase[] {
+  const cases: Record<string, BenchCase['run']> = {
+    'client-1': (context) => compare(context, 1, 'redis'),
+    'client-64': (context) => compare(context, 64, 'redis'),
+    'client-4096': (context) => compare(context, 4096, 'redis'),
+    'client-etcd': (context) => compare(context, 4096, 'etcd'),
+    'client-many': measureManyClients,
+    'client-paused': measurePauses,
+    'client-http': measureHttpPuts,
+  };
+  return Object.entries(cases).map(([name, run]) => ({ suite: 'peers', name, run }));
+}
+
+async function callsPerSecond(call: Call, callers: number, ms: number): Promise<number> {
   const start = performance.now();
   let calls = 0;
   const caller = async (): Promise<void> => {
@@ -34,7 +54,7 @@ async function callsPerSecond(call: (key: string) => Promise<unknown>, callers: 
   return (1000 * calls) / (performance.now() - start);
 }
 
-async function startRedis(directory: string): Promise<{ redis: Redis; stop(): Promise<unknown> }> {
+async function startRedis(directory: string): Promise<Peer> {
   const [port] = await freePorts(1);
   const flags = ['--bind', '127.0.0.1', '--port', `${port}`, '--dir', directory, '--save', ''];
   const server = spawn('redis-server', [...flags, '--appendonly', 'yes', '--appendfsync', 'always'], {
@@ -43,47 +63,107 @@ async function startRedis(directory: string): Promise<{ redis: Redis; stop(): Pr
   const exited = once(server, 'exit');
   // It reconnects and queues commands until the server listens.
   const redis = new Redis(port, '127.0.0.1', { enableAutoPipelining: true }).on('error', () => {});
-  const stop = (): Promise<unknown> => {
-    redis.disconnect();
-    server.kill('SIGKILL');
-    return exited;
+  return {
+    put: (key, value) => redis.set(key, value),
+    get: (key) => redis.get(key),
+    async [Symbol.asyncDispose]() {
+      redis.disconnect();
+      server.kill('SIGKILL');
+      await exited;
+    },
   };
-  return { redis, stop };
 }
 
-async function compare({ settings, scratch }: Context, callers: number): Promise<Figures> {
-  const redisMissing = missingRedis();
-  const { nodes, urls } = await startServedNodes(scratch());
-  const peer = redisMissing === undefined ? await startRedis(scratch()) : undefined;
-  const client = openClient({ url: urls });
+async function startEtcdPeer(directory: string): Promise<Peer> {
+  const etcd = await startEtcd(directory);
+  return {
+    ...etcd,
+    put: (key, value) => etcd.client.put(key).value(value),
+    get: (key) => etcd.client.get(key).string(),
+  };
+}
+
+async function startNodes(directory: string) {
+  const served = await startServedNodes(directory);
+  return { ...served, [Symbol.asyncDispose]: () => served.nodes.close() };
+}
+
+async function compare({ settings, scratch }: Context, callers: number, name: keyof typeof PEERS): Promise<Figures> {
+  const missing = PEERS[name].missing();
+  if (missing !== undefined && name === 'etcd') return { skipped: missing };
+  await using cluster = await startNodes(scratch());
+  await using peer = missing === undefined ? await PEERS[name].start(scratch()) : undefined;
+  await using client = openClient({ url: cluster.urls });
   const store = kv(client);
   const value = 'v'.repeat(settings.payload);
-  const loads = [
-    ['put', (key: string) => store.put(key, value), peer && ((key: string) => peer.redis.set(key, value))],
-    ['get', (key: string) => store.get(key), peer && ((key: string) => peer.redis.get(key))],
-  ] as const;
-  const figures: Figures = { shards: 1, inFlight: callers, transport: 'tcp', ...(redisMissing && { redisMissing }) };
-  try {
-    for (const [name, own, other] of loads) {
-      const rates: number[][] = [[], []];
-      for (let round = 0; round <= ROUNDS; round++) {
-        rates[0].push(await callsPerSecond(own, callers, 1000 * settings.seconds));
-        if (other) rates[1].push(await callsPerSecond(other, callers, 1000 * settings.seconds));
-      }
-      // The first round is the warm-up.
-      const [synod, redis] = rates.map((all) => median(all.slice(1).sort((a, b) => a - b)));
-      if (name === 'put')
-        Object.assign(figures, { opsPerSecond: synod }, other && { redisPerSecond: redis, redisTimes: synod / redis });
-      else
-        Object.assign(
-          figures,
-          { getsPerSecond: synod },
-          other && { redisGetsPerSecond: redis, redisGetTimes: synod / redis },
-        );
+  // The first round is the warm-up. V8 needs several seconds to compile code that runs only once per consensus round.
+  const measure = async (own: Call, other: Call | undefined): Promise<number[]> => {
+    const rates: number[][] = [[], []];
+    for (let round = 0; round <= ROUNDS; round++) {
+      const ms = 1000 * settings.seconds * (round === 0 ? 2 : 1);
+      rates[0].push(await callsPerSecond(own, callers, ms));
+      if (other) rates[1].push(await callsPerSecond(other, callers, ms));
     }
+    return rates.map((all) => median(all.slice(1).sort((a, b) => a - b)));
+  };
+  const puts = await measure((key) => store.put(key, value), peer && ((key) => peer.put(key, value)));
+  const gets = await measure((key) => store.get(key), peer?.get);
+  const figures = { shards: 1, inFlight: callers, transport: 'tcp', opsPerSecond: puts[0], getsPerSecond: gets[0] };
+  if (peer === undefined) return { ...figures, [`${name}Missing`]: missing };
+  return {
+    ...figures,
+    [`${name}PerSecond`]: puts[1],
+    [`${name}Times`]: puts[0] / puts[1],
+    [`${name}GetsPerSecond`]: gets[1],
+    [`${name}GetTimes`]: gets[0] / gets[1],
+  };
+}
+
+/** Each client has its own connection to the leader, and one call in flight. */
+async function measureManyClients({ settings, scratch }: Context): Promise<Figures> {
+  await using cluster = await startNodes(scratch());
+  const url = cluster.urls[Math.max(0, await cluster.nodes.leaderOf(0, 0))];
+  const clients = Array.from({ length: settings.smoke ? 20 : 1000 }, () => openClient({ url, timeout: 60_000 }));
+  const value = 'v'.repeat(settings.payload);
+  const idle = clients.map((client) => kv(client));
+  const put: Call = async (key) => {
+    const store = idle.pop() as (typeof idle)[number];
+    await store.put(key, value);
+    idle.push(store);
+  };
+  try {
+    await callsPerSecond(put, clients.length, 1000 * settings.seconds);
+    const opsPerSecond = await callsPerSecond(put, clients.length, 1000 * settings.seconds);
+    return { shards: 1, inFlight: clients.length, opsPerSecond };
   } finally {
-    await Promise.all([client.close(), peer?.stop()]);
-    await nodes.close();
+    await Promise.all(clients.map((client) => client.close()));
+  }
+}
+
+/** Pauses the node that a client uses, first a follower and then the leader. A failed call fails the case. */
+async function measurePauses({ settings, scratch }: Context): Promise<Figures> {
+  await using cluster = await startNodes(scratch());
+  const { nodes, urls } = cluster;
+  const figures: Figures = { shards: 1, inFlight: 64 };
+  for (const role of ['Follower', 'Leader']) {
+    const leader = Math.max(0, await nodes.leaderOf(0, 0));
+    const paused = role === 'Leader' ? leader : (leader + 1) % urls.length;
+    await using client = openClient({ url: [urls[paused], ...urls.toSpliced(paused, 1)] });
+    const store = kv(client);
+    let [calls, longestMs] = [0, 0];
+    const call: Call = async (key) => {
+      const start = performance.now();
+      await (calls++ % 2 === 0 ? store.increment(key) : store.get(key));
+      longestMs = Math.max(longestMs, performance.now() - start);
+    };
+    // A client moves to the leader soon after its first call, so the follower is paused before that.
+    if (role === 'Leader') await callsPerSecond(call, 64, 300 * settings.seconds);
+    else await client.routing;
+    nodes.node(paused).pause();
+    await callsPerSecond(call, 64, 1000 * settings.seconds);
+    nodes.node(paused).resume();
+    await nodes.ready();
+    figures[`paused${role}LongestMs`] = longestMs;
   }
   return figures;
 }

@@ -11,7 +11,7 @@ import { createInterface } from 'node:readline';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { HttpClient } from '../../src/client/http/http-client.ts';
-import { kv } from '../../src/machine/kv/protocol/single-key.ts';
+import { type Client, kv, openClient } from '../../src/client/index.ts';
 import { freePorts } from '../support/node-process.ts';
 import type { ReleaseApi } from './release-api.ts';
 import { MixedRecipes } from './rolling-upgrade-recipes.ts';
@@ -73,6 +73,8 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   for (const url of urls) await served(url);
   onStep('three nodes of the earlier build serve');
   const load = new Load(urls);
+  await using client = openClient({ url: urls, timeout: 6 * TIMEOUT_MS });
+  const counter = await startCounter(client, urls[0]);
   const recipes = earlierApi && new MixedRecipes(earlierApi, urls);
   await recipes?.start();
   const settle = async (): Promise<void> => {
@@ -90,8 +92,37 @@ export async function upgradeUnderLoad(options: UpgradeOptions): Promise<Upgrade
   await load.end();
   const recipeFaults = (await recipes?.end()) ?? [];
   const lost = (await Promise.all(urls.map((url) => missingAt(url, load.acknowledged)))).flat();
+  lost.push(...(await counter(onStep)));
   await Promise.all(IDS.map(stop));
   return { acknowledged: load.acknowledged.length, silentMs: Math.round(load.silentMs), lost, recipeFaults, said };
+}
+
+/**
+ * Increments and watches a key through `synod/client`, which must fall back to HTTP for the earlier nodes. Returns a
+ * function that stops it and lists what went wrong. The first release has no routes for this client.
+ */
+async function startCounter(client: Client, url: URL): Promise<(onStep: (text: string) => void) => Promise<string[]>> {
+  if (!(await fetch(new URL('/routing', url))).ok) return async () => [];
+  const store = kv(client);
+  const changes = store.watch('counter')[Symbol.asyncIterator]();
+  const protocols = new Set<unknown>();
+  let [count, isOver] = [0, false];
+  const run = async (): Promise<string[]> => {
+    while (!isOver) {
+      const [sum, change] = await Promise.all([store.increment('counter'), changes.next()]);
+      protocols.add(client.protocol);
+      if (sum !== ++count || change.value.value !== `${count}`) return [`increment ${count} gave ${sum}`];
+    }
+    return [];
+  };
+  const problems = run().catch((error) => [`synod/client failed: ${error}`]);
+  return async (onStep) => {
+    isOver = true;
+    await problems;
+    await changes.return?.();
+    onStep(`synod/client made and watched ${count} increments over ${[...protocols].join(', then ')}`);
+    return problems;
+  };
 }
 
 /** Resolves once every shard accepts writes at the node. */

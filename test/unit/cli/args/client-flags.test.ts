@@ -1,7 +1,10 @@
 /** Addresses come from the flag, the environment or the default; help has one form. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { CLIENT_FLAGS, clientOf, commandHelp } from '../../../../src/cli/args/client-flags.ts';
+import { CLIENT_FLAGS, clientOf, clientOptionsOf, commandHelp } from '../../../../src/cli/args/client-flags.ts';
 import { FlagError, parseFlags } from '../../../../src/cli/args/flags.ts';
 
 const test = suite('cli/args/client-flags');
@@ -43,6 +46,16 @@ test('help tells usage, meaning, flags and exit codes', () => {
   ]) {
     assert.ok(help.includes(part), part);
   }
+});
+
+test('a token file may be UTF-16, and may have a byte order mark and a line break', () => {
+  const directory = mkdtempSync(join(tmpdir(), 'synod-token-'));
+  const tokens = (['utf8', 'utf16le'] as const).map((encoding) => {
+    writeFileSync(join(directory, encoding), '\ufeffsecret\r\n', encoding);
+    return clientOptionsOf(parseFlags(CLIENT_FLAGS, ['--token-file', join(directory, encoding)]), {}).token;
+  });
+  rmSync(directory, { recursive: true });
+  assert.equal(tokens, ['secret', 'secret']);
 });
 
 test.run();

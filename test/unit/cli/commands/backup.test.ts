@@ -1,7 +1,11 @@
 /** `synod backup` as an operator meets it: a whole file, or none and the reason. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, existsSync, mkdtempSync, openSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
@@ -62,6 +66,22 @@ test('a node that does not run is read from its directory', async ({ root, endpo
   assert.is((await run(endpoint, root, 'file', '--until', '0:2')).code, 2);
   assert.is((await run(endpoint, root, 'file', '--directory', 'data', '--until', '0')).code, 2);
   assert.match((await run(endpoint, root, '--help')).stdout, /^synod backup <file>/);
+});
+
+const withFullDevice = existsSync('/dev/full') ? test : test.skip;
+
+withFullDevice('a full standard output is reported in one line', async ({ target, endpoint }) => {
+  const backup = await backupOf(new KvShard());
+  target.answer = async () => backup;
+  const main = fileURLToPath(new URL('../../../../src/cli/main.js', import.meta.url));
+  const full = openSync('/dev/full', 'w');
+  const child = spawn(process.execPath, [main, 'backup', '-', '--url', endpoint.url], {
+    stdio: ['ignore', full, 'pipe'],
+  });
+  closeSync(full);
+  const [errors, [code]] = await Promise.all([child.stderr?.toArray(), once(child, 'exit')]);
+  assert.is(code, 1);
+  assert.match(String(errors?.join('')), /^synod: .*(ENOSPC|no space).*\n$/);
 });
 
 test.run();

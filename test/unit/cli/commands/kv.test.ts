@@ -1,4 +1,7 @@
 /** The kv commands against an endpoint with a real machine behind it, in processes of their own. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { createMachine } from '../../../../src/machine/kv/machine.ts';
@@ -102,6 +105,23 @@ test("the commands reach the store beside a user's machine, and never that machi
   await beside.endpoint.close();
   assert.equal(outputs, ['ok\n', 'v\n', '5\n', 'ok\n']);
   assert.equal(own(), before);
+});
+
+test("a write that gets a proxy's 504 is sent once and exits with 4, and a read exits with 3", async () => {
+  const posts: string[] = [];
+  const proxy = createServer(({ method, url = '' }, response) => {
+    if (method === 'POST') posts.push(url.split('?')[0]);
+    if (method === 'POST') response.writeHead(504).end('<h1>504</h1>');
+    else response.end('{"shards":1}');
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  const url = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}/staging/`;
+  const codes: unknown[] = [];
+  for (const line of ['put k v', 'increment n', 'get k'])
+    codes.push((await runCli([...line.split(' '), '--url', url])).code);
+  proxy.close().closeAllConnections();
+  assert.equal(codes, [4, 4, 3]);
+  assert.equal(posts, ['/staging/propose', '/staging/propose', '/staging/read']);
 });
 
 test('help and a missing key', async () => {

@@ -68,4 +68,17 @@ test('where no answer comes everybody looks for himself after a moment', async (
   assert.is(asked.length, 1);
 });
 
+test('a revision from a cluster that was since recreated wakes a watch only once', async () => {
+  const { asked, news } = listen();
+  const first = news.wait(0, 5, forever);
+  last(asked).answer({ 0: 900 });
+  await first;
+  await news.wait(0, 1, forever);
+  const controller = new AbortController();
+  const third = news.wait(0, 1, controller.signal);
+  await until(() => last(asked).after === '0:1');
+  controller.abort();
+  await third;
+});
+
 test.run();

@@ -3,10 +3,11 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
 import { openClient } from '../../../../src/client/http/client.ts';
-import { keysOfShards } from '../../../../src/client/store/kv-calls.ts';
+import { KvCalls, keysOfShards } from '../../../../src/client/store/kv-calls.ts';
 import { kv } from '../../../../src/client/store/open.ts';
 import { encodeUpgrade } from '../../../../src/machine/kv/protocol/encode.ts';
-import { KV_RUN } from '../../../../src/machine/kv/protocol/layout.ts';
+import { KV_RUN, RANGE_COUNT } from '../../../../src/machine/kv/protocol/layout.ts';
+import { Authorizer, digestOf } from '../../../../src/server/http/auth.ts';
 import { HttpServer } from '../../../../src/server/http/server.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
@@ -92,6 +93,29 @@ for (const [protocol, options] of [
     delayMs = DAY_MS;
     assert.is(await codeOf(store.increment('n')), 'ERR_SYNOD_OUTCOME_UNKNOWN');
     assert.is((await store.get('n'))?.value, '2');
+  });
+
+  test('the records of a client do not grow with its writes, and expire', async () => {
+    const { cluster, store } = await open();
+    const all = { from: Uint8Array.of(0xff), to: new Uint8Array(), flags: RANGE_COUNT };
+    const records = async () => (await KvCalls.of(cluster.process()).range('0', all)).count;
+    for (let i = 0; i < 200; i++) await store.put('k', 'v');
+    assert.is(await records(), 1);
+    cluster.advance(DAY_MS);
+    assert.is(await records(), 0);
+  });
+
+  test('a client with the read role runs a transaction that only reads', async () => {
+    const access = new Authorizer([{ name: 'reader', role: 'read', token: digestOf('secret') }], '');
+    const { target, endpoint, url } = await serve(upgraded(1), { ...options, access });
+    cleanups.push(() => endpoint.close(10));
+    await Promise.all([kv(target).put('a', '1'), kv(target).put('b', '2')]);
+    await using client = openClient({ url, token: 'secret' });
+    assert.is(
+      await kv(client).transaction(async (tx) => `${(await tx.get('a'))?.value}${(await tx.get('b'))?.value}`),
+      '12',
+    );
+    assert.is(await codeOf(kv(client).put('a', '3')), 'ERR_SYNOD_ACCESS');
   });
 
   test('more batches than slots wait for their turn', async () => {

@@ -1,0 +1,63 @@
+/** A real EventSource behind a default nginx, across restarts of the node. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { EventSource } from 'eventsource';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { kv, openNode } from '../../src/index.ts';
+import { effort } from '../support/effort.ts';
+import { hasNginx, startNginx } from '../support/nginx.ts';
+import { freePorts } from '../support/node-process.ts';
+import { until } from '../support/until.ts';
+
+const test = suite('integration/remote-events');
+const withNginx = hasNginx() ? test : test.skip;
+
+// Beyond about 500 shards, ids refer to positions that are stored in the cluster.
+for (const shards of effort([2], [600]))
+  withNginx(`an EventSource gets every change of ${shards} shards once, across restarts (needs nginx)`, async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'synod-events-'));
+    const [peer, listen] = await freePorts(2);
+    const options = { id: 1, members: `1@127.0.0.1:${peer}`, directory, shards, workers: 1, client: { listen } };
+    const location = `location / { proxy_pass http://127.0.0.1:${listen}; }`;
+    await using nginx = await startNginx((port) => `server { listen 127.0.0.1:${port}; ${location} }`);
+    let node = await openNode({ ...options, bootstrap: true });
+    await node.ready(120_000);
+    // An EventSource gives up on the 502 of a proxy without a node, so the reconnect is held until the node is back.
+    let isBack = true;
+    const source = new EventSource(`${nginx.url}/watch?prefix=k`, {
+      fetch: (url, init) => until(() => isBack, 170_000).then(() => fetch(url, init as RequestInit)),
+    });
+    const [seen, written, ids]: string[][] = [[], [], []];
+    for (const type of ['cursor', 'put']) source.addEventListener(type, ({ lastEventId }) => ids.push(lastEventId));
+    source.addEventListener('put', ({ data }) => seen.push(JSON.parse(data).key));
+    const write = async (): Promise<void> => {
+      const keys = Array.from({ length: 150 }, (_, i) => `k${written.length + i}`);
+      written.push(...keys);
+      await Promise.all(keys.map((key) => kv(node).put(key, 'v')));
+    };
+    try {
+      await until(() => ids.length > 0);
+      // The first restart comes before the first change.
+      for (let restart = 0; restart < 2; restart++) {
+        isBack = false;
+        await node.close();
+        node = await openNode(options);
+        await node.ready(120_000);
+        await write();
+        isBack = true;
+        await write();
+        await until(() => seen.length >= written.length);
+      }
+      assert.equal(seen.toSorted(), written.toSorted());
+      assert.ok(ids.every((id) => id.length <= 4096 && id.startsWith('~') === shards > 500));
+    } finally {
+      isBack = true;
+      source.close();
+      await node.close();
+      rmSync(directory, { recursive: true });
+    }
+  });
+
+test.run();
