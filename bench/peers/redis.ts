@@ -1,6 +1,4 @@
-/**
- * redis as a peer: one server without replicas, which appends and flushes before it answers, under its own `redis-benchmark`.
- */
+/** Redis as a peer: one server without replicas that fsyncs before it answers, measured with `redis-benchmark`. */
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync } from 'node:fs';
@@ -12,12 +10,12 @@ const SERVER = 'redis-server';
 const CLIENT = 'redis-benchmark';
 const CONNECTIONS = 50;
 const KEYS = 100_000;
-/** Commands by which it is found out how many fill the time. */
+/** The size of the trial run that estimates how many commands fill the requested time. */
 const TRIAL = 20_000;
 const START_MS_MAX = 5000;
 const MS_PER_US = 1e-3;
 
-/** Why it cannot run here, if it cannot. */
+/** Returns the reason if Redis cannot run here. */
 export function missingRedis(): string | undefined {
   const isThere = [SERVER, CLIENT].every((name) => spawnSync(name, ['--version']).error === undefined);
   return isThere ? undefined : 'it is not installed: apt install redis-server';

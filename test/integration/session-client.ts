@@ -18,7 +18,7 @@ writeFileSync(tokenFile, session.token);
 say({ resumed: session.lastApplied });
 if (task === 'run') {
   for (;;) {
-    // Some in flight: the kill meets commands of unknown outcome.
+    // Keep several commands in flight, so that the kill leaves some with an unknown outcome.
     const replies = Array.from({ length: 8 }, () => session.propose(one));
     await Promise.all(replies);
     say({ acknowledged: session.lastNumber });

@@ -1,4 +1,4 @@
-/** Sessions across kills of the client's process, which here is that of all replicas too. */
+/** Sessions across kills of the client's process, which also hosts all replicas. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -30,7 +30,7 @@ test.after.each(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-/** Runs a client; `onLine` may kill it. Resolves with what it said when it is gone. */
+/** Runs a client, which `onLine` may kill. Resolves with its output when it has exited. */
 function run(task: string, onLine: (said: Said, child: ChildProcess) => void): Promise<Said[]> {
   const child = spawn(process.execPath, [CLIENT, join(directory, 'data'), join(directory, 'token'), task], {
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -44,7 +44,7 @@ function run(task: string, onLine: (said: Said, child: ChildProcess) => void): P
   return new Promise((resolve) => child.on('close', () => resolve(lines)));
 }
 
-test('a client that is killed again and again goes on where it was: nothing twice, nothing lost', async () => {
+test('a client that is killed repeatedly resumes its session without losing or repeating a command', async () => {
   let acknowledged = 0;
   for (let kill = 0; kill < KILLS; kill++) {
     const begun = acknowledged;
@@ -60,7 +60,7 @@ test('a client that is killed again and again goes on where it was: nothing twic
   assert.is(last?.value, first?.resumed, 'every number of the session was applied once');
 });
 
-test('lanes that are closed make room for others, and a session is there when its client comes back', async () => {
+test('closed lanes free their sessions, and a detached session can still be resumed', async () => {
   const cluster = await openCluster({ durability: 'memory', memoryLogBytes: 1 << 26, shards: 1, machine: 'counter' });
   const token = await cluster.session({ key: 'a' }).then((session) => {
     session.detach();

@@ -1,4 +1,4 @@
-/** Addresses come from the flag, the environment or the default; help has one form. */
+/** The flags of commands that talk to a node, their defaults from the environment, and the layout of help. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,12 +9,12 @@ import { FlagError, parseFlags } from '../../../../src/cli/args/flags.ts';
 
 const test = suite('cli/args/client-flags');
 
-test('a deadline is a flag with a default', () => {
+test('--timeout sets the deadline and defaults to 10 seconds', () => {
   assert.is(clientOf(parseFlags(CLIENT_FLAGS, []), {}).timeoutMs, 10_000);
   assert.is(clientOf(parseFlags(CLIENT_FLAGS, ['--timeout', '5']), {}).timeoutMs, 5);
 });
 
-test('what is no address of http or https is refused, wherever it came from', () => {
+test('a URL that is not http or https is rejected, from the flag and from the environment', () => {
   for (const url of ['127.0.0.1:7200', 'ftp://h', 'http://', 'http://a,b']) {
     assert.throws(
       () => clientOf(parseFlags(CLIENT_FLAGS, ['--url', url]), {}),
@@ -26,7 +26,7 @@ test('what is no address of http or https is refused, wherever it came from', ()
   clientOf(parseFlags(CLIENT_FLAGS, []), { SYNOD_URL: '' });
 });
 
-test('help tells usage, meaning, flags and exit codes', () => {
+test('help shows the usage, summary, flags and exit codes', () => {
   const help = commandHelp({
     usage: 'synod x',
     summary: 'Does x.',

@@ -1,4 +1,4 @@
-/** Each kind of failure has its exit code, and is told in one line or as JSON. */
+/** The exit code and the printed form of each kind of error. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { ERROR_CODES, type ErrorCode, SynodError } from '../../../../src/base/errors.ts';
@@ -9,7 +9,7 @@ const test = suite('cli/args/exit-codes');
 
 const codeOf = (code: ErrorCode): number => exitCodeOf(new SynodError(code, ''));
 
-test('what the user said wrong, what may be tried again, what is unknown and the rest are told apart', () => {
+test('usage errors, retryable errors, unknown outcomes and other failures get different exit codes', () => {
   assert.is(exitCodeOf(new FlagError('--x', 'unknown')), 2);
   assert.is(codeOf('ERR_SYNOD_CONFIG'), 2);
   assert.is(codeOf('ERR_SYNOD_NO_LEADER'), 3);
@@ -19,12 +19,12 @@ test('what the user said wrong, what may be tried again, what is unknown and the
   assert.is(exitCodeOf(new Error('bug')), 1);
 });
 
-test('every exit code has a meaning', () => {
+test('every exit code has a description', () => {
   for (const code of Object.keys(ERROR_CODES))
     assert.ok(exitCodeOf(new SynodError(code as ErrorCode, '')) in EXIT_CODES);
 });
 
-test('errors are one line for people and one object for programs', () => {
+test('an error is formatted as one line of text or as one JSON object', () => {
   const error = new SynodError('ERR_SYNOD_NO_LEADER', 'Try again.');
   assert.is(describeError(error, false), 'synod: ERR_SYNOD_NO_LEADER: Try again.');
   assert.equal(JSON.parse(describeError(error, true)), {

@@ -1,4 +1,4 @@
-/** `synod backup` as an operator meets it: a whole file, or none and the reason. */
+/** `synod backup` writes a complete file, or no file and an error. */
 
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -32,7 +32,7 @@ test.after.each(async ({ root, endpoint }) => {
 const run = (endpoint: HttpServer, directory: string, ...args: string[]): Promise<CliResult> =>
   runCli(['backup', ...args, '--url', endpoint.url], { directory });
 
-test('a running node writes a file; what is cut short or refused leaves none', async ({ root, target, endpoint }) => {
+test('a backup of a running node is written to a file, and a truncated or rejected one leaves no file', async ({ root, target, endpoint }) => {
   const backup = await backupOf(new KvShard({ a: 'x'.repeat(100_000) }));
   target.answer = async () => backup;
   assert.match((await run(endpoint, root, 'file')).stdout, /^file: 1\d\d\.\d KiB\n$/);
@@ -51,14 +51,14 @@ test('a running node writes a file; what is cut short or refused leaves none', a
   assert.equal(readdirSync(root), ['file']);
 });
 
-test('to the standard output nothing but the backup goes', async ({ root, target, endpoint }) => {
+test('with -, the standard output holds only the backup', async ({ root, target, endpoint }) => {
   const backup = await backupOf(new KvShard());
   target.answer = async () => backup;
   const { code, stdout, stderr } = await run(endpoint, root, '-');
   assert.equal([code, stderr, stdout], [0, '', Buffer.from(backup).toString()]);
 });
 
-test('a node that does not run is read from its directory', async ({ root, endpoint }) => {
+test('--directory backs up a stopped node', async ({ root, endpoint }) => {
   unpackFixture('node-4fc4c1e.br', join(root, 'data'));
   const args = ['file', '--directory', 'data', '--machine', 'kv', '--until', '0:2'];
   assert.match((await run(endpoint, root, ...args)).stdout, /^file: /);

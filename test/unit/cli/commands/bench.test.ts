@@ -31,7 +31,7 @@ test('puts and gets are sent, answered and counted', async () => {
   assert.equal(await kv(served.target).get('synod-bench-0'), entry);
 });
 
-test('what fails is counted by its code; nothing done is a failure', async () => {
+test('failed calls are counted by error code, and a run without any success exits with 1', async () => {
   let calls = 0;
   served.target.read = () => Promise.reject(new SynodError('ERR_SYNOD_MACHINE_FAILED', `Call ${++calls} failed.`));
   const { code, stdout } = await run('--json', '--in-flight', '1', '--reads', '100');
@@ -39,7 +39,7 @@ test('what fails is counted by its code; nothing done is a failure', async () =>
   assert.is(JSON.parse(stdout).errors.ERR_SYNOD_MACHINE_FAILED, calls);
 });
 
-test('nothing is measured of nodes that are not there or not ready', async () => {
+test('the benchmark does not start if the node is unreachable or not ready', async () => {
   Object.assign(served.target, { status: () => ({ shards: [{ shard: 0, leader: -1 }] }) });
   assert.is((await run()).code, 3);
   assert.is((await runCli(['bench', '--url', 'http://127.0.0.1:1'])).code, 3);

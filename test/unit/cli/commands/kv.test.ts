@@ -40,7 +40,7 @@ test('put, get and delete a key', async () => {
   assert.is((await run(['delete', 'k'])).code, 5);
 });
 
-test('JSON tells everything in one line', async () => {
+test('--json prints the result as one line', async () => {
   assert.equal(JSON.parse((await run(['put', 'k', 'ff', '--hex', '--json'])).stdout), {
     key: 'k',
     status: 'ok',
@@ -65,7 +65,7 @@ test('a value comes from the standard input, and may be empty', async () => {
   assert.equal(await run(['get', 'k', '--raw']), { code: 0, stdout: '', stderr: '' });
 });
 
-test('compare-and-swap says no with the revision that is there', async () => {
+test('a failed --if-revision exits with 5 and shows the current revision', async () => {
   assert.is((await run(['put', 'k', 'a', '--if-revision', '0'])).code, 0);
   const again = await run(['put', 'k', 'b', '--if-revision', '0']);
   assert.equal(again, { code: 5, stdout: '', stderr: 'synod: k: has a different revision (revision 1)\n' });
@@ -73,7 +73,7 @@ test('compare-and-swap says no with the revision that is there', async () => {
   assert.is((await run(['put', 'k', 'b', '--if-revision', '2', '--ttl', '5'])).code, 2);
 });
 
-test('numbers are added to', async () => {
+test('increment adds to decimal and binary numbers and rejects other values', async () => {
   assert.is((await run(['increment', 'n'])).stdout, '1\n');
   assert.is((await run(['increment', 'n', '41'])).stdout, '42\n');
   assert.is((await run(['increment', 'n', '--', '-2'])).stdout, '40\n');
@@ -87,7 +87,7 @@ test('numbers are added to', async () => {
   assert.match((await run(['increment', 'n'])).stderr, /is not a number/);
 });
 
-test('another machine than kv is noticed', async () => {
+test('a reply from a machine other than kv is reported as a usage error', async () => {
   target.answer = async () => Uint8Array.of(1, 2);
   const { code, stderr } = await run(['get', 'k']);
   assert.is(code, 2);
@@ -124,7 +124,7 @@ test("a write that gets a proxy's 504 is sent once and exits with 4, and a read 
   assert.equal(posts, ['/staging/propose', '/staging/propose', '/staging/read']);
 });
 
-test('help and a missing key', async () => {
+test('each command has help and requires a key', async () => {
   for (const command of ['get', 'put', 'delete', 'increment']) {
     const { code, stdout } = await run([command, '--help']);
     assert.is(code, 0);

@@ -1,4 +1,4 @@
-/** Bytes to any machine and back. */
+/** `synod propose` and `synod read` against a target that echoes its input. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SynodError } from '../../../../src/base/errors.ts';
@@ -20,7 +20,7 @@ test.after.each(() => endpoint.close());
 const run = (args: string[], input?: string): Promise<CliResult> =>
   runCli([...args, '--url', endpoint.url], input === undefined ? {} : { input });
 
-test('commands and queries go as words, digits or input, and answers come alike', async () => {
+test('payloads can be text, hexadecimal or standard input, and replies are printed in the matching form', async () => {
   assert.equal(await run(['propose', 'k', 'abc']), { code: 0, stdout: 'abc', stderr: '' });
   assert.equal(await run(['read', 'k', '00ff', '--hex', '--consistency', 'stale']), {
     code: 0,
@@ -33,7 +33,7 @@ test('commands and queries go as words, digits or input, and answers come alike'
   assert.equal(target.calls.slice(0, 3), ['propose k 3 10000', 'read k 2 10000 stale', 'propose k 10 77']);
 });
 
-test('what became of a command is the exit code', async () => {
+test('the exit code reflects the outcome of the command', async () => {
   for (const [code, exit] of [
     ['ERR_SYNOD_OUTCOME_UNKNOWN', 4],
     ['ERR_SYNOD_NO_LEADER', 3],
@@ -47,14 +47,14 @@ test('what became of a command is the exit code', async () => {
   assert.is((await run(['propose', 'k', 'x'.repeat(101)])).code, 1);
 });
 
-test('an error can be JSON too', async () => {
+test('--json prints errors as JSON', async () => {
   const { code, stdout, stderr } = await runCli(['propose', 'k', 'a', '--json', '--url', 'http://127.0.0.1:1']);
   assert.is(code, 3);
   assert.is(stdout, '');
   assert.is(JSON.parse(stderr).error.code, 'ERR_SYNOD_UNREACHABLE');
 });
 
-test('help', async () => {
+test('propose and read list their exit codes in the help', async () => {
   for (const command of ['propose', 'read']) assert.match((await run([command, '--help'])).stdout, /Exit codes:/);
 });
 

@@ -1,4 +1,4 @@
-/** A token that `synod token` made opens a node's endpoint, as far as its role goes. */
+/** A token from `synod token` grants its role at a node's endpoint. */
 import { appendFileSync, existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -18,7 +18,7 @@ test.before(() => {
 });
 test.after(() => rmSync(home, { recursive: true, force: true }));
 
-test('the file gets a digest, the owner a token, and both fit', async () => {
+test('the printed access entry holds the digest of the saved token and grants its role', async () => {
   const access = join(home, 'access.yaml');
   const made = await runCli(['token', 'billing', '--role', 'write', '--save', 'billing.token'], { directory: home });
   assert.is(made.code, 0, made.stderr);
@@ -46,13 +46,13 @@ test('the file gets a digest, the owner a token, and both fit', async () => {
   await endpoint.close(0);
 });
 
-test('without a file the token is shown once, apart from the line', async () => {
+test('without --save, the token is printed separately from its access entry', async () => {
   const { stdout, stderr } = await runCli(['token', 'a']);
   assert.match(stdout, /^a: \{ role: read, token: 'sha256:[0-9a-f]{64}' \}\n$/);
   assert.match(stderr, /synod_[\w-]{43}\n$/);
 });
 
-test('an old token is not written over, and what is none is not sent', async () => {
+test('an existing token file is not overwritten, and an invalid token is not sent', async () => {
   writeFileSync(join(home, 'old'), 'two words');
   assert.is((await runCli(['token', 'a', '--save', 'old'], { directory: home })).code, 2);
   assert.is(readFileSync(join(home, 'old'), 'utf8'), 'two words');

@@ -1,4 +1,4 @@
-/** The client over real HTTP: once is once, whatever becomes of answers and nodes. */
+/** The client over real connections applies each write once, even if replies are lost or nodes fail. */
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { suite } from 'uvu';
@@ -37,7 +37,7 @@ test('a command whose answer was lost is sent again, and counted once', async ()
   }
 });
 
-test('a node that takes connections and says nothing keeps nobody from the others', async () => {
+test('a node that accepts connections but never answers does not block calls to the others', async () => {
   const { endpoint, url } = await serve();
   const sockets = new Set<Socket>();
   const silent = createServer((socket) => sockets.add(socket)).listen(0, '127.0.0.1');
@@ -59,7 +59,7 @@ test('a node that takes connections and says nothing keeps nobody from the other
   }
 });
 
-test('stores, watches and locks are those of a cluster', async () => {
+test('stores, watches and locks work through a client', async () => {
   const { endpoint, url } = await serve();
   try {
     await using client = openClient({ url });
@@ -78,7 +78,7 @@ test('stores, watches and locks are those of a cluster', async () => {
   }
 });
 
-test("a machine of the user's own gets its commands as they are", async () => {
+test("commands for a user's machine are sent unchanged", async () => {
   const { cluster, endpoint, url } = await serve(new KvCluster(1, true, true));
   try {
     await using client = openClient({ url });
@@ -91,7 +91,7 @@ test("a machine of the user's own gets its commands as they are", async () => {
   }
 });
 
-test('what may have been done is never told as surely not done, whatever the nodes say afterwards', async () => {
+test("an unknown outcome is not replaced by a later node's definite rejection", async () => {
   const { cluster, target, endpoint, url } = await serve();
   try {
     await using client = openClient({ url, timeout: 300 });
@@ -107,13 +107,13 @@ test('what may have been done is never told as surely not done, whatever the nod
   }
 });
 
-/** Takes one command more, then none. */
+/** Accepts one more command and rejects all later ones with `code`. */
 function refusing(propose: ByteHost['propose'], code: ErrorCode): ByteHost['propose'] {
   let left = 1;
   return (...call) => (left-- > 0 ? propose(...call) : Promise.reject(new SynodError(code, 'Nobody leads.')));
 }
 
-test('an abort ends a call at once, also one that nobody answers', async () => {
+test('an abort ends a call immediately, even if the node never answers', async () => {
   const { target, endpoint, url } = await serve();
   try {
     await using client = openClient({ url, timeout: 60_000 });
@@ -133,7 +133,7 @@ test('an abort ends a call at once, also one that nobody answers', async () => {
   }
 });
 
-test('a session read sees what this client wrote, also where another node answers that lags', async () => {
+test("a session read sees the client's own write after a failover to a lagging node", async () => {
   const { cluster, endpoint, url } = await serve();
   const other = await serve(new KvCluster(2));
   const [behind, current] = [other.target.read.bind(other.target), cluster.process()];
@@ -150,7 +150,7 @@ test('a session read sees what this client wrote, also where another node answer
   }
 });
 
-test('a deadline may be as far away as anybody likes', async () => {
+test('very long and infinite timeouts are accepted', async () => {
   const { endpoint, url } = await serve();
   try {
     await using client = openClient({ url, timeout: Number.POSITIVE_INFINITY });
@@ -161,7 +161,7 @@ test('a deadline may be as far away as anybody likes', async () => {
   }
 });
 
-test('nobody there, a closed client and a wrong address are told', async () => {
+test('an unreachable node, a closed client and an invalid URL each get their own error', async () => {
   await using client = openClient({ url: 'http://127.0.0.1:9', timeout: 100 });
   assert.is(await codeOf(kv(client).get('a')), 'ERR_SYNOD_UNREACHABLE');
   await client.close();

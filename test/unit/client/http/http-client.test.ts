@@ -1,4 +1,4 @@
-/** The client side of the endpoint: what came of a request is told honestly. */
+/** How the HTTP client classifies the outcome of a request. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
@@ -37,7 +37,7 @@ async function codeOf(call: Promise<unknown>): Promise<string> {
 
 const BYTES = Uint8Array.of(1, 2, 3);
 
-test('bytes go and come as they are', async () => {
+test('request and response bodies are passed unchanged', async () => {
   const client = clientOf(endpoint.url);
   assert.equal(new Uint8Array(await client.post('/propose', { key: 'a/b c', timeout: 5 }, BYTES)), BYTES);
   assert.equal(new Uint8Array(await client.query('/read', { key: 'k', timeout: undefined }, BYTES)), BYTES);
@@ -45,7 +45,7 @@ test('bytes go and come as they are', async () => {
   assert.equal(JSON.parse(Buffer.from(await client.get('/healthz')).toString()), { ok: true });
 });
 
-test('an error of the node is the same error here', async () => {
+test("a node's error keeps its code and message", async () => {
   target.answer = () => Promise.reject(new SynodError('ERR_SYNOD_SESSION_EXPIRED', 'Over.'));
   await clientOf(endpoint.url)
     .post('/propose', { key: 'k' }, BYTES)
@@ -55,7 +55,7 @@ test('an error of the node is the same error here', async () => {
     );
 });
 
-test('where nobody listens nothing was done, and the next address is asked', async () => {
+test('a refused connection counts as not executed, and the next URL is tried', async () => {
   const nobody = createServer();
   nobody.listen(0, '127.0.0.1');
   await once(nobody, 'listening');
@@ -67,7 +67,7 @@ test('where nobody listens nothing was done, and the next address is asked', asy
   assert.is((await clientOf(dead, endpoint.url).post('/propose', { key: 'k' }, BYTES)).length, 3);
 });
 
-test('a node without a leader passes the question on to the next', async () => {
+test('a request moves to the next node if the first has no leader', async () => {
   let asked = 0;
   target.answer = async (bytes) => {
     asked += 1;
@@ -77,7 +77,7 @@ test('a node without a leader passes the question on to the next', async () => {
   assert.is((await clientOf(endpoint.url, endpoint.url).post('/propose', { key: 'k' }, BYTES)).length, 3);
 });
 
-/** A server that takes connections and gives `answer`, or nothing. */
+/** Runs `run` against a server that replies with `answer`, or stays silent if it is undefined. */
 async function withServer(answer: string | undefined, run: (url: string) => Promise<void>): Promise<void> {
   const server: Server = createServer((socket) => {
     socket.on('error', () => {});
@@ -94,7 +94,7 @@ async function withServer(answer: string | undefined, run: (url: string) => Prom
   }
 }
 
-test('a sent command without an answer has an unknown outcome, and is not sent elsewhere; a query may be asked again', async () => {
+test('an unanswered command has an unknown outcome and is not resent, but a query is', async () => {
   for (const answer of ['', 'HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nx']) {
     await withServer(answer, async (url) => {
       const client = clientOf(url, endpoint.url);
@@ -105,7 +105,7 @@ test('a sent command without an answer has an unknown outcome, and is not sent e
   assert.equal(target.calls, ['read k 3 1000 linearizable', 'read k 3 1000 linearizable']);
 });
 
-test('an answer that TLS cannot read is no answer: the command may have been done', async () => {
+test('a corrupt TLS response to a command means an unknown outcome', async () => {
   const certificates = await TestCertificates.make();
   const { ca, certificate, key } = await certificates.node(1);
   const raws: Socket[] = [];
@@ -126,13 +126,13 @@ test('an answer that TLS cannot read is no answer: the command may have been don
   certificates.remove();
 });
 
-test('what answers but is no endpoint of a node is told', async () => {
+test('a server that is not a Synod node causes a configuration error', async () => {
   await withServer('HTTP/1.1 404 Not Found\r\ncontent-length: 4\r\n\r\nnope', async (url) => {
     assert.is(await codeOf(clientOf(url).get('/status')), 'ERR_SYNOD_CONFIG');
   });
 });
 
-test('a certificate that cannot be read is told before anything is sent', async () => {
+test('an unreadable certificate file is reported before anything is sent', async () => {
   const client = new HttpClient({
     urls: [new URL('https://127.0.0.1:1')],
     timeoutMs: 100,

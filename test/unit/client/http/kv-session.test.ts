@@ -1,4 +1,4 @@
-/** Sessions of a client: each command once and in order, whatever becomes of answers and of the process. */
+/** A client session applies each command once and in order, across lost replies and restarts of the process. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openClient } from '../../../../src/client/http/client.ts';
@@ -11,7 +11,7 @@ const numberIn = (reply: Uint8Array): number | undefined => kv.decodeReply(reply
 
 const test = suite('client/http/kv-session');
 
-test('goes on in another process, which learns what took effect', async () => {
+test('a session resumed in another process reports the last applied command', async () => {
   const { cluster, endpoint, url } = await serve();
   try {
     await using first = openClient({ url });
@@ -22,7 +22,7 @@ test('goes on in another process, which learns what took effect', async () => {
     await using second = openClient({ url });
     const resumed = await second.session({ token: session.token });
     assert.equal([resumed.lastApplied, resumed.lastNumber], [3, 3]);
-    // What the life before still sends is not done: it could come between, or twice.
+    // A late command from before the resume must not be applied, because it could be out of order or a duplicate.
     assert.is(await codeOf(session.propose(kv.increment('n', 99))), 'ERR_SYNOD_SESSION_EXPIRED');
     assert.is(numberIn(await resumed.propose(kv.increment('n', 4))), 10);
     const third = await first.session({ token: session.token });
@@ -38,7 +38,7 @@ test('goes on in another process, which learns what took effect', async () => {
   }
 });
 
-test('of several who resume at once one goes on', async () => {
+test('only one of several concurrent resumes can continue the session', async () => {
   const { endpoint, url } = await serve();
   try {
     await using client = openClient({ url });
@@ -52,7 +52,7 @@ test('of several who resume at once one goes on', async () => {
   }
 });
 
-test('after an unknown outcome nothing more is sent; who resumes knows', async () => {
+test('a session stops after an unknown outcome, and resuming it reveals the outcome', async () => {
   const { target, endpoint, url } = await serve();
   try {
     await using client = openClient({ url, timeout: 200 });
@@ -71,7 +71,7 @@ test('after an unknown outcome nothing more is sent; who resumes knows', async (
   }
 });
 
-test('a command that was surely not done gives its number back', async () => {
+test('the number of a definitely rejected command is used again', async () => {
   const { endpoint, url } = await serve();
   try {
     await using client = openClient({ url });

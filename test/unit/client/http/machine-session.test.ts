@@ -1,4 +1,4 @@
-/** Numbered commands for a machine of one's own, at real nodes. */
+/** Numbered commands for a user's machine, sent to real nodes. */
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { suite } from 'uvu';
@@ -14,7 +14,7 @@ const paid = (reply: Uint8Array): number => -(structured.decode(reply.subarray(1
 const clientOf = (...ports: number[]) =>
   openClient({ url: ports.map((port) => `http://127.0.0.1:${port}`), timeout: 60_000 });
 
-/** Passes requests on, and breaks the connection where the reply to a command would come. */
+/** Forwards requests, and breaks the connection instead of returning the reply to a command. */
 const losingReplies = (port: number) =>
   createServer((socket) => {
     const node = connect(port, '127.0.0.1').on('error', () => socket.destroy());
@@ -26,7 +26,7 @@ const losingReplies = (port: number) =>
 
 const test = suite('client/http/machine-session');
 
-test('a command is applied once where its reply is lost, and where its node is killed', async () => {
+test('a command is applied once if its reply is lost or its node is killed', async () => {
   const cluster = await NodeCluster.make(3, { shards: 1, workers: 1, machine });
   const ports = await freePorts(3);
   const proxy = losingReplies(ports[0]);

@@ -1,4 +1,4 @@
-/** Who waits for a shard hears of it once, by one request for all; where nobody can be asked, after a moment. */
+/** One long poll serves all waiting watches, and a failed poll wakes them after a pause. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { WatchPoller } from '../../../../src/client/http/watch-poller.ts';
@@ -28,7 +28,7 @@ const last = (asked: Asked[]): Asked => asked.at(-1) as Asked;
 
 const test = suite('client/http/watch-poller');
 
-test('one request asks for all shards that somebody waits for', async () => {
+test('one long poll covers all watched shards', async () => {
   const { asked, news } = listen();
   const told: string[] = [];
   const wait = (shard: number, after: number) => news.wait(shard, after, forever).then(() => told.push(`${shard}`));
@@ -49,7 +49,7 @@ test('one request asks for all shards that somebody waits for', async () => {
   await news.wait(1, 100, forever);
 });
 
-test('nobody is asked for nobody', async () => {
+test('no poll stays open when no watch is waiting', async () => {
   const { asked, news } = listen();
   const controller = new AbortController();
   const waiting = news.wait(0, 5, controller.signal);
@@ -60,7 +60,7 @@ test('nobody is asked for nobody', async () => {
   assert.is(asked.length, 1);
 });
 
-test('where no answer comes everybody looks for himself after a moment', async () => {
+test('after a failed poll, all watches are woken to query their shards', async () => {
   const { asked, news } = listen();
   const waiting = news.wait(0, 5, forever);
   last(asked).fail(new Error('404'));

@@ -1,4 +1,4 @@
-/** Who may do what, over real connections: by token, by certificate, and not by a connection that goes on with an earlier one. */
+/** Access control over real connections, with tokens, certificates and resumed TLS sessions. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { request } from 'node:https';
@@ -45,7 +45,7 @@ const REQUESTS = [
   ['POST', '/transfer?shard=0&to=1'],
 ] as const;
 
-test('each role may do what those before it may; probes need none', async () => {
+test('each role includes the lower ones, and probes need no role', async () => {
   const endpoint = await open();
   const statuses = async (token: string | undefined): Promise<number[]> => {
     const found: number[] = [];
@@ -72,7 +72,7 @@ test('each role may do what those before it may; probes need none', async () => 
   await endpoint.close(0);
 });
 
-test('a refusal says what to do, and the log has neither token nor key', async () => {
+test('a rejection names the required role, and the log contains neither the token nor the key', async () => {
   const endpoint = await open();
   const response = await fetch(`${endpoint.url}/kv/secret`, { method: 'PUT', headers: { authorization: 'Bearer r' } });
   assert.equal(await response.json(), {
@@ -90,7 +90,7 @@ test('a refusal says what to do, and the log has neither token nor key', async (
   await endpoint.close(0);
 });
 
-test('certificates: a known name has its role, a node every one, a stranger and a resumed connection none', async () => {
+test("a certificate gets the role of its name, a node's gets all roles, and an unknown or missing one gets none", async () => {
   const certificates = await TestCertificates.make();
   const { authority } = certificates;
   const sign = async (...names: string[]) => signNode(authority, names, validFor(1));
@@ -125,7 +125,7 @@ test('certificates: a known name has its role, a node every one, a stranger and 
   const [cert, key] = [readFileSync(forged.certificate), readFileSync(forged.key)];
   assert.is(await ask('/status', { cert, key }), 401);
 
-  // Without a certificate, twice: the second connection goes on with the session of the first.
+  // The second connection resumes the TLS session of the first, which had no certificate.
   const first = connect({ ...base, port: Number(port) });
   const [session] = await once(first, 'session');
   first.destroy();

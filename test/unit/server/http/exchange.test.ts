@@ -23,7 +23,7 @@ test.after(() => {
   server.close();
 });
 
-/** What `run` gives, or throws, for a request. */
+/** Returns what `run` returns or throws for a request. */
 async function ask<T>(path: string, run: (exchange: HttpExchange) => T | Promise<T>, init?: RequestInit): Promise<T> {
   const { port } = server.address() as AddressInfo;
   const result = new Promise<T>((resolve, reject) => {
@@ -41,7 +41,7 @@ async function ask<T>(path: string, run: (exchange: HttpExchange) => T | Promise
   return value;
 }
 
-test('path and parameters are told apart and decoded', async () => {
+test('the path and the query parameters are separated and decoded', async () => {
   assert.is(await ask('/a?key=x%2Fy%3F', (exchange) => `${exchange.path} ${exchange.text('key')}`), '/a x/y?');
   assert.is(await ask('/a', (exchange) => exchange.integer('n', 1, 9, 5)), 5);
   assert.is(await ask('/a?n=9', (exchange) => exchange.integer('n', 1, 9, 5)), 9);
@@ -50,7 +50,7 @@ test('path and parameters are told apart and decoded', async () => {
   assert.is(await ask('/a', (exchange) => exchange.timeout(7)), 7);
 });
 
-test('numbers outside their range, signs, fractions and words are refused', async () => {
+test('an integer parameter rejects values out of range, signs, fractions and words', async () => {
   for (const words of ['0', '10', '-1', '+1', '1.0', '1e0', '', '99999999999999999999']) {
     await ask(`/a?n=${encodeURIComponent(words)}`, (exchange) => exchange.integer('n', 1, 9, 5)).then(
       () => assert.unreachable(words),
@@ -59,7 +59,7 @@ test('numbers outside their range, signs, fractions and words are refused', asyn
   }
 });
 
-test('a body of any length up to the bound is whole', async () => {
+test('a body of any length up to the limit is read completely', async () => {
   for (const length of [0, 1, 100_000]) {
     const body = new Uint8Array(length).fill(7);
     const read = await ask('/a', (exchange) => exchange.body(100_000), { method: 'POST', body });
@@ -67,7 +67,7 @@ test('a body of any length up to the bound is whole', async () => {
   }
 });
 
-test('errors keep their code, and have the status that HTTP gives their kind', async () => {
+test('errors keep their code and get the matching HTTP status', async () => {
   const { port } = server.address() as AddressInfo;
   for (const [error, status, code] of [
     [new SynodError('ERR_SYNOD_FULL', 'm'), 503, 'ERR_SYNOD_FULL'],
@@ -86,7 +86,7 @@ test('errors keep their code, and have the status that HTTP gives their kind', a
   }
 });
 
-test('a target may be absolute, and a media type have capitals and parameters', async () => {
+test('absolute request targets and media types with capitals or parameters are accepted', async () => {
   const { port } = server.address() as AddressInfo;
   const seen = new Promise<string[]>((resolve) => {
     serve = (exchange) => {
@@ -100,7 +100,7 @@ test('a target may be absolute, and a media type have capitals and parameters', 
   assert.equal(await seen, ['Localhost:1', '/a', 'http://b/c', 'application/octet-stream']);
 });
 
-test('a second answer is not sent', async () => {
+test('a second response to one request is ignored', async () => {
   const { port } = server.address() as AddressInfo;
   serve = (exchange) => {
     exchange.json(200, { first: true });

@@ -36,7 +36,7 @@ test('a value comes back as it was put, with its revision as ETag', () =>
     assert.is((await fetch(at, { method: 'DELETE' })).status, 404);
   }));
 
-test('conditions are those of HTTP', () =>
+test('If-Match and If-None-Match follow RFC 9110', () =>
   withServer(async (url) => {
     const put = async (headers: Record<string, string>, method = 'PUT') =>
       (await fetch(`${url}/kv/a`, { method, headers, ...(method === 'PUT' ? { body: 'x' } : {}) })).status;
@@ -59,7 +59,7 @@ test('conditions are those of HTTP', () =>
     assert.is(await put({ 'if-none-match': etag }), 200);
   }));
 
-test('who may only read finds a shard that nobody wrote to empty', () =>
+test('a range query on a shard that was never written returns no keys', () =>
   withServer(async (url) => {
     const headers = { 'content-type': 'application/octet-stream' };
     const all = encodeRange(new Uint8Array(), new Uint8Array());
@@ -68,7 +68,7 @@ test('who may only read finds a shard that nobody wrote to empty', () =>
     assert.equal([status, entries], [KV_OK, []]);
   }));
 
-test('a repeated request is answered as the first one, and changes nothing', () =>
+test('a request that is repeated with its Idempotency-Key gets the first response and changes nothing', () =>
   withServer(async (url) => {
     const send = async (method: string, key: string, name: string, body?: string) => {
       const headers = { 'idempotency-key': name };
@@ -119,7 +119,7 @@ test('a long poll times out even if garbage is collected while it waits', () =>
     assert.equal(await response.json(), {});
   }));
 
-test('who waits for news is answered when a shard has moved on, or when its time is over', () =>
+test('a long poll is answered when a shard changes or its timeout passes', () =>
   withServer(async (url) => {
     const ask = async (query: string): Promise<[number, object]> => {
       const response = await fetch(`${url}/news?${query}`);
@@ -134,7 +134,7 @@ test('who waits for news is answered when a shard has moved on, or when its time
     for (const wrong of ['after=2:0', 'after=x', 'after=', 'other=1']) assert.is((await ask(wrong))[0], 400);
   }));
 
-test('what cannot be is refused with what to do', () =>
+test('invalid requests are rejected with an explanation', () =>
   withServer(async (url) => {
     const statusOf = async (path: string, method = 'GET') => (await fetch(url + path, { method })).status;
     assert.is(await statusOf('/kv/'), 400);
@@ -146,7 +146,7 @@ test('what cannot be is refused with what to do', () =>
     assert.is(await statusOf('/watch?cursor=0:999.0,1:999.0'), 410);
   }));
 
-test('changes are events; the id of the last one goes on', () =>
+test('changes arrive as events, and a stream resumes after the last event id', () =>
   withServer(async (url) => {
     const put = (key: string, body: string | Uint8Array<ArrayBuffer>) =>
       fetch(`${url}/kv/${key}`, { method: 'PUT', body });
@@ -171,7 +171,7 @@ test('changes are events; the id of the last one goes on', () =>
     assert.match(later[1] as string, /event: delete\ndata: \{"key":"a","revision":3,"isExpired":false\}/);
   }));
 
-test('a watch that ends while the endpoint closes keeps it open no longer', async () => {
+test('an open stream does not delay closing the endpoint', async () => {
   const { target, endpoint, url } = await serve();
   const { body } = await fetch(`${url}/watch`);
   let isClosed = false;
@@ -184,7 +184,7 @@ test('a watch that ends while the endpoint closes keeps it open no longer', asyn
   await closing;
 });
 
-test('a long watch of long values leaves nothing behind for each of them', () =>
+test('a stream does not retain the values that it has sent', () =>
   withServer(async (url) => {
     const warnings: Error[] = [];
     const note = (warning: Error): unknown => warnings.push(warning);

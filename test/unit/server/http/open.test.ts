@@ -12,11 +12,11 @@ function open(options: NodeOptions): Promise<NodeEndpoint | undefined> {
   return openNodeEndpoint(new FakeTarget(), config, () => {});
 }
 
-test('no endpoint unless one is asked for', async () => {
+test('no endpoint is opened without a listen address', async () => {
   assert.is(await open({}), undefined);
 });
 
-test('loopback is plain, also with certificates', async () => {
+test('a loopback endpoint uses plain HTTP even if certificates are configured', async () => {
   const tls = { ca: '/nowhere/ca', cert: '/nowhere/cert', key: '/nowhere/key' };
   for (const options of [{}, { tls }]) {
     const endpoint = (await open({ client: { listen: 0 }, ...options })) as NodeEndpoint;
@@ -26,7 +26,7 @@ test('loopback is plain, also with certificates', async () => {
   }
 });
 
-test('beyond loopback the certificates are read, or the loud word holds', async () => {
+test('an endpoint beyond loopback loads the certificates, unless it is configured as insecure', async () => {
   const tls = { ca: '/nowhere/ca', cert: '/nowhere/cert', key: '/nowhere/key' };
   await open({ client: { listen: '0.0.0.0:0' }, tls }).then(
     () => assert.unreachable(),

@@ -1,4 +1,4 @@
-/** The description says what the server answers: every path and method of either is known to the other. */
+/** The OpenAPI description and the server have the same paths, methods, statuses and content types. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { OPENAPI } from '../../../../src/server/http/openapi.ts';

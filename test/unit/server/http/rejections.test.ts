@@ -1,11 +1,11 @@
-/** Every refusal counts; the log gets each kind once in a while. */
+/** Every rejection is counted, and repeated ones are logged only occasionally. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { AccessRejections } from '../../../../src/server/http/rejections.ts';
 
 const test = suite('server/http/rejections');
 
-test('equal ones are counted, and told once', () => {
+test('repeated rejections are all counted but logged once', () => {
   const said: string[] = [];
   const refusals = new AccessRejections((text) => said.push(text));
   for (let time = 0; time < 3; time++) refusals.add('token', '10.0.0.5', 'POST /propose', 'unknown');

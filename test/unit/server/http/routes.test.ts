@@ -1,4 +1,4 @@
-/** The table of paths: methods, and what a request of the wrong kind gets. server.test.ts tests the handlers. */
+/** The route table and the readiness rules. server.test.ts tests the handlers. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { TargetStatus } from '../../../../src/server/http/context.ts';
@@ -7,7 +7,7 @@ import { fullShards, ROUTES, routeOf, unreadyShards } from '../../../../src/serv
 
 const test = suite('endpoint-routes');
 
-/** As much of an exchange as choosing a route looks at. */
+/** The fields of an exchange that `routeOf` reads. */
 function exchange(method: string, path: string, type?: string): HttpExchange {
   return { path, mediaType: type ?? '', request: { method } } as unknown as HttpExchange;
 }
@@ -21,7 +21,7 @@ function statusOf(method: string, path: string, type?: string): number {
   }
 }
 
-test('whatever changes something is a POST of the type that no web page sends', () => {
+test('routes that change state require a POST with a content type that web pages cannot send', () => {
   for (const [path, { method }] of ROUTES) {
     assert.is(
       method,
@@ -39,7 +39,7 @@ test('whatever changes something is a POST of the type that no web page sends', 
   assert.is(statusOf('GET', '/constructor'), 404);
 });
 
-test('another method is told which ones the path takes', () => {
+test('a request with the wrong method gets the list of allowed methods', () => {
   for (const [path, { method }] of ROUTES) {
     try {
       routeOf(exchange('PUT', path));
@@ -50,22 +50,22 @@ test('another method is told which ones the path takes', () => {
   }
 });
 
-// Readiness is a leader for every shard.
+// A node is ready when every shard has a leader.
 
 const shards = (...leaders: number[]): TargetStatus['shards'] =>
   leaders.map((leader, shard) => ({ shard, leader, error: undefined }));
 
-test('a cluster counts replicas from 0, a node counts nodes from 1', () => {
+test("readiness counts a cluster's replicas from 0 and node ids from 1", () => {
   assert.equal(unreadyShards({ shards: shards(0, 2, -1) }), [2]);
   assert.equal(unreadyShards({ id: 3, shards: shards(0, 2, 1) }), [0]);
 });
 
-test('a shard that stopped is not ready, whoever led it', () => {
+test('a stopped shard is not ready, even if it has a leader', () => {
   const [first] = shards(1);
   assert.equal(unreadyShards({ shards: [{ ...first, shard: 0, leader: 1, error: 'stopped' }] }), [0]);
 });
 
-test('a shard without room takes no commands, and still answers', () => {
+test('a shard with a full disk is reported as rejecting commands, not as lacking a leader', () => {
   const status = { shards: [{ shard: 0, leader: 1, error: undefined, refusal: 'no space' }, ...shards(1)] };
   assert.equal([fullShards(status), unreadyShards(status)], [[0], []]);
 });

@@ -42,7 +42,7 @@ test('commands and queries go through as bytes, with key, deadline and consisten
   assert.equal(target.calls, ['propose a b&c 4 50', 'read k 4 777 linearizable', 'read k 0 777 stale']);
 });
 
-test('a failure is told as code, message and whether to try again', async () => {
+test('an error response has a code, a message and a retryable flag', async () => {
   for (const [code, status, retryable] of [
     ['ERR_SYNOD_NO_LEADER', 503, true],
     ['ERR_SYNOD_OUTCOME_UNKNOWN', 504, false],
@@ -57,14 +57,14 @@ test('a failure is told as code, message and whether to try again', async () => 
   }
 });
 
-test('a query without an answer leaves no doubt, and may be asked again', async () => {
+test('an unanswered query is reported as retryable, never as an unknown outcome', async () => {
   target.answer = () => Promise.reject(new SynodError('ERR_SYNOD_OUTCOME_UNKNOWN', 'Sent.'));
   const response = await post('/read?key=k');
   assert.is(response.status, 503);
   assert.is(((await response.json()) as Failure).error.code, 'ERR_SYNOD_TIMEOUT');
 });
 
-test('status, readiness, health and metrics', async () => {
+test("the status, readiness, health and metrics routes report the target's state", async () => {
   const get = (path: string): Promise<Response> => fetch(endpoint.url + path);
   assert.equal(await (await get('/status')).json(), { shards: [{ shard: 0, leader: 2 }] });
   assert.is((await get('/readyz')).status, 200);
@@ -82,7 +82,7 @@ test('status, readiness, health and metrics', async () => {
   assert.equal(await rejoining.json(), { ready: false, withoutLeader: [], withoutSpace: [], withoutVote: [4] });
 });
 
-test('leadership and snapshots on demand', async () => {
+test('/transfer and /snapshot pass their requests to the target', async () => {
   assert.is((await post('/transfer?shard=3&to=2')).status, 202);
   target.state = { shards: [0, 1].map((shard) => ({ shard, leader: 0, error: undefined })) };
   assert.is((await post('/snapshot')).status, 202);
@@ -90,7 +90,7 @@ test('leadership and snapshots on demand', async () => {
   assert.equal(target.calls, ['transfer 3 2', 'snapshot 0', 'snapshot 1', 'snapshot 1']);
 });
 
-test('what is missing, out of range, unknown or of another method is told', async () => {
+test('missing or invalid parameters, unknown paths and wrong methods are rejected', async () => {
   for (const [path, pattern] of [
     ['/propose', /^Missing parameter key/],
     ['/propose?key=k&timeout=0', /^Invalid timeout: expected an integer from 1 to \d+, got "0"/],
@@ -112,7 +112,7 @@ test('what is missing, out of range, unknown or of another method is told', asyn
   assert.equal(target.calls, []);
 });
 
-test('no web page can send commands: its requests have another type, or another name in Host', async () => {
+test('requests from web pages are rejected by their content type or Host header', async () => {
   for (const type of ['text/plain', 'application/x-www-form-urlencoded', 'application/json']) {
     assert.is((await post('/propose?key=k', 'x', { 'content-type': type })).status, 415);
   }
@@ -132,7 +132,7 @@ test('no web page can send commands: its requests have another type, or another 
   assert.equal(target.calls, []);
 });
 
-test('a body longer than the longest command is refused, declared or not', async () => {
+test('a body above payloadBytesMax is rejected, with or without a declared length', async () => {
   assert.is((await post('/propose?key=k', new Uint8Array(BYTES_MAX))).status, 200);
   const declared = await post('/propose?key=k', new Uint8Array(BYTES_MAX + 1));
   assert.is(declared.status, 413);
@@ -144,7 +144,7 @@ test('a body longer than the longest command is refused, declared or not', async
   assert.is(target.calls.length, 1);
 });
 
-test('a long body without a length gets its answer while it is still sent', async () => {
+test('an oversized chunked body is rejected while it is still being sent', async () => {
   const socket = await dial();
   socket.write(`POST /propose?key=k HTTP/1.1\r\nhost: localhost\r\n${OCTETS}transfer-encoding: chunked\r\n\r\n`);
   const chunk = `10000\r\n${'x'.repeat(0x10000)}\r\n`;
@@ -156,7 +156,7 @@ test('a long body without a length gets its answer while it is still sent', asyn
   assert.equal(target.calls, []);
 });
 
-test('a command for a key of another shard is refused, where the machine tells keys', async () => {
+test('a kv command whose key belongs to another shard is rejected', async () => {
   await endpoint.close();
   const options = { target, listen: LOOPBACK, payloadBytesMax: BYTES_MAX, timeoutMs: 777 };
   endpoint = await HttpServer.open({ ...options, keyOfCommand: keyOfKvCommand });
@@ -171,7 +171,7 @@ test('a command for a key of another shard is refused, where the machine tells k
   }
 });
 
-test('silent connections do not lock out a probe: the oldest one makes room', async () => {
+test('silent connections do not lock out a probe, because the oldest one is closed', async () => {
   const silent: Socket[] = [];
   for (let count = 0; count < IDLE_CONNECTIONS_MAX; count++) silent.push(await dial());
   const evicted = once(silent[0].resume(), 'close');
@@ -180,7 +180,7 @@ test('silent connections do not lock out a probe: the oldest one makes room', as
   for (const socket of silent) socket.destroy();
 });
 
-test('a client that goes away ends its call', async () => {
+test('a call is aborted when its client disconnects', async () => {
   const started = new Promise<void>((resolve) => {
     target.answer = () => {
       resolve();
@@ -197,7 +197,7 @@ test('a client that goes away ends its call', async () => {
   await aborted;
 });
 
-test('what is no HTTP is answered and cut off, and counted', async () => {
+test('input that is not HTTP gets an error, closes the connection and is counted', async () => {
   const noise = await dial();
   noise.write('\x16\x03\x01 hello\r\n\r\n');
   assert.match(await firstLine(noise), /^HTTP\/1.1 400 /);
@@ -208,7 +208,7 @@ test('what is no HTTP is answered and cut off, and counted', async () => {
   assert.match(metrics, /^synod_endpoint_malformed_requests_total 2$/m);
 });
 
-test('a request that has its answer gets no second one, whatever its rest is', async () => {
+test('an answered request gets no second response if the rest of it is malformed', async () => {
   const socket = await dial();
   let text = '';
   socket.on('data', (chunk: Buffer) => {
@@ -221,7 +221,7 @@ test('a request that has its answer gets no second one, whatever its rest is', a
   assert.is(text.match(/HTTP\/1\.1 /g)?.length, 1, text);
 });
 
-test('beyond loopback it wants tls or a loud word', async () => {
+test('an address beyond loopback requires tls or insecure', async () => {
   const open = { target, listen: { host: '0.0.0.0', port: 0 }, payloadBytesMax: 1, timeoutMs: 1 };
   await HttpServer.open(open).then(
     () => assert.unreachable(),
@@ -233,14 +233,14 @@ test('beyond loopback it wants tls or a loud word', async () => {
   await (await HttpServer.open({ ...open, insecure: true })).close();
 });
 
-test('an address in use is told', async () => {
+test('an address that is in use is reported', async () => {
   await HttpServer.open({ target, listen: endpoint.address, payloadBytesMax: 1, timeoutMs: 1 }).then(
     () => assert.unreachable(),
     (error: Error) => assert.match(error.message, /cannot listen on .* \(EADDRINUSE\)/),
   );
 });
 
-test('close lets requests in flight finish, takes no new ones, and may come twice', async () => {
+test('close lets open requests finish, accepts no new ones, and can be called twice', async () => {
   let finish: (reply: Uint8Array) => void = () => {};
   const started = new Promise<void>((resolve) => {
     target.answer = () => {

@@ -14,7 +14,7 @@ function post(url: string, body: Uint8Array = new Uint8Array(0), role = 'write')
 
 const test = suite('server/http/session-routes');
 
-test('each answer has its status, and readers have no sessions', async () => {
+test('session outcomes map to HTTP statuses, and the read role cannot open a session', async () => {
   await using target = await openCluster({ durability: 'memory', replicas: 1, shards: 2 });
   const access = new Authorizer(
     (['read', 'write'] as const).map((role) => ({ name: role, role, token: digestOf(role) })),
@@ -53,7 +53,7 @@ test('each answer has its status, and readers have no sessions', async () => {
   }
 });
 
-test('a reply that comes after its request gave up is there for the repeated one', async () => {
+test('a reply that arrives after its request timed out is returned to the repeated request', async () => {
   const { target, endpoint, url } = await serve();
   const pending: ((reply: Uint8Array) => void)[] = [];
   const session = { lastNumber: 0, propose: () => new Promise((resolve) => pending.push(resolve)), detach() {} };

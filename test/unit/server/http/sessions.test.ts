@@ -39,7 +39,7 @@ test('a repeated number gets its reply; a gap, an old number and another command
   assert.equal([await add(node, token, 2), await sum()], [2, 2]);
 });
 
-test('a session moves between nodes, and one that has lost it can still end it', async () => {
+test('a session moves between nodes, and its previous node can still close it', async () => {
   const [one, two] = [new HttpSessions(open), new HttpSessions(open)];
   const { token } = await one.begin('sum', MS);
   assert.is(await add(two, token, 1), 1);
@@ -47,7 +47,7 @@ test('a session moves between nodes, and one that has lost it can still end it',
   assert.equal([await add(two, token, 2), await add(one, token, 3), await add(two, token, 4)], [2, 3, 4]);
   assert.equal(await two.resume(token, MS), { token, lastApplied: 4 });
   await one.end(token, MS);
-  // A command behind it: the end is in the log.
+  // The reply to a later command shows that the end of the session is in the log.
   for (let i = 0; i < 2; i++) await cluster.propose('sum', new Uint8Array(8));
   assert.is(await codeOf(add(two, token, 5)), 'ERR_SYNOD_SESSION_EXPIRED');
   await two.end(token, MS);
@@ -67,7 +67,7 @@ test('a number that is sent to several nodes at once is applied once', async () 
   }
 });
 
-test('a request that lost its session after it was sent is not said to have done nothing', async () => {
+test('a request whose session was taken by another node reports an unknown outcome', async () => {
   let isCut = false;
   const one = new HttpSessions((options) =>
     isCut ? Promise.reject(new SynodError('ERR_SYNOD_TIMEOUT', 'late')) : open(options),
@@ -78,7 +78,7 @@ test('a request that lost its session after it was sent is not said to have done
   assert.is(await codeOf(add(one, token, 1)), 'ERR_SYNOD_OUTCOME_UNKNOWN');
 });
 
-test('a resumption that others overtook is made again', async () => {
+test('a resume that other nodes overtook is retried', async () => {
   const { token } = await new HttpSessions(open).begin('sum', MS);
   let losses = 3;
   const gone = new SynodError('ERR_SYNOD_SESSION_EXPIRED', 'overtaken');
@@ -89,7 +89,7 @@ test('a resumption that others overtook is made again', async () => {
   assert.is(losses, -1, 'any other refusal is final');
 });
 
-test('seats and sessions that nobody closes are bounded', async () => {
+test('the numbers of cached and of unclosed sessions are limited', async () => {
   const node = new HttpSessions(open, { seats: 1, unclosed: 2 });
   const [a, b] = [(await node.begin('sum', MS)).token, (await node.begin('sum', MS)).token];
   assert.is(await codeOf(node.begin('sum', MS)), 'ERR_SYNOD_SESSIONS_FULL');
@@ -98,7 +98,7 @@ test('seats and sessions that nobody closes are bounded', async () => {
   assert.is(await codeOf(add(node, a, 1)), 'ERR_SYNOD_REPLY_EVICTED');
   await node.end(a, MS);
   await node.begin('sum', MS);
-  // More than a shard has lanes.
+  // This is more sessions than a shard has lanes.
   const forgetful = new HttpSessions(open, { seats: 1, unclosed: 1, unclosedMs: 0 });
   for (let i = 0; i < effort(2, 70); i++) await forgetful.begin('sum', MS);
 });
