@@ -1,6 +1,6 @@
 /**
- * A client process of its own for the tests of sessions: a cluster, one session whose token is kept in a file, and one command after the other
- * until somebody kills it, or, asked to stop, what is there.
+ * The client process of the session tests. It opens a cluster and a session whose token is kept in a file. With 'run'
+ * it sends commands until it is killed, and with 'stop' it prints the state.
  *
  *   argv: directory, token file, 'run' | 'stop'     stdout: lines of JSON
  */

@@ -53,6 +53,7 @@ import type { LaneServer } from './lane-server.ts';
 
 /** The maximum size of the queries that share one round. */
 const BATCH_BYTES = 1 << 16;
+const SMALL_BYTES = 1 << 10;
 /** The target size of a run of answers, which keeps a run small relative to its ring. One answer may exceed it. */
 const RUN_BYTES = 1 << 15;
 
@@ -149,8 +150,8 @@ export class ReadQueue {
   #takeBatch(): boolean {
     const reader = this.tap.reader;
     if (!reader.take(BATCH_BYTES)) return false;
-    if (this.#bytes.length === 0) this.#open();
-    assert(reader.runSize <= this.#bytes.length, 'a query is no longer than the configured limit');
+    assert(reader.runSize <= this.#capacity, 'a query is no longer than the configured limit');
+    if (reader.runSize > this.#bytes.length) this.#allocate(reader.runSize);
     const size = reader.runSize;
     this.#bulk.copy(reader.bytes, reader.runOffset, this.#bytes, 0, size);
     if (!reader.confirm()) return false;
@@ -160,8 +161,9 @@ export class ReadQueue {
     return true;
   }
 
-  #open(): void {
-    this.#bytes = new Uint8Array(new SharedArrayBuffer(this.#capacity));
+  /** A watch has two lanes to each of possibly thousands of shards, and their batches stay small. */
+  #allocate(size: number): void {
+    this.#bytes = new Uint8Array(new SharedArrayBuffer(size <= SMALL_BYTES ? SMALL_BYTES : this.#capacity));
     this.#words = new Int32Array(this.#bytes.buffer);
   }
 

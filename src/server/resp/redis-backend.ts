@@ -31,6 +31,8 @@ const RETRY_MS = 1000;
 const UPGRADE_POLL_MS = 50;
 const KV_VERSION_NEEDED = 3;
 const VIEWS_MAX_BYTES = 512;
+/** Up to this length a loop copies faster than `set`, which needs a view of the source. */
+const LOOP_BYTES_MAX = 192;
 
 export class RedisBackend {
   readonly sender: Sender;
@@ -38,6 +40,10 @@ export class RedisBackend {
   readonly #context: RespContext;
   readonly #calls: KvCalls;
   readonly #scratch: Uint8Array;
+  readonly #scratchView: DataView;
+  /** The input of the last request. The requests of a pipeline share it, and so share its view. */
+  #input: Buffer | undefined;
+  #inputView: DataView;
   readonly #views: Uint8Array[] = [];
   readonly #upgrades = new Map<number, Promise<void> | { error: unknown; until: number }>();
   readonly #upgraded = new Set<number>();
@@ -51,6 +57,8 @@ export class RedisBackend {
     this.sender = senderOf(context.target);
     this.keyspace = new Keyspace(this.#calls);
     this.#scratch = new Uint8Array(context.payloadBytesMax + 4);
+    this.#scratchView = new DataView(this.#scratch.buffer);
+    this.#inputView = this.#scratchView;
   }
 
   get routing(): Routing {
@@ -113,11 +121,26 @@ export class RedisBackend {
     scratch[at + 1] = keyLength;
     scratch[at + 2] = keyLength >> 8;
     at += KV_HEADER_BYTES;
-    for (let i = keyAt; i < keyEnd; i++) scratch[at++] = bytes[i];
+    at = this.#copy(bytes, keyAt, keyEnd, at);
     while (at % 4 !== 0) scratch[at++] = 0;
-    if (valueEnd - valueAt > 96) scratch.set(bytes.subarray(valueAt, valueEnd), at);
-    else for (let i = valueAt; i < valueEnd; i++) scratch[at++] = bytes[i];
+    if (valueEnd - valueAt > LOOP_BYTES_MAX) scratch.set(bytes.subarray(valueAt, valueEnd), at);
+    else this.#copy(bytes, valueAt, valueEnd, at);
     return size < VIEWS_MAX_BYTES ? (this.#views[size] ??= scratch.subarray(0, size)) : scratch.subarray(0, size);
+  }
+
+  /** Copies into the scratch buffer by words, and returns the offset after the copy. */
+  #copy(bytes: Buffer, from: number, to: number, start: number): number {
+    if (bytes !== this.#input) {
+      this.#input = bytes;
+      this.#inputView = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    }
+    const source = this.#inputView;
+    const target = this.#scratchView;
+    let at = start;
+    let next = from;
+    for (; next + 4 <= to; next += 4, at += 4) target.setInt32(at, source.getInt32(next, true), true);
+    while (next < to) this.#scratch[at++] = bytes[next++];
+    return at;
   }
 
   /** Checks the whole plan, so that nothing is sent if any part is invalid. */
