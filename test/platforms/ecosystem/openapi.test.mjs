@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import Ajv from 'ajv/dist/2020.js';
 import openapiTS, { astToString } from 'openapi-typescript';
 import { kv, openCluster, openNode } from 'synod';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 
 const PROGRAM = `
 import createClient from 'openapi-fetch';
@@ -39,7 +39,7 @@ beforeAll(async () => {
   node = await openNode({ id: 1, members, ...listeners, durability: 'memory', bootstrap: true });
   await node.ready();
   await kv(node).put('a', 'x');
-  await expect.poll(async () => (await get('/overview')).kind, { timeout: 50_000 }).toBe('node');
+  await vi.waitUntil(async () => (await get('/overview')).kind === 'node', { timeout: 50_000 });
   description = await get('/openapi.json');
 });
 afterAll(() => node.close());
