@@ -76,10 +76,13 @@ async function startRedis(directory: string): Promise<Peer> {
 
 async function startEtcdPeer(directory: string): Promise<Peer> {
   const etcd = await startEtcd(directory);
+  // etcd rejects some requests under overload. They count when a repeat succeeds.
+  const retry = async (call: () => PromiseLike<unknown>, attempts = 5): Promise<unknown> =>
+    call().then(undefined, (error) => (attempts > 1 ? retry(call, attempts - 1) : Promise.reject(error)));
   return {
     ...etcd,
-    put: (key, value) => etcd.client.put(key).value(value),
-    get: (key) => etcd.client.get(key).string(),
+    put: (key, value) => retry(() => etcd.client.put(key).value(value)),
+    get: (key) => retry(() => etcd.client.get(key).string()),
   };
 }
 

@@ -32,7 +32,11 @@ test.after.each(async ({ root, endpoint }) => {
 const run = (endpoint: HttpServer, directory: string, ...args: string[]): Promise<CliResult> =>
   runCli(['backup', ...args, '--url', endpoint.url], { directory });
 
-test('a backup of a running node is written to a file, and a truncated or rejected one leaves no file', async ({ root, target, endpoint }) => {
+test('a backup of a running node is written to a file, and a truncated or rejected one leaves no file', async ({
+  root,
+  target,
+  endpoint,
+}) => {
   const backup = await backupOf(new KvShard({ a: 'x'.repeat(100_000) }));
   target.answer = async () => backup;
   assert.match((await run(endpoint, root, 'file')).stdout, /^file: 1\d\d\.\d KiB\n$/);
