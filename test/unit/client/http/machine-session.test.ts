@@ -4,6 +4,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { openClient, structured } from '../../../../src/client/index.ts';
+import ledger from '../../../integration/examples/ledger.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { NodeCluster } from '../../../support/node-cluster.ts';
 import { freePorts } from '../../../support/node-process.ts';
@@ -48,6 +49,10 @@ test('a command is applied once if its reply is lost or its node is killed', asy
     await cluster.kill(0);
     assert.is(await codeOf(session.propose(3, PAY)), 'ERR_SYNOD_REPLY_EVICTED');
     assert.is(paid(await session.propose(4, PAY)), 120);
+    await using typed = openClient({ url: `http://127.0.0.1:${ports[1]}`, timeout: 60_000, machine: ledger });
+    const inValues = await typed.machineSession({ key: 'bank', token: session.token });
+    const reply = await inValues.propose(inValues.lastApplied + 1, { from: 'cash', to: 'ann', amount: 30 });
+    assert.equal(reply, { ok: true, balance: -150 });
     await session.close();
   } finally {
     proxy.close();
