@@ -25,6 +25,8 @@ export interface ClusterPlan {
   shards: number;
   /** `kv` where nothing is said; any other gets commands that it counts. */
   machine?: string;
+  /** The function of another build. */
+  openCluster?: typeof openCluster;
 }
 
 export class EngineCluster {
@@ -81,7 +83,7 @@ export class EngineCluster {
   async open(): Promise<Cluster> {
     const { settings, durability, shards, directory } = this.plan;
     const isVolatile = durability === 'memory';
-    this.cluster = await openCluster({
+    this.cluster = await (this.plan.openCluster ?? openCluster)({
       ...(isVolatile ? {} : { directory: join(directory, 'cluster') }),
       durability: durability as 'auto',
       replicas: settings.replicas,
@@ -109,15 +111,15 @@ export class EngineCluster {
     return this.cluster;
   }
 
-  /** Opens lanes and drives them until every shard has answered and V8 has compiled everything. */
-  async openLanes(): Promise<void> {
+  /** Opens lanes and drives them until every shard has answered and, with `isWarmed`, V8 has compiled the engine. */
+  async openLanes(isWarmed = true): Promise<void> {
     const { machine, settings } = this.plan;
     const counting = (): CountingMix[] =>
       this.#tables.map(({ firstKey }) => new CountingMix(firstKey, settings.payload));
     const mixes = machine === undefined ? this.#tables : counting();
     this.#clients = makeClients(this.opened(), mixes, settings.inFlight, this.#latency);
     await awaitAnswers(this.#clients);
-    await warmUp((ms) => this.drive(ms), settings.seconds);
+    if (isWarmed) await warmUp((ms) => this.drive(ms), settings.seconds);
   }
 
   /** Keeps the lanes full for `ms`; returns completions. */

@@ -17,6 +17,7 @@ import {
 
 export const SUITES: readonly string[] = [
   ...[
+    'calls',
     'ring',
     'paxos',
     'apply',
@@ -62,8 +63,9 @@ export interface Settings {
   flushBytes: number;
   sweep: readonly number[];
   directory: string;
-  /** A built checkout of an earlier version; '' = none. */
+  /** A built checkout of an earlier version, or '' for none. */
   base: string;
+  svg: string | undefined;
   seed: number;
   repeat: number;
   help: boolean;
@@ -112,10 +114,11 @@ export const FLAGS: readonly Flag[] = [
     parse: (text) => (countsOf(text).includes(undefined) ? undefined : text),
   }),
   flag('directory', '.synod-bench', 'where logs are written', anyText('a path')),
-  flag('base', '', 'a built checkout that the machines suite compares with', {
+  flag('base', '', 'a built checkout that the calls and machines suites compare with', {
     allowed: 'a path',
     parse: (text) => text,
   }),
+  flag('svg', undefined, 'calls suite: the file for the latency curves', anyText('a path')),
   flag('seed', 1, 'seed of keys and commands', integerIn(0, Number.MAX_SAFE_INTEGER)),
   flag('repeat', 1, 'runs, each in a process of its own; medians', integerIn(1, 99)),
   flag('help', false, 'this text', NO_VALUE),

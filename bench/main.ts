@@ -16,6 +16,7 @@ const EXIT_USAGE = 2;
 
 /** Loaded when asked for: a suite must not pay for the modules of another. */
 const SUITE_CASES: Readonly<Record<string, (settings: Settings) => Promise<BenchCase[]>>> = {
+  calls: async (settings) => (await import('./calls.bench.ts')).callsCases(settings),
   ring: async () => (await import('./ring.bench.ts')).ringCases(),
   paxos: async () => (await import('./paxos.bench.ts')).paxosCases(),
   apply: async () => (await import('./apply.bench.ts')).applyCases(),

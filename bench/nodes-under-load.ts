@@ -20,8 +20,8 @@ export interface NodesPlan {
   settings: Settings;
   directory: string;
   durability: string;
-  /** Who leads all shards: the node under load, or the others. */
-  leader: 'here' | 'elsewhere';
+  /** Whether all shards are moved to the node under load, or away from it. */
+  leader: 'here' | 'elsewhere' | 'unchanged';
   options: NodeOptions;
   /** Certificates are made for the case. */
   isSecret?: boolean;
@@ -71,7 +71,7 @@ export class NodesUnderLoad {
     const opened = new NodesUnderLoad(node, others, plan);
     await node.ready();
     await opened.#upgraded(options.transport);
-    await opened.#lead(plan.leader === 'here');
+    if (plan.leader !== 'unchanged') await opened.#lead(plan.leader === 'here');
     return opened;
   }
 

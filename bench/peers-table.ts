@@ -24,7 +24,9 @@ export function peersTable(rows: readonly Row[]): string[] {
   ]);
   const missing = PEERS.flatMap(([name, title]) => {
     const reason = measured[0]?.[`${name}Missing`];
-    return reason === undefined ? [] : [`${title} did not run: ${String(reason)}`];
+    const failed = measured.filter((row) => row[`${name}Failed`] !== undefined);
+    const failures = failed.map((row) => `${title} failed in ${row.case}: ${String(row[`${name}Failed`])}`);
+    return reason === undefined ? failures : [`${title} did not run: ${String(reason)}`];
   });
   return [...aligned([head, ...body]), ...missing];
 }

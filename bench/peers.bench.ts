@@ -6,6 +6,7 @@
  */
 import { join } from 'node:path';
 import { Histogram } from '../src/base/histogram.ts';
+import { failureOf } from './compare.ts';
 import { EngineCluster } from './engine-cluster.ts';
 import type { Settings } from './flags.ts';
 import { type BenchCase, type Context, quantiles } from './harness.ts';
@@ -82,11 +83,17 @@ async function compare({ settings, scratch }: Context, load: Load): Promise<Figu
   const peerLoad = { payloadBytes, inFlight: load.peerInFlight, seconds };
   const runs = there.map((): PeerRun[] => []);
   const own: PeerRun[] = [];
+  const failures: Figures = {};
   try {
     const drive = await driverOf(engine, seconds, latency);
     for (let round = 0; round < ROUNDS; round++) {
-      for (const [index, peer] of there.entries())
-        runs[index]?.push(await peer.run(join(directory, `${peer.name}-${round}`), peerLoad));
+      for (const [index, peer] of there.entries()) {
+        try {
+          runs[index].push(await peer.run(join(directory, `${peer.name}-${round}`), peerLoad));
+        } catch (error) {
+          failures[`${peer.name}Failed`] = failureOf(error);
+        }
+      }
       await drive(SETTLE_MS);
       latency.reset();
       const opsPerSecond = (await drive(seconds * 1e3)) / seconds;
@@ -96,9 +103,9 @@ async function compare({ settings, scratch }: Context, load: Load): Promise<Figu
     await engine.close();
   }
   const synod = medians(own);
-  const figures: Figures = { shards, inFlight, payloadBytes, durability, ...synod };
+  const figures: Figures = { shards, inFlight, payloadBytes, durability, ...synod, ...failures };
   for (const [index, { name }] of there.entries())
-    Object.assign(figures, beside(name, synod, medians(runs[index] ?? [])));
+    if (runs[index].length > 0) Object.assign(figures, beside(name, synod, medians(runs[index])));
   for (const { name, missing } of peers) if (missing !== undefined) figures[`${name}Missing`] = missing;
   return figures;
 }

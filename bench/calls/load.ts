@@ -2,13 +2,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Histogram } from '../../src/base/histogram.ts';
 
-export const KEYS = Array.from({ length: 100_000 }, (_, n) => `key-${n}`);
-
 /** Makes one call. `n` counts the calls and selects the key. */
 export type Call = (n: number) => unknown;
-
-/** A stride that is prime to the number of keys visits all of them, in an order that defeats the cache. */
-export const keyAt = (n: number): string => KEYS[(n * 7919) % KEYS.length];
 
 /** Runs `callers` loops that each await one call at a time. Returns calls per second. */
 export async function closedLoop(call: Call, callers: number, ms: number): Promise<number> {
@@ -69,7 +64,7 @@ export async function fixedRate(call: Call, perSecond: number, ms: number): Prom
 }
 
 /** Floor P: writes the key and value to shared memory and awaits a promise that the next turn resolves. */
-export function promiseFloor(value: string): Call {
+export function promiseFloor(keyAt: (n: number) => string, value: string): Call {
   const memory = Buffer.from(new SharedArrayBuffer(1 << 20));
   let waiting: ((n: number) => void)[] = [];
   let at = 0;

@@ -168,7 +168,10 @@ int main(int count, char **arguments) {
   }
   const uint64_t latest = uv_hrtime() + (uint64_t)((seconds + START_SECONDS) * (double)kSecond);
   while (!finished && uv_hrtime() < latest) uv_sleep(10);
-  if (measured == 0) return 1;
+  if (measured == 0) {
+    fprintf(stderr, "%s\n", failed > 0 ? "the leader lost its leadership" : from == 0 ? "no leader was elected" : "no entry completed within the window");
+    _exit(1);
+  }
   qsort(latencies, measured, sizeof *latencies, by_size);
   printf("{\"opsPerSecond\":%.0f,\"p50\":%u,\"p99\":%u,\"failed\":%zu}\n", (double)measured / seconds, latencies[measured / 2],
          latencies[(size_t)((double)measured * 0.99)], failed);

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
+import { compare, failureOf } from '../../../bench/compare.ts';
 import { buildRaft, runRaft } from '../../../bench/peers/c-raft.ts';
 import { missingRedis, runRedis } from '../../../bench/peers/redis.ts';
 import { peersTable } from '../../../bench/peers-table.ts';
@@ -23,7 +24,12 @@ test('the C raft benchmark completes its commands, or names the missing dependen
     assert.match(built.missing, /apt install|no C compiler/);
     return;
   }
-  const run = await runRaft(built.program, join(directory, 'logs'), LOAD);
+  // On a busy machine, C raft may lose its leader or complete nothing in so short a window. It must then say so.
+  const run = await runRaft(built.program, join(directory, 'logs'), LOAD).catch(failureOf);
+  if (typeof run === 'string') {
+    assert.match(run, /leader|no entry completed/);
+    return;
+  }
   assert.ok(run.opsPerSecond > 0);
   assert.ok(run.p50 > 0 && run.p50 <= run.p99);
 });
@@ -45,6 +51,22 @@ test('the table has a ratio to each that ran, and says why another did not', () 
   assert.match(line ?? '', /lone +3,000 +5 +1,000 +9 +3 x +- +- +-/);
   assert.match(reason ?? '', /redis.*: not here/);
   assert.equal(peersTable([{ ...row, suite: 'engine' }]), []);
+});
+
+test('a failing or missing peer is reported beside the medians of the others, and a failure of Synod is thrown', async () => {
+  const inTurn =
+    (...values: number[]) =>
+    async () =>
+      values.shift() ?? Promise.reject({ stderr: 'no leader\nmore' });
+  const rounds = { rounds: 3, ms: 1, unit: 'PerSecond' } as const;
+  const others = { good: inTurn(2, 9, 1), flaky: inTurn(3), broken: inTurn(), absent: 'install it' };
+  assert.equal(await compare(inTurn(6, 5, 7), others, rounds), {
+    ...{ opsPerSecond: 6, goodPerSecond: 2, goodTimes: 3, flakyPerSecond: 3, flakyTimes: 2 },
+    ...{ flakyFailed: 'no leader', brokenFailed: 'no leader', absentMissing: 'install it' },
+  });
+  assert.is(await compare(inTurn(), {}, rounds).catch(failureOf), 'no leader');
+  const row: Row = { name: 'bench', ok: true, suite: 'peers', case: 'lone', cRaftFailed: 'no leader' };
+  assert.is(peersTable([row]).at(-1), 'C raft failed in lone: no leader');
 });
 
 test.run();

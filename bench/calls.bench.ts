@@ -1,0 +1,35 @@
+/**
+ * The calls that applications write, with the kv history switched on. Each case opens new clusters, and alternates with
+ * its floors, with other engines and, given `--base`, with an earlier build.
+ */
+import { closing } from './calls/setup.ts';
+import { CALLERS, type CallsCase, get, increment, latency, put, putMany, singlePut } from './calls/store-cases.ts';
+import { httpPut, lanes, threeNodes } from './calls/system-cases.ts';
+import type { Settings } from './flags.ts';
+import type { BenchCase } from './harness.ts';
+
+const CASES: Readonly<Record<string, CallsCase>> = {
+  'put-small': put(CALLERS),
+  'put-ttl': put(CALLERS, undefined, { ttlMs: 3_600_000 }),
+  increment,
+  'put-many': putMany,
+  'put-1k': put(2048, 1024),
+  'put-16k': put(128, 16_384),
+  get,
+  'single-put': singlePut,
+  'http-2': httpPut(2),
+  'http-64': httpPut(64),
+  'lanes-small': lanes(),
+  'lanes-1k': lanes(1024),
+  'three-nodes': threeNodes,
+  latency,
+};
+
+/** These differ from another case only in a number, so a smoke run leaves them out. */
+const VARIANTS = ['put-ttl', 'put-1k', 'put-16k', 'http-64', 'lanes-1k'];
+
+export function callsCases({ smoke }: Settings): BenchCase[] {
+  return Object.entries(CASES)
+    .filter(([name]) => !smoke || !VARIANTS.includes(name))
+    .map(([name, run]) => ({ suite: 'calls', name, run: (context) => closing((stack) => run(context, stack)) }));
+}

@@ -1,0 +1,103 @@
+/** What the cases of the calls suite share: the builds under test, filled stores, peers and the rounds. */
+import { resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import * as synod from '../../src/index.ts';
+import { compare, type Measure, type Others, type Rounds } from '../compare.ts';
+import type { Settings } from '../flags.ts';
+import type { Context } from '../harness.ts';
+import { buildRaft, type PeerLoad, type PeerRun, runRaft } from '../peers/c-raft.ts';
+import { missingRedis, runRedis } from '../peers/redis.ts';
+import type { Figures } from '../row.ts';
+
+export type Build = typeof synod;
+
+const ROUNDS = 3;
+/** V8 needs about this many windows of a second to compile the engine in every thread. */
+const WARM_UP_WINDOWS = 3;
+const FILL_CALLS = 4096;
+
+/** A flat string. `repeat` would return a rope, which is slower to encode. */
+export const textOf = (bytes: number): string => Buffer.alloc(bytes, 'v').toString();
+
+/** The keys of the suite. `at` visits all of them in an order that defeats the cache. */
+export function keysOf(count: number, prefix = 'key-'): { all: string[]; at(n: number): string } {
+  const all = Array.from({ length: count }, (_, n) => `${prefix}${n}`);
+  return { all, at: (n) => all[(n * 7919) % count] };
+}
+
+/** This build, followed by the one that `--base` names. */
+export async function buildsOf({ base }: Settings): Promise<Build[]> {
+  if (base === '') return [synod];
+  return [synod, await import(pathToFileURL(resolve(base, 'dist/src/index.js')).href)];
+}
+
+/** Opens a durable cluster, and writes every key through the store, which switches the kv history on. */
+export async function openStore(
+  { settings, scratch }: Context,
+  stack: Closers,
+  build: Build,
+  options: synod.ClusterOptions = {},
+): Promise<synod.Store> {
+  const { replicas, shards, workers, durability } = settings;
+  const directory = durability === 'memory' ? {} : { directory: scratch() };
+  const cluster = await build.openCluster({
+    ...directory,
+    replicas,
+    shards,
+    workers,
+    durability: durability as 'auto',
+    ...options,
+  });
+  stack.push(() => cluster.close());
+  const store = build.kv(cluster);
+  const [{ all }, value] = [keysOf(settings.keys), textOf(settings.payload)];
+  for (let n = 0; n < all.length; n += FILL_CALLS)
+    await Promise.all(all.slice(n, n + FILL_CALLS).map((key) => store.put(key, value)));
+  return store;
+}
+
+export type Closers = (() => unknown)[];
+
+/** Runs a case, and then the functions that it has pushed, in reverse order. */
+export async function closing(run: (stack: Closers) => Promise<Figures>): Promise<Figures> {
+  const stack: Closers = [];
+  try {
+    return await run(stack);
+  } finally {
+    for (const close of stack.reverse()) await close();
+  }
+}
+
+/** A smoke run leaves out other programs, which take seconds to start. The peers suite runs them. */
+export function peersOf(
+  { settings, scratch }: Context,
+  load: Omit<PeerLoad, 'seconds'>,
+  figure: keyof PeerRun,
+): Others {
+  if (settings.smoke) return {};
+  const raft = buildRaft(scratch());
+  const loadOf = (ms: number): PeerLoad => ({ ...load, seconds: ms / 1000 });
+  return {
+    cRaft:
+      'missing' in raft ? raft.missing : async (ms) => (await runRaft(raft.program, scratch(), loadOf(ms)))[figure],
+    redis: missingRedis() ?? (async (ms) => (await runRedis(scratch(), loadOf(ms)))[figure]),
+  };
+}
+
+export const windowMs = ({ seconds }: Settings): number => (1000 * seconds) / ROUNDS;
+
+export async function warmUp(settings: Settings, measures: readonly Measure[]): Promise<void> {
+  if (!settings.smoke) for (const measure of measures) await measure(WARM_UP_WINDOWS * windowMs(settings));
+}
+
+/** Compares the first of `builds` with the second, if there is one, and with `others`. */
+export async function inRounds(
+  settings: Settings,
+  builds: readonly Measure[],
+  others: Others,
+  unit: Rounds['unit'] = 'PerSecond',
+): Promise<Figures> {
+  await warmUp(settings, builds);
+  const rounds = settings.smoke ? 1 : ROUNDS;
+  return compare(builds[0], { base: builds[1], ...others }, { rounds, ms: windowMs(settings), unit });
+}

@@ -1,0 +1,144 @@
+/** The store's calls on a cluster in one process, beside their floors and peers. */
+import { writeFileSync } from 'node:fs';
+import { Histogram } from '../../src/base/histogram.ts';
+import { LOG_BLOCK_BYTES, SUBMISSION_BYTES_MAX } from '../../src/base/limits.ts';
+import type { Store } from '../../src/index.ts';
+import type { Measure, Others } from '../compare.ts';
+import type { Context } from '../harness.ts';
+import { RawMedium } from '../raw-medium.ts';
+import type { Figures } from '../row.ts';
+import { type Curve, latencyChart } from './chart.ts';
+import { type Call, closedLoop, fixedRate, medianAlone, promiseFloor } from './load.ts';
+import { buildsOf, type Closers, inRounds, keysOf, openStore, peersOf, textOf, warmUp, windowMs } from './setup.ts';
+
+export type CallsCase = (context: Context, stack: Closers) => Promise<Figures>;
+
+export const CALLERS = 4096;
+const BATCH = 256;
+/** Larger values use fewer keys, so that the state stays at about this size. */
+const STATE_BYTES = 1e8;
+const LOAD_PERCENTS = [10, 50, 90];
+
+async function storesOf(context: Context, stack: Closers): Promise<Store[]> {
+  const stores: Store[] = [];
+  for (const build of await buildsOf(context.settings)) stores.push(await openStore(context, stack, build));
+  return stores;
+}
+
+const looping =
+  (call: Call, callers: number): Measure =>
+  (ms) =>
+    closedLoop(call, callers, ms);
+
+function floorP({ settings }: Context, bytes = settings.payload, callers = CALLERS): Others {
+  return { floorP: looping(promiseFloor(keysOf(settings.keys).at, textOf(bytes)), callers) };
+}
+
+function putsOf({ settings }: Context, bytes: number, options?: { ttlMs: number }): (store: Store) => Call {
+  const { at } = keysOf(Math.min(settings.keys, Math.ceil(STATE_BYTES / bytes)));
+  const value = textOf(bytes);
+  return (store) => (n) => store.put(at(n), value, options);
+}
+
+export function put(callers: number, bytes?: number, options?: { ttlMs: number }): CallsCase {
+  return async (context, stack) => {
+    const payloadBytes = bytes ?? context.settings.payload;
+    const calls = (await storesOf(context, stack)).map(putsOf(context, payloadBytes, options));
+    const others = { ...floorP(context, payloadBytes, callers), ...(bytes && (await floorD(context, stack, bytes))) };
+    const figures = await inRounds(
+      context.settings,
+      calls.map((call) => looping(call, callers)),
+      others,
+    );
+    return { inFlight: callers, payloadBytes, ...figures };
+  };
+}
+
+/** Floor D: values per second if the disk only had to write each one to every replica's existing file. */
+async function floorD({ settings, scratch }: Context, stack: Closers, bytes: number): Promise<Others> {
+  if (settings.smoke) return {};
+  const options = { directory: scratch(), files: settings.replicas, threadsPerFile: 2 };
+  const disk = await RawMedium.open({ ...options, writeBytes: SUBMISSION_BYTES_MAX });
+  stack.push(() => disk.close());
+  return { floorD: async (ms) => (disk.write(ms) * SUBMISSION_BYTES_MAX * 1000) / (ms * bytes * settings.replicas) };
+}
+
+export const increment: CallsCase = async (context, stack) => {
+  const { at } = keysOf(context.settings.keys, 'counter-');
+  const loops = (await storesOf(context, stack)).map((store) => looping((n) => store.increment(at(n)), CALLERS));
+  return { inFlight: CALLERS, ...(await inRounds(context.settings, loops, floorP(context))) };
+};
+
+export const putMany: CallsCase = async (context, stack) => {
+  const { settings } = context;
+  const store = await openStore(context, stack, (await buildsOf(settings))[0]);
+  const [{ at }, value] = [keysOf(settings.keys), textOf(settings.payload)];
+  const batches = Array.from({ length: Math.ceil(settings.keys / BATCH) }, (_, batch) =>
+    Array.from({ length: BATCH }, (_, n) => [at(batch * BATCH + n), value] as const),
+  );
+  const own: Measure = async (ms) =>
+    BATCH * (await closedLoop((n) => store.putMany(batches[n % batches.length]), CALLERS / BATCH, ms));
+  const peers = peersOf(context, { payloadBytes: settings.payload, inFlight: CALLERS }, 'opsPerSecond');
+  return { inFlight: CALLERS, ...(await inRounds(settings, [own], { ...floorP(context), ...peers })) };
+};
+
+export const get: CallsCase = async (context, stack) => {
+  const { settings, scratch } = context;
+  const { all, at } = keysOf(settings.keys);
+  const loops = (await storesOf(context, stack)).map((store) => looping((n) => store.get(at(n)), 1));
+  // lmdb is not a dependency, and a variable keeps the compiler from resolving it.
+  const name = 'lmdb';
+  const database = (await import(name).catch(() => undefined))?.open({ path: scratch(), encoding: 'string' });
+  stack.push(() => database?.close());
+  await Promise.all(all.map((key) => database?.put(key, textOf(settings.payload))));
+  const lmdb = database === undefined ? 'npm install --no-save lmdb' : looping((n) => database.get(at(n)), 1);
+  return { inFlight: 1, ...(await inRounds(settings, loops, { lmdb })) };
+};
+
+export const singlePut: CallsCase = async (context, stack) => {
+  const { settings, scratch } = context;
+  const calls = (await storesOf(context, stack)).map(putsOf(context, settings.payload));
+  const files = (settings.replicas >> 1) + 1;
+  const disk = await RawMedium.open({ directory: scratch(), files, threadsPerFile: 1, writeBytes: LOG_BLOCK_BYTES });
+  stack.push(() => disk.close());
+  const floorQ: Measure = async (ms) => {
+    const times = new Histogram();
+    for (const end = performance.now() + ms; times.count === 0 || performance.now() < end; )
+      times.record(disk.append(files));
+    return times.quantile(0.5);
+  };
+  const peers = peersOf(context, { payloadBytes: settings.payload, inFlight: 1 }, 'p50');
+  const medians = calls.map(
+    (call): Measure =>
+      (ms) =>
+        medianAlone(call, ms),
+  );
+  return { inFlight: 1, ...(await inRounds(settings, medians, { floorQ, ...peers }, 'P50Us')) };
+};
+
+/** Latency at fixed shares of each build's maximum rate. `--svg` names the file for the curves. */
+export const latency: CallsCase = async (context, stack) => {
+  const { settings } = context;
+  const calls = (await storesOf(context, stack)).map(putsOf(context, settings.payload));
+  const ms = windowMs(settings);
+  const curves: Curve[] = [];
+  const figures: Figures = {};
+  for (const [index, call] of calls.entries()) {
+    await warmUp(settings, [looping(call, CALLERS)]);
+    const maximum = await closedLoop(call, CALLERS, ms);
+    const points = [];
+    for (const percent of LOAD_PERCENTS) {
+      const point = await fixedRate(call, (maximum * percent) / 100, 2 * ms);
+      const name = `${index === 0 ? 'at' : 'baseAt'}${percent}`;
+      Object.assign(figures, {
+        [`${name}PerSecond`]: point.perSecond,
+        [`${name}P50Us`]: point.p50Us,
+        [`${name}P99Us`]: point.p99Us,
+      });
+      points.push(point);
+    }
+    curves.push({ name: index === 0 ? 'this build' : 'base', points });
+  }
+  if (settings.svg !== undefined) writeFileSync(settings.svg, latencyChart(curves));
+  return figures;
+};
