@@ -1,13 +1,13 @@
 /**
- * What one replica pays to apply: sessions, machine, remembered replies and digest in one thread, without log or rings. Beside `engine` it says
- * how much of a command's cost is applying; per machine and per number of keys it is a term of the model in README.md.
+ * The cost of applying commands at one replica: sessions, machine, stored replies and digest, in one thread without a
+ * log or rings. Compare it with the `engine` suite to see which share of a command's cost is applying.
  */
 
 import type { StateMachine } from '../src/api/state-machine.ts';
 import { align, highWord } from '../src/base/bits.ts';
-import { encodeTemplate, TEMPLATE_PUT } from '../src/cli/load/command-table.ts';
 import { CounterMachine } from '../src/machine/counter.ts';
 import { KvMachine } from '../src/machine/kv/machine.ts';
+import { KV_PUT, kv, kvCommandBytes } from '../src/machine/kv/protocol/single-key.ts';
 import { nativeOpener } from '../src/machine/native-machine.ts';
 import { loadNative } from '../src/platform/addon/binding.ts';
 import {
@@ -27,7 +27,7 @@ import type { Settings } from './flags.ts';
 import { type BenchCase, type Subject, windowed } from './harness.ts';
 
 const BATCH_COMMANDS = 1024;
-/** Values that are applied in turn: they do not stay in the caches, as those of a log do not. */
+/** The number of batches that are applied in rotation, so that they leave the CPU caches as a log's batches do. */
 const VALUES = 64;
 
 export function applyCases(): BenchCase[] {
@@ -42,7 +42,7 @@ export function applyCases(): BenchCase[] {
   ];
 }
 
-/** One session's puts to keys drawn at random, in batches as the log has them. */
+/** One session's puts to random keys, in batches in the log's format. */
 class Values {
   readonly #words: Int32Array[] = [];
   readonly #bytes: Uint8Array[] = [];
@@ -65,14 +65,17 @@ class Values {
         words[word] = size;
         words[word + COMMAND_SESSION_WORD] = session;
         const key = Buffer.from(`key-${String((drawn >>> 8) % keys).padStart(12, '0')}`);
-        bytes.set(encodeTemplate(TEMPLATE_PUT, key, payload), 4 * word + COMMAND_HEADER_BYTES);
+        bytes.set(
+          kv.put(key, new Uint8Array(payload - kvCommandBytes(KV_PUT, key.length, 0))),
+          4 * word + COMMAND_HEADER_BYTES,
+        );
       }
       this.#words.push(words);
       this.#bytes.push(bytes);
     }
   }
 
-  /** Numbers the commands of a value anew, as if a client had sent them next. */
+  /** Renumbers the commands of a batch, as if the client had sent them next. */
   next(value: number): { bytes: Uint8Array; words: Int32Array } {
     const [bytes, words] = [this.#bytes[value % VALUES] as Uint8Array, this.#words[value % VALUES] as Int32Array];
     for (let i = 0; i < BATCH_COMMANDS; i++) {

@@ -2,14 +2,13 @@
 import { SynodError } from '../../base/errors.ts';
 import type { Histogram } from '../../base/histogram.ts';
 import { LOG_SEGMENT_BYTES, PAYLOAD_BYTES_DEFAULT } from '../../base/limits.ts';
-import { Prng } from '../../base/prng.ts';
 import { type Cluster, type Lane, openCluster, type WorkerStatus } from '../../index.ts';
 import { decodeReport, reportQuery } from '../../machine/kv/audit-report.ts';
+import { EncodedCommands } from '../load/command-table.ts';
 import { logBytes } from '../load/free-space.ts';
 import { IssuedLedger } from '../load/issued-ledger.ts';
 import { keyName, makeKeyTables } from '../load/key-table.ts';
 import { LoadClient, type LoadLane } from '../load/load-client.ts';
-import { CommandMix } from './command-mix.ts';
 import { type LoadFigures, openDashboard } from './dashboard.ts';
 import type { Kill } from './load.ts';
 import type { DemoOptions } from './options.ts';
@@ -109,7 +108,7 @@ export class DemoCluster {
     while (!lane.isOpen) {
       lane.poll(() => {}, 1);
       if (performance.now() > endMs)
-        throw new SynodError('ERR_SYNOD_NO_LEADER', `shard ${shard}: no session within 30 s`);
+        throw new SynodError('ERR_SYNOD_NO_LEADER', `Shard ${shard} did not open a session within 30 s.`);
       if (!lane.isOpen) await lane.wait();
     }
     return lane;
@@ -196,7 +195,7 @@ export class DemoCluster {
       const isSettled = applied.every((watermark) => watermark !== undefined && watermark === applied[0]);
       if (isSettled || performance.now() > endMs) {
         if (!isSettled)
-          this.problems.push(`shard ${shard}: replicas applied up to ${applied.join(', ')} and no further`);
+          this.problems.push(`The replicas of shard ${shard} stopped applying at slots ${applied.join(', ')}.`);
         return answers.flatMap((answer) => (answer === undefined ? [] : [answer.report]));
       }
       await this.#cluster.nextWake();
@@ -258,13 +257,12 @@ export async function makeClients(
   latency: Histogram,
 ): Promise<LoadClient[]> {
   const tables = makeKeyTables(keys, shards, (key) => cluster.shardOf(key));
-  const prng = new Prng(seed);
   const firstId = (await cluster.highestClient()) + 1;
   const clients: LoadClient[] = [];
   for (const [shard, table] of tables.entries()) {
     const id = firstId + shard;
     const share = Math.floor(inFlight / shards) + (shard < inFlight % shards ? 1 : 0);
-    const mix = new CommandMix(id, table, payload, share, prng.fork(`client ${shard}`));
+    const mix = new EncodedCommands(table, { payloadBytes: payload, seed, putsPerSwap: 2, auditedClient: id });
     const lane = await cluster.openLane(shard);
     clients.push(new LoadClient(id, lane, mix, new IssuedLedger(share), latency, share));
   }

@@ -1,33 +1,50 @@
 /**
- * The commands of one shard, encoded before the run and copied word by word. Three in eight are puts, three in eight
- * are compare-and-swaps at the last seen revision, and the rest are increments, over keys in seeded random order.
+ * The load of the demo, `tune` and the benchmarks for one shard: puts, compare-and-swaps at the last seen revision, and
+ * increments, over keys in seeded random order. Of every four keys, three get puts and swaps and one is a counter.
  *
  *   templates in sending order ─▶ copy into ring or lane ─▶ reply ─▶ learn the revision of the template's key
  *
- * Templates are sent in memory order, so that the load has no more cache misses than a caller that has just built its
- * command. Of every four keys, three get puts and swaps and one is a counter.
+ *   command   [client, number] | op, key length | [revision or delta] | key | value or filler
+ *
+ * A template holds the start of a command, and filler brings every command to the same length. Templates are sent in
+ * memory order, so that the load has no more cache misses than a caller that has just built its command.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
-import { wordAt } from '../../base/bits.ts';
-import { KEY_BYTES_MAX } from '../../base/limits.ts';
+import { highWord, wordAt } from '../../base/bits.ts';
 import { Prng } from '../../base/prng.ts';
+import { AUDIT_HEADER_BYTES } from '../../machine/kv/audit.ts';
+import { mixDigest } from '../../machine/kv/audit-report.ts';
 import {
+  KV_CONFLICT,
+  KV_HEADER_BYTES,
   KV_INCREMENT,
+  KV_OK,
+  KV_OPERAND_BYTES,
   KV_OPERAND_WORD,
   KV_PUT,
+  KV_REPLY_BYTES,
   KV_REPLY_REVISION_BYTE,
   KV_SWAP,
   kv,
-  kvCommandBytes,
 } from '../../machine/kv/protocol/single-key.ts';
 import { KEY_BYTES, type KeyTable, makeKeyTables } from './key-table.ts';
 import type { LoadMix } from './load-client.ts';
 
 /** In each group of this many keys, the last is a counter. */
 const KEYS_TOGETHER = 4;
-/** A key has a put and a swap, or two increments. */
-const TEMPLATES_PER_KEY = 2;
+const KEY_WORDS = KEY_BYTES / 4;
+const TEMPLATE_WORDS = (KV_HEADER_BYTES + KV_OPERAND_BYTES + KEY_BYTES) / 4;
+const FILLER = 0x5a5a5a5a;
+
+export interface MixOptions {
+  payloadBytes: number;
+  seed: number;
+  /** With 1, the default, puts, swaps and increments are 3 : 3 : 2. With 2, they are 2 : 1 : 1. */
+  putsPerSwap?: number;
+  /** If set, each command starts with this client id and its number, for machine/kv/audit. */
+  auditedClient?: number;
+}
 
 /** The same commands as separate byte arrays, for the promise API. */
 export interface PromiseCommands {
@@ -38,42 +55,44 @@ export interface PromiseCommands {
 
 export class EncodedCommands implements LoadMix {
   readonly payloadBytes: number;
-  /** Always 0, because this load is not audited. */
-  readonly digest = 0;
-  readonly failed = 0;
   readonly firstKey: string;
+  /** Stays 0 unless the load is audited. */
+  digest = 0;
+  failed = 0;
+  /** The compare-and-swaps that succeeded. `conflicts` counts those that found another revision. */
+  swapped = 0;
+  conflicts = 0;
   readonly #keys: KeyTable;
-  readonly #words: Int32Array;
-  readonly #wordsEach: number;
+  readonly #client: number | undefined;
+  /** The length of a command in words, without the audit header. */
+  readonly #commandWords: number;
+  readonly #templates: Int32Array;
   /** For each template, the word that holds the expected revision in its key's swap. Counters use a spare template. */
   readonly #revisionAt: Int32Array;
-  /**
-   * The templates of the last command sent and the last reply received. Replies arrive in the order of the commands.
-   */
+  /** The templates of the last command sent and the last reply received. Replies arrive in the order of the commands. */
   #template = 0;
   #learned = 0;
 
-  private constructor(keys: KeyTable, payloadBytes: number, seed: number) {
-    assert(payloadBytes % 8 === 0, 'commands are copied by words and stay aligned');
-    const templates = keys.count * TEMPLATES_PER_KEY;
+  constructor(keys: KeyTable, { payloadBytes, seed, putsPerSwap = 1, auditedClient }: MixOptions) {
+    const perKey = putsPerSwap + 1;
+    const count = keys.count * perKey;
     this.payloadBytes = payloadBytes;
     this.firstKey = keys.first;
     this.#keys = keys;
-    this.#wordsEach = payloadBytes / 4;
-    this.#words = new Int32Array((templates + 1) * this.#wordsEach);
-    const swapOf = new Int32Array(keys.count).fill(templates);
-    const order = shuffled(templates, new Prng(seed).fork(`shard-${keys.shard}`));
-    const bytes = new Uint8Array(this.#words.buffer);
-    for (let template = 0; template < templates; template++) {
-      const kind = kindOf(order[template]);
-      const key = Math.floor(order[template] / TEMPLATES_PER_KEY);
-      const encoded = encodeTemplate(kind, this.#keyBytes(key), payloadBytes);
-      assert(encoded.length === payloadBytes, 'every command has the asked-for length');
-      bytes.set(encoded, template * payloadBytes);
-      if (kind === TEMPLATE_SWAP) swapOf[key] = template;
+    this.#client = auditedClient;
+    this.#commandWords = (payloadBytes - (auditedClient === undefined ? 0 : AUDIT_HEADER_BYTES) + 3) >> 2;
+    assert(this.#commandWords > TEMPLATE_WORDS, 'a command has space for its template and a value');
+    this.#templates = new Int32Array((count + 1) * TEMPLATE_WORDS);
+    const swapOf = new Int32Array(keys.count).fill(count);
+    const order = shuffled(count, new Prng(seed).fork(`shard-${keys.shard}`));
+    for (let template = 0; template < count; template++) {
+      const key = Math.floor(order[template] / perKey);
+      const op = isCounter(key) ? KV_INCREMENT : order[template] % perKey === putsPerSwap ? KV_SWAP : KV_PUT;
+      this.#writeTemplate(this.#templates, template * TEMPLATE_WORDS, op, key);
+      if (op === KV_SWAP) swapOf[key] = template;
     }
     // reason: made once, before the run
-    this.#revisionAt = order.map((n) => swapOf[Math.floor(n / TEMPLATES_PER_KEY)] * this.#wordsEach + KV_OPERAND_WORD);
+    this.#revisionAt = order.map((n) => swapOf[Math.floor(n / perKey)] * TEMPLATE_WORDS + KV_OPERAND_WORD);
   }
 
   /** Creates one table per shard, with `keys` keys in total. */
@@ -84,16 +103,35 @@ export class EncodedCommands implements LoadMix {
     seed: number,
     shardOf: (key: string) => number,
   ): EncodedCommands[] {
-    return makeKeyTables(keys, shards, shardOf).map((table) => new EncodedCommands(table, payloadBytes, seed));
+    return makeKeyTables(keys, shards, shardOf).map((table) => new EncodedCommands(table, { payloadBytes, seed }));
   }
 
   static ofOneShard(keys: number, payloadBytes: number, seed: number): EncodedCommands {
     return EncodedCommands.perShard(keys, 1, payloadBytes, seed, () => 0)[0];
   }
 
-  encode(_bytes: Uint8Array, words: Int32Array, offset: number): void {
+  #writeTemplate(words: Int32Array, at: number, op: number, key: number): void {
+    words[at] = op | (KEY_BYTES << 8);
+    words[at + 1] = 0;
+    words[at + KV_OPERAND_WORD] = op === KV_INCREMENT ? 1 : 0;
+    words[at + KV_OPERAND_WORD + 1] = 0;
+    const keyAt = at + (op === KV_PUT ? KV_HEADER_BYTES : KV_HEADER_BYTES + KV_OPERAND_BYTES) / 4;
+    for (let i = 0; i < KEY_WORDS; i++) words[keyAt + i] = this.#keys.words[key * KEY_WORDS + i];
+  }
+
+  encode(_bytes: Uint8Array, words: Int32Array, offset: number, number: number): void {
+    const word = offset >> 2;
     this.next();
-    this.write(words, offset >> 2);
+    if (this.#client === undefined) {
+      this.write(words, word);
+      return;
+    }
+    words[word] = this.#client;
+    words[word + 1] = 0;
+    words[word + 2] = number;
+    words[word + 3] = highWord(number);
+    this.write(words, word + AUDIT_HEADER_BYTES / 4);
+    this.digest = mixDigest(this.digest, words, word, this.payloadBytes);
   }
 
   /** Advances to the next command. */
@@ -101,26 +139,35 @@ export class EncodedCommands implements LoadMix {
     this.#template = this.#template + 1 === this.#revisionAt.length ? 0 : this.#template + 1;
   }
 
-  /** Writes the current command at word `to`. */
+  /** Writes the current command at word `to`. In an audited load, every value depends on all earlier commands. */
   write(words: Int32Array, to: number): void {
-    const count = this.#wordsEach;
-    const from = this.#template * count;
-    const source = this.#words;
-    for (let word = 0; word < count; word += 2) {
-      words[to + word] = source[from + word];
-      words[to + word + 1] = source[from + word + 1];
-    }
+    const templates = this.#templates;
+    const from = this.#template * TEMPLATE_WORDS;
+    const end = to + this.#commandWords;
+    const filler = FILLER ^ this.digest;
+    for (let word = 0; word < TEMPLATE_WORDS; word++) words[to + word] = templates[from + word];
+    for (let word = to + TEMPLATE_WORDS; word < end; word++) words[word] = filler;
   }
 
   /** Records the reply at byte `offset`, which belongs to the oldest unanswered command. */
-  learn(_number: number, bytes: Uint8Array, offset: number): void {
+  learn(_number: number, bytes: Uint8Array, offset: number, length = KV_REPLY_BYTES): void {
     this.#learned = this.#learned + 1 === this.#revisionAt.length ? 0 : this.#learned + 1;
+    if (length < KV_REPLY_BYTES) {
+      this.failed += 1;
+      return;
+    }
+    const templates = this.#templates;
+    const isSwap = (templates[this.#learned * TEMPLATE_WORDS] & 0xff) === KV_SWAP;
+    const status = bytes[offset];
+    if (status === KV_OK) this.swapped += Number(isSwap);
+    else if (isSwap && status === KV_CONFLICT) this.conflicts += 1;
+    else this.failed += 1;
     const at = this.#revisionAt[this.#learned];
-    this.#words[at] = wordAt(bytes, offset + KV_REPLY_REVISION_BYTE);
-    this.#words[at + 1] = wordAt(bytes, offset + KV_REPLY_REVISION_BYTE + 4);
+    templates[at] = wordAt(bytes, offset + KV_REPLY_REVISION_BYTE);
+    templates[at + 1] = wordAt(bytes, offset + KV_REPLY_REVISION_BYTE + 4);
   }
 
-  /** Returns the puts and increments of these tables as byte arrays, alternating between the shards. */
+  /** Returns a put or an increment and a get for each key of these tables, alternating between the shards. */
   static toPromiseCommands(tables: readonly EncodedCommands[]): PromiseCommands {
     const result: PromiseCommands = { keys: [], commands: [], queries: [] };
     const decoder = new TextDecoder();
@@ -128,25 +175,21 @@ export class EncodedCommands implements LoadMix {
     const most = Math.max(...tables.map((table) => table.#keys.count));
     for (let key = 0; key < most; key++) {
       // reason: made once, before the run
-      for (const table of tables.filter(({ firstKey }, index) => firstKey !== '' && key < tables[index].#keys.count)) {
-        const keyBytes = table.#keyBytes(key);
-        result.keys.push(decoder.decode(keyBytes));
-        result.commands.push(encodeTemplate(kindOf(key * TEMPLATES_PER_KEY), keyBytes, table.payloadBytes));
-        result.queries.push(encodeTemplate(TEMPLATE_GET, keyBytes, table.payloadBytes));
+      for (const table of tables.filter((one) => key < one.#keys.count)) {
+        const name = decoder.decode(table.#keys.bytes.subarray(key * KEY_BYTES, (key + 1) * KEY_BYTES));
+        const words = new Int32Array(table.#commandWords).fill(FILLER);
+        table.#writeTemplate(words, 0, isCounter(key) ? KV_INCREMENT : KV_PUT, key);
+        result.keys.push(name);
+        result.commands.push(new Uint8Array(words.buffer));
+        result.queries.push(kv.get(name));
       }
     }
     return result;
   }
-
-  #keyBytes(key: number): Uint8Array {
-    return this.#keys.bytes.slice(key * KEY_BYTES, (key + 1) * KEY_BYTES);
-  }
 }
 
-function kindOf(template: number): number {
-  const isCounter = (template >> 1) % KEYS_TOGETHER === KEYS_TOGETHER - 1;
-  if (isCounter) return TEMPLATE_INCREMENT;
-  return template % TEMPLATES_PER_KEY === 0 ? TEMPLATE_PUT : TEMPLATE_SWAP;
+function isCounter(key: number): boolean {
+  return key % KEYS_TOGETHER === KEYS_TOGETHER - 1;
 }
 
 /** Returns the integers below `count` in random order (Fisher-Yates). */
@@ -158,32 +201,4 @@ export function shuffled(count: number, prng: Prng): Int32Array {
     order[other] = index;
   }
   return order;
-}
-
-export const TEMPLATE_PUT = 1;
-export const TEMPLATE_SWAP = 2;
-export const TEMPLATE_INCREMENT = 3;
-export const TEMPLATE_GET = 4;
-
-/**
- * Encodes a command of exactly `payloadBytes`; a get keeps its natural length. An increment that cannot be padded to
- * that size by its key becomes a put.
- */
-export function encodeTemplate(kind: number, key: Uint8Array, payloadBytes: number): Uint8Array {
-  if (kind === TEMPLATE_GET) return kv.get(key);
-  const keyBytes = payloadBytes - kvCommandBytes(KV_INCREMENT, 0, 0);
-  if (kind === TEMPLATE_INCREMENT && keyBytes <= KEY_BYTES_MAX) return kv.increment(padded(key, keyBytes), 1);
-  if (kind === TEMPLATE_SWAP)
-    return kv.compareAndSwap(key, 0, filler(payloadBytes - kvCommandBytes(KV_SWAP, key.length, 0)));
-  return kv.put(key, filler(payloadBytes - kvCommandBytes(KV_PUT, key.length, 0)));
-}
-
-function filler(bytes: number): Uint8Array {
-  return new Uint8Array(bytes).fill(0x5a);
-}
-
-function padded(key: Uint8Array, bytes: number): Uint8Array {
-  const longer = new Uint8Array(bytes).fill(0x2e);
-  longer.set(key);
-  return longer;
 }
