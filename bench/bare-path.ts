@@ -1,6 +1,7 @@
 /**
- * The bare paths to the medium (bench/bare, C++), run between the engine's own windows: the same bytes, files and depth without a log.
- * Compiled when first needed; without a compiler the one path is `fs.writeSync` on O_DSYNC | O_DIRECT.
+ * Plain disk writes (bench/bare, in C++) with the same bytes, files and queue depth as the log. They run between the
+ * engine's windows. The addon is compiled on first use; without a compiler, the only method is `fs.writeSync` with
+ * O_DSYNC | O_DIRECT.
  */
 import { spawnSync } from 'node:child_process';
 import { closeSync, existsSync, openSync, writeSync } from 'node:fs';
@@ -20,7 +21,7 @@ interface BareAddon {
   close(handle: number): void;
 }
 
-/** One path, with all windows that it ran. */
+/** One write method, with the totals of all its windows. */
 export interface BarePath {
   readonly name: string;
   readonly latency: Histogram;
@@ -33,7 +34,7 @@ export interface BarePath {
 const ADDON = fileURLToPath(new URL('./bare.node', import.meta.url));
 const BUILD = fileURLToPath(new URL('../native/build.js', import.meta.url));
 
-/** Several segments, as a log writes them in turn: stores into few pages are translated faster. */
+/** The file spans several segments, as a log does. Stores into fewer pages would miss the TLB less often. */
 const BARE_FILE_BYTES = 6 * LOG_SEGMENT_BYTES;
 
 let addon: BareAddon | undefined;
@@ -47,7 +48,9 @@ function loadBare(): BareAddon | undefined {
   return addon;
 }
 
-/** The paths of these modes that the machine has; `writeBytes` at a time over a zero-filled file at `path`. */
+/**
+ * Opens the `modes` that this machine supports. Each writes `writeBytes` at a time over a zero-filled file at `path`.
+ */
 export function openBarePaths(path: string, modes: readonly BareMode[], writeBytes: number, depth: number): BarePath[] {
   zeroFill(path, BARE_FILE_BYTES);
   const bare = loadBare();

@@ -1,4 +1,4 @@
-/** A thread of an application under load: promises through a handle of its own, counted in shared memory. */
+/** An application thread that keeps calls in flight through its own handle, and counts the replies in shared memory. */
 import { workerData } from 'node:worker_threads';
 import { Histogram } from '../src/base/histogram.ts';
 import { kv, openPort } from '../src/index.ts';

@@ -25,8 +25,8 @@ const CASES: Readonly<Record<string, CallsCase>> = {
   latency,
 };
 
-/** These differ from another case only in a number, so a smoke run leaves them out. */
-const VARIANTS = ['put-ttl', 'put-1k', 'put-16k', 'http-64', 'lanes-1k'];
+/** These differ little from another case, so a smoke run leaves them out. */
+const VARIANTS = ['put-ttl', 'increment', 'put-1k', 'put-16k', 'http-64', 'lanes-1k'];
 
 export function callsCases({ smoke }: Settings): BenchCase[] {
   return Object.entries(CASES)

@@ -1,10 +1,9 @@
 /**
- * Three pure replicas in one thread, with message queues, held sends and a disk that is durable at once: what the core costs
- * without anything around it.
+ * Three Paxos cores in one thread, with message queues and a disk that is durable at once. It measures the core alone.
  *
- *   propose ─▶ replica ─▶ outbox ─▶ PERSIST: counted;  SEND: held until its sequence is persisted, then into the queue
- *                ▲                                                                            of the member it goes to
- *                └────── step ◀── queue of Float64 messages ◀─────────────────────────────────────┘
+ *   propose ─▶ replica ─▶ outbox ─▶ PERSIST: counted
+ *                ▲                  SEND: held until its sequence is persisted, then queued for its receiver
+ *                └────── step ◀── queue of Float64 messages ◀────────────────────────────────┘
  * @hot
  */
 import { assert } from '../src/base/assert.ts';
@@ -15,7 +14,7 @@ import { M_SEQUENCE, M_TO, MESSAGE_FIELDS } from '../src/paxos/message.ts';
 import { A_OP, ACTION_FIELDS, type Outbox, SEND } from '../src/paxos/outbox.ts';
 import { Replica } from '../src/paxos/replica.ts';
 
-/** Messages waiting per member, and sends held per member; a power of two. */
+/** The capacity of each member's message queue and held sends is this plus one, a power of two. */
 const QUEUE_MASK = 4095;
 const START_TICKS_MAX = 1000;
 
@@ -26,7 +25,7 @@ class MessageQueue {
   tail = 0;
 }
 
-/** Sends of one member that wait for its disk. */
+/** The sends of one member that wait for its disk. */
 class HeldActions {
   readonly words = new Float64Array((QUEUE_MASK + 1) * ACTION_FIELDS);
   head = 0;
@@ -35,7 +34,7 @@ class HeldActions {
 
 export class CoreCluster {
   readonly replicas: readonly Replica[];
-  /** Messages delivered so far; wraps. */
+  /** The number of messages delivered so far, as a wrapping 32-bit integer. */
   messages = 0;
   readonly #members: number;
   readonly #queues: readonly MessageQueue[];
@@ -67,7 +66,7 @@ export class CoreCluster {
     this.#held = ids.map(() => new HeldActions());
   }
 
-  /** Lets time pass until the first member leads. */
+  /** Ticks until the first member leads. */
   elect(): void {
     for (let tick = 0; tick < START_TICKS_MAX; tick++) {
       this.tick();
@@ -84,7 +83,7 @@ export class CoreCluster {
     }
   }
 
-  /** Proposes values of `valueBytes` at the leader until `slots` are in flight more, or the window is full. */
+  /** Proposes up to `slots` values of `valueBytes` at the leader, as far as its window allows. Returns their number. */
   propose(slots: number, valueBytes: number): number {
     const leader = this.replicas[0];
     let proposed = 0;
@@ -96,7 +95,7 @@ export class CoreCluster {
     return proposed;
   }
 
-  /** Makes all persisted and delivers all messages, until nothing moves. */
+  /** Persists all records and delivers all messages, until none are left. */
   settle(): void {
     let moved = true;
     while (moved) {
@@ -132,7 +131,7 @@ export class CoreCluster {
     return true;
   }
 
-  /** Executes a member's outbox: only sends have an effect here. */
+  /** Executes a member's outbox. Only sends have an effect here. */
   #drain(member: number): void {
     const { outbox, state } = this.replicas[member];
     const words = outbox.words;

@@ -1,4 +1,4 @@
-/** A machine that only counts, in C where there is a compiler, and commands for it: what is left is the engine. */
+/** A state machine that only counts, and commands for it, so that a case measures the engine alone. */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -9,7 +9,7 @@ const SOURCE = ['../native/include/example/tally.c', '../../native/include/examp
   .map((path) => fileURLToPath(new URL(path, import.meta.url)))
   .find((path) => existsSync(path));
 
-/** `machine` of a cluster: the example of a native machine, built into `directory`, or `counter`. */
+/** Returns the `machine` setting: the native example compiled into `directory`, or `counter` if that fails. */
 export function countingMachine(directory: string): string {
   if (SOURCE === undefined) return 'counter';
   const library = join(directory, 'tally.so');

@@ -1,6 +1,4 @@
-/**
- * A cluster under load from this thread, driven by cli/load.
- */
+/** A cluster that this thread puts under load through cli/load. */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { groupOfKey } from '../src/api/routing.ts';
@@ -23,9 +21,9 @@ export interface ClusterPlan {
   directory: string;
   durability: string;
   shards: number;
-  /** `kv` where nothing is said; any other gets commands that it counts. */
+  /** The default is `kv`. Any other machine gets commands to count. */
   machine?: string;
-  /** The function of another build. */
+  /** Opens the cluster with another build. The default is this one. */
   openCluster?: typeof openCluster;
 }
 
@@ -45,7 +43,7 @@ export class EngineCluster {
     );
   }
 
-  /** Commands completed by the cluster that is open. */
+  /** The number of commands that the open cluster has completed. */
   get completed(): number {
     return completedBy(this.#clients);
   }
@@ -58,18 +56,18 @@ export class EngineCluster {
     return this.opened().status();
   }
 
-  /** Commands applied since the cluster was opened, by the replica that is farthest in each shard. */
+  /** Returns the commands applied since the cluster was opened, counting the most advanced replica of each shard. */
   appliedCommands(): number {
     const farthest = this.status().shards.map(({ replicas }) => Math.max(...replicas.map(({ commands }) => commands)));
     return farthest.reduce((sum, commands) => sum + commands, 0);
   }
 
-  /** Keys in an order that visits all shards, with a command and a query for each. */
+  /** Returns keys in an order that visits all shards, with a command and a query for each. */
   promiseCommands(): PromiseCommands {
     return EncodedCommands.toPromiseCommands(this.#tables);
   }
 
-  /** Proposes the next command with each call. */
+  /** Returns a function that proposes the next command on each call. */
   proposals(): () => Promise<unknown> {
     const { keys, commands } = this.promiseCommands();
     const cluster = this.opened();
@@ -105,7 +103,7 @@ export class EngineCluster {
     }
   }
 
-  /** The cluster that is open. */
+  /** Returns the cluster, which must be open. */
   opened(): Cluster {
     assert(this.cluster !== undefined, 'the cluster is open');
     return this.cluster;
@@ -122,7 +120,7 @@ export class EngineCluster {
     if (isWarmed) await warmUp((ms) => this.drive(ms), settings.seconds);
   }
 
-  /** Keeps the lanes full for `ms`; returns completions. */
+  /** Keeps the lanes full for `ms`, and returns the number of completed commands. */
   drive(ms: number): Promise<number> {
     return drive(this.#clients, ms);
   }

@@ -1,6 +1,6 @@
 /**
- * What an engine case reports beside its rate: conditions, leaders, bytes on the log, flush size, allocation inside the
- * workers, and the ratio to what the machine could do at most, measured in the same case.
+ * The figures that an engine case reports besides its rate: settings, leaders, log bytes, flush size, allocation in the
+ * workers, and ratios to the machine's limits, which are measured in the same case.
  */
 import { STAGE_NAMES, type WorkerStatus } from '../src/api/status.ts';
 import { LOG_BLOCK_BYTES } from '../src/base/limits.ts';
@@ -10,10 +10,10 @@ import { mediumBytesOf } from './machine.ts';
 import { median } from './repeat.ts';
 import type { Figures } from './row.ts';
 
-/** Share of the measured time that each limit gets. */
+/** Each limit is measured for this share of the case's time. */
 const LIMIT_SHARE = 0.3;
 
-/** Medians of the workers that lead, in microseconds. */
+/** Returns the median time of each stage at the leading workers, in microseconds. */
 function stagesOf(workers: readonly WorkerStatus[]): Figures {
   const figures = STAGE_NAMES.map((name, index) => {
     const medians = workers.flatMap(({ stages }) => stages[index]?.p50Ms ?? []).sort((a, b) => a - b);
@@ -35,7 +35,7 @@ export class EngineFigures {
     this.#rawDirectory = rawDirectory;
   }
 
-  /** Counts from here on: a cluster was opened and answers. */
+  /** Starts counting. Call it once the cluster is open and answers. */
   begin(): void {
     this.#completed = this.#engine.appliedCommands();
     this.#flushes = this.#sum('flushes');
@@ -43,7 +43,10 @@ export class EngineFigures {
     this.#mediumBytes = this.#written();
   }
 
-  /** By the device's own counters: zeros, snapshots and the file system's journal count too. Ask before a bare path writes. */
+  /**
+   * Uses the device's counters, so zeroing, snapshots and the file system's journal count too. Call it before measuring
+   * a limit, which also writes.
+   */
   amplification(): Figures {
     const [before, now] = [this.#mediumBytes, this.#written()];
     if (before === null || now === null) return {};
@@ -93,14 +96,16 @@ export class EngineFigures {
     };
   }
 
-  /** Ratio to the rate of one thread that applies the same commands to a ring and a machine per replica. */
+  /** Returns the ratio to one thread that passes the same commands through a ring and a machine per replica. */
   async ratioToRing(opsPerSecond: number): Promise<Figures> {
     const { settings } = this.#engine.plan;
     const rawRingOpsPerSecond = await measureRawRing(settings, this.#limitMs());
     return { rawRingOpsPerSecond, ratioToRawRing: opsPerSecond / rawRingOpsPerSecond };
   }
 
-  /** Ratio to as many threads and files as the engine has, writing blocks of its mean flush size; none for volatile logs. */
+  /**
+   * Returns the ratio to plain writes with the engine's threads, files and mean flush size. An in-memory log has none.
+   */
   async ratioToLog({ logBytesPerSecond, flushBytes }: Figures): Promise<Figures> {
     const { settings, shards, durability } = this.#engine.plan;
     if (durability === 'memory' || typeof logBytesPerSecond !== 'number' || typeof flushBytes !== 'number') return {};
@@ -113,7 +118,7 @@ export class EngineFigures {
     await this.#engine.opened().measureAllocation('start');
   }
 
-  /** Bytes per command of the worker that allocated most. */
+  /** Returns the bytes per command of the worker that allocated most. */
   async endAllocation(): Promise<number | null> {
     const workers = (await this.#engine.opened().measureAllocation('stop')).filter(({ commands }) => commands > 0);
     return workers.length === 0 ? null : Math.max(...workers.map(({ bytes, commands }) => bytes / commands));

@@ -1,13 +1,13 @@
 /**
- * The whole engine in one process, machine `kv`, commands of put, compare-and-swap and increment: from the caller's publish
- * or propose to its reply, which is durable on a majority and applied.
+ * The whole engine in one process with the `kv` machine and a mix of puts, compare-and-swaps and increments. A command
+ * is timed from the call to its reply, which comes after it is durable on a majority and applied.
  *
- *   lane-*      one lane per shard kept full                 ratios to raw-ring and raw-log, measured around the case
- *               counter: in memory, with the machine that only counts
- *   promise-*   a promise per command, 10,000 in flight; in memory too: traced, with a subscriber to the traces of all calls,
- *               and two-threads, called by two threads of the application
- *   lone-*      one command at a time, through a promise     ratio to raw-quorum-append, measured between the windows
- *   read-*      promises of reads by consistency (durable: linearizable)
+ *   lane-*      one full lane per shard, compared with raw-ring and raw-log
+ *               counter: in memory, with a machine that only counts
+ *   promise-*   one promise per command, 10,000 in flight
+ *               traced: with a subscriber to all traces; two-threads: called by two application threads
+ *   lone-*      one command at a time, compared with raw-quorum-append
+ *   read-*      one promise per read, by consistency (durable: linearizable)
  */
 import { tracingChannel } from 'node:diagnostics_channel';
 import { Histogram } from '../src/base/histogram.ts';
@@ -28,9 +28,9 @@ import { warmUp } from './thread-time.ts';
 
 const WINDOW_MS = 50;
 const LONE_PER_WINDOW = 16;
-/** Commands whose median is told apart, because V8 has not compiled the engine yet; */
+/** The median of this many first commands is reported separately, because V8 has not compiled the engine yet. */
 const LONE_FIRST = 1000;
-/** and the time until it has. */
+/** The longest wait for V8 to compile it. */
 const LONE_WARM_MS_MAX = 10_000;
 const READS_IN_FLIGHT = 1000;
 const PROMISES_IN_FLIGHT = 10_000;
@@ -55,7 +55,7 @@ export function engineCases({ durability }: Settings): BenchCase[] {
   ];
 }
 
-/** One lane per shard, all kept full. */
+/** Keeps one lane per shard full. */
 export async function laneSubject(
   { settings, scratch }: Context,
   durability: string,
@@ -87,7 +87,7 @@ export async function laneSubject(
   };
 }
 
-/** In memory, with a machine that only counts. */
+/** Runs in memory, with a machine that only counts. */
 function countingSubject(context: Context): Promise<Subject> {
   return laneSubject(context, 'memory', context.settings.shards, countingMachine(context.scratch()));
 }
@@ -98,7 +98,7 @@ async function promiseSubject(context: Context, durability: string): Promise<Sub
   return slotSubject(context, durability, inFlight, 'commands', (engine) => engine.proposals());
 }
 
-/** With a subscriber to the traces of all calls. */
+/** Adds a subscriber to the traces of all calls. */
 async function tracedSubject(context: Context): Promise<Subject> {
   const subject = await promiseSubject(context, 'memory');
   const traces = tracingChannel('synod:propose');
@@ -134,7 +134,7 @@ async function readSubject(context: Context, durability: string, consistency: Co
 
 type MakeCall = (engine: EngineCluster, cluster: Cluster) => Call;
 
-/** So many promises in flight, each followed by the next as it settles. */
+/** Keeps a fixed number of calls in flight, starting a new one whenever one settles. */
 async function slotSubject(
   { settings, scratch }: Context,
   durability: string,
@@ -167,7 +167,7 @@ async function slotSubject(
   };
 }
 
-/** As `promise-memory`, but this thread only looks on. */
+/** Like `promise-memory`, but other threads make the calls. */
 async function threadSubject({ settings, scratch }: Context, durability: string): Promise<Subject> {
   const { shards, payload } = settings;
   const engine = new EngineCluster({ settings, directory: scratch(), durability, shards }, new Histogram());
@@ -187,7 +187,7 @@ async function threadSubject({ settings, scratch }: Context, durability: string)
   };
 }
 
-/** One command at a time, and between the windows what the bare medium needs for a quorum. */
+/** Sends one command at a time, and measures a plain quorum append between the windows. */
 async function loneSubject({ settings, scratch }: Context, durability: string): Promise<Subject> {
   const latency = new Histogram();
   const raw = new Histogram();

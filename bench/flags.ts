@@ -1,5 +1,5 @@
 /**
- * The command line of `npm run bench`: a table of flags, parsed as those of `synod` are.
+ * The flags of `npm run bench`, which use the parser of the `synod` command.
  *
  *   npm run bench -- [suite …] [--flag value …]
  */
@@ -41,12 +41,12 @@ export const DURABILITIES: readonly string[] = ['auto', 'dax', 'direct', 'buffer
 
 export interface Settings {
   suites: readonly string[];
-  /** Only cases whose name contains it; '' = all. */
+  /** Selects the cases whose name contains this text. */
   only: string;
   seconds: number;
   json: boolean;
   smoke: boolean;
-  /** Engine cases tell the median of each stage. */
+  /** Makes engine cases report the median time of each stage. */
   stages: boolean;
   shards: number;
   replicas: number;
@@ -55,11 +55,11 @@ export interface Settings {
   keys: number;
   inFlight: number;
   durability: string;
-  /** MiB of state, of log behind its snapshot, and of the snapshot that is streamed. */
+  /** The sizes in MiB of the state, of the log after its snapshot, and of the streamed snapshot. */
   stateMb: number;
   logMb: number;
   streamMb: number;
-  /** Write size of rawLogBytesPerSecond: the engine's median flush size. */
+  /** The write size for rawLogBytesPerSecond, which should be the engine's median flush size. */
   flushBytes: number;
   sweep: readonly number[];
   directory: string;
@@ -121,10 +121,10 @@ export const FLAGS: readonly Flag[] = [
   flag('svg', undefined, 'calls suite: the file for the latency curves', anyText('a path')),
   flag('seed', 1, 'seed of keys and commands', integerIn(0, Number.MAX_SAFE_INTEGER)),
   flag('repeat', 1, 'runs, each in a process of its own; medians', integerIn(1, 99)),
-  flag('help', false, 'this text', NO_VALUE),
+  flag('help', false, 'show this help', NO_VALUE),
 ];
 
-/** A moment per case: the smoke run of all suites must end within half a minute. */
+/** A smoke run only checks that each case works, so it uses short windows and small data. */
 const SMOKE: Readonly<Record<string, number | string>> = {
   ...{ seconds: 0.08, keys: 4096, sweep: '2', stateMb: 2, logMb: 1, streamMb: 4 },
 };

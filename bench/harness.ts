@@ -1,10 +1,10 @@
 /**
- * Runs the cases: warm-up, windows through tinybench, then allocation in a pass of its own, with the machine watched.
+ * Runs a case: a warm-up, timed windows through tinybench, and then a separate pass that measures allocation.
  *
- *   BenchCase.run ─▶ windowed: Subject ── warm-up ── windows for `seconds` (rate, latency) ── windows (allocation) ─▶ Figures
- *                 └▶ or a measurement of its own                                                                  └▶ Row
+ *   BenchCase.run ─▶ windowed: Subject ── warm-up ── timed windows ── allocation windows ─▶ Figures ─▶ Row
+ *                 └▶ or the case's own measurement
  *
- * A window is thousands of operations and one sample of tinybench: a timer call per operation would measure the timer.
+ * A window is thousands of operations and one tinybench sample, because timing each operation would measure the timer.
  */
 import { mkdirSync, rmSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -18,7 +18,7 @@ import { type Figures, failedRow, type LatencyUs, makeRow, type Row } from './ro
 export interface Context {
   settings: Settings;
   machine: Machine;
-  /** Makes an empty directory for a case; removed when the case ends. */
+  /** Creates an empty directory, which is removed when the case ends. */
   scratch(): string;
 }
 
@@ -28,35 +28,35 @@ export interface BenchCase {
   run(context: Context): Promise<Figures>;
 }
 
-/** What a windowed case measures. */
+/** The workload of a windowed case. */
 export interface Subject {
-  /** What one operation is, in plural. */
+  /** The name of its operation, in the plural. */
   operation: string;
-  /** Runs one window and returns how many operations it was. */
+  /** Runs one window, and returns its number of operations. */
   window(): number | Promise<number>;
   isAsync?: boolean;
   /** Runs before each window and is not measured. */
   prepare?(): void | Promise<void>;
-  /** Only allocation is measured from here on: latencies need not be taken. */
+  /** Called before the allocation pass, in which latencies need not be recorded. */
   beginAllocation?(): void | Promise<void>;
-  /** Bytes per operation that other threads allocated since. */
+  /** Returns the bytes per operation that other threads allocated during that pass. */
   endAllocation?(): number | null | Promise<number | null>;
-  /** Fed by `window`, microseconds per operation. */
+  /** `window` records each operation's microseconds here. */
   latency?: Histogram;
-  /** State after the first window, which is the same in every run with one seed. */
+  /** Returns a hash of the state after the first window, which is equal for equal seeds. */
   hash?(): number;
-  /** Further figures, from the measured operations and seconds. */
+  /** Computes further figures from the measured operations and seconds. */
   figures?(operations: number, seconds: number): Figures | Promise<Figures>;
   close?(): void | Promise<void>;
 }
 
-/** Operations over which allocation is measured, unless the time runs out first. */
+/** Allocation is measured over this many operations, unless the time runs out first. */
 const ALLOCATION_OPERATIONS = 10_000_000;
-/** Bytes per operation do not vary: a moment tells them. */
+/** Allocation per operation hardly varies, so a short pass is enough. */
 const ALLOCATION_MS_MAX = 1000;
-/** Share of the measured time that warm-up may take. */
+/** The warm-up takes at most this share of the measured time. */
 const WARM_UP_SHARE = 0.3;
-/** Longest warm-up: V8 has optimized everything long before. */
+/** V8 has optimized a single thread's code well before this time. */
 const WARM_UP_MS_MAX = 2000;
 
 export async function runCase(benchCase: BenchCase, settings: Settings, machine = describeMachine()): Promise<Row> {
@@ -80,7 +80,7 @@ export async function runCase(benchCase: BenchCase, settings: Settings, machine 
   }
 }
 
-/** Makes a subject, or says why there is none on this machine. */
+/** Creates a subject, or returns the reason why the case cannot run on this machine. */
 export type OpenSubject = (context: Context) => Subject | string | Promise<Subject | string>;
 
 export function windowed(suite: string, name: string, open: OpenSubject): BenchCase {
@@ -126,7 +126,7 @@ interface Timed {
   operations: number;
   seconds: number;
   windows: number;
-  /** Relative margin of error of the windows' means. */
+  /** The relative margin of error of the windows' means. */
   spreadPercent: number;
 }
 
@@ -173,7 +173,7 @@ async function runWindows(subject: Subject, timeMs: number): Promise<Timed> {
   return { operations, seconds: elapsedMs / 1e3, windows: samplesCount, spreadPercent: rme };
 }
 
-/** A pass of its own, so that neither tinybench nor its samples are counted. */
+/** This is a separate pass, so that tinybench and its samples are not counted. */
 async function measureAllocation(subject: Subject, timeMs: number): Promise<{ bytes: number; operations: number }> {
   const meter = new HeapMeter();
   const isAsync = subject.isAsync === true;
@@ -181,7 +181,7 @@ async function measureAllocation(subject: Subject, timeMs: number): Promise<{ by
   let operations = 0;
   meter.start();
   do {
-    // A promise that nobody needs would be counted.
+    // Awaiting undefined would allocate a promise, which would be counted.
     const pending = subject.prepare?.();
     if (pending !== undefined) await pending;
     operations += isAsync ? await subject.window() : (subject.window() as number);

@@ -1,4 +1,4 @@
-/** Whether libfabric and a provider of it are there. */
+/** Returns true if libfabric and the given provider are installed. */
 import { loadNative } from '../src/platform/addon/binding.ts';
 import type { TransportData } from '../src/transport/link/worker-protocol.ts';
 

@@ -1,10 +1,10 @@
 /**
- * What this machine could do at most with the same bytes: the denominators of the engine's ratios.
+ * The most that this machine could do with the same bytes. These are the denominators of the engine's ratios.
  *
- *   raw-quorum-append   one thread and one file per replica, released together, until a majority is durable
- *   raw-log             the engine's files and flushers, writing flush-sized blocks as fast as they go
- *   raw-ring            one thread, one ring and one machine per replica: each command published and applied once per ring
- *   thread-wake         a futex round trip between two threads, the floor under every hand-over that parks
+ *   raw-quorum-append   one thread and file per replica, started together, until a majority is durable
+ *   raw-log             as many files and threads as the engine has, writing flush-sized blocks at full speed
+ *   raw-ring            one thread with a ring and a machine per replica; each command passes through all of them
+ *   thread-wake         a futex round trip between two threads, the least that waking a parked thread costs
  */
 
 import { Histogram } from '../src/base/histogram.ts';
@@ -19,7 +19,7 @@ import { type BenchCase, type Context, type Subject, windowed } from './harness.
 import { RawMedium } from './raw-medium.ts';
 import { RawRing } from './raw-ring.ts';
 
-/** Flusher threads of one native log. */
+/** The number of flusher threads of a native log. */
 export const FLUSHERS_PER_LOG = 2;
 const APPENDS_PER_WINDOW = 16;
 const WAKES_PER_WINDOW = 256;
@@ -74,7 +74,7 @@ async function rawQuorumAppend({ settings, scratch }: Context): Promise<Subject>
   };
 }
 
-/** Commands per window of raw-ring. */
+/** The number of commands in a window of raw-ring. */
 const RING_COMMANDS = 50_000;
 
 function openRawRing({ replicas, keys, payload, seed }: Settings): RawRing {
@@ -102,7 +102,7 @@ function rawRing({ settings }: Context): Subject {
   };
 }
 
-/** Commands per second of raw-ring, measured for `ms` after as long a warm-up. */
+/** Returns the commands per second of raw-ring, measured for `ms` after an equally long warm-up. */
 export function measureRawRing(settings: Settings, ms: number): number {
   const rings = openRawRing(settings);
   const run = (): number => {
@@ -139,7 +139,7 @@ async function rawLog({ settings, scratch }: Context): Promise<Subject> {
   };
 }
 
-/** Bytes per second of raw-log, measured for `ms`. */
+/** Returns the bytes per second of raw-log, measured for `ms`. */
 export async function measureRawLog(
   settings: Settings,
   shards: number,

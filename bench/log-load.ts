@@ -1,7 +1,6 @@
 /**
- * Appends equal values to a log, each its own submission, with a bounded number of them not yet durable; measures each from
- * append to durable. While it can do nothing more it sleeps on the doorbell, as a worker does: a thread that looks on and on takes
- * the core on which the kernel completes the writes.
+ * Appends equal values to a log, one per submission, and times each until it is durable. At its queue depth it sleeps
+ * on the doorbell, as a worker does. Polling instead would occupy the core on which the kernel completes the writes.
  * @hot
  */
 
@@ -15,23 +14,23 @@ import { KIND_VOTE } from '../src/storage/wal/format.ts';
 import { HEADER_FIELDS, HEADER_GROUP, type Wal } from '../src/storage/wal/wal.ts';
 import type { LogTarget } from './log-target.ts';
 
-/** A power of two above every depth. */
+/** A power of two that exceeds every queue depth. */
 const PENDING = 64;
 const PENDING_MASK = PENDING - 1;
 const BALLOT = 1 << 20;
 
 export class LogLoad {
-  /** Submissions that the device took. */
+  /** The number of submissions that the device has accepted. */
   submissions = 0;
-  /** False: latencies are not taken, so that the boxes of the clock's numbers are not counted as the log's. */
+  /** Set to false while allocation is measured, because reading the clock allocates. */
   isTimed = true;
-  /** Microseconds that the caller spent in `submit`: all of the write, where it writes itself. */
+  /** The microseconds spent in `submit`. They include the whole write if the calling thread performs it. */
   readonly submitLatency = new Histogram();
   readonly #value: Uint8Array;
   readonly #depth: number;
   readonly #latency: Histogram;
   readonly #header = new Float64Array(HEADER_FIELDS);
-  /** Of the appends that are not durable: when they began, and the position behind them. */
+  /** The start time and end position of each append that is not yet durable. */
   readonly #starts = new Float64Array(PENDING);
   readonly #ends = new Float64Array(PENDING);
   #head = 0;
@@ -96,7 +95,7 @@ export class LogLoad {
     else sleeper.park(PARK_US_MAX);
   }
 
-  /** True where something became durable. */
+  /** Returns true if an append became durable. */
   #reap(log: Wal): boolean {
     if (!log.poll()) return false;
     const now = this.isTimed ? performance.now() : 0;

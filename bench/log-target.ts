@@ -1,6 +1,4 @@
-/**
- * A log on a device of its own, opened as a worker opens it.
- */
+/** A log with its own device, opened in the same way as a worker's. */
 
 import { NativeChecksum, softwareChecksum } from '../src/base/crc32c.ts';
 import { ENTRY_CHUNKS, LOG_SEGMENT_BYTES } from '../src/base/limits.ts';
@@ -16,17 +14,17 @@ import type { Wal } from '../src/storage/wal/wal.ts';
 
 export interface LogTarget {
   log: Wal;
-  /** Why it is this device. */
+  /** Explains why this device was selected. */
   reason: string;
-  /** The device rings it. */
+  /** The device wakes it when a write completes. */
   sleeper: Sleeper;
   close(): void;
 }
 
-/** Chunks of a volatile log: nothing is recycled there. */
+/** The number of chunks of an in-memory log, which is not truncated here. */
 const VOLATILE_CHUNKS = 40;
 
-/** Made once and kept: their pages are touched by the first case. */
+/** All cases share these chunks, so only the first pays for their page faults. */
 const chunks = Array.from({ length: VOLATILE_CHUNKS }, () => alignedMemory(LOG_SEGMENT_BYTES));
 
 export function openLogTarget(durability: string, directory: string): LogTarget {

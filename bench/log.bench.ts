@@ -1,6 +1,7 @@
 /**
- * The log above each device: values appended one submission each, up to `depth` of them not yet durable, from append to durable. Between
- * its windows run the bare paths to the medium (bench/bare-path) with the same bytes and depth; the ratio is to the best of them.
+ * Measures the log on each device, from append to durable, with one value per submission and up to `depth` in flight.
+ * Plain writes (bench/bare-path) with the same bytes and depth run between its windows, and the ratio is to the fastest
+ * of them.
  */
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -19,7 +20,7 @@ const SIZES = [64, 4096, 65_536, 1_048_576];
 const SIZES_SMOKE = [4096];
 const DEPTHS = [1, 4, 16];
 const DEPTHS_SMOKE = [1, 16];
-/** These finish a submission within the call: more depth changes nothing. */
+/** These devices complete a submission within the call, so the queue depth does not matter. */
 const SYNCHRONOUS = ['dax', 'fs', 'memory'];
 const BARE_MODES: Readonly<Record<string, readonly BareMode[]>> = {
   dax: ['store'],
@@ -27,13 +28,13 @@ const BARE_MODES: Readonly<Record<string, readonly BareMode[]>> = {
   buffered: ['fdatasync'],
   fs: ['pwrite'],
 };
-/** Stands in for persistent memory where the directory has none; marked volatile. */
+/** Substitutes for persistent memory if the directory has none. The result is then marked as not durable. */
 const SHARED_MEMORY = '/dev/shm';
-/** A volatile log takes no more, and is opened anew after so many bytes; others give back what is durable. */
+/** An in-memory log is reopened after this many bytes, because it would be full. Other logs are truncated. */
 const LOG_BYTES_MAX = 1 << 29;
 const WINDOW_BYTES = 1 << 24;
 const WINDOW_APPENDS_MAX = 256;
-/** What takes no system call is over too soon to be timed by the window. */
+/** Devices without system calls need longer windows to be timed. */
 const WINDOW_APPENDS_FAST = 8192;
 
 export function logCases({ smoke, durability }: Settings): BenchCase[] {
@@ -53,7 +54,7 @@ export function logCases({ smoke, durability }: Settings): BenchCase[] {
   return cases;
 }
 
-/** A directory that the device takes; undefined where there is none. */
+/** Returns a directory in which the device works, or undefined if there is none. */
 function directoryFor(durability: string, context: Context): string | undefined {
   const directories = [context.scratch()];
   if (durability === 'dax' && existsSync(SHARED_MEMORY))

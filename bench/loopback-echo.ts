@@ -1,4 +1,4 @@
-/** A TCP echo in a thread of its own: what a round trip over loopback costs here with `node:net` at both ends. */
+/** A TCP echo server in another thread. It measures a loopback round trip with `node:net` at both ends. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { Worker } from 'node:worker_threads';
@@ -22,7 +22,7 @@ export class LoopbackEcho {
     return new LoopbackEcho(worker, socket);
   }
 
-  /** Microseconds for 64 bytes there and back. */
+  /** Returns the microseconds for a round trip of 64 bytes. */
   async roundTrip(): Promise<number> {
     const start = performance.now();
     this.#socket.write(MESSAGE);

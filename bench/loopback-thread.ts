@@ -1,4 +1,4 @@
-/** The other end of bench/loopback-echo. */
+/** The server thread of bench/loopback-echo. */
 import { createServer } from 'node:net';
 import { parentPort } from 'node:worker_threads';
 

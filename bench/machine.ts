@@ -1,6 +1,4 @@
-/**
- * The machine under a run, and who else used it meanwhile: a figure without these conditions means nothing.
- */
+/** Describes the machine of a run, and measures how much of it other programs used meanwhile. */
 import { execFileSync } from 'node:child_process';
 import { readFileSync, statSync } from 'node:fs';
 import { availableParallelism, cpus, totalmem } from 'node:os';
@@ -8,15 +6,15 @@ import { fileURLToPath } from 'node:url';
 import { gitCommit } from '../src/cli/demo/report.ts';
 import { statField } from '../src/platform/os.ts';
 
-/** A case that lost more processor time than this to other machines on the host is marked as disturbed, */
+/** A case is marked as disturbed if other virtual machines took more than this share of the CPU time. */
 export const STEAL_PERCENT_MAX = 5;
-/** and one beside which other processes used more than this. */
+/** A case is also marked as disturbed if other processes used more than this share. */
 export const FOREIGN_PERCENT_MAX = 25;
 
 const BYTES_PER_MB = 1e6;
 /** USER_HZ, the unit of /proc. */
 const TICKS_PER_SECOND = 100;
-/** The unit of /proc/diskstats, whatever the device's own. */
+/** The unit of /proc/diskstats, regardless of the device's sector size. */
 const SECTOR_BYTES = 512;
 
 export interface Machine {
@@ -39,7 +37,7 @@ export function describeMachine(): Machine {
   };
 }
 
-/** True where tracked files differ from the commit: the figures are not those of the commit. */
+/** Returns true if tracked files differ from the commit. */
 function isDirty(): boolean | null {
   const cwd = fileURLToPath(new URL('.', import.meta.url));
   try {
@@ -57,7 +55,7 @@ export interface Ticks {
   steal: number;
 }
 
-/** The first line of /proc/stat: `cpu user nice system idle iowait irq softirq steal …`. */
+/** Parses the first line of /proc/stat: `cpu user nice system idle iowait irq softirq steal …`. */
 export function parseProcStat(text: string): Ticks | null {
   const fields = /^cpu +(.*)$/m.exec(text)?.[1]?.split(' ').map(Number);
   if (fields === undefined || fields.length < 8) return null;
@@ -66,7 +64,7 @@ export function parseProcStat(text: string): Ticks | null {
   return { all: busy + idle + iowait + steal, busy, steal };
 }
 
-/** Empty where the system has no such file. */
+/** Returns an empty string if the system has no such file. */
 function readProc(path: string): string {
   try {
     return readFileSync(path, 'utf8');
@@ -79,18 +77,21 @@ function readTicks(): Ticks | null {
   return parseProcStat(readProc('/proc/stat'));
 }
 
-/** Processor seconds of the children that have ended, from /proc/self/stat: `pid (name) state …`, whose fields 16 and 17 tell them. */
+/** Returns the CPU seconds of child processes that have exited, which are fields 16 and 17 of /proc/self/stat. */
 export function parseChildSeconds(text: string): number {
   return (Number(statField(text, 16)) + Number(statField(text, 17))) / TICKS_PER_SECOND || 0;
 }
 
-/** Nodes and peers that a case starts are its own load; it ends them before it returns. */
+/** Includes the nodes and peers that a case starts. They have exited by the time it returns. */
 function ownSeconds(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1e6 + parseChildSeconds(readProc('/proc/self/stat'));
 }
 
-/** Bytes written to a device, from /proc/diskstats: `major minor name …`, whose tenth field counts sectors. Null where it is not listed. */
+/**
+ * Returns the bytes written to a device, from the tenth field of its line in /proc/diskstats, or null if it is not
+ * listed.
+ */
 export function parseWrittenBytes(text: string, device: number): number | null {
   const major = (device >>> 8) & 0xfff;
   const minor = (device & 0xff) | ((device >>> 12) & 0xfff00);
@@ -98,20 +99,20 @@ export function parseWrittenBytes(text: string, device: number): number | null {
   return line === undefined ? null : Number(line.trim().split(/ +/)[9]) * SECTOR_BYTES;
 }
 
-/** What the device under `path` has written since boot, for whomever. */
+/** Returns the bytes that all processes have written to the device of `path` since boot. */
 export function mediumBytesOf(path: string): number | null {
   return parseWrittenBytes(readProc('/proc/diskstats'), statSync(path).dev);
 }
 
 export interface Disturbance {
   cpuSeconds: number;
-  /** Percent of all processor time; null where the system does not tell. */
+  /** A percentage of all CPU time, or null if the system does not report it. */
   stealPercent: number | null;
   foreignCpuPercent: number | null;
   disturbed: boolean | null;
 }
 
-/** Percentages between two readings, with the processor seconds that were this process's own. */
+/** Computes the percentages between two readings, given this process's own CPU seconds. */
 export function disturbanceBetween(
   before: Ticks | null,
   after: Ticks | null,
@@ -129,7 +130,7 @@ export function disturbanceBetween(
   return { cpuSeconds, stealPercent, foreignCpuPercent, disturbed };
 }
 
-/** Starts watching; the returned function tells what happened since. */
+/** Returns a function that reports the disturbance since this call. */
 export function watchMachine(): () => Disturbance {
   const ticks = readTicks();
   const own = ownSeconds();

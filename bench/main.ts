@@ -1,6 +1,6 @@
 /**
- * Entry of `npm run bench`: parses the flags, loads the suites asked for, runs their cases one after the other, prints.
- * `--repeat` starts itself anew per repetition: figures of one process agree with each other more than with the next one.
+ * The entry point of `npm run bench`. It loads the requested suites, runs their cases in order and prints the results.
+ * `--repeat` uses a new process per repetition, because results vary more between processes than within one.
  */
 import { rmdirSync } from 'node:fs';
 import { FlagError } from '../src/cli/args/flags.ts';
@@ -14,7 +14,7 @@ import { sweepTable } from './sweep-table.ts';
 
 const EXIT_USAGE = 2;
 
-/** Loaded when asked for: a suite must not pay for the modules of another. */
+/** Suites are loaded on demand, so that one does not pay for the modules of another. */
 const SUITE_CASES: Readonly<Record<string, (settings: Settings) => Promise<BenchCase[]>>> = {
   calls: async (settings) => (await import('./calls.bench.ts')).callsCases(settings),
   ring: async () => (await import('./ring.bench.ts')).ringCases(),
@@ -62,7 +62,9 @@ async function main(args: readonly string[]): Promise<number> {
   return rows.every(({ ok }) => ok) ? 0 : 1;
 }
 
-/** The cases of a suite; one that fails where the suite cannot be loaded, so that the others still run. */
+/**
+ * Returns the cases of a suite. If it cannot be loaded, returns one failing case, so that the other suites still run.
+ */
 async function casesOf(suite: string, settings: Settings): Promise<BenchCase[]> {
   try {
     return await SUITE_CASES[suite](settings);
@@ -84,7 +86,7 @@ function removeIfEmpty(directory: string): void {
   try {
     rmdirSync(directory);
   } catch {
-    // Absent, or it holds files of somebody else.
+    // The directory does not exist, or contains other files.
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * What a command costs as payload, keys, replicas and shards grow, by thread, and what other numbers of processors would carry (scaling). `taskset -c 0 npm run bench
- * -- model` measures what one of them really does.
+ * Measures each thread's CPU time per command as payload, keys, replicas and shards grow, and predicts the rate on
+ * other numbers of cores (bench/scaling). To check the prediction for one core, run the suite under `taskset -c 0`.
  */
 import { Histogram } from '../src/base/histogram.ts';
 import { EngineCluster } from './engine-cluster.ts';

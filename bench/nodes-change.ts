@@ -1,9 +1,9 @@
 /**
- * What clients notice while the members of a cluster change: the longest time in which nobody was answered, and commands that failed.
+ * Measures the longest time without any reply, and the failed commands, while a cluster is maintained under load.
  *
- *   change    writers at all nodes ─▶ a member becomes a standby, then votes again: one epoch each
- *   backup    `--state-mb` are written ─▶ writers ─▶ a backup into a file, and a new directory from it
- *   replace   `--state-mb` are written ─▶ writers ─▶ a new node learns everything, votes, and another is gone
+ *   change    a member becomes a standby and then a voter again, which takes one epoch each
+ *   backup    `--state-mb` of state are backed up to a file, and a new directory is restored from it
+ *   replace   a new node receives `--state-mb` of state and becomes a voter, and another node is removed
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -81,7 +81,7 @@ function replace(context: Context): Promise<Figures> {
     const start = performance.now();
     writers.longestMs = 0;
     const wanted = cluster.members(1, 3, 4);
-    // It is refused until the new node is there.
+    // The change is rejected until the new node is running.
     const isChanged = async (): Promise<boolean> => {
       const changed = cluster.node(0).change(wanted, { timeout: CHANGE_MS_MAX });
       return changed.then(
@@ -121,7 +121,7 @@ function backup(context: Context): Promise<Figures> {
 class Writers {
   acknowledged = 0;
   failed = 0;
-  /** Longest time without an answer to anybody since it was set to 0. */
+  /** The longest time without any reply since this field was reset. */
   longestMs = 0;
   readonly #cluster: NodeCluster;
   #lastMs = 0;
@@ -136,7 +136,7 @@ class Writers {
     return { acknowledged: this.acknowledged, failed: this.failed };
   }
 
-  /** So many bytes of state. */
+  /** Writes `bytes` of state. */
   async fill(bytes: number): Promise<void> {
     const value = 'x'.repeat(VALUE_BYTES);
     let left = Math.ceil(bytes / VALUE_BYTES);
@@ -173,7 +173,7 @@ class Writers {
     }
   }
 
-  /** Every writer was answered some times. */
+  /** Waits for ten replies per writer, on average. */
   async progress(): Promise<void> {
     for (const target = this.acknowledged + 10 * WRITERS; this.acknowledged < target; ) await sleep(1);
   }

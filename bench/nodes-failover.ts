@@ -1,9 +1,10 @@
 /**
- * How long nobody answers while a leader's process dies or is closed, and whether anything acknowledged is lost.
+ * Measures how long writes stall when the leader's process is killed or closed, and checks that none is lost.
  *
- *   writers at the two other nodes ─▶ kill -9 of the leader ─▶ … ─▶ first acknowledgement = fail-over
- *                                  ─▶ close of the leader ─▶ longest silence until it is gone, and a while after
- *   then: every acknowledged write of the round is read back, the dead node is started again, the next round
+ *   writers at the two other nodes ─▶ kill -9 of the leader ─▶ time to the first acknowledgement
+ *                                  ─▶ close of the leader ─▶ longest gap between acknowledgements
+ *
+ * After each round, the stopped node is restarted and every acknowledged write is read back.
  */
 import { Histogram } from '../src/base/histogram.ts';
 import { kv, type NodeOptions } from '../src/index.ts';
@@ -14,18 +15,18 @@ import type { Figures } from './row.ts';
 
 const KEYS = 64;
 const CALL_TIMEOUT_MS = 10_000;
-/** Acknowledgements of a round before the kill, and after it before the next. */
+/** The number of acknowledgements that a round waits for, before and after the leader stops. */
 const WRITES_BEFORE = 200;
 const WRITES_AFTER = 200;
 const SHARD = 0;
-/** Nodes that answer nobody for so long have failed, which is no figure. */
+/** The case fails if no write is acknowledged for this long. */
 const SILENCE_MS_MAX = 60_000;
 
 export function failoverCase(): BenchCase {
   return { suite: 'nodes', name: 'failover', run: (context) => run(context, 'kill') };
 }
 
-/** What a rolling restart costs clients. */
+/** Measures how long a rolling restart delays clients. */
 export function restartCase(): BenchCase {
   return { suite: 'nodes', name: 'restart', run: (context) => run(context, 'close') };
 }
@@ -65,19 +66,19 @@ class Load {
   acknowledged = 0;
   lost = 0;
   readonly #cluster: NodeCluster;
-  /** Last acknowledged value per key; each key has one writer. */
+  /** The last acknowledged value of each key. Each key has one writer. */
   readonly #last = new Float64Array(KEYS);
   #value = 0;
   #isWriting = false;
   #lastAckMs = 0;
-  /** Longest time between two acknowledgements. */
+  /** The longest time between two acknowledgements. */
   #silenceMs = 0;
 
   constructor(cluster: NodeCluster) {
     this.#cluster = cluster;
   }
 
-  /** One end of the leader; returns milliseconds for which nobody was answered. */
+  /** Stops the leader once, and returns the milliseconds without an acknowledgement. */
   async round(end: 'kill' | 'close'): Promise<number> {
     const leader = await this.#leader();
     const others = [0, 1, 2].filter((index) => index !== leader);
@@ -92,7 +93,7 @@ class Load {
     const silenceMs = this.#silenceMs;
     this.#isWriting = false;
     await Promise.all(writers);
-    // Before that the next end would leave one node alone, and measure how long the other takes to come back.
+    // Otherwise the next round would leave a single node, and would measure the restart of the other.
     await (await this.#cluster.start(leader)).ready();
     await this.#verify(this.#cluster.node(others[0]));
     return failoverMs ?? silenceMs;
@@ -105,7 +106,7 @@ class Load {
     return this.#lastAckMs - killedMs;
   }
 
-  /** The silence is known once others went on for a while. */
+  /** The longest gap is known only after the other nodes have continued for a while. */
   async #close(leader: number): Promise<void> {
     this.#silenceMs = 0;
     await this.#cluster.node(leader).close();
@@ -151,7 +152,7 @@ class Load {
     while (this.acknowledged < target && !isOver()) await turn();
   }
 
-  /** A value at or behind the last acknowledged one: a write without an answer may have come after it. */
+  /** Each key must have its last acknowledged value or a later one, since an unanswered write may have followed. */
   async #verify(node: NodeProcess): Promise<void> {
     for (let key = 0; key < KEYS; key++) {
       const { value } = kv.decodeReply(await node.read(`key-${key}`, kv.get(`key-${key}`)));

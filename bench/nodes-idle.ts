@@ -1,8 +1,8 @@
 /**
- * What shards cost that nobody uses: `--shards` of them on three nodes, each a process of its own.
+ * Measures the cost of `--shards` unused shards on three node processes.
  *
- *   all led ─▶ a command to each of some shards ─▶ all rest ─▶ processor time of the three processes over `--seconds` ─▶ the same shards again
- *              (opens a session: two round trips)                                                                      (one round trip)
+ *   leaders elected ─▶ commands to some shards ─▶ all shards quiesce ─▶ CPU time over `--seconds`
+ *                   ─▶ commands to the same shards again
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { keysOfShards } from '../src/api/routing.ts';
@@ -13,12 +13,12 @@ import type { NodeProcess } from '../test/support/node-process.ts';
 import type { BenchCase, Context } from './harness.ts';
 import type { Figures } from './row.ts';
 
-/** Heartbeats of all shards at rest and their answers are 80 frames a second at most; those of each shard that is awake are as many. */
+/** All quiesced shards together send at most this many frames per second. A single active shard sends as many. */
 const REST_FRAMES_PER_SECOND = 80;
 const LOOK_MS = 5000;
-/** V8 collects the garbage of the start and compiles for a while after it. */
+/** V8 keeps collecting the garbage of the start, and compiling, for about this long. */
 const SETTLE_MS = 60_000;
-/** Commands to each of the shards, so that the first one after the rest runs compiled code. */
+/** Each shard gets this many commands first, so that the measured command runs compiled code. */
 const WARMING_ROUNDS = 20;
 const REST_MS_MAX = 120_000;
 const START_MS_MAX = 300_000;
@@ -71,7 +71,10 @@ async function run({ settings, scratch }: Context): Promise<Figures> {
   }
 }
 
-/** Two commands to each, one after the other; microseconds of the first ones, and of the second ones, whose shard is awake. */
+/**
+ * Sends two commands to each key. Returns the microseconds of the first ones, which wake their shard, and of the second
+ * ones.
+ */
 async function callEach(node: NodeProcess, keys: readonly string[]): Promise<Histogram[]> {
   const latencies = [new Histogram(), new Histogram()];
   for (const key of keys) {
@@ -84,7 +87,7 @@ async function callEach(node: NodeProcess, keys: readonly string[]): Promise<His
   return latencies;
 }
 
-/** Resolves to how long it took until leaders are where they belong and all shards rest. */
+/** Resolves with the time until all shards have their preferred leader and have quiesced. */
 async function untilRest(nodes: readonly NodeProcess[]): Promise<number> {
   const beganMs = performance.now();
   const frames = async (): Promise<number> =>

@@ -1,5 +1,5 @@
 /**
- * Three nodes in three processes over loopback: one in this process, which takes the load, the others in children.
+ * Three nodes in three processes over loopback. Node 1 runs in this process and takes the load.
  *
  *   this process: node 1, lanes, promises ══ tcp or tls ══ node 2, node 3
  */
@@ -23,7 +23,7 @@ export interface NodesPlan {
   /** Whether all shards are moved to the node under load, or away from it. */
   leader: 'here' | 'elsewhere' | 'unchanged';
   options: NodeOptions;
-  /** Certificates are made for the case. */
+  /** Uses TLS, with certificates that are created for the case. */
   isSecret?: boolean;
 }
 
@@ -75,12 +75,12 @@ export class NodesUnderLoad {
     return opened;
   }
 
-  /** Keys in an order that visits all shards, with a command and a query for each. */
+  /** Returns keys in an order that visits all shards, with a command and a query for each. */
   promiseCommands(): PromiseCommands {
     return EncodedCommands.toPromiseCommands(this.tables);
   }
 
-  /** Waits until the links are carried as the case asks. */
+  /** Waits until all links use the requested transport. */
   async #upgraded(wanted: NodeOptions['transport']): Promise<void> {
     const end = performance.now() + START_MS_MAX;
     while (wanted === 'shm' || wanted === 'rdma') {

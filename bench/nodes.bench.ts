@@ -1,15 +1,16 @@
 /**
- * Three nodes in three processes on this machine, over TCP or TLS on loopback, shared memory or libfabric, durable logs, machine `kv`.
+ * Three durable `kv` nodes in three processes on this machine, over TCP, TLS, shared memory or libfabric.
  *
- *   lane-*      one lane per shard kept full, at the node that leads all shards, or at one that forwards
- *   promise-*   a promise per command, 10,000 in flight
- *   lone-*      one command at a time       ratio to raw-quorum-append + a loopback round trip + four thread wakes of the same run
- *   read-*      linearizable gets of keys that were written before: 1,000 promises in flight, or lanes kept full
- *   failover    kill -9 of the leader's process, again and again
- *   change      a member loses its vote and gets it back, again and again
- *   replace     a new node takes the place of one with `--state-mb`       backup      of that state, and a new directory from it
- *   restart     the leader is closed in order
- *   idle        shards that nobody uses: processor time of all nodes, and the first command after the rest
+ *   lane-*      one full lane per shard, at the node that leads all shards or at one that forwards
+ *   promise-*   one promise per command, 10,000 in flight
+ *   lone-*      one command at a time, compared with a quorum append, a loopback round trip and four thread wake-ups
+ *   read-*      linearizable gets of existing keys, with 1,000 promises in flight or with full lanes
+ *   failover    the leader's process is killed repeatedly
+ *   restart     the leader's process is closed
+ *   change      a member repeatedly loses and regains its vote
+ *   replace     a new node replaces one that has `--state-mb` of state
+ *   backup      that state is backed up and restored
+ *   idle        the CPU time of unused shards, and the first command after they have quiesced
  */
 import { Histogram } from '../src/base/histogram.ts';
 import { LOG_BLOCK_BYTES } from '../src/base/limits.ts';
@@ -34,10 +35,10 @@ const LONE_PER_WINDOW = 16;
 const READS_IN_FLIGHT = 1000;
 const PROMISES_IN_FLIGHT = 10_000;
 const MAJORITY = 2;
-/** Client to worker, worker to transport, and the same way at the other end of the answer. */
+/** A command wakes the worker and the transport thread, and so does the response. */
 const WAKES = 4;
 
-/** What carries the frames besides sockets. */
+/** The transports other than sockets. */
 const CARRIERS = [
   { name: 'shm', options: { transport: 'shm' }, provider: undefined },
   { name: 'rdma-tcp', options: { transport: 'rdma', rdmaProvider: 'tcp' }, provider: 'tcp' },
@@ -165,7 +166,7 @@ async function callSubject(context: Context, operation: string, slots: number, m
   };
 }
 
-/** One command at a time, and between the windows its floor: medium, loopback and wakes. */
+/** Sends one command at a time. Between the windows it measures the floor: disk, loopback and wake-ups. */
 async function loneSubject(context: Context): Promise<Subject> {
   const { settings, scratch } = context;
   const latency = new Histogram();

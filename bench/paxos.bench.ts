@@ -1,8 +1,9 @@
 /**
- * The core alone: three pure replicas in one thread, one slot per batch of 100 commands. Figures count all three replicas
- * and the harness that carries messages between them; values are numbers, their bytes stay outside the core.
+ * Measures the Paxos core alone: three replicas in one thread, with 100 commands per slot. The figures include all
+ * three replicas and the harness that delivers their messages. The core sees only the lengths of values, not their
+ * bytes.
  *
- * The same case runs twice more in child processes, with contracts on and with assertions that do not look: the price of both.
+ * The same case also runs in child processes with contracts on and with assertions off, to show what each costs.
  */
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -14,10 +15,10 @@ import type { Figures, Row } from './row.ts';
 
 const COMMANDS_PER_SLOT = 100;
 const WINDOW_SLOTS = 50_000;
-/** At 600,000 slots/s a tick of 10 ms passes every so many slots. */
+/** At 600,000 slots per second, about this many slots pass in a tick of 10 ms. */
 const SLOTS_PER_TICK = 5000;
 const WINDOW_SLOTS_MAX = 256;
-/** Set in the child whose assertions do not look. */
+/** This variable is set in the child that runs without assertions. */
 const NO_ASSERTS = 'SYNOD_BENCH_NO_ASSERTS';
 
 export function paxosCases(): BenchCase[] {
@@ -37,7 +38,7 @@ export function paxosCases(): BenchCase[] {
   ];
 }
 
-/** Keeps `pipeline` slots in flight, and lets ticks pass as real time would bring them. */
+/** Keeps `pipeline` slots in flight, and ticks about as often as real time would. */
 function core({ settings }: Context, pipeline: number): Subject {
   const cluster = new CoreCluster(settings.replicas, settings.seed, WINDOW_SLOTS_MAX);
   cluster.elect();
@@ -65,7 +66,7 @@ function core({ settings }: Context, pipeline: number): Subject {
   };
 }
 
-/** A module to import first: `assert` of base/assert loads without its look at the condition. */
+/** Returns a module for `--import` that makes `assert` in base/assert ignore its condition. */
 function withoutAsserts(): string {
   const hook = `export async function load(url, context, next) {
     const module = await next(url, context);

@@ -1,4 +1,4 @@
-/** The result of the peers suite as one table, with what is missing for the rest of it. */
+/** Formats the results of the peers suite as a table, followed by the peers that are missing or have failed. */
 import { grouped, type Row } from './row.ts';
 import { aligned } from './sweep-table.ts';
 

@@ -1,8 +1,9 @@
 /**
- * Synod beside other engines, in turns within one case: equal payload, commands in flight and durability. The state machine of Debian's C raft does nothing, ours stores
- * keys; its replicas are threads of one process, too, but talk over TCP. redis has no replicas at all.
+ * Compares Synod's lanes with other engines at equal payload, commands in flight and durability. Debian's C raft has a
+ * state machine that does nothing, and its replicas are threads of one process that talk over TCP. redis has no
+ * replicas.
  *
- *   round: C raft ── redis ── Synod ── C raft ── …        medians, and their ratios
+ *   round: C raft ── redis ── Synod ── C raft ── …        the result is the medians and their ratios
  */
 import { join } from 'node:path';
 import { Histogram } from '../src/base/histogram.ts';
@@ -19,15 +20,15 @@ import type { Figures } from './row.ts';
 import { warmUp } from './thread-time.ts';
 
 const ROUNDS = 3;
-/** After a pause: what was in flight meanwhile is answered, and counts for nothing. */
+/** Commands that were in flight during a pause are answered within this time, and are not counted. */
 const SETTLE_MS = 100;
-/** What one group is given in both; more does not help the peer. */
+/** The commands in flight for a single group. More would not speed up the peers. */
 const GROUP_IN_FLIGHT = 4096;
 
 interface Load {
   shards: number;
   inFlight: number;
-  /** Of the peer, which has one group. */
+  /** The commands in flight at a peer, which has one group. */
   peerInFlight: number;
 }
 
@@ -45,13 +46,13 @@ function caseOf(name: string, load: Load): BenchCase {
   return { suite: 'peers', name, run: (context) => compare(context, load) };
 }
 
-/** Runs the load for so many milliseconds; returns completions. */
+/** Runs the load for `ms`, and returns the number of completed commands. */
 type Drive = (ms: number) => Promise<number>;
 
 interface Peer {
-  /** As its figures begin. */
+  /** The prefix of the peer's figures. */
   name: string;
-  /** Why it does not run here. */
+  /** The reason if the peer cannot run here. */
   missing?: string | undefined;
   run(directory: string, load: PeerLoad): Promise<PeerRun>;
 }
@@ -110,7 +111,7 @@ async function compare({ settings, scratch }: Context, load: Load): Promise<Figu
   return figures;
 }
 
-/** Keeps the lanes full; a command alone is awaited, as an application does it. */
+/** Keeps the lanes full. With one command in flight, it awaits a promise instead, as an application would. */
 async function driverOf(engine: EngineCluster, seconds: number, latency: Histogram): Promise<Drive> {
   await engine.open();
   if (engine.plan.settings.inFlight > 1) {

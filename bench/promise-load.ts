@@ -1,14 +1,12 @@
-/**
- * Keeps a number of promises in flight: each slot calls again as soon as its promise settled. Or one call at a time, whose thread sleeps meanwhile.
- */
+/** Loads that use promises: a fixed number of calls in flight, or one call at a time. */
 import type { Histogram } from '../src/base/histogram.ts';
 
-/** One slot in so many is timed: the clock would take a tenth of a call. */
+/** Only one slot in this many is timed, because reading the clock would add a tenth to each call. */
 const TIMED_EACH = 8;
 
 export type Call = (slot: number) => Promise<unknown>;
 
-/** One call after the other for `ms`; returns how many there were. */
+/** Makes one call after another for `ms`, and returns their number. */
 export async function callAlone(call: () => Promise<unknown>, ms: number, latency: Histogram): Promise<number> {
   const end = performance.now() + ms;
   let calls = 0;
@@ -22,7 +20,7 @@ export async function callAlone(call: () => Promise<unknown>, ms: number, latenc
 
 export class PromiseLoad {
   completed = 0;
-  /** First rejection; the case fails with it. */
+  /** The first rejection, which fails the case. */
   error: unknown;
   readonly #call: Call;
   readonly #latency: Histogram;
@@ -53,7 +51,9 @@ export class PromiseLoad {
     }
   }
 
-  /** Waits for `ms` and at least one completion; returns how many there were. Throws the first rejection. */
+  /**
+   * Waits for `ms` and for at least one completion, and returns the number of completions. Throws the first rejection.
+   */
   async window(ms: number): Promise<number> {
     const before = this.completed;
     const end = performance.now() + ms;
@@ -64,7 +64,7 @@ export class PromiseLoad {
     return this.completed - before;
   }
 
-  /** Lets nothing new begin and waits for what is in flight. */
+  /** Starts no more calls, and waits for those in flight. */
   stop(): Promise<void> {
     this.#isOpen = false;
     return new Promise((resolve) => {
@@ -84,7 +84,7 @@ export class PromiseLoad {
     else this.#leave();
   }
 
-  /** One call of the slot ends, and the next begins. */
+  /** Records the latency of the slot's last call, and starts timing its next one. */
   #time(slot: number): void {
     const now = performance.now();
     this.#latency.record((now - this.#starts[slot]) * 1e3);

@@ -1,4 +1,4 @@
-/** Gets of one shard's keys for a lane of reads, encoded before the run and copied word by word. */
+/** Gets of one shard's keys for a lane of reads. They are encoded before the run and copied word by word. */
 
 import { Prng } from '../src/base/prng.ts';
 import { type PromiseCommands, shuffled } from '../src/cli/load/command-table.ts';
@@ -20,12 +20,14 @@ export class QueryMix implements LoadMix {
   readonly firstKey: string;
   readonly payloadBytes: number;
   readonly digest = 0;
-  /** Keys that were not found. */
+  /** Counts the keys that were not found. */
   failed = 0;
   readonly #words: Int32Array;
   #at = 0;
 
-  /** All queries have one length. They are sent in another order than the keys were written in, which is that of their memory. */
+  /**
+   * All queries must have the same length. They are shuffled, so that they do not visit the machine's memory in order.
+   */
   constructor({ keys, queries }: PromiseCommands, seed: number) {
     this.firstKey = keys[0];
     this.payloadBytes = queries[0].length;

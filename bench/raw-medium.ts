@@ -1,7 +1,4 @@
-/**
- * The medium without the engine: write-threads released together, over zero-filled files. What this machine could do at most
- * with the same bytes, measured in the same run as the engine's figures.
- */
+/** Measures the disk without the engine: threads that start together and write over zero-filled files. */
 import { once } from 'node:events';
 import { closeSync, fsyncSync, openSync, writeSync } from 'node:fs';
 import { extname, join } from 'node:path';
@@ -26,7 +23,7 @@ export const FILE_BYTES = 1 << 24;
 const FILL_BYTES = 1 << 20;
 
 export interface RawMediumOptions {
-  /** Undefined: threads without files. */
+  /** If undefined, the threads write nothing, which measures their wake-up alone. */
   directory: string | undefined;
   files: number;
   threadsPerFile: number;
@@ -75,7 +72,7 @@ export class RawMedium {
     this.#threads.push(thread);
   }
 
-  /** Releases all threads for one write each; returns the microseconds until `quorum` of them are durable. */
+  /** Lets each thread write once, and returns the microseconds until `quorum` writes are durable. */
   append(quorum: number): number {
     assert(quorum >= 1 && quorum <= this.#count, 'a quorum is some of the threads');
     const start = performance.now();
@@ -86,7 +83,7 @@ export class RawMedium {
     return elapsed;
   }
 
-  /** Lets all threads write for `ms`; returns how many writes they made. */
+  /** Lets all threads write for `ms`, and returns the number of writes. */
   write(ms: number): number {
     const control = this.#control;
     Atomics.store(control, HALT_WORD, 0);
@@ -122,7 +119,7 @@ export class RawMedium {
   }
 }
 
-/** Writes zeros and makes them durable: unwritten extents would double the cost of the first write to each. */
+/** Writes durable zeros, because an unwritten extent would double the cost of the first write to it. */
 export function zeroFill(path: string, bytes = FILE_BYTES): void {
   const fd = openSync(path, 'w');
   const zeros = new Uint8Array(FILL_BYTES);

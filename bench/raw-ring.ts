@@ -1,6 +1,6 @@
 /**
- * The engine's data path without Paxos, log and threads: every command is claimed and written once per replica's ring, then
- * published, polled and applied to that replica's machine in batches. One thread does it all.
+ * The engine's data path in one thread, without Paxos or a log. Each command is written to every replica's ring, and
+ * then published, polled and applied to that replica's machine in batches.
  * @hot
  */
 
@@ -19,7 +19,7 @@ import {
 import { createRing, RingConsumer, RingProducer } from '../src/platform/memory/ring.ts';
 
 const RING_BYTES_MIN = 1 << 16;
-/** Commands per turn of each side, as many as a batch holds. */
+/** Producer and consumer alternate after this many commands, which is one full batch. */
 const TURN_COMMANDS = BATCH_COMMANDS_MAX;
 
 export class RawRing {
@@ -31,7 +31,7 @@ export class RawRing {
   readonly #replies = new ReplyRun();
   readonly #command = emptyCommand();
   readonly #reply = emptyReply(this.#replies.bytes);
-  /** Commands that the first machine answered with another status than OK. */
+  /** Counts the commands that the first machine did not answer with OK. */
   refused = 0;
   #replyHash = 0;
 
@@ -45,12 +45,12 @@ export class RawRing {
     this.#batch.lengths.fill(table.payloadBytes);
   }
 
-  /** Hash of all replies so far. */
+  /** A hash of all replies so far. */
   get hash(): number {
     return this.#replyHash;
   }
 
-  /** At least `count` commands through all rings; returns how many. */
+  /** Passes at least `count` commands through all rings, and returns their number. */
   run(count: number): number {
     let done = 0;
     while (done < count) {

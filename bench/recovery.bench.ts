@@ -1,6 +1,6 @@
 /**
- * Recovery: a log as full of votes as one submission each leaves it, scanned as a start does; what is counted is the log on the
- * medium, block padding included. Beside it the bare reads of the same files, of the same size, past the page cache.
+ * Measures the recovery scan of a log with one vote per submission, in bytes on disk including padding. It is compared
+ * with plain reads of the same files that bypass the page cache.
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -32,7 +32,7 @@ export function recoveryCases({ smoke }: Settings): BenchCase[] {
   ]);
 }
 
-/** A log of votes; returns its directory. */
+/** Writes a log of votes, and returns its directory. */
 function write({ scratch, settings }: Context, size: number): string {
   const directory = scratch();
   const target = openLogTarget('auto', directory);
@@ -43,7 +43,7 @@ function write({ scratch, settings }: Context, size: number): string {
   return directory;
 }
 
-/** One operation is a byte of log. */
+/** Each byte of the log counts as one operation. */
 function scan(directory: string, size: number): Subject {
   const { binding } = loadNative('auto');
   const checksum = binding === undefined ? softwareChecksum : new NativeChecksum(binding);

@@ -1,6 +1,6 @@
 /**
- * `--repeat N`: the same run N times, each in a process of its own, and the medians with their ranges.
- * Cases alternate by nature: A B C, A B C, …; a slow spell of the machine hits all of them.
+ * Implements `--repeat N`: it runs the benchmark in N processes, and prints each case's median and range. The cases run
+ * in the order A B C, A B C, so a slow period of the machine affects all of them.
  */
 import { spawnSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -35,7 +35,7 @@ export function withoutRepeat(args: readonly string[]): string[] {
   return args.filter((arg, index) => !arg.startsWith('--repeat') && args[index - 1] !== '--repeat');
 }
 
-/** Median and range of each case's rate; runs that others disturbed are left out while undisturbed ones exist. */
+/** Formats the median and range of each case's rate. Disturbed runs are left out unless all were disturbed. */
 export function medianLines(rows: readonly Row[]): string[] {
   const cases = new Map<string, Row[]>();
   for (const row of rows.filter(({ ok, opsPerSecond }) => ok && typeof opsPerSecond === 'number')) {
@@ -52,7 +52,7 @@ export function medianLines(rows: readonly Row[]): string[] {
   });
 }
 
-/** Of sorted values. */
+/** The values must be sorted. */
 export function median(sorted: readonly number[]): number {
   const middle = sorted.length >> 1;
   return sorted.length % 2 === 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;

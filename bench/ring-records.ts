@@ -1,5 +1,5 @@
 /**
- * What the ring cases write into a record and read out of it: every word of the payload, so that its bytes really travel.
+ * Writes and reads every word of a record's payload, so that the ring cases really move its bytes.
  * @hot
  */
 import { RECORD_HEADER_BYTES } from '../src/platform/memory/layout.ts';

@@ -1,13 +1,11 @@
-/**
- * The consuming thread of the two-thread ring cases. It spins: parking is measured by the limits suite.
- */
+/** The consumer thread of the two-thread ring cases. It spins, because the limits suite measures parking. */
 import { isMainThread, parentPort, workerData } from 'node:worker_threads';
 import { RingConsumer } from '../src/platform/memory/ring.ts';
 import { RecordReader } from './ring-records.ts';
 
-/** Records polled so far, wrapping; written by this thread. */
+/** This thread counts the polled records here, as a wrapping 32-bit integer. */
 export const POLLED_WORD = 0;
-/** 1 = return; written by the other thread. */
+/** The other thread sets this word to 1 to stop this one. */
 export const STOP_WORD = 32;
 export const CONTROL_WORDS = 64;
 

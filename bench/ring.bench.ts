@@ -1,9 +1,9 @@
 /**
- * The shared rings alone: records of `--payload` bytes claimed, written, published, polled and read, word by word.
+ * Measures the shared rings alone. Records of `--payload` bytes are claimed, written, published, polled and read.
  *
- *   one thread    producer and consumer take turns, `batch` records at a time: the instructions
- *   lane          client and worker end of a lane in one thread: claim, publish, take, confirm, free; no bytes are copied
- *   two threads   this thread produces, ring-thread consumes, both spinning: the cache lines too; needs two free cores
+ *   one thread    producer and consumer alternate every `batch` records, which measures the instructions
+ *   lane          both ends of a lane in one thread, without copying any payload
+ *   two threads   this thread produces and ring-thread consumes, which adds cache traffic; it needs two free cores
  */
 import { once } from 'node:events';
 import { extname } from 'node:path';
@@ -18,7 +18,7 @@ import { CONTROL_WORDS, POLLED_WORD, STOP_WORD } from './ring-thread.ts';
 import type { Figures } from './row.ts';
 
 const RING_BYTES = 1 << 20;
-/** Long enough that what a window itself allocates vanishes beside its records. */
+/** A window has enough records to make its own allocation negligible. */
 const WINDOW_RECORDS = 1 << 19;
 
 export function ringCases(): BenchCase[] {

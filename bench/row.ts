@@ -1,6 +1,4 @@
-/**
- * One result: the keys of `npm start --json`, suite and case, the conditions, and the figures of the case.
- */
+/** The result of one case: the keys of `npm start --json`, the conditions of the run, and the case's own figures. */
 import type { Settings } from './flags.ts';
 import type { Disturbance, Machine } from './machine.ts';
 
@@ -12,14 +10,14 @@ export interface LatencyUs {
 }
 
 export interface AllocatedBytes {
-  /** Null where the case has no such thread, or it cannot be measured. */
+  /** Null if the case has no such thread, or if it cannot be measured. */
   coordinator: number | null;
   worker: number | null;
 }
 
-/** What a case measured. Keys beyond the shared ones are the case's own figures, by name. */
+/** The measurements of a case, which may add figures under names of its own. */
 export interface Figures {
-  /** Name of the operation where it is no command. */
+  /** The name of the operation. The default is 'commands'. */
   operation?: string;
   seconds?: number;
   issued?: number;
@@ -37,7 +35,7 @@ export interface Row extends Figures {
   case: string;
 }
 
-/** Keys that every line has, in this order: those of `npm start --json`. */
+/** Every line has these keys, in the order of `npm start --json`. */
 const SHARED_KEYS = [
   ...['gitCommit', 'nodeVersion', 'cpus', 'native', 'replicas', 'shards', 'workers', 'payloadBytes', 'keys', 'machine'],
   ...[
@@ -83,13 +81,13 @@ export function makeRow({ suite, name, settings, machine, disturbance, figures }
   };
 }
 
-/** The line of a case that failed: it says so instead of looking like a result. */
+/** Builds the row of a failed case, which has an error and no figures. */
 export function failedRow(suite: string, name: string, machine: Machine, error: unknown): Row {
   const message = error instanceof Error ? error.message : String(error);
   return { name: 'bench', ok: false, suite, case: name, ...machine, error: message };
 }
 
-/** Four significant digits are more than any figure here deserves. */
+/** Rounds to four significant digits, which exceeds the accuracy of any figure here. */
 export function round(value: number): number {
   return Number.isInteger(value) ? value : Number(value.toPrecision(4));
 }
@@ -98,9 +96,9 @@ export function toJson(row: Row): string {
   return JSON.stringify(row, (_key, value) => (typeof value === 'number' ? round(value) : value));
 }
 
-/** Shared keys that a line for people tells. */
+/** The shared keys that the text format shows. */
 const TOLD = ['device', 'diskBytesPerCommand', 'inFlight'];
-/** Shown in the columns, or the same in every line. */
+/** These keys have their own column in the text format, or are the same in every line. */
 const TOLD_ELSEWHERE = new Set([
   ...SHARED_KEYS.filter((key) => !TOLD.includes(key)),
   ...[
@@ -119,7 +117,7 @@ const TOLD_ELSEWHERE = new Set([
   'cpuSeconds',
 ]);
 
-/** One line for people: rate, quantiles, allocation, then the case's own figures. */
+/** Formats a row as text: rate, quantiles and allocation, followed by the case's own figures. */
 export function toText(row: Row): string {
   const label = `${row.suite}/${row.case}`.padEnd(34);
   if (!row.ok) return `${label} FAILED: ${String(row['error'])}`;

@@ -1,11 +1,11 @@
 /**
- * What a number of processors would carry, from what a command costs each thread.
+ * Predicts the rate on a number of cores from each thread's CPU time per command.
  *
- *   as it runs   one thread calls, each replica has one worker: the busiest of them is a limit of its own
- *   spread       as many calling threads (`port()`) and workers as it takes: the processors are the only limit
+ *   as it runs   one calling thread and one worker per replica, so the busiest thread is also a limit
+ *   spread       enough calling threads (`port()`) and workers that the cores are the only limit
  */
 export interface Cost {
-  /** Nanoseconds of processor time per command: of all threads, of the calling one, of the busiest worker. */
+  /** Nanoseconds of CPU time per command in all threads, in the calling thread and in the busiest worker. */
   allNs: number;
   callerNs: number;
   workerNs: number;

@@ -1,9 +1,9 @@
 /**
- * Snapshots of a state of `--state-mb`, machine `kv`, one shard.
+ * Measures snapshots of one `kv` shard with `--state-mb` of state.
  *
- *   latency   three replicas under writes: commit latency without and while all of them take one           ratio of the p99s
- *   node      one replica: writing one, beside a bare file of the same bytes; then a start with the newest and `--log-mb` of log behind it
- *   stream    a snapshot of `--stream-mb` that no memory holds, from taker to sender to receiver, through files     memory from least to most
+ *   latency   the commit latency of three replicas while all take a snapshot, compared with the latency without
+ *   node      one replica writes a snapshot, compared with a plain file; then it restarts with `--log-mb` of later log
+ *   stream    the memory needed to write, send and install a snapshot of `--stream-mb` that does not fit in memory
  */
 import { closeSync, fsyncSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
@@ -111,7 +111,7 @@ async function node({ settings, scratch }: Context): Promise<Figures> {
   }
 }
 
-/** Bytes per second of a file that is written from end to end and flushed. */
+/** Returns the bytes per second of writing a file sequentially and syncing it. */
 function rawWrite(directory: string, bytes: number): number {
   const path = join(directory, 'raw');
   const chunk = new Uint8Array(CHUNK_BYTES).fill(7);

@@ -1,6 +1,6 @@
 /**
- * A cluster of one shard with a state of a given size: what snapshots are measured on. Values of a size whose blocks have no slack, so that
- * state, image and memory are alike.
+ * A cluster with one shard and a state of a given size, for the snapshots suite. Values fill their blocks exactly, so
+ * the state, its image and its memory have about the same size.
  */
 import { join } from 'node:path';
 import type { SnapshotStatus } from '../src/api/status.ts';
@@ -11,7 +11,7 @@ import type { Settings } from './flags.ts';
 import { PromiseLoad } from './promise-load.ts';
 
 export const MIB = 2 ** 20;
-/** A block of 1 KiB: header, key, value. */
+/** With its header and key, a value fills a block of 1 KiB. */
 const VALUE_BYTES = 960;
 const BLOCK_BYTES = 1024;
 const LOAD_IN_FLIGHT = 4096;
@@ -39,7 +39,7 @@ export class StateCluster {
     return this.#cluster;
   }
 
-  /** Opens it and waits until it answers; milliseconds that took. */
+  /** Opens the cluster, and returns the milliseconds until it answered. */
   async open(): Promise<number> {
     const { settings, directory, replicas } = this.#plan;
     const start = performance.now();
@@ -69,7 +69,7 @@ export class StateCluster {
     });
   }
 
-  /** Writes so many bytes more, to keys there are. */
+  /** Writes `bytes` more to existing keys. */
   async overwrite(bytes: number): Promise<void> {
     const value = new Uint8Array(VALUE_BYTES).fill(1);
     let left = Math.floor(bytes / BLOCK_BYTES);
@@ -88,7 +88,7 @@ export class StateCluster {
     await Promise.all(Array.from({ length: slots }, run));
   }
 
-  /** A load of small writes to random keys. */
+  /** Starts a load of small writes to random keys. */
   startLoad(inFlight: number, latency: Histogram): PromiseLoad {
     const value = new Uint8Array(this.#plan.settings.payload);
     let turn = 0;
@@ -109,7 +109,7 @@ export class StateCluster {
     return (this.cluster.status().shards[0]?.replicas ?? []).map(({ snapshot }) => snapshot);
   }
 
-  /** Asks for one everywhere and waits until it is published everywhere. */
+  /** Requests a snapshot, and waits until every replica has published it. */
   async snapshot(): Promise<SnapshotStatus[]> {
     const before = this.snapshots.map(({ taken }) => taken);
     this.cluster.snapshot(0);
@@ -129,7 +129,7 @@ export class StateCluster {
   }
 }
 
-/** Lets the workers have the processor: who looks all the time takes it from them. */
+/** Sleeps briefly, because constant polling would take CPU time from the workers. */
 export function nap(): Promise<void> {
   return new Promise((resolve) => {
     setTimeout(resolve, NAP_MS);

@@ -1,6 +1,7 @@
 /**
- * A replica that lost everything gets a snapshot that no memory holds from another one, twice: alone, for the memory that takes, because commands touch the
- * logs' tails for the first time; and while commands go on, for their latency.
+ * Sends a snapshot that does not fit in memory to a replica that has lost its state. The first transfer runs without
+ * commands and measures memory, which the logs' tails would distort. The second measures the latency of concurrent
+ * commands.
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -70,13 +71,13 @@ async function until(isTrue: () => boolean, what: string, meanwhile: () => void 
   }
 }
 
-/** Several segments of log: what lies behind the older snapshot is given back, so that only a snapshot can bring the lost replica up. */
+/** Writes several segments, so that the log is truncated and only a snapshot can restore the lost replica. */
 async function fill(cluster: Cluster): Promise<void> {
   for (let done = 0; done < FILL_BYTES; done += FILL_AT_ONCE * FILLER.length)
     await Promise.all(Array.from({ length: FILL_AT_ONCE }, () => cluster.propose(KEY, FILLER)));
 }
 
-/** All write theirs: figures of the first replica. */
+/** Lets all replicas write a snapshot, and returns the figures of the first. */
 async function writeFigures(cluster: Cluster, count: number): Promise<Figures> {
   const meter = new MemoryMeter();
   const figure = () => cluster.status().shards[0]?.replicas[0]?.snapshot;
@@ -91,7 +92,7 @@ async function writeFigures(cluster: Cluster, count: number): Promise<Figures> {
 
 const lostFigure = (cluster: Cluster) => cluster.status().shards[0]?.replicas[LOST]?.snapshot;
 
-/** The lost replica gets it; returns the seconds since `start`. */
+/** Waits until the lost replica has installed the snapshot, and returns the seconds since `start`. */
 async function untilInstalled(cluster: Cluster, bytes: number, start: number, meanwhile?: () => void): Promise<number> {
   await until(() => (lostFigure(cluster)?.installed ?? 0) > 0, 'the snapshot is installed', meanwhile);
   const got = lostFigure(cluster)?.bytes ?? 0;
@@ -121,7 +122,7 @@ async function transferBesideLoad(cluster: Cluster, bytes: number, start: number
   };
 }
 
-/** Between the least and the most resident memory that was seen. What an earlier cluster took is given back before, as far as this thread can. */
+/** Measures the range of the resident memory. It first collects what an earlier cluster left in this thread. */
 class MemoryMeter {
   #least = Number.POSITIVE_INFINITY;
   #most = 0;

@@ -1,14 +1,14 @@
 /**
- * A counter whose image, but at the replica that gets one, is as large as the environment says, though no memory holds it: each chunk is made when it is
- * asked for, and checked when it is restored.
+ * A counter with a large synthetic image. Each chunk is generated on demand and checked when it is restored, so the
+ * image needs no memory. Only the receiving replica has a small image.
  */
 
 import type { Command, MachineOptions, Reply, StateMachine } from '../src/api/state-machine.ts';
 import { assert } from '../src/base/assert.ts';
 
-/** Bytes of the image. */
+/** The environment variable that holds the size of the image in bytes. */
 export const STREAM_BYTES_VARIABLE = 'SYNOD_BENCH_STREAM_BYTES';
-/** The replica that gets it. */
+/** The index of the receiving replica. */
 export const LOST = 2;
 const CHUNK_WORDS = 1 << 16;
 const REPLY_BYTES = 8;

@@ -1,9 +1,7 @@
-/**
- * The result of the shards suite as a table, and the shard count that was best on this machine.
- */
+/** Formats the results of the shards suite as a table. */
 import { grouped, type Row } from './row.ts';
 
-/** One line per shard count, and the one with the highest rate; undisturbed rows go first where there are any. */
+/** Returns one line per shard count, and names the fastest. Disturbed rows can win only if all were disturbed. */
 export function sweepTable(rows: readonly Row[]): string[] {
   const measured = rows.filter((row) => row.suite === 'shards' && row.ok && !row.case.startsWith('put-'));
   if (measured.length === 0) return [];

@@ -1,4 +1,4 @@
-/** Threads of an application that call at once, each through a port of the cluster. */
+/** Application threads that call the cluster concurrently, each through its own port. */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import type { Cluster } from '../src/index.ts';
@@ -23,7 +23,7 @@ export class ThreadLoad {
     return this.#completed.reduce((sum, completed) => sum + Atomics.load(completed, 0), 0);
   }
 
-  /** Calls answered within `ms`, and at least one. */
+  /** Returns the number of calls answered within `ms`. It waits for at least one. */
   async window(ms: number): Promise<number> {
     const before = this.#count();
     const end = performance.now() + ms;

@@ -1,16 +1,19 @@
-/** Processor time of the threads of this process, from Linux' own counters, and what they tell: whether V8 still compiles. */
+/** Reads the CPU time of this process's threads from Linux, which also shows whether V8 is still compiling. */
 import { readdirSync, readFileSync } from 'node:fs';
 
 const TASKS = '/proc/self/task';
-/** V8 compiles no more once its own threads take less of all processor time, and logs are written again once the process grows by no more, twice in a row. */
+/**
+ * The warm-up ends once V8's threads use less than this share of the CPU time, and memory grows by less than
+ * GROWING_SHARE, twice in a row.
+ */
 const COMPILING_SHARE = 0.03;
 const GROWING_SHARE = 0.01;
 const LOOK_MS = 500;
 const WARM_UP_MS_MAX = 20_000;
-/** Of the time that a case is measured for: a case that only has to run is not waited for. */
+/** The warm-up takes at most this multiple of the measured time, which keeps a smoke run short. */
 const WARM_UP_TIMES_MAX = 8;
 
-/** Nanoseconds so far, by thread; empty where the system does not tell. */
+/** Returns each thread's CPU nanoseconds so far, or an empty map if the system does not report them. */
 export function threadTimes(): Map<number, number> {
   const times = new Map<number, number>();
   let ids: string[] = [];
@@ -23,13 +26,13 @@ export function threadTimes(): Map<number, number> {
     try {
       times.set(Number(id), Number(readFileSync(`${TASKS}/${id}/schedstat`, 'utf8').split(' ', 1)[0]));
     } catch {
-      // It ended meanwhile.
+      // The thread has exited in the meantime.
     }
   }
   return times;
 }
 
-/** What each thread used between two readings, the busiest first; `own` is that of the thread that the process began with. */
+/** Returns the CPU time between two readings: `own` for the main thread, and `others` in descending order. */
 export function usedBetween(
   before: ReadonlyMap<number, number>,
   after: ReadonlyMap<number, number>,
@@ -39,12 +42,12 @@ export function usedBetween(
   return { own: used.find(({ id }) => id === process.pid)?.time ?? 0, others: others.sort((a, b) => b - a) };
 }
 
-/** V8's threads are there before any of ours. */
+/** The threads that exist when this module loads are V8's. */
 const first = [...threadTimes().keys()].filter((id) => id !== process.pid);
 
 /**
- * Runs a load until V8 has compiled it and memory is used again, which takes seconds: optimized code is made for each thread anew, and the system fills fresh memory with
- * zeros, both in time that the load wants too. `seconds`: how long it will be measured.
+ * Runs a load until V8 has compiled it and memory is being reused. Until then, compiling for each thread and zeroing
+ * new pages compete with the load. `seconds` is how long the case will be measured.
  */
 export async function warmUp(drive: (ms: number) => Promise<unknown>, seconds: number): Promise<void> {
   const end = performance.now() + Math.min(WARM_UP_MS_MAX, WARM_UP_TIMES_MAX * seconds * 1e3);

@@ -1,6 +1,5 @@
 /**
- * The memory transport's two ends on one thread: what its instructions cost, the value's one copy included, without cores or
- * processes between them.
+ * Runs both ends of the ring transport in one thread, which measures its instructions and the one copy of each value.
  */
 import { Histogram } from '../src/base/histogram.ts';
 import { PEER_CONTROL_RING_BYTES, PEER_RING_BYTES } from '../src/base/limits.ts';
@@ -34,7 +33,7 @@ class Pair {
     this.#ends = [end(1, 0), end(0, 1)];
   }
 
-  /** From one end to the other: as many as find room, at most `count`; polled at once. */
+  /** Sends up to `count` frames from one end, as far as there is space, and polls them at the other. */
   pass(from: 0 | 1, count: number): number {
     const sender = this.#ends[from];
     const isBulk = this.#size > FRAME_HEADER_BYTES;

@@ -1,6 +1,7 @@
 /**
- * One of two nodes of the transport suite: rings, transport worker and a group worker's end, all on the caller's event loop, so that
- * kinds of links differ in nothing but what carries the frames. The other node is bench/transport-peer, a process of its own.
+ * One of the two nodes of the transport suite. Its rings, transport worker and group worker's end all run on the
+ * caller's event loop, so that the cases differ only in their transport. The other node is the process
+ * bench/transport-peer.
  */
 import { MessageChannel } from 'node:worker_threads';
 import { PEER_CONTROL_RING_BYTES, PEER_RING_BYTES } from '../src/base/limits.ts';
@@ -46,7 +47,7 @@ export class BenchNode {
     this.end = new RingTransport(links, (memory) => new AtomicsWaker(memory));
   }
 
-  /** The port that it listens at. */
+  /** Starts listening, and returns the port. */
   async listen(): Promise<number> {
     this.#built = await buildTransport(this.#data, () => {});
     return this.#built.ready.kind === 'ready' ? this.#built.ready.port : 0;
@@ -64,7 +65,7 @@ export class BenchNode {
     return readLinkStatus(this.#data.linkStatus, this.#peer);
   }
 
-  /** Writes a frame towards the peer; false when there is no room. Visible to the transport with `flush`. */
+  /** Writes a frame for the peer, and returns false if there is no space. The transport sees it after `flush`. */
   offer(mark: number, size: number): boolean {
     const { end } = this;
     const isBulk = size > FRAME_HEADER_BYTES;

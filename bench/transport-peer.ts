@@ -1,11 +1,11 @@
 /**
- * The other process of the transport suite: a node that sends back every frame whose mark says so, and a bare socket that does the
- * same with bytes. Told over the channel of `fork`.
+ * The second process of the transport suite. It runs either a node that answers marked frames or a plain echo socket,
+ * as the parent requests over the IPC channel.
  */
 import { createServer, type Socket } from 'node:net';
 import { BenchNode, type Carrier, HOST, markOf, nextTurn } from './transport-node.ts';
 
-/** A frame with this mark bit is answered by a frame of the size that the rest of the mark says, in units of 64 bytes. */
+/** A frame whose mark has this bit gets an answer. The rest of the mark is the answer's size in units of 64 bytes. */
 export const ANSWER_BIT = 1 << 30;
 
 export type PeerCommand = { kind: 'node'; carrier: Carrier; port: number } | { kind: 'echo' };
@@ -26,7 +26,7 @@ async function runNode(carrier: Carrier, port: number): Promise<void> {
   }
 }
 
-/** Answers each message: its first four bytes are its size, the next four the size of the answer, 0 = none. */
+/** A message starts with two 32-bit words: its own size and the size of its answer, which is 0 for none. */
 function runEcho(): void {
   const server = createServer({ noDelay: true }, (socket) => echo(socket));
   server.listen(0, HOST, () => {

@@ -1,10 +1,11 @@
 /**
- * Frames between two nodes, by what carries them: 64 B and 64 KiB, round trip and stream, next to a bare socket and a bare ring.
+ * Measures round trips and streams of 64-byte and 64 KiB frames on each transport, beside a plain socket and a plain
+ * ring.
  *
- *   this process: rings, transport worker ══ tcp, tls, shm, rdma ══ transport worker, rings: bench/transport-peer, a process
+ *   this process: rings, transport worker ══ tcp, tls, shm, rdma ══ transport worker, rings: bench/transport-peer
  *
- * Both ends poll. `unbatched` gives the transport one frame per turn; a stream gives it what the rings hold. The memory transport has
- * both ends on one thread: the instructions without the cores.
+ * Both ends poll. `unbatched` passes one frame per iteration, and a stream passes as many as the rings hold. The memory
+ * transport has both ends in one thread.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -26,14 +27,14 @@ const SIZES = [64, 64 * 1024];
 const FRAME_HEADER = 64;
 const ROUND_TRIPS = 200;
 const RAW_ROUNDS = 20_000;
-/** Bytes of a stream's window, and its frames at most. */
+/** A stream's window has at most this many bytes and frames. */
 const WINDOW_BYTES = 1 << 25;
 const WINDOW_FRAMES = 20_000;
 
-/** Rates of this run by case, for ratios of later cases to earlier ones. */
+/** The rates of earlier cases in this run, by name, for the ratios of later ones. */
 const rates = new Map<string, number>();
 
-/** Carriers of this node and of the peer; files go into the directory. */
+/** Returns the transport settings of this node and of the peer. It may create files in the directory. */
 type MakeCarriers = (directory: () => string) => Promise<readonly [Carrier, Carrier]>;
 
 function plain(transport: Carrier['transport'], provider: Carrier['provider'] = 'auto'): MakeCarriers {
@@ -83,7 +84,7 @@ function withPeer(caseName: string, make: MakeCarriers, subject: (world: World) 
 
 const name = (size: number): string => (size < 1024 ? `${size}B` : `${size / 1024}KiB`);
 
-/** The mailboxes alone: two pinned threads of the addon. */
+/** Measures the mailboxes alone, between two pinned threads of the addon. */
 function rawRing(binding: NativeBinding | undefined, size: number): BenchCase {
   return {
     suite: 'transport',
@@ -91,7 +92,7 @@ function rawRing(binding: NativeBinding | undefined, size: number): BenchCase {
     async run({ settings }): Promise<Figures> {
       if (binding === undefined) return { skipped: 'no addon is loaded' };
       const rounds = settings.seconds < 1 ? 200 : RAW_ROUNDS;
-      // The best of a few: a pinned thread that shares its core with others measures those.
+      // The best of three counts, because a pinned thread may share its core with other programs.
       const best = (measure: () => number): number => Math.min(measure(), measure(), measure());
       const roundTripUs = best(() => binding.mailboxRoundTrip(size, rounds)) / 1e3;
       const nsPerBurst = best(() => binding.mailboxStream(size, rounds));
@@ -100,7 +101,7 @@ function rawRing(binding: NativeBinding | undefined, size: number): BenchCase {
   };
 }
 
-/** The peer's process; resolves to it and the number that it answers first. */
+/** Starts the peer's process, and resolves with it and the first number that it sends. */
 async function launch(command: PeerCommand): Promise<[ChildProcess, number]> {
   const peer = fork(PEER, { execArgv: [], serialization: 'advanced' });
   peer.send(command);
@@ -163,7 +164,7 @@ function stream(carrierName: string, world: World, size: number, isUnbatched: bo
     isAsync: true,
     async window() {
       for (let sent = 0; sent < count; ) {
-        // The last frame of a window is answered.
+        // Only the last frame of a window is answered.
         while (sent < count && node.offer(sent >= count - 1 ? ANSWER_BIT | 1 : 0, frame)) {
           sent += 1;
           if (isUnbatched) break;
@@ -183,7 +184,7 @@ function stream(carrierName: string, world: World, size: number, isUnbatched: bo
   };
 }
 
-/** A stream's rate beside those of tcp in this run. */
+/** Records a stream's rate, and returns its ratios to the tcp rates of this run. */
 function ratios(carrierName: string, size: number, rate: number, isUnbatched: boolean): Figures {
   rates.set(`${carrierName}-${isUnbatched ? 'unbatched' : 'stream'}-${size}`, rate);
   const over = (other: string): number | null => {
@@ -214,7 +215,7 @@ function message(size: number, answer: number): Buffer {
   return bytes;
 }
 
-/** Resolves when `size` bytes have come. */
+/** Resolves when `size` bytes have arrived. */
 function received(socket: Socket, size: number): Promise<void> {
   return new Promise((resolve) => {
     let left = size;
@@ -254,7 +255,7 @@ async function socketRoundTrip(size: number): Promise<Subject> {
   };
 }
 
-/** Messages joined into writes of 64 KiB: what a socket gives who batches. */
+/** Joins messages into writes of 64 KiB, which shows what a socket achieves with batching. */
 async function socketStream(size: number): Promise<Subject> {
   const [peer, socket] = await openSocket();
   const count = Math.min(WINDOW_FRAMES, Math.ceil(WINDOW_BYTES / size));

@@ -1,21 +1,21 @@
 /**
- * A thread that writes blocks durably to a file of its own when told: the bare cost of the medium, and of waking a thread.
+ * A thread that writes durable blocks to a file on request, which measures the disk and the thread's wake-up.
  *
  *   main: GO + 1, notify ─▶ thread: pwrite (once, or until HALT) ─▶ DONE + 1, notify ─▶ main
  *
- * A thread without a file only answers: the round trip of two wakes.
+ * A thread without a file only responds, which measures two wake-ups.
  */
 import { closeSync, constants, openSync, writeSync } from 'node:fs';
 import { isMainThread, parentPort, workerData } from 'node:worker_threads';
 import { alignedMemory } from '../src/platform/memory/aligned-memory.ts';
 
-/** Words of the control block; each alone on its cache lines. */
+/** Each word of the control block has its own cache lines. */
 export const GO_WORD = 0;
 export const DONE_WORD = 32;
-/** 1 = finish the round that writes on and on. */
+/** Setting this word to 1 ends a round of continuous writes. */
 export const HALT_WORD = 64;
 export const MODE_WORD = 96;
-/** Writes of thread `t` in the last round: word WRITES_WORD + t * THREAD_WORDS. */
+/** Thread `t` stores its number of writes in the last round at WRITES_WORD + t * THREAD_WORDS. */
 export const WRITES_WORD = 128;
 export const THREAD_WORDS = 32;
 
@@ -26,16 +26,16 @@ export const MODE_EXIT = 2;
 export interface WriteThreadData {
   control: SharedArrayBuffer;
   threadIndex: number;
-  /** Undefined: writes nothing. */
+  /** If undefined, the thread writes nothing. */
   path: string | undefined;
   writeBytes: number;
-  /** The part of the file that this thread writes, again and again from its start. */
+  /** The region of the file that this thread overwrites repeatedly. */
   firstByte: number;
   regionBytes: number;
   isDirect: boolean;
 }
 
-/** Flags of a descriptor on which a completed write is durable. */
+/** Returns the open flags with which a completed write is durable. */
 export function durableFlags(isDirect: boolean): number {
   return constants.O_WRONLY | constants.O_DSYNC | (isDirect ? constants.O_DIRECT : 0);
 }

@@ -42,7 +42,7 @@ class Bare {
     if (fd_ >= 0) close(fd_);
   }
 
-  // 0 or errno. The file exists and is full of zeros.
+  // Returns 0 or an errno. The file must exist and be filled with zeros.
   int open(const std::string& path, const std::string& mode, size_t size, int depth, size_t fileBytes) {
     mode_ = mode;
     size_ = size;
@@ -63,7 +63,7 @@ class Bare {
     return 0;
   }
 
-  // 0 or errno; each write's microseconds into `latencies`.
+  // Returns 0 or an errno, and stores each write's microseconds in `latencies`.
   int run(int count, double* latencies) { return mode_ == "uring" ? runRing(count, latencies) : runAlone(count, latencies); }
 
  private:
@@ -134,7 +134,7 @@ class Bare {
 std::map<int, std::unique_ptr<Bare>> opened;
 int lastHandle = 0;
 
-// A handle, or -errno.
+// Returns a handle, or -errno.
 Napi::Value Open(const Napi::CallbackInfo& info) {
   auto bare = std::make_unique<Bare>();
   const std::string path = info[0].ToString();
@@ -146,7 +146,7 @@ Napi::Value Open(const Napi::CallbackInfo& info) {
   return Napi::Number::New(info.Env(), lastHandle);
 }
 
-// Seconds, or -errno; as many writes as there are latencies.
+// Makes one write per element of `latencies`. Returns the total seconds, or -errno.
 Napi::Value Run(const Napi::CallbackInfo& info) {
   Napi::Float64Array latencies = info[1].As<Napi::Float64Array>();
   const auto start = Clock::now();

@@ -13,7 +13,7 @@ export type Build = typeof synod;
 
 const ROUNDS = 3;
 /** V8 needs about this many windows of a second to compile the engine in every thread. */
-const WARM_UP_WINDOWS = 3;
+const WARM_UP_WINDOWS = 5;
 const FILL_CALLS = 4096;
 
 /** A flat string. `repeat` would return a rope, which is slower to encode. */

@@ -1,6 +1,4 @@
-/**
- * Debian's C raft as a peer: `libraft.c`, compiled when first needed, one process per run.
- */
+/** Runs Debian's C raft as a peer. `libraft.c` is compiled on first use, and each run is one process. */
 import { execFile, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,15 +14,15 @@ export interface PeerLoad {
 
 export interface PeerRun {
   opsPerSecond: number;
-  /** Microseconds. */
+  /** Both quantiles are in microseconds. */
   p50: number;
   p99: number;
 }
 
 const REPLICAS = 3;
-/** Entries that it is given in one call, at most: its best where thousands are in flight. */
+/** The most entries passed in one call. C raft is fastest at this size when thousands are in flight. */
 const ENTRIES_PER_CALL_MAX = 256;
-/** Of those in flight, so many calls at least. */
+/** The entries in flight are split into at least this many calls. */
 const CALLS_MIN = 16;
 const INSTALL = 'apt install libraft-dev libuv1-dev';
 
@@ -32,7 +30,7 @@ const SOURCE = [new URL('./libraft.c', import.meta.url), new URL('../../../bench
   .map((url) => fileURLToPath(url))
   .find((path) => existsSync(path));
 
-/** Compiles the program into `directory`; says why where that cannot be. */
+/** Compiles the program into `directory`, or returns the reason why it cannot. */
 export function buildRaft(directory: string): { program: string } | { missing: string } {
   if (SOURCE === undefined) return { missing: 'libraft.c is not there' };
   const program = join(directory, 'libraft');
@@ -43,7 +41,7 @@ export function buildRaft(directory: string): { program: string } | { missing: s
   return { missing: isAbsent ? `its headers are not installed: ${INSTALL}` : build.stderr.split('\n', 1).join('') };
 }
 
-/** One run over an empty log in `directory`. */
+/** Runs the program once, with empty logs in `directory`. */
 export async function runRaft(program: string, directory: string, load: PeerLoad): Promise<PeerRun> {
   mkdirSync(directory, { recursive: true });
   const { payloadBytes, inFlight, seconds } = load;

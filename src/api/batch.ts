@@ -172,6 +172,14 @@ export function proposeMany<Command = Uint8Array, Reply = Uint8Array>(
   encode = (_key: string, command: Command) => command as Uint8Array,
   decode = copyBytes as (bytes: Uint8Array, offset: number, length: number) => Reply,
 ): Promise<Reply[]> {
+  const unknown =
+    typeof options === 'object'
+      ? Object.keys(options ?? {}).find((name) => name !== 'timeout' && name !== 'signal')
+      : undefined;
+  if (unknown !== undefined)
+    return Promise.reject(
+      new SynodError('ERR_SYNOD_CONFIG', `proposeMany has no option ${show(unknown)}. It takes timeout and signal.`),
+    );
   const send: BatchSteps<readonly [string, Command], Reply, ProposeOptions>['send'] = (entry, to, index, given) => {
     checkPair(entry);
     sender.sendCommand(entry[0], encode(entry[0], entry[1]), to, index, given);

@@ -4,6 +4,7 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { BATCH_WINDOW } from '../../src/api/batch.ts';
 import { json } from '../../src/api/codecs.ts';
+import { lock } from '../../src/client/recipes/index.ts';
 import { BatchError, kv, SynodError } from '../../src/index.ts';
 import { openTestCluster } from '../../src/testing/index.ts';
 
@@ -90,6 +91,47 @@ test('calls that share a signal share one listener, which is removed when they h
   assert.is(getEventListeners(signal, 'abort').length, 1);
   await Promise.all(calls);
   assert.is(getEventListeners(signal, 'abort').length, 0);
+});
+
+test('an unknown option or a negative timeout sends nothing, and a decoding error names its key', async () => {
+  const store = kv(cluster, { prefix: 'bad/' });
+  const codeOf = (call: Promise<unknown>): Promise<unknown> => call.catch(({ code }) => code);
+  const entries = [['bad/a', kv.put('bad/a', '')]] as const;
+  assert.is(await codeOf(cluster.proposeMany(entries, { ttlMs: 4 } as never)), 'ERR_SYNOD_CONFIG');
+  assert.is(await codeOf(cluster.proposeMany(entries, { timeout: -1 })), 'ERR_SYNOD_TIMEOUT');
+  assert.is(await codeOf(store.put('a', '', { timeout: -1 })), 'ERR_SYNOD_TIMEOUT');
+  assert.is(await store.get('a'), undefined);
+  assert.is(await codeOf(store.get('a', { timeout: -1 })), 'ERR_SYNOD_TIMEOUT');
+  await store.put('text', '{');
+  assert.match((await failureOf(kv(cluster, { prefix: 'bad/', codec: json }).getMany(['text']))).message, "'text'");
+});
+
+test('every kind of write is in its lane when the call returns, so writes to one key keep their order', async () => {
+  const store = kv(cluster, { prefix: '{order}' });
+  await using held = await lock(cluster, '{order}lock');
+  await using lease = await store.lease({ ttlMs: 3_600_000 });
+  const { signal } = new AbortController();
+  const expiresAt = Date.now() + 3_600_000;
+  const kinds: object[] = [
+    { held },
+    { lease },
+    { expiresAt },
+    { ttlMs: 3_600_000 },
+    { if: 'present' as const },
+    { signal },
+    {},
+  ];
+  // The first calls learn the shard's version.
+  for (const options of kinds) await store.put('é', '', options);
+  const before = cluster.inFlight;
+  const calls = kinds.map((options, n) => store.put('é', `${n}`, options));
+  assert.is(cluster.inFlight - before, kinds.length);
+  const revisions = (await Promise.all(calls)) as number[];
+  assert.equal(
+    revisions,
+    [...revisions].sort((a, b) => a - b),
+  );
+  assert.is((await store.get('é'))?.value, `${kinds.length - 1}`);
 });
 
 test.run();

@@ -56,7 +56,7 @@ more('without a disk it verifies before the end and says that nothing is durable
   const { status, stdout } = demo(folder, '--seconds', '1', '--durability', 'memory', '--workers', 'per-group');
   assert.is(status, 0, stdout);
   assert.match(stdout, /NOT durable/);
-  assert.match(stdout, /verifying before the end/);
+  assert.match(stdout, /verifying before closing/);
   assert.match(stdout, /verdict +ok/);
 });
 

@@ -36,8 +36,8 @@ for (const durability of canMount ? ['buffered', 'fs'] : []) {
     assert.ok(report.refused > 0);
     assert.equal([report.otherErrors, report.downs], [[], 0], 'no worker ends');
     assert.is(report.readWhileFull, 'ok');
-    assert.match(report.warnings.join('\n'), 'finds no space');
-    assert.match(report.warnings.join('\n'), 'is sound again');
+    assert.match(report.warnings.join('\n'), 'has no space');
+    assert.match(report.warnings.join('\n'), 'is healthy again');
     assert.is(report.found, report.acknowledged);
   });
 }

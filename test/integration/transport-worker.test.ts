@@ -143,7 +143,7 @@ test('a task of an older epoch does not touch the rings', async () => {
     await pool.run(data, { name: 'run', transferList: [port2] });
     assert.unreachable();
   } catch (error) {
-    assert.match(String(error), /Another task owns the rings/);
+    assert.match(String(error), /does not own the rings/);
   }
   await pool.close({ force: true });
   await a.close();

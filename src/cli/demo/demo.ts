@@ -66,7 +66,7 @@ async function checkSpace(options: DemoOptions, demand: SpaceDemand): Promise<nu
   const place = options.directory ?? '.';
   const missing = missingSpace(needed, await freeDiskBytes(place), place);
   if (missing !== undefined) {
-    throw new DirectoryError(`${missing}; fewer --seconds, fewer --replicas or a smaller --payload need less`);
+    throw new DirectoryError(`${missing}; use fewer --seconds, fewer --replicas or a smaller --payload`);
   }
   return commandsThatFit(needed, demand);
 }
@@ -145,9 +145,10 @@ class DemoRun {
   async #drive(cluster: DemoCluster): Promise<LoadClient[]> {
     const { replicas, shards, durability, seconds, inFlight } = this.#options;
     this.#say(
-      `${replicas} replicas x ${shards} shards, ${cluster.workers} workers per replica, log ${cluster.device} (asked: ${durability})`,
+      `${replicas} replicas x ${shards} shards, ${cluster.workers} workers per replica, log ${cluster.device} ` +
+        `(requested: ${durability})`,
     );
-    if (!cluster.durable) this.#say('NOT durable: what is acknowledged is lost when the machine stops');
+    if (!cluster.durable) this.#say('NOT durable: acknowledged commands are lost if the machine stops');
     const clients = await makeClients(cluster, this.#options, this.#recent);
     const plan = { seconds, commandsMax: this.#commandsMax, inFlight, drainMs: DRAIN_MS };
     const load = new DemoLoad(clients, shards, plan, {
@@ -164,7 +165,8 @@ class DemoRun {
     this.#latency.merge(this.#recent);
     if (load.seconds < seconds && !this.#isInterrupted) {
       this.#say(
-        `the load ended after ${load.seconds.toFixed(1)} s: no more than ${count(this.#commandsMax)} commands fit the space`,
+        `the load ended after ${load.seconds.toFixed(1)} s, because there is space for only ` +
+          `${count(this.#commandsMax)} commands`,
       );
     }
     this.#tellFailover(load);
@@ -206,7 +208,7 @@ class DemoRun {
     const led = cluster.leaders.findIndex((leader) => leader !== undefined);
     const kill = this.#isInterrupted ? undefined : cluster.killLeaderOf(led);
     if (kill !== undefined)
-      this.#say(`ending the worker of replica ${kill.replica}, which leads shard ${kill.shards.join(', ')}`);
+      this.#say(`killing the worker of replica ${kill.replica}, which leads shard ${kill.shards.join(', ')}`);
     return kill;
   }
 
@@ -225,9 +227,7 @@ class DemoRun {
     for (let shard = 0; shard < this.#options.shards; shard++) {
       const ms = gaps.failoverMs(shard);
       if (ms !== undefined)
-        this.#say(
-          `shard ${shard}: ${ms.toFixed(0)} ms from the end of its leader's worker to the next acknowledgement`,
-        );
+        this.#say(`shard ${shard}: ${ms.toFixed(0)} ms from the kill of its leader to the next acknowledgement`);
     }
   }
 
@@ -236,7 +236,7 @@ class DemoRun {
     const loaded = this.#cluster as DemoCluster;
     let cluster = loaded;
     if (this.#options.durability === 'memory') {
-      this.#say('verifying before the end: nothing is kept on disk with --durability memory');
+      this.#say('verifying before closing, because --durability memory keeps nothing on disk');
     } else {
       this.#say('closing, reopening from disk, verifying');
       await cluster.close();
@@ -304,7 +304,7 @@ class DemoRun {
   /** Removes the directory, unless it holds the evidence of a violation. The next run removes that. */
   async #leaveDirectory(): Promise<void> {
     if (!this.#hasViolations) await this.#directory.remove();
-    else console.error(`synod: the logs of this run stay in ${this.#directory.path}`);
+    else console.error(`synod: the logs of this run are kept in ${this.#directory.path}`);
   }
 
   #say(text: string): void {
@@ -326,7 +326,7 @@ function clientViolations({ shard, id, refused, refusedStatus, outOfOrder, faile
   const violations: string[] = [];
   const place = `shard ${shard}, client ${id}`;
   if (refused > 0) violations.push(`${place}: ${refused} commands were answered with status ${refusedStatus}`);
-  if (failed > 0) violations.push(`${place}: ${failed} commands got a reply that does not fit them`);
+  if (failed > 0) violations.push(`${place}: ${failed} commands got an unexpected reply`);
   if (outOfOrder > 0) violations.push(`${place}: ${outOfOrder} completions out of order`);
   return violations;
 }

@@ -53,8 +53,8 @@ export const DEMO_SETTINGS: readonly FlagSetting[] = [
   { name: 'shards', default: 4, ...integerIn(1, SHARDS_MAX), doc: 'independent Paxos groups' },
   { name: 'workers', default: 1, ...workersSetting(), doc: 'worker threads per replica' },
   { name: 'payload', default: 64, ...integerIn(PAYLOAD_BYTES_MIN, PAYLOAD_BYTES_MAX), doc: 'bytes per command' },
-  { name: 'keys', default: KEYS_DEFAULT, ...integerIn(KEYS_PER_SHARD_MIN, KEYS_MAX), doc: 'different keys' },
-  { name: 'seconds', default: 10, ...numberIn(1, 3600), doc: 'length of the load' },
+  { name: 'keys', default: KEYS_DEFAULT, ...integerIn(KEYS_PER_SHARD_MIN, KEYS_MAX), doc: 'number of distinct keys' },
+  { name: 'seconds', default: 10, ...numberIn(1, 3600), doc: 'duration of the load' },
   {
     name: 'inFlight',
     default: IN_FLIGHT_DEFAULT,
@@ -71,17 +71,17 @@ export const DEMO_SETTINGS: readonly FlagSetting[] = [
     name: 'directory',
     default: undefined,
     ...anyText('a path'),
-    doc: 'where the logs are kept; without it ./.synod-demo is used and removed at exit',
+    doc: 'directory for the logs; by default ./.synod-demo, which is removed at exit',
   },
   { name: 'seed', default: 1, ...integerIn(0, SEED_MAX), doc: 'seed of keys and commands' },
   {
     name: 'dashboard',
     default: false,
     allowed: '',
-    doc: 'shows the run in a browser, with buttons that break something; 120 seconds where --seconds says nothing',
+    doc: 'show the run in a browser, with buttons that inject faults; --seconds then defaults to 120',
   },
   { name: 'json', default: false, allowed: '', doc: 'print one line of JSON and nothing else' },
-  { name: 'help', default: false, allowed: '', doc: 'this text' },
+  { name: 'help', default: false, allowed: '', doc: 'show this help' },
 ];
 
 /** Throws FlagError for an invalid command line. */
@@ -92,15 +92,15 @@ export function parseDemoOptions(args: readonly string[]): DemoOptions {
   if (keys < shards * KEYS_PER_SHARD_MIN) {
     throw new FlagError(
       '--keys',
-      `'${keys}' is out of range; allowed is ${shards * KEYS_PER_SHARD_MIN} to ${KEYS_MAX} with ${shards} shards`,
+      `expected ${shards * KEYS_PER_SHARD_MIN} to ${KEYS_MAX} with ${shards} shards, got '${keys}'`,
     );
   }
   if (inFlight < shards || inFlight > shards * SESSION_INFLIGHT_MAX) {
     const range = `${shards} to ${shards * SESSION_INFLIGHT_MAX} with ${shards} shards`;
-    throw new FlagError('--in-flight', `'${inFlight}' is out of range; allowed is ${range}`);
+    throw new FlagError('--in-flight', `expected ${range}, got '${inFlight}'`);
   }
   if (typeof workers === 'number' && workers > shards) {
-    throw new FlagError('--workers', `'${workers}' is out of range; allowed is 1 to ${shards} with ${shards} shards`);
+    throw new FlagError('--workers', `expected 1 to ${shards} with ${shards} shards, got '${workers}'`);
   }
   return options;
 }

@@ -94,7 +94,7 @@ export function summaryTable(result: DemoResult): string {
   const { latencyUs: latency, allocatedBytesPerCommand: allocated } = result;
   const rows: [string, string][] = [
     ['cluster', `${result.replicas} replicas x ${result.shards} shards, ${result.workers} workers per replica`],
-    ['log', `${result.device}${result.durable ? ', durable' : ', NOT durable: what is acknowledged can be lost'}`],
+    ['log', `${result.device}${result.durable ? ', durable' : ', NOT durable: acknowledged commands can be lost'}`],
     ['native addon', result.native ? 'loaded' : 'not loaded (slower TypeScript paths)'],
     [
       'commands',
@@ -113,13 +113,13 @@ export function summaryTable(result: DemoResult): string {
     [
       'fail-over',
       result.failoverMs === null
-        ? 'none tried'
+        ? 'not tested'
         : `${result.failoverMs.toFixed(0)} ms to the first acknowledgement of the slowest shard`,
     ],
     [
       'other shards',
       result.otherShardsMaxGapMs === null
-        ? 'none to watch'
+        ? 'not measured'
         : `${result.otherShardsMaxGapMs.toFixed(0)} ms without acknowledgement at most`,
     ],
     ['heap', `${bytes(allocated.coordinator)} per command in this thread, ${bytes(allocated.worker)} in the workers`],

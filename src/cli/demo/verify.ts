@@ -91,7 +91,9 @@ export function judge(ledger: IssuedLedger, report: Omit<ClientReport, 'client'>
   if (duplicated > 0) problem = `${duplicated} commands applied more than once (${describe(report)}, ${issued} issued)`;
   else if (lost > 0) problem = `${lost} commands lost (${describe(report)}, ${acknowledged} acknowledged)`;
   else if (ledger.digestAt(count) !== digest) {
-    problem = `other commands or another order than issued (${describe(report)}, issued digest ${ledger.digestAt(count)})`;
+    problem =
+      `the applied commands or their order differ from those issued (${describe(report)}, issued digest ` +
+      `${ledger.digestAt(count)})`;
   }
   return { lost, duplicated, problem };
 }

@@ -39,7 +39,7 @@ export class ScratchDirectory {
       await writeFile(join(own, MARK), JSON.stringify({ pid: process.pid }));
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
-      throw new DirectoryError(`${own} cannot be made (${code}): choose another place with --directory`);
+      throw new DirectoryError(`cannot create ${own} (${code}); choose another location with --directory`);
     }
     return new ScratchDirectory(join(own, 'cluster'), own);
   }
@@ -56,11 +56,13 @@ export class ScratchDirectory {
 async function removeLeftover(own: string): Promise<void> {
   const pid = await readMark(own);
   if (pid === undefined) {
-    throw new DirectoryError(`${own} was not made by the demo: move it away, or choose another place with --directory`);
+    throw new DirectoryError(
+      `${own} was not created by the demo; move it, or choose another location with --directory`,
+    );
   }
   if (pid !== process.pid && isAlive(pid)) {
     throw new DirectoryError(
-      `${own} is in use by process ${pid}: wait for it, or choose another place with --directory`,
+      `${own} is in use by process ${pid}; wait for it to exit, or choose another location with --directory`,
     );
   }
   await rm(own, { recursive: true, force: true });

@@ -37,7 +37,7 @@ import {
 } from '../../machine/kv/protocol/single-key.ts';
 import type { StoreContext } from './context.ts';
 import type { AnyKey } from './keyspace.ts';
-import { checkOf, checkTtl, naming, notANumber } from './operations.ts';
+import { checkOf, checkTtl, naming, notANumber, undecodable } from './operations.ts';
 import type { Entry, Expected, Named } from './types.ts';
 
 /** The options of a write that depends on no lock or lease. */
@@ -116,7 +116,13 @@ export class KeyCalls {
       list,
       {
         send: (key, receiver, index, given) => this.#sendGet(key, receiver, index, given),
-        decode: (bytes, offset, length, index) => this.#receiverFor(list[index]).decode(bytes, offset, length),
+        decode: (bytes, offset, length, index) => {
+          try {
+            return this.#receiverFor(list[index]).decode(bytes, offset, length);
+          } catch (cause) {
+            throw undecodable(list[index], cause);
+          }
+        },
       },
       this.#store.reading(options),
     );

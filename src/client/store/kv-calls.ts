@@ -1,6 +1,7 @@
 /**
- * What the typed store and the recipes ask of a handle, be it a cluster, a node or a client, and the calls of an upgraded kv machine on it. The
- * first command to a shard of a cluster that was made by this version upgrades it; elsewhere the first call that needs the upgrade proposes it.
+ * The kv commands and queries of the store and the recipes, on a cluster, a node or a client. This layer also upgrades
+ * a shard's kv machine. In a cluster that routes by hash tag, the first command to a shard does so. Otherwise the first
+ * call that needs the upgrade does.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import {
@@ -41,11 +42,14 @@ import { type Hold, WriteBarrier } from './write-barrier.ts';
 export interface ByteHost {
   propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
   read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
-  /** A promise where it must be asked for first. */
+  /** It is a promise until the host has learned the routing. */
   readonly routing: Routing | Promise<Routing>;
   /** `routing` under the timeout and signal of one call. Only a remote client has it. */
   routingWithin?(options: ProposeOptions | undefined): Promise<Routing>;
-  /** Where each question is a request: resolves once a shard has moved on from a revision, or after a while. Who waits there need not ask again and again. */
+  /**
+   * Only a remote client has this long poll. It resolves once the shard has passed the revision `after`, or after a
+   * timeout.
+   */
   moved?(shard: number, after: number, signal: AbortSignal): Promise<void>;
 }
 
@@ -56,7 +60,7 @@ export interface AskedRange {
   flags?: number;
 }
 
-/** What stores and recipes work on: any handle, also one that speaks in the values of a machine of the user's own. */
+/** Stores and recipes accept any handle, including the typed handle of a user's machine. */
 export type Host = ByteHost | { readonly inBytes: ByteHost };
 
 export { keysOfShards, type NamedOptions };
@@ -68,7 +72,11 @@ const VERSION_RECHECK_MS = 1000;
 const NO_ITEMS: readonly Item[] = [];
 
 function notKv(): SynodError {
-  return new SynodError('ERR_SYNOD_CONFIG', 'The machine of this cluster is not `kv`, or takes no such command.');
+  return new SynodError(
+    'ERR_SYNOD_CONFIG',
+    'The state machine rejected a kv command. Either the cluster does not run `kv`, or its version is too old ' +
+      'for this call.',
+  );
 }
 
 function atomicReceiver<Value>(finish: (answer: AtomicAnswer) => Value): PromiseReceiver<Value> {
@@ -82,7 +90,7 @@ const ATOMIC = atomicReceiver<unknown>((answer) => answer);
 const decodePage: Decode<RangePage> = (bytes, offset, length) => new RangePage(copyBytes(bytes, offset, length));
 const decodeHistory: Decode<HistoryAnswer> = (bytes, offset, length) => readHistory(copyBytes(bytes, offset, length));
 
-/** `route` is any key of the shard that is meant. One object serves a handle. */
+/** Each handle has one instance. In all methods, `route` is any key of the target shard. */
 export class KvCalls {
   static readonly #all = new WeakMap<ByteHost, KvCalls>();
   readonly host: ByteHost;
@@ -96,10 +104,10 @@ export class KvCalls {
   readonly #versionHolds = new Set<number>();
   readonly #barrier = new WriteBarrier();
 
-  /** While it is asked how the cluster routes. */
+  /** The pending request for the routing. */
   #opening: Promise<void> | undefined;
   #isOpen = false;
-  /** Shards that this handle wrote nothing to, where every member surely knows the upgrade. */
+  /** The shards that this handle has not written to yet. It is set only if every member supports the first upgrade. */
   #untouched: Set<number> | undefined;
   #isBeside = false;
 
@@ -108,7 +116,7 @@ export class KvCalls {
     this.#sender = senderOf(host);
     const { routing } = host;
     if (routing instanceof Promise) {
-      // Each call asks again, until one is answered.
+      // Each call requests the routing again until one succeeds.
       routing.catch(() => {});
       return;
     }
@@ -137,20 +145,23 @@ export class KvCalls {
     this.#isOpen = true;
     this.#routing = routing;
     this.#isBeside = routing.isKvBeside === true;
-    // A program that goes through nodes begins nothing: they have.
+    // A remote client leaves the first upgrade to the nodes.
     if (routing.byTag && this.host.moved === undefined) this.#untouched = new Set(keysOfShards(routing).keys());
   }
 
   static of(handle: Host): KvCalls {
     const host = (handle as { inBytes?: ByteHost } | undefined)?.inBytes ?? (handle as ByteHost);
     if (typeof host?.propose !== 'function')
-      throw new SynodError('ERR_SYNOD_CONFIG', 'A store or recipe works on a cluster, a node or a client.');
+      throw new SynodError(
+        'ERR_SYNOD_CONFIG',
+        'Invalid handle: a store or recipe needs a cluster, a node or a client.',
+      );
     const calls = KvCalls.#all.get(host) ?? new KvCalls(host);
     KvCalls.#all.set(host, calls);
     return calls;
   }
 
-  /** Writes of this handle wait until the watch has its position, or until `inShard` says so for their shard. */
+  /** Holds this handle's writes until a starting watch has its position, or until `inShard` releases their shard. */
   begins(watch: Promise<unknown>, inShard: Hold = () => watch): void {
     this.#barrier.add(watch, inShard);
   }
@@ -219,7 +230,7 @@ export class KvCalls {
     return this.knownCurrent(route);
   }
 
-  /** The shard of a route. Only after the routing is known, which any answered call implies. */
+  /** Returns the shard of a route. The routing must be known, which it is after any answered call. */
   shardOf(route: string): number {
     return shardOf(route, this.#routing as Routing);
   }
@@ -268,7 +279,10 @@ export class KvCalls {
     return marked;
   }
 
-  /** So history is known from the first change on. Commands of a handle keep their order: nobody waits. */
+  /**
+   * Sends the upgrade before the first write, so that the history includes that write. A handle's commands keep their
+   * order, so there is no need to wait.
+   */
   #touch(route: string, untouched: Set<number>): void {
     if (!untouched.delete(shardOf(route, this.host.routing as Routing))) return;
     if (untouched.size === 0) this.#untouched = undefined;
@@ -334,7 +348,7 @@ export class KvCalls {
     return promise;
   }
 
-  /** A command that a machine knows only once it is upgraded. */
+  /** Proposes a command that needs the first upgrade, and repeats it after the upgrade if it is rejected. */
   async proposeUpgraded(route: string, command: Uint8Array, options?: NamedOptions): Promise<Uint8Array> {
     const reply = await this.propose(route, command, options);
     return reply[0] === KV_MALFORMED ? this.#afterUpgrade(route, () => this.propose(route, command, options)) : reply;
@@ -387,7 +401,10 @@ export class KvCalls {
     return reply;
   }
 
-  /** The query of a program over HTTP, as it came. Where that needs the upgrade it is brought here: the program may have no right to write. */
+  /**
+   * Runs a remote client's query unchanged. If it needs an upgrade, this node proposes it, because the client may lack
+   * write access.
+   */
   async readFor(route: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
     if (query.at(-8) === KV_INFO && query.length <= BESIDE_MARK_BYTES + 8) {
       await this.#opened();
@@ -406,7 +423,7 @@ export class KvCalls {
     return this.host.read(route, query, options);
   }
 
-  /** A node that has just started hears from the others within moments that they know the upgrade. */
+  /** Retries briefly, because a node that has just started does not know yet whether the others support the upgrade. */
   async #upgrade(route: string): Promise<Uint8Array> {
     const deadline = performance.now() + MEET_MS;
     for (;;) {

@@ -97,8 +97,12 @@ export function decodeValue({ codecOf }: Coding, key: AnyKey, value: Uint8Array)
   try {
     return codec.decode(value);
   } catch (cause) {
-    throw noValue(`Cannot decode the value of ${show(key)}. ${(cause as Error)?.message ?? cause}`, { cause });
+    throw undecodable(key, cause);
   }
+}
+
+export function undecodable(key: AnyKey, cause: unknown): SynodError {
+  return noValue(`Cannot decode the value of ${show(key)}. ${(cause as Error)?.message ?? cause}`, { cause });
 }
 
 /** Returns the check that the lock in `held` is still held, and the route of the shard that can evaluate it. */

@@ -10,14 +10,14 @@ import {
 
 /** The error for every call on a closed handle. */
 export function closed(): SynodError {
-  return new SynodError('ERR_SYNOD_CLOSED', 'The handle is closed: open it again.');
+  return new SynodError('ERR_SYNOD_CLOSED', 'The handle is closed. Open a new one.');
 }
 
 /** The error for commands that were published but not answered when their handle or session closed. */
 export function unknown(what: string): SynodError {
   return new SynodError(
     'ERR_SYNOD_OUTCOME_UNKNOWN',
-    `The ${what} was closed before the command was answered: it may or may not take effect.`,
+    `The ${what} was closed before the command was answered, so the command may or may not take effect.`,
   );
 }
 
@@ -29,7 +29,8 @@ export function publishedBefore(failure: SynodError): SynodError {
   if (!failure.retryable) return failure;
   return new SynodError(
     'ERR_SYNOD_OUTCOME_UNKNOWN',
-    `The shard stopped before the command was answered: it may or may not take effect. ${failure.message}`,
+    'The shard stopped before the command was answered, so the command may or may not take effect. ' +
+      `${failure.message}`,
     { cause: failure },
   );
 }
@@ -37,21 +38,22 @@ export function publishedBefore(failure: SynodError): SynodError {
 export function tooLarge(length: number, max: number): SynodError {
   return new SynodError(
     'ERR_SYNOD_PAYLOAD_TOO_LARGE',
-    `${length} bytes are more than payloadBytesMax (${max}): send less, or raise it at every replica.`,
+    `The payload has ${length} bytes, which exceeds payloadBytesMax (${max}). Send less, or raise the setting ` +
+      'on every replica.',
   );
 }
 
 export function sessionsFull(): SynodError {
   return new SynodError(
     'ERR_SYNOD_SESSIONS_FULL',
-    'The session table of the shard is full: close clients that are not used.',
+    "The shard's session table is full. Close unused clients and sessions.",
   );
 }
 
 export function expired(): SynodError {
   return new SynodError(
     'ERR_SYNOD_SESSION_EXPIRED',
-    'The session expired: earlier outcomes are unknown; open a new client.',
+    'The session expired, and the outcome of its unanswered commands is unknown. Open a new client.',
   );
 }
 
@@ -69,19 +71,23 @@ export function replyError(
     case REPLY_EVICTED:
       return new SynodError(
         'ERR_SYNOD_REPLY_EVICTED',
-        'The command was applied once, but its reply is no longer remembered: read the state.',
+        'The command was applied once, but its reply is no longer stored. Read the state instead.',
       );
     case REPLY_TOO_LARGE:
       return isRead
-        ? new SynodError('ERR_SYNOD_PAYLOAD_TOO_LARGE', 'The answer is longer than an answer may be: ask for less.')
+        ? new SynodError(
+            'ERR_SYNOD_PAYLOAD_TOO_LARGE',
+            "The query's answer exceeds the maximum reply size. Query less data at once.",
+          )
         : new SynodError(
             'ERR_SYNOD_REPLY_EVICTED',
-            'The command was applied once, but its reply is longer than a reply may be: read the state.',
+            'The command was applied once, but its reply exceeds the maximum reply size. Read the state ' + 'instead.',
           );
     case REPLY_NO_SPACE:
       return new SynodError(
         'ERR_SYNOD_DISK_FULL',
-        "This replica lacks what the answer must reflect, and its disk has no room for it: free some, ask another node, or read with consistency 'stale'.",
+        'This replica cannot catch up for the read, because its disk is full. Free disk space, use another ' +
+          "node, or read with consistency 'stale'.",
       );
     case REPLY_QUERY_FAILED:
       return new SynodError(
@@ -89,6 +95,6 @@ export function replyError(
         `The query threw: ${new TextDecoder().decode(bytes.slice(offset, offset + length))}`,
       );
     default:
-      return new SynodError('ERR_SYNOD_INVARIANT', `Unknown reply status ${status}: report this.`);
+      return new SynodError('ERR_SYNOD_INVARIANT', `Unknown reply status ${status}. Please report this.`);
   }
 }

@@ -120,7 +120,7 @@ export class LaneClient {
 
   #open(): void {
     const at = this.writer.claimOpen();
-    assert(at > 0, 'a new lane has room for its opening');
+    assert(at > 0, 'a new lane has space for the record that opens its session');
     this.writer.publish();
   }
 
@@ -369,6 +369,7 @@ export class LaneClient {
 function failTooLarge(payloadBytesMax: number): never {
   throw new SynodError(
     'ERR_SYNOD_PAYLOAD_TOO_LARGE',
-    `A payload has at most ${payloadBytesMax} bytes (payloadBytesMax).`,
+    `The payload exceeds payloadBytesMax (${payloadBytesMax}). Claim fewer bytes, or raise the setting on ` +
+      'every replica.',
   );
 }

@@ -74,7 +74,7 @@ export class LaneRegistry {
       this.uncount(group);
       throw new SynodError(
         'ERR_SYNOD_FULL',
-        `Shard ${group} has ${LANES_PER_GROUP_MAX} lanes already: close one first.`,
+        `Shard ${group} already has the maximum of ${LANES_PER_GROUP_MAX} lanes. Close one first.`,
       );
     }
     const { laneBytes, completionBytes, payloadBytesMax } = this.#config;

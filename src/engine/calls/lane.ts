@@ -120,14 +120,14 @@ export class Lane {
   }
 
   #checkAlive(): void {
-    if (this.#isClosed) throw new SynodError('ERR_SYNOD_CLOSED', 'The lane is closed: open another.');
+    if (this.#isClosed) throw new SynodError('ERR_SYNOD_CLOSED', 'The lane is closed. Open a new one.');
     const failure = this.#host.failureOf(this.#client.shard, this.#client.kind);
     if (failure !== undefined) throw failure;
     if (this.#client.endStatus === REPLY_SESSIONS_FULL) throw sessionsFull();
     if (this.#client.endStatus !== 0) {
       throw new SynodError(
         'ERR_SYNOD_SESSION_EXPIRED',
-        'The session of the lane ended: what is in flight is unknown; open another lane.',
+        "The lane's session has ended, and the outcome of its unanswered commands is unknown. Open a new lane.",
       );
     }
   }

@@ -301,7 +301,14 @@ function copyForQueue(bytes: Uint8Array): Uint8Array {
 
 function validateOptions(options: ProposeOptions | undefined): SynodError | undefined {
   if (options === undefined) return undefined;
-  return validateCallOptions(options) ?? (options?.signal?.aborted === true ? aborted() : undefined);
+  const invalid = validateCallOptions(options);
+  if (invalid !== undefined || options?.signal?.aborted === true) return invalid ?? aborted();
+  // Callers pass the time that is left until their own deadline, so a negative timeout is valid.
+  if ((options?.timeout ?? 0) >= 0) return undefined;
+  return new SynodError(
+    'ERR_SYNOD_TIMEOUT',
+    `The call was not sent, because its timeout is negative: ${options.timeout} ms.`,
+  );
 }
 
 function aborted(): SynodError {
@@ -336,7 +343,7 @@ function full(queueMax: number): SynodError {
 function unknown(what: string, cause?: SynodError): SynodError {
   return new SynodError(
     'ERR_SYNOD_OUTCOME_UNKNOWN',
-    `The command ${what} after it was sent, so it may or may not take effect. Read the state before you repeat it.`,
+    `The command ${what} after it was sent, so it may or may not take effect, even later. Repeat it only if that is harmless, or with a condition or an id.`,
     cause && { cause },
   );
 }

@@ -135,7 +135,7 @@ export class Router {
     if (failure !== undefined || !isRemoved || kind === LANE_READS_STALE || kind === LANE_READS_SESSION) return failure;
     return new SynodError(
       'ERR_SYNOD_NO_LEADER',
-      `This node was removed from the cluster, and has no part in shard ${group} any more: call a node that is a member.`,
+      `This node was removed from the cluster and no longer serves shard ${group}. Call a current member.`,
     );
   }
 
@@ -146,10 +146,12 @@ export class Router {
   refusalOf(group: GroupId): SynodError | undefined {
     const { server, statuses } = this.#groups[group];
     if (server < 0 || statuses[server].logState !== LOG_FULL) return undefined;
-    const others = this.#isWhole ? ', and no replica with space leads' : ' at this node; other nodes may take commands';
+    const others = this.#isWhole
+      ? ', and no replica with free space leads the shard'
+      : ' on this node, although other nodes may accept commands';
     return new SynodError(
       'ERR_SYNOD_DISK_FULL',
-      `The log of shard ${group} finds no space${others}: free some, then try again. Nothing was done.`,
+      `The log of shard ${group} has no space${others}. The command had no effect. Free disk space and retry.`,
     );
   }
 
@@ -167,7 +169,8 @@ export class Router {
     if (!this.#groups[group].isStateFull || (command !== undefined && !mayGrow(command))) return undefined;
     return new SynodError(
       'ERR_SYNOD_STATE_FULL',
-      `Shard ${group} has used up nearly all memory that a kv machine can have (8 GiB): delete keys, then restart the replicas one after the other, which gives the room back. Nothing was done.`,
+      `Shard ${group} has nearly reached the memory limit of a kv machine (8 GiB). The command had no effect. ` +
+        'Delete keys, then restart the replicas one at a time to reclaim the memory.',
     );
   }
 
@@ -306,24 +309,27 @@ export function describeError(group: GroupId, replica: MemberIndex, status: Stat
     case GROUP_ERROR_MACHINE:
       return new SynodError(
         'ERR_SYNOD_MACHINE_FAILED',
-        `The state machine threw (${where}): mend the machine, then reopen. Until then the log that it shares with other shards only grows.\n${status.failureDetails}`,
+        `The state machine threw (${where}). Fix the machine and reopen. Until then, the log that this shard ` +
+          `shares with others cannot be truncated.\n${status.failureDetails}`,
       );
     case GROUP_ERROR_NONDETERMINISTIC: {
       const culprit = `shard ${group}, replica ${status.errorMember}, at or below slot ${status.errorSlot}`;
       return new SynodError(
         'ERR_SYNOD_NONDETERMINISTIC',
-        `Replies of the replicas differ (${culprit}): remove clocks, randomness and I/O from apply.`,
+        `The replicas returned different replies (${culprit}). Remove clocks, randomness and I/O from apply.`,
       );
     }
     case GROUP_ERROR_LOG:
       return new SynodError(
         'ERR_SYNOD_LOG_FAILED',
-        `The log cannot be written (${where}): check the medium. The replica comes back by itself, or where its log stays 'failed' in status(), once this process is restarted.`,
+        `The log cannot be written (${where}). Check the disk. The replica recovers automatically, unless ` +
+          "status() keeps showing its log as 'failed'; then restart this process.",
       );
     case GROUP_ERROR_INVARIANT:
       return new SynodError(
         'ERR_SYNOD_INVARIANT',
-        `An invariant does not hold (${where}): the replica stopped to protect its state; report this.`,
+        `An internal invariant failed (${where}), and the replica stopped to protect its state. Please report ` +
+          'this.',
       );
     default:
       return new SynodError('ERR_SYNOD_INVARIANT', `Unknown error ${status.error} (${where}).`);

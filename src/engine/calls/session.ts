@@ -115,27 +115,25 @@ export function parseToken(token: string, shards: number): { shard: number; nonc
   if (isWellFormed && parsed.shard < shards) return parsed;
   // The cluster had more shards when it issued the token, and resharding ended the session.
   if (isWellFormed) throw refused(0);
-  throw new SynodError(
-    'ERR_SYNOD_CONFIG',
-    'token: that is no token of a session here; allowed is what session.token gave.',
-  );
+  throw new SynodError('ERR_SYNOD_CONFIG', 'Invalid session token. Pass the value of session.token from this cluster.');
 }
 
 function refused(status: number): SynodError {
   if (status === REPLY_SESSIONS_FULL) return sessionsFull();
   return new SynodError(
     'ERR_SYNOD_SESSION_EXPIRED',
-    'The session is unknown: it expired, was closed, or went on elsewhere. What it had in flight may or may not have taken effect: read before you repeat it in a new session.',
+    'The session has expired, was closed, or was resumed by another handle. Its unanswered commands may or may ' +
+      'not have taken effect, so read the state before you repeat them in a new session.',
   );
 }
 
 function late(): SynodError {
   return new SynodError(
     'ERR_SYNOD_TIMEOUT',
-    'The session was not opened in time: try again; nothing was sent but its opening.',
+    'Opening the session timed out. No command was sent, so it is safe to retry.',
   );
 }
 
 function closedSession(): SynodError {
-  return new SynodError('ERR_SYNOD_CLOSED', 'The session is closed: resume it by its token, or open another.');
+  return new SynodError('ERR_SYNOD_CLOSED', 'The session is closed. Resume it with its token, or open a new one.');
 }

@@ -58,7 +58,8 @@ export class ThreadHandle extends Handle {
       );
     if (this.#mayUpgrade || !isUpgrade(command)) return undefined;
     const text =
-      'Not every node was known to be at this version when this port was made: open another, then try again. Nothing was done.';
+      'When this port was created, not every node was known to run this version. The call had no effect. ' +
+      'Create a new port and retry.';
     return new SynodError('ERR_SYNOD_UPGRADING', text);
   }
 
@@ -112,8 +113,8 @@ const used = new WeakSet<MessagePort>();
  * @throws {SynodError} `ERR_SYNOD_CLOSED`: the cluster or node has closed.
  */
 export async function openPort<M = unknown>(port: MessagePort): Promise<Opened<ThreadHandle, M>> {
-  if (!(port instanceof MessagePort)) throw invalidOption('port', port, 'what `port()` of a cluster or node gave');
-  if (used.has(port)) throw invalidOption('port', port, 'a port without a handle: ask for one for each');
+  if (!(port instanceof MessagePort)) throw invalidOption('port', port, 'the result of `port()` on a cluster or node');
+  if (used.has(port)) throw invalidOption('port', port, 'an unused port (call `port()` once per handle)');
   used.add(port);
   const handle = await new Promise<ThreadHandle>((resolve, reject) => {
     port.once('close', () => reject(closed()));

@@ -10,10 +10,11 @@ import { tooLarge } from './errors.ts';
 
 /** Returns an error unless `bytes` is a Uint8Array of at most `bytesMax` bytes. */
 export function validatePayload(bytes: unknown, bytesMax: number): SynodError | undefined {
-  if (!types.isUint8Array(bytes)) return refused(`A command or query is a Uint8Array, not ${shown(bytes)}.`);
+  if (!types.isUint8Array(bytes))
+    return refused(`Invalid command or query: expected a Uint8Array, got ${shown(bytes)}.`);
   if (bytes.length > bytesMax) return tooLarge(bytes.length, bytesMax);
   if (bytes.length === 0 && isTransferred(bytes))
-    return refused('The buffer of the command or query was transferred to another thread: its bytes are gone.');
+    return refused('The buffer of the command or query was transferred to another thread. Pass a copy instead.');
   return undefined;
 }
 
@@ -25,7 +26,7 @@ export function checkBytes(bytes: Uint8Array | undefined, { payloadBytesMax }: {
 
 /** Returns an error if the options are invalid. Null counts as absent. */
 export function validateCallOptions(options: ProposeOptions | null): SynodError | undefined {
-  if (typeof options !== 'object') return invalidOption('options', options, 'an object, as { timeout: 5000 }');
+  if (typeof options !== 'object') return invalidOption('options', options, 'an object such as { timeout: 5000 }');
   const { timeout, signal } = options ?? {};
   if (!isTime(timeout ?? 0)) return refusedTimeout(timeout);
   return isSignal(signal) ? undefined : invalidOption('signal', signal, 'an AbortSignal');
@@ -47,7 +48,7 @@ function refusedTimeout(timeout: unknown): SynodError {
 
 /** Returns the error for an option with an invalid value. */
 export function invalidOption(name: string, value: unknown, allowed: string): SynodError {
-  return refused(`${name}: ${shown(value)} is not allowed; allowed is ${allowed}`);
+  return refused(`Invalid ${name}: expected ${allowed}, got ${shown(value)}.`);
 }
 
 function refused(message: string): SynodError {
@@ -86,5 +87,5 @@ export function laneKindOf(consistency: string | undefined): number {
   if (consistency === undefined) return LANE_READS;
   const kind = KINDS.get(consistency);
   if (kind !== undefined) return kind;
-  throw invalidOption('consistency', consistency, [...KINDS.keys()].join(', '));
+  throw invalidOption('consistency', consistency, `one of ${[...KINDS.keys()].join(', ')}`);
 }

@@ -30,6 +30,6 @@ export function noteLoaded(words: Int32Array, epoch: number): void {
 
 function checkOwner(words: Int32Array, epoch: number): void {
   if (Atomics.load(words, WORKER_OWNER_WORD) !== epoch) {
-    throw new SynodError('ERR_SYNOD_INVARIANT', 'Another task owns the rings of this worker, or none.');
+    throw new SynodError('ERR_SYNOD_INVARIANT', 'This task does not own the rings of its worker.');
   }
 }

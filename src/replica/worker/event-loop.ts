@@ -1,10 +1,10 @@
 /**
- * The duty cycle of one worker thread: clock, ticks, control messages, one turn of the host, then park.
+ * The event loop of a worker thread.
  *
- *   loop │ clock → control? → host.doWork → ticks due? → ring the client? → idle: park on the doorbell until the next tick
- *        │                                                              all groups rest: park for many ticks, and pass them together
+ *   read the clock ─▶ control messages ─▶ scheduler ─▶ due ticks ─▶ wake the client ─▶ if idle, park until the next tick
  *
- * The thread waits on exactly one word, its doorbell; everybody who hands it something rings.
+ * If all groups are quiesced, the thread parks for many ticks and then runs them together. It waits only on its
+ * doorbell, which every thread that gives it work must ring.
  * @hot
  */
 
@@ -18,7 +18,7 @@ import {
 } from '../../platform/memory/layout.ts';
 import type { Scheduler } from './scheduler.ts';
 
-/** What the thread gives its agent: leaves that the simulator does not have. */
+/** The thread's facilities that the loop uses. The simulator has none of them. */
 export interface AgentPorts {
   block: SharedArrayBuffer;
   sleeper: Sleeper;
@@ -29,14 +29,14 @@ export interface AgentPorts {
   onControl(): void;
   /** Rings the application's doorbell. */
   ringClient(): void;
-  /** Publishes counters that nobody needs in real time; called once per tick. */
+  /** Publishes the counters that need not be current. It is called once per tick. */
   report(): void;
   tickMs: number;
-  /** Ticks that come so late are a pause. */
+  /** A tick that is this late means that the thread was paused. */
   pauseMs: number;
 }
 
-/** Ticks made up for after a stall at most: a thread that was stopped must not campaign on the strength of its own pause. */
+/** The most ticks that are made up after a stall. Otherwise a paused thread would time out its leader and campaign. */
 const TICKS_PER_TURN = 2;
 
 export class WorkerLoop {
@@ -53,7 +53,7 @@ export class WorkerLoop {
     this.#control = Atomics.load(this.#words, WORKER_CONTROL_WORD) - 1;
   }
 
-  /** Runs until the coordinator raises STOP. */
+  /** Runs until the application thread sets STOP. */
   run(): void {
     const ports = this.#ports;
     ports.readClock();
@@ -61,7 +61,7 @@ export class WorkerLoop {
     while (Atomics.load(this.#words, WORKER_STOP_WORD) === 0) if (this.turn() === 0) this.#park();
   }
 
-  /** One turn; returns the work done. */
+  /** Runs one iteration, and returns the amount of work done. */
   turn(): number {
     const ports = this.#ports;
     ports.readClock();
@@ -79,7 +79,7 @@ export class WorkerLoop {
   #tick(): number {
     const ports = this.#ports;
     if (ports.clockMs[0] < this.#nextTickMs[0]) return 0;
-    // First: groups that come to rest in the tick are not reported on any more.
+    // Report first, because groups that quiesce in this tick are no longer reported afterwards.
     ports.report();
     let ticks = 0;
     if (ports.clockMs[0] - this.#nextTickMs[0] >= ports.pauseMs) this.#host.paused();
@@ -92,7 +92,7 @@ export class WorkerLoop {
     return ticks;
   }
 
-  /** Sleeps until rung, or a tick is due: announce, look again, then wait. */
+  /** Sleeps until the doorbell rings or a tick is due. It checks for work again after announcing the sleep. */
   #park(): void {
     const ports = this.#ports;
     ports.sleeper.prepare();
@@ -100,7 +100,7 @@ export class WorkerLoop {
       ports.sleeper.cancel();
       return;
     }
-    // As of the last look: somebody may have woken a group that can do nothing yet, for want of a leader.
+    // This is read after the last check, which may have activated a group that has no work until it has a leader.
     const { isQuiet } = this.#host;
     const dueUs = (this.#nextTickMs[0] - ports.clockMs[0]) * 1000;
     const timeoutUs = dueUs < 100 ? 100 : dueUs > PARK_US_MAX ? PARK_US_MAX : dueUs;
@@ -108,7 +108,10 @@ export class WorkerLoop {
     if (isQuiet) this.#passRest();
   }
 
-  /** Ticks of a park in which all groups rested: they come together. Who is awake from one of them on has missed none. */
+  /**
+   * Runs the ticks that passed while all groups were quiesced. It stops when a group wakes, which must not get missed
+   * ticks.
+   */
   #passRest(): void {
     const ports = this.#ports;
     ports.readClock();
@@ -129,5 +132,5 @@ export class WorkerLoop {
   }
 }
 
-/** Where the clock of a worker block stands, as an index into a Float64Array over it. */
+/** The position of a worker block's clock, as an index into a Float64Array over the block. */
 export const CLOCK_INDEX = WORKER_CLOCK_WORD / 2;

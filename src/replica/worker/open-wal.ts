@@ -65,7 +65,9 @@ export function openHostedLog(
   if (isUnverified || isShort)
     for (const { replica } of drivers.values()) recoverUnverified(replica.state, isRolledBack);
   if (log.damage !== undefined) {
-    const message = `${damageText(log.damage)}. Replica ${data.memberIndex} keeps what lies before it, votes no more, and gets the rest from the others.`;
+    const message =
+      `${damageText(log.damage)}. Replica ${data.memberIndex} keeps the records before the damage, and does not ` +
+      'vote until it has recovered the rest from the other replicas.';
     post({ kind: 'warning', message });
   }
   const groups = hosted.groups.map((group) =>
@@ -234,6 +236,7 @@ function openDurable(
 function foreignGroup(options: WorkerLogOptions, group: GroupId): SynodError {
   return new SynodError(
     'ERR_SYNOD_DIRECTORY_MISMATCH',
-    `The log in ${options.directory} holds group ${group}, which this worker does not host: open it with the shard count it was made with.`,
+    `The log in ${options.directory} contains shard ${group}, which this worker does not host. Open the ` +
+      'directory with its original number of shards.',
   );
 }

@@ -1,10 +1,11 @@
 /**
- * What one worker does in one turn of its duty cycle, for all groups of one log. The agent of a thread and the simulator
- * call the same `doWork` and `tick`.
+ * One iteration of a worker for all groups of one WAL. Worker threads and the simulator call the same `doWork` and
+ * `tick`.
  *
- *   peers' frames ─▶ durable? votes count, answers leave ─▶ propose ─▶ ring peers, submit log ─▶ apply, complete ─▶ a lone write ─▶ durable?
+ *   frames ─▶ count durable votes ─▶ propose ─▶ wake peers, submit the WAL ─▶ apply, reply
+ *          ─▶ perform a single small write ─▶ count durable votes
  *
- * A group that throws stops alone; the others go on.
+ * A group that throws is stopped, and the others continue.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -21,20 +22,20 @@ import type { GroupRunner } from './group-runner.ts';
 import { type LogObserver, WalHealthMonitor } from './wal-health.ts';
 import { WalTruncator } from './wal-truncator.ts';
 
-/** Frames taken from one link per turn at most, where few groups are awake. */
+/** The most frames taken from one link per iteration while few groups are active. */
 const FRAMES_PER_CYCLE = 64;
-/** Bytes appended in one turn up to which a lone write is done by this thread itself. */
+/** If an iteration appends at most this many bytes and no write is in flight, this thread performs the write itself. */
 const ALONE_BYTES = 8192;
 
 /**
- * A turn takes the longer the more groups are awake, and each of them gets heartbeats. So there is room for a question and an answer of each: what waits for many
- * turns comes after the election timeout, and the groups depose each other's leaders.
+ * Allows a heartbeat and a response per active group. With a lower limit, frames would wait for many long iterations,
+ * arrive after the election timeout, and cause elections.
  */
 export function framesPerTurn(awake: number): number {
   return Math.max(FRAMES_PER_CYCLE, 2 * awake);
 }
 
-/** A group that has stopped does no work in any of them. */
+/** A step must do nothing for a stopped group. */
 type Step = (group: GroupRunner) => number;
 
 function order(group: GroupRunner): number {
@@ -49,21 +50,24 @@ function countDurable(group: GroupRunner): number {
   return group.isRunning ? group.driver.onDurable() + 1 : 0;
 }
 
-/** Told when a group stops with an error; the production form writes the status block and reports to the coordinator. */
+/**
+ * Called when a group stops with an error. In production it updates the status block and notifies the application
+ * thread.
+ */
 export type GroupStopped = (group: GroupRunner, error: unknown) => void;
 
-/** What a thread and its control desk do with the groups of one log, or of several. */
+/** The groups of one or several WALs, as the event loop and the control handler use them. */
 export interface Scheduler {
   readonly groups: readonly GroupRunner[];
-  /** For who has something for it: it is attended from now on. */
+  /** Returns a group and activates it, because the caller has work for it. */
   group(id: GroupId): GroupRunner | undefined;
-  /** Commands completed since this was asked last. */
+  /** Returns the number of commands completed since the last call. */
   takeCompleted(): number;
-  /** All groups rest. */
+  /** True if all groups are quiesced. */
   readonly isQuiet: boolean;
   doWork(): number;
   tick(): void;
-  /** The thread stood still for long. */
+  /** Reports that the thread was paused for a long time. */
   paused(): void;
   suspect(member: MemberIndex): void;
   stop(group: GroupRunner, error: unknown): void;
@@ -76,15 +80,15 @@ export class GroupScheduler implements Scheduler {
   readonly #byId: (GroupRunner | undefined)[] = [];
   readonly #onStopped: GroupStopped;
   readonly #onFrame: FrameHandler;
-  /** Frames that named no group of this worker or were malformed. */
+  /** Counts the frames that were malformed or addressed to no group of this worker. */
   refused = 0;
   readonly #truncator: WalTruncator;
   readonly #watch: WalHealthMonitor;
   readonly #attention: ActiveGroups;
   #logFailed = false;
-  /** Where the log stood at the last tick. */
+  /** The WAL's position at the last tick. */
   readonly #tickPosition = new Float64Array(1);
-  /** Where it stood when the turn began. */
+  /** The WAL's position at the start of this iteration. */
   readonly #turnPosition = new Float64Array(1);
 
   constructor(
@@ -118,7 +122,7 @@ export class GroupScheduler implements Scheduler {
     return group;
   }
 
-  /** Those that have something to do. */
+  /** The active groups. */
   get attended(): readonly GroupRunner[] {
     return this.#attention.attended;
   }
@@ -138,26 +142,27 @@ export class GroupScheduler implements Scheduler {
     return completed;
   }
 
-  /** One turn; returns the work done, 0 when there was nothing to do. */
+  /** Runs one iteration, and returns the amount of work done. */
   doWork(): number {
     this.beginTurn();
     const work = this.#transport.poll(this.#onFrame, framesPerTurn(this.attended.length));
     return work + this.finishTurn();
   }
 
-  /** What is appended from here on belongs to this turn. */
+  /** Starts an iteration. Later appends count toward its size. */
   beginTurn(): void {
     this.#turnPosition[0] = this.log.appendedPosition;
     this.#attention.poll();
   }
 
-  /** All of a turn but taking frames. */
+  /** Runs the part of an iteration that follows the polling of frames. */
   finishTurn(): number {
     const { log, attended } = this;
     let work = this.#takeDurable();
     work += this.#eachGroup(order);
     this.#transport.flush();
-    // Peers and disk work while this thread applies. A write of its own would hold the answers up.
+    // Peers and the disk work while this thread applies. A write by this thread would delay the replies, so it comes
+    // later.
     if (!this.#isAlone) work += this.#submit(false);
     work += this.#eachGroup(execute);
     this.#transport.flush();
@@ -167,7 +172,7 @@ export class GroupScheduler implements Scheduler {
     return work;
   }
 
-  /** This turn appended so little that the thread may write it itself. */
+  /** True if this iteration appended so little that the thread may write it itself. */
   get #isAlone(): boolean {
     return this.log.appendedPosition - this.#turnPosition[0] <= ALONE_BYTES;
   }
@@ -177,7 +182,7 @@ export class GroupScheduler implements Scheduler {
     return this.log.submit(isAlone);
   }
 
-  /** Votes that have become durable count, and the answers that waited for them leave. */
+  /** Counts the votes that have become durable, and sends the responses that waited for them. */
   #takeDurable(): number {
     if (!this.log.poll()) return 0;
     this.#watch.onDurable();
@@ -186,7 +191,7 @@ export class GroupScheduler implements Scheduler {
     return work;
   }
 
-  /** One unit of logical time for every group. */
+  /** Advances every group's logical time by one tick. */
   tick(): void {
     this.log.tick();
     this.#watch.tick();
@@ -212,7 +217,7 @@ export class GroupScheduler implements Scheduler {
     }
   }
 
-  /** A log to which nothing was appended for a tick gets its floor (S11). */
+  /** Appends a floor record if the WAL has been idle for a tick (S11). */
   #coverIdleLog(): void {
     const position = this.log.appendedPosition;
     if (position === this.#tickPosition[0] && this.log.writeFloor()) this.log.submit(true);
@@ -237,7 +242,7 @@ export class GroupScheduler implements Scheduler {
     this.#attention.wakeAnew();
   }
 
-  /** Ends the group's part on this replica; what it acknowledged is safe on the others and in the log. */
+  /** Stops the group on this replica. Everything that it acknowledged is in the WAL and on the other replicas. */
   stop(group: GroupRunner, error: unknown): void {
     if (!group.isRunning) return;
     group.isRunning = false;
@@ -246,7 +251,7 @@ export class GroupScheduler implements Scheduler {
     this.#onStopped(group, error);
   }
 
-  /** One step of a turn for each attended group; returns the work done. */
+  /** Runs a step for each active group, and returns the amount of work done. */
   #eachGroup(step: Step): number {
     const { attended } = this;
     let work = 0;
@@ -263,7 +268,7 @@ export class GroupScheduler implements Scheduler {
     }
   }
 
-  /** A frame for one of the groups. */
+  /** Passes a frame to its group. */
   onFrame(words: Int32Array, bytes: Uint8Array, offset: number, size: number): void {
     if (!isFrame(words, offset >> 2, size)) {
       this.refused += 1;
@@ -284,8 +289,9 @@ export class GroupScheduler implements Scheduler {
   }
 
   /**
-   * The device latched: nothing here becomes durable any more, so no group of this log goes on. Others are asked to lead at once. A new life
-   * recovers from the medium, where it can see that; else somebody must restart the process.
+   * Stops all groups after a device error, because nothing can become durable any more, and asks other members to lead.
+   * If the device allows recovery from disk, it throws so that the worker restarts. Otherwise the process must be
+   * restarted.
    */
   #failLog(): void {
     const errno = this.log.device.error();
@@ -301,17 +307,20 @@ export class GroupScheduler implements Scheduler {
 const NOBODY: LogObserver = { onState: () => {}, onFlush: () => {} };
 
 function diskFull(): SynodError {
-  return new SynodError('ERR_SYNOD_DISK_FULL', 'No space left to write the log: free some. The worker tries again.');
+  return new SynodError(
+    'ERR_SYNOD_DISK_FULL',
+    'There is no space left for the log. Free disk space; the worker retries automatically.',
+  );
 }
 
 function logFailed(errno: number): SynodError {
   return new SynodError(
     'ERR_SYNOD_LOG_FAILED',
-    `The log cannot be written (errno ${errno}): check the medium. The worker tries again.`,
+    `The log cannot be written (errno ${errno}). Check the disk; the worker retries automatically.`,
   );
 }
 
-/** The errno that latched a log. */
+/** Carries the errno with which a WAL failed. */
 export class LogFailure extends Error {
   readonly errno: number;
 
@@ -321,7 +330,7 @@ export class LogFailure extends Error {
   }
 }
 
-/** This replica's replies differ from those of most others at or below `slot`: its group stops here. */
+/** Stops a group whose replies on this replica differ from those of most others at or below `slot`. */
 export class DivergenceError extends Error {
   readonly slot: number;
 

@@ -159,14 +159,14 @@ const FLUSH_US_MAX = 2 ** 30 - 1;
 
 function textOf(state: number, device: string): string {
   if (state === LOG_FULL)
-    return 'finds no space: commands are refused here until some is freed; reads and elections go on.';
+    return 'has no space. This replica rejects commands until disk space is freed; reads and elections continue.';
   if (state === LOG_SLOW)
-    return 'is much slower than those of the other members: leadership moves away. Look at its device.';
+    return 'is much slower than those of the other members, so leadership is moving away. Check the disk.';
   if (state === LOG_FAILED)
     return startsAnew(device)
-      ? 'failed: its worker starts anew from the medium by itself. Check the medium if this comes back.'
-      : 'failed and takes nothing more: check the medium, then restart this process. Nothing else brings it back.';
-  return 'is sound again.';
+      ? 'failed. Its worker restarts and recovers from disk. Check the disk if this happens again.'
+      : 'failed and accepts no more writes. Check the disk, then restart this process.';
+  return 'is healthy again.';
 }
 
 /** The minimum time between progress messages. */

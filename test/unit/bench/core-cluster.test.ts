@@ -32,7 +32,7 @@ test('the same seed gives the same run', () => {
   assert.is(driven(3).messages, driven(3).messages);
 });
 
-test('the window bounds what is proposed', () => {
+test('the window limits the number of proposals', () => {
   const cluster = new CoreCluster(3, 1, 8);
   cluster.elect();
   assert.is(cluster.propose(100, 100), 8);

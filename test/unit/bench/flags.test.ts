@@ -10,7 +10,7 @@ test('without arguments every suite runs with the defaults', () => {
   assert.equal(parseFlags([]).suites, SUITES);
 });
 
-test('suites keep the order in which they were asked for', () => {
+test('suites run in the requested order', () => {
   assert.equal(parseFlags(['paxos', '--json', 'ring']).suites, ['paxos', 'ring']);
 });
 
@@ -25,12 +25,12 @@ test('a value follows its flag or an equals sign', () => {
   assert.is(parseFlags(['--durability', 'fs']).durability, 'fs');
 });
 
-test('a smoke run is short, unless told otherwise', () => {
+test('a smoke run is short unless --seconds is given', () => {
   assert.ok(parseFlags(['--smoke']).seconds < DEFAULTS.seconds);
   assert.is(parseFlags(['--smoke', '--seconds', '9']).seconds, 9);
 });
 
-test('a mistake names flag, value and range', () => {
+test('an invalid flag is reported with its name, value and range', () => {
   const mistakes: [string[], RegExp][] = [
     [['--nonsense'], /--nonsense.*--seconds/],
     [['--toString'], /--toString/],

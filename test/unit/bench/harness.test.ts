@@ -83,7 +83,7 @@ test('a case that throws fails with its message, and is closed', async () => {
   assert.is(isClosed, true);
 });
 
-test('scratch directories are empty at first and gone afterwards', async () => {
+test('scratch directories start empty and are removed afterwards', async () => {
   const seen: string[] = [];
   const row = await runCase(
     {

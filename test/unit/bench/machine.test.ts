@@ -24,7 +24,7 @@ test('text in another format gives no reading', () => {
   assert.is(parseProcStat('cpu  1 2 3\n'), null);
 });
 
-test('a run that lost time to the host is disturbed', () => {
+test('a run with high steal time is marked as disturbed', () => {
   const before = { all: 0, busy: 0, steal: 0 };
   const limit = disturbanceBetween(before, { all: 100, busy: 20, steal: STEAL_PERCENT_MAX }, 0, 1);
   assert.is(limit.disturbed, false);
@@ -46,7 +46,7 @@ test('CPU time of this process does not count as foreign load', () => {
   assert.is(foreignCpuPercent, 50);
 });
 
-test('without readings nothing is claimed', () => {
+test('without readings, the disturbance is unknown', () => {
   assert.equal(disturbanceBetween(null, null, 2, 1), {
     cpuSeconds: 2,
     stealPercent: null,

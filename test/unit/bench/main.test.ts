@@ -33,7 +33,7 @@ test('an invalid flag or suite exits with 2 and a message', () => {
   }
 });
 
-test('--help ends with 0', () => {
+test('--help exits with code 0', () => {
   const { status, stdout } = bench('--help');
   assert.is(status, 0);
   assert.match(stdout, /--seconds/);

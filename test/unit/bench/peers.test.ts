@@ -44,7 +44,7 @@ test('the Redis benchmark completes its commands, or names the missing dependenc
   assert.ok(run.opsPerSecond > 0 && run.p50 > 0 && run.p50 <= run.p99);
 });
 
-test('the table has a ratio to each that ran, and says why another did not', () => {
+test('the table has a ratio for each peer that ran, and a reason for each that did not', () => {
   const figures = { opsPerSecond: 3000, p50Us: 5, cRaftPerSecond: 1000, cRaftP50Us: 9, cRaftTimes: 3 };
   const row: Row = { name: 'bench', ok: true, suite: 'peers', case: 'lone', ...figures, redisMissing: 'not here' };
   const [, line, reason] = peersTable([row]);

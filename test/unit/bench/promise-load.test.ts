@@ -7,7 +7,7 @@ const test = suite('bench promise load');
 
 const nextJob = () => new Promise((resolve) => setImmediate(resolve));
 
-test('every slot calls again when its promise settled, until it is stopped', async () => {
+test('each slot starts a new call when its promise settles, until the load is stopped', async () => {
   const latency = new Histogram();
   let running = 0;
   let most = 0;

@@ -21,14 +21,14 @@ function writtenBlocks(name: string): number[] {
   return blocks;
 }
 
-test('each release writes one block to each file, one after the other', async () => {
+test('each append writes the next block of every file', async () => {
   const medium = await RawMedium.open({ directory, files: 3, threadsPerFile: 1, writeBytes: BLOCK });
   for (let round = 0; round < 4; round++) assert.ok(medium.append(2) > 0);
   await medium.close();
   for (const name of ['raw-0', 'raw-1', 'raw-2']) assert.equal(writtenBlocks(name), [0, BLOCK, 2 * BLOCK, 3 * BLOCK]);
 });
 
-test('threads of one file write in regions of their own, and their writes are counted', async () => {
+test('threads that share a file write separate regions, and their writes are counted', async () => {
   const medium = await RawMedium.open({ directory, files: 1, threadsPerFile: 2, writeBytes: BLOCK });
   const writes = medium.write(20);
   await medium.close();
@@ -38,13 +38,13 @@ test('threads of one file write in regions of their own, and their writes are co
   assert.ok(blocks.includes(0) && blocks.includes(FILE_BYTES / 2));
 });
 
-test('threads without files only answer', async () => {
+test('threads without files respond without writing', async () => {
   const medium = await RawMedium.open({ directory: undefined, files: 2, threadsPerFile: 1, writeBytes: 0 });
   assert.ok(medium.append(2) > 0);
   await medium.close();
 });
 
-test('a quorum is at most all threads', async () => {
+test('a quorum larger than the number of threads is rejected', async () => {
   const medium = await RawMedium.open({ directory: undefined, files: 1, threadsPerFile: 1, writeBytes: 0 });
   assert.throws(() => medium.append(2), /quorum/);
   await medium.close();

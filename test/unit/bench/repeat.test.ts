@@ -14,7 +14,7 @@ const row = (name: string, opsPerSecond: number, disturbed = false): Row => ({
   disturbed,
 });
 
-test('a child does not repeat', () => {
+test('--repeat is not passed on to child processes', () => {
   assert.equal(withoutRepeat(['ring', '--repeat', '5', '--json']), ['ring', '--json']);
   assert.equal(withoutRepeat(['--repeat=5', 'ring']), ['ring']);
 });

@@ -14,7 +14,7 @@ test.before(async (context) => {
 });
 test.after(({ cluster }) => cluster.close());
 
-test('it tells what it runs on', ({ cluster }) => {
+test('the cluster reports its device, durability and workers', ({ cluster }) => {
   assert.equal([cluster.device, cluster.durable, cluster.workers], ['memory', false, 1]);
   assert.is(cluster.leaders.length, 3);
 });
@@ -37,7 +37,9 @@ test('the highest client number of all shards is known', async ({ cluster }) => 
   assert.is(await cluster.highestClient(), 102);
 });
 
-test('ending the worker of a leader names all that it led, and the others lead on', async ({ cluster }) => {
+test("killing a leader's worker reports the shards that it led, and other replicas take them over", async ({
+  cluster,
+}) => {
   const before = cluster.leaders;
   const kill = cluster.killLeaderOf(1);
   assert.ok(kill !== undefined);
@@ -49,7 +51,7 @@ test('ending the worker of a leader names all that it led, and the others lead o
   assert.is(await cluster.highestClient(), 102);
 });
 
-test('every replica reports the same, also the one that came back', async ({ cluster }) => {
+test('all replicas report the same state, including the restarted one', async ({ cluster }) => {
   const reports = await cluster.reports();
   assert.equal(cluster.problems, []);
   assert.is(reports.length, 9);
@@ -62,7 +64,7 @@ test('every replica reports the same, also the one that came back', async ({ clu
   }
 });
 
-test('without a quorum to spare nothing is killed', async () => {
+test('no worker is killed if the remaining replicas would not form a quorum', async () => {
   const single = await DemoCluster.open({ ...options, replicas: 1 }, '', COMMANDS_MAX);
   assert.is(single.killLeaderOf(0), undefined);
   await single.close();
@@ -89,7 +91,7 @@ function makeCluster(highest: number): ClientCluster {
 
 const shares = parseDemoOptions(['--shards', '3', '--in-flight', '10', '--keys', '30']);
 
-test('one client per shard, with numbers above those of earlier runs', async () => {
+test('each shard gets one client, with an id above those of earlier runs', async () => {
   const clients = await makeClients(makeCluster(41), shares, new Histogram());
   assert.equal(
     clients.map(({ id, shard }) => [id, shard]),
@@ -101,7 +103,7 @@ test('one client per shard, with numbers above those of earlier runs', async () 
   );
 });
 
-test('the commands in flight are shared out to the last one', async () => {
+test('all commands in flight are distributed among the clients', async () => {
   const clients = await makeClients(makeCluster(0), shares, new Histogram());
   assert.equal(
     clients.map((client) => client.fill(1000)),
@@ -109,7 +111,7 @@ test('the commands in flight are shared out to the last one', async () => {
   );
 });
 
-test('clients of one seed issue the same, and no two clients alike', async () => {
+test('equal seeds issue equal commands, and different clients issue different ones', async () => {
   const digests = async (): Promise<number[]> => {
     const clients = await makeClients(makeCluster(0), shares, new Histogram());
     for (const client of clients) client.fill(3);

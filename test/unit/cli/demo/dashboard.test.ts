@@ -4,7 +4,7 @@ import { obey } from '../../../../src/cli/demo/dashboard.ts';
 
 const test = suite('cli/demo/dashboard');
 
-test('orders of the page end all workers of one replica, cut or join a link, or hand a shard over', () => {
+test("dashboard actions kill a replica's workers, cut or restore a link, and transfer a shard", () => {
   const done: string[] = [];
   const workers = [0, 0, 1].map((replica, worker) => ({ replica, worker }));
   const cluster = {

@@ -18,23 +18,23 @@ test.after.each(({ folder }) => rmSync(folder, { recursive: true, force: true })
 const demo = (cwd: string, ...args: string[]) =>
   spawnSync(process.execPath, [MAIN, 'demo', ...args], { cwd, encoding: 'utf8' });
 
-test('a run that the disk has no room for is refused with exit code 2, before anything is made', ({ folder }) => {
+test('a run that does not fit the disk exits with code 2 before it creates anything', ({ folder }) => {
   const { status, stderr } = demo(folder, '--seconds', '3600', '--replicas', '15', '--payload', '65536');
   assert.is(status, 2);
   assert.match(stderr, /^synod: not enough space: the logs may grow to \d+\.\d+ GB, \. has .* --seconds/);
   assert.is(existsSync(join(folder, '.synod-demo')), false);
 });
 
-test('a folder of that name that is not the demo is left alone, with exit code 2', ({ folder }) => {
+test('a .synod-demo directory that the demo did not create is kept, and the exit code is 2', ({ folder }) => {
   mkdirSync(join(folder, '.synod-demo'));
   writeFileSync(join(folder, '.synod-demo', 'precious'), '');
   const { status, stderr } = demo(folder, '--seconds', '1');
   assert.is(status, 2);
-  assert.match(stderr, /not made by the demo/);
+  assert.match(stderr, /not created by the demo/);
   assert.ok(existsSync(join(folder, '.synod-demo', 'precious')));
 });
 
-test('an error of the engine is told with its code, with exit code 1', ({ folder }) => {
+test('an engine error is printed with its code, and the exit code is 1', ({ folder }) => {
   writeFileSync(join(folder, 'file'), '');
   const { status, stderr } = demo(folder, '--seconds', '1', '--directory', 'file');
   assert.is(status, 1);

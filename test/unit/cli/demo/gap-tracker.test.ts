@@ -41,7 +41,7 @@ test('fail-over lasts from the kill to the first acknowledgement after the worke
   assert.is(tracker.failoverMsMax, 300);
 });
 
-test('the slowest led shard counts, and one that never came back is no figure', () => {
+test('the slowest affected shard determines the fail-over time, and one that never recovers yields none', () => {
   const tracker = new TimedTracker(3);
   tracker.at(10).killed([0, 2]);
   tracker.arm();
@@ -62,7 +62,7 @@ test('gaps of other shards count from the last acknowledgement, also across the 
   assert.is(tracker.otherShardsMaxGapMs, 605);
 });
 
-test('silence of the killed shards is not the other shards silence', () => {
+test('a pause of the killed shards does not count as a gap of the others', () => {
   const tracker = new TimedTracker(2);
   tracker.at(90).acknowledged(1);
   tracker.at(100).killed([0]);
@@ -72,14 +72,14 @@ test('silence of the killed shards is not the other shards silence', () => {
   assert.is(tracker.otherShardsMaxGapMs, 30);
 });
 
-test('a shard that stays silent to the end shows', () => {
+test('a shard that is never acknowledged again is reported', () => {
   const tracker = new TimedTracker(2);
   tracker.at(100).killed([0]);
   tracker.at(700).finish();
   assert.is(tracker.otherShardsMaxGapMs, 700);
 });
 
-test('where every shard was led by the killed worker there is no other', () => {
+test('there is no gap for other shards if the killed worker led all of them', () => {
   const tracker = new TimedTracker(1);
   tracker.at(100).killed([0]);
   assert.is(tracker.otherShardsMaxGapMs, null);

@@ -74,7 +74,7 @@ function makeClients(shards: number, inFlight: number): { lanes: EchoLane[]; cli
 
 const test = suite('demo load');
 
-test('it ends after its time, with everything acknowledged', async () => {
+test('the load ends after its duration with every command acknowledged', async () => {
   const { clients } = makeClients(3, 8);
   const load = new DemoLoad(clients, 3, PLAN, QUIET, makeClock());
   await load.run();
@@ -92,7 +92,7 @@ test('no client has more in flight than its share', async () => {
   );
 });
 
-test('it ends early at the number of commands that fit the space, and issues not one more', async () => {
+test('the load ends early after exactly the number of commands that fit the space', async () => {
   const { clients } = makeClients(2, 8);
   const load = new DemoLoad(clients, 2, { ...PLAN, commandsMax: 1001 }, QUIET, makeClock());
   await load.run();
@@ -103,7 +103,7 @@ test('it ends early at the number of commands that fit the space, and issues not
   assert.ok(load.seconds < 1);
 });
 
-test('what is not answered in time stays unknown', async () => {
+test('commands that are not answered in time are counted as unknown', async () => {
   const { lanes, clients } = makeClients(2, 8);
   (lanes[1] as EchoLane).isSilent = true;
   const load = new DemoLoad(clients, 2, PLAN, QUIET, makeClock());
@@ -111,7 +111,7 @@ test('what is not answered in time stays unknown', async () => {
   assert.is(load.unknown, 8);
 });
 
-test('it does not wait longer than for the last answer, and counts answers while the load lasted', async () => {
+test('the drain ends with the last reply, and its replies do not count toward the rate', async () => {
   const { lanes, clients } = makeClients(1, 8);
   const [lane] = lanes as [EchoLane];
   const plan = { ...PLAN, commandsMax: 8, drainMs: Number.POSITIVE_INFINITY };
@@ -124,7 +124,7 @@ test('it does not wait longer than for the last answer, and counts answers while
   assert.is(load.acknowledged, 0);
 });
 
-test('a shard that is silent from the kill to the end shows its silence', async () => {
+test('a shard without acknowledgements after the kill reports that gap', async () => {
   const { lanes, clients } = makeClients(2, 8);
   const events: LoadEvents = {
     ...QUIET,
@@ -138,7 +138,7 @@ test('a shard that is silent from the kill to the end shows its silence', async 
   assert.ok((load.gaps.otherShardsMaxGapMs as number) > 1900);
 });
 
-test('warm-up, seconds and kill come once each, in order', async () => {
+test('the warm-up, per-second and kill callbacks run once each, in order', async () => {
   const { clients } = makeClients(1, 8);
   const events: string[] = [];
   const plan = { ...PLAN, seconds: 3 };
@@ -165,7 +165,7 @@ test('warm-up, seconds and kill come once each, in order', async () => {
   assert.is(load.gaps.failoverMsMax, null);
 });
 
-test('a measurement that does not come back holds the kill up for a moment only', async () => {
+test('a measurement that never returns delays the kill only briefly', async () => {
   const { clients } = makeClients(1, 8);
   let kills = 0;
   const events: LoadEvents = {
@@ -180,7 +180,7 @@ test('a measurement that does not come back holds the kill up for a moment only'
   assert.is(kills, 1);
 });
 
-test('answers that the killed worker left behind do not end the fail-over', async () => {
+test('replies that the killed worker had already written do not end the fail-over', async () => {
   const { lanes, clients } = makeClients(2, 8);
   const [led] = lanes as [EchoLane, EchoLane];
   let seenBefore = -1;
@@ -210,7 +210,7 @@ test('answers that the killed worker left behind do not end the fail-over', asyn
   assert.ok((load.gaps.otherShardsMaxGapMs as number) < 100);
 });
 
-test('a stop ends the load at once and bounds the wait for what is in flight', async () => {
+test('stop ends the load at once, and limits the wait for commands in flight', async () => {
   const { lanes, clients } = makeClients(1, 8);
   const load = new DemoLoad(
     clients,
@@ -255,7 +255,7 @@ test('a kill that fails ends the load with its error', async () => {
   assert.is(message, 'no such worker');
 });
 
-test('a run whose time is over before the kill goes on until the fail-over is', async () => {
+test('a run that would end before the kill continues until the fail-over is complete', async () => {
   const events: LoadEvents = {
     ...QUIET,
     onSteadyEnd: () => new Promise(() => {}),

@@ -15,7 +15,7 @@ test('the defaults are 3 replicas, 4 shards, 64 bytes, 100,000 keys and 10 secon
   assert.equal([options.durability, options.directory, options.json], ['auto', undefined, false]);
 });
 
-test('the flags are those of the contract', () => {
+test('the demo has exactly the documented flags', () => {
   const names = DEMO_SETTINGS.map(({ name }) => kebabCase(name)).join(' ');
   assert.is(
     names,
@@ -26,16 +26,16 @@ test('the flags are those of the contract', () => {
 test('workers are a number up to the shard count, or one per group', () => {
   assert.is(parseDemoOptions(['--workers', 'per-group']).workers, 'per-group');
   assert.is(parseDemoOptions(['--workers', '4']).workers, 4);
-  assert.throws(() => parseDemoOptions(['--workers', '5']), refused(/--workers: '5'.*1 to 4 with 4 shards/));
+  assert.throws(() => parseDemoOptions(['--workers', '5']), refused(/--workers: .*1 to 4 with 4 shards, got '5'/));
 });
 
 test('every shard needs keys and at least one command in flight', () => {
-  assert.throws(() => parseDemoOptions(['--keys', '15']), refused(/--keys: '15'.*16 to/));
-  assert.throws(() => parseDemoOptions(['--in-flight', '3']), refused(/--in-flight: '3'.*4 to/));
+  assert.throws(() => parseDemoOptions(['--keys', '15']), refused(/--keys: .*16 to.*'15'/));
+  assert.throws(() => parseDemoOptions(['--in-flight', '3']), refused(/--in-flight: .*4 to.*'3'/));
   assert.is(parseDemoOptions(['--in-flight', '1', '--shards', '1']).inFlight, 1);
 });
 
-test('no lane gets more in flight than its session remembers', () => {
+test('a lane cannot have more commands in flight than its session stores replies for', () => {
   const max = SESSION_INFLIGHT_MAX;
   assert.is(parseDemoOptions(['--shards', '1', '--in-flight', `${max}`]).inFlight, max);
   assert.throws(() => parseDemoOptions(['--shards', '1', '--in-flight', `${max + 1}`]), refused(/--in-flight/));

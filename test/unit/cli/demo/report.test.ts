@@ -49,7 +49,7 @@ const RESULT: DemoResult = {
 
 const test = suite('demo report');
 
-test('the JSON line has exactly the keys of the contract, in order', () => {
+test('the JSON line has exactly the documented keys, in order', () => {
   const keys =
     'name ok gitCommit nodeVersion cpus native replicas shards workers payloadBytes keys machine transport durability ' +
     'device durable inFlight seconds seed issued acknowledged unknown lost duplicated digestsEqual opsPerSecond ' +
@@ -62,14 +62,14 @@ test('the JSON line has exactly the keys of the contract, in order', () => {
   assert.is(Object.keys(parsed.allocatedBytesPerCommand).join(' '), 'coordinator worker');
 });
 
-test('counts are exact, measures have four digits', () => {
+test('counts are exact, and measurements have four digits', () => {
   const parsed = JSON.parse(toJsonLine(RESULT));
   assert.equal([parsed.issued, parsed.seed], [RESULT.issued, RESULT.seed]);
   assert.equal([parsed.seconds, parsed.latencyUs.p50, parsed.opsPerSecond], [10.01, 812.3, 500_123]);
   assert.equal([round(0.0123456), round(999), round(-1234.4)], [0.01235, 999, -1234]);
 });
 
-test('the live line shows rate, quantiles and who leads', () => {
+test('the live line shows the rate, quantiles and leaders', () => {
   const line = liveLine({ second: 3, opsPerSecond: 512_000, p50Us: 850, p99Us: 12_300, leaders: [0, 1, undefined, 0] });
   assert.is(line, '   3 s     512,000 ops/s  p50 850 us  p99 12.3 ms  leaders 0 1 - 0');
 });
@@ -86,7 +86,7 @@ test('the summary says plainly when nothing is durable or something failed', () 
   assert.match(bad, /NOT durable/);
   assert.match(bad, /verdict +FAILED/);
   assert.match(bad, /replicas agree +NO/);
-  assert.match(bad, /fail-over +none tried/);
+  assert.match(bad, /fail-over +not tested/);
 });
 
 test('times are shown in a unit that fits', () => {

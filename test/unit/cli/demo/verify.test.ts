@@ -34,7 +34,7 @@ const issuedBy = (ledger: IssuedLedger) => [{ shard: 0, client: CLIENT, ledger }
 
 const test = suite('demo verification');
 
-test('any prefix from the acknowledged to the issued count is right', () => {
+test('any applied count between the acknowledged and the issued count passes', () => {
   const ledger = ledgerOf(10, 6);
   for (let count = 6; count <= 10; count++) assert.is(judge(ledger, applied(upTo(count))).problem, undefined);
 });
@@ -59,7 +59,7 @@ test('a command that is missing in the middle is lost', () => {
   assert.is(verdict.violations.length, 1);
 });
 
-test('a command applied twice is a duplicate, wherever it stands', () => {
+test('a command applied twice is a duplicate at any position', () => {
   for (const history of [
     [1, 2, 2, 3],
     [1, 1, 2, 3],
@@ -71,7 +71,7 @@ test('a command applied twice is a duplicate, wherever it stands', () => {
   }
 });
 
-test('a gap among commands that nobody acknowledged is a loss too', () => {
+test('a gap among unacknowledged commands also counts as a loss', () => {
   assert.is(judge(ledgerOf(9, 3), applied([1, 2, 3, 4, 6, 7])).lost, 1);
 });
 
@@ -80,17 +80,17 @@ test('a duplicate does not make up for a loss', () => {
   assert.equal([finding.lost, finding.duplicated], [1, 1]);
 });
 
-test('more applied than was ever issued is a duplicate', () => {
+test('applying more commands than were issued counts as a duplicate', () => {
   assert.is(judge(ledgerOf(3, 3), applied(upTo(4))).duplicated, 1);
 });
 
 test('two commands that changed places are found by the digest alone', () => {
   const verdict = verify(issuedBy(ledgerOf(5, 5)), reports([1, 3, 2, 4, 5]));
   assert.equal([verdict.lost, verdict.duplicated], [0, 0]);
-  assert.match(verdict.violations.join(), /another order than issued/);
+  assert.match(verdict.violations.join(), /order differ from those issued/);
 });
 
-test('a replica that knows nothing of a client lost what was acknowledged', () => {
+test('a replica without a record of a client has lost its acknowledged commands', () => {
   const silent = [{ shard: 0, replica: 0, outOfOrder: 0, clients: [] }];
   assert.is(verify(issuedBy(ledgerOf(3, 2)), silent).lost, 2);
   assert.is(verify(issuedBy(ledgerOf(3, 0)), silent).violations.length, 0);
@@ -100,14 +100,14 @@ test('lost is counted once per command, not once per replica', () => {
   assert.is(verify(issuedBy(ledgerOf(9, 9)), reports(upTo(7), upTo(8), upTo(9))).lost, 2);
 });
 
-test('replicas that stopped at different places are named', () => {
+test('replicas that stopped at different commands are reported', () => {
   const verdict = verify(issuedBy(ledgerOf(9, 6)), reports(upTo(7), upTo(8), upTo(7)));
   assert.is(verdict.digestsEqual, false);
   assert.equal([verdict.lost, verdict.duplicated, verdict.violations.length], [0, 0, 1]);
   assert.match(verdict.violations[0] as string, /replica 1: differs/);
 });
 
-test('replicas of equal counts and other digests are named', () => {
+test('replicas with equal counts and different digests are reported', () => {
   const reported = reports(upTo(7), upTo(7));
   (reported[1]?.clients[0] as ClientReport).digest ^= 1;
   const verdict = verify(issuedBy(ledgerOf(7, 7)), reported);
@@ -115,13 +115,13 @@ test('replicas of equal counts and other digests are named', () => {
   assert.is(verdict.violations.length, 2);
 });
 
-test('replicas of equal digests and other counts are named', () => {
+test('replicas with equal digests and different counts are reported', () => {
   const reported = reports(upTo(7), upTo(7));
   (reported[1]?.clients[0] as ClientReport).count = 6;
   assert.is(verify(issuedBy(ledgerOf(7, 0)), reported).digestsEqual, false);
 });
 
-test('what the machine itself saw out of order, and a shard without report, are violations', () => {
+test('out-of-order commands and a shard without a report are violations', () => {
   const [report] = reports(upTo(3));
   const verdict = verify(issuedBy(ledgerOf(3, 3)), [{ ...(report as ReplicaReport), outOfOrder: 2 }]);
   assert.match(verdict.violations.join(), /2 commands out of order/);

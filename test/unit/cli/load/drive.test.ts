@@ -16,7 +16,7 @@ import { openCluster } from '../../../../src/index.ts';
 
 const test = suite('cli/load/drive');
 
-test('every client has its share in flight, and all of it comes back', async () => {
+test('each client keeps its share of commands in flight, and all of them complete', async () => {
   const cluster = await openCluster({ durability: 'memory', shards: 2, replicas: 1, memoryLogBytes: 2 ** 25 });
   try {
     const tables = EncodedCommands.perShard(1024, 2, 64, 1, (key) => cluster.shardOf(key));
@@ -37,7 +37,7 @@ test('every client has its share in flight, and all of it comes back', async () 
   }
 });
 
-test('a turn ends with its time, or once its naps have brought nothing', () => {
+test('an iteration ends when its time is up, or after its short sleeps find no work', () => {
   let ms = 0;
   let moved = 1;
   let passes = 0;

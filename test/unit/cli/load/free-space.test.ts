@@ -12,7 +12,7 @@ const DEMAND = { seconds: 10, payload: 64, replicas: 3, logsPerReplica: 1 };
 
 const test = suite('free space');
 
-test('the need grows with time, payload, replicas and logs', () => {
+test('the required space grows with duration, payload, replicas and logs', () => {
   const need = bytesNeeded(DEMAND);
   assert.ok(need > 3 * 10 * 1e6 * 64);
   for (const change of [{ seconds: 11 }, { payload: 65 }, { replicas: 5 }, { logsPerReplica: 2 }]) {
@@ -20,23 +20,23 @@ test('the need grows with time, payload, replicas and logs', () => {
   }
 });
 
-test('the commands that were asked for fit what was asked for', () => {
+test('the required space is enough for the planned commands', () => {
   const commands = commandsThatFit(bytesNeeded(DEMAND), DEMAND);
   assert.is(commands, 10_000_000);
   assert.ok(commands * 64 * 3 < bytesNeeded(DEMAND));
 });
 
-test('large commands are bounded by what disks can write', () => {
+test('the estimate for large commands is limited by disk bandwidth', () => {
   const demand = { ...DEMAND, payload: 1 << 20 };
   assert.ok(bytesNeeded(demand) < 20e9);
   assert.ok(bytesNeeded(demand) > 10e9);
 });
 
-test('no command fits where the segments made ahead do not', () => {
+test('no command fits if the preallocated segments do not fit', () => {
   assert.is(commandsThatFit(1000, DEMAND), 0);
 });
 
-test('what is missing is told with both sizes and the place', () => {
+test('the message about missing space names both sizes and the directory', () => {
   assert.is(missingSpace(100, 100, './x'), undefined);
   assert.match(missingSpace(2e9, 1e9, './x') as string, /2\.00 GB, \.\/x has 1\.00 GB free/);
 });

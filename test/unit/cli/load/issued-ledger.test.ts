@@ -17,13 +17,13 @@ test('digests are known from the last acknowledged command to the last issued on
   assert.throws(() => ledger.digestAt(4), /kept from the last acknowledged/);
 });
 
-test('the digest of nothing is 0', () => {
+test('the digest of no commands is 0', () => {
   const ledger = new IssuedLedger(1);
   assert.is(ledger.digestAt(0), 0);
   assert.is(ledger.digest, 0);
 });
 
-test('the ring turns for ever', () => {
+test('the ledger keeps working after its ring wraps', () => {
   const ledger = new IssuedLedger(5);
   for (let number = 1; number <= 1000; number++) {
     ledger.issue(number * 7);
@@ -34,7 +34,7 @@ test('the ring turns for ever', () => {
   assert.is(ledger.unknown, 5);
 });
 
-test('more in flight than promised, or acknowledged than issued, is refused', () => {
+test('issuing beyond the capacity, or acknowledging more than was issued, throws', () => {
   const ledger = new IssuedLedger(1);
   assert.throws(() => ledger.acknowledge(), /issued before/);
   ledger.issue(1);

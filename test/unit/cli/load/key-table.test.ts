@@ -7,7 +7,7 @@ const test = suite('cli/load/key-table');
 /** Uneven on purpose: shard 0 gets few keys. */
 const shardOf = (key: string): number => (Number(key.slice(4)) % 7 === 0 ? 0 : 1 + (Number(key.slice(4)) % 2));
 
-test('every shard gets its share, of keys that placement sends to it', () => {
+test('every shard gets an equal share of keys that route to it', () => {
   const tables = makeKeyTables(100, 3, shardOf);
   assert.equal(
     tables.map(({ count }) => count),

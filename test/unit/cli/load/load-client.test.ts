@@ -73,7 +73,7 @@ test('commands are numbered from 1, encoded in place and published together', ({
   assert.equal([client.id, client.shard], [9, 5]);
 });
 
-test('a fill stops at the limit, at the commands in flight, and where the lane is full', ({ client, lane }) => {
+test('fill stops at its limit, at the in-flight limit, and at a full lane', ({ client, lane }) => {
   assert.is(client.fill(1), 1);
   assert.is(client.fill(100), 3);
   assert.is(client.fill(100), 0);
@@ -92,7 +92,7 @@ test('nothing is published when nothing was claimed', ({ client, lane }) => {
   assert.equal(lane.notes, []);
 });
 
-test('a completion is acknowledged, timed and learned from', ({ client, lane, mix, ledger, latency }) => {
+test('a completion is acknowledged, timed and passed to the mix', ({ client, lane, mix, ledger, latency }) => {
   client.fill(3);
   lane.completions = [
     [1, 0],
@@ -107,7 +107,7 @@ test('a completion is acknowledged, timed and learned from', ({ client, lane, mi
   assert.equal([client.refused, client.outOfOrder], [0, 0]);
 });
 
-test('other statuses and numbers out of order are noted', ({ client, lane }) => {
+test('error statuses and out-of-order numbers are counted', ({ client, lane }) => {
   client.fill(3);
   lane.completions = [
     [1, 0],
@@ -117,7 +117,7 @@ test('other statuses and numbers out of order are noted', ({ client, lane }) => 
   assert.equal([client.refused, client.refusedStatus, client.outOfOrder], [1, 2, 1]);
 });
 
-test('a completion too many is an error', ({ client, lane }) => {
+test('a completion without a command in flight throws', ({ client, lane }) => {
   client.fill(1);
   lane.completions = [
     [1, 0],

@@ -23,7 +23,7 @@ async function refusal(parent: string): Promise<string> {
   throw new Error('the folder was taken');
 }
 
-test('the own folder is made, and removed at the end', async ({ parent, own }) => {
+test('the default directory is created, and removed at the end', async ({ parent, own }) => {
   const directory = await ScratchDirectory.prepare(undefined, parent);
   assert.ok(directory.path.startsWith(own));
   assert.ok(existsSync(own));
@@ -32,7 +32,7 @@ test('the own folder is made, and removed at the end', async ({ parent, own }) =
   assert.is(existsSync(own), false);
 });
 
-test('a leftover of an ended demo is removed at start', async ({ parent, own }) => {
+test('a directory left by a finished demo is removed at startup', async ({ parent, own }) => {
   const ended = spawnSync(process.execPath, ['-e', '']).pid;
   mkdirSync(own);
   writeFileSync(join(own, 'demo.json'), JSON.stringify({ pid: ended }));
@@ -50,17 +50,20 @@ test('the folder of a running demo is left alone', async ({ parent, own }) => {
 
 test('a folder that the demo did not make is left alone', async ({ parent, own }) => {
   mkdirSync(own);
-  assert.match(await refusal(parent), /not made by the demo/);
+  assert.match(await refusal(parent), /not created by the demo/);
   writeFileSync(join(own, 'demo.json'), '{"pid":"x"}');
-  assert.match(await refusal(parent), /not made by the demo/);
+  assert.match(await refusal(parent), /not created by the demo/);
   assert.ok(existsSync(own));
 });
 
-test('where no folder can be made another place is advised', async ({ parent }) => {
-  assert.match(await refusal(join(parent, 'gone')), /cannot be made \(ENOENT\): choose another place with --directory/);
+test('if the directory cannot be created, the error suggests --directory', async ({ parent }) => {
+  assert.match(
+    await refusal(join(parent, 'gone')),
+    /cannot create .* \(ENOENT\); choose another location with --directory/,
+  );
 });
 
-test('a folder that the user named is used as it is and stays', async ({ parent }) => {
+test('a directory that the user named is used and kept', async ({ parent }) => {
   const directory = await ScratchDirectory.prepare(parent);
   assert.is(directory.path, parent);
   assert.is(directory.isKept, true);

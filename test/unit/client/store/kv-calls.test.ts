@@ -42,7 +42,7 @@ test('a call to a machine other than kv is rejected', async () => {
   await KvCalls.of(host)
     .history('a', 0, 0)
     .catch((error: Error) => (message = error.message));
-  assert.match(message, /is not `kv`/);
+  assert.match(message, /does not run `kv`/);
 });
 
 test('keysOfShards returns a key for each shard', () => {

@@ -151,7 +151,7 @@ test('ambiguous arguments are rejected, and nothing is written', async () => {
   const [keys, config, value] = ['ERR_SYNOD_KEY', 'ERR_SYNOD_CONFIG', 'ERR_SYNOD_VALUE'];
   assert.equal(codes, [keys, keys, keys, keys, config, config, config, config, value, value]);
   assert.throws(() => store.list(undefined as never), /Invalid keys/);
-  assert.throws(() => kv({} as never), /works on a cluster, a node or a client/);
+  assert.throws(() => kv({} as never), /needs a cluster, a node or a client/);
   assert.throws(() => kv(host, { codec: 'json' as never }), /Invalid codec/);
   assert.equal(await store.list('').toArray(), [{ key: 'a', value: 'x', revision: 1 }]);
 });

@@ -8,7 +8,7 @@ import { until } from '../../../support/until.ts';
 
 const test = suite('engine/calls/apply-signals');
 
-test('slots applied before or during the wait end it, and so does an interruption', async () => {
+test('a wait ends when a slot is applied before or during it, or when it is interrupted', async () => {
   const block = new SharedArrayBuffer(4 * STATUS_WORDS);
   const [signals, writer] = [new ApplySignals([[block]]), new StatusWriter(block)];
   const { signal } = new AbortController();

@@ -22,7 +22,7 @@ function make() {
 
 const test = suite('engine/calls/closing-lanes');
 
-test('a lane is taken away once the log has ended its session', () => {
+test('a lane is removed once the log has ended its session', () => {
   const { group, removed, endings, open } = make();
   const lane = open();
   assert.is(group.replicas[0].sessions.count, 1);
@@ -35,7 +35,7 @@ test('a lane is taken away once the log has ended its session', () => {
   assert.is(group.replicas[0].sessions.count, 0);
 });
 
-test('one without a session at once', () => {
+test('a lane without a session is removed at once', () => {
   const { group, removed, endings, open } = make();
   endings.add(open('reads'));
   endings.add(group.lane());
@@ -43,7 +43,7 @@ test('one without a session at once', () => {
   assert.is(endings.poll(), 0);
 });
 
-test('one that is closed while it opens leaves no session behind', () => {
+test('a lane that is closed while it opens leaves no session behind', () => {
   const { group, removed, endings } = make();
   const lane = group.lane();
   lane.route(group.leader, group.serial);
@@ -58,7 +58,7 @@ test('one that is closed while it opens leaves no session behind', () => {
   assert.equal([removed, group.replicas[0].sessions.count], [[lane], 0]);
 });
 
-test('a full lane waits for room', () => {
+test('a full lane ends its session once it has space', () => {
   const { group, removed, endings } = make();
   const lane = group.lane('writes', 1 << 12);
   lane.route(group.leader, group.serial);

@@ -38,7 +38,7 @@ const loopTurn = (): Promise<void> => new Promise((resolve) => setImmediate(reso
 
 const test = suite('pump');
 
-test('it goes on turning as long as turns find work', () =>
+test('the loop keeps polling while it finds work', () =>
   withPump(async (fixture) => {
     fixture.work = 50;
     fixture.pump.start();
@@ -46,7 +46,7 @@ test('it goes on turning as long as turns find work', () =>
     assert.ok(fixture.turns >= 50);
   }));
 
-test('the event loop has its turn between turns of the pump', () =>
+test('the event loop runs between two polls', () =>
   withPump(async (fixture) => {
     fixture.work = 10;
     fixture.pump.start();
@@ -55,7 +55,7 @@ test('the event loop has its turn between turns of the pump', () =>
     assert.ok(fixture.work > 0, 'all work was done without a turn of the loop');
   }));
 
-test('a ring of the doorbell wakes it', () =>
+test('the doorbell wakes the loop', () =>
   withPump(async (fixture) => {
     fixture.pump.start();
     let turns = fixture.turns;
@@ -68,7 +68,7 @@ test('a ring of the doorbell wakes it', () =>
     }
   }));
 
-test('unrung it looks again after a while all the same', () =>
+test('the loop polls periodically even without the doorbell', () =>
   withPump(async (fixture) => {
     fixture.pump.start();
     const before = fixture.turns;
@@ -77,7 +77,7 @@ test('unrung it looks again after a while all the same', () =>
     assert.ok(fixture.turns > before);
   }));
 
-test('who waits when it is stopped is let go, and so is who waits later', () =>
+test('nextWake resolves when the loop stops, and at once afterwards', () =>
   withPump(async (fixture) => {
     fixture.pump.start();
     const waiting = fixture.pump.nextWake();

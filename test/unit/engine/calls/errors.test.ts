@@ -6,16 +6,16 @@ import { closed, publishedBefore, tooLarge, unknown } from '../../../../src/engi
 
 const test = suite('engine/calls/errors');
 
-test('each has its code and says what to do', () => {
+test('each error has its code and names the relevant values', () => {
   assert.equal(
     [closed(), tooLarge(9, 8), unknown('session')].map(({ code }) => code),
     ['ERR_SYNOD_CLOSED', 'ERR_SYNOD_PAYLOAD_TOO_LARGE', 'ERR_SYNOD_OUTCOME_UNKNOWN'],
   );
-  assert.match(tooLarge(9, 8).message, /9 bytes .*\(8\)/);
+  assert.match(tooLarge(9, 8).message, /9 bytes.*\(8\)/);
   assert.match(unknown('session').message, /session .* may or may not/);
 });
 
-test('what was published before a failure is never said to be good to try again', () => {
+test('a command that was published before a failure is never reported as retryable', () => {
   const log = new SynodError('ERR_SYNOD_LOG_FAILED', 'The log of shard 3 failed.');
   const told = publishedBefore(log);
   assert.equal([told.code, told.retryable, told.cause], ['ERR_SYNOD_OUTCOME_UNKNOWN', false, log]);

@@ -27,7 +27,7 @@ test('propose resolves with the reply, read with the answer', () =>
     assert.equal(await cluster.read('a', bytes(0)), bytes(2, 0, 0, 0));
   }));
 
-test('a read says what it must reflect; every consistency has a lane of its own kind', () =>
+test('each read consistency uses its own kind of lane', () =>
   FakeCluster.run(async ({ cluster, posted }) => {
     await cluster.propose('a', bytes(1, 2, 3, 4));
     for (const consistency of ['linearizable', 'lease', 'session', 'stale'] as const)
@@ -39,7 +39,7 @@ test('a read says what it must reflect; every consistency has a lane of its own 
     assert.is(await codeOf(cluster.read('a', bytes(0), { consistency: 'eventual' as 'stale' })), 'ERR_SYNOD_CONFIG');
   }));
 
-test('a fast lane may be one of reads', () =>
+test('a low-level lane can carry reads', () =>
   FakeCluster.run(async ({ cluster, until }) => {
     await cluster.propose('a', bytes(1, 2, 3, 4));
     const lane = cluster.lane('a', { reads: 'lease' });
@@ -52,7 +52,7 @@ test('a fast lane may be one of reads', () =>
     assert.throws(() => cluster.lane('a', { reads: 'eventual' as 'stale' }), /consistency/);
   }));
 
-test('keys go to their shards, and only there', () =>
+test('a command reaches only the shard of its key', () =>
   FakeCluster.run(async ({ cluster, groups }) => {
     const expected = [0, 0, 0];
     for (let i = 0; i < 30; i += 1) {
@@ -78,7 +78,7 @@ test('bad input is a typed rejection, not a throw', () =>
     assert.is(await codeOf(cluster.session({ key: 'k', timeout: '5s' as unknown as number })), 'ERR_SYNOD_CONFIG');
   }));
 
-test('too large a payload in a session disturbs nobody', () =>
+test('an oversized payload in a session does not affect other calls', () =>
   FakeCluster.run(async ({ cluster }) => {
     const session = await cluster.session({ key: 'a' });
     for (const options of [undefined, { timeout: 1000 }])
@@ -87,7 +87,7 @@ test('too large a payload in a session disturbs nobody', () =>
     assert.equal(await cluster.propose('b', bytes(2)), bytes(2));
   }));
 
-test('the next leader answers what the former one had not', () =>
+test('a new leader answers the commands that the previous one left unanswered', () =>
   FakeCluster.run(async ({ cluster, groups }) => {
     await cluster.propose('a', bytes(1, 0, 0, 0));
     const group = groups[0];
@@ -102,7 +102,7 @@ test('the next leader answers what the former one had not', () =>
     assert.ok([...group.replicas[2].machine.applied.values()].every((times) => times === 1));
   }));
 
-test('when the machine fails on a quorum, what waits and what comes is rejected with that; other shards go on', () =>
+test("a machine failure on a quorum rejects the shard's pending and later calls, and other shards continue", () =>
   FakeCluster.run(async ({ cluster, groups }) => {
     const other = ['a', 'b', 'c', 'd', 'e'].find((key) => cluster.shardOf(key) === 1)!;
     const key = ['a', 'b', 'c', 'd', 'e'].find((candidate) => cluster.shardOf(candidate) === 0)!;
@@ -118,7 +118,7 @@ test('when the machine fails on a quorum, what waits and what comes is rejected 
     assert.equal(await cluster.propose(other, bytes(4)), bytes(4));
   }, 2));
 
-test('where the logs of a quorum fail, what was published is of unknown outcome, by sessions that are kept too', () =>
+test("if a quorum's logs fail, published commands have an unknown outcome, also in explicit sessions", () =>
   FakeCluster.run(async ({ cluster, groups }) => {
     const session = await cluster.session({ key: 'a' });
     await cluster.propose('a', bytes(1));
@@ -138,7 +138,7 @@ test('a session that expired is followed by a new one', () =>
     assert.equal(await cluster.propose('a', bytes(3)), bytes(3));
   }));
 
-test('out of space: commands are refused and say so, reads are answered, and commands again once there is some', () =>
+test('on a full disk, commands are rejected and reads are answered, and commands resume once there is space', () =>
   FakeCluster.run(async ({ cluster, groups }) => {
     await cluster.propose('a', bytes(1, 0, 0, 0));
     const { status } = groups[0].replicas[0];

@@ -43,7 +43,7 @@ test('replies come in the order of the numbers, with the bytes that the machine 
   assert.equal(poll(lane), []);
 });
 
-test('a poll delivers at most its limit, and the next one goes on behind it', () => {
+test('poll delivers at most its limit, and the next poll continues from there', () => {
   const group = new FakeGroup();
   const lane = openLane(group);
   publish(lane, 0, 20);
@@ -53,7 +53,7 @@ test('a poll delivers at most its limit, and the next one goes on behind it', ()
   assert.equal(poll(lane, 7), expected(14, 20));
 });
 
-test('what was abandoned was never sent', () => {
+test('abandoned claims are never sent', () => {
   const group = new FakeGroup();
   const lane = openLane(group);
   lane.claim(8);
@@ -63,7 +63,7 @@ test('what was abandoned was never sent', () => {
   assert.equal(poll(lane), expected(0, 3));
 });
 
-test('a full lane says no, and takes commands again once completions were polled', () => {
+test('a full lane rejects claims until completions have been polled', () => {
   const group = new FakeGroup();
   const lane = openLane(group, 1 << 12);
   const fitted = publish(lane, 0, ALL, 512);
@@ -74,7 +74,7 @@ test('a full lane says no, and takes commands again once completions were polled
   assert.is(publish(lane, 7, ALL, 512), 7);
 });
 
-test('no more numbers are in flight than replies are remembered', () => {
+test('no more commands are in flight than the session stores replies for', () => {
   const lane = openLane(new FakeGroup(), 1 << 20);
   assert.is(publish(lane, 0, ALL), SESSION_INFLIGHT_MAX);
 });
@@ -107,7 +107,7 @@ test('a run half delivered when the route changes is neither lost nor repeated',
   assert.ok(appliedOnce(group, 35));
 });
 
-test('completions of a former leadership of the same replica are passed over', () => {
+test('completions from an earlier leadership of the same replica are skipped', () => {
   const group = new FakeGroup();
   const lane = openLane(group);
   publish(lane, 0, 10);
@@ -139,7 +139,7 @@ test('nothing is taken through a new route before its worker has adopted it', ()
   assert.equal(poll(lane), expected(0, 5));
 });
 
-test('completion rings are handed back: more goes through them than they hold', () => {
+test('completion rings are reused, so more replies pass through them than they hold', () => {
   const group = new FakeGroup();
   const lane = openLane(group);
   for (let sent = 0; sent < 8000; sent += 100) {
@@ -165,7 +165,7 @@ test('a session that was opening when the leader changed opens at the next one',
   assert.equal(poll(lane), expected(0, 3));
 });
 
-test('without a route nothing is delivered; with the next one everything is', () => {
+test('nothing is delivered without a route, and everything once there is one', () => {
   const group = new FakeGroup();
   const lane = openLane(group);
   publish(lane, 0, 5);
@@ -181,7 +181,7 @@ test('without a route nothing is delivered; with the next one everything is', ()
   assert.equal(poll(lane), expected(0, 6));
 });
 
-test('many rounds through a small lane, with leaders that change, lose and repeat nothing', () => {
+test('a small lane loses and repeats nothing over many rounds with changing leaders', () => {
   const group = new FakeGroup();
   const lane = openLane(group, 1 << 12);
   const got: Reply[] = [];
@@ -218,7 +218,7 @@ test('a callback that throws loses its own reply only', () => {
   assert.is(lane.inFlight, 0);
 });
 
-test('when the session ended, all in flight complete with that status and nothing more is taken', () => {
+test('when the session ends, all commands in flight complete with that status and claims fail', () => {
   const group = new FakeGroup();
   const lane = openLane(group);
   publish(lane, 0, 4);
@@ -239,7 +239,7 @@ test('when the session ended, all in flight complete with that status and nothin
   assert.equal(poll(lane), []);
 });
 
-test('a session that finds no place ends the lane before it began', () => {
+test('a full session table ends the lane before it opens', () => {
   const group = new FakeGroup();
   const lane = group.lane();
   for (const { sessions } of group.replicas) for (let i = 1; sessions.open(i, 99, 0) > 0; i += 1);
@@ -251,7 +251,7 @@ test('a session that finds no place ends the lane before it began', () => {
   assert.is(lane.claim(8), -1);
 });
 
-test('a payload over the limit is refused by an error: waiting would not help', () => {
+test('claiming more than the payload limit throws', () => {
   const lane = openLane(new FakeGroup());
   assert.ok(lane.claim(4096) > 0);
   assert.throws(
@@ -270,7 +270,7 @@ test('publishing wakes the worker that the lane is routed to, and no other', () 
   assert.equal(states, [DOORBELL_AWAKE, DOORBELL_ASLEEP, DOORBELL_ASLEEP]);
 });
 
-test('queries need no session; an answer or the failure of one query comes back', () => {
+test('queries need no session, and each returns its own answer or error', () => {
   const group = new FakeGroup();
   const writes = openLane(group);
   publish(writes, 0, 6);
@@ -293,7 +293,7 @@ test('queries need no session; an answer or the failure of one query comes back'
   assert.is(replies[0].word, 6);
 });
 
-test('queries in flight are asked again of the next leader', () => {
+test('queries in flight are sent again to the next leader', () => {
   const group = new FakeGroup();
   const reads = group.lane('reads');
   group.elect(0);
@@ -308,7 +308,7 @@ test('queries in flight are asked again of the next leader', () => {
   );
 });
 
-test('a client knows the watermark of its newest answer, and its session reads wait for it', () => {
+test('a client tracks the watermark of its newest reply, and its session reads wait for it', () => {
   const group = new FakeGroup();
   const lane = openLane(group);
   publish(lane, 0, 5);

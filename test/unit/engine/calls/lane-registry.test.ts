@@ -32,7 +32,7 @@ function make() {
 
 const test = suite('lane-book');
 
-test('a lane is told to every replica before it is routed, and to those that are born later', () => {
+test('a lane is announced to every replica before it is routed, and to workers that start later', () => {
   const { told, book } = make();
   const lane = book.make(3, LANE_WRITES);
   assert.equal(told, ['announced', 'routed']);
@@ -42,7 +42,7 @@ test('a lane is told to every replica before it is routed, and to those that are
   assert.equal(book.of(1, 2), []);
 });
 
-test('lanes that have nothing to end in the log are gone at once', () => {
+test('lanes without a session are removed at once', () => {
   const { told, book } = make();
   book.makeKept(0, 1, 1);
   assert.is(told[0], 'announced, kept');
@@ -53,7 +53,7 @@ test('lanes that have nothing to end in the log are gone at once', () => {
   assert.equal([book.of(0, 0).length, book.ending, book.poll()], [1, 0, 0]);
 });
 
-test('a shard has so many lanes at most, those of all threads together', () => {
+test("the limit on a shard's lanes applies to all threads together", () => {
   const { book, other } = make();
   const threads = [book, other()];
   const lanes = Array.from({ length: LANES_PER_GROUP_MAX }, (_, n) => threads[n & 1].make(0, LANE_READS));

@@ -30,7 +30,7 @@ async function open(lane: Lane): Promise<void> {
 
 const test = suite('lane');
 
-test('claim, write, publish, poll', () =>
+test('a command that is claimed, written and published is returned by poll', () =>
   FakeCluster.run(async ({ cluster }) => {
     const lane = cluster.lane('a');
     assert.is(lane.shard, cluster.shardOf('a'));
@@ -48,7 +48,7 @@ test('claim, write, publish, poll', () =>
     assert.is(lane.inFlight, 0);
   }));
 
-test('a lane opens by itself for whoever only claims and waits', () =>
+test('a lane opens even if its caller only claims and waits', () =>
   FakeCluster.run(async ({ cluster }) => {
     const lane = cluster.lane('a');
     for (let n = 1; n <= 3; n += 1) {
@@ -64,7 +64,7 @@ test('a lane opens by itself for whoever only claims and waits', () =>
     ]);
   }));
 
-test('who only claims and waits hears that waiting is over', () =>
+test('claim throws for a caller that only claims and waits on an ended lane', () =>
   FakeCluster.run(async ({ cluster, groups }) => {
     const claimAll = async (lane: Lane): Promise<void> => {
       while (lane.claim(8) < 0) await lane.wait();
@@ -77,7 +77,7 @@ test('who only claims and waits hears that waiting is over', () =>
     assert.is(await codeOf(claimAll(cluster.lane('a'))), 'ERR_SYNOD_MACHINE_FAILED');
   }));
 
-test('what is no size is refused', () =>
+test('claim rejects an invalid size', () =>
   FakeCluster.run(async ({ cluster }) => {
     const lane = cluster.lane('a');
     for (const size of [-1, 1.5, Number.NaN, '8' as unknown as number])
@@ -109,7 +109,7 @@ test('a payload over the limit is an error', () =>
     );
   }));
 
-test('where hardly any memory is left lanes and sessions take deletions alone, and number them without a gap', () =>
+test('when state memory is nearly full, lanes and sessions accept only deletions, and number them without gaps', () =>
   FakeCluster.run(async ({ cluster, groups }) => {
     const lane = cluster.lane('a');
     const session = await cluster.session({ key: 'a' });
@@ -143,7 +143,7 @@ test('poll throws once its shard failed', () =>
     );
   }));
 
-test('when its session expired, poll says so of each command, then throws', () =>
+test('after the session expires, poll reports that for each command and then throws', () =>
   FakeCluster.run(async ({ cluster, groups }) => {
     const lane = cluster.lane('a');
     await open(lane);
@@ -161,7 +161,7 @@ test('when its session expired, poll says so of each command, then throws', () =
     );
   }));
 
-test('a closed lane, and one of a closed cluster, say so', () =>
+test('a closed lane, and a lane of a closed cluster, throw', () =>
   FakeCluster.run(async ({ cluster }) => {
     const closed = cluster.lane('a');
     closed.close();

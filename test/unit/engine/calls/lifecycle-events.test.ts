@@ -6,7 +6,7 @@ import { publishLifecycle } from '../../../../src/engine/calls/lifecycle-events.
 
 const test = suite('engine/calls/lifecycle-events');
 
-test('fields stand beside the name of the event; a text is its message', () => {
+test('an event is published with its fields, or with its text as the message', () => {
   const heard: unknown[] = [];
   const listen = (message: unknown): void => void heard.push(message);
   publishLifecycle('down', { worker: 1 });

@@ -19,7 +19,7 @@ import {
 
 const test = suite('proposals: time');
 
-test('once nothing is taken any more, who stands in line hears it at once', async () => {
+test('queued calls are rejected at once when the shard stops accepting commands', async () => {
   const fixture = open(SMALL_LANE);
   const calls = Array.from({ length: FITTING + 1 }, () => watch(fixture.proposals.propose(big())));
   fixture.refusal = new SynodError('ERR_SYNOD_DISK_FULL', 'full');
@@ -28,7 +28,7 @@ test('once nothing is taken any more, who stands in line hears it at once', asyn
   assert.equal([calls[0]?.outcome.slice(0, 5), calls.at(-1)?.outcome], ['reply', 'ERR_SYNOD_DISK_FULL']);
 });
 
-test('so does whoever waits in the lane, unless a worker took the command or its caller goes by numbers', async () => {
+test('commands in the lane are rejected too, unless a worker took them or the caller relies on their numbers', async () => {
   const codes: string[] = [];
   for (const keepsNumbers of [false, true]) {
     const fixture = open();
@@ -47,7 +47,7 @@ test('so does whoever waits in the lane, unless a worker took the command or its
   assert.equal(codes, ['reply of 4', 'ERR_SYNOD_DISK_FULL', 'reply of 4', 'reply of 4']);
 });
 
-test('timed out in line: surely not done; timed out once a worker took it: unknown', async () => {
+test('a timeout in the queue means no effect, and one after a worker took the command means an unknown outcome', async () => {
   const fixture = open(SMALL_LANE);
   const sent = watch(fixture.proposals.propose(big(), { timeout: 1 }));
   for (let i = 1; i < FITTING; i += 1) void fixture.proposals.propose(big());
@@ -66,7 +66,7 @@ test('timed out in line: surely not done; timed out once a worker took it: unkno
   assert.not(fixture.group.replicas[0].machine.applied.has(42));
 });
 
-test('timed out before any worker took it: surely not done; what was sent behind it goes on', async () => {
+test('a command that times out before any worker took it has no effect, and later commands continue', async () => {
   const fixture = open();
   const { group, proposals } = fixture;
   const first = watch(proposals.propose(bytes(1, 0, 0, 0), { timeout: 1 }));
@@ -112,7 +112,7 @@ test('a late deadline is still met after earlier ones have passed', async () => 
   assert.is(late.outcome, 'ERR_SYNOD_OUTCOME_UNKNOWN');
 });
 
-test('a reply that comes after its caller gave up disturbs nobody', async () => {
+test('a reply that arrives after its timeout does not affect other calls', async () => {
   const fixture = open();
   const gaveUp = watch(fixture.proposals.propose(bytes(1, 0, 0, 0), { timeout: 1 }));
   const other = watch(fixture.proposals.propose(bytes(2, 0, 0, 0)));

@@ -27,7 +27,7 @@ import {
 
 const test = suite('proposals');
 
-test('each promise gets the reply of its own command, as bytes of its own', async () => {
+test("each promise gets its own copy of its command's reply", async () => {
   const fixture = open();
   const promises = Array.from({ length: 300 }, (_, i) => fixture.proposals.propose(bytes(i & 255, i >> 8, 0, 0)));
   await settle(fixture);
@@ -40,7 +40,7 @@ test('each promise gets the reply of its own command, as bytes of its own', asyn
   assert.is(fixture.proposals.pending, 0);
 });
 
-test('what does not fit waits in line and is sent in order', async () => {
+test('calls that do not fit the lane are queued and sent in order', async () => {
   const fixture = open(SMALL_LANE);
   const order: number[] = [];
   const promises = Array.from({ length: 50 }, (_, i) => {
@@ -73,7 +73,7 @@ test('a caller may use its buffer again at once, also when its command waits', a
   );
 });
 
-test('tryPropose says no while there is no room or others wait', async () => {
+test('tryPropose returns undefined while the lane is full or other calls are queued', async () => {
   const fixture = open(SMALL_LANE);
   const first = Array.from({ length: FITTING }, () => fixture.proposals.tryPropose(big()));
   assert.ok(first.every((promise) => promise !== undefined));
@@ -85,7 +85,7 @@ test('tryPropose says no while there is no room or others wait', async () => {
   assert.ok(fixture.proposals.tryPropose(big()) !== undefined);
 });
 
-test('the line is bounded', async () => {
+test('the wait queue is bounded', async () => {
   const fixture = open(SMALL_LANE, NO_TIMEOUT, 2);
   for (let i = 0; i < FITTING + 2; i += 1) void fixture.proposals.propose(big());
   const seen = watch(fixture.proposals.propose(big()));
@@ -94,7 +94,7 @@ test('the line is bounded', async () => {
   await settle(fixture);
 });
 
-test('a line that never empties does not grow', async () => {
+test('a wait queue that never empties does not grow', async () => {
   const fixture = open(SMALL_LANE, NO_TIMEOUT, 100_000);
   let settled = 0;
   const add = (count: number): void => {
@@ -112,7 +112,7 @@ test('a line that never empties does not grow', async () => {
   assert.is(settled, 100 + 1000 * FITTING);
 });
 
-test('aborted before it was sent: surely not done, and never sent', async () => {
+test('a call that is aborted before it is sent has no effect', async () => {
   const fixture = open(SMALL_LANE);
   for (let i = 0; i < FITTING; i += 1) void fixture.proposals.propose(big());
   const controller = new AbortController();
@@ -123,7 +123,7 @@ test('aborted before it was sent: surely not done, and never sent', async () => 
   assert.not(fixture.group.replicas[0].machine.applied.has(42));
 });
 
-test('a signal that is aborted already refuses the call', async () => {
+test('a signal that is already aborted rejects the call', async () => {
   const fixture = open();
   const seen = watch(fixture.proposals.propose(bytes(42, 0, 0, 0), { signal: AbortSignal.abort() }));
   await settle(fixture);
@@ -131,7 +131,7 @@ test('a signal that is aborted already refuses the call', async () => {
   assert.is(fixture.group.replicas[0].machine.applied.size, 0);
 });
 
-test('aborted after it was sent: the outcome is unknown, and it is applied all the same', async () => {
+test('a call that is aborted after it was sent has an unknown outcome, and is still applied', async () => {
   const fixture = open();
   const controller = new AbortController();
   const seen = watch(fixture.proposals.propose(bytes(42, 0, 0, 0), { signal: controller.signal }));
@@ -142,7 +142,7 @@ test('aborted after it was sent: the outcome is unknown, and it is applied all t
   assert.is(fixture.group.replicas[0].machine.applied.get(42), 1);
 });
 
-test('a signal is let go once its call is settled, however it ends', async () => {
+test("a signal's listener is removed when its call settles, with any outcome", async () => {
   const fixture = open(SMALL_LANE);
   const { signal } = new AbortController();
   void fixture.proposals.propose(big(), { signal });
@@ -174,7 +174,7 @@ test('after a fail-over every promise is settled by the next leader', async () =
   assert.ok([...group.replicas[1].machine.applied.values()].every((times) => times === 1));
 });
 
-test('when the shard fails, calls sent and calls in line are told apart, and later ones are refused', async () => {
+test('when the shard fails, sent and queued calls get different errors, and later calls are rejected', async () => {
   const fixture = open(SMALL_LANE);
   const sent = watch(fixture.proposals.propose(big()));
   for (let i = 1; i < FITTING; i += 1) fixture.proposals.propose(big()).catch(() => {});
@@ -191,7 +191,7 @@ test('when the shard fails, calls sent and calls in line are told apart, and lat
   assert.equal([later.outcome, tried.outcome], ['ERR_SYNOD_MACHINE_FAILED', 'ERR_SYNOD_MACHINE_FAILED']);
 });
 
-test('when the session ended, everything is rejected with that', async () => {
+test('when the session ends, all calls are rejected with that error', async () => {
   const fixture = open(SMALL_LANE);
   const { group, proposals } = fixture;
   const seen = Array.from({ length: FITTING + 3 }, () => watch(proposals.propose(big())));
@@ -219,7 +219,7 @@ test('a query that throws rejects its own promise with the message of the machin
   assert.match((error as SynodError).message, /an empty query/);
 });
 
-test('what cannot be sent is refused, whatever options it has, and leaves nothing behind', async () => {
+test('an invalid payload is rejected with any options, and leaves no state behind', async () => {
   for (const inLine of [false, true]) {
     const fixture = open(SMALL_LANE);
     const { group, proposals } = fixture;
@@ -244,7 +244,7 @@ test('what cannot be sent is refused, whatever options it has, and leaves nothin
   }
 });
 
-test('bytes of another realm are taken, and options that ask for nothing', async () => {
+test('bytes from another realm and empty options are accepted', async () => {
   const fixture = open();
   const foreign = runInNewContext('Uint8Array.of(7, 0, 0, 0)') as Uint8Array;
   const none = { timeout: null, signal: null } as unknown as ProposeOptions;
@@ -253,7 +253,7 @@ test('bytes of another realm are taken, and options that ask for nothing', async
   assert.equal(await Promise.all(replies), [bytes(7, 0, 0, 0), bytes(7, 0, 0, 0)]);
 });
 
-test('a session that breaks ends with its own calls, and polling it never throws', async () => {
+test("an internal error fails only that session's calls, and poll never throws", async () => {
   const fixture = open(SMALL_LANE);
   const { proposals } = fixture;
   const sent = Array.from({ length: FITTING }, () => codeOf(proposals.propose(big())));
@@ -283,7 +283,7 @@ test('a command whose reply is too long was applied: its error says so', async (
   assert.equal([fixture.group.replicas[0].machine.applied.get(9), await failed], [1, 'ERR_SYNOD_REPLY_EVICTED']);
 });
 
-test('it is idle only while no answer is awaited, and tells of the next call once', async () => {
+test('a lane is idle only while no reply is pending, and reports its next use once', async () => {
   const fixture = open();
   const { proposals } = fixture;
   let uses = 0;

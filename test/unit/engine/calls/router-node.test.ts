@@ -42,7 +42,7 @@ function make() {
 
 const test = suite('router: one of several');
 
-test('a lane goes to the worker of this process in its present life, whoever leads', () => {
+test('a lane is routed to the current run of the local worker, regardless of the leader', () => {
   const { router, slot, lane, routes, status } = make();
   router.addLane(lane);
   assert.is(router.check(), 0);
@@ -69,7 +69,7 @@ test('a lane goes to the worker of this process in its present life, whoever lea
   assert.equal(routes.at(-1), [-1, 0]);
 });
 
-test('leaders are told once each; without a worker nobody is known', () => {
+test('each leader is reported once, and none is known without a worker', () => {
   const { router, slot, status, leaders } = make();
   status.setLeaderHint(2);
   router.check();
@@ -87,7 +87,7 @@ test('leaders are told once each; without a worker nobody is known', () => {
   assert.is(router.statusOf(0, 0).role, ROLE_FOLLOWER);
 });
 
-test('an error is told once and refuses calls until the worker begins anew', () => {
+test('an error is reported once, and rejects calls until the worker restarts', () => {
   const { router, slot, status, errors } = make();
   Object.assign(slot, { isUp: true, epoch: 1 });
   status.setError(GROUP_ERROR_MACHINE, 8, -1);
@@ -101,14 +101,14 @@ test('an error is told once and refuses calls until the worker begins anew', () 
   assert.is(router.failureOf(0), undefined);
 });
 
-test('a node without room takes no commands, and says that others may', () => {
+test('a node with a full disk rejects commands, and says that other nodes may accept them', () => {
   const { router, slot, status } = make();
   Object.assign(slot, { isUp: true, epoch: 1 });
   router.check();
   assert.is(router.refusalOf(0), undefined);
   status.setLogState(LOG_FULL);
   assert.is(router.refusalOf(0)?.code, 'ERR_SYNOD_DISK_FULL');
-  assert.match(router.refusalOf(0)!.message, /other nodes.*Nothing was done/);
+  assert.match(router.refusalOf(0)!.message, /other nodes.*had no effect/);
   assert.is(router.failureOf(0), undefined, 'reads go on');
   status.setLogState(LOG_SOUND);
   assert.is(router.refusalOf(0), undefined);

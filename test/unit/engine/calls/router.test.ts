@@ -72,7 +72,7 @@ test('lanes are routed to the leader, those added later too', () => {
   assert.equal(watched.leaders, [2]);
 });
 
-test('a shard that lost its leader shall not rest: its replicas are told', () => {
+test('the replicas of a shard that lost its leader are kept from quiescing', () => {
   const watched = new Watched();
   watched.group.elect(2);
   watched.router.check();
@@ -98,7 +98,7 @@ test('commands are refused while the leader is out of space, and only then', () 
   assert.is(refusal(), undefined);
 });
 
-test('where a replica has hardly any memory left, commands that may add to the state are refused', () => {
+test("if a replica's state memory is nearly full, commands that may grow the state are rejected", () => {
   const watched = new Watched();
   const codes = (): unknown[] =>
     [kv.put('a', 'b'), kv.delete('a'), undefined].map((command) => watched.router.growthRefusalOf(0, command)?.code);
@@ -124,7 +124,7 @@ test('while nothing changes no route is written', () => {
   assert.is(lane.words[LANE_ROUTE_CHANGE_WORD], change);
 });
 
-test('of two that say they lead, the one with the higher ballot does', () => {
+test('if two replicas claim to lead, the one with the higher ballot is chosen', () => {
   const watched = new Watched();
   const lane = watched.group.lane();
   watched.router.addLane(lane);
@@ -152,7 +152,7 @@ test('a new leadership of the same replica is a new route', () => {
   assert.is(lane.routedSerial, 2);
 });
 
-test('a worker that is down leads nothing, whatever its status block still says', () => {
+test('a worker that is down is not a leader, regardless of its status block', () => {
   const watched = new Watched();
   const lane = watched.group.lane();
   watched.router.addLane(lane);
@@ -169,7 +169,7 @@ test('a worker that is down leads nothing, whatever its status block still says'
   assert.is(lane.routedTo, 1);
 });
 
-test('a lane that was removed is routed no more', () => {
+test('a removed lane is no longer routed', () => {
   const watched = new Watched();
   const lane = watched.group.lane();
   watched.router.addLane(lane);
@@ -182,7 +182,7 @@ test('a lane that was removed is routed no more', () => {
   assert.is(lane.routedTo, -1);
 });
 
-test('each error is told once, and the shard goes on while a quorum does', () => {
+test('each error is reported once, and the shard continues while a quorum is healthy', () => {
   const watched = new Watched();
   watched.status(1).setError(GROUP_ERROR_MACHINE, 41, -1);
   watched.router.check();
@@ -212,7 +212,7 @@ test('every kind of error has its code', () => {
   }
 });
 
-test('replies that differ stop the shard when its leader finds it, naming the other', () => {
+test('a divergence that the leader detects stops the shard, and the error names the other replica', () => {
   const watched = new Watched();
   watched.group.elect(0);
   watched.router.check();
@@ -232,7 +232,7 @@ test('a follower that differs from the leader does not stop the shard by itself'
   assert.is(watched.failure, undefined);
 });
 
-test('a failed shard is whole again once replacements give it a quorum', () => {
+test('a failed shard recovers once restarted workers form a quorum', () => {
   const watched = new Watched();
   for (const replica of [0, 1]) watched.status(replica).setError(GROUP_ERROR_LOG, 5, -1);
   watched.router.check();

@@ -15,7 +15,7 @@ const codeOf = (promise: Promise<unknown>): Promise<string> =>
 
 const test = suite('engine/calls/session');
 
-test('a token names shard and secret, and nothing else passes for one', () => {
+test('a token encodes the shard and a secret, and other strings are rejected', () => {
   assert.equal(parseToken(sessionToken(3, 2 ** 52 + 5), 4), { shard: 3, nonce: 2 ** 52 + 5 });
   for (const token of [
     '',
@@ -27,7 +27,7 @@ test('a token names shard and secret, and nothing else passes for one', () => {
     assert.throws(() => parseToken(token, 4), /token/);
 });
 
-test('a session goes on with its numbers where the one before left it', () =>
+test('a resumed session continues the numbering of the previous handle', () =>
   FakeCluster.run(async ({ cluster, groups }) => {
     const first = await cluster.session({ key: 'a' });
     assert.equal([first.lastApplied, first.lastNumber], [0, 0]);
@@ -42,14 +42,14 @@ test('a session goes on with its numbers where the one before left it', () =>
     assert.equal([...groups[0].replicas[0].machine.applied.values()], [1, 1, 1, 1]);
   }));
 
-test('a command that not all members know is refused, and uses no number', () =>
+test('a command that not all members support is rejected without using a number', () =>
   FakeCluster.run(async ({ cluster }) => {
     const session = await cluster.session({ key: 'a' });
     cluster.versionRefusalOf = () => new SynodError('ERR_SYNOD_UPGRADING', 'not yet');
     assert.equal([await codeOf(session.propose(bytes(1))), session.lastNumber], ['ERR_SYNOD_UPGRADING', 0]);
   }));
 
-test('a session that goes on elsewhere is over here, and says so', () =>
+test('resuming a session elsewhere ends the earlier handle with an error', () =>
   FakeCluster.run(async ({ cluster }) => {
     const first = await cluster.session({ key: 'a' });
     await first.propose(bytes(1, 1, 0, 0));
@@ -57,7 +57,7 @@ test('a session that goes on elsewhere is over here, and says so', () =>
     assert.is(await codeOf(first.propose(bytes(2, 1, 0, 0))), 'ERR_SYNOD_SESSION_EXPIRED');
   }));
 
-test('a closed session cannot be resumed, nor one that never was', () =>
+test('a closed or unknown session cannot be resumed', () =>
   FakeCluster.run(async ({ cluster, groups, until }) => {
     const session = await cluster.session({ key: 'a' });
     session.close();
@@ -68,13 +68,13 @@ test('a closed session cannot be resumed, nor one that never was', () =>
     assert.is(await codeOf(cluster.session({ token: 'mine' })), 'ERR_SYNOD_CONFIG');
   }));
 
-test('one that is not opened in time is given up', () =>
+test('opening a session times out', () =>
   FakeCluster.run(async ({ cluster, groups }) => {
     groups[0].leader = -1;
     assert.is(await codeOf(cluster.session({ key: 'a', timeout: 1 })), 'ERR_SYNOD_TIMEOUT');
   }));
 
-test('what is in flight when a session is let go is of unknown outcome', () =>
+test('commands in flight have an unknown outcome when their session is detached', () =>
   FakeCluster.run(async ({ cluster, groups }) => {
     const session = await cluster.session({ key: 'a' });
     groups[0].leader = -1;
@@ -84,7 +84,7 @@ test('what is in flight when a session is let go is of unknown outcome', () =>
     assert.is(await pending, 'ERR_SYNOD_OUTCOME_UNKNOWN');
   }));
 
-test('closing the handle ends its own sessions and keeps those with a token', async () => {
+test('closing the handle ends its internal sessions and keeps those with a token', async () => {
   let count = -1;
   await FakeCluster.run(async ({ cluster, groups }) => {
     await cluster.propose('a', bytes(1, 1, 0, 0));
@@ -96,7 +96,7 @@ test('closing the handle ends its own sessions and keeps those with a token', as
   assert.is(count, 1);
 });
 
-test('one whose lane breaks while it is opened says so, and does not wait for its time to end', () =>
+test('opening a session fails at once if its lane breaks', () =>
   FakeCluster.run(async ({ cluster }) => {
     const { poll } = LaneClient.prototype;
     LaneClient.prototype.poll = () => {
@@ -107,7 +107,7 @@ test('one whose lane breaks while it is opened says so, and does not wait for it
     assert.is(await codeOf(cluster.session({ key: 'a' })), 'resolved');
   }));
 
-test('one without a key opens, as that of a client does', () =>
+test('a session can be opened without a key', () =>
   FakeCluster.run(async ({ cluster }) => assert.is((await cluster.session()).shard, cluster.shardOf('0')), 2));
 
 test.run();

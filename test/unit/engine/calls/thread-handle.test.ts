@@ -12,7 +12,7 @@ const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 
 const test = suite('thread-handle');
 
-test('it calls through lanes of its own, and its sessions outlive it', () =>
+test('a thread handle uses its own lanes, and its sessions outlive it', () =>
   FakeCluster.run(async ({ cluster, groups }) => {
     const handle = await openPort(cluster.port());
     assert.equal(await handle.propose('a', bytes(1, 2, 3, 4)), bytes(1, 2, 3, 4));
@@ -26,7 +26,7 @@ test('it calls through lanes of its own, and its sessions outlive it', () =>
     assert.is(groups[0].replicas[0].machine.applied.size, 3);
   }));
 
-test('the engine closes it, and waits for what is in flight there', () =>
+test('closing the engine closes a thread handle after its calls in flight', () =>
   FakeCluster.run(async ({ cluster }) => {
     const handle = await openPort(cluster.port());
     const reply = handle.propose('a', bytes(7));
@@ -40,7 +40,7 @@ test('the engine closes it, and waits for what is in flight there', () =>
     assert.is(await codeOf(openPort(unopened)), 'ERR_SYNOD_CLOSED');
   }));
 
-test('it follows workers that end and come back', () =>
+test('a thread handle follows worker restarts', () =>
   FakeCluster.run(async ({ cluster, groups, slots, until }) => {
     const handle = await openPort(cluster.port());
     await handle.propose('a', bytes(1));
@@ -55,7 +55,7 @@ test('it follows workers that end and come back', () =>
     await until(() => handle.failureOf(0) === undefined);
   }));
 
-test('what is no port is refused, and so is an upgrade that a node did not know of', async () => {
+test('an invalid port is rejected, and so is an upgrade that not every node supports', async () => {
   assert.is(await codeOf(openPort({} as MessagePort)), 'ERR_SYNOD_CONFIG');
   const { port1, port2 } = new MessageChannel();
   const config = { shards: 1, machine: 'kv', native: 'off', closeTimeoutMs: 1 };

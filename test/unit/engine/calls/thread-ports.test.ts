@@ -30,7 +30,7 @@ function lane(laneId: number, kind: number, isKept = false): FromThread {
 
 const test = suite('thread-desk');
 
-test('a lane is there for workers that are born later, until it is closed', async () => {
+test('a lane is passed to workers that start later, until it is closed', async () => {
   const { told, desk, open } = make();
   const port = open();
   assert.is((await once(port, 'message'))[0].mayUpgrade, true);
@@ -47,7 +47,7 @@ test('a lane is there for workers that are born later, until it is closed', asyn
   await desk.close(1000);
 });
 
-test('a thread that ends without a word leaves no session but those that outlive it', async () => {
+test('a thread that exits without closing leaves only its explicit sessions', async () => {
   const { told, desk, open } = make();
   const port = open();
   port.postMessage(lane(1, LANE_WRITES));
@@ -60,7 +60,7 @@ test('a thread that ends without a word leaves no session but those that outlive
   await desk.close(1000);
 });
 
-test('the end waits for threads with lanes, and not for ever', async () => {
+test('closing waits a limited time for threads that have lanes', async () => {
   const { told, desk, open } = make();
   const port = open();
   port.postMessage(lane(1, LANE_WRITES));

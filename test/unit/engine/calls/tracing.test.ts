@@ -18,7 +18,7 @@ function send(tracer: CallTracer, operation: 'propose' | 'read', to: Callee, byt
 
 const test = suite('engine/call-meter');
 
-test('a subscriber hears of each call without key or value, with its duration or its error', async () => {
+test("a subscriber receives each call's duration or error, without its key or value", async () => {
   const heard: string[] = [];
   const note =
     (event: string) =>
@@ -63,7 +63,7 @@ test('one subscriber to any of the five channels is enough', async () => {
   assert.is(count, 1);
 });
 
-test('of too many calls a part is traced, and the traces say for how many they stand', async () => {
+test('above the rate limit only a sample is traced, and each trace says how many calls it represents', async () => {
   const traced: CallTrace[] = [];
   const ends = channel('tracing:synod:read:end');
   const listener = (message: unknown): void => void traced.push(message as CallTrace);
@@ -85,7 +85,7 @@ test('of too many calls a part is traced, and the traces say for how many they s
   );
 });
 
-test('a part of the calls is timed, and what was told begins anew', async () => {
+test('a sample of calls is timed, and reading the latencies resets them', async () => {
   const meter = new CallTracer();
   assert.equal(meter.latencies(), { p50: null, p99: null });
   await send(meter, 'read', calling(0), REPLY);

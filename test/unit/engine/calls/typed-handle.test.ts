@@ -28,7 +28,7 @@ class Handle {
 
 const test = suite('engine/calls/typed-handle');
 
-test('calls take and give values; everything else is that of the handle', async () => {
+test('typed calls take and return values, and other members pass through to the handle', async () => {
   const handle = new Handle();
   const typed = typedHandle(handle, { init() {}, apply() {}, query() {} });
   assert.equal(await typed.propose('a', { x: 1 } as never), ['a', { x: 1 }]);
@@ -43,7 +43,7 @@ test('calls take and give values; everything else is that of the handle', async 
   assert.is((typed as unknown as { inBytes: Handle }).inBytes, handle);
 });
 
-test('a machine that speaks in bytes keeps its handle', () => {
+test('a machine without a typed definition keeps its plain handle', () => {
   const handle = new Handle();
   assert.is(typedHandle(handle, undefined), handle);
 });

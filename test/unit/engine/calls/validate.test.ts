@@ -13,12 +13,12 @@ import { codeThrown } from '../../../support/error-codes.ts';
 
 const test = suite('engine/calls/validate');
 
-test('bytes of another realm are bytes, and so are those of a Buffer', () => {
+test('a Uint8Array from another realm and a Buffer are valid payloads', () => {
   for (const bytes of [runInNewContext('Uint8Array.of(1, 2)'), Buffer.of(1), new Uint8Array(0)])
     assert.is(validatePayload(bytes, 2), undefined);
 });
 
-test('anything else is refused with what it was', () => {
+test('other payloads are rejected, and the error shows the value', () => {
   const gone = Uint8Array.of(1, 2, 3, 4);
   structuredClone(gone, { transfer: [gone.buffer] });
   const lookalike = Object.create(Uint8Array.prototype) as Uint8Array;
@@ -29,16 +29,19 @@ test('anything else is refused with what it was', () => {
   assert.is(validatePayload(new Uint8Array(9), 8)?.code, 'ERR_SYNOD_PAYLOAD_TOO_LARGE');
 });
 
-test('a timeout is a number, a signal can be listened to', () => {
+test('a timeout must be a number, and a signal an AbortSignal', () => {
   const { signal } = new AbortController();
   for (const options of [{}, null, { timeout: null, signal: null }, { timeout: 0, signal }, { timeout: -1 }])
     assert.is(validateCallOptions(options as ProposeOptions), undefined);
   for (const options of [5000, '5s', { timeout: '5s' }, { timeout: Number.NaN }, { timeout: 5n }, { signal: {} }])
     assert.is(validateCallOptions(options as ProposeOptions)?.code, 'ERR_SYNOD_CONFIG');
-  assert.match(validateCallOptions({ timeout: '5s' as unknown as number })!.message, /timeout: '5s'.*milliseconds/);
+  assert.match(
+    validateCallOptions({ timeout: '5s' as unknown as number })!.message,
+    /timeout: .*milliseconds, got '5s'/,
+  );
 });
 
-test('a timeout of 0 is none', () => {
+test('a timeout of 0 resolves to infinity', () => {
   assert.equal([resolveTimeout(0), resolveTimeout(7)], [Number.POSITIVE_INFINITY, 7]);
   assert.is(
     codeThrown(() => resolveTimeout('7' as unknown as number)),
@@ -46,11 +49,11 @@ test('a timeout of 0 is none', () => {
   );
 });
 
-test('a refused option names itself, its value and what is allowed, whatever the value is', () => {
+test('the error for an invalid option names the option, the expected type and any value', () => {
   const circular: unknown[] = [];
   circular.push(circular);
   for (const value of [circular, 3n, Symbol('s'), Object.create(null)])
-    assert.match(invalidOption('size', value, 'a number').message, /^size: .* is not allowed; allowed is a number$/);
+    assert.match(invalidOption('size', value, 'a number').message, /^Invalid size: expected a number, got .+\.$/);
 });
 
 test.run();

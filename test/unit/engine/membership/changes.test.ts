@@ -105,7 +105,7 @@ test('the list of the status can be changed and given back: a standby stays one,
 test('a time that is none, or standbys that are no list, change nothing', async () => {
   const { members, posted, warnings } = make();
   for (const options of [{ timeout: -1 }, { timeout: 'soon' }, { standbys: '3' }])
-    assert.match(await whyNot(members.change(['1@:7001'], options as never)), /is not allowed/);
+    assert.match(await whyNot(members.change(['1@:7001'], options as never)), /^Invalid (standbys|timeout)/);
   assert.equal(posted, []);
   const change = members.change(['1@:7001', '2@:7002'], { timeout: 1 });
   assert.match(await whyNot(change), /goes on/);

@@ -24,10 +24,10 @@ test('its owner begins, and may be ended once it has loaded everything', () => {
 test('S22: one that was replaced or given up, before or while it loads, goes no further', () => {
   const words = new Int32Array(WORKER_WORDS);
   words[WORKER_OWNER_WORD] = 4;
-  assert.throws(() => beginTask(words, 3), /Another task owns/);
+  assert.throws(() => beginTask(words, 3), /does not own/);
   beginTask(words, 4);
   words[WORKER_OWNER_WORD] = 0;
-  assert.throws(() => noteLoaded(words, 4), /or none/);
+  assert.throws(() => noteLoaded(words, 4), /does not own/);
   assert.is(words[WORKER_LOADED_WORD], 0);
 });
 

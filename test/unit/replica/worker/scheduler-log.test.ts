@@ -134,7 +134,7 @@ test('EIO: the worker ends, to begin again from the medium, and another member l
   for (let n = 0; n < 20; n++) put(lane, n);
   cluster.ticks(2);
   devices[0].errno = 5;
-  assert.throws(() => cluster.ticks(5), /errno 5.*tries again/);
+  assert.throws(() => cluster.ticks(5), /errno 5.*retries/);
   cluster.ticks(5, new Set([0]));
   assert.is(cluster.members[0].errors.length, 1);
   assert.not(cluster.members[0].host.groups[0].isRunning);

@@ -99,7 +99,7 @@ test('every state stands in the status of each group, and is told once, with the
   for (const block of blocks) assert.is(new StatusReader(block).flushMs, 0.59);
   assert.is(said.length, 4);
   for (const text of said) assert.match(text, 'replica 1 (/data/log-0)');
-  for (const [index, word] of ['no space', 'slower', 'failed', 'sound again'].entries())
+  for (const [index, word] of ['no space', 'slower', 'failed', 'healthy again'].entries())
     assert.match(said[index], word);
   new StatusWriter(blocks[0]).clear();
   assert.is(new StatusReader(blocks[0]).logState, LOG_SOUND);
@@ -148,7 +148,7 @@ test('of a log that failed it says who must act', () => {
     said.push(text),
   );
   for (const device of ['direct', 'buffered']) reporter.onState(LOG_FAILED, device);
-  assert.match(said[0], /starts anew.*by itself/);
+  assert.match(said[0], /restarts and recovers/);
   assert.match(said[1], /restart this process/);
 });
 
