@@ -176,7 +176,8 @@ export class EncodedCommands implements LoadMix {
     for (let key = 0; key < most; key++) {
       // reason: made once, before the run
       for (const table of tables.filter((one) => key < one.#keys.count)) {
-        const name = decoder.decode(table.#keys.bytes.subarray(key * KEY_BYTES, (key + 1) * KEY_BYTES));
+        // reason: made once, before the run
+        const name = decoder.decode(table.#keys.bytes.slice(key * KEY_BYTES, (key + 1) * KEY_BYTES));
         const words = new Int32Array(table.#commandWords).fill(FILLER);
         table.#writeTemplate(words, 0, isCounter(key) ? KV_INCREMENT : KV_PUT, key);
         result.keys.push(name);

@@ -122,7 +122,7 @@ test("a machine of one's own, its test, and its clients", async () => {
 
 test('the tracing example times calls', async () => {
   const seen: object[] = [];
-  await manual.run('Timing calls', { latency: { observe: (labels: object) => seen.push(labels) } });
+  await manual.run('Measuring call latency', { latency: { observe: (labels: object) => seen.push(labels) } });
   await kv(cluster).put('timed', 'yes');
   assert.equal(seen.at(-1), { operation: 'put', outcome: 'ok' });
 });
