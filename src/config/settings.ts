@@ -124,7 +124,7 @@ export const SETTINGS: readonly Setting[] = [
     'workers',
     'auto',
     wordOr(['per-group', 'auto'], integer(1, WORKERS_MAX)),
-    'worker threads per replica; auto is 1 in a cluster, and one per core (at most shards) in a node',
+    'worker threads per replica; auto is 1 in a cluster; in a node it is one per core, or one per four cores for a new kv directory, and at most shards',
   ),
   both('machine', 'kv', textOrUrl("'kv', 'counter', 'audit', or the path or URL of a module"), 'the state machine'),
   both('machineOptions', undefined, jsonObject(), 'plain data for a user machine; must be equal on all nodes'),
@@ -315,7 +315,7 @@ export const SETTINGS: readonly Setting[] = [
     'spinUs',
     SPIN_US,
     integer(0, SPIN_US_MAX),
-    'microseconds that a busy worker polls for work before it sleeps (Linux with the addon); 0 turns polling off',
+    'microseconds that a busy worker polls for work before it sleeps (Linux with the addon); a sequential caller polls twice as long; 0 turns polling off',
   ),
   both(
     'lostReplicas',

@@ -35,8 +35,8 @@ export interface CommonConfig {
    */
   shards: number;
   /**
-   * Worker threads per replica; auto is 1 in a cluster, and one per core (at most shards) in a node. Default:
-   * `'auto'`.
+   * Worker threads per replica; auto is 1 in a cluster; in a node it is one per core, or one per four cores for a new kv
+   * directory, and at most shards. Default: `'auto'`.
    */
   workers: number | 'per-group';
   /** The state machine: 'kv', 'counter', 'audit', or the path or URL of a module. Default: `'kv'`. */
@@ -115,8 +115,8 @@ export interface CommonConfig {
    */
   timeStages: boolean;
   /**
-   * Microseconds that a busy worker polls for work before it sleeps (Linux with the addon); 0 turns polling off.
-   * Default: 300.
+   * Microseconds that a busy worker polls for work before it sleeps (Linux with the addon); a sequential caller polls
+   * twice as long; 0 turns polling off. Default: 300.
    */
   spinUs: number;
   /**

@@ -46,8 +46,7 @@ export function clusterConfig(resolved: Resolved): Readonly<Config> {
 
 export function nodeConfig(resolved: Resolved): Readonly<NodeConfig> {
   takeStoredShards(resolved);
-  const shards = get<number>(resolved, 'shards');
-  complete(resolved, Math.min(shards, availableParallelism()));
+  complete(resolved, nodeWorkers(resolved));
   checkRelations(resolved);
   const members = get<readonly Member[] | undefined>(resolved, 'members');
   if (members === undefined)
@@ -80,6 +79,22 @@ export function nodeConfig(resolved: Resolved): Readonly<NodeConfig> {
 /** Returns the values of these settings, keyed by name. */
 function pick(resolved: Resolved, settings: readonly Setting[]): Record<string, unknown> {
   return Object.fromEntries(settings.map(({ name }) => [name, get(resolved, name)]));
+}
+
+/** A kv worker applies commands faster than a calling thread and the transport thread together can supply them. */
+const CORES_PER_KV_WORKER = 4;
+
+/**
+ * Each worker has a log of its own, and shards on different logs cannot share a flush. A new kv node therefore gets
+ * few workers. An existing one keeps a worker per log, since a worker flushes its logs one after another.
+ */
+function nodeWorkers(resolved: Resolved): number {
+  const cores = availableParallelism();
+  const most = Math.min(get<number>(resolved, 'shards'), cores);
+  if (get(resolved, 'machine') !== 'kv') return most;
+  const directory = get<string | undefined>(resolved, 'directory');
+  const logs = directory === undefined ? undefined : storedCount(directory, 'logs');
+  return Math.max(1, Math.min(most, logs ?? Math.ceil(cores / CORES_PER_KV_WORKER)));
 }
 
 function takeStoredShards(resolved: Resolved): void {
@@ -189,10 +204,14 @@ const IDENTITY_FILES = ['node.json', 'cluster.json', 'restored.json'];
  * no metadata file is readable. Opening the directory reports any damage to these files.
  */
 export function storedShards(directory: string): number | undefined {
+  return storedCount(directory, 'shards');
+}
+
+function storedCount(directory: string, field: 'shards' | 'logs'): number | undefined {
   for (const name of IDENTITY_FILES) {
     try {
-      const { shards } = JSON.parse(readFileSync(join(directory, name), 'utf8')) as { shards?: unknown };
-      if (Number.isSafeInteger(shards)) return shards as number;
+      const count: unknown = JSON.parse(readFileSync(join(directory, name), 'utf8'))[field];
+      if (Number.isSafeInteger(count)) return count as number;
     } catch {
       // reason: most directories have at most one of these files.
     }

@@ -62,10 +62,20 @@ test('every setting is present in the result under its name, with its default', 
   assert.is(Object.keys(config).length, CLUSTER_SETTINGS.length);
 });
 
-test('workers defaults to one in a cluster, and to the lesser of cores and shards in a node', () => {
+test('workers default to 1 in a cluster, and in a node follow its cores, shards, machine and existing logs', () => {
   assert.is(validateOptions({ directory: '/d' }).workers, 1);
   assert.is(validateNodeOptions({ ...NODE, shards: 1 }).workers, 1);
-  assert.is(validateNodeOptions({ ...NODE, shards: 64 }).workers, Math.min(64, availableParallelism()));
+  const cores = availableParallelism();
+  assert.is(validateNodeOptions({ ...NODE, shards: 1024, machine: 'counter' }).workers, cores);
+  assert.is(validateNodeOptions({ ...NODE, shards: 1024 }).workers, Math.ceil(cores / 4));
+  const directory = mkdtempSync(join(tmpdir(), 'synod-workers-'));
+  writeFileSync(join(directory, 'node.json'), JSON.stringify({ shards: 4, logs: 2 }));
+  assert.is(
+    validateNodeOptions({ ...NODE, directory }).workers,
+    Math.min(2, cores),
+    'existing logs keep their workers',
+  );
+  rmSync(directory, { recursive: true });
   assert.is(validateNodeOptions({ ...NODE, workers: 3 }).workers, 3);
 });
 
