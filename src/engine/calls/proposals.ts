@@ -1,5 +1,5 @@
 /**
- * The calls of one lane. Each command or query is copied into the lane, all calls of one job are published together,
+ * The calls of one lane. Each command or query is copied into the lane, the calls of one job are published together,
  * and `poll` hands the replies to their receivers in request-number order.
  *
  *   send ─▶ capacity? ─▶ claim, copy ─▶ (end of the job) publish ─▶ poll ─▶ receiver
@@ -23,6 +23,12 @@ interface QueuedCall extends PendingCall {
 
 /** Replies per poll. With more, the results would leave the CPU cache before their callers run. */
 const POLL_LIMIT = 1024;
+/**
+ * A job publishes early once it has claimed this much. The workers and the disk then process the first part of a burst
+ * while this thread encodes the rest. Smaller parts cost more in WAL writes than they gain.
+ */
+const PUBLISH_COMMANDS = 512;
+const PUBLISH_BYTES = 1 << 18;
 /** Withdrawing costs time for every command in the lane, so it is not repeated at every deadline of a stalled lane. */
 const WITHDRAW_PAUSE_MS = 25;
 const NEVER = Number.POSITIVE_INFINITY;
@@ -45,11 +51,19 @@ export class Proposals {
   #queue = new Map<object, QueuedCall>();
   #nextDeadline = NEVER;
   #claimed = 0;
+  #claimedBytes = 0;
+  #isFlushScheduled = false;
   #failure: SynodError | undefined;
   readonly #timeoutMs: number;
   readonly #queueMax: number;
   readonly #refusal: () => SynodError | undefined;
-  readonly #flush = (): void => this.#publish();
+  /** The worker is woken after the other lanes of this job have published too, so that they share one WAL write. */
+  readonly #flush = (): void => {
+    this.#isFlushScheduled = false;
+    if (this.#claimed === 0) return;
+    this.#publish();
+    void RESOLVED.then(this.#ring);
+  };
   readonly #ring = (): void => this.lane.ring();
   readonly #onCompleted = (number: number, status: number, bytes: Uint8Array, offset: number, length: number): void => {
     this.hasAnswered ||= status === REPLY_OK;
@@ -152,12 +166,18 @@ export class Proposals {
     const at = this.lane.claim(bytes.length);
     if (at < 0) return false;
     this.lane.memory.set(bytes, at);
-    if (++this.#claimed === 1) void RESOLVED.then(this.#flush);
+    this.#claimed += 1;
+    this.#claimedBytes += bytes.length;
+    if (!this.#isFlushScheduled) void RESOLVED.then(this.#flush);
+    this.#isFlushScheduled = true;
     return true;
   }
 
   #register<C>(receiver: Receiver<C>, context: C, deadline: number): void {
     this.#pending.add(this.lastNumber, this.lane.writer.oldestNumber, receiver, context, deadline);
+    if (this.#claimed < PUBLISH_COMMANDS && this.#claimedBytes < PUBLISH_BYTES) return;
+    this.#publish();
+    this.lane.ring();
   }
 
   #wait(bytes: Uint8Array, receiver: Receiver<unknown>, context: unknown, given: number): void {
@@ -179,16 +199,13 @@ export class Proposals {
     return deadline;
   }
 
-  /**
-   * Reads the clock once for all calls that are published together. The worker is woken after the other lanes of this
-   * job have published too, so that their commands share one WAL write.
-   */
+  /** Reads the clock once for all calls that are published together. It does not wake the worker. */
   #publish(): void {
-    assert(this.#claimed > 0, 'only a claim schedules a flush');
+    assert(this.#claimed > 0, 'there are claims to publish');
     this.#pending.published(this.lane.lastNumber + 1, this.#claimed, this.#deadlineIn(this.#timeoutMs));
     this.#claimed = 0;
+    this.#claimedBytes = 0;
     this.lane.publishSilently();
-    void RESOLVED.then(this.#ring);
   }
 
   /** Delivers replies and admits queued calls; returns the work done. An exception ends this session and no other. */
