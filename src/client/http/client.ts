@@ -28,6 +28,7 @@ import { RunWriter, withMark } from '../resp/run-writer.ts';
 import { type Limits, type Result, remaining, type Target, Transport } from '../resp/transport.ts';
 import type { ByteHost } from '../store/kv-calls.ts';
 import { watchOf } from '../store/open.ts';
+import { canReroute } from '../store/rerouting.ts';
 import type { Store } from '../store/types.ts';
 import {
   checkCallOptions,
@@ -175,13 +176,21 @@ export class Client implements ByteHost, AsyncDisposable {
       const target = this.#targetOf(key, routing);
       const isMarked = isWrite && routing.isKvBeside === true;
       if (isMarked && !hasMark(bytes)) {
-        forward(this.#transport.write(target, new Uint8Array(bytes), 'write', this.#limits(options)), to, context);
+        const [copy, limits] = [new Uint8Array(bytes), this.#limits(options)];
+        const sent = this.#transport.write(target, copy, 'write', limits);
+        forward(
+          sent.catch((error) => this.#reroute(error, key, copy, { target, mode: 'write', ...limits })),
+          to,
+          context,
+        );
         return;
       }
       const payload = isMarked ? bytes.subarray(BESIDE_MARK_BYTES) : bytes;
       const mode = isWrite ? 'write' : this.#readMode(options?.consistency);
       const timeoutMs = checkTimeout(options?.timeout ?? this.#timeoutMs);
-      this.#batcher.batchFor(target, mode, payload, timeoutMs, checkSignal(options?.signal)).add(payload, to, context);
+      this.#batcher
+        .batchFor(target, mode, payload, timeoutMs, checkSignal(options?.signal))
+        .add(key, payload, to, context);
     } catch (error) {
       to.fail(context, error);
     }
@@ -207,7 +216,25 @@ export class Client implements ByteHost, AsyncDisposable {
     const sent =
       mode === 'write' ? this.#write(target, payloads, batch) : this.#transport.read(target, mode, payloads, batch);
     const results = await sent.catch((error: SynodError) => payloads.map(() => error));
-    for (let i = 0; i < payloads.length; i++) batch.settle(i, results[i]);
+    for (let i = 0; i < payloads.length; i++) {
+      const result = results[i];
+      if (result instanceof Uint8Array || result.code !== 'ERR_SYNOD_CROSS_SHARD') batch.settle(i, result);
+      else {
+        const bytes = mode === 'write' ? withMark(target, payloads[i]) : payloads[i];
+        forward(this.#reroute(result, batch.keys[i], bytes, batch), batch.receivers[i], batch.contexts[i]);
+      }
+    }
+  }
+
+  /** Repeats a call that did nothing because the shard count has changed. Any other error is thrown again. */
+  async #reroute(error: SynodError, key: string, bytes: Uint8Array, call: Limits & Pick<Batch, 'target' | 'mode'>) {
+    if (error.code !== 'ERR_SYNOD_CROSS_SHARD' || performance.now() >= call.deadline) throw error;
+    const routing = this.#transport.routing ?? (await this.#fetchRouting(call));
+    const kv = routing.isKvBeside !== true ? bytes : hasMark(bytes) ? bytes.subarray(BESIDE_MARK_BYTES) : undefined;
+    if (routing.shards === call.target.routing.shards || (kv !== undefined && !canReroute(kv, key, routing)))
+      throw error;
+    if (call.mode === 'write') return callCommand(this, key, bytes, BYTES_RECEIVER, optionsWithin(call));
+    return callQuery(this, key, bytes, BYTES_RECEIVER, { ...optionsWithin(call), consistency: call.mode });
   }
 
   async #write(target: Target, commands: readonly Uint8Array[], limits: Limits): Promise<Result[]> {

@@ -28,6 +28,8 @@ export class Batch implements Limits {
   readonly timeoutMs: number;
   readonly deadline: number;
   readonly signal: AbortSignal | undefined;
+  /** The routing key of each call, which is needed again if the shard count has changed. */
+  readonly keys: string[] = [];
   readonly payloads: Uint8Array[] = [];
   readonly receivers: Receiver<unknown>[] = [];
   readonly contexts: unknown[] = [];
@@ -42,9 +44,10 @@ export class Batch implements Limits {
   }
 
   /** Copies the payload, because the caller may reuse it. */
-  add<C>(payload: Uint8Array, receiver: Receiver<C>, context: C): void {
+  add<C>(key: string, payload: Uint8Array, receiver: Receiver<C>, context: C): void {
     const copy = Buffer.allocUnsafe(payload.length);
     copy.set(payload);
+    this.keys.push(key);
     this.payloads.push(copy);
     this.receivers.push(receiver);
     this.contexts.push(context);

@@ -171,7 +171,7 @@ export class Transport {
   }
 
   #forgetRouting(route: Route): void {
-    this.routing = undefined;
+    if (this.routing?.shards === route.routing.shards) this.routing = undefined;
     if (this.#routes.get(route.node) === route) this.#routes.delete(route.node);
   }
 

@@ -189,7 +189,7 @@ export class ChangeFeeds {
         return { ...answer, status: KV_NOT_FOUND };
       if (applySignals !== undefined) await applySignals.wait(shard, mark, question.signal);
       else if (host.moved === undefined) await pause(pauseMs);
-      else await host.moved(shard, after, question.signal);
+      else await host.moved(shardOf(route, await host.routing), after, question.signal);
       if (isOver()) throw new SynodError('ERR_SYNOD_ABORTED', 'The watch has ended.');
     }
   }
@@ -219,10 +219,20 @@ export function isPassing(error: unknown): boolean {
 }
 
 export const BEGIN = 'begin';
+const PLACE = /^(\d{1,5}):(\d{1,16})\.(\d{1,9})$/;
 
 /** Formats the positions of a watch in all its shards, for example `0:120.0,1:33.2`. */
 export function writeCursor(places: ReadonlyMap<number, FeedCursor>): string {
   return [...places].map(([shard, { after, skip }]) => `${shard}:${after}.${skip}`).join(',');
+}
+
+/** Returns the highest revision in a valid cursor that does not cover exactly these shards, and otherwise undefined. */
+export function foreignRevision(cursor: string, shards: readonly number[]): number | undefined {
+  const parts = cursor.split(',').map((part) => PLACE.exec(part));
+  const named = new Set(parts.map((part) => Number(part?.[1])));
+  if (parts.includes(null) || (named.size === shards.length && shards.every((shard) => named.has(shard))))
+    return undefined;
+  return parts.reduce((highest, part) => Math.max(highest, Number(part?.[2])), 0);
 }
 
 /** Parses a cursor. Returns undefined for BEGIN, and throws if the cursor does not cover exactly these shards. */
@@ -230,7 +240,7 @@ export function readCursor(cursor: string, shards: readonly number[]): Map<numbe
   if (cursor === BEGIN) return undefined;
   const places = new Map<number, FeedCursor>();
   for (const part of cursor.split(',')) {
-    const numbers = /^(\d{1,5}):(\d{1,16})\.(\d{1,9})$/.exec(part)?.slice(1).map(Number);
+    const numbers = PLACE.exec(part)?.slice(1).map(Number);
     if (numbers === undefined) break;
     const [shard, after, skip] = numbers as [number, number, number];
     places.set(shard, { after, skip });

@@ -8,13 +8,14 @@
  * The holder counts from before a renewal is sent, and the machine from when it is applied. The holder therefore learns
  * of a loss before another process can acquire the hold.
  */
-import { shardOf } from '../../api/routing.ts';
+import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
 import { ITEM_HEADER_BYTES } from '../../machine/kv/protocol/layout.ts';
 import { leaseKey, newLeaseId } from '../../machine/kv/protocol/reserved-keys.ts';
 import { KV_OK } from '../../machine/kv/protocol/single-key.ts';
 import type { KvCalls } from './kv-calls.ts';
+import { onEveryShard } from './rerouting.ts';
 import type { Lease, Lock } from './types.ts';
 
 export interface HeldKey {
@@ -61,6 +62,8 @@ export class KeepAlive implements Lease, Lock {
   #timer: NodeJS.Timeout | undefined;
   #isOver = false;
   #id: number | undefined;
+  /** The routing under which the lease's records were written. */
+  #recordRouting: Routing | undefined;
 
   /** `since` is the value of `performance.now()` before the first key was put. */
   constructor(calls: KvCalls, name: string, first: HeldKey, ttlMs: number, since: number) {
@@ -106,6 +109,7 @@ export class KeepAlive implements Lease, Lock {
 
   /** Renews this lease's record in the route's shard from now on, and with it all keys that are bound to it there. */
   addShard(route: string): void {
+    this.#recordRouting ??= this.#calls.knownRouting;
     this.#keys.set(this.#calls.shardOf(route), { route, key: leaseKey(this.id), revision: ANY_REVISION });
   }
 
@@ -146,7 +150,7 @@ export class KeepAlive implements Lease, Lock {
     // The deadline also applies while the reply is pending.
     this.#after(this.#sureUntil - sentAt, () => this.#after(ARRIVED_MS, () => void this.#renew()));
     try {
-      const isThere = await this.#touchAll();
+      const isThere = await onEveryShard(this.#calls.host, () => this.#touchAll());
       if (this.#isOver) return;
       if (!isThere) {
         this.#lose('its key is gone');
@@ -182,6 +186,11 @@ export class KeepAlive implements Lease, Lock {
   async #batches(): Promise<HeldKey[][]> {
     if (this.#keys.size === 1) return [[...this.#keys.values()]];
     const routing = await this.#calls.host.routing;
+    if (this.#recordRouting !== undefined && this.#recordRouting.shards !== routing.shards) {
+      // The shard count has changed, so any shard may now hold keys of this lease.
+      this.#recordRouting = routing;
+      for (const route of keysOfShards(routing)) this.addShard(route);
+    }
     const batches: HeldKey[][] = [];
     const open = new Map<number, { keys: HeldKey[]; bytes: number }>();
     for (const held of this.#keys.values()) {
@@ -219,7 +228,9 @@ export class KeepAlive implements Lease, Lock {
     this.#end();
     const timeout = Math.max(1, this.#sureUntil - performance.now());
     // Keys that cannot be deleted now expire within the time that is waited here.
-    await Promise.allSettled((await this.#batches()).map((keys) => this.#drop(keys, timeout)));
+    await onEveryShard(this.#calls.host, async () =>
+      Promise.allSettled((await this.#batches()).map((keys) => this.#drop(keys, timeout))),
+    ).catch(() => {});
   }
 
   /** Deletes those of the keys that no other writer has replaced. */

@@ -230,9 +230,17 @@ export class KvCalls {
     return this.knownCurrent(route);
   }
 
+  /** The latest known routing, which changes if a remote client outlives a change of the shard count. */
+  get knownRouting(): Routing | undefined {
+    const { routing } = this.host;
+    if (routing instanceof Promise) routing.catch(() => {});
+    else this.#routing = routing;
+    return this.#routing;
+  }
+
   /** Returns the shard of a route. The routing must be known, which it is after any answered call. */
   shardOf(route: string): number {
-    return shardOf(route, this.#routing as Routing);
+    return shardOf(route, this.knownRouting as Routing);
   }
 
   /** Holds writes to the route's shard until its version is known, which decides how an id is sent. */

@@ -8,6 +8,7 @@
 
 import { text } from '../../api/codecs.ts';
 import type { ReadOptions } from '../../api/options.ts';
+import type { Routing } from '../../api/routing.ts';
 import type { RangePage } from '../../machine/kv/protocol/decode.ts';
 import { item } from '../../machine/kv/protocol/encode.ts';
 import { RANGE_COUNT, RANGE_KEYS, RANGE_REVERSE } from '../../machine/kv/protocol/layout.ts';
@@ -15,6 +16,7 @@ import type { StoreContext } from './context.ts';
 import type { AnyKey, KeyRange } from './keyspace.ts';
 import { keysOfShards } from './kv-calls.ts';
 import { calling, decodeValue, guardOf, routingFor, sameShard } from './operations.ts';
+import { isRerouted, onEveryShard } from './rerouting.ts';
 import type { GuardOptions, Keys, ListOptions } from './types.ts';
 
 type Options = ListOptions<AnyKey> & { keysOnly?: boolean };
@@ -106,12 +108,14 @@ class Pages {
 
 /** Merges the entries of all shards. It awaits pages, not single entries. */
 class Merged {
+  readonly routing: Routing;
   readonly #store: StoreContext;
   readonly #shards: readonly Pages[];
   readonly #isReverse: boolean;
   readonly #isKeysOnly: boolean;
 
-  private constructor(store: StoreContext, shards: readonly Pages[], options: Options) {
+  private constructor(store: StoreContext, shards: readonly Pages[], options: Options, routing: Routing) {
+    this.routing = routing;
     this.#store = store;
     this.#shards = shards;
     this.#isReverse = options.reverse === true;
@@ -124,9 +128,10 @@ class Merged {
     const all = keys.ranges(wanted);
     const behind = after === undefined ? all : all.map((range) => rest(range, keys.encode(after), reverse));
     const ranges = (reverse ? behind.reverse() : behind).filter((range) => !isEmpty(range));
+    const routing = await store.calls.host.routing;
     const routes = await routesOf(store, wanted, options);
     const shards = routes.map((route) => new Pages(store, route, ranges, options));
-    return new Merged(store, shards, options);
+    return new Merged(store, shards, options, routing);
   }
 
   /** Fetches the pages that are due. Returns undefined if none is. */
@@ -171,23 +176,32 @@ export class MergedListing implements AsyncIterable<Listed> {
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Listed> {
-    const merged = await Merged.open(this.#store, this.#keys, this.#options);
+    let merged = await Merged.open(this.#store, this.#keys, this.#options);
+    let last: Listed | undefined;
     for (let left = this.#options.limit ?? Number.POSITIVE_INFINITY; left > 0; left--) {
       const pages = merged.fill();
-      if (pages !== undefined) await pages;
-      const entry = merged.take();
-      if (entry === undefined) return;
-      yield entry;
+      if (pages !== undefined) merged = await this.#filled(merged, pages, last);
+      last = merged.take();
+      if (last === undefined) return;
+      yield last;
     }
   }
 
+  /** Awaits the pages. If the shard count has changed meanwhile, it continues after `last` in the new shards. */
+  async #filled(merged: Merged, pages: Promise<unknown> | undefined, last: Listed | undefined): Promise<Merged> {
+    await pages;
+    if (!isRerouted(this.#store.calls.host, merged.routing)) return merged;
+    const next = await Merged.open(this.#store, this.#keys, { ...this.#options, ...(last && { after: last.key }) });
+    return this.#filled(next, next.fill(), last);
+  }
+
   async toArray(): Promise<Listed[]> {
-    const merged = await Merged.open(this.#store, this.#keys, this.#options);
+    let merged = await Merged.open(this.#store, this.#keys, this.#options);
     const { limit = Number.POSITIVE_INFINITY } = this.#options;
     const entries: Listed[] = [];
     while (entries.length < limit) {
       const pages = merged.fill();
-      if (pages !== undefined) await pages;
+      if (pages !== undefined) merged = await this.#filled(merged, pages, entries.at(-1));
       const entry = merged.take();
       if (entry === undefined) break;
       entries.push(entry);
@@ -196,7 +210,11 @@ export class MergedListing implements AsyncIterable<Listed> {
   }
 }
 
-export async function countKeys(store: StoreContext, keys: Keys<AnyKey>, options?: ReadOptions): Promise<number> {
+export function countKeys(store: StoreContext, keys: Keys<AnyKey>, options?: ReadOptions): Promise<number> {
+  return onEveryShard(store.calls.host, () => countInShards(store, keys, options));
+}
+
+async function countInShards(store: StoreContext, keys: Keys<AnyKey>, options?: ReadOptions): Promise<number> {
   const routes = await routesOf(store, keys, options);
   const asked = routes.flatMap((route) => store.keys.ranges(keys).map((range) => ({ route, range })));
   const pages = await Promise.all(
@@ -206,23 +224,31 @@ export async function countKeys(store: StoreContext, keys: Keys<AnyKey>, options
 }
 
 export async function clearKeys(store: StoreContext, keys: Keys<AnyKey>, options?: GuardOptions): Promise<number> {
+  const cleared = { count: 0 };
+  await onEveryShard(store.calls.host, () => clearShards(store, keys, cleared, options));
+  return cleared.count;
+}
+
+async function clearShards(
+  store: StoreContext,
+  keys: Keys<AnyKey>,
+  cleared: { count: number },
+  options?: GuardOptions,
+) {
   const routes = await routesOf(store, keys, options);
   const guard = guardOf(options ?? {});
   // A lock can fence only its own shard. Check all of them before anything is deleted.
   if (guard !== undefined) for (const route of routes) sameShard(await store.calls.host.routing, route, guard.route);
   const ranges = store.keys.ranges(keys);
-  const counts = await Promise.all(
+  await Promise.all(
     routes.map(async (route) => {
-      let count = 0;
       for (const { from, to } of ranges) {
         for (let next: Uint8Array | undefined = from; next !== undefined; ) {
           const { results } = await store.guarded(route, { checks: [], operations: [item.clear(next, to)] }, options);
-          count += results[0]?.revision ?? 0;
+          cleared.count += results[0]?.revision ?? 0;
           next = results[0]?.value.length ? results[0].value : undefined;
         }
       }
-      return count;
     }),
   );
-  return counts.reduce((sum, count) => sum + count, 0);
 }

@@ -57,9 +57,10 @@ interface Routed {
 /** True if the host has learned another shard count since it had `routing`. */
 export function isRerouted(host: Routed, routing: Routing): boolean {
   const now = host.routing;
-  // A client that has to ask again returns a promise, whose error the next call reports.
-  if (now instanceof Promise) now.catch(() => {});
-  return now instanceof Promise || now.shards !== routing.shards;
+  if (!(now instanceof Promise)) return now.shards !== routing.shards;
+  // The client is asking for the routing, so it has had no answer under a new one. The next call reports any error.
+  now.catch(() => {});
+  return false;
 }
 
 /** Runs `work`, which visits every shard, and repeats it if the shard count changed meanwhile. */
@@ -70,7 +71,7 @@ export async function onEveryShard<Result>(host: Routed, work: () => Promise<Res
       const result = await work();
       if (!isRerouted(host, routing)) return result;
     } catch (error) {
-      if ((error as { code?: string })?.code !== 'ERR_SYNOD_CROSS_SHARD' || !isRerouted(host, routing)) throw error;
+      if (!isRerouted(host, routing)) throw error;
     }
   }
 }

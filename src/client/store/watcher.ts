@@ -9,7 +9,7 @@
  * skipped if the page with its key already reflects it.
  */
 
-import { shardOf } from '../../api/routing.ts';
+import { type Routing, shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { FilteredChange, HistoryAnswer, HistoryChange, RangeAnswer } from '../../machine/kv/protocol/decode.ts';
 import { CHANGE_EXPIRY, CHANGE_PUT } from '../../machine/kv/protocol/layout.ts';
@@ -21,6 +21,7 @@ import {
   type FeedCursor,
   type Filter,
   filterOf,
+  foreignRevision,
   type Listener,
   readCursor,
   withRetries,
@@ -30,6 +31,7 @@ import type { StoreContext } from './context.ts';
 import { type AnyKey, contains, type KeyRange } from './keyspace.ts';
 import { behindKey, routesOf } from './listing.ts';
 import { decodeValue } from './operations.ts';
+import { isRerouted } from './rerouting.ts';
 import type { Keys, Watch, WatchOptions } from './types.ts';
 
 export type Event =
@@ -101,6 +103,8 @@ export class Watcher implements Watch<Event> {
   /** Resolves with the starting positions. They are fixed at the call, so the handle's later writes are delivered. */
   readonly #start: Promise<Shard[]>;
   #shards: Shard[] = [];
+  /** The routing under which the shards were chosen. */
+  #routing: Routing | undefined;
   #placed: Shard[] | undefined;
   /** The pending queries for the shards' current revisions, if the watch starts now. */
   #joins: ChangePoll[] = [];
@@ -165,16 +169,38 @@ export class Watcher implements Watch<Event> {
 
   async #findShards(): Promise<Shard[]> {
     const routing = await this.#store.calls.host.routing;
+    this.#routing = routing;
     const routes = await routesOf(this.#store, this.#keys);
     const feeds = ChangeFeeds.of(this.#store.calls.host);
     return routes.map((route) => new Shard(shardOf(route, routing), route, feeds, this.#hear));
+  }
+
+  get #isRerouted(): boolean {
+    return isRerouted(this.#store.calls.host, this.#routing as Routing);
+  }
+
+  /**
+   * Returns the position of a cursor from before the shard count changed. Every new shard starts its history above all
+   * old revisions, which tells such a cursor from that of a watch of other keys.
+   */
+  async #outdatedPlace(cursor: string, shards: readonly Shard[]): Promise<FeedCursor | undefined> {
+    const after = foreignRevision(
+      cursor,
+      shards.map(({ number }) => number),
+    );
+    if (after === undefined) return undefined;
+    const read = () => this.#store.calls.history(shards[0].route, after, 0);
+    return (await withRetries(read, () => this.#isOver)).status === KV_OK ? undefined : { after, skip: 0 };
   }
 
   async #place(shards: Shard[]): Promise<Shard[]> {
     const { from, initial = false } = this.#options;
     // A database returns null for a cursor that was never saved.
     const after = this.#options.after ?? undefined;
-    if (typeof after === 'string') {
+    const outdated = typeof after === 'string' ? await this.#outdatedPlace(after, shards) : undefined;
+    if (this.#isRerouted) return this.#place(await this.#findShards());
+    if (outdated !== undefined) for (const shard of shards) shard.place = outdated;
+    else if (typeof after === 'string') {
       const places = readCursor(
         after,
         shards.map(({ number }) => number),
@@ -188,7 +214,7 @@ export class Watcher implements Watch<Event> {
       for (const shard of shards) shard.place = { after: revision, skip: 0 };
     } else if (initial) this.#begins = true;
     else await this.#joinNow(shards);
-    return shards;
+    return this.#isRerouted ? this.#place(await this.#findShards()) : shards;
   }
 
   async #joinNow(shards: readonly Shard[]): Promise<void> {
@@ -307,7 +333,7 @@ export class Watcher implements Watch<Event> {
     while (this.#shard !== undefined) {
       const shard = this.#shard;
       if (shard.page === undefined) throw shard.error;
-      if (shard.page.status !== KV_OK) {
+      if (shard.page.status !== KV_OK || this.#isRerouted) {
         this.#beginAgain(shard);
         return undefined;
       }
@@ -348,6 +374,7 @@ export class Watcher implements Watch<Event> {
   }
 
   async *#list(): AsyncGenerator<Event> {
+    if (this.#isRerouted) this.#shards = await this.#findShards();
     yield { type: 'reset' };
     for (const shard of this.#shards) {
       shard.listed = [];
@@ -356,6 +383,7 @@ export class Watcher implements Watch<Event> {
       shard.place = { after: first, skip: 0 };
       if (shard.listed.every(({ revision }) => revision === first)) shard.listed = [];
     }
+    if (this.#isRerouted && !this.#isOver) return yield* this.#list();
     this.#begins = false;
     if (!this.#isOver) yield { type: 'ready' };
   }

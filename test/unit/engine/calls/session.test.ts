@@ -27,6 +27,14 @@ test('a token encodes the shard and a secret, and other strings are rejected', (
     assert.throws(() => parseToken(token, 4), /token/);
 });
 
+test('a token of a shard that no longer exists has expired, and one of a five-digit shard is valid', () => {
+  assert.throws(
+    () => parseToken(sessionToken(4, 1), 4),
+    (error: SynodError) => error.code === 'ERR_SYNOD_SESSION_EXPIRED',
+  );
+  assert.is(parseToken(sessionToken(16_383, 1), 16_384).shard, 16_383);
+});
+
 test('a resumed session continues the numbering of the previous handle', () =>
   FakeCluster.run(async ({ cluster, groups }) => {
     const first = await cluster.session({ key: 'a' });

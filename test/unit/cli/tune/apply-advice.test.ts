@@ -1,0 +1,42 @@
+/** `synod tune --directory` names the steps that fit the directory. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { applyAdvice, readExistingCluster } from '../../../../src/cli/tune/apply-advice.ts';
+
+const test = suite('cli/tune/apply-advice');
+
+function adviceFor(files: Record<string, object>, shards: number, workers: number): string {
+  const directory = mkdtempSync(join(tmpdir(), 'synod-advice-'));
+  try {
+    for (const [name, content] of Object.entries(files)) writeFileSync(join(directory, name), JSON.stringify(content));
+    return applyAdvice(readExistingCluster(directory), { shards, workers, windowSlots: 1, batchBytes: 1 }).join('\n');
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+}
+
+const STORED = { shards: 4, logs: 2 };
+
+test('a cluster needs reshard: true for another count or more workers than logs, and otherwise only a restart', () => {
+  assert.match(adviceFor({ 'cluster.json': STORED }, 8, 1), 'shards: 8, workers: 1, reshard: true');
+  assert.match(adviceFor({ 'cluster.json': STORED }, 4, 3), 'shards: 4, workers: 3, reshard: true');
+  assert.match(adviceFor({ 'cluster.json': STORED }, 4, 2), /has 4 shards and 2 logs\. No data has to move/);
+});
+
+test('a node or a restored directory needs a restore, with the module of a user machine', () => {
+  assert.match(adviceFor({ 'node.json': STORED }, 8, 2), /synod backup[\s\S]*synod restore .* --shards 8\n/);
+  assert.match(
+    adviceFor({ 'node.json': STORED, 'machine.json': { kind: 'user' } }, 8, 2),
+    /--machine[\s\S]*exportByKey/,
+  );
+  assert.match(adviceFor({ 'restored.json': { shards: 4 } }, 8, 2), /restore the backup again/);
+});
+
+test('a directory without a cluster is a usage error', () => {
+  assert.throws(() => adviceFor({}, 8, 1), /--directory: .* is not the data directory/);
+});
+
+test.run();

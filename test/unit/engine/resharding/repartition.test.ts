@@ -1,0 +1,147 @@
+/** The rules and refusals of resharding that the property test does not reach. */
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { keysOfShards, shardOf } from '../../../../src/api/routing.ts';
+import type { StateMachine } from '../../../../src/api/state-machine.ts';
+import type { SynodError } from '../../../../src/base/errors.ts';
+import { type ImageOwner, keyedMachine } from '../../../../src/engine/resharding/keyed-machine.ts';
+import { Placement } from '../../../../src/engine/resharding/placement.ts';
+import { Repartition } from '../../../../src/engine/resharding/repartition.ts';
+import { readInfo, readInspection } from '../../../../src/machine/kv/protocol/decode.ts';
+import { encodeInfo, encodeOnce, encodeUpgrade, item, leased } from '../../../../src/machine/kv/protocol/encode.ts';
+import { leaseKey } from '../../../../src/machine/kv/protocol/reserved-keys.ts';
+import { KV_NOT_FOUND, kv } from '../../../../src/machine/kv/protocol/single-key.ts';
+import { copyChunks, finish, imageOf, ShardSet } from '../../../support/shard-set.ts';
+
+const test = suite('engine/resharding/repartition');
+const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+const read = (set: ShardSet, route: string, key = route): string =>
+  new TextDecoder().decode(kv.decodeReply(set.of(route).call('query', kv.get(key))).value);
+
+function refuses(work: () => unknown, message: RegExp): void {
+  assert.throws(work, (error: SynodError) => {
+    assert.is(error.code, 'ERR_SYNOD_RESHARD', error.stack);
+    assert.match(error.message, message);
+    return true;
+  });
+}
+
+test('shards at kv versions 1, 2 and 3 are merged at the highest version, and version 1 alone becomes 2', () => {
+  const set = new ShardSet(3, 1);
+  const keys = Array.from({ length: 3000 }, (_, n) => `key-${n}`);
+  for (const key of keys) set.of(key).call('apply', kv.put(key, key));
+  const version = (of: ShardSet): number => readInfo(of.shards[0].call('query', encodeInfo())).version;
+  assert.is(version(set.reshard(2)), 2);
+  set.shards[1].call('apply', encodeUpgrade(2));
+  set.shards[2].call('apply', encodeUpgrade(3));
+  const next = set.reshard(2);
+  assert.is(version(next), 3);
+  for (const key of keys) assert.is(read(next, key), key);
+});
+
+test('keys under another routing key are counted and refused, unless shards are merged whole', () => {
+  const set = new ShardSet(4);
+  const [route, ...others] = keysOfShards(set.routing);
+  for (const key of others) set.of(route).call('apply', kv.put(key, 'stray'));
+  refuses(() => set.reshard(8), /3 keys were written under another routing key, for example "\d+" in shard 0/);
+  assert.is(read(set.reshard(2), route, others[0]), 'stray');
+  set.shards[2].call('apply', kv.put(others[0], 'twice'));
+  refuses(() => set.reshard(2), /exists in both shard 0 and shard 2/);
+});
+
+test('a lease keeps the later of two records, but a key whose lease had expired does not return', () => {
+  const set = new ShardSet(2);
+  const [early, late] = keysOfShards(set.routing);
+  set.of(early).atomic(item.put(leaseKey(5), bytes(''), 100), item.put(bytes(early), bytes('v'), leased(5)));
+  set.of(late).atomic(item.put(leaseKey(5), bytes(''), 900), item.put(bytes(late), bytes('v'), leased(5)));
+  const inspect = (key: string) => set.reshard(1).shards[0].atomic(item.inspect(bytes(key))).results[0];
+  assert.is(readInspection(inspect(early)).remainingMs, 900);
+  // The time passes without the step that removes expired keys.
+  set.of(early).logTimeMs = 100;
+  assert.is(inspect(early).status, KV_NOT_FOUND);
+  assert.is(readInspection(inspect(late)).remainingMs, 900);
+});
+
+test('a shard that would be too large, and copies of ids that would not fit in memory, are refused', () => {
+  const set = new ShardSet(2);
+  set.of('a').call('apply', encodeOnce(new Uint8Array(16), 1000, kv.put('a', 'v'.repeat(2000))));
+  refuses(() => set.reshard(1, { replicas: 1, shardBytes: 2000 }), /new shard 0 would hold/);
+  refuses(() => set.reshard(7, { replicas: 3, freeBytes: 1000 }), /copied to 7 shards/);
+  assert.is(read(set.reshard(4, { replicas: 3, freeBytes: 1000 }), 'a').length, 2000);
+});
+
+test('in a cluster without hash tags, only the keys of a store-backed machine follow their prefix', () => {
+  const plan = { from: 1, to: 1000, routesByTag: false };
+  const target = (isStoreBacked: boolean) => new Placement(plan, isStoreBacked).ofStoredKey(0, bytes('{a}b'), 0, 4);
+  assert.is(target(true), shardOf('a', { shards: 1000, byTag: false }));
+  assert.is(target(false), shardOf('{a}b', { shards: 1000, byTag: false }));
+});
+
+/** A raw machine whose state maps keys to log times. It reuses the memory of its entries. */
+class Times implements StateMachine {
+  times: Record<string, number> = {};
+  apply(): void {}
+  query(): void {}
+  snapshot = () => [bytes(JSON.stringify(this.times))];
+  restore([chunk]: Iterable<Uint8Array>): void {
+    this.times = JSON.parse(new TextDecoder().decode(chunk));
+  }
+  *exportByKey(): Generator<[string, Uint8Array]> {
+    const entry = new Uint8Array(1);
+    for (const [key, time] of Object.entries(this.times)) yield [key, entry.fill(time)];
+  }
+  importByKey(key: string, entry: Uint8Array, shiftMs: number): void {
+    this.times[key] = entry[0] + shiftMs;
+  }
+}
+
+const [IN_0, IN_1] = keysOfShards({ shards: 2, byTag: true });
+const STATES = [{ [IN_0]: 1, [`{${IN_0}}b`]: 2 }, { [IN_1]: 3 }];
+
+/** Old shard i is at log time 100 × i. Returns the new states. */
+function moveTimes(changes: Partial<Times>, { to = 3, states = STATES, identities = ['', ''], version = 0 } = {}) {
+  const keyed = keyedMachine(() => Object.assign(new Times(), changes), version);
+  const repartition = new Repartition({ from: 2, to, routesByTag: true }, { kind: 'user', beganAsKv: false, keyed });
+  for (const [shard, state] of states.entries())
+    finish(repartition.read(shard, imageOf(100 * shard, [bytes(JSON.stringify(state))], identities[shard]).values()));
+  repartition.check({ replicas: 1 });
+  return Array.from({ length: to }, (_, shard) => {
+    const [head, , image] = copyChunks(finish(repartition.image(shard)));
+    assert.is(Buffer.from(head.subarray(24)).toString(), identities[0]);
+    return JSON.parse(Buffer.from(image).toString()) as Record<string, number>;
+  });
+}
+
+test("a raw machine's entries reach the shards of their keys, with shifted log times and the machine's identity", () => {
+  const states = moveTimes({}, { identities: ['{"version":2}', '{"version":2}'], version: 2 });
+  assert.equal(Object.assign({}, ...states), { [IN_0]: 101, [`{${IN_0}}b`]: 102, [IN_1]: 3 });
+  for (const [shard, state] of states.entries())
+    for (const key of Object.keys(state)) assert.is(shardOf(key, { shards: 3, byTag: true }), shard);
+});
+
+test('a machine that throws, yields invalid entries, drops keys or has stray keys is refused', () => {
+  const fail = (): never => {
+    throw new Error('broken');
+  };
+  const yielding = (entry: unknown) => ({ exportByKey: () => [entry].values() as never });
+  refuses(() => moveTimes({ exportByKey: fail }), /exportByKey failed for the old shard 0: broken/);
+  refuses(() => moveTimes({ importByKey: fail }), /importByKey failed for the new shard \d: broken/);
+  refuses(() => moveTimes(yielding([7, bytes('')])), /Expected a routing key, but it yielded 7/);
+  refuses(() => moveTimes(yielding([IN_0, 'text'])), /is not a Uint8Array/);
+  refuses(() => moveTimes({ importByKey() {} }), /keys that importByKey received are missing/);
+  refuses(() => moveTimes({}, { states: [STATES[1], STATES[1]] }), /1 key was written under another routing key/);
+  refuses(() => moveTimes({}, { states: [STATES[1], STATES[1]], to: 1 }), /exists in both shard 0 and shard 1/);
+});
+
+test('shards at different machine versions, or at another version than the code, are refused', () => {
+  refuses(() => moveTimes({}, { identities: ['{"version":2}', '{"version":1}'], version: 2 }), /\(1 and 2\)/);
+  refuses(() => moveTimes({}, { version: 1 }), /\(0 and 1\)/);
+});
+
+test('the state of a user machine whose module was not named is refused', () => {
+  const unknown: ImageOwner = { kind: 'store', beganAsKv: false };
+  const repartition = new Repartition({ from: 1, to: 2, routesByTag: true }, unknown);
+  refuses(() => finish(repartition.read(0, imageOf(0, [bytes('{}')]).values())), /--machine/);
+});
+
+test.run();
