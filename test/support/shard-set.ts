@@ -75,7 +75,7 @@ export class ShardSet {
   /** Returns the shards that a cluster would load after resharding. */
   reshard(to: number, limits: MemoryLimits = { replicas: 1 }): ShardSet {
     const { shards: from, byTag } = this.routing;
-    const repartition = new Repartition({ from, to, routesByTag: byTag }, { kind: 'kv', beganAsKv: false });
+    const repartition = new Repartition({ from, to, routesByTag: byTag }, { kind: 'kv' });
     for (const [index, { logTimeMs, machine }] of this.shards.entries())
       finish(repartition.read(index, imageOf(logTimeMs, machine.snapshot()).values()));
     repartition.check(limits);

@@ -93,7 +93,7 @@ function checkOptions(options: RestoreOptions): Config {
 
 /** `machine` is '' if a user machine wrote the backup and its module was not named. */
 async function ownerOf(machine: string, machineOptions: unknown): Promise<ImageOwner> {
-  return machine === '' ? { kind: 'store', beganAsKv: false } : loadImageOwner(machine, machineOptions, false);
+  return machine === '' ? { kind: 'store' } : loadImageOwner(machine, machineOptions);
 }
 
 /** `owner` is undefined if the shard count stays the same. */

@@ -3,6 +3,7 @@
  * `defineMachine`. The methods run on scratch instances in the calling thread.
  */
 import { types } from 'node:util';
+import type { MachineIdentity } from '../../api/machine-identity.ts';
 import { BUILTIN_MACHINES, type StateMachine } from '../../api/state-machine.ts';
 import type { MachineDefinition } from '../../machine/define-machine.ts';
 import { definitionOf, describeMachine, loadMachine } from '../../machine/load.ts';
@@ -20,7 +21,6 @@ export interface KeyedInstance {
 }
 
 export interface KeyedMachine {
-  version: number;
   /** Returns an instance in the state of a new shard. */
   create(shard: number): KeyedInstance;
 }
@@ -29,8 +29,8 @@ export interface KeyedMachine {
 export interface ImageOwner {
   /** 'store' also stands for an unknown machine, whose images can be moved if they hold nothing but kv keys. */
   kind: 'kv' | 'store' | 'user';
-  /** The machine was added to kv data, so an image without the sidecar's mark is a kv image. */
-  beganAsKv: boolean;
+  /** The user machine whose module was named. */
+  identity?: MachineIdentity;
   /** Set for the kind 'user'. */
   keyed?: KeyedMachine;
 }
@@ -41,18 +41,18 @@ const METHODS = ['exportByKey', 'importByKey'] as const;
 const LIBRARY = /\.(so|dylib)$/;
 
 /** Loads a machine for resharding. Rejects with ERR_SYNOD_RESHARD if its state cannot be split by key. */
-export async function loadImageOwner(path: string, machineOptions: unknown, beganAsKv: boolean): Promise<ImageOwner> {
-  if (path === 'kv') return { kind: 'kv', beganAsKv: false };
+export async function loadImageOwner(path: string, machineOptions: unknown): Promise<ImageOwner> {
+  if (path === 'kv') return { kind: 'kv' };
   if (Object.hasOwn(BUILTIN_MACHINES, path) || LIBRARY.test(path))
     throw cannotReshard(`the machine '${path}' has no exportByKey and importByKey, so its state cannot be split.`);
   const { identity } = await describeMachine(path, machineOptions);
-  if (identity.kind === 'store') return { kind: 'store', beganAsKv };
+  if (identity.kind === 'store') return { kind: 'store', identity };
   const createMachine = await loadMachine(path);
   const create = (groupId: number): StateMachine =>
     createMachine({ groupId, replicaIndex: 0, ...(machineOptions !== undefined && { machineOptions }) });
   const definition = (await definitionOf(path)) as Definition | undefined;
   checkMethods(path, definition ?? create(0));
-  return { kind: 'user', beganAsKv, keyed: keyedMachine(create, identity.version, definition, machineOptions) };
+  return { kind: 'user', identity, keyed: keyedMachine(create, identity.version, definition, machineOptions) };
 }
 
 function checkMethods(path: string, machine: Definition | StateMachine): void {
@@ -96,7 +96,7 @@ export function keyedMachine(
         definition.importByKey?.(machine.state, key, value, { version, options, shiftMs }),
     };
   };
-  return { version, create };
+  return { create };
 }
 
 /** A raw machine may reuse the memory of an entry for the next one. */

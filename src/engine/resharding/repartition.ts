@@ -7,9 +7,10 @@
  * Sessions are not carried over: a session belongs to a shard, not to a key, so its token is reported as expired.
  */
 import { freemem } from 'node:os';
+import { isSameMachine, type MachineIdentity, machineLabel } from '../../api/machine-identity.ts';
 import { besideMark } from '../../machine/kv/protocol/layout.ts';
 import { isMark } from '../../machine/kv/sidecar.ts';
-import { IMAGE_HEAD_BYTES } from '../../replica/apply/machine-version.ts';
+import { IMAGE_HEAD_BYTES, machineOfImage } from '../../replica/apply/machine-version.ts';
 import { IMAGE_HEADER, IMAGE_SESSION } from '../../replica/apply/session-table.ts';
 import type { ImageOwner } from './keyed-machine.ts';
 import { KvRepartition } from './kv-repartition.ts';
@@ -37,7 +38,8 @@ export class Repartition {
   #sessionSerial = 0;
   /** The end of an image's head, which names the machine and its active version. */
   #identity: Uint8Array = new Uint8Array(0);
-  readonly #versions = new Set<number>();
+  /** The versions of the machine in the old shards, which must all be the same. */
+  readonly #states = new Set<string>();
 
   constructor(plan: ReshardPlan, owner: ImageOwner) {
     this.#owner = owner;
@@ -57,12 +59,12 @@ export class Repartition {
     const table = new Float64Array(nextChunk(chunks).slice().buffer);
     this.#sessionSerial = Math.max(this.#sessionSerial, table[0]);
     for (let i = 0; i < table[1]; i++) if (table[IMAGE_HEADER + i * IMAGE_SESSION] !== 0) nextChunk(chunks);
-    const { kind, beganAsKv } = this.#owner;
     const first: Uint8Array | undefined = chunks.next().value;
-    const isMarked = kind !== 'kv' && first !== undefined && isMark(first);
-    const isKvOnly = !isMarked && first !== undefined && (kind === 'kv' || beganAsKv);
+    const isKvOnly = this.#owner.kind === 'kv';
+    const isMarked = !isKvOnly && first !== undefined && isMark(first);
     const own: Uint8Array[] = [];
-    if (isMarked || isKvOnly) yield* this.#kv.read(shard, logTimeMs, isKvOnly ? first : nextChunk(chunks), chunks);
+    if (isMarked || isKvOnly)
+      yield* this.#kv.read(shard, logTimeMs, isMarked ? nextChunk(chunks) : (first as Uint8Array), chunks);
     else if (first !== undefined) own.push(first);
     for (let next = chunks.next(); next.done !== true; next = chunks.next()) own.push(next.value);
     if (this.#own === undefined && own.length > 0) {
@@ -70,7 +72,7 @@ export class Repartition {
         'the data holds the state of a user machine, which only its exportByKey and importByKey can split. Name its module with the machine option (--machine).',
       );
     }
-    if (this.#own !== undefined && !isKvOnly) yield* this.#own.read(shard, logTimeMs, own);
+    if (this.#own !== undefined) yield* this.#own.read(shard, logTimeMs, own);
   }
 
   /** Returns the shard's log time. */
@@ -81,11 +83,23 @@ export class Repartition {
     this.#commands = Math.max(this.#commands, commands);
     const identity = head.slice(IMAGE_HEAD_BYTES);
     if (identity.length > this.#identity.length) this.#identity = identity;
-    const { version = 0 } = JSON.parse(Buffer.from(identity).toString() || '{}') as { version?: number };
-    this.#versions.add(version).add(this.#owner.keyed?.version ?? version);
-    if (this.#versions.size === 1) return logTimeMs;
+    this.#checkMachine(machineOfImage(head));
+    return logTimeMs;
+  }
+
+  /** `stored` is undefined for kv, for an image of an earlier release, and before a machine is added to kv data. */
+  #checkMachine(stored: MachineIdentity | undefined): void {
+    const { identity: code, kind } = this.#owner;
+    const version = stored?.version ?? 0;
+    // Only `exportByKey` depends on the version. A store-backed machine migrates its keys after the restore.
+    if (code !== undefined && (!isSameMachine(stored ?? code, code) || (kind === 'user' && code.version !== version))) {
+      throw cannotReshard(
+        `the data belongs to ${machineLabel(stored ?? { ...code, version })}, but the code is ${machineLabel(code)}. Use the machine that wrote it, at that version.`,
+      );
+    }
+    if (this.#states.add(`${version} ${stored?.beganAsKv === true}`).size === 1) return;
     throw cannotReshard(
-      `the shards and the machine's code are not at one version (${[...this.#versions].sort((a, b) => a - b).join(' and ')}). Let the cluster finish its version switch, take a new backup, and use the code of that version.`,
+      'the shards run different versions of the machine. Let the cluster finish its switch, and take a new backup.',
     );
   }
 

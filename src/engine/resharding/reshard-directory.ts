@@ -55,8 +55,7 @@ async function reshard(
 ): Promise<void> {
   const { directory, shards, logger } = config;
   const machine = await prepareMachine(config, false);
-  const beganAsKv = machine.setup.beganAsKv === true;
-  const owner = from === shards ? undefined : await loadImageOwner(config.machine, config.machineOptions, beganAsKv);
+  const owner = from === shards ? undefined : await loadImageOwner(config.machine, config.machineOptions);
   const progress = new ReshardProgress(logger, from, shards);
   progress.begin('recover');
   const logs = readStoredCluster(directory)?.logs ?? 1;

@@ -50,7 +50,7 @@ async function reshard(disk: ModelDisk, logs = 1): Promise<void> {
   using _mounted = disk.mount();
   await changeGeneration({
     ...{ directory: ROOT, old: readStoredCluster(ROOT) as StoredCluster, sources, shards: NEW_SHARDS, logs },
-    ...{ owner: { kind: 'kv', beganAsKv: false }, crc: crc32c, isLocked: () => true },
+    ...{ owner: { kind: 'kv' }, crc: crc32c, isLocked: () => true },
     progress: new ReshardProgress(undefined, OLD_SHARDS, NEW_SHARDS),
   });
 }

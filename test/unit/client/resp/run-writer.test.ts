@@ -154,7 +154,7 @@ for (const [protocol, options] of [
       timeoutMs: 1000,
     });
     cleanups.push(() => Promise.all([endpoint.close(10), next.endpoint.close(10)]));
-    assert.is(await codeOf(store.get('a')), 'ERR_SYNOD_CROSS_SHARD');
+    assert.is(await store.get('a'), undefined);
     await Promise.all(range(20).map((i) => store.put(`k${i}`, 'v')));
     for (const i of range(20)) assert.is((await kv(next.cluster.process()).get(`k${i}`))?.value, 'v');
   });

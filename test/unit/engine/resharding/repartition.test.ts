@@ -96,24 +96,28 @@ class Times implements StateMachine {
 }
 
 const [IN_0, IN_1] = keysOfShards({ shards: 2, byTag: true });
+const head = (version: number, more = {}): string => JSON.stringify({ kind: 'user', name: 'times', version, ...more });
 const STATES = [{ [IN_0]: 1, [`{${IN_0}}b`]: 2 }, { [IN_1]: 3 }];
 
 /** Old shard i is at log time 100 × i. Returns the new states. */
 function moveTimes(changes: Partial<Times>, { to = 3, states = STATES, identities = ['', ''], version = 0 } = {}) {
   const keyed = keyedMachine(() => Object.assign(new Times(), changes), version);
-  const repartition = new Repartition({ from: 2, to, routesByTag: true }, { kind: 'user', beganAsKv: false, keyed });
+  const repartition = new Repartition(
+    { from: 2, to, routesByTag: true },
+    { kind: 'user', identity: { kind: 'user', name: 'times', version }, keyed },
+  );
   for (const [shard, state] of states.entries())
     finish(repartition.read(shard, imageOf(100 * shard, [bytes(JSON.stringify(state))], identities[shard]).values()));
   repartition.check({ replicas: 1 });
   return Array.from({ length: to }, (_, shard) => {
-    const [head, , image] = copyChunks(finish(repartition.image(shard)));
-    assert.is(Buffer.from(head.subarray(24)).toString(), identities[0]);
+    const [first, , image] = copyChunks(finish(repartition.image(shard)));
+    assert.is(Buffer.from(first.subarray(24)).toString(), identities[0]);
     return JSON.parse(Buffer.from(image).toString()) as Record<string, number>;
   });
 }
 
 test("a raw machine's entries reach the shards of their keys, with shifted log times and the machine's identity", () => {
-  const states = moveTimes({}, { identities: ['{"version":2}', '{"version":2}'], version: 2 });
+  const states = moveTimes({}, { identities: [head(2), head(2)], version: 2 });
   assert.equal(Object.assign({}, ...states), { [IN_0]: 101, [`{${IN_0}}b`]: 102, [IN_1]: 3 });
   for (const [shard, state] of states.entries())
     for (const key of Object.keys(state)) assert.is(shardOf(key, { shards: 3, byTag: true }), shard);
@@ -133,13 +137,14 @@ test('a machine that throws, yields invalid entries, drops keys or has stray key
   refuses(() => moveTimes({}, { states: [STATES[1], STATES[1]], to: 1 }), /exists in both shard 0 and shard 1/);
 });
 
-test('shards at different machine versions, or at another version than the code, are refused', () => {
-  refuses(() => moveTimes({}, { identities: ['{"version":2}', '{"version":1}'], version: 2 }), /\(1 and 2\)/);
-  refuses(() => moveTimes({}, { version: 1 }), /\(0 and 1\)/);
+test('another machine, another version, and shards in the middle of a switch are refused', () => {
+  refuses(() => moveTimes({}, { identities: [head(0, { name: 'other' })] }), /belongs to the user machine 'other'/);
+  refuses(() => moveTimes({}, { version: 1 }), /\(version 0\), but the code is .* \(version 1\)/);
+  refuses(() => moveTimes({}, { identities: ['', head(0, { beganAsKv: true })] }), /different versions/);
 });
 
 test('the state of a user machine whose module was not named is refused', () => {
-  const unknown: ImageOwner = { kind: 'store', beganAsKv: false };
+  const unknown: ImageOwner = { kind: 'store' };
   const repartition = new Repartition({ from: 1, to: 2, routesByTag: true }, unknown);
   refuses(() => finish(repartition.read(0, imageOf(0, [bytes('{}')]).values())), /--machine/);
 });
