@@ -43,7 +43,7 @@ async function startAll(root: string, name: string, ids: readonly number[], more
 }
 
 for (const durability of effort(['auto'] as const, ['auto', 'memory'] as const))
-  test(`${durability}: what was acknowledged before the call is in the backup, whatever is written meanwhile`, async ({
+  test(`${durability}: a backup under load contains every write acknowledged before the call`, async ({
     root,
     file,
   }) => {
@@ -67,7 +67,7 @@ for (const durability of effort(['auto'] as const, ['auto', 'memory'] as const))
     await node.close();
   });
 
-test('three nodes and a cluster in one process go on from one backup, over restarts', async ({ root, file }) => {
+test('three nodes and an in-process cluster start from one backup and survive restarts', async ({ root, file }) => {
   const [source] = (await startAll(root, 'source', [1], { bootstrap: true })) as [Node];
   await source.ready();
   await Promise.all(KEYS.map((key) => put(source, key, 'old')));
@@ -93,7 +93,7 @@ test('three nodes and a cluster in one process go on from one backup, over resta
   }
 });
 
-test('of three nodes one is left: it becomes a cluster of its own, with all that was acknowledged', async ({
+test('the last of three nodes is recovered as a new cluster with every acknowledged write', async ({
   root,
 }) => {
   const nodes = await startAll(root, 'lost', [1, 2, 3], { bootstrap: true });

@@ -8,7 +8,8 @@ import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { shardOf } from '../../src/api/routing.ts';
 import { type Client, openClient } from '../../src/client/index.ts';
-import { lock } from '../../src/client/recipes/index.ts';
+import { liveConfig, lock, queue } from '../../src/client/recipes/index.ts';
+import { recipeStore } from '../../src/client/recipes/namespace.ts';
 import { kv, type Node, openNode, restore } from '../../src/index.ts';
 import { codeOf } from '../support/code-of.ts';
 import { effort } from '../support/effort.ts';
@@ -102,6 +103,44 @@ test('the first call of each kind after the change sees all keys, and holds and 
   await using next = await lock(node, 'report');
   assert.ok(next.token > held.token);
   assert.is((await holding.session({ token: session.token })).lastApplied, 1);
+});
+
+test('a queue worker, a waiting lock, a live configuration and calls during the downtime continue', async () => {
+  const [peer, port] = await freePorts(2);
+  const options = { id: 1, members: `1@127.0.0.1:${peer}`, client: { listen: port }, workers: 1 };
+  await using client = openClient({ url: `http://127.0.0.1:${port}`, timeout: 60_000 });
+  await using old = await openNode({ ...options, directory: join(root, 'old'), shards: OLD.shards, bootstrap: true });
+  await old.ready();
+  const [done, stop] = [[] as number[], new AbortController()];
+  const working = queue<number>(client, 'jobs').process(async ({ value }) => void done.push(value), {
+    signal: stop.signal,
+    ttlMs: 600_000,
+  });
+  await queue(old, 'jobs').add(1);
+  await until(async () => done.length === 1 && (await queue(old, 'jobs').status()).taken === 0);
+  const held = await lock(client, 'report', { ttlMs: 600_000 });
+  const waiting = lock(client, 'report', { ttlMs: 600_000 });
+  await using config = await liveConfig<number>(client, 'limit', { default: 0 });
+  const tickets = recipeStore(old, 'lock', 'report').store;
+  await until(async () => (await tickets.count('')) === 2);
+
+  await old.backup(join(root, 'backup'));
+  await old.close();
+  const reads = Promise.all(KEYS.map((key) => kv(client).get(key)));
+  await restore(join(root, 'backup'), join(root, 'new'), { shards: NEW.shards });
+  await using node = await openNode({ ...options, directory: join(root, 'new') });
+  await node.ready();
+
+  assert.is((await reads).length, KEYS.length);
+  await queue(node, 'jobs').add(2);
+  await until(() => done.includes(2));
+  stop.abort();
+  await working;
+  await held.release();
+  await (await waiting).release();
+  await using other = await liveConfig<number>(node, 'limit', { default: 0 });
+  await other.set(5);
+  await until(() => config.value === 5);
 });
 
 const blocksOf = (language: string): string[] =>

@@ -258,6 +258,7 @@ test('an invalid count, an unknown option of restore, and reshard for a node are
     await rejects(restore('backup', data(), { shards }), 'ERR_SYNOD_CONFIG', /^shards/);
   }
   await rejects(restore('backup', data(), { shard: 2 } as never), 'ERR_SYNOD_CONFIG', /unknown option/);
+  await rejects(restore('backup', data(), 3 as never), 'ERR_SYNOD_CONFIG', /expected an object/);
   await rejects(openNode({ reshard: true } as never), 'ERR_SYNOD_CONFIG', /synod restore FILE DIR --shards/);
   assert.is((await runCli(['restore', 'backup', data(), '--shards', '0'])).code, 2);
   assert.not.ok(existsSync(data()));

@@ -1,6 +1,4 @@
-/**
- * `synod restore <file> <directory>`: a new cluster begins with the state that a backup holds.
- */
+/** `synod restore <file> <directory>` creates the data directory of a new cluster from a backup. */
 import { GROUPS_MAX } from '../../base/limits.ts';
 import { MIN_REVISION_MAX, restore } from '../../engine/backup/restore.ts';
 import type { BackupProgress } from '../../engine/backup/take.ts';
@@ -89,7 +87,7 @@ export async function tellingShards<Result>(
   return await withProgress(() => `shard ${at.done} of ${at.shards}, ${sizeOf(at.bytes)} so far`, told);
 }
 
-/** `machine`: as the head of a backup names it. */
+/** Returns the command that starts a node in the directory. `machine` is '' for a user machine with an unknown path. */
 export function startOf(directory: string, machine: string): string {
   const flag = machine === 'kv' ? '' : ` --machine ${machine || '<its module>'}`;
   return `Start it with\n  synod node --id 1 --members 1@host:port --directory ${directory}${flag}`;

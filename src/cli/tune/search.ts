@@ -1,11 +1,11 @@
 /**
- * What `synod tune` tries, and why it stops where it does: one setting after the other, from the defaults on. A change must win by more than figures of one
- * machine differ by themselves, against a trial of just before: machines are faster and slower for minutes.
+ * The search of `synod tune`. It starts from the defaults and optimizes one setting at a time. A machine's speed drifts
+ * over minutes, so each value is compared with a fresh trial of the best settings, and must win by more than the noise.
  *
- *   found so far, again ─▶ each other value of a setting, the rest as found so far ─▶ keep the best ─▶ next setting
+ *   repeat the best settings ─▶ try each other value of one setting ─▶ keep the best ─▶ next setting
  */
 
-/** Settings that are tried. */
+/** The settings that the search varies. */
 export interface Tuning {
   shards: number;
   workers: number;
@@ -15,7 +15,7 @@ export interface Tuning {
 
 export type Axis = keyof Tuning;
 
-/** Values of one setting. */
+/** The values to try for one setting. */
 export interface Choice {
   axis: Axis;
   values: readonly number[];
@@ -23,17 +23,17 @@ export interface Choice {
 
 export interface Found {
   best: Tuning;
-  /** A sentence per setting. */
+  /** One line per setting, which explains the choice. */
   reasons: string[];
-  /** What a change had to gain in the end. */
+  /** The gain in percent that a change needed at the end of the search. */
   noisePercent: number;
 }
 
-/** Less than this is noise. So is the difference between two trials of the same settings, where that is more. */
+/** A smaller gain counts as noise. The threshold rises if two trials of the same settings differ by more. */
 const GAIN_MIN = 1.08;
 const PERCENT = 100;
 
-/** Gives what to try next, and takes how many commands per second that made. */
+/** Yields the next settings to try, and receives their throughput in commands per second. */
 export function* search(first: Tuning, choices: readonly Choice[]): Generator<Tuning, Found, number> {
   let best = first;
   const reasons: string[] = [];
@@ -54,7 +54,7 @@ export function* search(first: Tuning, choices: readonly Choice[]): Generator<Tu
         ratesOfBest = [found];
       }
     }
-    if (tried.length > 0) reasons.push(`${axis} ${best[axis]}: beside ${before.value}, ${tried.join(', ')}`);
+    if (tried.length > 0) reasons.push(`${axis} ${best[axis]}: compared with ${before.value}, ${tried.join(', ')}`);
   }
   return { best, reasons, noisePercent: Math.round((gainMin - 1) * PERCENT) };
 }

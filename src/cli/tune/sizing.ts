@@ -1,4 +1,4 @@
-/** What a node takes, by its settings and its state: busy threads, memory, disk. The terms are those of the operator's page. */
+/** Estimates the busy threads, memory and disk space of a node from its settings and the size of its state. */
 import {
   ENTRY_CHUNKS,
   LOG_SEGMENT_BYTES,
@@ -10,27 +10,27 @@ import {
 export interface Sized {
   members: number;
   workers: number;
-  /** Keys of all shards together, and what one takes in memory, its value included. */
+  /** The number of keys in all shards. `bytesPerKey` includes the value. */
   keys: number;
   bytesPerKey: number;
   snapshotLogBytes: number;
 }
 
 export interface Size {
-  /** Workers, their flushers, the transport, and the application's own. */
+  /** The workers, their flushers, the transport worker and the application thread. */
   threads: number;
   memoryBytes: number;
   diskBytes: number;
 }
 
-/** Of Node.js itself, and of each thread that runs JavaScript. */
+/** The base memory of the Node.js process, and of each thread that runs JavaScript. */
 const PROCESS_BYTES = 60e6;
 const THREAD_BYTES = 25e6;
-/** A state that grows doubles its room now and then. */
+/** A growing state doubles its memory from time to time, so on average it holds this much more than it uses. */
 const GROWTH = 1.5;
-/** Log between two snapshots, as a share of what asks for one. */
+/** The log written between two snapshots, as a multiple of `snapshotLogBytes`. */
 const INTERVAL = 1.5;
-/** Snapshots that are kept, one being written, and room for a transfer. */
+/** The retained snapshots, and one that is being written or received. */
 const IMAGES = SNAPSHOTS_KEPT + 1;
 const SEGMENTS_AHEAD = 2;
 

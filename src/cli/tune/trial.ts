@@ -1,4 +1,4 @@
-/** One trial of `synod tune`: a cluster with these settings in a scratch directory, under the load that is asked for. */
+/** One trial of `synod tune`: it runs a cluster with the given settings and load in a scratch directory. */
 import { rm } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { groupOfKey } from '../../api/routing.ts';
@@ -10,10 +10,10 @@ import type { Tuning } from './search.ts';
 
 export interface Load {
   replicas: number;
-  /** Bytes of a command. */
+  /** The size of a command in bytes. */
   payload: number;
   keys: number;
-  /** Commands under way, over all shards. */
+  /** The number of commands in flight, over all shards. */
   inFlight: number;
   durability: NonNullable<ClusterOptions['durability']>;
 }
@@ -22,20 +22,20 @@ export interface Measured {
   perSecond: number;
   p50Ms: number;
   p99Ms: number;
-  /** Of the state, by key; null where no snapshot told it in time. */
+  /** The size of the state per key, or null if it was not measured or the snapshots took too long. */
   bytesPerKey: number | null;
   device: string;
   durable: boolean;
 }
 
-/** Before it, functions are not compiled yet. */
+/** The warm-up, as a share of the measured time. V8 compiles the hot functions during it. */
 const WARM_SHARE = 0.25;
 const LANE_BYTES = 1 << 22;
 const US_PER_MS = 1000;
 const SNAPSHOT_MS_MAX = 5000;
 const LOOK_MS = 20;
 
-/** `measureState`: also asks how much memory the state takes. */
+/** If `measureState` is set, the result includes `bytesPerKey`. */
 export async function runTrial(
   { shards, ...tuning }: Tuning,
   load: Load,
@@ -72,7 +72,7 @@ export async function runTrial(
   }
 }
 
-/** A snapshot is an image of the state's memory. */
+/** Estimates the memory per key from the size of the snapshots. */
 async function stateBytes(cluster: Cluster, keys: number): Promise<number | null> {
   const sizes = (): number[] => cluster.status().shards.map(({ replicas }) => replicas[0]?.snapshot.bytes ?? 0);
   for (const { shard } of cluster.status().shards) cluster.snapshot(shard);

@@ -1,6 +1,6 @@
 /**
- * `synod tune`: tries settings on this machine and disk, under the payload and load that are yours, and prints what to paste. Then says what nodes of that
- * shape take.
+ * `synod tune` measures several settings on this machine with the user's payload and load. It prints the fastest ones,
+ * the resources that a node needs, and how to apply the settings to an existing cluster.
  */
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
@@ -25,31 +25,31 @@ import { type Load, type Measured, runTrial } from './trial.ts';
 const FIRST: Tuning = { shards: 4, workers: 1, windowSlots: WINDOW_SLOTS_MAX, batchBytes: BATCH_BYTES_TARGET };
 const KIB = 1024;
 const PAYLOAD_MIN = 48;
-/** More would take longer to make than to try. */
+/** Trials use at most this many keys, because preparing more would take longer than the trial. */
 const KEYS_TRIED_MAX = 100_000;
 const KEYS_MAX = 1e10;
 const SECONDS_MAX = 3600;
 const MEMBERS_MAX = 15;
-/** Of a trial's time: opening, the first snapshot, removing. */
+/** The share of a trial's time that goes to opening the cluster, its first snapshot and cleaning up. */
 const OVERHEAD = 0.45;
 const SHARDS_TRIED = [1, 4, 8, 16];
 const WORKERS_TRIED_MAX = 4;
 
 const FLAGS: readonly FlagSetting[] = [
-  { name: 'payload', default: 64, ...integerIn(PAYLOAD_MIN, PAYLOAD_BYTES_DEFAULT), doc: 'bytes of a command' },
+  { name: 'payload', default: 64, ...integerIn(PAYLOAD_MIN, PAYLOAD_BYTES_DEFAULT), doc: 'size of a command in bytes' },
   {
     name: 'inFlight',
     default: SESSION_INFLIGHT_MAX,
     ...integerIn(1, SESSION_INFLIGHT_MAX),
-    doc: 'commands under way at a time; few of them ask for short answers, many for throughput',
+    doc: 'number of commands in flight; use few to tune for latency, and many for throughput',
   },
-  { name: 'keys', default: KEYS_TRIED_MAX, ...integerIn(KIB, KEYS_MAX), doc: 'keys that the state will have' },
-  { name: 'replicas', default: 3, ...oddIn(1, MEMBERS_MAX), doc: 'members, all on this machine' },
+  { name: 'keys', default: KEYS_TRIED_MAX, ...integerIn(KIB, KEYS_MAX), doc: 'expected number of keys' },
+  { name: 'replicas', default: 3, ...oddIn(1, MEMBERS_MAX), doc: 'number of replicas, which all run on this machine' },
   {
     name: 'durability',
     default: 'auto',
     ...oneOf(['auto', 'dax', 'direct', 'buffered', 'fs', 'memory']),
-    doc: 'log device',
+    doc: 'how the log is written',
   },
   { name: 'seconds', default: 45, ...numberIn(2, SECONDS_MAX), doc: 'total time of all trials' },
   {
@@ -65,9 +65,9 @@ const FLAGS: readonly FlagSetting[] = [
 const HELP: CommandHelp = {
   usage: 'synod tune [flags]',
   summary:
-    'Tries shards, workers, window and batch on this machine and disk, and prints the settings that were fastest.',
+    'Measures values of shards, workers, windowSlots and batchBytes on this machine, and prints the fastest.',
   details: [
-    'It runs the machine kv over lanes, with logs in ./.synod-demo, which it removes. Run it where the logs will be, on an idle machine.',
+    'Trials run the kv machine in ./.synod-demo, which is removed afterwards. Run it on an idle machine, on ' + 'the disk that will hold the logs.',
   ],
   examples: ['synod tune --payload 512 --in-flight 200 --keys 5000000'],
   flags: FLAGS,
@@ -84,7 +84,7 @@ export async function runTune(args: readonly string[]): Promise<number> {
   }
   const asked = values as unknown as Load & { seconds: number; json: boolean; directory?: string };
   const existing = asked.directory === undefined ? undefined : readExistingCluster(asked.directory);
-  // Commands are copied by words.
+  // The load generator copies commands in 8-byte words.
   const load = { ...asked, payload: Math.ceil(asked.payload / 8) * 8, keys: Math.min(asked.keys, KEYS_TRIED_MAX) };
   await checkSpace(load, asked.seconds);
   const directory = await ScratchDirectory.prepare(undefined);
@@ -119,7 +119,7 @@ export async function runTune(args: readonly string[]): Promise<number> {
 
 async function checkSpace({ durability, payload, replicas }: Load, seconds: number): Promise<void> {
   if (durability === 'memory') return;
-  // Each trial removes what it wrote.
+  // Each trial deletes its files, so the space is needed for only one trial.
   const needed = bytesNeeded({
     seconds: Math.max(2, seconds / 8),
     payload,
@@ -127,7 +127,7 @@ async function checkSpace({ durability, payload, replicas }: Load, seconds: numb
     logsPerReplica: WORKERS_TRIED_MAX,
   });
   const missing = missingSpace(needed, await freeDiskBytes('.'), '.');
-  if (missing !== undefined) throw new FlagError('--seconds', `${missing}; fewer seconds need less`);
+  if (missing !== undefined) throw new FlagError('--seconds', `${missing}; a shorter run needs less`);
 }
 
 function choicesFor({ inFlight }: Load): Choice[] {
@@ -173,17 +173,17 @@ function tell(
   const gigabytes = (bytes: number): string => `${(bytes / 1e9).toFixed(1)} GB`;
   const device = `${row?.device ?? 'unknown'}${row?.durable === true ? '' : ', not durable'}`;
   console.log(`
-Why (log device ${device}; less than ${noisePercent} % counts as noise):
+Results (log device ${device}; less than ${noisePercent} % counts as noise):
 ${reasons.map((reason) => `  ${reason}`).join('\n')}
 
-To paste into the configuration:
+Recommended settings:
 ${Object.entries(best)
   .map(([name, value]) => `${name}: ${value}`)
   .join('\n')}
 
-A node of ${replicas}, with ${keys.toLocaleString('en-US')} keys of ${payload} bytes, takes about
-  threads  ${size.threads} busy ones
+Each of ${replicas} nodes, with ${keys.toLocaleString('en-US')} keys of ${payload} bytes, needs about
+  threads  ${size.threads} busy
   memory   ${gigabytes(size.memoryBytes)}
   disk     ${gigabytes(size.diskBytes)}
-  of which each shard has ${gigabytes(size.memoryBytes / best.shards)} of memory and ${gigabytes(size.diskBytes / best.shards)} of disk`);
+  per shard: ${gigabytes(size.memoryBytes / best.shards)} of memory and ${gigabytes(size.diskBytes / best.shards)} of disk`);
 }

@@ -1,11 +1,12 @@
 /**
- * A backup: the images of all shards in one stream, each at one slot, as a running node sends them and a file holds them.
+ * The backup format: the snapshots of all shards in one stream, each taken at its own slot.
  *
- *   {"synod":"backup","format":1,"id":…,"shards":2,…} 1f2e3d4c        a line of JSON, and its checksum
- *   {"shard":0,"slot":1204,"bytes":65728} …                           then so many bytes of a snapshot, which checks itself (storage/snapshot/format)
- *   {"end":…,"bytes":65964} …                                         the id again, and all bytes before this line: without it the backup was cut short
+ *   {"synod":"backup","format":1,"id":…,"shards":2,…} 1f2e3d4c    a line of JSON and its checksum
+ *   {"shard":0,"slot":1204,"bytes":65728} …                       followed by that many bytes of a snapshot
+ *   {"end":…,"bytes":65964} …                                     the id again, and the size before this line
  *
- * Every line begins on a new one, so that the last is found from the end; that belongs to the line.
+ * A snapshot has its own checksums (storage/snapshot/format). A backup without the last line is truncated. Every line
+ * but the first starts with a newline, so that the last one can be found from the end of the file.
  */
 
 import { BUILTIN_MACHINES } from '../../api/state-machine.ts';
@@ -15,7 +16,6 @@ import type { Slot } from '../../base/types.ts';
 import { type Crc, SnapshotEncoder, type SnapshotName } from '../../storage/snapshot/format.ts';
 
 export const BACKUP_FORMAT = 1;
-/** Of one line. */
 export const LINE_BYTES_MAX = 4096;
 const CRC_DIGITS = 8;
 const NEW_LINE = 10;
@@ -24,19 +24,19 @@ export interface BackupHead {
   synod: 'backup';
   format: number;
   id: number;
-  /** Of the cluster that it was taken from: its snapshots name it. */
+  /** The id of the cluster that was backed up, which its snapshots also contain. */
   clusterId: number;
   shards: number;
-  /** The part of a key within `{…}` decides on its shard. */
+  /** True if a key's hash tag selects its shard. */
   routesByTag: boolean;
-  /** The ready-made state machine; '' for one of the user's own. */
+  /** The name of the built-in state machine, or '' for a user machine. */
   machine: string;
   madeAt: string;
 }
 
 export interface BackupPart {
   shard: number;
-  /** All slots below are in the image. */
+  /** The snapshot includes all slots below this one. */
   slot: Slot;
   bytes: number;
 }
@@ -46,7 +46,7 @@ export interface BackupEnd {
   bytes: number;
 }
 
-/** `machine`: as options name it. */
+/** Converts the `machine` setting to the value that a backup's head stores. */
 export function machineInHead(machine: string): string {
   return Object.hasOwn(BUILTIN_MACHINES, machine) ? machine : '';
 }
@@ -57,7 +57,7 @@ export function lineOf(content: BackupHead | BackupPart | BackupEnd): Uint8Array
   return Buffer.concat([Buffer.from(before), text, Buffer.from(` ${checksumOf(text)}\n`)]);
 }
 
-/** What a line says, without the bytes that begin and end it; undefined where it is none of ours, or was changed. */
+/** Parses a line without its newlines. Returns undefined if its checksum is missing or wrong. */
 export function contentOf<T>(line: Uint8Array): T | undefined {
   const end = line.length - CRC_DIGITS - 1;
   if (end <= 0) return undefined;
@@ -70,7 +70,7 @@ function checksumOf(text: Uint8Array): string {
   return (crc32c(text, 0, text.length, 0) >>> 0).toString(16).padStart(CRC_DIGITS, '0');
 }
 
-/** The last line of a backup of `size` bytes, of which `tail` are the last ones; undefined where it has none. */
+/** Parses the last line from the `tail` of a backup of `size` bytes. Returns undefined if the backup is truncated. */
 export function endOf(tail: Uint8Array, size: number): BackupEnd | undefined {
   if (tail.at(-1) !== NEW_LINE) return undefined;
   const start = tail.lastIndexOf(NEW_LINE, tail.length - 2);
@@ -84,10 +84,10 @@ export function noBackup(message: string, cause?: unknown): SynodError {
 }
 
 export function cutShort(name: string): SynodError {
-  return noBackup(`${name} is cut short: its end is missing. Use a whole backup; nothing was changed.`);
+  return noBackup(`${name} is truncated: its end is missing. Use a complete backup. Nothing was changed.`);
 }
 
-/** Cuts an image that no worker takes into the blocks of a snapshot, a chunk a step. A block is valid until the next one. */
+/** Encodes an image as snapshot blocks outside a worker, one chunk per step. A block is valid only during `append`. */
 export function* encodeImage(
   name: SnapshotName,
   crc: Crc,

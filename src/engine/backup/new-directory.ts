@@ -1,9 +1,11 @@
 /**
- * The directory of a cluster that begins with the state of another one: made beside, whole, then named. Where that fails, everything is as it was.
+ * Creates the directory of a cluster that starts with another cluster's state. The snapshots are written to a staging
+ * folder first, so a failure changes nothing.
  *
- *   <directory>/restore.tmp/group-<g>/<slot>.snap ─▶ <directory>/snapshots ─▶ <directory>/restored.json: now it counts (storage/datadir/restored-directory)
+ *   restore.tmp/group-<g>/<slot>.snap ─▶ snapshots/ ─▶ restored.json, which makes the directory valid
  *
- * What a lost cluster left there goes to <directory>/replaced-<time>/, its identity first: a move that was broken off is taken back at the next attempt.
+ * A forced recovery first moves the old data to `replaced-<time>/`, starting with `node.json`. If that move is
+ * interrupted, the next attempt undoes it.
  */
 import {
   closeSync,
@@ -30,11 +32,11 @@ import { encodeImage } from './format.ts';
 
 const STAGE = 'restore.tmp';
 const SNAPSHOTS = 'snapshots';
-/** What file systems and their visitors leave in an empty directory. */
+/** A directory that contains only these names counts as empty. */
 const NOTHING = new Set([STAGE, 'lost+found', '.DS_Store']);
 const REPLACED = 'replaced-';
 const IDENTITY = 'node.json';
-/** They are of this directory, whatever cluster it belongs to. */
+/** These files stay in place when the old cluster's data is moved aside. */
 const KEPT = /^(lock|.*\.log$|replaced-)/;
 
 export class NewDirectory {
@@ -46,7 +48,7 @@ export class NewDirectory {
   readonly #replaces: boolean;
   bytes = 0;
 
-  /** Throws ERR_SYNOD_DIRECTORY_MISMATCH where something is there already, unless it `replaces` that. */
+  /** Throws ERR_SYNOD_DIRECTORY_MISMATCH if the directory is not empty, unless `replaces` is set. */
   constructor(directory: string, clusterId: number, crc: Crc, replaces = false) {
     this.#replaces = replaces;
     this.directory = resolve(directory);
@@ -68,7 +70,7 @@ export class NewDirectory {
     });
   }
 
-  /** From now on it is a directory that a node or a cluster can start with. */
+  /** Publishes the snapshots. A node or a cluster can then start in the directory. */
   finish(home: RestoredDirectory): void {
     syncDirectory(this.#stage);
     if (this.#replaces) moveAside(this.directory);
@@ -76,7 +78,7 @@ export class NewDirectory {
     writeRestored(this.directory, home);
   }
 
-  /** Leaves no trace. */
+  /** Deletes the staging folder, and the directory if this object created it. */
   abandon(): void {
     rmSync(this.#stage, { recursive: true, force: true });
     if (!this.#wasThere) rmdirSync(this.directory);
@@ -113,7 +115,7 @@ function refuseUsed(directory: string): void {
   const used = readdirSync(directory).filter((name) => !NOTHING.has(name));
   if (used.length === 0) return;
   const what = used.includes('lock') ? 'is in use' : `holds ${used.slice(0, 3).join(', ')}`;
-  throw mismatch(`${directory} ${what}: a backup is restored into a new or an empty directory. Nothing was changed.`);
+  throw mismatch(`${directory} ${what}. Restore the backup into a new or empty directory. Nothing was changed.`);
 }
 
 function moveAside(directory: string): void {
@@ -127,7 +129,7 @@ function moveAside(directory: string): void {
   syncDirectory(directory);
 }
 
-/** A process that ended while it moved things aside left a directory without an identity: all of it comes back. */
+/** Moves the old data back if a process died while moving it aside, which left the directory without `node.json`. */
 export function takeBackMove(directory: string): void {
   const names = existsSync(directory) ? readdirSync(directory) : [];
   const last = names
@@ -144,9 +146,11 @@ export function takeBackMove(directory: string): void {
 }
 
 /**
- * The image of a shard as a new cluster begins with it: the same state and log time, no sessions, and no revision below `leastRevision`.
- * A client of the lost cluster may have been answered for commands that the image lacks. With its session there it would go on as if nothing was missing.
- * `chunks` are as an Applier gives them; `machine` is as the head of a backup names it.
+ * Rewrites a shard's image for a new cluster: the same state and log time, no sessions, and new revisions from
+ * `leastRevision` on. Sessions are dropped because a client of the old cluster may have seen replies to commands that
+ * the image lacks, and would otherwise continue as if nothing were missing.
+ *
+ * `chunks` come from an Applier, and `machine` is the value in a backup's head.
  */
 export function* rebornImage(
   chunks: Iterator<Uint8Array>,
@@ -157,7 +161,7 @@ export function* rebornImage(
   const table = new Float64Array(nextOf(chunks).slice().buffer);
   const [serial = 0, end = 0] = table;
   for (let i = 0; i < end; i++) if (table[IMAGE_HEADER + i * IMAGE_SESSION] !== 0) nextOf(chunks);
-  // Serials go on, so that no id of a session comes twice.
+  // The serial continues, so that no session id is issued twice.
   const none = new Float64Array(IMAGE_HEADER);
   none[0] = serial;
   yield new Uint8Array(none.buffer);

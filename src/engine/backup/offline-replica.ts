@@ -1,10 +1,11 @@
 /**
- * What a member that does not run would know after its start, brought up to any slot, without starting it or writing anything.
+ * Rebuilds the state of a stopped member at any slot, without starting it or writing anything.
  *
- *   log-<k>/ ─ records ─▶ per shard: what is chosen, what it voted for, where values stand ─┐
- *   snapshots/group-<g>/ ─ the newest from which the log goes on ───────────────────────────┴─▶ sessions, machine ─ slot by slot ─▶ image
+ *   log-<k>/              per shard: the chosen slots, the votes, and the positions of values ─┐
+ *   snapshots/group-<g>/  the newest snapshot from which the log continues ────────────────────┴─▶ replay ─▶ image
  *
- * Behind what it knows to be chosen come its votes: each may have been acknowledged. They are taken as a new leader would take them that hears nobody else.
+ * Votes beyond the chosen slots are applied too, because each may have been acknowledged. A new leader that heard from
+ * no other member would do the same.
  */
 import { join } from 'node:path';
 import { assert } from '../../base/assert.ts';
@@ -31,7 +32,7 @@ import { hostingOptionsOf } from '../machine-deployment.ts';
 import { machineInHead } from './format.ts';
 import { ValueReader } from './value-reader.ts';
 
-/** Nothing here knows time. */
+/** The replica state is never ticked, so these timeouts have no effect. */
 const STILL = {
   heartbeatTicks: 1,
   electionTimeoutTicks: 4,
@@ -40,10 +41,9 @@ const STILL = {
   windowSlotsMax: 1,
   quiesceTicks: 0,
 };
-/** Slots applied in one step. */
 const SLOTS_PER_STEP = 256;
 
-/** A shard as its records tell of it. */
+/** The state of a shard, as recovered from its log records. */
 interface ShardRecords {
   readonly groupId: GroupId;
   readonly replica: { readonly state: ReplicaState };
@@ -54,19 +54,19 @@ interface ShardRecords {
 
 export interface ShardReach {
   shard: GroupId;
-  /** All slots below are known to be chosen. */
+  /** All slots below this one are known to be chosen. */
   chosen: Slot;
-  /** One past the last slot of which a value is here. */
+  /** One past the last slot for which this member has a value. */
   held: Slot;
-  /** Slots between the two without a value: nothing was voted for here. */
+  /** The number of slots between `chosen` and `held` in which this member did not vote. */
   missing: number;
 }
 
 export class OfflineReplica {
   readonly home: OfflineDirectory;
-  /** As the head of a backup names it. */
+  /** The name of the built-in state machine, or '' for a user machine. */
   readonly machine: string;
-  /** Logs that are damaged, in the words of an operator: what stood behind that is gone. */
+  /** A message for each damaged log. The records after the damage are lost. */
   readonly damages: string[] = [];
   readonly #createMachine: MachineFactory;
   readonly #binding: NativeBinding | undefined;
@@ -85,14 +85,14 @@ export class OfflineReplica {
     for (let log = 0; log < home.logs; log++) this.#readLog(log);
   }
 
-  /** Reads its logs. `machine`: the state machine that it ran, instead of what the directory says. */
+  /** Reads the member's logs. `machine` overrides the state machine that the directory records. */
   static async open(home: OfflineDirectory, machine = home.machine): Promise<OfflineReplica> {
     if (machine !== undefined)
       return new OfflineReplica(home, machine, await loadHostedMachine(machine, hostingOptionsOf(home.directory)));
     const { directory } = home;
     throw new SynodError(
       'ERR_SYNOD_CONFIG',
-      `${directory} does not say which state machine it ran: name it with --machine.`,
+      `${directory} does not record its state machine. Name it with --machine.`,
     );
   }
 
@@ -126,9 +126,9 @@ export class OfflineReplica {
   #recordsOf(groupId: GroupId, log: FileSegmentReader): ShardRecords {
     const { nodeId, memberIds } = this.home;
     const place = memberIds.indexOf(nodeId);
-    // Who joined later was none in the first epoch.
+    // A member that joined later has no index in the first epoch.
     const configuration = place < 0 ? Configuration.unknown(1, 0, nodeId) : new Configuration(1, memberIds, place);
-    // Nothing is ever sent: one outbox does for all.
+    // Nothing is ever sent, so all shards share one outbox.
     const state = new ReplicaState(configuration, STILL, () => true, this.#shards.find(Boolean)?.replica.state.outbox);
     const index = new SlotIndex();
     return { groupId, replica: { state }, index, log, recoverIndex: (slot, position) => index.set(slot, position) };
@@ -144,7 +144,7 @@ export class OfflineReplica {
     return join(this.home.directory, 'snapshots', `group-${group}`);
   }
 
-  /** How far this member knows each shard. */
+  /** Returns how far this member's log reaches in each shard. */
   reach(): ShardReach[] {
     return this.#shards.map(({ groupId: shard, replica, index }) => {
       const { commitWatermark: chosen, window } = replica.state;
@@ -155,7 +155,10 @@ export class OfflineReplica {
     });
   }
 
-  /** The state of a shard with all slots below `end` applied, in steps. Throws ERR_SYNOD_LOG_DAMAGED where what it takes is not here. */
+  /**
+   * Builds the state of a shard with all slots below `end` applied, in steps. Throws ERR_SYNOD_LOG_DAMAGED if no
+   * snapshot and log lead to that slot.
+   */
   *replay(group: GroupId, end: Slot): Generator<void, Applier> {
     const shard = this.#of(group);
     const chosen = shard.replica.state.commitWatermark;
@@ -169,8 +172,8 @@ export class OfflineReplica {
     }
     const first = listSnapshots(this.#snapshots(group))[0];
     const advice =
-      first === undefined ? 'its snapshots are missing' : `the oldest state that is kept is that of slot ${first}`;
-    throw new SynodError('ERR_SYNOD_LOG_DAMAGED', `Shard ${group} cannot be brought to slot ${end}: ${advice}.`);
+      first === undefined ? 'its snapshots are missing' : `the oldest snapshot is at slot ${first}`;
+    throw new SynodError('ERR_SYNOD_LOG_DAMAGED', `Shard ${group} cannot be replayed to slot ${end}: ${advice}.`);
   }
 
   #makeApplier(groupId: GroupId): Applier {
@@ -179,7 +182,7 @@ export class OfflineReplica {
     return new Applier(machine, new SessionTable(), this.#memory);
   }
 
-  /** False where the snapshot is damaged: an older one may do. */
+  /** Returns false if the snapshot is damaged, so that the caller can try an older one. */
   *#restore(applier: Applier, group: GroupId, watermark: Slot): Generator<void, boolean> {
     const source = openSnapshotFile(join(this.#snapshots(group), snapshotFileName(watermark)));
     try {

@@ -1,7 +1,6 @@
 /**
- * A backup of a node that does not run: each shard is replayed from its snapshots and log, to its end or to an earlier slot.
- *
- *   directory ─▶ stopped-member ─▶ takeBackup, as of a running one
+ * Takes a backup of a stopped node. Each shard is replayed from its snapshots and log (offline-replica.ts), to its end
+ * or to an earlier slot.
  */
 import { SynodError } from '../../base/errors.ts';
 import type { Slot } from '../../base/types.ts';
@@ -13,9 +12,9 @@ import { OfflineReplica } from './offline-replica.ts';
 import { type BackupProgress, type BackupSource, takeBackup } from './take.ts';
 
 export interface StoppedBackupOptions {
-  /** The state machine that it ran: instead of what the directory says. */
+  /** Overrides the state machine that the directory records. */
   machine?: string | undefined;
-  /** Slots to stop before, by shard; all that the node has elsewhere. */
+  /** The slot before which to stop, by shard. Other shards are replayed to their end. */
   until?: ReadonlyMap<number, Slot>;
   onProgress?(progress: BackupProgress): void;
 }
@@ -47,7 +46,7 @@ function stoppedSource(member: OfflineReplica, until: ReadonlyMap<number, Slot>)
       if (end <= Math.max(1, held)) return end as Slot;
       throw new SynodError(
         'ERR_SYNOD_CONFIG',
-        `Shard ${shard} ends at slot ${held} here, before ${end}: name an earlier one.`,
+        `Shard ${shard} ends at slot ${held} in this directory, before ${end}. Choose an earlier slot.`,
       );
     },
     ask: () => {},
@@ -56,7 +55,7 @@ function stoppedSource(member: OfflineReplica, until: ReadonlyMap<number, Slot>)
   };
 }
 
-/** A stream says beforehand how long it is: so the machine is asked for its image twice. */
+/** The stream states a snapshot's size before its bytes, so the machine produces its image twice. */
 function imageOf(member: OfflineReplica, group: number, watermark: Slot, crc: Crc): OpenImage {
   const steps = member.replay(group, watermark);
   let step = steps.next();

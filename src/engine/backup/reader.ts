@@ -1,7 +1,7 @@
 /**
- * Reads a backup from its first byte to its last, from a file or from the standard input.
+ * Reads a backup sequentially from a file or from standard input.
  *
- *   open: head, and of a file its end ─▶ next ─▶ part ─▶ source: the bytes of its snapshot, in order ─▶ next … ─▶ the end
+ *   head ─▶ next(): a shard ─▶ source(): its snapshot ─▶ next() … ─▶ undefined at the end
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { SynodError } from '../../base/errors.ts';
@@ -21,7 +21,7 @@ import {
 const BUFFER_BYTES = 1 << 16;
 const NEW_LINE = 10;
 const STANDARD_INPUT = 0;
-/** A pipe without bytes is asked again so much later. */
+/** The pause before an empty pipe is read again. */
 const PIPE_MS = 5;
 
 export class BackupReader {
@@ -31,13 +31,13 @@ export class BackupReader {
   readonly #buffer = new Uint8Array(BUFFER_BYTES);
   #from = 0;
   #end = 0;
-  /** Bytes taken. */
+  /** The number of bytes consumed. */
   #position = 0;
   #nextShard = 0;
 
-  /** `path`: '-' for the standard input. Throws ERR_SYNOD_BACKUP, ERR_SYNOD_DIRECTORY. */
+  /** `path` is '-' for standard input. Throws ERR_SYNOD_BACKUP or ERR_SYNOD_DIRECTORY. */
   constructor(path: string) {
-    this.#name = path === '-' ? 'the standard input' : path;
+    this.#name = path === '-' ? 'standard input' : path;
     this.#file = path === '-' ? STANDARD_INPUT : openFile(path);
     try {
       this.head = this.#readHead();
@@ -52,14 +52,14 @@ export class BackupReader {
     const line = this.#line();
     const head = line === undefined ? undefined : contentOf<Partial<BackupHead>>(line);
     if (head?.synod !== 'backup')
-      throw noBackup(`${this.#name} is no backup of Synod: name a file that synod backup wrote.`);
+      throw noBackup(`${this.#name} is not a Synod backup. Pass a file that synod backup wrote.`);
     if (head.format === BACKUP_FORMAT) return head as BackupHead;
     throw noBackup(
-      `${this.#name} has format ${head.format}, this version reads ${BACKUP_FORMAT}: restore it with the version that wrote it.`,
+      `${this.#name} has format ${head.format}, but this version reads format ${BACKUP_FORMAT}. Restore it ` + 'with the version that wrote it.',
     );
   }
 
-  /** A file that is cut short is found out before anything is done with it. */
+  /** Detects a truncated file before anything is restored from it. */
   #checkEnd(): void {
     const { size } = fstatSync(this.#file);
     if (!fstatSync(this.#file).isFile()) return;
@@ -68,7 +68,9 @@ export class BackupReader {
     if (endOf(tail, size)?.end !== this.head.id) throw cutShort(this.#name);
   }
 
-  /** The next shard; undefined behind the last one. The source of the one before was read to its end. */
+  /**
+   * Returns the next shard, or undefined after the last. The previous shard's source must have been read to its end.
+   */
   next(): BackupPart | undefined {
     const before = this.#position;
     const line = this.#line()?.length === 0 ? this.#line() : undefined;
@@ -83,7 +85,7 @@ export class BackupReader {
     return undefined;
   }
 
-  /** The snapshot of a part: read once, in order. */
+  /** Returns the shard's snapshot, which can be read only once and in order. */
   source({ bytes }: BackupPart): SnapshotSource {
     return {
       size: bytes,
@@ -110,7 +112,7 @@ export class BackupReader {
     if (this.#file !== STANDARD_INPUT) closeSync(this.#file);
   }
 
-  /** The next line without its end; undefined where the input ends before one. */
+  /** Returns the next line without its newline, or undefined if the input ends first. */
   #line(): Uint8Array | undefined {
     const parts: Uint8Array[] = [];
     for (let length = 0; length <= LINE_BYTES_MAX; ) {
@@ -142,13 +144,13 @@ function openFile(path: string): number {
     return openSync(path, 'r');
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException;
-    throw new SynodError('ERR_SYNOD_DIRECTORY', `${path} cannot be read (${code}): check its path and rights.`, {
+    throw new SynodError('ERR_SYNOD_DIRECTORY', `${path} cannot be read (${code}). Check its path and permissions.`, {
       cause,
     });
   }
 }
 
-/** A pipe that has nothing yet may say so instead of waiting. */
+/** Blocks until bytes arrive, even on a non-blocking pipe. Returns 0 at the end of the input. */
 function readSome(file: number, target: Uint8Array): number {
   for (;;) {
     try {

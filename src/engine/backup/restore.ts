@@ -1,7 +1,8 @@
 /**
- * Makes the directory of a new cluster out of a backup.
+ * Creates the directory of a new cluster from a backup. The directory can start as any node of any member set, or as an
+ * in-process cluster.
  *
- *   backup ─▶ shard by shard: checked ─▶ reborn image ─▶ new-home ─▶ a directory that fits any node of any set of members, or a cluster in one process
+ *   backup ─▶ each shard: verify ─▶ drop sessions, raise revisions ─▶ [repartition] ─▶ new directory
  */
 import { SynodError } from '../../base/errors.ts';
 import { type Config, validateOptions } from '../../config/index.ts';
@@ -79,6 +80,8 @@ export async function restore(file: string, directory: string, options: RestoreO
 
 /** Returns the options that are also settings of a cluster, validated in the same way. */
 function checkOptions(options: RestoreOptions): Config {
+  if (typeof options !== 'object' || options === null)
+    throw new SynodError('ERR_SYNOD_CONFIG', `options: ${options} is invalid; expected an object such as { shards: 8 }`);
   const { shards, machine, machineOptions, minRevision = 0 } = options;
   const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name));
   if (unknown !== undefined)
@@ -136,14 +139,14 @@ async function restoreAll(
   return { directory: home.directory, shards, madeAt, machine, bytes: home.bytes, ...warning };
 }
 
-/** The shard's image as the new cluster begins with it; what is damaged is found out on the way. */
+/** Yields a shard's image for the new cluster. It throws when it reaches a damaged block. */
 function* rebornPart(reader: BackupReader, part: BackupPart, crc: Crc, leastRevision: number): Generator<Uint8Array> {
   const { clusterId, machine } = reader.head;
   const chunks = readSnapshot(reader.source(part), { clusterId, group: part.shard, watermark: part.slot }, crc);
   yield* rebornImage(chunks, machine, leastRevision);
 }
 
-/** Of what was read; everything else says itself what is wrong. */
+/** True for the errors that a damaged backup causes. Other errors already name their cause. */
 function isDamage(error: unknown): boolean {
   return (
     error instanceof SynodError &&

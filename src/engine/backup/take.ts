@@ -1,7 +1,7 @@
 /**
- * Takes a backup of a running handle: everything that was acknowledged before the call is in it, each shard at one slot of its own.
+ * Takes a backup that contains every command acknowledged before the call. Each shard is captured at its own slot.
  *
- *   every shard: read index ─▶ applied here ─▶ a snapshot is asked for        then shard by shard: published? ─▶ line, bytes
+ *   all shards: read barrier ─▶ request a snapshot        then, shard by shard: wait for it ─▶ its line and bytes
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { SynodError } from '../../base/errors.ts';
@@ -10,27 +10,27 @@ import { mintId } from '../../storage/datadir/files.ts';
 import type { OpenImage } from '../../storage/snapshot/reader.ts';
 import { BACKUP_FORMAT, type BackupHead, lineOf } from './format.ts';
 
-/** Shards that are asked at once. */
+/** The number of shards whose read barriers run concurrently. */
 const SETTLED_AT_ONCE = 16;
 const LOOK_MS = 10;
-/** A worker that was replaced has forgotten what it was asked. */
+/** The snapshot request is repeated at this interval, because a restarted worker has forgotten it. */
 const ASK_MS = 5000;
 
-/** What a backup needs of a handle. */
+/** The cluster, node or stopped directory from which a backup is taken. */
 export interface BackupSource extends Pick<BackupHead, 'clusterId' | 'shards' | 'machine'> {
-  /** Known at the latest when a shard has answered. */
+  /** A new node knows this at the latest once a shard has answered. */
   routesByTag: boolean | Promise<boolean>;
-  /** Resolves once all that was acknowledged is applied here: the slot behind it, which is never 0. */
+  /** Waits until every acknowledged command is applied locally. Resolves with the next slot, which is at least 1. */
   settle(shard: number, timeoutMs: number | undefined): Promise<Slot>;
-  /** Every replica here takes a snapshot as soon as it can. */
+  /** Asks every local replica of the shard to take a snapshot. */
   ask(shard: number): void;
   image(shard: number, from: Slot): Promise<OpenImage | undefined>;
-  /** Why there will be no image; undefined where one may come. */
+  /** Returns the error that prevents a snapshot, or undefined if one may still appear. */
   failure(shard: number): SynodError | undefined;
 }
 
 export interface BackupProgress {
-  /** Shards that are whole, of so many, and bytes so far. */
+  /** The number of finished shards, out of `shards`. `bytes` counts what has been written so far. */
   done: number;
   shards: number;
   bytes: number;
@@ -38,7 +38,7 @@ export interface BackupProgress {
 
 export interface BackupOptions {
   signal?: AbortSignal | undefined;
-  /** How long each shard may take until it answers; what calls wait by default where absent. */
+  /** The time in milliseconds that each shard has to answer. The default is the `timeoutMs` setting. */
   timeout?: number | undefined;
   onProgress?(progress: BackupProgress): void;
 }
@@ -98,5 +98,5 @@ async function nextImage(
 
 function refuseAborted(signal: AbortSignal | undefined): void {
   if (signal?.aborted)
-    throw new SynodError('ERR_SYNOD_ABORTED', 'The backup was broken off: what is there is not whole.');
+    throw new SynodError('ERR_SYNOD_ABORTED', 'The backup was aborted, and its output is incomplete.');
 }

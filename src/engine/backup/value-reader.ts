@@ -1,6 +1,4 @@
-/**
- * Reads the value of a record back from a log that nobody has open, and checks it.
- */
+/** Reads and verifies the value of a record in the log of a stopped node. */
 
 import type { Checksum } from '../../base/crc32c.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -19,7 +17,7 @@ import type { SegmentReader } from '../../storage/wal/segment-reader.ts';
 export class ValueReader {
   readonly bytes = new Uint8Array(new SharedArrayBuffer(ENTRY_HEADER_BYTES + VALUE_BYTES_MAX));
   readonly words = new Int32Array(this.bytes.buffer);
-  /** Where the value begins. */
+  /** The offset of the loaded value in `bytes`. */
   readonly offset = ENTRY_HEADER_BYTES;
   readonly #checksum: Checksum;
 
@@ -28,7 +26,9 @@ export class ValueReader {
     checksum.attach(this.bytes);
   }
 
-  /** Loads the value of the record at `position`; returns the bytes of its commands. Throws ERR_SYNOD_LOG_DAMAGED. */
+  /**
+   * Loads the value of the record at `position`, and returns the size of its commands. Throws ERR_SYNOD_LOG_DAMAGED.
+   */
   load(log: SegmentReader, position: LogPosition): number {
     const offset = position % LOG_SEGMENT_BYTES;
     log.read(position - offset, offset, this.bytes, 0, ENTRY_HEADER_BYTES);

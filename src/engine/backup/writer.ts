@@ -1,6 +1,4 @@
-/**
- * Puts a backup where it is wanted: into a file that gets its name when it is whole and durable, or into a stream.
- */
+/** Writes a backup to a stream, or to a file that gets its final name only once it is complete and durable. */
 import { type FileHandle, open, rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { Writable } from 'node:stream';
@@ -10,7 +8,10 @@ import { renameOver } from '../../platform/os.ts';
 import { syncDirectory, unwritable } from '../../storage/datadir/files.ts';
 import { cutShort, endOf, LINE_BYTES_MAX } from './format.ts';
 
-/** Writes `parts` to a path or a stream, which is not ended. Resolves to the bytes written; rejects where the last line is missing. */
+/**
+ * Writes `parts` to a path or a stream, and leaves the stream open. Resolves with the number of bytes written. Rejects
+ * with ERR_SYNOD_BACKUP if the backup's last line is missing.
+ */
 export async function writeBackup(parts: AsyncIterable<Uint8Array>, target: string | Writable): Promise<number> {
   let bytes = 0;
   async function* whole(): AsyncGenerator<Uint8Array> {
@@ -46,5 +47,5 @@ async function writeFile(parts: AsyncIterable<Uint8Array>, path: string): Promis
 
 function refuseUnread(error: unknown): never {
   if (error instanceof SynodError) throw error;
-  throw new SynodError('ERR_SYNOD_ABORTED', 'Nobody reads the backup any more: it is not whole.', { cause: error });
+  throw new SynodError('ERR_SYNOD_ABORTED', 'The backup is incomplete, because its destination stream was closed.', { cause: error });
 }

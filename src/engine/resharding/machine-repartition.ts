@@ -5,7 +5,7 @@
  */
 import { inspect } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
-import type { Entry, KeyedMachine } from './keyed-machine.ts';
+import type { Entry, KeyedInstance, KeyedMachine } from './keyed-machine.ts';
 import type { Placement } from './placement.ts';
 import { cannotReshard, keyInTwoShards, showKey } from './refusals.ts';
 
@@ -23,6 +23,9 @@ export class MachineRepartition {
   readonly #machine: KeyedMachine;
   readonly #placement: Placement;
   readonly #shares: Share[][];
+  #entries = 0;
+  /** A shard that has state but exported no entry. */
+  #unexported: number | undefined;
   /** The size of the old images, which estimates that of the new ones. */
   imageBytes = 0;
 
@@ -41,7 +44,9 @@ export class MachineRepartition {
       yield* instance.restore(chunks);
       method = 'exportByKey';
       let count = 0;
-      for (const [key, value] of instance.entries()) {
+      for (const entry of instance.entries()) {
+        if (!Array.isArray(entry)) throw new TypeError(`Expected [key, value], but it yielded ${inspect(entry)}.`);
+        const [key, value] = entry as Entry;
         if (typeof key !== 'string' || key === '')
           throw new TypeError(`Expected a routing key, but it yielded ${inspect(key)}.`);
         const shares = this.#shares[this.#placement.ofRoute(source, key)];
@@ -49,9 +54,21 @@ export class MachineRepartition {
         shares[shares.length - 1].entries.push([key, value]);
         if (++count % ENTRIES_PER_STEP === 0) yield;
       }
+      this.#entries += count;
+      method = 'snapshot';
+      if (this.#entries === 0 && !bytesOf(instance).equals(bytesOf(this.#machine.create(source))))
+        this.#unexported ??= source;
     } catch (cause) {
       throw failed(method, `old shard ${source}`, cause);
     }
+  }
+
+  /** Throws ERR_SYNOD_RESHARD if the machine has state but exported none, which would delete all of it. */
+  check(): void {
+    if (this.#entries > 0 || this.#unexported === undefined) return;
+    throw cannotReshard(
+      `exportByKey yielded no entries, although the state of shard ${this.#unexported} is not the initial one. It must yield the whole state.`,
+    );
   }
 
   /** Builds the image of a new shard that starts at `logTimeMs`, in steps. It can be called once per shard. */
@@ -93,6 +110,9 @@ export class MachineRepartition {
     );
   }
 }
+
+const bytesOf = (instance: KeyedInstance): Buffer =>
+  Buffer.concat(Array.from(instance.snapshot(), (chunk) => new Uint8Array(chunk)));
 
 function failed(method: string, shard: string, cause: unknown): SynodError {
   if (cause instanceof SynodError && cause.code === 'ERR_SYNOD_RESHARD') return cause;

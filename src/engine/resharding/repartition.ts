@@ -107,6 +107,7 @@ export class Repartition {
   check({ replicas, freeBytes = freeMemory(), shardBytes }: MemoryLimits): void {
     const { from, to } = this.#placement.plan;
     this.#placement.strays.check(from);
+    this.#own?.check();
     this.#kv.checkCapacity(shardBytes);
     const copied = replicas * this.#kv.copiedBytes;
     if (copied <= freeBytes) return;

@@ -1,12 +1,13 @@
 /**
- * The cluster's directory: who it belongs to, made once, checked at every start (S13), held by one process at a time.
+ * The data directory of an in-process cluster. It is created once, checked at every start (S13), and locked by one
+ * process at a time.
  *
- *   <directory>/cluster.json                 format, cluster id, replicas, shards, logs, starts that all counted
- *   <directory>/lock                         pid of the holder
- *   <directory>/replica-<i>/identity.json    cluster id, node id, incarnation, boot counter, whether it forgot
- *   <directory>/replica-<i>/stamp.json       whether this is a copy (stamp-file.ts)
- *   <directory>/replica-<i>/log-<k>/         segments
- *   <directory>/replica-<i>/snapshots/group-<g>/
+ *   cluster.json                 format, cluster id, replicas, shards, logs, number of completed starts
+ *   lock                         the process that has the directory open
+ *   replica-<i>/identity.json    cluster id, node id, incarnation, number of starts, whether it lost its state
+ *   replica-<i>/stamp.json       detects a copied directory (stamp-file.ts)
+ *   replica-<i>/log-<k>/         WAL segments
+ *   replica-<i>/snapshots/group-<g>/
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -32,17 +33,17 @@ import { type Origin, StampStore, timeOf } from './stamp-file.ts';
 const FORMAT = 1;
 /** The file names a new generation that is not installed in every replica yet. Earlier releases refuse this format. */
 const FORMAT_SWITCHING = 2;
-/** A leader must be elected without the replica that forgot. */
+/** A replica that lost its state can rejoin only if the others can elect a leader without it. */
 const REPLICAS_TO_REJOIN = 3;
 
-/** The settings that a directory is made with. */
+/** The settings that a directory is created with and later checked against. */
 export interface StoredConfig {
   directory: string;
   replicas: number;
   shards: number;
-  /** Workers per replica = logs of a replica. */
+  /** The number of workers per replica. A new directory gets one log for each. */
   workers: number;
-  /** What to do with a replica whose directory is missing or an old copy: refuse it, or let it come back without votes. */
+  /** Whether to refuse to start if a replica's directory is missing, or to let it rejoin without its votes. */
   lostReplicas: 'refuse' | 'rejoin';
 }
 
@@ -52,9 +53,9 @@ interface ClusterFile {
   replicas: number;
   shards: number;
   logs: number;
-  /** Keys are routed by their part within `{…}`; absent where the directory was made before that, and then always the whole key decides. */
+  /** True if a key's hash tag selects its shard. Absent in directories that predate hash tags. */
   routesByTag?: boolean;
-  /** Starts that every replica has counted: one that counted less is an old copy. */
+  /** The number of starts that every replica has recorded. A replica that has recorded fewer is an old copy. */
   settledBoots: number;
   /** The number of times that the directory was resharded. Absent if it never was. */
   generation?: number;
@@ -69,9 +70,9 @@ interface IdentityFile {
   nodeId: number;
   incarnation: number;
   boots: number;
-  /** The directory was lost or rolled back, and the replica's logs do not say so yet (S12). */
+  /** The directory was lost or rolled back, and the replica's logs do not record that yet (S12). */
   isForgotten: boolean;
-  /** For whom the home is moved to another machine. */
+  /** Lets the replica's directory be opened as a node on another machine, without `cluster.json`. */
   shape?: ClusterShape;
 }
 
@@ -86,9 +87,9 @@ export interface OpenedDirectory extends ReplicaDirectories {
   release(ends?: readonly (readonly number[])[]): void;
 }
 
-/** Takes the directory for this process; makes it at the first start. */
+/** Locks and opens the directory, and creates it at the first start. `lock` is given if the caller already holds it. */
 export function openDirectory(asked: StoredConfig, lock?: HeldDirectory): OpenedDirectory {
-  // The process may change its working directory later, and workers begin anew.
+  // The path is made absolute because the process may change its working directory before a worker restarts.
   const config = { ...asked, directory: resolve(asked.directory) };
   prepareDirectory(config.directory);
   const held = lock ?? lockDirectory(config.directory);
@@ -118,7 +119,7 @@ export function openDirectory(asked: StoredConfig, lock?: HeldDirectory): Opened
         for (const [replica, stamp] of stamps.entries()) stamp.checked(short.includes(replica));
         for (const replica of new Set(short))
           warnings.push(
-            `The logs of replica ${replica} are older than its directory. It learns from the others what it lacks before it counts.`,
+            `The logs of replica ${replica} are older than the rest of its directory. It catches up from the ` + 'other replicas before it votes.',
           );
         settle(config.directory, { ...cluster, settledBoots: boots }, identities);
       },
@@ -138,25 +139,28 @@ export function homeOf(directory: string, replica: number): string {
   return join(directory, `replica-${replica}`);
 }
 
-/** A replica that lost its directory has forgotten, which its logs will say: that needs no doubt beside it. An old copy is doubtful also where nobody notices copies. */
+/**
+ * A lost replica counts as new, because its logs will record the loss. An old copy is unverified even on a file system
+ * where stamps cannot detect copies.
+ */
 function originOf(cluster: ClusterFile, loss: Loss | undefined): Origin {
   if (loss === 'old') return 'empty';
   return loss === 'lost' || cluster.settledBoots === 0 ? 'new' : 'known';
 }
 
-/** Replicas that are copies come back by themselves; what the user should know is what may be gone. */
+/** Copied replicas catch up by themselves, so the warnings only say what may have been lost. */
 function copyWarnings(stamps: readonly StampStore[]): string[] {
   const copies = stamps.flatMap(({ copy }, replica) => (copy === undefined ? [] : [{ replica, copy }]));
   if (copies.length < stamps.length) {
     return copies.map(
       ({ replica, copy }) =>
-        `The directory of replica ${replica} is a copy of ${timeOf(copy)}. It learns from the others what it lacks before it counts.`,
+        `The directory of replica ${replica} is a copy of ${timeOf(copy)}. It catches up from the other ` + 'replicas before it votes.',
     );
   }
   if (copies.every(({ copy }) => copy.isWhole)) return [];
   const oldest = Math.min(...copies.map(({ copy }) => copy.madeMs));
   return [
-    `All replicas are copies, made while they worked. Commands acknowledged after ${timeOf({ madeMs: oldest })} may be gone.`,
+    'All replicas were copied while they were running. Commands acknowledged after ' + `${timeOf({ madeMs: oldest })} may be lost.`,
   ];
 }
 
@@ -230,7 +234,7 @@ function readOrMakeCluster(config: StoredConfig): ClusterFile {
   return cluster;
 }
 
-/** First start: replicas and their logs first, cluster.json last, so that a crash in between is a first start again. */
+/** Creates the replicas first and `cluster.json` last, so that the start after a crash is a first start again. */
 function makeCluster(config: StoredConfig, path: string): ClusterFile {
   const restored = readRestored(config.directory, config.shards);
   const cluster = {
@@ -255,7 +259,7 @@ function makeReplica(directory: string, cluster: ClusterFile, replica: number): 
   const home = join(directory, `replica-${replica}`);
   if (wasUsed(home)) {
     throw mismatch(
-      `${home} was used, but cluster.json is missing beside it: restore that file, or use another directory.`,
+      `${home} holds data, but cluster.json is missing. Restore that file, or use another directory.`,
     );
   }
   for (let log = 0; log < cluster.logs; log++) makeDirectory(join(home, `log-${log}`));
@@ -274,7 +278,7 @@ function writeFirstIdentity(home: string, cluster: ClusterFile, replica: number)
   writeDurably(home, join(home, 'identity.json'), identity);
 }
 
-/** True unless the home is absent or as `makeReplica` leaves it: only such a one may be made again. */
+/** False if the replica's directory is absent or has never been started. Only then may it be created again. */
 function wasUsed(home: string): boolean {
   if (!existsSync(home)) return false;
   const path = join(home, 'identity.json');
@@ -282,10 +286,13 @@ function wasUsed(home: string): boolean {
   return readdirSync(home).some((name) => name.startsWith('log-') && hasSegments(join(home, name)));
 }
 
-/** 'old': a copy of an earlier start. What it forgot the others know, and it comes back by itself. */
+/** 'old' is a copy from an earlier start, which catches up from the other replicas by itself. */
 type Loss = 'lost' | 'old';
 
-/** Replicas whose homes are missing or old copies; refused unless told otherwise, and unless the others suffice to bring them back (S13). */
+/**
+ * Finds the replicas whose directories are missing or old copies. Throws unless the other replicas can rebuild them
+ * and, for a missing one, `lostReplicas` allows it (S13).
+ */
 function findLosses(config: StoredConfig, cluster: ClusterFile): Map<number, Loss> {
   const reasons: string[] = [];
   const losses = new Map<number, Loss>();
@@ -325,7 +332,7 @@ function whyOld(home: string, cluster: ClusterFile): string | undefined {
   return `${home} is an old copy (start ${boots} of ${cluster.settledBoots})`;
 }
 
-/** A replica's home must be the one that was made with the cluster; counts the start. */
+/** Checks that a replica's directory belongs to this cluster, and records the start in it. */
 function boot(directory: string, cluster: ClusterFile, replica: number, boots: number, isLost: boolean): IdentityFile {
   const home = join(directory, `replica-${replica}`);
   const path = join(home, 'identity.json');

@@ -1,11 +1,11 @@
 /**
- * A directory that a backup was restored into, or that is left of a lost cluster, before its first start: the state of every shard at one slot, and no log.
- * It fits any node of any set of members, and a cluster in one process.
+ * A directory between a restore or a forced recovery and its first start. It has one snapshot per shard and no log, and
+ * can start as any node of any member set, or as an in-process cluster.
  *
- *   restored.json │ snapshots/ ─┬─ openNode ─▶ node.json: the member with the lowest id brings the state, the others get it from there
- *                               └─ openCluster ─▶ cluster.json, replica-<i>/snapshots: every replica has it
+ *   restored.json │ snapshots/ ─┬─ openNode ─▶ node.json: the member with the lowest id sends the state to the others
+ *                               └─ openCluster ─▶ cluster.json, replica-<i>/snapshots: every replica gets the state
  *
- * `restored.json` becomes `origin.json` then, for whoever asks later where the state came from.
+ * The first start renames `restored.json` to `origin.json`, which records where the state came from.
  */
 import { createHash } from 'node:crypto';
 import { copyFileSync, existsSync, linkSync, readdirSync, renameSync, rmSync } from 'node:fs';

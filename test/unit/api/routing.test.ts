@@ -26,7 +26,7 @@ function refusal(key: unknown): string {
   return 'taken';
 }
 
-test('known keys stay where they are', () => {
+test('known keys map to fixed shards', () => {
   const known: [string, number][] = [
     ['a', 444641715],
     ['account-7', 939175998],
@@ -47,7 +47,7 @@ test('the hash is that of the UTF-8 bytes, for every kind of character', () => {
   for (let i = 0; i < 1000; i += 1) assert.is(groupOfKey(`key-${i}`, WHOLE), reference(`key-${i}`));
 });
 
-test('keys that are alike spread evenly', () => {
+test('similar keys are spread evenly', () => {
   for (const shards of [2, 3, 4, 7, 64]) {
     const counts = new Array<number>(shards).fill(0);
     const total = 1000 * shards;
@@ -56,7 +56,7 @@ test('keys that are alike spread evenly', () => {
   }
 });
 
-test('an empty key, one that is no string, and one that is too long are refused', () => {
+test('an empty key, a non-string and an overlong key are rejected', () => {
   assert.is(refusal(''), 'ERR_SYNOD_KEY');
   assert.is(refusal(undefined), 'ERR_SYNOD_KEY');
   assert.is(refusal(7), 'ERR_SYNOD_KEY');
@@ -71,7 +71,7 @@ test('length is counted in bytes, not in characters', () => {
   assert.is(refusal(`${'🔑'.repeat(KEY_BYTES_MAX / 4)}x`), 'ERR_SYNOD_KEY');
 });
 
-test('what stands within the first braces decides on the shard, where a cluster routes so', () => {
+test('with routing by tag, the text in the first braces selects the shard', () => {
   const tags = { '{acme}:ann': 'acme', 'a{b}c{d}': 'b', '{}a': '{}a', '{a': '{a', 'a}b{c}': 'c', a: 'a' };
   for (const [key, tag] of Object.entries(tags)) {
     assert.is(tagOf(key), tag);

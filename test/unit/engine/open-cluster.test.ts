@@ -33,26 +33,26 @@ async function codeOf(options: ClusterOptions): Promise<string> {
   return 'opened';
 }
 
-test('options and machine are checked before anything is made', async () => {
+test('options and the machine are checked before the directory is created', async () => {
   assert.is(await codeOf({ directory: data(), shards: 0 }), 'ERR_SYNOD_CONFIG');
   assert.is(await codeOf({ directory: data(), machine: join(root, 'none.js') }), 'ERR_SYNOD_MACHINE_MODULE');
   assert.not(existsSync(data()));
 });
 
-test('when a worker cannot start, its own error comes back and the directory is free again', async () => {
+test('if a worker cannot start, its error is thrown and the directory is unlocked', async () => {
   const refused = { directory: data(), shards: 1, durability: 'direct', native: 'off' } as const;
   assert.is(await codeOf(refused), 'ERR_SYNOD_DURABILITY');
   assert.not(existsSync(join(data(), 'lock')));
   assert.is(await codeOf({ ...refused, durability: 'fs' }), 'opened');
 });
 
-test('every shard has a leader when it is open', async () => {
+test('every shard has a leader when openCluster resolves', async () => {
   const cluster = await openCluster({ durability: 'memory', memoryLogBytes: 1 << 25, replicas: 1, shards: 5 });
   assert.ok(cluster.status().shards.every(({ leader }) => leader === 0));
   await cluster.close();
 });
 
-test('more workers than logs have nothing to do, and that is told', async () => {
+test('workers beyond the number of logs are not started, with a warning', async () => {
   const warnings: string[] = [];
   const logger: Logger = { debug() {}, info() {}, error() {}, warn: (_, message) => warnings.push(message) };
   const options = { directory: data(), replicas: 1, shards: 4, durability: 'fs', logger } as const;
@@ -66,7 +66,7 @@ test('more workers than logs have nothing to do, and that is told', async () => 
   assert.match(warnings[0], /To add logs, open a cluster with reshard: true/);
 });
 
-test('whatever workers says at a later start, every log is hosted and everything is there', async () => {
+test('with any workers setting at a later start, every log is hosted and all data is present', async () => {
   const options = { directory: data(), replicas: 1, shards: 5 } as const;
   const keys = Array.from({ length: 20 }, (_, index) => `key ${index}`);
   for (const [start, workers] of effort([3, 1], [3, 1, 2, 3]).entries()) {
@@ -82,7 +82,7 @@ test('whatever workers says at a later start, every log is hosted and everything
   }
 });
 
-test('a worker of several logs that dies comes back with all of them', async () => {
+test('a worker that hosts several logs recovers all of them after a crash', async () => {
   const options = { directory: data(), replicas: 1, shards: 4 } as const;
   await (await openCluster({ ...options, workers: 4 })).close();
   const cluster = await openCluster({ ...options, workers: 1 });

@@ -47,7 +47,7 @@ test('a backup of a running node is written to a file, and a truncated or reject
   });
   target.answer = async () => backup.subarray(0, -10);
   const cut = await run(endpoint, root, 'second');
-  assert.equal([cut.code, /ERR_SYNOD_BACKUP: .* cut short/.test(cut.stderr)], [1, true], cut.stderr);
+  assert.equal([cut.code, /ERR_SYNOD_BACKUP: .* truncated/.test(cut.stderr)], [1, true], cut.stderr);
   target.answer = async () => {
     throw new SynodError('ERR_SYNOD_NO_LEADER', 'nobody leads');
   };

@@ -9,7 +9,7 @@ import { runCli } from '../../../support/run-cli.ts';
 
 const test = suite('cli/commands/restore');
 
-test('a backup becomes a directory, with the line that starts it; anything else is refused', async () => {
+test('restore creates a directory and prints its start command, and rejects invalid input', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'synod-cli-restore-'));
   const run = (...args: string[]) => runCli(['restore', ...args], { directory });
   try {

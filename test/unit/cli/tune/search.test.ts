@@ -22,18 +22,18 @@ function run(rateOf: (tuning: Tuning) => number): Found & { tried: string[] } {
   return { ...step.value, tried };
 }
 
-test('each setting is tried with the best of those before it, beside a trial of its own', () => {
+test('each setting is tried with the best values so far, and compared with a fresh trial', () => {
   const { best, tried, reasons } = run(({ shards, workers }) => 100 * shards * workers);
   assert.equal(tried, ['4/1', '1/1', '8/1', '8/1', '8/2']);
   assert.equal(best, { ...FIRST, shards: 8, workers: 2 });
-  assert.equal(reasons, ['shards 8: beside 4, 1: -75 %, 8: +100 %', 'workers 2: beside 1, 2: +100 %']);
+  assert.equal(reasons, ['shards 8: compared with 4, 1: -75 %, 8: +100 %', 'workers 2: compared with 1, 2: +100 %']);
 });
 
 test('a gain within the noise changes nothing', () => {
   assert.equal(run(({ shards }) => (shards === 8 ? 107 : 100)).best, FIRST);
 });
 
-test('where the same settings gave different figures, a change must gain more than that', () => {
+test('if trials of the same settings differ, a change must gain more than that difference', () => {
   const rates = [130, 100, 100, 100, 124];
   const { best, noisePercent } = run(() => rates.shift() as number);
   assert.equal([best, noisePercent, rates], [FIRST, 30, []]);

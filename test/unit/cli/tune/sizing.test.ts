@@ -7,7 +7,7 @@ const SMALL = { members: 3, workers: 1, keys: 0, bytesPerKey: 128, snapshotLogBy
 
 const test = suite('cli/tune/sizing');
 
-test('state counts for memory and for its snapshots, workers for threads, memory and log', () => {
+test('the estimate grows with the state (memory, snapshots) and with the workers (threads, memory, log)', () => {
   const [none, state, workers] = [SMALL, { ...SMALL, keys: 1e7 }, { ...SMALL, workers: 2 }].map(sizeOf) as [
     ReturnType<typeof sizeOf>,
     ReturnType<typeof sizeOf>,

@@ -8,7 +8,7 @@ import { runTrial } from '../../../../src/cli/tune/trial.ts';
 
 const test = suite('cli/tune/trial');
 
-test('it counts commands, tells how large the state is, and removes its logs', async () => {
+test('a trial measures throughput and the size of the state, and removes its logs', async () => {
   const home = mkdtempSync(join(tmpdir(), 'synod-trial-'));
   try {
     const load = { replicas: 1, payload: 64, keys: 1024, inFlight: 256, durability: 'auto' } as const;

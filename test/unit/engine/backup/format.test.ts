@@ -11,7 +11,7 @@ const test = suite('engine/backup/format');
 
 const PART = { shard: 3, slot: 12 as Slot, bytes: 65_728 };
 
-test('a line is read as it was written, and no changed one is', () => {
+test('a line round-trips, and a changed line is rejected', () => {
   const line = lineOf(PART).subarray(1, -1);
   assert.equal(contentOf(line), PART);
   for (let at = 0; at < line.length; at++) {
@@ -22,7 +22,7 @@ test('a line is read as it was written, and no changed one is', () => {
   assert.is(contentOf(new Uint8Array(3)), undefined);
 });
 
-test('the end is found from behind, whatever stands before it, and only where nothing is missing', () => {
+test('the last line is found from the end of the file, and only if the backup is complete', () => {
   const images = new Uint8Array(LINE_BYTES_MAX).fill(10);
   const whole = Buffer.concat([images, lineOf({ end: 5, bytes: images.length })]);
   const tail = whole.subarray(-LINE_BYTES_MAX);
@@ -33,7 +33,7 @@ test('the end is found from behind, whatever stands before it, and only where no
   assert.is(endOf(new Uint8Array(0), 0), undefined);
 });
 
-test('chunks of any length, also none, come back as they were', () => {
+test('chunks of any length, including empty ones, round-trip through a snapshot', () => {
   const name = { clusterId: 1, group: 2, watermark: 3 as Slot };
   const chunks = [0, 5, SNAPSHOT_BLOCK_BYTES, 3 * SNAPSHOT_BLOCK_BYTES + 1].map((n) => new Uint8Array(n).fill(n));
   const blocks: Uint8Array[] = [];

@@ -32,7 +32,7 @@ function fill(home: NewDirectory): KvShard {
   return shard;
 }
 
-test('it counts once it is finished, and an abandoned one leaves no trace', ({ root }) => {
+test('a directory is valid only after finish(), and abandon() removes it', ({ root }) => {
   const directory = join(root, 'a', 'b');
   const first = new NewDirectory(directory, CLUSTER, crc32c);
   fill(first);
@@ -48,7 +48,7 @@ test('it counts once it is finished, and an abandoned one leaves no trace', ({ r
   assert.is(Buffer.compare(readFileSync(join(directory, 'snapshots/group-0', file)), snapshotOf(shard, 0)), 0);
 });
 
-test('a directory that holds anything is refused, unless it is to be replaced', ({ root }) => {
+test('a directory that is not empty is refused, unless it is to be replaced', ({ root }) => {
   writeFileSync(join(root, 'node.json'), '{}');
   assert.throws(() => new NewDirectory(root, CLUSTER, crc32c), /holds node.json: .*Nothing was changed/);
   writeFileSync(join(root, 'lock'), '');
@@ -62,7 +62,7 @@ test('a directory that holds anything is refused, unless it is to be replaced', 
   assert.equal(readdirSync(root).sort(), ['lock', aside, 'restored.json', 'snapshots']);
 });
 
-test('a move that was broken off is taken back, and one that went through is not', ({ root }) => {
+test('an interrupted move of the old data is undone, and a completed one is not', ({ root }) => {
   for (const name of ['node.json', 'stamp.json']) writeFileSync(join(root, name), name);
   const aside = join(root, 'replaced-2026');
   for (const path of [aside, join(root, 'restore.tmp')]) mkdirSync(path);
@@ -80,7 +80,7 @@ test('a move that was broken off is taken back, and one that went through is not
   assert.ok(existsSync(join(root, 'node.json')), 'all was moved, but the new state did not count yet');
 });
 
-test('keys stay, sessions go, revisions rise above all that were given out', () => {
+test('a restored image keeps its keys, drops its sessions and raises its revisions', () => {
   const old = new KvShard({ a: '1', b: '2' });
   const [first, second] = [old.sessions.open(3, 4, 0), old.sessions.open(5, 6, 0)];
   old.sessions.close(first);

@@ -39,7 +39,7 @@ const countIn = (shards: readonly KvShard[]): number =>
   Array.from({ length: KEYS }, (_, n) => n).filter((n) => shards.some((shard) => shard.get(`key-${n}`) === `node ${n}`))
     .length;
 
-test('every key is there at the end, and fewer at each slot before', async ({ home }) => {
+test('replaying to the end gives every key, and replaying to an earlier slot gives fewer', async ({ home }) => {
   const before = (readdirSync(home.directory, { recursive: true }) as string[]).map((path) => [
     path,
     statSync(join(home.directory, path)).mtimeMs,
@@ -69,7 +69,7 @@ test('every key is there at the end, and fewer at each slot before', async ({ ho
   assert.equal(after, before);
 });
 
-test('a damaged log says so, and what stands before the damage is still known', async ({ home }) => {
+test('a damaged log is reported, and the records before the damage are still replayed', async ({ home }) => {
   const log = join(home.directory, 'log-0');
   const [first] = readdirSync(log).filter((name) => name.endsWith('.seg')) as [string];
   const bytes = readFileSync(join(log, first));

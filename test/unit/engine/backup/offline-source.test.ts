@@ -23,7 +23,7 @@ test.before.each((context) => {
 });
 test.after.each(({ root }) => rmSync(root, { recursive: true }));
 
-test('its backup reads like any other; a shard may end earlier', async ({ root, directory }) => {
+test('the backup of a stopped node is valid, and a shard can stop at an earlier slot', async ({ root, directory }) => {
   const until = new Map([[1, 2 as Slot]]);
   const file = join(root, 'backup');
   writeFileSync(file, await collect(backupStopped(directory, { machine: 'kv', until })));
@@ -39,7 +39,7 @@ test('its backup reads like any other; a shard may end earlier', async ({ root, 
   assert.is(slots[1], 2);
 });
 
-test('without the name of its machine, while it runs, or behind its end there is none', async ({ directory }) => {
+test('the backup fails for an unknown machine, a running node, or a slot beyond the log', async ({ directory }) => {
   assert.is(await codeOf(collect(backupStopped(directory))), 'ERR_SYNOD_CONFIG');
   const until = new Map([[0, (10 ** 9) as Slot]]);
   assert.is(await codeOf(collect(backupStopped(directory, { machine: 'kv', until }))), 'ERR_SYNOD_CONFIG');

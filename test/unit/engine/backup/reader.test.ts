@@ -33,23 +33,23 @@ function readAll(path: string): KvShard[] {
   }
 }
 
-test('every shard comes back, large and small', async ({ path }) => {
+test('large and small shards are read back unchanged', async ({ path }) => {
   const large = 'x'.repeat(300_000);
   writeFileSync(path, await backupOf(new KvShard({ a: '1' }), new KvShard({ b: large }), new KvShard()));
   const [first, second, third] = readAll(path) as [KvShard, KvShard, KvShard];
   assert.equal([first.get('a'), second.get('b'), third.get('a')], ['1', large, undefined]);
 });
 
-test('a file that is none, of another format, or cut short is told at once', async ({ path }) => {
+test('a file that is not a backup, has another format or is truncated is rejected when it is opened', async ({ path }) => {
   const backup = await backupOf(new KvShard({ a: '1' }));
   const cases: [Uint8Array, RegExp][] = [
-    [new Uint8Array(0), /is no backup/],
-    [Buffer.from('x\n'), /is no backup/],
-    [new Uint8Array(100_000), /is no backup/],
-    [backup.subarray(0, 50), /is no backup/],
-    [backup.subarray(0, -1), /is cut short/],
-    [backup.subarray(0, 1000), /is cut short/],
-    [Buffer.concat([backup, backup]), /is cut short/],
+    [new Uint8Array(0), /is not a Synod backup/],
+    [Buffer.from('x\n'), /is not a Synod backup/],
+    [new Uint8Array(100_000), /is not a Synod backup/],
+    [backup.subarray(0, 50), /is not a Synod backup/],
+    [backup.subarray(0, -1), /is truncated/],
+    [backup.subarray(0, 1000), /is truncated/],
+    [Buffer.concat([backup, backup]), /is truncated/],
   ];
   for (const [bytes, message] of cases) {
     writeFileSync(path, bytes);
@@ -61,10 +61,10 @@ test('a file that is none, of another format, or cut short is told at once', asy
   assert.throws(() => new BackupReader(`${path}.not`), /cannot be read \(ENOENT\)/);
 });
 
-test('two backups make no third one', async ({ path }) => {
+test('a file spliced from two backups is rejected', async ({ path }) => {
   const [one, other] = [await backupOf(new KvShard({ a: '1' })), await backupOf(new KvShard({ a: '2' }))] as const;
   writeFileSync(path, Buffer.concat([one.subarray(0, one.indexOf(10)), other.subarray(other.indexOf(10))]));
-  assert.throws(() => readAll(path), /cut short|damaged/);
+  assert.throws(() => readAll(path), /truncated|damaged/);
 });
 
 test.run();

@@ -30,7 +30,7 @@ function stateIn(directory: string, group: number): KvShard {
   return shard;
 }
 
-test('every shard is there under the name of a new cluster, the same wherever this backup is restored', async ({
+test('every shard is restored under a new cluster id, which is the same for each restore of a backup', async ({
   root,
   file,
   directory,
@@ -49,7 +49,7 @@ test('every shard is there under the name of a new cluster, the same wherever th
   );
 });
 
-test('damage anywhere is found, and nothing is left behind', async ({ file, directory }) => {
+test('damage at any position is detected, and no directory is left behind', async ({ file, directory }) => {
   const backup = await backupOf(new KvShard({ a: '1' }), new KvShard({ b: '2' }));
   for (let at = 30; at < backup.length; at += 7919) {
     const damaged = Uint8Array.from(backup);

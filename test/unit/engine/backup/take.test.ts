@@ -8,7 +8,7 @@ import { codeOf } from '../../../support/error-codes.ts';
 
 const test = suite('engine/backup/take');
 
-test('every shard is settled before any is asked for, and waited for until its image is new enough', async () => {
+test('all read barriers pass before any snapshot is requested, and an older snapshot is not used', async () => {
   const calls: string[] = [];
   const shards = [new KvShard({ a: '1' }), new KvShard()];
   const source = sourceOf(shards);
@@ -35,7 +35,7 @@ test('every shard is settled before any is asked for, and waited for until its i
   assert.equal(progress.at(-1), { done: 2, shards: 2, bytes: bytes.length });
 });
 
-test('a shard that will have no image ends it with the reason; so does who asked for it', async () => {
+test('a failed shard or an abort ends the backup with its error', async () => {
   const none = { image: async () => undefined };
   const full = new SynodError('ERR_SYNOD_DISK_FULL', 'full');
   const failing = sourceOf([new KvShard()], { ...none, failure: () => full });
@@ -47,7 +47,7 @@ test('a shard that will have no image ends it with the reason; so does who asked
   assert.is(await codeOf(parts.next()), 'ERR_SYNOD_ABORTED');
 });
 
-test('an image is closed also where nobody reads it to its end', async () => {
+test('a snapshot is closed even if the consumer stops early', async () => {
   let closed = 0;
   const source = sourceOf([new KvShard({ a: 'x'.repeat(50_000) })]);
   const image = async (shard: number) => {

@@ -9,7 +9,7 @@ import { TestMedium } from '../../../support/test-device.ts';
 
 const test = suite('engine/backup/value-reader');
 
-test('the value of a record, found by its position; a bit that differs is damage', () => {
+test('a value is loaded by its position, and a flipped bit is reported as damage', () => {
   const fixture = open(new TestMedium());
   appendDurably(fixture, 4, 'a value');
   const { records } = open(fixture.medium);

@@ -20,7 +20,7 @@ async function* inParts(bytes: Uint8Array, size = 1000): AsyncGenerator<Uint8Arr
   for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
 }
 
-test('a whole one takes the place of the one before, and a cut one leaves that alone', async ({ root }) => {
+test('a complete backup replaces the previous file, and a truncated one leaves it unchanged', async ({ root }) => {
   const backup = await backupOf(new KvShard({ a: '1' }));
   const path = join(root, 'nightly');
   writeFileSync(path, 'yesterday');
@@ -30,7 +30,7 @@ test('a whole one takes the place of the one before, and a cut one leaves that a
   assert.equal([readdirSync(root), Buffer.compare(readFileSync(path), backup)], [['nightly'], 0]);
 });
 
-test('a path that cannot be written is an error with its name', async ({ root }) => {
+test('an unwritable path gives an error that names it', async ({ root }) => {
   const backup = await backupOf(new KvShard());
   assert.is(await codeOf(writeBackup(inParts(backup), join(root, 'nowhere', 'file'))), 'ERR_SYNOD_DIRECTORY');
   if (!existsSync('/dev/full')) return;
@@ -39,7 +39,7 @@ test('a path that cannot be written is an error with its name', async ({ root })
   assert.is(await codeOf(writeBackup(inParts(backup), full)), 'ERR_SYNOD_ABORTED');
 });
 
-test('a slow stream is waited for, and one whose reader is gone ends it', async () => {
+test('the writer waits for a slow stream, and fails if the stream is closed', async () => {
   const backup = await backupOf(new KvShard({ a: 'x'.repeat(100_000) }));
   const stream = new PassThrough({ highWaterMark: 10 });
   const read: Buffer[] = [];

@@ -132,6 +132,8 @@ test('a machine that throws, yields invalid entries, drops keys or has stray key
   refuses(() => moveTimes({ importByKey: fail }), /importByKey failed for the new shard \d: broken/);
   refuses(() => moveTimes(yielding([7, bytes('')])), /Expected a routing key, but it yielded 7/);
   refuses(() => moveTimes(yielding([IN_0, 'text'])), /is not a Uint8Array/);
+  refuses(() => moveTimes({ *exportByKey() {} }), /exportByKey yielded no entries/);
+  assert.equal(moveTimes({}, { states: [{}, {}] }), [{}, {}, {}]);
   refuses(() => moveTimes({ importByKey() {} }), /keys that importByKey received are missing/);
   refuses(() => moveTimes({}, { states: [STATES[1], STATES[1]] }), /1 key was written under another routing key/);
   refuses(() => moveTimes({}, { states: [STATES[1], STATES[1]], to: 1 }), /exists in both shard 0 and shard 1/);

@@ -79,7 +79,7 @@ function mismatch(pattern: RegExp, changes: Parameters<typeof open>[0] = {}): vo
   assert.match(error.message, pattern);
 }
 
-test('the first start makes cluster, replicas and logs; ids are fresh', () => {
+test('the first start creates the cluster, its replicas and their logs, with new ids', () => {
   const opened = visit();
   assert.is(opened.logs, 2);
   assert.is(opened.logDirectory(2, 1), join(home(2), 'log-1'));
@@ -92,7 +92,7 @@ test('the first start makes cluster, replicas and logs; ids are fresh', () => {
   assert.is(new Set([0, 1, 2].map((replica) => identity(replica).incarnation)).size, 3);
 });
 
-test('later starts find the same cluster, and count their boots', () => {
+test('later starts find the same cluster id and are counted', () => {
   const first = visit();
   assert.is(identity(1).boots, 1);
   const second = visit();
@@ -103,13 +103,13 @@ test('later starts find the same cluster, and count their boots', () => {
   assert.is(identity(1).boots, 2);
 });
 
-test('the number of logs stays as it was made, whatever workers says', () => {
+test('a different workers setting does not change the number of logs', () => {
   visit();
   assert.is(visit({ workers: 4 }).logs, 2);
   assert.is(visit({ workers: 1 }).logs, 2);
 });
 
-test('keys are routed by their braces for ever, or never where the directory is older than that', () => {
+test('a new directory always routes by hash tag, and one that predates hash tags never does', () => {
   assert.is(visit().routesByTag, true);
   assert.is(visit().routesByTag, true);
   const { routesByTag: _, ...older } = JSON.parse(readFileSync(clusterFile(), 'utf8'));
@@ -118,7 +118,7 @@ test('keys are routed by their braces for ever, or never where the directory is 
   assert.is(visit().routesByTag, false);
 });
 
-test('another shard count, replica count or format is refused, with what to do', () => {
+test('another shard count, replica count or format is refused with a remedy', () => {
   visit();
   mismatch(/made with 4 shards, not 8: open it with shards 4/, { shards: 8 });
   mismatch(/made with 3 replicas, not 5: open it with replicas 3/, { replicas: 5 });
@@ -137,7 +137,7 @@ test('a replica that lost its directory, identity or log does not start empty', 
   mismatch(/replica-1.identity.json is missing/);
 });
 
-test('S13: a replica that lost its directory, its log or its log files comes back as one that forgot, when told so', () => {
+test("S13: with lostReplicas 'rejoin', a replica without its directory or logs is marked as having lost its state", () => {
   const losses = [home(1), join(home(1), 'log-0'), join(home(1), 'identity.json'), join(home(1), 'log-1', '0.seg')];
   assert.equal(run(), [false, false, false]);
   for (const loss of losses) {
@@ -149,14 +149,14 @@ test('S13: a replica that lost its directory, its log or its log files comes bac
   }
 });
 
-test('what others left beside the log files hides no loss', () => {
+test('unrelated files in a log directory do not hide the loss of its segments', () => {
   run();
   rmSync(join(home(1), 'log-0', '0.seg'));
   mkdirSync(join(home(1), 'log-0', 'lost+found'));
   mismatch(/replica-1.log-0 is empty/);
 });
 
-test('the path is taken once: a process that goes elsewhere finds its logs', () => {
+test('paths stay valid after the process changes its working directory', () => {
   const before = process.cwd();
   process.chdir(root);
   const opened = open({ directory: 'data' });
@@ -166,7 +166,7 @@ test('the path is taken once: a process that goes elsewhere finds its logs', () 
   assert.not(existsSync(join(root, 'data', 'lock')));
 });
 
-test('S13: one old copy of a replica comes back in doubt; two are refused, since the third knows better', () => {
+test('S13: one old copy of a replica starts as unverified, and two are refused', () => {
   run();
   cpSync(home(2), join(root, 'aside'), { recursive: true });
   run();
@@ -179,7 +179,7 @@ test('S13: one old copy of a replica comes back in doubt; two are refused, since
   mismatch(/replica-1 is an old copy .start 1 of 2.; .*replica-2 is an old copy/);
 });
 
-test('S13: two lost replicas of three cannot come back', () => {
+test('S13: two lost replicas of three cannot rejoin', () => {
   run();
   for (const replica of [0, 2]) rmSync(home(replica), { recursive: true });
   mismatch(/replica-0.*replica-2.*Restore its directory\.$/, { lostReplicas: 'rejoin' });
@@ -197,26 +197,26 @@ test('replica directories that were swapped or come from another cluster are ref
   mismatch(/belongs to another cluster/);
 });
 
-test('when cluster.json is lost, nothing that was used is made anew', () => {
+test('if cluster.json is missing, replicas that hold data are not created again', () => {
   visit();
   rmSync(clusterFile());
-  mismatch(/replica-0 was used, but cluster.json is missing/);
+  mismatch(/replica-0 holds data, but cluster.json is missing/);
   assert.is(identity(0).boots, 1);
   assert.ok(existsSync(join(home(0), 'log-1')));
 });
 
-test('a log with segments is never removed, even where its identity says that it was not booted', () => {
+test('a log with segments is never removed, even if its replica has recorded no start', () => {
   visit();
   rmSync(clusterFile());
   for (const replica of [0, 1, 2]) {
     writeFileSync(join(home(replica), 'identity.json'), JSON.stringify({ ...identity(replica), boots: 0 }));
   }
   writeFileSync(join(home(2), 'log-1', '0000000000000000.seg'), 'votes');
-  mismatch(/replica-2 was used/);
+  mismatch(/replica-2 holds data/);
   assert.is(readFileSync(join(home(2), 'log-1', '0000000000000000.seg'), 'utf8'), 'votes');
 });
 
-test('a first start that was cut off is a first start again', () => {
+test('the start after an interrupted first start is a first start again', () => {
   mkdirSync(join(home(0), 'log-0'), { recursive: true });
   writeFileSync(join(home(0), 'identity.json'), JSON.stringify({ clusterId: 7, nodeId: 1, incarnation: 5, boots: 0 }));
   mkdirSync(home(1), { recursive: true });
@@ -257,7 +257,7 @@ test('a refused start leaves no lock behind', () => {
   visit();
 });
 
-test('ids are 53-bit numbers and do not repeat', () => {
+test('cluster ids are 53-bit numbers and do not repeat', () => {
   const ids = Array.from({ length: 1000 }, () => mintId());
   assert.is(new Set(ids).size, 1000);
   for (const id of ids) assert.ok(Number.isSafeInteger(id) && id > 0);

@@ -28,7 +28,7 @@ const asked = (directory: string, changes: Partial<NodeIdentity> = {}): NodeIden
   ...changes,
 });
 
-test('the member with the lowest id brings the state, and all wait for each other', ({ root }) => {
+test('the member with the lowest id keeps the restored state, and starts as unverified', ({ root }) => {
   const first = openNodeDirectory(asked(root));
   assert.equal([first.clusterId, first.logs, first.routesByTag, first.isUnverified], [99, 3, true, true]);
   first.release();
@@ -39,7 +39,7 @@ test('the member with the lowest id brings the state, and all wait for each othe
     assert.throws(() => openNodeDirectory(asked(root, changes)), /belongs to/);
 });
 
-test('others get it from there', ({ root }) => {
+test('the other members set their restored state aside', ({ root }) => {
   openNodeDirectory(asked(root, { id: 5 })).release();
   assert.not(existsSync(join(root, 'snapshots')));
 });
@@ -50,7 +50,7 @@ test('a start with the wrong members deletes nothing, and the node can still sta
   assert.ok(existsSync(join(root, IMAGE)));
 });
 
-test('every replica of a cluster in one process has it', ({ root }) => {
+test('every replica of an in-process cluster gets the restored state', ({ root }) => {
   const options = { directory: root, replicas: 3, shards: 2, workers: 1, lostReplicas: 'refuse' as const };
   const cluster = openDirectory(options);
   assert.equal([cluster.clusterId, cluster.isUnverified(1)], [99, false]);
@@ -60,7 +60,7 @@ test('every replica of a cluster in one process has it', ({ root }) => {
   openDirectory(options).release();
 });
 
-test('another number of shards is refused, with the right one; then nothing has changed', ({ root }) => {
+test('another shard count is refused with the stored one, and nothing changes', ({ root }) => {
   const before = readdirSync(root);
   assert.throws(
     () => openNodeDirectory(asked(root, { shards: 4 })),
@@ -69,13 +69,13 @@ test('another number of shards is refused, with the right one; then nothing has 
   assert.equal(readdirSync(root), before);
 });
 
-test('the id of a restored cluster follows from the backup', () => {
+test("the id of a restored cluster is derived from the backup's id", () => {
   assert.is(restoredClusterId(5), restoredClusterId(5));
   assert.is.not(restoredClusterId(5), restoredClusterId(6));
   assert.ok(Number.isSafeInteger(restoredClusterId(5)) && restoredClusterId(5) > 0);
 });
 
-test('a node is accepted only once it has the state of every shard: two without would serve an empty one', ({
+test('accept refuses a node that does not have the restored state of every shard yet', ({
   root,
 }) => {
   openNodeDirectory(asked(root, { id: 5 })).release();
