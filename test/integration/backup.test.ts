@@ -93,9 +93,7 @@ test('three nodes and an in-process cluster start from one backup and survive re
   }
 });
 
-test('the last of three nodes is recovered as a new cluster with every acknowledged write', async ({
-  root,
-}) => {
+test('the last of three nodes is recovered as a new cluster with every acknowledged write', async ({ root }) => {
   const nodes = await startAll(root, 'lost', [1, 2, 3], { bootstrap: true });
   const [first] = nodes as [Node];
   await first.ready();

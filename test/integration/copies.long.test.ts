@@ -212,7 +212,7 @@ test('an in-process cluster restarts from a copy of its directory, or with one r
     renameSync(home, join(root, 'aside'));
     cpSync(join(root, 'copy', 'replica-1'), home, { recursive: true });
     await withCluster({ directory }, (cluster) => has(cluster, 'a', 'b'));
-    assert.match(warnings.join(), /replica 1 is a copy of .* learns from the others/);
+    assert.match(warnings.join(), /replica 1 is a copy of .* catches up from the other replicas/);
   } finally {
     rmSync(root, { recursive: true, force: true });
   }

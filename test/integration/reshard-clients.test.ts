@@ -120,7 +120,7 @@ test('a queue worker, a waiting lock, a live configuration and calls during the 
   await until(async () => done.length === 1 && (await queue(old, 'jobs').status()).taken === 0);
   const held = await lock(client, 'report', { ttlMs: 600_000 });
   const waiting = lock(client, 'report', { ttlMs: 600_000 });
-  await using config = await liveConfig<number>(client, 'limit', { default: 0 });
+  await using config = await liveConfig(client, 'checkout', { defaults: { limit: 0 } });
   const tickets = recipeStore(old, 'lock', 'report').store;
   await until(async () => (await tickets.count('')) === 2);
 
@@ -138,9 +138,9 @@ test('a queue worker, a waiting lock, a live configuration and calls during the 
   await working;
   await held.release();
   await (await waiting).release();
-  await using other = await liveConfig<number>(node, 'limit', { default: 0 });
-  await other.set(5);
-  await until(() => config.value === 5);
+  await using other = await liveConfig(node, 'checkout', { defaults: { limit: 0 } });
+  await other.update(() => ({ limit: 5 }));
+  await until(() => config.value.limit === 5);
 });
 
 const blocksOf = (language: string): string[] =>

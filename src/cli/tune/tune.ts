@@ -64,10 +64,10 @@ const FLAGS: readonly FlagSetting[] = [
 
 const HELP: CommandHelp = {
   usage: 'synod tune [flags]',
-  summary:
-    'Measures values of shards, workers, windowSlots and batchBytes on this machine, and prints the fastest.',
+  summary: 'Measures values of shards, workers, windowSlots and batchBytes on this machine, and prints the fastest.',
   details: [
-    'Trials run the kv machine in ./.synod-demo, which is removed afterwards. Run it on an idle machine, on ' + 'the disk that will hold the logs.',
+    'Trials run the kv machine in ./.synod-demo, which is removed afterwards. Run it on an idle machine, on ' +
+      'the disk that will hold the logs.',
   ],
   examples: ['synod tune --payload 512 --in-flight 200 --keys 5000000'],
   flags: FLAGS,

@@ -315,7 +315,8 @@ export class Client implements ByteHost, AsyncDisposable {
       const limits = remaining(this.#limits(calling));
       return this.#http.send({
         method: 'POST',
-        kind: 'idempotent',
+        // Opening or resuming a session applies no command, so its errors need not be an unknown outcome.
+        kind: path === '/session' ? 'read' : 'idempotent',
         path,
         parameters,
         body,

@@ -90,10 +90,7 @@ export class OfflineReplica {
     if (machine !== undefined)
       return new OfflineReplica(home, machine, await loadHostedMachine(machine, hostingOptionsOf(home.directory)));
     const { directory } = home;
-    throw new SynodError(
-      'ERR_SYNOD_CONFIG',
-      `${directory} does not record its state machine. Name it with --machine.`,
-    );
+    throw new SynodError('ERR_SYNOD_CONFIG', `${directory} does not record its state machine. Name it with --machine.`);
   }
 
   #checksum() {
@@ -171,8 +168,7 @@ export class OfflineReplica {
       return applier;
     }
     const first = listSnapshots(this.#snapshots(group))[0];
-    const advice =
-      first === undefined ? 'its snapshots are missing' : `the oldest snapshot is at slot ${first}`;
+    const advice = first === undefined ? 'its snapshots are missing' : `the oldest snapshot is at slot ${first}`;
     throw new SynodError('ERR_SYNOD_LOG_DAMAGED', `Shard ${group} cannot be replayed to slot ${end}: ${advice}.`);
   }
 

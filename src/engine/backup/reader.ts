@@ -55,7 +55,8 @@ export class BackupReader {
       throw noBackup(`${this.#name} is not a Synod backup. Pass a file that synod backup wrote.`);
     if (head.format === BACKUP_FORMAT) return head as BackupHead;
     throw noBackup(
-      `${this.#name} has format ${head.format}, but this version reads format ${BACKUP_FORMAT}. Restore it ` + 'with the version that wrote it.',
+      `${this.#name} has format ${head.format}, but this version reads format ${BACKUP_FORMAT}. Restore it ` +
+        'with the version that wrote it.',
     );
   }
 

@@ -81,7 +81,10 @@ export async function restore(file: string, directory: string, options: RestoreO
 /** Returns the options that are also settings of a cluster, validated in the same way. */
 function checkOptions(options: RestoreOptions): Config {
   if (typeof options !== 'object' || options === null)
-    throw new SynodError('ERR_SYNOD_CONFIG', `options: ${options} is invalid; expected an object such as { shards: 8 }`);
+    throw new SynodError(
+      'ERR_SYNOD_CONFIG',
+      `options: ${options} is invalid; expected an object such as { shards: 8 }`,
+    );
   const { shards, machine, machineOptions, minRevision = 0 } = options;
   const unknown = Object.keys(options).find((name) => !OPTIONS.includes(name));
   if (unknown !== undefined)

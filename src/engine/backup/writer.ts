@@ -47,5 +47,7 @@ async function writeFile(parts: AsyncIterable<Uint8Array>, path: string): Promis
 
 function refuseUnread(error: unknown): never {
   if (error instanceof SynodError) throw error;
-  throw new SynodError('ERR_SYNOD_ABORTED', 'The backup is incomplete, because its destination stream was closed.', { cause: error });
+  throw new SynodError('ERR_SYNOD_ABORTED', 'The backup is incomplete, because its destination stream was closed.', {
+    cause: error,
+  });
 }

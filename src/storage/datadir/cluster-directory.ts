@@ -119,7 +119,8 @@ export function openDirectory(asked: StoredConfig, lock?: HeldDirectory): Opened
         for (const [replica, stamp] of stamps.entries()) stamp.checked(short.includes(replica));
         for (const replica of new Set(short))
           warnings.push(
-            `The logs of replica ${replica} are older than the rest of its directory. It catches up from the ` + 'other replicas before it votes.',
+            `The logs of replica ${replica} are older than the rest of its directory. It catches up from the ` +
+              'other replicas before it votes.',
           );
         settle(config.directory, { ...cluster, settledBoots: boots }, identities);
       },
@@ -154,13 +155,15 @@ function copyWarnings(stamps: readonly StampStore[]): string[] {
   if (copies.length < stamps.length) {
     return copies.map(
       ({ replica, copy }) =>
-        `The directory of replica ${replica} is a copy of ${timeOf(copy)}. It catches up from the other ` + 'replicas before it votes.',
+        `The directory of replica ${replica} is a copy of ${timeOf(copy)}. It catches up from the other ` +
+        'replicas before it votes.',
     );
   }
   if (copies.every(({ copy }) => copy.isWhole)) return [];
   const oldest = Math.min(...copies.map(({ copy }) => copy.madeMs));
   return [
-    'All replicas were copied while they were running. Commands acknowledged after ' + `${timeOf({ madeMs: oldest })} may be lost.`,
+    'All replicas were copied while they were running. Commands acknowledged after ' +
+      `${timeOf({ madeMs: oldest })} may be lost.`,
   ];
 }
 
@@ -258,9 +261,7 @@ function makeCluster(config: StoredConfig, path: string): ClusterFile {
 function makeReplica(directory: string, cluster: ClusterFile, replica: number): void {
   const home = join(directory, `replica-${replica}`);
   if (wasUsed(home)) {
-    throw mismatch(
-      `${home} holds data, but cluster.json is missing. Restore that file, or use another directory.`,
-    );
+    throw mismatch(`${home} holds data, but cluster.json is missing. Restore that file, or use another directory.`);
   }
   for (let log = 0; log < cluster.logs; log++) makeDirectory(join(home, `log-${log}`));
   writeFirstIdentity(home, cluster, replica);

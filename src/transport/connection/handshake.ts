@@ -280,7 +280,7 @@ function describeHello(hello: Hello, self: Self, reason: Reason): string {
   const own = { ...self };
   switch (reason) {
     case 'wrongCluster':
-      return `nodes ${hello.nodeId} and ${own.nodeId} have other names in the setting cluster, other ids in members, or were restored from different backups`;
+      return `nodes ${hello.nodeId} and ${own.nodeId} have other names in the setting cluster, other ids in members, or were restored from different backups or with different --shards`;
     case 'shards':
       return `node ${hello.nodeId} has ${hello.shards} shards, node ${own.nodeId} has ${own.shards}`;
     case 'oldBoot':

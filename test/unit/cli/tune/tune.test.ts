@@ -11,21 +11,26 @@ import { runCli } from '../../../support/run-cli.ts';
 const test = suite('cli/tune/tune');
 
 /** This test keeps all cores busy for several seconds. */
-effort(test.skip, test)('the advised settings are valid, --directory adds the steps to apply them, and the scratch folder is removed', async () => {
-  const home = mkdtempSync(join(tmpdir(), 'synod-tune-'));
-  const small = ['--seconds', '2', '--keys', '1024', '--replicas', '1', '--in-flight', '4'];
-  writeFileSync(join(home, 'cluster.json'), JSON.stringify({ shards: 99, logs: 1 }));
-  try {
-    const { code, stdout, stderr } = await runCli(['tune', ...small, '--json', '--directory', '.'], { directory: home });
-    assert.is(code, 0, stderr);
-    const { best, size, trials, reasons, apply } = JSON.parse(stdout);
-    assert.match(apply.join('\n'), `shards: ${best.shards}, workers: ${best.workers}, reshard: true`);
-    validateOptions({ ...best, durability: 'memory' });
-    assert.ok(size.memoryBytes > 0 && trials.length >= 6 && reasons.length >= 3, stdout);
-    assert.not.ok(existsSync(join(home, '.synod-demo')));
-  } finally {
-    rmSync(home, { recursive: true, force: true });
-  }
-});
+effort(test.skip, test)(
+  'the advised settings are valid, --directory adds the steps to apply them, and the scratch folder is removed',
+  async () => {
+    const home = mkdtempSync(join(tmpdir(), 'synod-tune-'));
+    const small = ['--seconds', '2', '--keys', '1024', '--replicas', '1', '--in-flight', '4'];
+    writeFileSync(join(home, 'cluster.json'), JSON.stringify({ shards: 99, logs: 1 }));
+    try {
+      const { code, stdout, stderr } = await runCli(['tune', ...small, '--json', '--directory', '.'], {
+        directory: home,
+      });
+      assert.is(code, 0, stderr);
+      const { best, size, trials, reasons, apply } = JSON.parse(stdout);
+      assert.match(apply.join('\n'), `shards: ${best.shards}, workers: ${best.workers}, reshard: true`);
+      validateOptions({ ...best, durability: 'memory' });
+      assert.ok(size.memoryBytes > 0 && trials.length >= 6 && reasons.length >= 3, stdout);
+      assert.not.ok(existsSync(join(home, '.synod-demo')));
+    } finally {
+      rmSync(home, { recursive: true, force: true });
+    }
+  },
+);
 
 test.run();

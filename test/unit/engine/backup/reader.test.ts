@@ -40,7 +40,9 @@ test('large and small shards are read back unchanged', async ({ path }) => {
   assert.equal([first.get('a'), second.get('b'), third.get('a')], ['1', large, undefined]);
 });
 
-test('a file that is not a backup, has another format or is truncated is rejected when it is opened', async ({ path }) => {
+test('a file that is not a backup, has another format or is truncated is rejected when it is opened', async ({
+  path,
+}) => {
   const backup = await backupOf(new KvShard({ a: '1' }));
   const cases: [Uint8Array, RegExp][] = [
     [new Uint8Array(0), /is not a Synod backup/],

@@ -75,9 +75,7 @@ test("the id of a restored cluster is derived from the backup's id", () => {
   assert.ok(Number.isSafeInteger(restoredClusterId(5)) && restoredClusterId(5) > 0);
 });
 
-test('accept refuses a node that does not have the restored state of every shard yet', ({
-  root,
-}) => {
+test('accept refuses a node that does not have the restored state of every shard yet', ({ root }) => {
   openNodeDirectory(asked(root, { id: 5 })).release();
   for (const group of [0, 1]) {
     mkdirSync(join(root, `snapshots/group-${group}`), { recursive: true });
