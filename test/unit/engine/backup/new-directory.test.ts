@@ -50,7 +50,7 @@ test('a directory is valid only after finish(), and abandon() removes it', ({ ro
 
 test('a directory that is not empty is refused, unless it is to be replaced', ({ root }) => {
   writeFileSync(join(root, 'node.json'), '{}');
-  assert.throws(() => new NewDirectory(root, CLUSTER, crc32c), /holds node.json: .*Nothing was changed/);
+  assert.throws(() => new NewDirectory(root, CLUSTER, crc32c), /holds node.json\. .*Nothing was changed/);
   writeFileSync(join(root, 'lock'), '');
   assert.throws(() => new NewDirectory(root, CLUSTER, crc32c), /is in use/);
   mkdirSync(join(root, 'snapshots/group-0'), { recursive: true });

@@ -59,7 +59,7 @@ test('a file that is not a backup, has another format or is truncated is rejecte
   }
   const head = { synod: 'backup', format: 9, id: 1, clusterId: 2, shards: 0, routesByTag: true, machine: '' } as const;
   writeFileSync(path, lineOf({ ...head, madeAt: '' }));
-  assert.throws(() => new BackupReader(path), /has format 9, this version reads 1/);
+  assert.throws(() => new BackupReader(path), /has format 9, but this version reads format 1/);
   assert.throws(() => new BackupReader(`${path}.not`), /cannot be read \(ENOENT\)/);
 });
 
