@@ -150,7 +150,7 @@ export class KeepAlive implements Lease, Lock {
     // The deadline also applies while the reply is pending.
     this.#after(this.#sureUntil - sentAt, () => this.#after(ARRIVED_MS, () => void this.#renew()));
     try {
-      const isThere = await onEveryShard(this.#calls.host, () => this.#touchAll());
+      const isThere = await onEveryShard(this.#calls, () => this.#touchAll());
       if (this.#isOver) return;
       if (!isThere) {
         this.#lose('its key is gone');
@@ -228,7 +228,7 @@ export class KeepAlive implements Lease, Lock {
     this.#end();
     const timeout = Math.max(1, this.#sureUntil - performance.now());
     // Keys that cannot be deleted now expire within the time that is waited here.
-    await onEveryShard(this.#calls.host, async () =>
+    await onEveryShard(this.#calls, async () =>
       Promise.allSettled((await this.#batches()).map((keys) => this.#drop(keys, timeout))),
     ).catch(() => {});
   }

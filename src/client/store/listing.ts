@@ -128,7 +128,7 @@ class Merged {
     const all = keys.ranges(wanted);
     const behind = after === undefined ? all : all.map((range) => rest(range, keys.encode(after), reverse));
     const ranges = (reverse ? behind.reverse() : behind).filter((range) => !isEmpty(range));
-    const routing = await store.calls.host.routing;
+    const routing = await routingFor(store.calls, options);
     const routes = await routesOf(store, wanted, options);
     const shards = routes.map((route) => new Pages(store, route, ranges, options));
     return new Merged(store, shards, options, routing);
@@ -211,7 +211,7 @@ export class MergedListing implements AsyncIterable<Listed> {
 }
 
 export function countKeys(store: StoreContext, keys: Keys<AnyKey>, options?: ReadOptions): Promise<number> {
-  return onEveryShard(store.calls.host, () => countInShards(store, keys, options));
+  return onEveryShard(store.calls, () => countInShards(store, keys, options), calling(options));
 }
 
 async function countInShards(store: StoreContext, keys: Keys<AnyKey>, options?: ReadOptions): Promise<number> {
@@ -225,7 +225,7 @@ async function countInShards(store: StoreContext, keys: Keys<AnyKey>, options?: 
 
 export async function clearKeys(store: StoreContext, keys: Keys<AnyKey>, options?: GuardOptions): Promise<number> {
   const cleared = { count: 0 };
-  await onEveryShard(store.calls.host, () => clearShards(store, keys, cleared, options));
+  await onEveryShard(store.calls, () => clearShards(store, keys, cleared, options), calling(options));
   return cleared.count;
 }
 

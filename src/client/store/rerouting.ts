@@ -2,6 +2,7 @@
  * A remote client can outlive a change of the shard count. A call for one key is then routed again, and a call that
  * visits every shard starts again.
  */
+import type { ProposeOptions } from '../../api/options.ts';
 import { type Routing, shardOf } from '../../api/routing.ts';
 import { wordAt } from '../../base/bits.ts';
 import {
@@ -16,6 +17,7 @@ import {
 } from '../../machine/kv/protocol/layout.ts';
 import { keyOfKvCommand } from '../../machine/kv/protocol/single-key.ts';
 import { routeOfStoredKey } from './keyspace.ts';
+import type { KvCalls } from './kv-calls.ts';
 import { PARKED_PREFIX_BYTES, reservedKind } from './reserved-kind.ts';
 
 const padded = (length: number): number => 4 * Math.ceil(length / 4);
@@ -64,9 +66,14 @@ export function isRerouted(host: Routed, routing: Routing): boolean {
 }
 
 /** Runs `work`, which visits every shard, and repeats it if the shard count changed meanwhile. */
-export async function onEveryShard<Result>(host: Routed, work: () => Promise<Result>): Promise<Result> {
+export async function onEveryShard<Result>(
+  calls: KvCalls,
+  work: () => Promise<Result>,
+  options?: ProposeOptions,
+): Promise<Result> {
+  const { host } = calls;
   for (;;) {
-    const routing = await host.routing;
+    const routing = await (host.routingWithin?.(options) ?? host.routing);
     try {
       const result = await work();
       if (!isRerouted(host, routing)) return result;
