@@ -144,7 +144,7 @@ withAddon('histories are linearizable under snapshots, transfers, killed workers
 });
 
 withAddon('a node answers stale and session gets at once, and lease gets while it leads', async () => {
-  await using cluster = await openLocalNodes({ shards: 1, preferredNodes: [1] });
+  await using cluster = await openLocalNodes({ shards: 1, preferredNodes: [1], closeTimeoutMs: 500 });
   const { nodes } = cluster;
   await kv(nodes[1]).put('a', '1');
   const isLocalAt = async (node: Reader, consistency: Consistency): Promise<boolean> => {
@@ -167,6 +167,11 @@ withAddon('a node answers stale and session gets at once, and lease gets while i
       .then(() => false, isGone),
   );
   assert.ok(await isLocalAt(leader, 'stale'));
+  const unanswered = kv(leader)
+    .get('a', { timeout: 60_000 })
+    .catch(({ code }) => code);
+  await leader.close();
+  assert.is(await unanswered, 'ERR_SYNOD_CLOSED', 'a read has no outcome that could be unknown');
 });
 
 withAddon('lease gets at nodes are linearizable under transfers and killed workers', async () => {

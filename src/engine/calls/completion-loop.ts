@@ -2,7 +2,7 @@
  * The asynchronous loop of an application thread. It updates routes, delivers replies and sleeps on the client
  * doorbell. Its wait on shared memory does not keep the process alive; the running workers do.
  *
- * Waking from that sleep takes about a fifth of a single write. The loop therefore polls the doorbell first, but only
+ * Waking from that sleep adds some 40 µs to a single write. The loop therefore polls the doorbell first, but only
  * for a sequential caller: one that reacts to its last reply with exactly one new call. Polling blocks the event loop,
  * so a call that an I/O event or a timer started, such as an HTTP request's, never causes it.
  */

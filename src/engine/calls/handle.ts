@@ -463,7 +463,8 @@ export abstract class Handle<_Router = unknown> extends EventEmitter<EngineEvent
   protected async leave(): Promise<void> {
     const deadline = performance.now() + this.#config.closeTimeoutMs;
     while (this.inFlight > 0 && performance.now() < deadline) await this.pump.nextWake();
-    for (const proposals of this.#active) proposals.fail(unknown('handle'), closed());
+    for (const proposals of this.#active)
+      proposals.fail(proposals.lane.isReads ? closed() : unknown('handle'), closed());
     this.lanes.endAll();
     const last = Math.min(deadline, performance.now() + ENDING_MS);
     while (this.lanes.ending > 0 && performance.now() < last) await this.pump.nextWake();
