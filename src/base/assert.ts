@@ -25,5 +25,5 @@ export function ensures(condition: boolean, message: string): asserts condition 
 }
 
 function fail(message: string): never {
-  throw new SynodError('ERR_SYNOD_INVARIANT', message);
+  throw new SynodError('ERR_SYNOD_INVARIANT', `Internal check failed: ${message}`);
 }

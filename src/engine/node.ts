@@ -1,6 +1,6 @@
 /**
- * One node of several: it holds one replica of every group, and reaches the others through its transport worker. The user's handle,
- * made by `openNode`; the same calls as a cluster's.
+ * The handle that `openNode` returns. A node hosts one replica of every group and reaches the other nodes through its
+ * transport worker. It has the same calls as a cluster.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { AnnouncedMachine } from '../api/machine-identity.ts';
@@ -33,18 +33,19 @@ export interface NodeParts extends EngineParts {
   config: NodeConfig;
   memory: SharedMemory;
   accord: FeatureNegotiation;
-  /** Makes the transport worker, which reports to the node; it is started later. */
+  /** Creates the transport worker, which reports to the node, without starting it. */
   makeTransport(node: Node): TransportSupervisor;
-  /** Its votes do not count yet without those of all others (I24). */
+  /** True while the directory is unverified, so that the node counts only in an election by all members (I24). */
   isUnverified(): boolean;
-  /** Renews the stamp of the directory for the last time, once the workers have stopped, and tells the others. */
+  /** Renews and announces the generation stamp a last time, after the workers have stopped. */
   closeStamps(): Promise<void>;
   makeMembers(host: MembersHost): MembershipChanges;
 }
 
-/** The only replica of the process. */
+/** The index of this process's only replica. */
 const HERE = 0;
 
+/** One node of a cluster, as returned by `openNode`. */
 export class Node extends Engine {
   readonly #config: NodeConfig;
   readonly #linkStatus: SharedArrayBuffer;
@@ -55,7 +56,11 @@ export class Node extends Engine {
   readonly #members: MembershipChanges;
   readonly #availability: AvailabilityLog;
   #endpoint: NodeEndpoint | undefined;
-  /** Hears what the other nodes say of themselves. */
+  /**
+   * Receives the status reports of other nodes.
+   *
+   * @internal
+   */
   onNews: ((member: number, bytes: Uint8Array) => void) | undefined;
 
   constructor(parts: NodeParts) {
@@ -86,7 +91,11 @@ export class Node extends Engine {
     });
   }
 
-  /** Called once by `openNode`, when the workers run: listens to the other nodes, and to clients where an endpoint is configured. */
+  /**
+   * Starts listening for other nodes and, if configured, for clients. `openNode` calls it once the workers run.
+   *
+   * @internal
+   */
   async join(): Promise<void> {
     await this.#transport.start();
     this.rollout?.update();
@@ -106,6 +115,7 @@ export class Node extends Engine {
     return command === undefined ? undefined : this.rollout?.hold(command, options, this.#config.timeoutMs);
   }
 
+  /** @internal */
   override versionRefusalOf(command: Uint8Array): SynodError | undefined {
     return this.rollout?.refusalOf(command);
   }
@@ -114,7 +124,7 @@ export class Node extends Engine {
     return this.#accord.decided(options, this.#config.timeoutMs);
   }
 
-  /** Where the client endpoint answers; undefined where there is none. */
+  /** The URL of the HTTP endpoint for clients; undefined unless `client.listen` is set. */
   get clientUrl(): string | undefined {
     return this.#endpoint?.url || undefined;
   }
@@ -124,22 +134,34 @@ export class Node extends Engine {
     return this.#endpoint?.respUrl;
   }
 
-  /** What the client endpoint counts, as Prometheus text; '' where there is none. */
+  /**
+   * Returns the client endpoint's counters as Prometheus text, or '' if there is no endpoint.
+   *
+   * @internal
+   */
   clientMetrics(): string {
     return this.#endpoint?.metrics() ?? '';
   }
 
-  /** The members as others of this process look them up. */
+  /**
+   * The members with their member indices.
+   *
+   * @internal
+   */
   get entries(): readonly MemberEntry[] {
     return this.#members.entries;
   }
 
-  /** Of this node among them. */
+  /**
+   * This node's member index.
+   *
+   * @internal
+   */
   get place(): number {
     return this.topology.hosted[HERE];
   }
 
-  /** Id of this node. */
+  /** This node's id. */
   get id(): number {
     return this.#config.id;
   }
@@ -169,6 +191,7 @@ export class Node extends Engine {
     }
   }
 
+  /** Returns this node's view of its shards, workers, links and members. It does not contact other nodes. */
   status(): NodeStatus {
     const { topology, router, workers } = this;
     const parts = { durability: this.#config.durability, topology, router, slots: workers.slots };
@@ -191,26 +214,39 @@ export class Node extends Engine {
     return describeLostMajority(this.#memberView()) ?? super.timeoutCause(shard);
   }
 
-  /** To the other members: whoever left may still have a link, which is nobody's concern. */
+  /** The links to the other current members. Remaining links to removed nodes are omitted. */
   get links(): LinkStatus[] {
     const { members } = this.#members;
     return describeLinks(this.topology, this.#linkStatus).filter(({ node }) => members.some(({ id }) => id === node));
   }
 
   /**
-   * Makes exactly these nodes the members, while the cluster goes on; resolves once every shard has them. A new node is started with `join: true` before.
-   * May be repeated, at any node. Rejects with ERR_SYNOD_MEMBERS where that cannot be, with ERR_SYNOD_MEMBERS_BUSY while another change is under way.
+   * Replaces the member list of the running cluster, and resolves once every shard has the new members. Start each new
+   * node with `join: true` first. The call can be made at any node, and can safely be repeated.
+   *
+   * @param members The complete new list, including the members that stay.
+   * @throws {SynodError} `ERR_SYNOD_MEMBERS` if the change is invalid. Nothing was changed.
+   * @throws {SynodError} `ERR_SYNOD_MEMBERS_BUSY` if another change is in progress, or this one did not finish in time.
+   * @example
+   * await node.changeMembers('1@a:7101,3@c:7101,4@d:7101');
    */
   changeMembers(members: MembersWanted, options?: ChangeOptions): Promise<void> {
     return this.#members.change(members, options);
   }
 
-  /** `status()` as Prometheus text. */
+  /** Returns `status()` in the Prometheus text format. */
   metrics(): string {
     return renderMetrics(samplesOf(this.status()));
   }
 
-  /** Hands a shard that this node leads to another node, by id; `last` as for a cluster. */
+  /**
+   * Transfers a shard that this node leads to another node. The call returns at once, and a `leader` event follows.
+   *
+   * @param nodeId The id of the new leader.
+   * @param last A command that is applied after all other commands of the old leader, or not at all.
+   * @throws {SynodError} `ERR_SYNOD_CONFIG` if there is no such shard or member.
+   * @throws {SynodError} `ERR_SYNOD_NO_LEADER` if this node does not lead the shard.
+   */
   transferLeadership(shard: number, nodeId: number, last?: Uint8Array): void {
     checkBytes(last, this.#config);
     const { members } = this.#members;
@@ -222,51 +258,62 @@ export class Node extends Engine {
     if (leader !== this.topology.hosted[HERE]) {
       throw new SynodError(
         'ERR_SYNOD_NO_LEADER',
-        `Shard ${shard} is led by node ${this.topology.nodeIds[leader]}: ask it there.`,
+        `Shard ${shard} is led by node ${this.topology.nodeIds[leader]}. Send the request to that node.`,
       );
     }
     this.slot(HERE, shard).post({ kind: 'transfer', groupId: shard, memberIndex: member, last });
   }
 
-  /** This node's replica of the shard takes a snapshot as soon as it can. */
+  /**
+   * Asks this node's replica of the shard to take a snapshot, without waiting for it.
+   *
+   * @throws {SynodError} `ERR_SYNOD_CONFIG` if there is no such shard.
+   */
   snapshot(shard: number): void {
     if (!this.#isShard(shard)) throw noSuch(shard, this.id);
     this.snapshotLocal(shard);
   }
 
-  /** Asks this node's own machine, whatever it has applied: for audits. */
+  /** Queries this node's state machine directly, whatever it has applied so far. Use it to compare replicas. */
   inspect(shard: number, query: Uint8Array): Promise<Inspection> {
     if (!this.#isShard(shard)) return Promise.reject(noSuch(shard, this.id));
     return this.inspectLocal(shard, HERE, query);
   }
 
-  /** Ends a worker's thread as a crash would: for drills. Supervision brings it back. */
+  /** Kills a worker thread, to test how a program handles a crash. The worker is restarted automatically. */
   terminateWorker(worker: number): void {
     this.terminateLocal(HERE, worker);
   }
 
-  /** Reads the certificate files again now; changed files are noticed by themselves within seconds. */
+  /** Reloads the certificate files now. Changed files are also reloaded automatically within a few seconds. */
   reloadTls(): void {
     this.#transport.post({ kind: 'reloadTls' });
     this.#endpoint?.reloadTls().catch((error: unknown) => this.warn(String(error)));
   }
 
+  /** @internal */
   tellTransport(message: TransportControl): void {
     this.#transport.post(message);
   }
 
-  /** The disk had gone back: no worker goes on with what it read there. Resolves once their threads are gone. */
+  /**
+   * Restarts all workers after a disk rollback, so that none uses what it had read. Resolves once the old threads have
+   * exited.
+   *
+   * @internal
+   */
   async beginAnew(): Promise<void> {
     await Promise.all(this.workers.slots.map((slot) => slot.beginAnew()));
   }
 
+  /** @internal */
   override onWorkerMessage(slot: WorkerSlot, message: WorkerMessage): void {
     if (message.kind === 'members') this.#members.onGroup(message);
     else super.onWorkerMessage(slot, message);
     if (message.kind === 'members') this.rollout?.update();
   }
 
-  /** What the transport worker reports. */
+  /** @internal */
   onTransportMessage(message: TransportMessage): void {
     if (message.kind === 'warning') this.warn(message.message);
     else if (message.kind === 'refused') this.warn(message.message);
@@ -295,12 +342,19 @@ export class Node extends Engine {
     this.rollout?.update();
   }
 
-  /** Says something to another node's handle; lost where the link is down. */
+  /**
+   * Sends a message to another node's handle. It is dropped if the link is down.
+   *
+   * @internal
+   */
   override sendNews(memberIndex: number, bytes: Uint8Array): void {
     this.#transport.post({ kind: 'news', memberIndex, bytes });
   }
 
-  /** A peer whose process is gone is suspected at once: its groups need no time-out to elect another leader. */
+  /**
+   * If a link goes down, the peer is suspected at once, so that its groups elect a new leader without waiting for a
+   * timeout.
+   */
   #onLink({ memberIndex, isUp, transport, reason }: Extract<TransportMessage, { kind: 'link' }>): void {
     const change = { node: this.topology.nodeIds[memberIndex] ?? 0, isUp, transport, reason };
     this.tell('link', change);
@@ -309,7 +363,10 @@ export class Node extends Engine {
     for (const slot of this.workers.slots) slot.post({ kind: 'suspect', memberIndex });
   }
 
-  /** As that of a cluster; what the client endpoint has taken is answered meanwhile. */
+  /**
+   * Closes the node. It waits up to `closeTimeoutMs` for calls in flight, including those of remote clients, transfers
+   * its leaderships, and releases the data directory.
+   */
   override async close(): Promise<void> {
     this.#availability.close();
     this.#members.close(closed());
@@ -323,7 +380,10 @@ export class Node extends Engine {
     await this.#transport.close();
   }
 
-  /** Others lead what this node leads before it stops, so that no client waits for an election. Bounded: there may be nobody who can. */
+  /**
+   * Transfers this node's leaderships before it stops, so that no client waits for an election. The wait is limited,
+   * because there may be no eligible successor.
+   */
   async #handOver(): Promise<void> {
     const start = performance.now();
     const led = this.#statuses().filter(({ role }) => role === ROLE_LEADER);
@@ -337,7 +397,7 @@ export class Node extends Engine {
     }
   }
 
-  /** A successor counts once it has said that it leads: before that it still asks for votes. */
+  /** A successor counts only once it has announced that it leads, and not while it is still campaigning. */
   #awaitsSuccessor(led: readonly StatusReader[]): boolean {
     const isLed = ({ role, leaderHint }: StatusReader): boolean => role !== ROLE_LEADER && leaderHint >= 0;
     const isUp = this.topology.nodeIds.some((_, member) => readLinkStatus(this.#linkStatus, member).state === 'up');
@@ -356,7 +416,8 @@ export class Node extends Engine {
 function noLeader(shard: number): SynodError {
   return new SynodError(
     'ERR_SYNOD_NO_LEADER',
-    `Shard ${shard} has no leader that this node knows of: are a majority of the members up and reachable?`,
+    `Shard ${shard} has no leader that this node knows of. Check that a majority of the members is up and ` +
+      'reachable.',
   );
 }
 
@@ -369,9 +430,12 @@ function noVote(id: number, shards: readonly number[]): SynodError {
 
 function noMember(nodeId: number, members: readonly { id: number }[]): SynodError {
   const ids = members.map(({ id }) => id).join(', ');
-  return new SynodError('ERR_SYNOD_CONFIG', `There is no node ${nodeId}: members are ${ids}.`);
+  return new SynodError('ERR_SYNOD_CONFIG', `There is no node ${nodeId}. The members are ${ids}.`);
 }
 
 function noSuch(shard: number, nodeId: number): SynodError {
-  return new SynodError('ERR_SYNOD_CONFIG', `There is no shard ${shard} at node ${nodeId}: shards count from 0.`);
+  return new SynodError(
+    'ERR_SYNOD_CONFIG',
+    `There is no shard ${shard} at node ${nodeId}. Shards are numbered from 0.`,
+  );
 }

@@ -65,7 +65,7 @@ export class Acceptor {
       words[at + M_BALLOT] = ballot;
       words[at + M_SEQUENCE] = state.promiseSequence;
       words[at + M_COMMIT] = state.commitWatermark;
-      if (CONTRACTS) ensures(state.promiseSequence > before, 'A3: a new promise is persisted anew');
+      if (CONTRACTS) ensures(state.promiseSequence > before, 'A3: a new promise must be persisted');
     }
     if (CONTRACTS) ensures(state.promisedBallot === ballot, 'A2: the ballot is promised');
     return state.promiseSequence;
@@ -112,7 +112,7 @@ export class Acceptor {
     const state = this.#state;
     const ballot = message[M_BALLOT] as Ballot;
     const attempt = message[PREPARE_ATTEMPT];
-    assert(ballot >= state.answeredBallot, 'an answered ballot was promised');
+    assert(ballot >= state.answeredBallot, 'a ballot must be promised before it is answered');
     if (ballot === state.answeredBallot && attempt <= state.answeredAttempt) {
       if (state.answeredAttempt === ANSWERED_IN_EARLIER_LIFE) this.#reject(message[M_FROM] as MemberIndex, ballot);
       return false;
@@ -179,7 +179,7 @@ export class Acceptor {
       this.#vote(slot, same, message);
     }
     this.#accepted(from, message[M_BALLOT] as Ballot, slot, slot + 1, window.voteSequence[i]);
-    if (CONTRACTS) ensures(window.voteBallot[i] === message[M_BALLOT], 'A11: the vote is at the ballot');
+    if (CONTRACTS) ensures(window.voteBallot[i] === message[M_BALLOT], 'A11: the vote must have the proposed ballot');
     if (CONTRACTS) ensures(state.promisedBallot >= window.voteBallot[i], 'A11: a vote never exceeds the promise');
     return true;
   }

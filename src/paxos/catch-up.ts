@@ -69,7 +69,7 @@ export class CatchUp {
 
   /** Returns the highest commit watermark that a member has reported. */
   commitOf(member: MemberIndex): Slot {
-    assert(member >= 0 && member < MEMBERS_MAX, 'a member index');
+    assert(member >= 0 && member < MEMBERS_MAX, 'the member index must be valid');
     return this.#peerCommit[member] as Slot;
   }
 
@@ -83,7 +83,7 @@ export class CatchUp {
 
   note(from: MemberIndex, commit: Slot): void {
     this.#heardTick[from] = this.#state.tick;
-    assert(from !== this.#state.configuration.self, 'a replica notes the watermarks of others');
+    assert(from !== this.#state.configuration.self, 'a watermark must be reported by another member');
     if (commit > (this.#peerCommit[from] as Slot)) this.#peerCommit[from] = commit;
   }
 
@@ -225,7 +225,7 @@ export class CatchUp {
     if (end > this.#askedMost) this.#askedMost = end;
     if (CONTRACTS) {
       const isTold = first >= state.commitWatermark && end <= (this.#peerCommit[this.#asked] as Slot);
-      ensures(isTold && end <= first + FETCH_SLOTS_MAX, 'K8: a bounded question');
+      ensures(isTold && end <= first + FETCH_SLOTS_MAX, 'K8: a fetch must be bounded');
     }
   }
 
@@ -246,7 +246,7 @@ export class CatchUp {
     let end = message[FETCH_END] as Slot;
     if (end > first + FETCH_SLOTS_MAX) end = first + FETCH_SLOTS_MAX;
     if (end > state.commitWatermark) end = state.commitWatermark;
-    assert(end - first <= FETCH_SLOTS_MAX, 'one answer is bounded');
+    assert(end - first <= FETCH_SLOTS_MAX, 'a fetch response must be bounded');
     for (let slot = first; slot < end; slot++) this.#serve(slot, message[M_FROM] as MemberIndex);
   }
 
@@ -309,7 +309,10 @@ export class CatchUp {
    */
   published(watermark: Slot, bytes: number, truncationPoint: Slot): void {
     const state = this.#state;
-    assert(watermark >= state.snapshotWatermark && watermark <= state.commitWatermark, 'snapshots follow one another');
+    assert(
+      watermark >= state.snapshotWatermark && watermark <= state.commitWatermark,
+      'a new snapshot must lie between the last one and the commit watermark',
+    );
     assert(truncationPoint <= watermark, 'K4: a truncated slot is in a snapshot');
     state.snapshotWatermark = watermark;
     state.snapshotBytes = bytes;
@@ -325,7 +328,7 @@ export class CatchUp {
    */
   withdrawn(watermark: Slot, bytes: number): void {
     const state = this.#state;
-    assert(watermark <= state.snapshotWatermark, 'K7: what is left is older');
+    assert(watermark <= state.snapshotWatermark, 'K7: the remaining snapshot must be older than the damaged one');
     state.snapshotWatermark = watermark;
     state.snapshotBytes = bytes;
   }
@@ -353,13 +356,13 @@ export class CatchUp {
    */
   install(watermark: Slot, bytes: number): void {
     const state = this.#state;
-    assert(state.role !== LEADER, 'who leads lags behind nobody');
-    if (CONTRACTS) requires(watermark > state.commitWatermark, 'K5: a snapshot is installed to get further');
+    assert(state.role !== LEADER, 'a leader must not lag behind another member');
+    if (CONTRACTS) requires(watermark > state.commitWatermark, 'K5: an installed snapshot must advance the watermark');
     const promised = state.promisedBallot;
     state.window.advance(watermark);
     this.published(watermark, bytes, watermark);
     this.#pace.begin();
     this.#askTick = -1;
-    if (CONTRACTS) ensures(state.promisedBallot === promised, 'K6: the promise stays');
+    if (CONTRACTS) ensures(state.promisedBallot === promised, 'K6: installing a snapshot must not change the promise');
   }
 }

@@ -29,13 +29,13 @@ export class Configuration {
     const known = nodeIds.filter((id) => id !== 0);
     assert(epoch >= 1, 'epochs start at 1');
     assert(nodeIds.length >= 1 && nodeIds.length <= MEMBERS_MAX, 'member count out of range');
-    assert(new Set(known).size === known.length, 'a node is a member once');
+    assert(new Set(known).size === known.length, 'member ids must be distinct');
     assert(
       known.every((id) => id >= 1 && id <= NODE_ID_MAX),
       'node id out of range',
     );
-    assert(self >= 0 && self < nodeIds.length && nodeId >= 1, 'this node has a place and an id');
-    assert(quorums.memberCount === nodeIds.length, 'quorums are of another member count');
+    assert(self >= 0 && self < nodeIds.length && nodeId >= 1, 'this node must have a member index and an id');
+    assert(quorums.memberCount === nodeIds.length, 'the quorums must match the member count');
     this.epoch = epoch;
     this.nodeIds = nodeIds;
     this.self = self;

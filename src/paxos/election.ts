@@ -98,8 +98,8 @@ export class Election {
   /** Records a message from the leader `member`, and restarts the election timeout. */
   hear(member: MemberIndex): void {
     const state = this.#state;
-    assert(member !== state.configuration.self, 'a leader does not hear itself');
-    assert(state.role === FOLLOWER, 'who hears a leader follows it');
+    assert(member !== state.configuration.self, 'a leader must not receive its own heartbeat');
+    assert(state.role === FOLLOWER, 'a member that hears a leader must be a follower');
     state.leaderHint = member;
     state.relay = -1;
     this.#heardTick = state.tick;
@@ -117,7 +117,7 @@ export class Election {
   promised(): void {
     const state = this.#state;
     this.#proposer.stepDown();
-    assert(state.role === FOLLOWER, 'who promises to another follows');
+    assert(state.role === FOLLOWER, 'a member that promised to another must be a follower');
     this.#deadline = state.tick + this.#timeout();
     this.#queryTick = -1;
     this.campaignAt = 0;
@@ -140,7 +140,7 @@ export class Election {
     this.#heardTick = -1;
     const count = state.configuration.nodeIds.length;
     const rank = (state.configuration.self - member + count) % count;
-    assert(rank >= 0 && rank < count, 'ranks are member distances');
+    assert(rank >= 0 && rank < count, 'an election rank must be a distance between member indices');
     this.#deadline = state.tick + rank;
   }
 
@@ -157,7 +157,8 @@ export class Election {
     const wasCandidate = state.role === CANDIDATE;
     if (state.role === LEADER) this.#tickLeader();
     else if (state.role === FOLLOWER && this.#mayAsk) this.#tickFollower();
-    if (CONTRACTS) ensures(wasCandidate || isPlanned || state.role !== CANDIDATE, 'C4: time alone elects nobody');
+    if (CONTRACTS)
+      ensures(wasCandidate || isPlanned || state.role !== CANDIDATE, 'C4: a tick alone must not start a campaign');
   }
 
   /** A standby also queries the others. It may have missed its own removal, and would not find out otherwise (M20). */
@@ -233,7 +234,8 @@ export class Election {
       state.see(message[M_BALLOT] as Ballot);
       this.#campaignAnew();
     } else this.answerStatus(message);
-    if (CONTRACTS) ensures(state.promisedBallot === promised || isAskedToElect, 'C3: a question promises nothing');
+    if (CONTRACTS)
+      ensures(state.promisedBallot === promised || isAskedToElect, 'C3: a pre-vote must not change the promise');
   }
 
   /**
@@ -270,7 +272,7 @@ export class Election {
   onStatusReply(message: Float64Array): void {
     const state = this.#state;
     if (state.role !== FOLLOWER || this.#queryTick < 0 || !state.hasState) return;
-    assert(this.#leaderlessMembers !== 0, 'a status round begins with this replica');
+    assert(this.#leaderlessMembers !== 0, 'a pre-vote must start by counting this replica');
     state.see(message[M_BALLOT]);
     if (message[STATUS_REPLY_HEARS] === 1) {
       this.#reachThrough(message[M_FROM] as MemberIndex);
@@ -287,7 +289,7 @@ export class Election {
     if (CONTRACTS) {
       const isAgreed =
         state.configuration.quorums.isLeaderQuorum(this.#leaderlessMembers) && message[STATUS_REPLY_HEARS] !== 1;
-      ensures(state.role === FOLLOWER || isAgreed, 'C1: a campaign begins where a quorum hears no leader');
+      ensures(state.role === FOLLOWER || isAgreed, 'C1: a campaign may begin only if a quorum hears no leader');
     }
   }
 
@@ -317,7 +319,10 @@ export class Election {
       this.#campaign(message[TRANSFER_APPOINTS] === 1);
     }
     if (CONTRACTS)
-      ensures(state.promisedBallot === promised || message[M_BALLOT] >= promised, 'C2: a stale leader moves nobody');
+      ensures(
+        state.promisedBallot === promised || message[M_BALLOT] >= promised,
+        'C2: a stale leader must not change the promise',
+      );
   }
 
   /** Starts a campaign, or defers it while a granted lease lasts. All campaigns go through here. */

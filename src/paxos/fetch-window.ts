@@ -78,14 +78,14 @@ export class FetchWindow {
 
   /** Records the size of a received value. */
   measure(bytes: number): void {
-    assert(bytes <= VALUE_BYTES_MAX, 'no value is larger than the largest');
+    assert(bytes <= VALUE_BYTES_MAX, 'a value must not exceed the maximum size');
     const faded = this.#valueBytes * (1 - FADING);
     this.#valueBytes = bytes > faded ? bytes : faded;
   }
 
   /** Grows the window after `slots` missing slots were learned. */
   progress(slots: number): void {
-    assert(slots > 0, 'progress is forward');
+    assert(slots > 0, 'a fetch must advance by at least one slot');
     this.#slots += this.#slots < this.#steepBelow ? slots : slots / 8;
     const most = FETCH_SLOTS_PER_TICK * (1 + this.#wayTicks);
     if (this.#slots > most) this.#slots = most;

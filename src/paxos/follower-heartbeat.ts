@@ -78,8 +78,10 @@ export class FollowerHeartbeat {
       REPLY_STAMP * stamp + (isBurdened ? REPLY_BURDENED : 0) + (rests ? REPLY_QUIESCED : 0);
     words[at + HEARTBEAT_REPLY_PAYLOAD] = state.payload;
     words[at + M_COMMIT] = state.commitWatermark;
-    if (CONTRACTS) ensures(stamp === 0 || !state.hasVotedForStop, 'H3: the new members owe this lease nothing');
-    if (CONTRACTS) ensures(state.promisedBallot === ballot, 'H2: answered at promise = ballot only');
+    if (CONTRACTS)
+      ensures(stamp === 0 || !state.hasVotedForStop, 'H3: no lease may be granted after a vote for a stop-sign');
+    if (CONTRACTS)
+      ensures(state.promisedBallot === ballot, 'H2: a heartbeat is answered only if the promise equals its ballot');
   }
 
   /** Learns the watermark from a leader's TRANSFER, which saves the successor a fetch. */

@@ -72,13 +72,13 @@ export class LeaderHeartbeat {
   endReads(): void {
     this.#readsEnd = this.roundSerial;
     this.lease.revoke();
-    if (CONTRACTS) ensures(this.lease.askedMs === 0, 'Q4: no lease is asked for in this epoch');
+    if (CONTRACTS) ensures(this.lease.askedMs === 0, 'Q4: no lease may be requested after a stop-sign');
   }
 
   /** Sends a HEARTBEAT to all members and returns the round's number. */
   beginRound(ballot: Ballot): number {
     const state = this.#state;
-    assert(ballot === state.promisedBallot, 'a leader stands by the ballot that it promised');
+    assert(ballot === state.promisedBallot, "a leader's ballot must equal its promise");
     this.roundSerial += 1;
     this.#lastRound[state.configuration.self] = this.roundSerial;
     this.#lastReplyTick[state.configuration.self] = state.tick;
@@ -98,7 +98,7 @@ export class LeaderHeartbeat {
 
   /** Records that a member is alive. Any response in the leader's ballot counts. */
   onContact(from: MemberIndex): void {
-    assert(from !== this.#state.configuration.self, 'contact is with others');
+    assert(from !== this.#state.configuration.self, 'a response must come from another member');
     this.#lastReplyTick[from] = this.#state.tick;
   }
 
@@ -116,7 +116,11 @@ export class LeaderHeartbeat {
     const isNewest = message[HEARTBEAT_ROUND] >= this.#lastRound[from];
     if (isNewest) payloads[from] = message[HEARTBEAT_REPLY_PAYLOAD];
     this.onReply(from, message[HEARTBEAT_ROUND], isBurdened, stamp);
-    if (CONTRACTS) ensures(!isNewest || payloads[from] === message[HEARTBEAT_REPLY_PAYLOAD], 'Q5: the newest counts');
+    if (CONTRACTS)
+      ensures(
+        !isNewest || payloads[from] === message[HEARTBEAT_REPLY_PAYLOAD],
+        'Q5: the newest vote payload must be kept',
+      );
   }
 
   /**
@@ -146,7 +150,8 @@ export class LeaderHeartbeat {
       if (quorums.isAcceptQuorum(this.#answeredBy(candidate))) this.confirmedRound = candidate;
     }
     assert(this.confirmedRound <= this.roundSerial, 'only rounds that began are confirmed');
-    if (CONTRACTS) ensures(this.confirmedRound >= this.#firstRound, 'Q2: of this leadership');
+    if (CONTRACTS)
+      ensures(this.confirmedRound >= this.#firstRound, 'Q2: a confirmed round must belong to this leadership');
   }
 
   /** Returns the mask of members that have answered `round` or a later one. */

@@ -64,7 +64,7 @@ export class Learner {
     state.outbox.words[at + M_COMMIT] = slot;
     if (CONTRACTS) ensures(state.commitWatermark > before, 'L2: the watermark moved up');
     if (CONTRACTS)
-      ensures(state.nextEpochSlot === 0 || slot === state.nextEpochSlot, 'L7: an epoch ends behind its stop-sign');
+      ensures(state.nextEpochSlot === 0 || slot === state.nextEpochSlot, 'L7: an epoch ends right after its stop-sign');
   }
 
   /**

@@ -94,7 +94,7 @@ export class LeaseGrant {
     const isOver = this.#state.clock[0] > this.#untilMs[0];
     const isReleased = released > 0 && released >= this.#ballot;
     const allows = isOver || isReleased || (this.#holder === from && from >= 0);
-    if (CONTRACTS) ensures(allows || !isOver, 'G4: nobody is bound for ever');
+    if (CONTRACTS) ensures(allows || !isOver, 'G4: a granted lease must expire');
     return allows;
   }
 

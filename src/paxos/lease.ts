@@ -40,7 +40,7 @@ export class Lease {
 
   constructor(state: ReplicaState, terms: LeaseTerms) {
     assert(terms.leaseMs >= 0, 'a lease has no negative length');
-    assert(terms.driftPpm >= 0 && terms.driftPpm < MILLION, 'a clock that may stand still bounds nothing');
+    assert(terms.driftPpm >= 0 && terms.driftPpm < MILLION, 'the clock drift must be less than 100 %');
     this.#state = state;
     this.#terms = terms;
   }

@@ -114,8 +114,8 @@ export function dueSteps(
 export function evenWarning(voters: number): string | undefined {
   if (voters % 2 === 1) return undefined;
   if (voters === 2)
-    return 'Two members vote, and neither can do without the other: add a third, or make one a standby.';
-  return `${voters} members vote, and bear no more failures than ${voters - 1}: add one, or make one a standby.`;
+    return 'With two voters, the failure of either one stops the cluster. Add a third, or make one a standby.';
+  return `${voters} voters tolerate no more failures than ${voters - 1}. Add one, or make one a standby.`;
 }
 
 export function encodeMembers(set: MemberSet): Uint8Array {
@@ -131,7 +131,10 @@ export function decodeMembers(bytes: Uint8Array): MemberSet {
     // The check below reports the error.
   }
   if (isMemberSet(set)) return set;
-  throw new SynodError('ERR_SYNOD_INVARIANT', 'What names the members of an epoch makes no sense: report this.');
+  throw new SynodError(
+    'ERR_SYNOD_INVARIANT',
+    'The stored member list of an epoch is invalid. Please report this as a bug.',
+  );
 }
 
 export function isMemberSet(value: unknown): value is MemberSet {
@@ -153,6 +156,7 @@ function sorted(members: MemberEntry[]): MemberEntry[] {
 function tooMany(places: number): SynodError {
   return new SynodError(
     'ERR_SYNOD_MEMBERS',
-    `A change passes through a set of old and new members together, at most ${places}: make it in several steps.`,
+    `During a change, the old and new members together must not exceed ${places}. Make the change in several ` +
+      'steps.',
   );
 }

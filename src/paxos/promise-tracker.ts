@@ -32,7 +32,7 @@ export class PromiseTracker {
 
   /** Returns the number of votes received in a member's current response. */
   reportsOf(member: MemberIndex): number {
-    assert(member >= 0 && member < MEMBERS_MAX, 'a member index');
+    assert(member >= 0 && member < MEMBERS_MAX, 'the member index must be valid');
     return this.#reports[member];
   }
 

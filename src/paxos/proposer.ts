@@ -107,7 +107,8 @@ export class Proposer {
     this.#movedTick = state.tick;
     this.#setRole(CANDIDATE);
     state.leaderHint = -1;
-    if (CONTRACTS) ensures(this.ballot > before && this.ballot === state.promisedBallot, 'P1: a fresh ballot');
+    if (CONTRACTS)
+      ensures(this.ballot > before && this.ballot === state.promisedBallot, 'P1: a campaign must use a new ballot');
     this.#sendPrepare();
   }
 
@@ -185,7 +186,8 @@ export class Proposer {
     for (; slot < end && !this.hasProposedStop; slot++) this.#recoverSlot(slot);
     this.recoveryEnd = slot;
     this.readFloor = slot;
-    if (CONTRACTS) ensures(this.hasProposedStop || slot >= state.window.nextSlot, 'P6: the whole suffix was looked at');
+    if (CONTRACTS)
+      ensures(this.hasProposedStop || slot >= state.window.nextSlot, 'P6: phase 1 must cover every open slot');
     if (CONTRACTS) ensures(!this.hasProposedStop || !this.canPropose, 'P19: nothing follows a stop-sign');
   }
 
@@ -277,7 +279,7 @@ export class Proposer {
     assert(length > 0, 'an empty value would read as a no-op');
     const slot = this.#state.window.nextSlot;
     this.#proposeAt(slot, length, crc, VALUE_STAGED);
-    if (CONTRACTS) ensures(slot >= this.recoveryEnd, 'P9: above the suffix of phase 1');
+    if (CONTRACTS) ensures(slot >= this.recoveryEnd, 'P9: a new proposal must follow the slots of phase 1');
     return slot;
   }
 
@@ -366,7 +368,7 @@ export class Proposer {
     }
     this.#ownVoteCursor = slot;
     this.#learner.maybeAdvance();
-    if (CONTRACTS) ensures(state.promiseSequence <= state.persistedSequence, 'P13: who leads has a durable promise');
+    if (CONTRACTS) ensures(state.promiseSequence <= state.persistedSequence, "P13: a leader's promise must be durable");
   }
 
   /**
@@ -382,7 +384,8 @@ export class Proposer {
     state.see(promised);
     if (message[M_BALLOT] !== this.ballot) return;
     if (promised > this.ballot || (promised === this.ballot && state.role === CANDIDATE)) this.stepDown();
-    if (CONTRACTS) ensures(promised <= this.ballot || state.role === FOLLOWER, 'P14: a higher promise ends it');
+    if (CONTRACTS)
+      ensures(promised <= this.ballot || state.role === FOLLOWER, 'P14: a higher promise must end the leadership');
   }
 
   /**

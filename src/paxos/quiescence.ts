@@ -94,7 +94,7 @@ export class Quiescence {
     this.#resting = 0;
     state.isQuiesced = false;
     state.restRound = 0;
-    if (CONTRACTS) ensures(!state.isQuiesced && state.restRound === 0, 'Z1: whatever comes in ends the rest');
+    if (CONTRACTS) ensures(!state.isQuiesced && state.restRound === 0, 'Z1: any activity must end quiescence');
   }
 
   /**
@@ -127,12 +127,15 @@ export class Quiescence {
    */
   onHeartbeat(message: Float64Array): boolean {
     const state = this.#state;
-    assert(state.role !== LEADER, 'a leader hears no other');
+    assert(state.role !== LEADER, 'a leader must not be quiesced by another leader');
     const isAsked = message[HEARTBEAT_QUIESCE] === 1;
     state.isQuiesced =
       isAsked && message[M_COMMIT] === state.commitWatermark && this.#isIdle && !this.#roles.reads.isAsking;
     if (CONTRACTS)
-      ensures(!state.isQuiesced || (isAsked && state.commitWatermark === message[M_COMMIT]), 'Z2: nothing is missing');
+      ensures(
+        !state.isQuiesced || (isAsked && state.commitWatermark === message[M_COMMIT]),
+        'Z2: a quiescing replica must have every chosen slot',
+      );
     return state.isQuiesced;
   }
 
@@ -144,13 +147,14 @@ export class Quiescence {
    */
   onReply(message: Float64Array): void {
     const state = this.#state;
-    if (CONTRACTS) requires(state.role === LEADER, 'Z3: only a leader asks others to rest');
+    if (CONTRACTS) requires(state.role === LEADER, 'Z3: only a leader asks others to quiesce');
     const from = message[M_FROM] as MemberIndex;
     const isMeant = state.restRound > 0 && message[HEARTBEAT_ROUND] >= state.restRound;
     const rests = isMeant && (message[HEARTBEAT_REPLY_FLAGS] & REPLY_QUIESCED) !== 0;
     this.#resting = rests ? this.#resting | (1 << from) : this.#resting & ~(1 << from);
     state.isQuiesced = isMeant && this.#areAllResting();
-    if (CONTRACTS) ensures(!state.isQuiesced || rests || this.#resting !== 0, 'Z4: nobody rests alone');
+    if (CONTRACTS)
+      ensures(!state.isQuiesced || rests || this.#resting !== 0, 'Z4: a leader must not quiesce before its followers');
   }
 
   #areAllResting(): boolean {

@@ -25,7 +25,7 @@ export class Quorums {
     const acceptQuorum = accept ?? majority(voterCount);
     assert(prepareQuorum >= 1 && prepareQuorum <= voterCount, 'prepare quorum out of range');
     assert(acceptQuorum >= 1 && acceptQuorum <= voterCount, 'accept quorum out of range');
-    assert(prepareQuorum + acceptQuorum > voterCount, 'prepare and accept quorums must meet');
+    assert(prepareQuorum + acceptQuorum > voterCount, 'prepare and accept quorums must intersect');
     this.memberCount = memberCount;
     this.voters = voters;
     this.#voterCount = voterCount;

@@ -82,7 +82,7 @@ export class ReadIndex {
 
   /** Requests a read index for the reads that are waiting now. Returns the serial number whose response covers them. */
   ask(mode: number): number {
-    assert(mode === READ_BY_ROUND || mode === READ_BY_LEASE, 'a read goes by a round or by a lease');
+    assert(mode === READ_BY_ROUND || mode === READ_BY_LEASE, 'a read must be confirmed by a round or by a lease');
     if (this.#isAwaited(mode)) {
       this.#wanted[mode] = this.#asked[mode] + 1;
       return this.#wanted[mode];
@@ -140,7 +140,7 @@ export class ReadIndex {
     const mode = message[READ_INDEX_MODE];
     if ((mode !== READ_BY_ROUND && mode !== READ_BY_LEASE) || message[READ_INDEX_NONCE] !== this.#nonce) return;
     const serial = message[READ_INDEX_SERIAL];
-    if (CONTRACTS) requires(serial <= this.#asked[mode], 'R1: nobody asked that');
+    if (CONTRACTS) requires(serial <= this.#asked[mode], 'R1: a response must match a request');
     if (serial <= this.#answered[mode]) return;
     if (this.#isAwaited(mode) && serial >= this.#wanted[mode])
       this.#tookTicks[mode] = this.#state.tick - this.#sinceTick[mode];
@@ -151,7 +151,7 @@ export class ReadIndex {
       this.#begin(mode);
       this.#sinceTick[mode] = this.#state.tick;
     }
-    if (CONTRACTS) ensures(this.#answered[mode] === serial, 'R2: no more is answered than was asked');
+    if (CONTRACTS) ensures(this.#answered[mode] === serial, 'R2: a response must not cover more than was requested');
   }
 
   /** Repeats a request if it has timed out or the leader has changed. */

@@ -152,9 +152,10 @@ export class Reconfiguration {
     words[at + M_SEQUENCE] = state.nextSequence();
     state.promiseSequence = state.lastSequence;
     if (CONTRACTS) ensures(state.window.nextSlot === nextEpochSlot, 'M5: the window is empty');
-    if (CONTRACTS) ensures(state.role !== LEADER, 'M7: no leadership goes on over the border');
-    if (CONTRACTS) ensures(state.promiseSequence === state.lastSequence, 'M14: the mark comes first');
-    if (CONTRACTS) ensures(state.promisedBallot === promisedBallot, 'M17: ballots go on growing');
+    if (CONTRACTS) ensures(state.role !== LEADER, 'M7: no leadership continues across an epoch boundary');
+    if (CONTRACTS)
+      ensures(state.promiseSequence === state.lastSequence, "M14: every response must wait for the epoch's record");
+    if (CONTRACTS) ensures(state.promisedBallot === promisedBallot, 'M17: ballots must keep increasing');
     return state.lastSequence;
   }
 

@@ -28,7 +28,7 @@ export function recoverCommit(state: ReplicaState, commit: Slot, truncationPoint
   window.advance(commit);
   if (isOver) state.nextEpochSlot = commit;
   if (CONTRACTS)
-    ensures(state.nextEpochSlot === 0 || state.nextEpochSlot === commit, 'W4: nothing is learned behind a stop-sign');
+    ensures(state.nextEpochSlot === 0 || state.nextEpochSlot === commit, 'W4: nothing is learned after a stop-sign');
 }
 
 /**
@@ -97,7 +97,7 @@ export function recoverLostState(state: ReplicaState): void {
     const i = window.index(slot);
     window.voteBallot[i] = 0;
     window.recorded[i] = window.learned[i];
-    if (CONTRACTS) ensures(window.voteBallot[i] === 0, 'W2: who forgot has no votes');
+    if (CONTRACTS) ensures(window.voteBallot[i] === 0, 'W2: a member that lost its state has no votes');
   }
   state.isRejoining = true;
   state.hasLostState = true;
@@ -132,7 +132,7 @@ export function recoverValue(
   if (ballot > 0) recoverPromise(state, ballot, sequence);
   const window = state.window;
   if (slot < window.base) return;
-  assert(slot < window.base + ACCEPTOR_WINDOW_SLOTS, 'a recorded slot lies in the window of its time');
+  assert(slot < window.base + ACCEPTOR_WINDOW_SLOTS, 'a recorded slot must be inside the slot window at that point');
   const i = window.index(slot);
   window.valueLength[i] = length;
   window.valueCrc[i] = crc;

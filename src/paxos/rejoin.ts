@@ -150,7 +150,7 @@ export class Rejoin {
    */
   onStatusReply(message: Float64Array): void {
     const state = this.#state;
-    if (CONTRACTS) requires(state.isRejoining || state.isUnverified, 'J1: nothing was forgotten');
+    if (CONTRACTS) requires(state.isRejoining || state.isUnverified, 'J1: only a member that lost its state rejoins');
     if (message[STATUS_REPLY_NONCE] !== this.#nonce) return;
     const from = message[M_FROM] as MemberIndex;
     const ballot = message[M_BALLOT] as Ballot;
@@ -164,7 +164,7 @@ export class Rejoin {
     if (!state.isRejoining) return;
     this.#speak();
     this.#acceptor.promise(ballot);
-    if (CONTRACTS) ensures(state.promisedBallot > this.#floor, 'J3: the promise lies above everything forgotten');
+    if (CONTRACTS) ensures(state.promisedBallot > this.#floor, 'J3: the promise must exceed every lost promise');
   }
 
   #addToFloor(from: MemberIndex, ballot: Ballot): void {
@@ -185,13 +185,16 @@ export class Rejoin {
   #speak(): void {
     const state = this.#state;
     if (!state.isRejoining) return;
-    assert(this.#hasFloor, 'nobody speaks before the others were asked');
+    assert(this.#hasFloor, 'a member must query the others before it votes again');
     state.isRejoining = false;
     state.lastAttempt = this.#nonce;
     state.outbox.words[state.outbox.begin(ROLE, 0, 0) + ROLE_NOW] = FOLLOWER;
     const isAbove = this.#floor === 0 || state.promisedBallot > this.#floor;
     if (state.isUnverified && !isAbove) this.#acceptor.promise((this.#floor + 1) as Ballot);
     if (CONTRACTS)
-      ensures(!state.isUnverified || this.#floor === 0 || state.promisedBallot > this.#floor, 'J4: above it');
+      ensures(
+        !state.isUnverified || this.#floor === 0 || state.promisedBallot > this.#floor,
+        'J4: an unverified member votes only above the promises of the others',
+      );
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Threads of this package's own modules. The library behind them is loaded when the first one starts: a bundler that took it apart would fail before
- * anybody could say what to do.
+ * Creates thread pools for this package's modules. piscina is loaded on first use, because in a bundle it would fail
+ * before Synod could explain that it must be external.
  */
 import { createRequire } from 'node:module';
 import type { Piscina } from 'piscina';

@@ -24,7 +24,7 @@ const HIGH_WORD_END = 2 ** 21;
 
 /** Returns true if the frame's sender is `from`, its group is below `groups`, and all its numbers are below 2^53. */
 export function isValidFrame(words: Int32Array, word: number, size: number, from: number, groups: number): boolean {
-  assert(groups > 0 && groups <= GROUPS_MAX, 'a cluster has groups');
+  assert(groups > 0 && groups <= GROUPS_MAX, 'a cluster must have at least one group');
   if (size > FRAME_BYTES_MAX || !isFrame(words, word, size)) return false;
   const type = words[word + FRAME_TYPE_WORD];
   const kind = (type >>> 8) & 0xffff;
@@ -52,4 +52,4 @@ function isCountOrNone(words: Int32Array, word: number): boolean {
   return high === -1 ? words[word] === -1 : high >>> 0 < HIGH_WORD_END;
 }
 
-assert(FRAME_HEADER_BYTES === 64, 'the header is what the rings align to');
+assert(FRAME_HEADER_BYTES === 64, 'the frame header size must equal the ring alignment');

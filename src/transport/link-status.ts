@@ -75,8 +75,8 @@ export class LinkStatusWriter {
   readonly #counts = new Float64Array(LINE_WORDS);
 
   constructor(block: SharedArrayBuffer, line: number) {
-    assert(line >= 0 && line < LINES, 'no such line');
-    assert(block.byteLength === LINES * LINE_BYTES, 'a link status block has one size');
+    assert(line >= 0 && line < LINES, 'the member index must be inside the link status block');
+    assert(block.byteLength === LINES * LINE_BYTES, 'a link status block must have the expected size');
     this.#words = new Int32Array(block);
     this.#line = line * LINE_WORDS;
     for (let word = LINK_FRAMES_OUT_WORD; word <= LINK_DROPS_IN_WORD; word += 2) {
@@ -154,7 +154,7 @@ export class LinkStatusWriter {
 
 /** Reads one line. `line` is a member index or STRANGERS_LINE. */
 export function readLinkStatus(block: SharedArrayBuffer, line: number): LinkSnapshot {
-  assert(line >= 0 && line < LINES, 'no such line');
+  assert(line >= 0 && line < LINES, 'the member index must be inside the link status block');
   const words = new Int32Array(block, line * LINE_BYTES, LINE_WORDS);
   const code = Atomics.load(words, LINK_REASON_WORD);
   return {

@@ -66,7 +66,7 @@ class LinkEnds {
     this.isLocal = link.wakeKind !== 'eventLoop';
     this.status = link.linkStatus === undefined ? ALWAYS_UP : new Int32Array(link.linkStatus);
     this.stateWord = link.linkStatus === undefined ? 0 : link.memberIndex * LINE_WORDS + LINK_STATE_WORD;
-    assert(this.stateWord < this.status.length, 'the link has its line in the status block');
+    assert(this.stateWord < this.status.length, 'the link must have an entry in the status block');
   }
 
   isUp(): boolean {
@@ -111,7 +111,10 @@ export class RingTransport implements Transport {
       return -1;
     }
     const ring = bulk ? link.outBulk : link.outControl;
-    assert(this.claimedRing === undefined || this.claimedRing === ring, 'publish one lane before claiming on another');
+    assert(
+      this.claimedRing === undefined || this.claimedRing === ring,
+      'a claim must be published before claiming on another stream',
+    );
     const offset = ring.claim(size, TYPE_FRAME);
     if (offset < 0) {
       this.dropped[member] = this.dropped[member] + 1;
@@ -144,7 +147,7 @@ export class RingTransport implements Transport {
   }
 
   poll(handler: FrameHandler, limit: number): number {
-    assert(limit > 0, 'a poll has a limit');
+    assert(limit > 0, 'a poll must have a positive limit');
     let count = 0;
     for (let index = 0; index < this.links.length; index += 1) {
       const link = this.links[index];

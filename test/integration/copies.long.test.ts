@@ -90,7 +90,7 @@ test('a rolled-back volume is detected by a peer that saw later responses, and c
   renameSync(volume, home);
   const [first, third] = await Promise.all([cluster.start(0), cluster.start(2)]);
   assert.equal([await get(third, 'a'), await get(first, 'a')], ['new', 'new']);
-  assert.match(first.warnings.join(), /disk of node 1 went back to .*, node [23] knows later answers of it/);
+  assert.match(first.warnings.join(), /disk of node 1 was rolled back to .*, and node [23] has seen later responses/);
   await settled();
   await cluster.kill(1);
   assert.is(await get(first, 'a'), 'new', 'it has learned what it lacked, and votes again');
@@ -111,7 +111,7 @@ test('two rolled-back volumes do not outvote the node with newer data, even afte
     rmSync(home, { recursive: true });
     renameSync(`${home}.volume`, home);
     const { warnings } = await cluster.start(node);
-    await until(() => warnings.join().includes('went back'));
+    await until(() => warnings.join().includes('was rolled back'));
     await cluster.kill(node);
     acceptDirectory(home);
   }

@@ -83,7 +83,7 @@ async function growThroughCrash(clients: Clients): Promise<void> {
 async function shrink(ids: number[], leaving: number[]): Promise<void> {
   await change(5, ids);
   for (const id of leaving) {
-    await until(() => nodeOf(id).warnings.some((text) => text.includes('nobody needs what it holds')));
+    await until(() => nodeOf(id).warnings.some((text) => text.includes('its data is no longer needed')));
     await close(id);
   }
 }

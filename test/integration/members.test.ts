@@ -199,10 +199,10 @@ test('an invalid membership change is rejected with a remedy, and changes nothin
   await bootstrap([1]);
   const refusals: [string[], RegExp][] = [
     [['add', memberOf(2)], /does not answer .*join/],
-    [['remove', '7'], /no member; members are 1/],
+    [['remove', '7'], /not a member; the members are 1/],
     [['remove', '1'], /last member cannot be removed/],
     [['replace', '1', memberOf(1)], /cannot replace itself/],
-    [['replace', '1', '4'], /no member; write/],
+    [['replace', '1', '4'], /expected a member such as/],
   ];
   for (const [args, why] of refusals) {
     const { code, stderr } = await cli(1, 'member', ...args);

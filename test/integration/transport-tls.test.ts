@@ -154,7 +154,9 @@ test('mismatched certificate files cause a warning, and the current certificates
   await until(isUp);
   copyFileSync((await certificates.node(1)).key, files.key);
   await a.built.reloadTls();
-  assert.ok(a.messages.some((message) => message.kind === 'warning' && /that were in use stay/.test(message.message)));
+  assert.ok(
+    a.messages.some((message) => message.kind === 'warning' && /previous ones stay in effect/.test(message.message)),
+  );
   assert.ok(isUp());
 });
 

@@ -1,6 +1,6 @@
 /**
- * `synod accept <directory>`: a member whose directory is a copy, or new, counts without waiting for the others. An act on one directory, which an option in
- * a program could not be: it would say yes again at the next accident.
+ * `synod accept <directory>` lets a member with a copied or new directory vote without waiting for the others. It is a
+ * one-time command and not a setting, because a setting would also approve every later accident.
  */
 import { type Accepted, acceptDirectory } from '../../storage/datadir/accept.ts';
 import { timeOf } from '../../storage/datadir/stamp-file.ts';
@@ -9,14 +9,15 @@ import { EXIT_OK } from '../args/exit-codes.ts';
 import { describeFlags, type FlagSetting, parseCall } from '../args/flags.ts';
 
 const FLAGS: readonly FlagSetting[] = [
-  { name: 'json', default: false, allowed: '', doc: 'one line of JSON' },
-  { name: 'help', default: false, allowed: '', doc: 'this text' },
+  { name: 'json', default: false, allowed: '', doc: 'print one line of JSON' },
+  { name: 'help', default: false, allowed: '', doc: 'show this help' },
 ];
 
 const ABOUT = [
   'synod accept <directory>',
   '',
-  'Lets a member vote whose directory is a copy or new, without the members that it waits for. What was acknowledged without it may be lost.',
+  'Lets a member with a copied or new directory vote without waiting for absent peers. Writes that were ' +
+    'acknowledged without it may be lost.',
 ];
 
 export async function runAccept(args: readonly string[]): Promise<number> {
@@ -32,8 +33,15 @@ export async function runAccept(args: readonly string[]): Promise<number> {
 }
 
 function describe({ home, wasInDoubt, needsAll, madeMs }: Accepted): string {
-  if (!wasInDoubt) return `${home} is not in doubt: nothing was changed.`;
+  if (!wasInDoubt) return `${home} is already verified. Nothing was changed.`;
   if (needsAll)
-    return `${home} votes once every member is there, and learns from the one that knows more. Where a member is gone for good, run this command again.`;
-  return `${home} last worked at ${timeOf({ madeMs })}. It votes from its next start on; what was acknowledged later without it may be lost. Start the members that are left first: once it has met a majority, an absent member that may know more is refused.`;
+    return (
+      `${home} will vote once every member is up, after catching up from the member with newer data. If a member ` +
+      'is permanently gone, run this command again.'
+    );
+  return (
+    `${home} was last active at ${timeOf({ madeMs })}. It will vote from its next start, and writes acknowledged ` +
+    'after that time may be lost. Start the remaining members first: once this node has reached a majority, ' +
+    'absent members are excluded even if they have newer data.'
+  );
 }

@@ -1,7 +1,7 @@
 /**
- * `synod member …`: who the members of a cluster are, and changes of them while it goes on.
+ * `synod member` lists and changes the members of a running cluster.
  *
- *   status of a node ─▶ the members with one change ─▶ POST /members ─▶ asked for its status until they hold
+ *   GET /status ─▶ apply one change to its members ─▶ POST /members ─▶ poll /status until the change is complete
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { MemberStatus, NodeStatus } from '../../api/status.ts';
@@ -23,17 +23,24 @@ const MS_PER_S = 1000;
 const WAIT_S_MAX = 86_400;
 const WAIT_S_DEFAULT = 600;
 
-const STANDBY: FlagSetting = { name: 'standby', default: false, allowed: '', doc: 'it follows, and does not vote' };
+const STANDBY: FlagSetting = {
+  name: 'standby',
+  default: false,
+  allowed: '',
+  doc: 'add the node as a non-voting member',
+};
 const WAIT: FlagSetting = {
   ...{ name: 'wait', default: WAIT_S_DEFAULT, ...integerIn(0, WAIT_S_MAX) },
-  doc: 'seconds until the new members must hold; what was begun goes on after them',
+  doc: 'seconds to wait for the change, which continues after a timeout',
 };
 
 interface Change extends CommandHelp {
   words: readonly string[];
-  /** The members after it, and those of them that do not vote. */
+  /** Returns the members after the change. */
   change(present: Present, words: readonly string[], isStandby: boolean): Present;
-  /** True where it was made before: nothing is asked for then, so that a node that left can answer too. */
+  /**
+   * True if the change was already made. No request is sent then, so that the command also succeeds at a removed node.
+   */
   isMade?(status: NodeStatus, words: readonly string[]): boolean;
 }
 
@@ -41,7 +48,7 @@ type Present = readonly MemberStatus[];
 
 const ADD: Change = {
   usage: 'synod member add <id@host:port> [flags]',
-  summary: 'Takes a node in that was started with --join. Once it has caught up it votes. For a standby: lets it vote.',
+  summary: 'Adds a node that was started with --join, or promotes a standby. The node votes once it has caught up.',
   details: ['The id must never have been used in this cluster.'],
   examples: ['synod member add 4@10.0.0.4:7101', 'synod member add 5@10.0.0.5:7101 --standby'],
   flags: [STANDBY, WAIT, ...CLIENT_FLAGS],
@@ -54,7 +61,7 @@ const ADD: Change = {
 };
 const REMOVE: Change = {
   usage: 'synod member remove <id> [flags]',
-  summary: 'Removes a node, be it up or not. Its id never comes back.',
+  summary: 'Removes a node, whether it is running or not. Its id can never be used again.',
   examples: ['synod member remove 2'],
   flags: [WAIT, ...CLIENT_FLAGS],
   exits: EXITS,
@@ -64,8 +71,7 @@ const REMOVE: Change = {
 };
 const REPLACE: Change = {
   usage: 'synod member replace <id> <id@host:port> [flags]',
-  summary:
-    'Removes a node, and takes another in for it that was started with --join: one change, at the end of which both things hold.',
+  summary: 'Replaces a node with a new one that was started with --join, in a single change.',
   examples: ['synod member replace 2 4@10.0.0.4:7101'],
   flags: [WAIT, ...CLIENT_FLAGS],
   exits: EXITS,
@@ -87,23 +93,23 @@ const REPLACE: Change = {
     if (isMember) return true;
     throw new FlagError(
       '<id>',
-      `node ${old} was removed, and ${formatMember(member)} is no member; take a node in with synod member add`,
+      `node ${old} was already removed, and ${formatMember(member)} is not a member; add it with synod member ` + 'add',
     );
   },
 };
 const LIST: CommandHelp = {
   usage: 'synod member list [flags]',
-  summary: 'Prints the members of the cluster, as a running node knows them.',
+  summary: 'Prints the members of the cluster, according to a running node.',
   examples: ['synod member list --json'],
   flags: CLIENT_FLAGS,
   exits: [EXIT_OK, EXIT_FAILED, EXIT_USAGE, EXIT_RETRY],
 };
 
 const MEMBER_COMMANDS: CommandTable = {
-  list: { summary: 'prints the members', load: async () => runList },
-  add: { summary: 'takes a new node in', load: async () => (args) => runChange(ADD, args) },
-  remove: { summary: 'removes a node', load: async () => (args) => runChange(REMOVE, args) },
-  replace: { summary: 'a new node in the place of another', load: async () => (args) => runChange(REPLACE, args) },
+  list: { summary: 'list the members', load: async () => runList },
+  add: { summary: 'add a node', load: async () => (args) => runChange(ADD, args) },
+  remove: { summary: 'remove a node', load: async () => (args) => runChange(REMOVE, args) },
+  replace: { summary: 'replace a node with a new one', load: async () => (args) => runChange(REPLACE, args) },
 };
 
 export async function runMember(args: readonly string[]): Promise<number> {
@@ -157,7 +163,10 @@ async function runChange(command: Change, args: readonly string[]): Promise<numb
   if (name(status.members) !== name(wanted))
     throw (
       failure ??
-      new SynodError('ERR_SYNOD_MEMBERS_BUSY', 'Another change followed this one: look at synod member list.')
+      new SynodError(
+        'ERR_SYNOD_MEMBERS_BUSY',
+        'The members were changed again by another request. Check them with synod member list.',
+      )
     );
   tell(status, values['json'] === true);
   const warning = evenWarning(status.members.filter(({ votes }) => votes).length);
@@ -184,7 +193,7 @@ async function requestChange(
   }
 }
 
-/** Waits for a change that goes on, though nobody answered the call in time. */
+/** Polls until the change is complete, even if the request itself timed out. */
 async function settled(client: HttpClient, deadline: number, failure: unknown): Promise<NodeStatus> {
   const isOver =
     failure instanceof SynodError && !['ERR_SYNOD_MEMBERS_BUSY', 'ERR_SYNOD_OUTCOME_UNKNOWN'].includes(failure.code);
@@ -193,7 +202,13 @@ async function settled(client: HttpClient, deadline: number, failure: unknown): 
     const status = await statusOf(client);
     if (!status.isChanging) return status;
     if (performance.now() > deadline)
-      throw failure ?? new SynodError('ERR_SYNOD_MEMBERS_BUSY', 'The change still goes on.');
+      throw (
+        failure ??
+        new SynodError(
+          'ERR_SYNOD_MEMBERS_BUSY',
+          'The membership change is still in progress. Follow it with synod member list.',
+        )
+      );
     await delay(POLL_MS);
   }
 }
@@ -203,7 +218,7 @@ async function statusOf(client: HttpClient): Promise<NodeStatus> {
   if (status.members !== undefined) return status as NodeStatus;
   throw new SynodError(
     'ERR_SYNOD_CONFIG',
-    'What answers there is no node of several: a cluster in one process keeps its replicas.',
+    'The server at this address reports no members. An in-process cluster has a fixed set of replicas.',
   );
 }
 
@@ -211,21 +226,21 @@ function tell({ epoch, isChanging, members }: NodeStatus, isJson: boolean): void
   if (isJson) console.log(JSON.stringify({ epoch, isChanging, members }));
   else {
     for (const member of members) console.log(`${formatMember(member)}${describe(member)}`);
-    if (isChanging) console.log('a change is under way');
+    if (isChanging) console.log('a change is in progress');
   }
 }
 
 function describe({ votes, isLearning, shardsArrived, slotsBehind }: MemberStatus): string {
-  const role = isLearning === true ? '  learns, and votes then' : votes ? '' : '  standby';
+  const role = isLearning === true ? '  learner (votes once it has caught up)' : votes ? '' : '  standby';
   if (shardsArrived === undefined) return role;
-  return `${role}  ${shardsArrived} shards have arrived, ${slotsBehind} slots behind`;
+  return `${role}  ${shardsArrived} shards switched, ${slotsBehind} slots behind`;
 }
 
 function memberOf(word = ''): Member {
   try {
     return checkMembers(word)[0] as Member;
   } catch {
-    throw new FlagError('<id@host:port>', `'${word}' is no member; write 4@10.0.0.4:7101`);
+    throw new FlagError('<id@host:port>', `expected a member such as 4@10.0.0.4:7101, got '${word}'`);
   }
 }
 
@@ -233,11 +248,15 @@ function wasRemoved({ removed = [] }: NodeStatus, word = ''): boolean {
   return removed.map(String).includes(word);
 }
 
-/** A node is named as its own replacement. Only after a change can that be a move which is repeated; else its operator may take it for a repair. */
+/**
+ * Handles a node that is named as its own replacement. After an earlier change, this may be a repeated change of
+ * address. Otherwise it is an error, because the operator may be trying to repair a lost disk.
+ */
 function wasMoved({ epoch }: NodeStatus, { id }: Member): true {
   const advice =
-    `Node ${id} is a member at that address already, and cannot replace itself. If it lost its disk, start it with --join and an id that was never used, ` +
-    `then: synod member replace ${id} <new id@host:port>. Or, where three or more vote, start it as node ${id} with --lost-replicas rejoin. Nothing was changed.`;
+    `Node ${id} is already a member at that address, and cannot replace itself. If it lost its disk, start it ` +
+    `with --join and an unused id, then run: synod member replace ${id} <new id@host:port>. Or, with three or ` +
+    `more voters, start it as node ${id} with --lost-replicas rejoin. Nothing was changed.`;
   if (epoch === FIRST_EPOCH) throw new SynodError('ERR_SYNOD_MEMBERS', advice);
   console.error(`synod: ${advice}`);
   return true;
@@ -246,5 +265,5 @@ function wasMoved({ epoch }: NodeStatus, { id }: Member): true {
 function presentOf(present: Present, word = ''): Present[number] {
   const found = present.find(({ id }) => String(id) === word);
   if (found !== undefined) return found;
-  throw new FlagError('<id>', `'${word}' is no member; members are ${present.map(({ id }) => id).join(', ')}`);
+  throw new FlagError('<id>', `'${word}' is not a member; the members are ${present.map(({ id }) => id).join(', ')}`);
 }

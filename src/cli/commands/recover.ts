@@ -1,5 +1,6 @@
 /**
- * `synod recover <directory> --force-new-cluster`: the majority is lost for good, and one node goes on alone with what it knows. Without the flag it only tells.
+ * `synod recover <directory> --force-new-cluster` turns one surviving node into a new cluster after the majority is
+ * permanently lost. Without the flag it only reports the node's state.
  */
 
 import type { Member } from '../../config/index.ts';
@@ -13,20 +14,27 @@ import { startOf, tellingShards } from './restore.ts';
 
 const HELP: CommandHelp = {
   usage: 'synod recover <directory> [--force-new-cluster] [flags]',
-  summary: 'Says what a stopped node knows of every shard; with --force-new-cluster it becomes a cluster of its own.',
+  summary: "Reports how current a stopped node's data is. With --force-new-cluster, turns the node into a new cluster.",
   details: [
-    'Only where a majority of the members is lost for good: what they acknowledged without this node is lost with them. Of several nodes that are left, take the',
-    'one that knows most. Refused while a majority answers. The old directory is kept beside as replaced-<time>; revisions and fencing tokens go on higher.',
+    'Use it only if a majority is permanently lost: writes that this node lacks are lost too. If several nodes ' +
+      'survive, pick the most current.',
+    'It is rejected while a majority answers. The old data is kept in replaced-<time>. Revisions and fencing ' +
+      'tokens keep increasing.',
   ],
   examples: ['synod recover node-1', 'synod recover node-1 --force-new-cluster'],
   flags: [
-    { name: 'forceNewCluster', default: false, allowed: '', doc: 'does it' },
-    { name: 'directory', default: undefined, ...anyText('a path'), doc: 'the directory, where no word names it' },
+    { name: 'forceNewCluster', default: false, allowed: '', doc: 'create the new cluster' },
+    {
+      name: 'directory',
+      default: undefined,
+      ...anyText('a path'),
+      doc: 'the data directory, if it is not given as an argument',
+    },
     {
       name: 'members',
       default: undefined,
-      ...anyText('id@host:port, comma-separated; default: what the directory says'),
-      doc: 'where the members listened',
+      ...anyText('id@host:port, comma-separated; default: the addresses stored in the directory'),
+      doc: 'the addresses of the old members',
     },
     {
       ...{ name: 'with', default: undefined, ...anyText('paths, comma-separated') },
@@ -50,7 +58,8 @@ export async function runRecover(args: readonly string[]): Promise<number> {
     return EXIT_OK;
   }
   const directory = words[0] ?? (values['directory'] as string | undefined);
-  if (directory === undefined) throw new FlagError('<directory>', 'is missing; --help tells how');
+  if (directory === undefined)
+    throw new FlagError('<directory>', 'missing argument; run the command with --help for its usage');
   const isForced = values['forceNewCluster'] === true;
   const addresses = addressesOf(values['members'] as string | undefined);
   const machine = values['machine'] as string | undefined;
@@ -68,8 +77,7 @@ function addressesOf(text: string | undefined): Record<string, string> | undefin
   if (text === undefined) return undefined;
   const setting = SETTINGS.find(({ name }) => name === 'members');
   const members = setting?.read(text) as readonly Member[] | undefined;
-  if (members === undefined)
-    throw new FlagError('--members', `'${text.slice(0, 100)}' is not allowed; write id@host:port,…`);
+  if (members === undefined) throw new FlagError('--members', `expected id@host:port,…, got '${text.slice(0, 100)}'`);
   return Object.fromEntries(members.map((member) => [member.id, formatAddress(member)]));
 }
 
@@ -77,7 +85,8 @@ function explained(recovery: Recovery): string[] {
   return [
     ...known(recovery),
     '',
-    'Nothing was changed. If the other members are lost for good, --force-new-cluster makes a new cluster of this node.',
+    'Nothing was changed. If the other members are permanently lost, add --force-new-cluster to turn this node ' +
+      'into a new cluster.',
   ];
 }
 
@@ -89,12 +98,12 @@ function told(recovery: Recovery): string[] {
 function known({ directory, node, members, workedMs, shards, damages }: Recovery): string[] {
   const others = members.filter((id) => id !== node).join(', ');
   return [
-    `${directory} is node ${node} of ${members.join(', ')}, and worked last at ${timeOf({ madeMs: workedMs })} or later.`,
+    `${directory} is node ${node} of ${members.join(', ')}, and was last active at ${timeOf({ madeMs: workedMs })} or later.`,
     ...shards.map(({ shard, chosen, held, missing, from }) => {
       const more = held > chosen ? `, and ${held - chosen - missing} more that may have been acknowledged` : '';
       return `  shard ${shard}: all slots below ${chosen}${more}${from === undefined ? '' : `, from node ${from}`}`;
     }),
     ...damages.map((text) => `  DAMAGE: ${text}`),
-    `What nodes ${others || '-'} acknowledged without it is lost.`,
+    `Writes that nodes ${others || '-'} acknowledged without this node are lost.`,
   ];
 }

@@ -1,9 +1,11 @@
 /**
- * The way back when a majority is lost for good: one member that is left becomes a cluster of its own, with all that it knows.
+ * Recovers from the permanent loss of a majority, by turning one surviving member into a new cluster with all of its
+ * data.
  *
- *   stopped directory ─▶ do others answer? a majority: refused ─▶ replay of each shard ─▶ reborn image ─▶ new-home in the same directory
+ *   stopped directory ─▶ reject if a majority answers ─▶ replay each shard ─▶ new snapshots ─▶ new state in the same directory
  *
- * The old directory is kept beside, and `recovered.log` says what was done. Members that come back belong to the old cluster, and cannot vote in the new one.
+ * The old data is kept in a subfolder, and `recovered.log` records the action. Members that return still belong to the
+ * old cluster, and cannot vote in the new one.
  */
 import { connect } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -26,11 +28,11 @@ const ANSWER_MS = 700;
 const US_PER_MS = 1000;
 
 export interface RecoverOptions {
-  /** Where the other members listen, by id: instead of what the directory says. */
+  /** The other members' addresses by id. They override those stored in the directory. */
   addresses?: Readonly<Record<string, string>> | undefined;
-  /** The state machine that it ran: instead of what the directory says. */
+  /** The node's state machine. It overrides the one stored in the directory. */
   machine?: string | undefined;
-  /** Only looks. */
+  /** Reports the node's state without changing anything. */
   isTrial?: boolean;
   /** The directories of other stopped survivors. Each shard is taken from the directory that knows most of it. */
   others?: readonly string[] | undefined;
@@ -42,18 +44,21 @@ export interface RecoverOptions {
 export interface Recovery {
   directory: string;
   node: number;
-  /** Of the cluster that is given up. */
+  /** The members of the old cluster. */
   members: readonly number[];
-  /** The ready-made state machine that it ran; '' for one of your own. */
+  /** The name of the node's built-in state machine, or '' for a user machine. */
   machine: string;
-  /** Wall-clock milliseconds at which the node last noted that it works. */
+  /** When the node last recorded activity, in milliseconds since 1970. */
   workedMs: number;
   /** `from` is the id of the node whose copy of the shard is used, if that is another survivor. */
   shards: (ShardReach & { from?: number })[];
   damages: readonly string[];
 }
 
-/** Rejects with ERR_SYNOD_DIRECTORY_MISMATCH, ERR_SYNOD_DIRECTORY_LOCKED, ERR_SYNOD_CONFIG or ERR_SYNOD_QUORUM; then nothing was changed. */
+/**
+ * Nothing is changed if it rejects with ERR_SYNOD_DIRECTORY_MISMATCH, ERR_SYNOD_DIRECTORY_LOCKED, ERR_SYNOD_CONFIG or
+ * ERR_SYNOD_QUORUM.
+ */
 export async function forceNewCluster(path: string, options: RecoverOptions = {}): Promise<Recovery> {
   takeBackMove(path);
   const home = lockOfflineDirectory(path);
@@ -103,7 +108,7 @@ async function begin(
   const leastRevision = Math.max(Date.now() * US_PER_MS, minRevision);
   try {
     for (const { shard, held, from } of shards) {
-      // A shard of which this member never heard may have given out revisions all the same.
+      // Even a shard that is empty on this member may have issued revisions, so it also gets a snapshot.
       const end = Math.max(1, held) as Slot;
       const steps = (replicas.find(({ home }) => home.nodeId === from) ?? member).replay(shard, end);
       let step = steps.next();
@@ -129,7 +134,10 @@ async function begin(
   appendAuditLine(directory, 'recovered', text);
 }
 
-/** A majority that lives, this node counted, loses nothing: it only has to be started. */
+/**
+ * Rejects the recovery if a majority, including this node, is alive. No data is lost then, and the node only needs to
+ * be started.
+ */
 async function refuseQuorum(home: OfflineDirectory, addresses: Readonly<Record<string, string>>): Promise<void> {
   const { nodeId, voterIds } = home;
   const others = voterIds.filter((id) => id !== nodeId);
@@ -137,7 +145,8 @@ async function refuseQuorum(home: OfflineDirectory, addresses: Readonly<Record<s
   if (unknown.length > 0) {
     throw new SynodError(
       'ERR_SYNOD_CONFIG',
-      `${home.directory} does not say where nodes ${unknown.join(', ')} listen, so nobody can ask whether they live: name them with --members.`,
+      `${home.directory} has no addresses for nodes ${unknown.join(', ')}, so it cannot be checked whether ` +
+        'they are still running. Pass their addresses with --members.',
     );
   }
   await refuseLaterMembers(home, addresses);
@@ -147,8 +156,9 @@ async function refuseQuorum(home: OfflineDirectory, addresses: Readonly<Record<s
   if (2 * (alive.length + (isVoter ? 1 : 0)) <= voterIds.length || others.length === 0) return;
   throw new SynodError(
     'ERR_SYNOD_QUORUM',
-    `Node ${alive.join(' and node ')} still answer${alive.length === 1 ? 's' : ''}: with this one that is a majority, which has lost nothing. ` +
-      'Start this node as it is; or stop those that are to be given up. Nothing was changed.',
+    `Node ${alive.join(' and node ')} still answer${alive.length === 1 ? 's' : ''}. Together with this node ` +
+      'that is a majority, so no data is lost. Start this node normally, or first stop the nodes that you want ' +
+      'to abandon. Nothing was changed.',
   );
 }
 
@@ -164,7 +174,7 @@ async function refuseLaterMembers(home: OfflineDirectory, addresses: Readonly<Re
   }
 }
 
-/** True where something listens: it gets no byte. */
+/** Returns true if the address accepts a connection. No data is sent. */
 function answersAt(address: string): Promise<boolean> {
   const at = address.lastIndexOf(':');
   const host = address.slice(0, at).replace(/^\[(.*)\]$/, '$1');

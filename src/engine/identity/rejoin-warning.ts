@@ -47,12 +47,15 @@ function noticeOf(node: Noticed, { doubt, isRolledBack }: Doubtful, path: string
   const why = `This node does not vote yet: ${doubt}.`;
   const knowing = away.filter(({ reason }) => reason === 'wrongIncarnation');
   if (knowing.length > 0)
-    return `${why} ${namesOf(knowing)} had this node with another directory: put that one back, or start here with an empty directory and lostReplicas: 'rejoin'.`;
+    return (
+      `${why} This node was known to ${namesOf(knowing)} with another directory. Restore that directory, or ` +
+      "start with an empty one and lostReplicas: 'rejoin'."
+    );
   const accept =
-    path === undefined ? '' : ` If this cannot be, close this node, run synod accept ${path}, and start it again.`;
+    path === undefined ? '' : ` If that is not possible, stop this node, run synod accept ${path}, and start it again.`;
   if (away.length === 0)
-    return `${why} The members whose disks did not go back are too few: put back newer disks.${accept}`;
-  return `${why} It waits for ${namesOf(away)}.${accept}`;
+    return `${why} Too few members have disks that were not rolled back. Restore newer disks.${accept}`;
+  return `${why} It is waiting for ${namesOf(away)} to start.${accept}`;
 }
 
 /**
@@ -62,7 +65,7 @@ function noticeOf(node: Noticed, { doubt, isRolledBack }: Doubtful, path: string
 function lossOf(node: Noticed): string {
   const away = node.links.filter(({ state }) => state !== 'up');
   if (away.length === 0 || node.status().shards.every(({ role }) => role !== 'rejoining')) return '';
-  return `This node lost its log and does not vote yet: it waits for ${namesOf(away)}. Start ${namesOf(away)} with the existing directory. If that is gone, use synod member replace, or synod recover if the other voters are no majority.`;
+  return `This node lost its log and does not vote yet: it waits for ${namesOf(away)}. Start ${namesOf(away)} with the existing directory. If that is gone, use synod member replace, or synod recover if the other voters are not a majority.`;
 }
 
 const namesOf = (links: readonly { node: number }[]): string =>

@@ -115,7 +115,7 @@ export class StampExchange {
     if (id === 0) return;
     const known = this.#directory.peer(id);
     const isKnown = known.incarnation === incarnation && known.boots === bootCounter && (known.mark ?? 0) === mark;
-    this.#keep(`what node ${id} showed of itself`, () => {
+    this.#keep(`the generation stamp of node ${id}`, () => {
       if (isKnown) this.#directory.hearBeat(id, beat);
       else this.#directory.notePeer(id, { incarnation, boots: bootCounter, mark, beat });
     });
@@ -126,7 +126,7 @@ export class StampExchange {
   onHello({ memberIndex, level, incarnation = 0 }: Told<'told'>): void {
     const id = this.#nodeIds[memberIndex] ?? 0;
     const before = this.#absentees?.givenUp;
-    this.#keep(`that node ${id} is there`, () => this.#absentees?.meet(id, incarnation));
+    this.#keep(`that node ${id} has connected`, () => this.#absentees?.meet(id, incarnation));
     if (this.#absentees?.givenUp !== before) this.tell();
     // The first release answers no probe, and so cannot confirm anything.
     if (level === 0) this.onExclusions(id, undefined);
@@ -138,8 +138,8 @@ export class StampExchange {
 
   #shutOut(id: number): void {
     this.#isShutOut = true;
-    this.#keep('that this node was given up', () => this.#absentees?.shutOut(id));
-    this.#node.warn(`This node stays apart: ${givenUpText(id)}`);
+    this.#keep('that this node was excluded', () => this.#absentees?.shutOut(id));
+    this.#node.warn(`This node is excluded from the cluster: ${givenUpText(id)}`);
   }
 
   /** This node served on its own from an outdated directory. Its log may differ from the cluster's, so it stays apart. */
@@ -156,7 +156,7 @@ export class StampExchange {
     try {
       write();
     } catch (error) {
-      this.#node.warn(`${what} is not on the disk yet: ${String(error)}`);
+      this.#node.warn(`Could not record ${what} on disk: ${String(error)}`);
     }
   }
 
@@ -166,11 +166,12 @@ export class StampExchange {
       this.#directory.markRolledBack(told, id, isSure);
     } catch (error) {
       this.#node.warn(
-        `${this.#directory.doubt}; that cannot be noted, so this node stays apart until it is started again: ${String(error)}`,
+        `${this.#directory.doubt}. This could not be recorded on disk, so the node stays disconnected until it ` +
+          `is restarted: ${String(error)}`,
       );
       return;
     }
-    this.#node.warn(`${this.#directory.doubt}. This node learns from the others before it votes.`);
+    this.#node.warn(`${this.#directory.doubt}. This node will catch up from the others before it votes.`);
     await this.#node.beginAnew();
     this.tell(true);
   }

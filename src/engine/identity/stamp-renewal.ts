@@ -43,7 +43,8 @@ export class StampRenewal {
         },
         (error: unknown) => {
           // A failed renewal only weakens rollback detection, so one warning is enough.
-          if (!this.#isWarned) this.#ports.warn(`the stamp of the directory cannot be renewed: ${String(error)}`);
+          if (!this.#isWarned)
+            this.#ports.warn(`Could not renew the generation stamp in the data directory: ${String(error)}`);
           this.#isWarned = true;
         },
       );

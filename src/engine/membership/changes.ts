@@ -111,7 +111,8 @@ export class MembershipChanges {
     const { id, present, shards } = parts;
     if (present.removed.includes(id))
       host.warn(
-        `node ${id} was removed from the cluster: unless it is asked for what it has, close it and delete its directory`,
+        `node ${id} was removed from the cluster. Once the members no longer need its data, close it and ` +
+          'delete its directory.',
       );
     this.#membership = new MembershipTracker({
       present,
@@ -234,7 +235,8 @@ export class MembershipChanges {
     if (this.#isReleased || !message.set.removed.includes(id) || !this.#membership.isSettled) return;
     this.#isReleased = true;
     this.#host.warn(
-      `node ${id} was removed from the cluster, and nobody needs what it holds: close it, and delete its directory`,
+      `node ${id} was removed from the cluster, and its data is no longer needed. Close it and delete its ` +
+        'directory.',
     );
     this.#host.transport({ kind: 'leave' });
   }
@@ -247,21 +249,25 @@ export class MembershipChanges {
       throw invalidOption('standbys', String(named), 'a list of ids');
     const standbys = [...named, ...list.filter(isStandby).map(({ id }) => id)];
     const patienceMs = resolveTimeout(timeout ?? this.#parts.timeoutMs);
-    if (patienceMs < 0) throw invalidOption('timeout', timeout, 'a number of milliseconds from 0 on');
+    if (patienceMs < 0) throw invalidOption('timeout', timeout, 'a non-negative number of milliseconds');
     const stranger = standbys.find((id) => wanted.every((member) => member.id !== id));
     if (stranger !== undefined)
-      throw impossible(`Node ${stranger} is to be a standby, and no member: name it among them.`);
+      throw impossible(`Node ${stranger} is listed as a standby but not as a member. Add it to the members.`);
     const present = this.#membership.set;
     const [old] = this.#parts.accord.before(CHANGES_LEVEL);
-    if (old !== undefined) throw impossible(`Node ${old} runs a version that cannot follow: update every node first.`);
+    if (old !== undefined)
+      throw impossible(`Node ${old} runs a version that does not support this change. Upgrade every node first.`);
     const looked = await Promise.all(
       wanted.map((member) => this.#look(member, !standbys.includes(member.id), present)),
     );
     // Another change may have completed while the new nodes were probed.
     if (epoch !== undefined && epoch !== this.epoch)
-      throw new SynodError('ERR_SYNOD_MEMBERS_BUSY', 'The members changed meanwhile: look at them, and ask again.');
-    this.#requireQuorum(present.members, present, 'Without a majority of the present members nothing can change');
-    this.#requireQuorum(looked, present, 'Too few of the new voters would be there');
+      throw new SynodError(
+        'ERR_SYNOD_MEMBERS_BUSY',
+        'The members have changed since this request was made. Check them and try again.',
+      );
+    this.#requireQuorum(present.members, present, 'A change needs a majority of the current members');
+    this.#requireQuorum(looked, present, 'Too few of the new voters are reachable');
     const warning = evenWarning(looked.filter(({ isVoter }) => isVoter).length);
     if (warning !== undefined) this.#host.warn(warning);
     await this.#wait(looked, patienceMs);
@@ -270,7 +276,7 @@ export class MembershipChanges {
   async #wait(wanted: readonly WantedMember[], patienceMs: number): Promise<void> {
     const late = (): void => {
       const text =
-        'The members are not changed yet. What was begun goes on: ask again, or look at status().members. A change needs a majority that votes; without one, see synod recover.';
+        'The membership change has not finished yet, and continues. Repeat the request, or check status().members. A change needs a majority of the voters; without one, see synod recover.';
       this.#membership.giveUp(new SynodError('ERR_SYNOD_MEMBERS_BUSY', text));
     };
     const timer = Number.isFinite(patienceMs) ? setTimeout(late, Math.min(patienceMs, TIMER_MS_MAX)) : undefined;
@@ -290,14 +296,15 @@ export class MembershipChanges {
     const where = `Node ${id} at ${host}:${port}`;
     const { hello } = await this.#ask({ nodeId: id, host, port }).catch((error: NoAnswer) => {
       const remedy =
-        known === undefined ? 'start it with join: true, and the present members' : 'start it, or correct its address';
+        known === undefined ? 'start it with join: true and the current members' : 'start it, or correct its address';
       throw impossible(`${where} does not answer (${error.message}): ${remedy}.`);
     });
     if (hello.nodeId !== id)
-      throw impossible(`${where} says that it is node ${hello.nodeId}: correct the id or the address.`);
+      throw impossible(`${where} reports that it is node ${hello.nodeId}. Correct the id or the address.`);
     if (hello.clusterId !== this.#parts.directory.clusterId)
       throw impossible(
-        `${where} belongs to another cluster: start it with join: true, an empty directory and the present members.`,
+        `${where} belongs to another cluster. Start it with join: true, an empty directory and the current ` +
+          'members.',
       );
     return known === undefined ? { ...wanted, incarnation: hello.incarnation } : wanted;
   }
@@ -360,7 +367,9 @@ export class MembershipChanges {
     try {
       this.#parts.directory.noteMembers(set, former);
     } catch (error) {
-      this.#host.warn(`who the members are is in the log, and not beside it: ${String(error)}`);
+      this.#host.warn(
+        `The new members are in the log, but could not be saved in the directory's metadata: ${String(error)}`,
+      );
     }
   }
 

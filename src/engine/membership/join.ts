@@ -139,7 +139,8 @@ async function awaitMembers(config: NodeConfig, material: TlsCertificates | unde
   const others = config.members.filter(({ id }) => id !== config.id).map(formatMember);
   throw new SynodError(
     'ERR_SYNOD_UNREACHABLE',
-    `No member answers node ${config.id}, which is to ${config.join ? 'join' : 'rejoin'}: is one up at ${others.join(', ')}? Nothing was written.`,
+    `Node ${config.id} cannot ${config.join ? 'join' : 'rejoin'}, because no member answers at ` +
+      `${others.join(', ')}. Start one of them. Nothing was written.`,
   );
 }
 
@@ -153,7 +154,10 @@ async function waitForPlace(
   const self = { clusterId, nodeId: id, incarnation, bootCounter: boots, shards };
   const waiting = await serveProbes(material, insecure, self, listen);
   const own = members.find((member) => member.id === id);
-  logger?.info({}, `waits to be taken in: synod member add ${own === undefined ? id : formatMember(own)}`);
+  logger?.info(
+    {},
+    `waiting to be added to the cluster; run: synod member add ${own === undefined ? id : formatMember(own)}`,
+  );
   try {
     for (let turnsLeft = TURNS_MAX; ; ) {
       const [newest, ...others] = await askMembers(config, material, directory);
@@ -183,7 +187,7 @@ function isTaken({ members, removed }: MemberSet, id: number, incarnation: numbe
 function usedBefore(id: number): SynodError {
   return new SynodError(
     'ERR_SYNOD_MEMBERS',
-    `Node ${id} was a member with another directory: give this one an id that was never used.`,
+    `Node ${id} was a member with another directory. Give this node an id that was never used.`,
   );
 }
 

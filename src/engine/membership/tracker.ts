@@ -128,8 +128,11 @@ export class MembershipTracker {
     const present = this.#newest;
     const back = wanted.find(({ id }) => present.removed.includes(id));
     if (back !== undefined)
-      return refuse(`Node ${back.id} was removed from this cluster, and an id never comes back: give it another one.`);
-    if (!wanted.some(({ isVoter }) => isVoter)) return refuse('Nobody would vote: name at least one member that does.');
+      return refuse(
+        `Node ${back.id} was removed from this cluster, and its id cannot be used again. Choose another id.`,
+      );
+    if (!wanted.some(({ isVoter }) => isVoter))
+      return refuse('The new members include no voter. Name at least one voting member.');
     const isUnderWay = present.wanted !== undefined && isAlike(present.wanted, wanted);
     // While learners catch up the voters have not changed, so any other target may replace the pending one.
     const replacesPending = present.wanted !== undefined && !isUnderWay;
@@ -141,7 +144,7 @@ export class MembershipTracker {
     }
     const isSame = isUnderWay || next === undefined;
     if (replacesPending && this.#request !== undefined && this.#request.set.epoch <= present.epoch)
-      this.giveUp(new SynodError('ERR_SYNOD_MEMBERS_BUSY', 'A later request replaced this change of members.'));
+      this.giveUp(new SynodError('ERR_SYNOD_MEMBERS_BUSY', 'A later request replaced this membership change.'));
     if (this.#request !== undefined || (!this.isSettled && !isSame && !replacesPending)) return busy(present);
     if (next === undefined && this.#late !== undefined && performance.now() < this.#late.untilMs)
       return busy(this.#late.set);
@@ -223,6 +226,8 @@ function refuse(text: string): Promise<never> {
 
 function busy({ members, wanted }: MemberSet): Promise<never> {
   const ids = (wanted ?? members).map(({ id }) => id).join(', ');
-  const text = `Another change of members is under way, to ${ids}: wait until it is over, then look whether yours is still needed.`;
+  const text =
+    `Another membership change, to ${ids}, is in progress. Wait until it has finished, then check whether yours ` +
+    'is still needed.';
   return Promise.reject(new SynodError('ERR_SYNOD_MEMBERS_BUSY', text));
 }

@@ -53,7 +53,7 @@ function raise(head: Int32Array, least: number): number {
   const [version, bytes = 0] = [head[0], head[HISTORY_BYTES]];
   assert(
     version === DUMP_VERSION || version === IMAGE_VERSION || version === IMAGE_VERSION_LATEST,
-    'an image of the kv machine has a known version',
+    'a kv image must have a known version',
   );
   const at = version === DUMP_VERSION ? DUMP_REVISION : REVISION;
   const revision = fromWords(head[at], head[at + 1]);
@@ -75,6 +75,6 @@ function behindRevision(revision: number, least: number): SynodError {
 }
 
 function present(chunk: Uint8Array | undefined): Uint8Array {
-  assert(chunk !== undefined, 'an image has all its chunks');
+  assert(chunk !== undefined, 'a kv image must be complete');
   return chunk as Uint8Array;
 }

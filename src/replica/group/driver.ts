@@ -337,8 +337,8 @@ export class GroupDriver {
 
   /** Reports that the state machine has been restored from the snapshot given to `startFrom` or `install`. */
   restored(watermark: Slot): void {
-    assert(watermark > this.#appliedWatermark, 'a snapshot brings the machine further');
-    assert(!this.applier.isRestoring, 'the image was put in place to its end');
+    assert(watermark > this.#appliedWatermark, 'a snapshot must advance the machine');
+    assert(!this.applier.isRestoring, 'the snapshot must be restored completely');
     this.replica.state.isRestoring = false;
     this.#appliedWatermark = watermark;
     this.#observer.onApplied(watermark, this.applier.digest, this.applier.commands);
@@ -356,7 +356,7 @@ export class GroupDriver {
    * Appends the promise and truncation point again, and returns the record's persist sequence. `canMark` must be true.
    */
   mark(): Sequence {
-    assert(this.canMark, 'a mark needs room in the ledger');
+    assert(this.canMark, 'the persist tracker must have space for a marker');
     this.replica.catchUp.mark();
     this.#drain();
     return this.replica.state.lastSequence;

@@ -18,7 +18,7 @@ export class SlotIndex {
 
   /** Records that the slot's current value is at `position`. */
   set(slot: Slot, position: LogPosition): void {
-    assert(position > 0, 'a record never stands at position 0: a segment header does');
+    assert(position > 0, 'a record cannot be at position 0, which holds a segment header');
     this.#chunk(Math.floor(slot / CHUNK_SLOTS))[slot & (CHUNK_SLOTS - 1)] = position;
   }
 

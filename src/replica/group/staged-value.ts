@@ -27,7 +27,7 @@ export class StagedValue {
 
   /** Stages the `length` bytes that are already at `offset`, and returns their checksum. */
   set(offset: number, length: number): number {
-    assert(offset >= 0 && length > 0, 'a staged value has a place and bytes');
+    assert(offset >= 0 && length > 0, 'a staged value must have an offset and a length');
     this.#offset = offset;
     this.#length = length;
     return this.#bulk.crc32c(this.#log.stagedBytes, offset, length);

@@ -4,11 +4,11 @@ import { byId, element } from './dom.ts';
 import { milliseconds } from './format.ts';
 
 const STAGES: readonly [string, string][] = [
-  ['ring', 'queued for the leader'],
-  ['log', "written to the leader's log"],
-  ['quorum', 'replicated to a majority'],
-  ['apply', 'applied by the state machine'],
-  ['reply', 'reply ready for the caller'],
+  ['ring', 'waiting in the lane'],
+  ['log', 'local disk write'],
+  ['quorum', 'replication'],
+  ['apply', 'state machine'],
+  ['reply', 'returning the reply'],
 ];
 
 const table = byId<HTMLTableElement>('stages');

@@ -27,7 +27,7 @@ export function acceptDirectory(path: string): Accepted[] {
   const homes = homesIn(directory);
   if (homes.length === 0)
     throw mismatch(
-      `${directory} is no directory of a node or cluster that was started by this version: check the path.`,
+      `${directory} is not the directory of a node or cluster that this version has started. Check the path.`,
     );
   const { release } = lockDirectory(directory);
   try {

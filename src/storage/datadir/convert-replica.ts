@@ -1,10 +1,10 @@
 /**
- * A cluster that began in one process moves to several machines: the home of each replica opens as the directory of a node.
+ * Converts an in-process cluster into nodes, by opening each replica's folder as a node's data directory.
  *
- *   data/replica-0, replica-1, replica-2  ─ each to its machine ─▶  openNode({ directory: 'replica-0', id: 1, cluster: 'moved-<cluster id>', … })
+ *   data/replica-0, -1, -2 ─ move each ─▶ openNode({ directory: 'replica-0', id: 1, cluster: 'moved-<cluster id>', … })
  *
- * Logs and snapshots carry the id that the cluster was given when it was made. A name of that form stands for it, at every node alike: one that
- * replaces a lost node is told it in the same way.
+ * Logs and snapshots contain the cluster's original id. A cluster name of this form stands for that id, so a node that
+ * later replaces a lost one learns it from the same setting.
  */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -14,20 +14,20 @@ import { lockDirectory } from './lock.ts';
 const IDENTITY = 'identity.json';
 const MOVED = /^moved-([1-9]\d{0,15})(-whole)?$/;
 
-/** What the replicas of a cluster were made with. */
+/** The settings with which the in-process cluster was created. */
 export interface ClusterShape {
   replicas: number;
   shards: number;
   routesByTag?: boolean;
 }
 
-/** What a replica's `identity.json` says of it. */
+/** The contents of a replica's `identity.json`. */
 interface ReplicaIdentity {
   clusterId: number;
   nodeId: number;
   boots: number;
   isForgotten: boolean;
-  /** Absent in homes that this version has not opened yet. */
+  /** Absent if only earlier versions have opened the folder. */
   shape?: ClusterShape;
 }
 
@@ -35,7 +35,10 @@ export interface AdoptedReplica extends ReplicaIdentity, ClusterShape {
   logs: number;
 }
 
-/** What the name of a moved cluster stands for; undefined for a name that a user chose. `-whole`: whole keys decide on their shards. */
+/**
+ * Parses the name of a converted cluster, and returns undefined for any other name. The suffix `-whole` means that keys
+ * are routed without hash tags.
+ */
 export function movedCluster(name: string): { clusterId: number; routesByTag: boolean } | undefined {
   const [, id, whole] = MOVED.exec(name) ?? [];
   return id === undefined ? undefined : { clusterId: Number(id), routesByTag: whole === undefined };
@@ -45,7 +48,10 @@ function movedName({ clusterId }: ReplicaIdentity, { routesByTag }: ClusterShape
   return `moved-${clusterId}${routesByTag === true ? '' : '-whole'}`;
 }
 
-/** What the replica of a cluster in `directory` was; undefined where there is none. Throws where it is not asked for as what it was. */
+/**
+ * Returns the identity of the replica stored in `directory`, or undefined if there is none. Throws if the cluster name
+ * or the members do not match it.
+ */
 export function readReplica(
   directory: string,
   cluster: string,
@@ -59,43 +65,50 @@ export function readReplica(
   const name = movedName(identity, shape);
   if (cluster !== name) {
     throw mismatch(
-      `${directory} was a replica of a cluster in one process: to go on with it on several machines, open every node with cluster: '${name}'.`,
+      `${directory} was a replica of an in-process cluster. To run it on several machines, open every node ` +
+        `with cluster: '${name}'.`,
     );
   }
   const ids = Array.from({ length: shape.replicas }, (_, replica) => replica + 1);
   if (memberIds.length !== ids.length || !ids.every((id) => memberIds.includes(id))) {
     throw mismatch(
-      `${directory} was one of ${shape.replicas} replicas: its nodes are ${ids.join(', ')}, and no others, not ${memberIds.join(', ')}.`,
+      `${directory} was one of ${shape.replicas} replicas, so the members must be ${ids.join(', ')}, not ` +
+        `${memberIds.join(', ')}.`,
     );
   }
   const logs = readdirSync(directory).filter((name) => /^log-\d+$/.test(name)).length;
   return { ...identity, ...shape, logs };
 }
 
-/** Throws where a replica's home became the directory of a node. */
+/** Throws if a replica's folder has been converted into a node's directory. */
 export function checkIsReplica(home: string): void {
   if (!existsSync(join(home, 'node.json'))) return;
   throw mismatch(
-    `${home} is the directory of a node now: open it with openNode, or put all replicas back as they were.`,
+    `${home} is now the directory of a node. Open it with openNode, or restore all replicas to their original ` +
+      'state.',
   );
 }
 
-/** The home belongs to a node now: no cluster in one process takes it for a replica any more. */
+/** Removes the replica's identity, so that an in-process cluster can no longer open the folder. */
 export function forgetReplica(directory: string): void {
   rmSync(join(directory, IDENTITY), { force: true });
 }
 
-/** A home that is still where it was may be in use there. */
+/** Throws if the folder is still inside the directory of a running cluster. */
 function checkClosed(directory: string): void {
   const parent = dirname(directory);
   if (existsSync(join(parent, 'cluster.json'))) lockDirectory(parent).release();
 }
 
-/** Homes of earlier versions do not say what they are part of. Where they are still beside `cluster.json`, that does. */
+/**
+ * Folders from earlier versions do not store their cluster's settings, so they are read from `cluster.json` in the
+ * parent directory.
+ */
 function shapeBeside(directory: string): ClusterShape {
   const path = join(dirname(directory), 'cluster.json');
   if (existsSync(path)) return readJson<ClusterShape>(path);
   throw mismatch(
-    `${directory} does not say how many shards its cluster has: open the cluster once in one process with this version, close it, then move it.`,
+    `${directory} does not record its cluster's shard count. Open the cluster once with openCluster and this ` +
+      'version, close it, and then move the folder.',
   );
 }

@@ -1,6 +1,6 @@
 /**
- * Small JSON files that say who a directory belongs to: read with an error that names the file, written so that after a power cut
- * either the old one or the new one stands there.
+ * Reads and writes the small JSON metadata files of a data directory. Errors name the file, and writes are atomic, so a
+ * power cut leaves either the old or the new contents.
  */
 import { randomBytes } from 'node:crypto';
 import {
@@ -23,19 +23,23 @@ export function mintId(): number {
   return Number(randomBytes(8).readBigUInt64LE() >> 11n) || 1;
 }
 
-/** Makes the directory where it is missing; it must be ours to use. */
+/** Creates the directory if it is missing, and checks that it is readable and writable. */
 export function prepareDirectory(directory: string): void {
   try {
     makeDirectory(directory);
     accessSync(directory, constants.R_OK | constants.W_OK | constants.X_OK);
   } catch (cause) {
-    throw new SynodError('ERR_SYNOD_DIRECTORY', `${directory} cannot be made or written: check its path and rights.`, {
-      cause,
-    });
+    throw new SynodError(
+      'ERR_SYNOD_DIRECTORY',
+      `${directory} cannot be created or written. Check its path and permissions.`,
+      {
+        cause,
+      },
+    );
   }
 }
 
-/** Makes a directory and those above it where they are missing. A name is durable once the directory that holds it is flushed. */
+/** Creates a directory and any missing parents, and syncs each parent so that the new names are durable. */
 export function makeDirectory(path: string, sync = syncDirectory): void {
   const first = mkdirSync(path, { recursive: true });
   if (first === undefined) return;
@@ -44,7 +48,7 @@ export function makeDirectory(path: string, sync = syncDirectory): void {
   sync(top);
 }
 
-/** True where a log left something. What others put beside it (`lost+found`, `.DS_Store`) says nothing. */
+/** True if the directory contains log segments. Unrelated entries such as `lost+found` or `.DS_Store` are ignored. */
 export function hasSegments(directory: string): boolean {
   return readdirSync(directory).some((name) => name.endsWith('.seg'));
 }
@@ -57,11 +61,14 @@ export function readJson<T>(path: string): T {
   try {
     return JSON.parse(readFileSync(path, 'utf8')) as T;
   } catch (cause) {
-    throw new SynodError('ERR_SYNOD_DIRECTORY', `${path} cannot be read: restore it from a backup.`, { cause });
+    throw new SynodError('ERR_SYNOD_DIRECTORY', `${path} cannot be read. Restore it from a backup.`, { cause });
   }
 }
 
-/** Written beside, flushed, renamed, directory flushed: either the old file or the new one is there. A function gets the descriptor of the new file. */
+/**
+ * Replaces a file atomically and durably: it writes and syncs a temporary file, renames it, and syncs the directory. If
+ * `content` is a function, it receives the descriptor of the new file.
+ */
 export function writeDurably(directory: string, path: string, content: object | ((file: number) => object)): void {
   try {
     const descriptor = openSync(`${path}.tmp`, 'w');
@@ -84,11 +91,18 @@ export function writeDurably(directory: string, path: string, content: object | 
 export function unwritable(path: string, cause: unknown): SynodError {
   const { code } = cause as NodeJS.ErrnoException;
   if (code === 'ENOSPC' || code === 'EDQUOT')
-    return new SynodError('ERR_SYNOD_DISK_FULL', `${path}: no space left to write it: free some.`, { cause });
-  return new SynodError('ERR_SYNOD_DIRECTORY', `${path} cannot be written: check rights and the medium.`, { cause });
+    return new SynodError('ERR_SYNOD_DISK_FULL', `${path}: no space left to write it. Free some disk space.`, {
+      cause,
+    });
+  return new SynodError('ERR_SYNOD_DIRECTORY', `${path} cannot be written. Check its permissions and the disk.`, {
+    cause,
+  });
 }
 
-/** A disk with little space takes part of a write without an error: a file cut short must never get the name. */
+/**
+ * Writes all bytes. A nearly full disk can accept part of a write without an error, and a truncated file must never
+ * replace the old one.
+ */
 export function writeWhole(descriptor: number, bytes: Uint8Array): void {
   for (let done = 0; done < bytes.length; ) done += writeSync(descriptor, bytes, done);
 }

@@ -1,23 +1,25 @@
 /**
- * The pulse of a lock file: its holder changes the file's time again and again, and makes sure that the name in it is still its own. So a newcomer in
- * another container or on another machine sees that the holder lives, and a holder that was suspended sees that somebody took over.
+ * The heartbeat of a lock file. The holder regularly checks that the file still names it, and updates its timestamp. A
+ * process in another container or on another machine can thus see that the holder is alive, and a holder that was
+ * suspended notices if the lock was taken over.
  *
- *   holder    every LOCK_HEARTBEAT_MS, from each thread that writes to the directory: read the name ─▶ new time
- *   newcomer  watches for WATCH_MS: the time moves, or the name changes ─▶ held
+ *   holder    every LOCK_HEARTBEAT_MS, on each thread that writes to the directory: read the owner ─▶ update the time
+ *   newcomer  watches for WATCH_MS: if the time or the owner changes ─▶ the lock is held
  *
- * A thread looks before it works, so what it writes and sends lies at most one turn and LOCK_HEARTBEAT_MS behind a look that was good.
+ * A thread checks before it works, so it writes and sends at most one iteration plus LOCK_HEARTBEAT_MS after its last
+ * successful check.
  */
 import { closeSync, fstatSync, openSync, readFileSync, utimesSync } from 'node:fs';
 import { SynodError } from '../../base/errors.ts';
 import { pause } from '../../platform/os.ts';
 
 export const LOCK_HEARTBEAT_MS = 500;
-/** Several beats: a busy holder may be late. */
+/** This spans several heartbeats, because a busy holder may be late. */
 const WATCH_MS = 2500;
-const LOOK_MS = 100;
+const POLL_MS = 100;
 const GONE = 'gone';
 
-/** What a holder writes into its lock, and where. */
+/** The path of a lock file, and the contents that identify its holder. */
 export interface LockOwner {
   path: string;
   content: string;
@@ -31,19 +33,23 @@ export class LockHeartbeat {
     this.#name = name;
   }
 
-  /** Called in every turn of a thread that writes to the directory. Throws ERR_SYNOD_DIRECTORY_LOCKED when another has taken it. */
+  /**
+   * A thread that writes to the directory calls this in every iteration. Throws ERR_SYNOD_DIRECTORY_LOCKED if another
+   * process has taken the lock.
+   */
   check(nowMs: number): void {
     if (nowMs - this.#shownMs < LOCK_HEARTBEAT_MS) return;
     if (!this.show()) {
       throw new SynodError(
         'ERR_SYNOD_DIRECTORY_LOCKED',
-        `Another process took over ${this.#name.path} while this one stood still: this one writes no more. Close it.`,
+        `Another process took over ${this.#name.path} while this one was paused, so this one has stopped ` +
+          'writing. Close it.',
       );
     }
     this.#shownMs = nowMs;
   }
 
-  /** False when the lock is not ours any more. */
+  /** Updates the timestamp. Returns false if this process no longer holds the lock. */
   show(): boolean {
     const { path, content } = this.#name;
     try {
@@ -52,24 +58,27 @@ export class LockHeartbeat {
       utimesSync(path, now, now);
       return true;
     } catch (error) {
-      // A medium that fails for a moment takes nobody's place.
+      // A transient disk error does not mean that the lock was taken over.
       return (error as NodeJS.ErrnoException).code !== 'ENOENT';
     }
   }
 }
 
-/** Watches a lock whose holder cannot be asked for. Holds the thread up for `watchMs` when nobody lives. */
+/**
+ * Watches a lock whose holder cannot be checked by its process id. If the holder is dead, this blocks the thread for
+ * `watchMs`.
+ */
 export function hasHeartbeat(path: string, watchMs = WATCH_MS): boolean {
   const before = stateOf(path);
-  for (let waited = 0; waited < watchMs; waited += LOOK_MS) {
-    pause(LOOK_MS);
+  for (let waited = 0; waited < watchMs; waited += POLL_MS) {
+    pause(POLL_MS);
     const now = stateOf(path);
     if (now !== before) return now !== GONE;
   }
   return false;
 }
 
-/** Opened anew each time: only then does a network volume ask its server. */
+/** The file is reopened each time, because a network file system revalidates its cache only on open. */
 function stateOf(path: string): string {
   try {
     const file = openSync(path, 'r');

@@ -1,10 +1,12 @@
 /**
- * One process at a time in a directory. On Windows and macOS the system itself holds a file for its process. On Linux there is a lock file with the
- * holder's pid, its start time, and the boot and pid namespace in which they mean something; it is taken over only from a process that is gone.
- * A holder in another container or on another machine cannot be asked for: it shows its pulse, a lock file whose time moves (lock-pulse).
+ * Locks a directory for one process. On Windows and macOS the operating system holds the lock. On Linux a lock file
+ * records the holder's pid, its start time, and the boot and pid namespace in which those are valid. The lock is taken
+ * over only if that process is gone. A holder in another container or on another machine cannot be checked by pid, so
+ * it proves that it is alive by a heartbeat (lock-heartbeat.ts).
  *
- * Made by a link, so that it never stands there without its content; where links are missing (FAT, some network volumes) by an exclusive create.
- * A stale one is moved away by a rename and looked at again, so that of two processes that find it none removes the fresh lock of the other.
+ * The lock file is created as a hard link, so that it never exists without its contents. Without hard links (FAT, some
+ * network volumes) it is created exclusively. A stale lock is renamed and then checked again, so that two competing
+ * processes cannot remove each other's new lock.
  */
 import {
   closeSync,
@@ -23,20 +25,23 @@ import { HOLD_FLAGS, statField } from '../../platform/os.ts';
 import { hasHeartbeat, LOCK_HEARTBEAT_MS, LockHeartbeat, type LockOwner } from './lock-heartbeat.ts';
 
 const LOCK_ATTEMPTS = 3;
-/** This boot of the machine, and the namespace of process ids: elsewhere the same pid and start time are somebody else. */
+/** The boot id and the pid namespace. Outside them, the same pid and start time may belong to another process. */
 const SURROUNDINGS: readonly string[] = [bootId(), pidNamespace()];
-/** A file system without hard links says so in one of these ways. */
+/** The error codes with which a file system reports that it has no hard links. */
 const NO_LINKS = new Set(['EPERM', 'EOPNOTSUPP', 'ENOTSUP', 'ENOSYS', 'EINVAL', 'EXDEV']);
 
 export interface HeldDirectory {
-  /** What whoever writes to the directory looks at again. Undefined where the system holds it, and nobody can take it over. */
+  /**
+   * The lock that writing threads must keep checking. It is undefined if the operating system holds the lock, which
+   * cannot be taken over.
+   */
   name: LockOwner | undefined;
-  /** False once it was released, or another process took it over. */
+  /** False after the lock was released or taken over by another process. */
   isOurs(): boolean;
   release(): void;
 }
 
-/** Takes the directory. Throws ERR_SYNOD_DIRECTORY_LOCKED while a living process holds it. */
+/** Locks the directory. Throws ERR_SYNOD_DIRECTORY_LOCKED if a running process holds it. */
 export function lockDirectory(directory: string, watchMs?: number, holdFlags = HOLD_FLAGS): HeldDirectory {
   if (holdFlags !== undefined) return holdDirectory(directory, holdFlags);
   const path = join(directory, 'lock');
@@ -54,13 +59,13 @@ export function lockDirectory(directory: string, watchMs?: number, holdFlags = H
   } finally {
     rmSync(own, { force: true });
   }
-  throw new SynodError('ERR_SYNOD_DIRECTORY_LOCKED', `${directory} was taken by another process just now.`);
+  throw new SynodError('ERR_SYNOD_DIRECTORY_LOCKED', `${directory} was just locked by another process.`);
 }
 
 function held(name: LockOwner): HeldDirectory {
-  const pulse = new LockHeartbeat(name);
-  // Workers show it as well; this one covers the start, when they read their logs.
-  const timer = setInterval(() => pulse.show(), LOCK_HEARTBEAT_MS);
+  const heartbeat = new LockHeartbeat(name);
+  // Workers also update the heartbeat. This timer covers their startup, while they read their logs.
+  const timer = setInterval(() => heartbeat.show(), LOCK_HEARTBEAT_MS);
   timer.unref();
   let isReleased = false;
   const isOurs = (): boolean => !isReleased && readIfThere(name.path) === name.content;
@@ -75,7 +80,7 @@ function held(name: LockOwner): HeldDirectory {
   };
 }
 
-/** Where the system itself knows the holder: no pid to be taken for another's, and no link. `lock` is for people. */
+/** Uses the operating system's lock, which needs neither a pid nor a hard link. The file `lock` only informs people. */
 function holdDirectory(directory: string, flags: number): HeldDirectory {
   const path = join(directory, 'lock');
   let file: number;
@@ -103,16 +108,16 @@ function unmakeable(path: string, cause: unknown): SynodError {
   const { code } = cause as NodeJS.ErrnoException;
   return new SynodError(
     'ERR_SYNOD_DIRECTORY',
-    `${path} cannot be made (${code ?? String(cause)}): check the rights of the directory.`,
+    `${path} cannot be created (${code ?? String(cause)}). Check the permissions of the directory.`,
     { cause },
   );
 }
 
 function heldBy(directory: string, holder: string): SynodError {
-  return new SynodError('ERR_SYNOD_DIRECTORY_LOCKED', `${directory} is held by ${holder}: close it there first.`);
+  return new SynodError('ERR_SYNOD_DIRECTORY_LOCKED', `${directory} is held by ${holder}. Close it there first.`);
 }
 
-/** Makes the lock out of `own`, unless there is one. */
+/** Creates the lock file from `own`. Returns false if one already exists. */
 function isPlaced(own: string, path: string): boolean {
   try {
     linkSync(own, path);
@@ -131,7 +136,7 @@ function isPlaced(own: string, path: string): boolean {
   }
 }
 
-/** Moves the lock of a process that is gone out of the way; throws when its holder lives. */
+/** Removes the lock of a dead process. Throws if the holder is alive. */
 function removeStale(directory: string, path: string, stale: string, watchMs?: number): void {
   const content = readIfThere(path);
   if (content === undefined) return;
@@ -146,7 +151,7 @@ function removeStale(directory: string, path: string, stale: string, watchMs?: n
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return;
     throw error;
   }
-  // Somebody was faster and the moved one is theirs: it goes back.
+  // Another process was faster, and the renamed file is its new lock, so put it back.
   if (readIfThere(stale) !== content) isPlaced(stale, path);
   rmSync(stale, { force: true });
 }
@@ -186,7 +191,10 @@ function pidNamespace(): string {
   }
 }
 
-/** Start time of a process in clock ticks since boot: tells a reused pid from the holder. Empty where /proc is missing. */
+/**
+ * Returns a process's start time in clock ticks since boot, which distinguishes the holder from a later process with
+ * the same pid. Returns '' without /proc.
+ */
 function startTime(pid: number): string {
   try {
     return statField(readFileSync(`/proc/${pid}/stat`, 'utf8'), 22);

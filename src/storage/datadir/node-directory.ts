@@ -108,7 +108,7 @@ export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>)
   const { joined } = identity;
   if (joined !== undefined) checkJoined(identity, joined);
   else if (!identity.bootstrap && identity.lostReplicas === 'refuse')
-    throw refusedEmpty('A node with volatile logs', identity.memberIds.length);
+    throw refusedEmpty('A node with in-memory logs', identity.memberIds.length);
   const isNew = identity.bootstrap || (joined !== undefined && joined.isBack === undefined);
   const peers = new Map<number, SeenPeer>();
   let members: MemberSet | undefined;
@@ -249,18 +249,19 @@ function joining(identity: NodeIdentity, joined: JoinedCluster): NodeFile {
 function checkJoined({ id, cluster, shards }: Omit<NodeIdentity, 'directory'>, joined: JoinedCluster): void {
   const { clusterId, memberIds, givenName } = joined;
   if (givenName === undefined ? clusterId !== clusterIdOf(cluster, memberIds) : givenName !== cluster)
-    throw mismatch(
-      `The cluster that node ${id} is to join has another name than '${cluster}': set cluster to its name.`,
-    );
+    throw mismatch(`The cluster that node ${id} is joining is not named '${cluster}'. Set cluster to its name.`);
   if (joined.shards !== shards)
     throw mismatch(
-      `The cluster that node ${id} is to join has ${joined.shards} shards, not ${shards}: set shards to that.`,
+      `The cluster that node ${id} is joining has ${joined.shards} shards, not ${shards}. Set shards to ` +
+        `${joined.shards}.`,
     );
 }
 
 function refusedEmpty(what: string, members: number): SynodError {
   const rejoin =
-    members >= MEMBERS_TO_REJOIN ? `; lostReplicas: 'rejoin' if it was lost, to learn everything from the others` : '';
+    members >= MEMBERS_TO_REJOIN
+      ? "; or set lostReplicas: 'rejoin' if its data was lost, to catch up from the other nodes"
+      : '';
   return mismatch(`${what} is empty: set bootstrap: true if this is the first start of a new cluster${rejoin}.`);
 }
 
@@ -268,7 +269,10 @@ function refusedEmpty(what: string, members: number): SynodError {
 function checked(identity: NodeIdentity, path: string): NodeFile {
   const file = readJson<NodeFile>(path);
   if (file.format !== FORMAT && file.format !== FORMAT_CHANGED)
-    throw mismatch(`${path} has format ${file.format}, this version reads ${FORMAT}: use the version that made it.`);
+    throw mismatch(
+      `${path} has format ${file.format}, but this version reads format ${FORMAT}. Use the version that created ` +
+        'it.',
+    );
   checkNotGivenUp(identity.directory, file.incarnation);
   return agreed(identity, file);
 }
@@ -276,7 +280,9 @@ function checked(identity: NodeIdentity, path: string): NodeFile {
 function agreed(identity: NodeIdentity, file: NodeFile): NodeFile {
   const { directory, id, memberIds, shards, lostReplicas } = identity;
   if (file.nodeId !== id)
-    throw mismatch(`${directory} belongs to node ${file.nodeId}, not ${id}: put the directories back in order.`);
+    throw mismatch(
+      `${directory} belongs to node ${file.nodeId}, not ${id}. Check that each node has its own directory.`,
+    );
   // After a change of members, the ids in the settings no longer identify the cluster.
   const isFirstEpoch = file.members === undefined && file.isJoined !== true && identity.joined === undefined;
   const known = { ...identity, memberIds: isFirstEpoch ? memberIds : file.memberIds };
@@ -286,7 +292,8 @@ function agreed(identity: NodeIdentity, file: NodeFile): NodeFile {
       : !isReborn(file, known)
   )
     throw mismatch(
-      `${directory} belongs to a cluster of nodes ${file.memberIds.join(', ')} or of another name: open it with those members and that name.`,
+      `${directory} belongs to a cluster of nodes ${file.memberIds.join(', ')}, or to one with another name. ` +
+        'Open it with its original members and cluster settings.',
     );
   if (file.shards !== shards)
     throw mismatch(
@@ -296,7 +303,8 @@ function agreed(identity: NodeIdentity, file: NodeFile): NodeFile {
   if (empty === undefined) return file;
   if (lostReplicas === 'rejoin' && memberIds.length >= MEMBERS_TO_REJOIN) return { ...file, isForgotten: true };
   throw mismatch(
-    `${empty} was used and is empty now: it may have forgotten votes. Restore it, or open with lostReplicas: 'rejoin' to learn everything from the others.`,
+    `${empty} was in use but is now empty, so this node may have lost votes. Restore it, or open with ` +
+      "lostReplicas: 'rejoin' to catch up from the other nodes.",
   );
 }
 

@@ -20,7 +20,7 @@ export const FORMAT_CHANGED = 2;
 export const SNAPSHOTS = 'snapshots';
 /** Rejoining needs a leader that is elected without the node that lost its state. */
 export const MEMBERS_TO_REJOIN = 3;
-export const FIRST_START = 'the first start needs every member once';
+export const FIRST_START = 'every member must connect once at the first start';
 
 /** The identity and newest stamp that a peer has shown. */
 export interface SeenPeer {
@@ -349,7 +349,9 @@ export class NodeMetadata implements OpenedNodeDirectory {
 
   markRolledBack(told: GenerationStamp, by: number, isSure: boolean): void {
     const { nodeId } = this.#file;
-    this.#doubt = `the disk of node ${nodeId} went back to ${timeOf({ madeMs: this.#stamp.lastMs })}, node ${by} knows later answers of it`;
+    this.#doubt =
+      `the disk of node ${nodeId} was rolled back to ${timeOf({ madeMs: this.#stamp.lastMs })}, and node ${by} ` +
+      'has seen later responses from it';
     if (!this.#held.isOurs()) return;
     // With fewer than three voters each has every acknowledged command, and no leader can be elected without this node.
     const isFinal = isSure && voterIdsOf(this.#file).length >= MEMBERS_TO_REJOIN;
@@ -366,7 +368,7 @@ export class NodeMetadata implements OpenedNodeDirectory {
   settle(short: readonly number[] = []): void {
     const isShort = short.length > 0;
     if (this.#held.isOurs()) this.#stamp.checked(isShort);
-    if (isShort) this.#doubt = `the logs of node ${this.#file.nodeId} are older than its directory`;
+    if (isShort) this.#doubt = `the logs of node ${this.#file.nodeId} are older than the rest of its directory`;
     if (this.#file.isSettled && !this.#file.isForgotten) return;
     this.#file.isForgotten = false;
     this.#file.isSettled = true;
@@ -404,7 +406,7 @@ export function keyRuleOf(cluster: string, routesByTag: boolean | null | undefin
 
 function doubtOf({ copy, isUnverified, isRolledBack, mayLackVotes }: StampStore, nodeId: number): string {
   if (copy !== undefined) return `the directory of node ${nodeId} is a copy of ${timeOf(copy)}`;
-  if (isRolledBack) return `the disk of node ${nodeId} had gone back, and others knew later answers of it`;
+  if (isRolledBack) return `the disk of node ${nodeId} was rolled back, and other nodes have seen later responses from it`;
   if (mayLackVotes) return `the directory of node ${nodeId} is an old copy, so every member must answer once`;
   return isUnverified ? FIRST_START : '';
 }

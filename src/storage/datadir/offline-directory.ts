@@ -62,8 +62,8 @@ function whatElse(directory: string): string {
   if (isRestored(directory)) return 'was restored or recovered, and has not started yet: start it';
   const isCluster = existsSync(join(directory, 'cluster.json'));
   return isCluster
-    ? 'holds all replicas of a cluster in one process: open it with openCluster'
-    : 'is no directory of a node: check the path';
+    ? 'holds all replicas of an in-process cluster: open it with openCluster'
+    : 'is not the directory of a node: check the path';
 }
 
 /** Appends a line to the audit log of manual operations on the directory. */

@@ -38,8 +38,8 @@ export class BurstReader {
 
   /** Consumes `chunk` from `offset` until a burst is complete or the chunk ends, and returns the new offset. */
   take(chunk: Uint8Array, offset: number): number {
-    assert(!this.isComplete, 'a burst is used before the next is read');
-    assert(offset >= 0 && offset <= chunk.length, 'the offset lies in the chunk');
+    assert(!this.isComplete, 'a burst must be consumed before the next is read');
+    assert(offset >= 0 && offset <= chunk.length, 'the offset must be inside the chunk');
     let at = offset;
     if (this.violation === undefined && this.#headerFilled < BURST_HEADER_BYTES) at = this.#takeHeader(chunk, at);
     if (this.violation === undefined && this.#headerFilled === BURST_HEADER_BYTES) at = this.#takeBody(chunk, at);
@@ -48,7 +48,7 @@ export class BurstReader {
 
   /** Discards the current burst, so that the next one can be read. */
   next(): void {
-    assert(this.isComplete, 'only a whole burst can be used');
+    assert(this.isComplete, 'only a complete burst can be consumed');
     this.isComplete = false;
     this.#headerFilled = 0;
     this.#bodyFilled = 0;
@@ -65,7 +65,7 @@ export class BurstReader {
 
   #takeBody(chunk: Uint8Array, offset: number): number {
     const { length } = this.header;
-    assert(length <= this.body.length, 'a judged length fits the memory that waits for it');
+    assert(length <= this.body.length, 'a validated length must fit the receive buffer');
     const size = Math.min(length - this.#bodyFilled, chunk.length - offset);
     if (size > 0) this.body.set(chunk.subarray(offset, offset + size), this.#bodyFilled);
     this.#bodyFilled += size;

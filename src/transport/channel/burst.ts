@@ -65,7 +65,7 @@ export class BurstHeaders {
 
   /** `count` is the number of headers that can be in flight. */
   constructor(count: number, link: number, lane: number) {
-    assert(count > 0, 'there is room for a header');
+    assert(count > 0, 'at least one header must fit in flight');
     this.words = new Int32Array(count * BURST_HEADER_WORDS);
     this.bytes = new Uint8Array(this.words.buffer);
     this.count = count;

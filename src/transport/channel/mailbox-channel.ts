@@ -65,7 +65,7 @@ export class RegionIds {
     const known = this.#ids.get(bytes);
     if (known !== undefined) return known;
     const id = this.#binding.attach(bytes);
-    assert(id >= 0, 'the addon takes any shared memory');
+    assert(id >= 0, 'the addon must accept shared memory');
     this.#ids.set(bytes, id);
     return id;
   }
@@ -122,7 +122,7 @@ export class MailboxChannel implements Channel {
     this.#bytes = new Uint8Array(memory);
     this.#words = new Int32Array(memory);
     this.#takeId = binding.attach(this.#bytes);
-    assert(this.#takeId >= 0, 'the addon takes any shared memory');
+    assert(this.#takeId >= 0, 'the addon must accept shared memory');
   }
 
   get isClosed(): boolean {
@@ -138,9 +138,9 @@ export class MailboxChannel implements Channel {
   }
 
   send(bytes: Uint8Array, offset: number, size: number): void {
-    assert(size > 0 && size <= this.#burstMax, 'a burst has its limits');
+    assert(size > 0 && size <= this.#burstMax, 'a burst must be within its size limits');
     assert(!this.#isClosed, 'nothing is sent on a closed channel');
-    assert(this.#waitingSize === 0, 'a burst that waits goes first');
+    assert(this.#waitingSize === 0, 'a waiting burst must be sent first');
     if (this.#sent === this.#released) this.#movedMs = this.#now();
     this.#sizes[this.#sent % MAILBOX_BURSTS_MAX] = size;
     this.#sent += 1;
@@ -178,7 +178,7 @@ export class MailboxChannel implements Channel {
   /** Closes the channel if its sends have stopped completing. */
   check(nowMs: number): void {
     if (this.#isClosed || this.#sent === this.#released) return;
-    if (nowMs - this.#movedMs > FABRIC_SILENT_MS_MAX) this.close('silent', 'nothing that was sent arrives');
+    if (nowMs - this.#movedMs > FABRIC_SILENT_MS_MAX) this.close('silent', 'sends are not completing');
   }
 
   close(reason: Reason, detail: string): void {
@@ -229,7 +229,7 @@ export class MailboxChannel implements Channel {
     while (this.#at < this.#filled && !this.#isClosed) {
       const length = this.#words[this.#at >> 2];
       if (length < FRAME_ALIGNMENT || length % FRAME_ALIGNMENT !== 0) {
-        this.close('malformed', 'a burst that is no multiple of frames');
+        this.close('malformed', 'a burst is not a whole number of frames');
         return;
       }
       const left = length - this.#taken;
@@ -246,8 +246,8 @@ export class MailboxChannel implements Channel {
   }
 
   #fail(error: number): void {
-    if (error === -EBADMSG) this.close('checksum', 'garbage in the mailbox');
-    else if (error === -EPROTO) this.close('malformed', 'the peer claims what cannot be');
+    if (error === -EBADMSG) this.close('checksum', 'the mailbox contains invalid data');
+    else if (error === -EPROTO) this.close('malformed', 'the peer reported an impossible position');
     else this.close('closed', getSystemErrorName(error));
   }
 }

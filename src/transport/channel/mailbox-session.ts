@@ -118,7 +118,7 @@ export class MailboxSession implements UpgradeSession {
       if (this.#link.isDialer && nowMs >= this.#retryAtMs) this.#maybeOffer(nowMs);
       return;
     }
-    if (!attempt.isAdopted && nowMs > attempt.deadlineMs) this.#giveUp('slow', 'no agreement in time');
+    if (!attempt.isAdopted && nowMs > attempt.deadlineMs) this.#giveUp('slow', 'the negotiation timed out');
     for (const channel of attempt.channels ?? []) channel.check(nowMs);
   }
 
@@ -144,7 +144,7 @@ export class MailboxSession implements UpgradeSession {
     this.#drop('replaced', 'by a new offer');
     const attempt = this.#isAcceptable(bytes) ? this.#open(number, [words[2] >>> 0, words[3] >>> 0]) : undefined;
     if (attempt === undefined || !this.#meet(attempt, bytes, false)) {
-      this.#drop('closed', 'no common ground');
+      this.#drop('closed', 'the nodes share no usable transport');
       this.#sendWords(NOTE_REFUSAL, number, [0, 0], []);
       return;
     }
@@ -154,7 +154,8 @@ export class MailboxSession implements UpgradeSession {
 
   #onAnswer(attempt: Attempt, bytes: Uint8Array): void {
     if (attempt.hasMet) return;
-    if (!this.#isAcceptable(bytes) || !this.#meet(attempt, bytes, true)) this.#giveUp('closed', 'no common ground');
+    if (!this.#isAcceptable(bytes) || !this.#meet(attempt, bytes, true))
+      this.#giveUp('closed', 'the nodes share no usable transport');
   }
 
   #isAcceptable(bytes: Uint8Array): boolean {
@@ -267,7 +268,7 @@ export class MailboxSession implements UpgradeSession {
     const context = offers.length > 0 ? [this.#mechanism.context()] : [];
     assert(
       context.every((bytes) => bytes.length === CONTEXT_BYTES),
-      'a context has one length',
+      'a context must have the expected length',
     );
     this.#link.sendNote(Buffer.concat([new Uint8Array(words.buffer), ...context, ...offers]));
   }

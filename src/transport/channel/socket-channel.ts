@@ -104,7 +104,7 @@ export class SocketChannel implements Channel {
   }
 
   send(bytes: Uint8Array, offset: number, size: number): void {
-    assert(size > 0 && size <= burstBytesMax(this.#lane), 'a burst has its limits');
+    assert(size > 0 && size <= burstBytesMax(this.#lane), 'a burst must be within its size limits');
     assert(!this.#isClosed, 'nothing is sent on a closed channel');
     this.#bytesInFlight += size;
     this.#writeHeader(BURST_DATA, size, this.#bulk.crc32c(bytes, offset, size), 0);
@@ -140,7 +140,7 @@ export class SocketChannel implements Channel {
 
   /** If there is no space, the note is dropped. The upgrade that waits for it times out and retries. */
   sendNote(bytes: Uint8Array): void {
-    assert(bytes.length > 0 && bytes.length <= NOTE_BYTES_MAX, 'a note has its limits');
+    assert(bytes.length > 0 && bytes.length <= NOTE_BYTES_MAX, 'a note must be within its size limits');
     if (this.#isClosed || !this.#hasBurstRoom()) return;
     const memory = new Uint8Array(new SharedArrayBuffer(NOTE_BYTES_MAX));
     memory.set(bytes);

@@ -1,13 +1,13 @@
 /**
- * When to dial a peer again: at once after a connection that lasted, then in doubling steps with jitter, so that nodes that lost
- * each other do not come back in lockstep.
+ * Schedules reconnection attempts. After a long-lived connection the first is immediate. Later ones use exponential
+ * backoff with jitter, so that nodes do not reconnect in lockstep.
  */
 
 import { RECONNECT_MS_MAX, RECONNECT_MS_MIN } from '../../base/limits.ts';
 import type { Prng } from '../../base/prng.ts';
 
 /** A connection that lasted this long resets the back-off. */
-const SOUND_MS = 5000;
+const STABLE_MS = 5000;
 
 export class Backoff {
   readonly #prng: Prng;
@@ -27,13 +27,13 @@ export class Backoff {
     this.#upSinceMs = nowMs;
   }
 
-  /** The connection, or the attempt to make one, ended. */
+  /** Records that a connection, or an attempt to connect, has ended. */
   failed(nowMs: number): void {
-    const wasSound = this.#upSinceMs >= 0 && nowMs - this.#upSinceMs >= SOUND_MS;
+    const wasStable = this.#upSinceMs >= 0 && nowMs - this.#upSinceMs >= STABLE_MS;
     this.#upSinceMs = -1;
-    this.#failures = wasSound ? 0 : this.#failures + 1;
+    this.#failures = wasStable ? 0 : this.#failures + 1;
     const step = Math.min(RECONNECT_MS_MIN * 2 ** Math.min(this.#failures, 16), RECONNECT_MS_MAX);
-    this.#dueMs = wasSound ? nowMs : nowMs + step * (0.5 + this.#prng.float() / 2);
+    this.#dueMs = wasStable ? nowMs : nowMs + step * (0.5 + this.#prng.float() / 2);
   }
 
   /** Allows the next attempt at once, after an address or certificate has changed. */

@@ -1,8 +1,8 @@
 /**
- * One attempt to connect to a peer: both lanes, or nothing.
+ * One attempt to connect to a peer. It succeeds only if both streams do.
  *
- *   dial lane 0 ─ handshake ─┐
- *   dial lane 1 ─ handshake ─┴▶ onConnected        the first failure, or the deadline, ends both
+ *   dial stream 0 ─ handshake ─┐
+ *   dial stream 1 ─ handshake ─┴▶ onConnected        the first failure, or the deadline, ends both
  */
 
 import type { Reason } from '../../api/link-reasons.ts';
@@ -42,12 +42,12 @@ export class DialAttempt {
     }
   }
 
-  /** The peer's machine has answered. */
+  /** True once a socket has connected and its handshake has started. */
   get isTalking(): boolean {
     return !this.#isOver && this.#handshakes.length > 0;
   }
 
-  /** Ends the attempt: its time is up, or the network failed. */
+  /** Ends the attempt after a timeout or a network error. */
   fail(reason: Reason, detail: string, failure?: HandshakeFailure): void {
     if (this.#isOver) return;
     this.#isOver = true;

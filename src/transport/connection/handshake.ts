@@ -117,8 +117,8 @@ export class Handshake {
   #onHello(): void {
     this.#filled = 0;
     const hello = decodeHello(this.#bytes);
-    if (typeof hello === 'string') this.#refuse(hello, 'the hello makes no sense here');
-    else if (hello.step !== this.#step) this.#refuse('malformed', 'a hello out of turn');
+    if (typeof hello === 'string') this.#refuse(hello, 'the hello is invalid at this point');
+    else if (hello.step !== this.#step) this.#refuse('malformed', 'a hello arrived out of order');
     else if (hello.refusal !== undefined) this.#refusedByPeer(hello);
     else if (this.#step === 3) this.#finishAccepting(hello);
     else this.#judge(hello);
@@ -284,9 +284,9 @@ function describeHello(hello: Hello, self: Self, reason: Reason): string {
     case 'shards':
       return `node ${hello.nodeId} has ${hello.shards} shards, node ${own.nodeId} has ${own.shards}`;
     case 'oldBoot':
-      return `node ${hello.nodeId} starts for the ${hello.bootCounter}. time`;
+      return `node ${hello.nodeId} reports boot counter ${hello.bootCounter}`;
     case 'wrongIncarnation':
-      return `node ${hello.nodeId} comes with incarnation ${hello.incarnation}`;
+      return `node ${hello.nodeId} reports directory id ${hello.incarnation}`;
     default:
       return `node ${hello.nodeId} to node ${hello.receiverId}`;
   }

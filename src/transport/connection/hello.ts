@@ -124,8 +124,8 @@ export interface Hello extends Identity {
 }
 
 export function encodeHello(hello: Omit<Hello, 'wireVersion' | 'level'>): Uint8Array {
-  assert(hello.lane >= 0 && hello.lane < STREAMS, 'a lane has a number');
-  assert(hello.step >= 1 && hello.step <= 3, 'a hello has three steps');
+  assert(hello.lane >= 0 && hello.lane < STREAMS, 'a stream number must be valid');
+  assert(hello.step >= 1 && hello.step <= 3, 'a handshake has only three steps');
   const words = new Int32Array(HELLO_BYTES / 4);
   const bytes = new Uint8Array(words.buffer);
   words[0] = HELLO_MAGIC;
@@ -151,7 +151,7 @@ export function encodeHello(hello: Omit<Hello, 'wireVersion' | 'level'>): Uint8A
 
 function writeStamps(words: Int32Array, { stamp, told }: Pick<Hello, 'stamp' | 'told'>): void {
   if (stamp === undefined) return;
-  assert(stamp.mark > 0, 'a start has a mark');
+  assert(stamp.mark > 0, 'a generation stamp must have a nonce');
   words[14] = stamp.mark;
   words[15] = stamp.beat;
   words[19] = stamp.isSure ? 0 : 1;
@@ -171,7 +171,7 @@ function readStamps(words: Int32Array): Pick<Hello, 'stamp' | 'told'> {
 
 /** Decodes HELLO_BYTES bytes, or returns the reason why they are not a valid hello. */
 export function decodeHello(bytes: Uint8Array): Hello | Reason {
-  assert(bytes.length === HELLO_BYTES, 'a hello has one length');
+  assert(bytes.length === HELLO_BYTES, 'a hello must have the expected length');
   const words = new Int32Array(new Uint8Array(bytes).buffer);
   const word = (index: number): number => words[index];
   if (word(0) !== HELLO_MAGIC) return 'notSynod';

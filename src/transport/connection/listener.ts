@@ -1,8 +1,9 @@
 /**
- * Accepts connections and bounds what strangers can cost: a connection that has not finished its handshake holds a socket and a
- * few hundred bytes, there are at most PENDING_MAX of them (PENDING_PER_ADDRESS_MAX from one address), and each has its time.
+ * Accepts connections, and limits the resources that unauthenticated clients can use. A pending handshake holds a
+ * socket and a few hundred bytes, and has a deadline. At most PENDING_MAX are allowed, and PENDING_PER_ADDRESS_MAX from
+ * one address.
  *
- *   socket ─ plain text from elsewhere? too many pending? ─▶ TLS ─▶ onLine ─▶ handshake ─▶ released when it ended
+ *   socket ─ reject remote plain text and excess connections ─▶ TLS ─▶ onLine ─▶ handshake ─▶ release
  */
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
@@ -45,7 +46,9 @@ export class Listener {
     const server = this.#server;
     return new Promise((resolve, reject) => {
       server.once('error', (cause) => {
-        const message = `Node cannot listen on ${host}:${port}: ${describeError(cause)}. Choose another address (listen), or stop who holds it.`;
+        const message =
+          `Node cannot listen on ${host}:${port}: ${describeError(cause)}. Choose another address (listen), or ` +
+          'stop the process that uses it.';
         reject(new SynodError('ERR_SYNOD_LISTEN', message, { cause }));
       });
       server.listen({ host, port }, () => {
@@ -57,7 +60,7 @@ export class Listener {
     });
   }
 
-  /** Uses the certificates that the material holds now, for connections from now on. */
+  /** Uses the reloaded certificates for new connections. */
   renew(): void {
     if (this.#material !== undefined) this.#tls?.setSecureContext(this.#material.options);
   }
@@ -95,7 +98,7 @@ export class Listener {
       this.#events.onLine(lineOf(socket, material, socket.remoteAddress ?? ''), release);
     });
     server.on('tlsClientError', (error, socket) => {
-      // A certificate that is not accepted ends the socket without an error of its own.
+      // A rejected certificate closes the socket without a specific error, so check `authorizationError`.
       const { authorizationError } = socket;
       const isUnproven = authorizationError !== undefined && authorizationError !== null;
       const reason = isUnproven ? 'certificate' : reasonOfClientError(error);
@@ -107,14 +110,14 @@ export class Listener {
     return server;
   }
 
-  /** Counts a connection; undefined when there are too many without a finished handshake. */
+  /** Counts a pending handshake and returns its release function, or undefined if there are too many. */
   #admit(socket: Socket, address: string): (() => void) | undefined {
     this.#sockets.add(socket);
     socket.on('error', ignore);
     const count = this.#pending.get(address) ?? 0;
     if (count >= PENDING_PER_ADDRESS_MAX || this.#pendingCount >= PENDING_MAX) {
       socket.once('close', () => this.#sockets.delete(socket));
-      this.#turnAway(socket, 'tooMany', `${this.#pendingCount} wait, ${count} of them from ${address}`, address);
+      this.#turnAway(socket, 'tooMany', `${this.#pendingCount} pending, ${count} of them from ${address}`, address);
       return undefined;
     }
     this.#pending.set(address, count + 1);

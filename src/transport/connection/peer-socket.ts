@@ -1,15 +1,16 @@
-/**
- * Line = a connection of the network as the handshake gets it: a stream of bytes to somebody, and what is already known of them.
- */
+/** A network connection as the handshake sees it: a byte stream, and what is already known about the other end. */
 import type { Duplex } from 'node:stream';
 import type { Reason } from '../../api/link-reasons.ts';
 
 export interface PeerSocket {
   readonly stream: Duplex;
   readonly kind: 'tcp' | 'tls';
-  /** Address of the other end; '' where there is none. */
+  /** The address of the other end, or '' if it has none. */
   readonly address: string;
-  /** False when the other end proved by certificate to be another node; plain text proves nothing and is always believed. */
+  /**
+   * Returns false if the peer's certificate names another node. A plain-text connection proves nothing, and always
+   * returns true.
+   */
   isNode(nodeId: number): boolean;
 }
 
@@ -18,11 +19,11 @@ export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^(?:::ffff:)?127\./.test(host);
 }
 
-/** Codes of TLS, and those of OpenSSL's verification. */
+/** Matches the error codes of TLS and of OpenSSL's certificate verification. */
 const CERTIFICATE_CODES =
   /^ERR_(?:SSL|TLS)|CERT|SELF_SIGNED|UNABLE_TO_|CRL|SIGNATURE|^INVALID_|PATH_LENGTH|HOSTNAME_MISMATCH|UNSPECIFIED/;
 
-/** What an error of a socket means; errors of TLS are about certificates or about peers that do not speak it. */
+/** Classifies a socket error. A TLS error means a bad certificate, or a peer that does not use TLS. */
 export function reasonOfError(error: unknown): Reason {
   const code = codeOf(error);
   if (CERTIFICATE_CODES.test(code)) return 'certificate';
@@ -31,7 +32,7 @@ export function reasonOfError(error: unknown): Reason {
     : 'closed';
 }
 
-/** Code and message of an error, for people. */
+/** Formats an error's code and message for a log line. */
 export function describeError(error: unknown): string {
   const code = codeOf(error);
   const message = error instanceof Error ? error.message : String(error);

@@ -1,6 +1,6 @@
 /**
- * Keeps account of who was turned away or cut off: every case is counted in the link status block, and reported in words unless
- * the same was reported moments ago. A flood of strangers makes a counter run, not a log.
+ * Records rejected and aborted connections. Each is counted in the link status block, and logged unless the same was
+ * logged recently, so that a flood of connections cannot flood the log.
  */
 
 import { REASONS, type Reason } from '../../api/link-reasons.ts';
@@ -10,7 +10,7 @@ import type { LinkStatusWriter } from '../link-status.ts';
 export interface PeerRejection {
   /** -1 if the peer did not identify itself as a member. */
   memberIndex: number;
-  /** It was the peer that refused. */
+  /** True if the peer rejected this node, and false if this node rejected the peer. */
   isByPeer: boolean;
   address: string;
   reason: Reason;
@@ -46,7 +46,7 @@ export class PeerRejections {
 }
 
 function messageOf({ memberIndex, isByPeer, address, reason, detail }: PeerRejection, nodeId: number): string {
-  const who = memberIndex < 0 ? 'A stranger' : `Node ${nodeId}`;
+  const who = memberIndex < 0 ? 'An unidentified client' : `Node ${nodeId}`;
   const from = address === '' ? '' : ` at ${address}`;
   const { text } = REASONS[reason];
   const what = detail === '' ? text : `${text} (${detail})`;

@@ -1,8 +1,8 @@
 /**
- * Two lines become one connection: both lanes of one link number, from one handshake each.
+ * Pairs the two sockets of a connection. Each has its own handshake, and both must carry the same link number.
  *
- *   line of lane 0, number N ─┐
- *   line of lane 1, number N ─┴▶ whole        a line of another number replaces both: its sender has started over
+ *   stream 0, number N ─┐
+ *   stream 1, number N ─┴▶ complete        a socket with another number replaces both, because the peer has started over
  */
 import type { PeerSocket } from './peer-socket.ts';
 
@@ -11,7 +11,9 @@ export class SocketPair {
   #lines: [PeerSocket | undefined, PeerSocket | undefined] = [undefined, undefined];
   #sinceMs = 0;
 
-  /** Takes a line that finished its handshake; returns both once they are there, in order of their lanes. */
+  /**
+   * Adds a socket that has finished its handshake. Returns both sockets, in stream order, once the pair is complete.
+   */
   add(
     line: PeerSocket,
     lane: number,
@@ -29,7 +31,7 @@ export class SocketPair {
     return bulk.stream.destroyed || control.stream.destroyed ? this.#tooLate([bulk, control]) : [bulk, control];
   }
 
-  /** Ends a half that waits since before `sinceMs`; true when there was one. */
+  /** Closes a single socket that has been waiting since before `sinceMs`. Returns true if there was one. */
   expire(sinceMs: number): boolean {
     if (this.#linkNumber < 0 || this.#sinceMs >= sinceMs) return false;
     this.drop();

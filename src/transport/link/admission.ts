@@ -1,10 +1,12 @@
 /**
- * When a connection that was agreed upon may carry frames. Until then its bytes wait in the sockets.
+ * Decides when a connection that has completed its handshake may carry frames. Until then its data waits in the
+ * sockets.
  *
- *   this node starts ─▶ every member is asked: all have answered, or ASK_MS_MAX have passed ─┐
- *   the peer shows the stamp of a new start ─▶ it is kept durably here ──────────────────────┴▶ establish
+ *   this node starts ─▶ wait until every member has answered, or for ASK_MS_MAX ─┐
+ *   a peer presents the stamp of a new start ─▶ store it durably here ───────────┴▶ establish
  *
- * So a node whose disk went back hears of it before it promises or votes, and a peer that counted its answers still knows that after a restart.
+ * A node whose disk was rolled back thus finds out before it promises or votes, and a peer that relied on its responses
+ * still knows its stamp after a restart.
  */
 import { ASK_MS_MAX, HANDSHAKE_MS_MAX } from '../../base/limits.ts';
 import type { Established } from './peer-link.ts';
@@ -68,7 +70,7 @@ export class Admission {
     this.#admit();
   }
 
-  /** Nothing is established until `release`. */
+  /** Drops waiting connections, and establishes none until `release`. */
   hold(): void {
     this.#isHeld = true;
     for (const memberIndex of [...this.#waiting.keys()]) this.drop(memberIndex);

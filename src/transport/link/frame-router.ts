@@ -1,12 +1,12 @@
 /**
- * The receiving half of a link: frames from one peer to the inbound rings of the workers that host their groups. The number of
- * workers may differ between nodes, so every frame is routed by its own GROUP field.
+ * The receiving half of a link. It passes a peer's frames to the inbound rings of the workers that host their groups.
+ * Nodes may have different numbers of workers, so each frame is routed by its GROUP field.
  *
- *   burst ─ frame: sound? ─ group ─▶ worker ─▶ its inbound ring of this lane ─ published once per burst ─▶ doorbell
- *                                                 │ full: the burst waits, the connection is not read
- *                                                 └ full for STALL_*_MS: its frames are dropped, so that other workers get theirs
+ *   burst ─ validate frame ─ group ─▶ worker ─▶ its inbound ring for this stream ─ publish once per burst ─▶ doorbell
+ *                                                 │ full: the burst waits, and the connection is not read
+ *                                                 └ full for STALL_*_MS: its frames are dropped, so other workers get theirs
  *
- * A frame that no honest peer sends ends the connection.
+ * An invalid frame closes the connection.
  */
 import { assert } from '../../base/assert.ts';
 import { align } from '../../base/bits.ts';
@@ -19,7 +19,7 @@ import { FRAME_GROUP_WORD, FRAME_HEADER_BYTES, FRAME_TYPE_WORD } from '../frame.
 import { isValidFrame } from '../frame-validation.ts';
 import { STREAM_CONTROL, STREAMS } from '../transport.ts';
 
-/** One group worker as a target. */
+/** A group worker that frames can be routed to. */
 export interface RouterWorker {
   groups: readonly number[];
   doorbell: Doorbell;
@@ -28,9 +28,9 @@ export interface RouterWorker {
 }
 
 export interface RouterPorts {
-  /** Member index of the peer: it speaks for nobody else. */
+  /** The peer's member index. Frames that name another sender are invalid. */
   peer: number;
-  /** Groups of the cluster. */
+  /** The number of groups in the cluster. */
   shards: number;
   bulk: BulkCopy;
   now(): number;
@@ -42,19 +42,19 @@ export interface RouterPorts {
 interface Target {
   ring: RingProducer;
   doorbell: Doorbell;
-  /** Since when it has had no room; -1 = it has. */
+  /** When the ring became full, or -1 if it has space. */
   fullSinceMs: number;
   hasClaims: boolean;
 }
 
-/** The burst holds a frame that no honest peer sends. */
+/** The result of `route` if the burst contains an invalid frame. */
 export const UNSOUND = -1;
 
 export class FrameRouter {
   readonly #ports: RouterPorts;
-  /** [lane][worker]. */
+  /** Indexed by stream, then by worker. */
   readonly #targets: Target[][] = [];
-  /** Worker of each group, -1 = none here. */
+  /** The worker that hosts each group, or -1 if none does. */
   readonly #workerOf: Int32Array;
 
   constructor(workers: readonly RouterWorker[], ports: RouterPorts) {
@@ -72,35 +72,38 @@ export class FrameRouter {
     }
     workers.forEach(({ groups }, worker) => {
       for (const group of groups) {
-        assert(this.#workerOf[group] === -1, 'a group lives on one worker');
+        assert(this.#workerOf[group] === -1, 'a group must be hosted by only one worker');
         this.#workerOf[group] = worker;
       }
     });
   }
 
-  /** Routes the frames at [offset, offset + size); returns the bytes done with, fewer where a ring is full, or UNSOUND. */
+  /**
+   * Routes the frames at [offset, offset + size). Returns the bytes consumed, which are fewer if a ring is full, or
+   * UNSOUND.
+   */
   route(lane: number, words: Int32Array, bytes: Uint8Array, offset: number, size: number): number {
     const end = offset + size;
     let at = offset;
     let frames = 0;
-    let isSound = true;
-    while (at < end && isSound) {
+    let isValid = true;
+    while (at < end && isValid) {
       const frameSize = words[at >> 2];
-      // Compared before it is aligned: a size near 2^31 would wrap.
-      isSound = frameSize <= end - at && isValidFrame(words, at >> 2, frameSize, this.#ports.peer, this.#ports.shards);
-      if (!isSound) break;
+      // Check the size before aligning it, because a size near 2^31 would overflow.
+      isValid = frameSize <= end - at && isValidFrame(words, at >> 2, frameSize, this.#ports.peer, this.#ports.shards);
+      if (!isValid) break;
       const length = align(frameSize, FRAME_ALIGNMENT);
-      isSound = length <= end - at;
-      if (!isSound || !this.#deliver(lane, words, bytes, at, frameSize)) break;
+      isValid = length <= end - at;
+      if (!isValid || !this.#deliver(lane, words, bytes, at, frameSize)) break;
       at += length;
       frames += 1;
     }
     this.#publish(lane);
     if (frames > 0) this.#ports.addIn(frames, at - offset);
-    return isSound ? at - offset : UNSOUND;
+    return isValid ? at - offset : UNSOUND;
   }
 
-  /** False when the frame must wait. */
+  /** Returns false if the frame must wait. */
   #deliver(lane: number, words: Int32Array, bytes: Uint8Array, at: number, size: number): boolean {
     const worker = this.#workerOf[words[(at >> 2) + FRAME_GROUP_WORD]];
     if (worker < 0) {
@@ -113,7 +116,7 @@ export class FrameRouter {
       return true;
     }
     const place = target.ring.claim(size, TYPE_FRAME);
-    if (place < 0) return this.#giveUp(lane, target);
+    if (place < 0) return this.#dropIfStalled(lane, target);
     target.fullSinceMs = -1;
     target.hasClaims = true;
     const { ring } = target;
@@ -131,8 +134,8 @@ export class FrameRouter {
     return true;
   }
 
-  /** A full ring: wait for its worker, but not for ever. True when the frame is given up. */
-  #giveUp(lane: number, target: Target): boolean {
+  /** Handles a full ring by waiting a limited time for its worker. Returns true if the frame is dropped. */
+  #dropIfStalled(lane: number, target: Target): boolean {
     const now = this.#ports.now();
     if (target.fullSinceMs < 0) target.fullSinceMs = now;
     if (now - target.fullSinceMs < (lane === STREAM_CONTROL ? STALL_CONTROL_MS : STALL_BULK_MS)) return false;

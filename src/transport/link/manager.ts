@@ -135,7 +135,8 @@ export class LinkManager {
     const isTalking = this.#handshakes.size > 0 || this.#peers.some(({ attempt }) => attempt?.it.isTalking === true);
     this.admission.onTick(nowMs, isTalking);
     for (const peer of this.#peers) {
-      if (peer.accepting.expire(nowMs - HANDSHAKE_MS_MAX)) this.#refuse(peer, 'slow', 'one lane without the other');
+      if (peer.accepting.expire(nowMs - HANDSHAKE_MS_MAX))
+        this.#refuse(peer, 'slow', 'only one of the two streams connected');
       if (peer.attempt !== undefined && nowMs - peer.attempt.startedMs > HANDSHAKE_MS_MAX) {
         peer.attempt.it.fail('slow', 'no answer');
       }
@@ -356,7 +357,7 @@ export class LinkManager {
 
   #onAccepted(line: PeerSocket, hello: Hello): void {
     const peer = this.#peers.find(({ member }) => member.nodeId === hello.nodeId);
-    assert(peer !== undefined, 'a hello was judged before it was accepted');
+    assert(peer !== undefined, 'a hello must be validated before it is accepted');
     this.#onHello(peer, hello);
     const lines = peer.accepting.add(line, hello.lane, hello.linkNumber, this.#ports.now());
     if (lines === undefined) return;

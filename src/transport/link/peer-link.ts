@@ -1,11 +1,11 @@
 /**
- * One peer as the transport worker sees it: the connection that stands, if one does, and the rings on both sides of it.
+ * The transport worker's link to one peer: the current connection, if any, and the rings on both sides of it.
  *
- *   down ── establish(two lines, one link number) ──▶ up ── either lane ends ──▶ down
- *             rings of the time before are discarded       in flight: lost; the other lane is closed; upgrades too
+ *   down ── establish(two sockets, one link number) ──▶ up ── either stream ends ──▶ down
+ *             older queued frames are discarded              frames in flight are lost; the other stream and upgrades close
  *
- *   up:  sockets [bulk, control] ── always open, carry handshake, pings, notes
- *        fast    [bulk, control] ── optional pair of an upgrader: carries the frames while it lasts
+ *   up:  sockets [bulk, control] ── always open; carry the handshake, pings and notes
+ *        fast    [bulk, control] ── an optional shared-memory or RDMA pair, which carries the frames while it works
  */
 
 import type { Reason } from '../../api/link-reasons.ts';
@@ -20,9 +20,9 @@ import { STREAM_BULK, STREAM_CONTROL, STREAMS } from '../transport.ts';
 import { FrameRouter, type RouterWorker, UNSOUND } from './frame-router.ts';
 import { StreamSender } from './stream-sender.ts';
 
-/** Opens notes for the coordinator; upgraders count from 0. A node that does not know it lets them pass. */
+/** The first byte of a note for the application thread. Upgraders use codes from 0. Older nodes ignore this one. */
 const NEWS_CODE = 255;
-/** The code stands before them. */
+/** One byte of a note is taken by its code. */
 export const NEWS_BYTES_MAX = NOTE_BYTES_MAX - 1;
 
 /** A group worker's rings towards and from this peer. */
@@ -40,18 +40,18 @@ export interface PeerLinkPorts {
   upgraders: readonly ChannelUpgrader[];
   now(): number;
   nextLinkNumber(): number;
-  /** The link has room, or something to do, outside of a turn. */
+  /** Schedules an iteration, because the link has capacity or work. */
   wake(): void;
   onUp(kind: 'tcp' | 'tls'): void;
-  /** For the coordinator. */
+  /** Receives a message for the application thread. */
   onNews?(bytes: Uint8Array): void;
-  /** Came to its end; `isViolation`: we cut it off for what the peer sent. */
+  /** The connection has ended. `isViolation` is true if this node closed it because of invalid data. */
   onDown(reason: Reason, detail: string, isViolation: boolean, address: string): void;
   /** The peer has renewed its stamp. */
   onBeat(beat: number): void;
 }
 
-/** Both lines of a connection, agreed upon by handshake. */
+/** Both sockets of a connection, after their handshakes. */
 export interface Established {
   lines: readonly [bulk: PeerSocket, control: PeerSocket];
   linkNumber: number;
@@ -72,7 +72,7 @@ interface Upgrade {
   kindCode: number;
 }
 
-/** First byte of a note that carries a beat; upgraders have their places in a short list. */
+/** The first byte of a note that carries a stamp's counter. It is far above the upgraders' codes. */
 const BEAT_NOTE = 254;
 
 export class PeerLink {
@@ -82,7 +82,7 @@ export class PeerLink {
   #connection: Connection | undefined = undefined;
   #fast: ChannelPair | undefined = undefined;
   #upgrades: Upgrade[] = [];
-  /** Channels whose receiver had no room. */
+  /** The channels that are paused because an inbound ring is full. */
   readonly #stalled = new Set<Channel>();
 
   constructor(ports: PeerLinkPorts) {
@@ -120,7 +120,7 @@ export class PeerLink {
     return this.#stalled.size > 0;
   }
 
-  /** Takes a connection; one that stood before gives way. */
+  /** Takes over a new connection, and closes any previous one. */
   establish(established: Established): void {
     this.disconnect('replaced', 'by a new connection');
     const { lines, linkNumber, isDialer } = established;
@@ -141,12 +141,12 @@ export class PeerLink {
     this.#ports.wake();
   }
 
-  /** Ends the connection, if one stands. */
+  /** Closes the current connection, if there is one. */
   disconnect(reason: Reason, detail: string): void {
     this.#connection?.sockets[STREAM_CONTROL].close(reason, detail);
   }
 
-  /** Sends what waits; returns the work done. */
+  /** Sends waiting frames, and returns the amount of work done. */
   turn(): number {
     const connection = this.#connection;
     if (connection === undefined) {
@@ -161,7 +161,7 @@ export class PeerLink {
     return work;
   }
 
-  /** Offers what waits for room in the inbound rings once more. */
+  /** Retries the frames that are waiting for space in the inbound rings. */
   retryStalled(): void {
     for (const channel of [...this.#stalled]) {
       this.#stalled.delete(channel);
@@ -169,23 +169,23 @@ export class PeerLink {
     }
   }
 
-  /** What the coordinator says to the peer's; lost where the link is down. */
+  /** Sends a message to the peer's application thread. It is dropped if the link is down. */
   sendNews(bytes: Uint8Array): void {
     if (this.#connection !== undefined && bytes.length <= NEWS_BYTES_MAX)
       this.#sendNote(this.#connection, NEWS_CODE, bytes);
   }
 
-  /** Pings both lanes. */
+  /** Pings both streams. */
   ping(): void {
     if (this.#connection !== undefined) for (const socket of this.#connection.sockets) socket.ping();
   }
 
-  /** It was this thread that did not listen: silence is counted from now on. */
+  /** Restarts the idle timeout, because it was this thread that stalled and not the peer. */
   forgive(): void {
     for (const socket of this.#connection?.sockets ?? []) socket.forgive();
   }
 
-  /** Ends a connection on which nothing is heard any more; lets upgrades keep their deadlines. */
+  /** Closes the connection if it has been silent for too long, and checks the deadlines of upgrades. */
   check(nowMs: number, silentMsMax: number): void {
     for (const socket of this.#connection?.sockets ?? []) {
       const silentMs = socket.silentMs(nowMs);
@@ -194,7 +194,7 @@ export class PeerLink {
     for (const { session } of this.#upgrades) session.onTick(nowMs);
   }
 
-  /** A turn would find work: frames that the link could carry now, or must drop. */
+  /** True if there are frames that the link can send now, or must drop. */
   isDue(): boolean {
     const channels = this.#fast ?? this.#connection?.sockets;
     if (channels === undefined) return this.#pumps.some((pump) => pump.hasWaiting());
@@ -227,13 +227,13 @@ export class PeerLink {
     return channel.it;
   }
 
-  /** Events of any channel of this link. */
+  /** Returns the event handlers for any channel of this link. */
   #eventsOf(lane: number, channelOf: () => Channel): ChannelEvents {
     return {
       onRecords: (words, bytes, offset, size) => {
         const taken = this.#router.route(lane, words, bytes, offset, size);
         if (taken === UNSOUND) {
-          this.disconnect('malformed', 'a frame that no honest member sends');
+          this.disconnect('malformed', 'invalid frame');
           return size;
         }
         if (taken < size) {
@@ -244,7 +244,7 @@ export class PeerLink {
       },
       onReleased: (size) => {
         this.#pump(lane).release(channelOf(), size);
-        // A lane may have waited for this to change its channel.
+        // A stream may have been waiting for this release in order to switch channels.
         if (this.isDue()) this.#ports.wake();
       },
       onClosed: () => {},
@@ -294,7 +294,7 @@ export class PeerLink {
     });
   }
 
-  /** The first byte of a note says whom it is for. */
+  /** The first byte of a note selects its receiver. */
   #sendNote(connection: Connection, kindCode: number, bytes: Uint8Array): void {
     if (connection !== this.#connection) return;
     const note = new Uint8Array(bytes.length + 1);
@@ -303,7 +303,7 @@ export class PeerLink {
     connection.sockets[STREAM_CONTROL].sendNote(note);
   }
 
-  /** Says that this node's stamp was renewed: only to a peer that has stamps itself. */
+  /** Announces that this node's stamp was renewed. Call it only for peers that support stamps. */
   tellBeat(beat: number): void {
     const note = new DataView(new ArrayBuffer(5));
     note.setUint8(0, BEAT_NOTE);
@@ -339,13 +339,13 @@ export class PeerLink {
 
   #adopt(connection: Connection, pair: ChannelPair): void {
     if (connection !== this.#connection) return;
-    assert(pair.length === STREAMS, 'an upgrade replaces both lanes');
+    assert(pair.length === STREAMS, 'an upgrade must replace both streams');
     this.#fast = pair;
     this.#ports.status.setKind(pair[STREAM_BULK].kind, pair[STREAM_BULK].provider);
     this.#ports.wake();
   }
 
-  /** The sockets carry the frames again. */
+  /** Falls back to the sockets. */
   #downgrade(connection: Connection, reason: Reason, detail: string): void {
     const fast = this.#fast;
     if (fast === undefined || connection !== this.#connection) return;
@@ -372,7 +372,7 @@ export class PeerLink {
   }
 }
 
-/** Reasons for which we end a connection because of what came over it. */
+/** True for the reasons that mean the peer sent invalid data. */
 function isHostileBurst(reason: Reason): boolean {
   return ['notSynod', 'malformed', 'tooLong', 'checksum', 'wrongLink', 'wrongSequence', 'wireVersion'].includes(reason);
 }

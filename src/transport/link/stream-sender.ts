@@ -1,11 +1,13 @@
 /**
- * The sending half of one lane towards one peer: the outbound rings of all group workers, in turns, onto one channel.
+ * The sending half of one stream to one peer. It sends from the outbound rings of all group workers, round-robin, onto
+ * one channel.
  *
  *   ring of worker 0 ─┐
- *   ring of worker 1 ─┼─ one burst each, round and round ─▶ channel        in flight, oldest first: [ring, bytes] …
- *   ring of worker 2 ─┘                                        └ onReleased ─▶ the ring may reuse them
+ *   ring of worker 1 ─┼─ one burst from each in turn ─▶ channel        in flight, oldest first: [ring, bytes] …
+ *   ring of worker 2 ─┘                                    └ onReleased ─▶ the ring may reuse the bytes
  *
- * A lane moves to another channel only when nothing of it is in flight on the old one: ring bytes are released in order.
+ * A stream switches channels only when nothing is in flight on the old one, because ring bytes must be released in
+ * order.
  */
 import { assert } from '../../base/assert.ts';
 import { BURST_BYTES_TARGET, FRAME_ALIGNMENT } from '../../base/limits.ts';
@@ -17,7 +19,7 @@ interface Flight {
   size: number;
 }
 
-/** Told of what was sent. */
+/** Counts the frames and bytes sent. */
 export interface PumpMeter {
   addOut(frames: number, bytes: number): void;
 }
@@ -34,14 +36,14 @@ export class StreamSender {
     this.#meter = meter;
   }
 
-  /** Hands over what waits, as much as `channel` takes; returns how many bursts. */
+  /** Sends as many waiting frames as `channel` accepts, and returns the number of bursts. */
   pump(channel: Channel): number {
     if (channel !== this.#channel) {
       if (this.#flights.length > 0) return 0;
       this.#channel = channel;
     }
     let bursts = 0;
-    // One pass without a burst ends it: every ring had its turn.
+    // Stop after a full pass in which no ring had anything to send.
     for (let idle = 0; idle < this.#rings.length && channel.room() > 0; ) {
       const ring = this.#rings[this.#turn] as RangeConsumer;
       this.#turn = (this.#turn + 1) % this.#rings.length;
@@ -65,13 +67,13 @@ export class StreamSender {
     return true;
   }
 
-  /** The oldest `size` bytes in flight were taken by `channel`; what an abandoned channel says comes too late. */
+  /** Releases the oldest `size` bytes in flight. Calls from an abandoned channel are ignored. */
   release(channel: Channel, size: number): void {
     if (channel !== this.#channel) return;
     let left = size;
     while (left > 0) {
       const flight = this.#flights[0];
-      assert(flight !== undefined, 'only what was sent is released');
+      assert(flight !== undefined, 'only bytes that were sent can be released');
       const part = Math.min(left, flight.size);
       flight.ring.release(part);
       flight.size -= part;
@@ -80,7 +82,7 @@ export class StreamSender {
     }
   }
 
-  /** `channel` is gone: what it had in flight is lost, visibly to the core, and its bytes are free. */
+  /** Releases the bytes in flight on a closed channel. Their frames are lost, and the core retransmits them. */
   lose(channel: Channel): void {
     if (channel !== this.#channel) return;
     for (const { ring, size } of this.#flights) ring.release(size);
@@ -88,7 +90,7 @@ export class StreamSender {
     this.#channel = undefined;
   }
 
-  /** Drops everything that waits: the link is down, and nothing old may wait for its return (S24). Returns the frames. */
+  /** Drops all waiting frames and returns their number. Old frames must not be sent when the link comes back (S24). */
   discard(): number {
     assert(this.#flights.length === 0, 'nothing is in flight on a link that is down');
     let frames = 0;
@@ -101,7 +103,7 @@ export class StreamSender {
     return false;
   }
 
-  /** Frames wait and `channel` would take some. */
+  /** True if frames are waiting and `channel` can accept some. */
   isDue(channel: Channel): boolean {
     if (channel !== this.#channel && this.#flights.length > 0) return false;
     return this.hasWaiting() && channel.room() > 0;

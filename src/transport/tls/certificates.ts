@@ -51,7 +51,8 @@ export class TlsCertificates {
     } catch (cause) {
       throw new SynodError(
         'ERR_SYNOD_TLS',
-        `The certificate ${certificate}, its key ${key} and the authority ${ca} do not make a usable whole: ${String(cause)}. Compare them, or make new ones with npx synod cert.`,
+        `The certificate ${certificate}, its key ${key} and the authority ${ca} do not match: ` +
+          `${String(cause)}. Check them, or create new ones with npx synod cert.`,
         { cause },
       );
     }

@@ -27,7 +27,7 @@ const CHAIN_LENGTH_MAX = 16;
 export function checkForms(files: TlsFiles, contents: TlsContents): void {
   const key = textOf(files.key, contents.key, 'pkey');
   if (ENCRYPTED.test(key)) {
-    fail(files.key, 'has a passphrase, which nobody could type at a start', `openssl pkey -in ${files.key} -out …`);
+    fail(files.key, 'is protected by a passphrase, which is not supported', `openssl pkey -in ${files.key} -out …`);
   }
   if (!PRIVATE_KEY.test(key)) fail(files.key, 'holds no private key', 'give the key (PEM) as tls.key');
   if (certificatesOf(files.certificate, contents.certificate).length === 0) {
@@ -43,17 +43,22 @@ export function checkNode(files: TlsFiles, contents: TlsContents, nodeId: number
   const [own, ...chain] = certificatesOf(files.certificate, contents.certificate) as [X509Certificate];
   const wanted = nodeName(nodeId, files.clusterName);
   if (!saysName(own.subjectAltName, wanted)) {
-    const names = own.subjectAltName ?? 'nobody by a DNS name';
-    fail(files.certificate, `names ${names}, not ${wanted}`, `give node ${nodeId} its own, or check id and cluster`);
+    const names = own.subjectAltName ?? 'no DNS name';
+    fail(
+      files.certificate,
+      `names ${names}, not ${wanted}`,
+      `give node ${nodeId} its own certificate, or check the id and cluster settings`,
+    );
   }
   const uses = own.keyUsage as readonly string[] | undefined;
   if (uses !== undefined && !(uses.includes(SERVER_USE) && uses.includes(CLIENT_USE))) {
     const missing = uses.includes(SERVER_USE) ? 'clientAuth' : 'serverAuth';
-    const remedy = 'sign it with extendedKeyUsage = serverAuth, clientAuth: nodes dial and are dialled';
+    const remedy =
+      'sign it with extendedKeyUsage = serverAuth, clientAuth, because nodes both open and accept connections';
     fail(files.certificate, `may not be used for ${missing}`, remedy);
   }
   if (!isSigned(own, chain, certificatesOf(files.ca, contents.ca))) {
-    const remedy = 'give the authority that signed it, and with it those of the other nodes';
+    const remedy = 'add the authority that signed it, and those that signed the other nodes';
     fail(files.ca, `holds no authority that signed ${files.certificate}`, remedy);
   }
 }

@@ -1,6 +1,4 @@
-/**
- * Builds a node's transport worker from what it received at birth: certificates, listener, links, duty cycle.
- */
+/** Builds a node's transport worker from its startup data: certificates, listener, links and event loop. */
 import { isIP } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { assert } from '../../base/assert.ts';
@@ -33,19 +31,19 @@ import type {
 import { TlsCertificates } from '../tls/certificates.ts';
 import { TransportLoop } from './event-loop.ts';
 
-/** A thread that waits for shared memory looks first for so long, where cores are to spare. */
+/** On a machine with spare cores, a thread that waits for shared memory first spins for this long. */
 const SPIN_NS = 5000;
 const SPIN_CORES_MIN = 8;
-/** Certificate files are looked at so often. */
+/** The interval at which the certificate files are checked for changes. */
 const TLS_CHECK_MS = 2000;
 
 export interface BuiltTransport {
   agent: TransportLoop;
   links: LinkManager;
   ready: TransportMessage;
-  /** A member came, or what is told of them changed. */
+  /** Handles a control message from the application thread. */
   control(message: TransportControl): void;
-  /** Reads the certificate files again and has every peer prove itself anew. */
+  /** Reloads the certificate files, and makes every peer authenticate again. */
   reloadTls(): Promise<void>;
   close(): void;
 }
@@ -53,8 +51,8 @@ export interface BuiltTransport {
 type Post = (message: TransportMessage) => void;
 
 /**
- * Rejects with ERR_SYNOD_CONFIG (plain text to other machines), ERR_SYNOD_TLS or ERR_SYNOD_LISTEN.
- * `onLoaded` is told once all modules and the addon are loaded and nothing is opened; it may throw.
+ * Rejects with ERR_SYNOD_CONFIG (plain text to other machines), ERR_SYNOD_TLS or ERR_SYNOD_LISTEN. `onLoaded` is called
+ * once all modules and the addon are loaded, before anything is opened. It may throw.
  */
 export async function buildTransport(
   data: TransportData,
@@ -66,7 +64,7 @@ export async function buildTransport(
   onLoaded();
   const material = data.tls === undefined ? undefined : await TlsCertificates.load(data.tls);
   const now = (): number => performance.now();
-  // Nobody rings or wakes before `run`, which the agent's maker calls after this function.
+  // The loop is created last. It needs no wake-up before the caller starts it with `run`.
   const late: { agent: TransportLoop | undefined } = { agent: undefined };
   let { about = '' } = data;
   const machine = ownMachine(data.machine, (heard) => post({ kind: 'machine', ...heard }));
@@ -123,7 +121,10 @@ export async function buildTransport(
   };
 }
 
-/** Faster channels that established links may agree upon. Both ends have the same list: notes name an upgrader by its place. */
+/**
+ * Returns the faster channels that a link can negotiate. Both ends must have the same list, because notes identify an
+ * upgrader by its index.
+ */
 function makeUpgraders(
   data: TransportData,
   binding: NativeBinding | undefined,
@@ -146,9 +147,9 @@ function makeUpgraders(
       isForSameHost: transport === 'rdma',
       isInsecureAllowed: insecureTransport,
       onStatus: (status) => {
-        // Without hardware `auto` is served well by the sockets; who asked for it is told why there is none.
+        // Under `auto`, missing RDMA hardware is normal. Only an explicit `rdma` setting gets a warning.
         if (status.state === 'failed' && transport === 'rdma') {
-          post({ kind: 'warning', message: `RDMA is not available, frames go over the sockets: ${status.why}` });
+          post({ kind: 'warning', message: `RDMA is not available, so sockets are used: ${status.why}` });
         }
       },
       now,
@@ -179,7 +180,8 @@ function refusePlainText({ tls, insecureTransport, listen, members, nodeId }: Tr
   if (outside === undefined) return;
   throw new SynodError(
     'ERR_SYNOD_CONFIG',
-    `Without tls nodes talk over loopback only, and ${outside} is not: make certificates (npx synod cert) and give them as tls, or set insecure: true where the network is yours alone.`,
+    `Without tls, nodes may use only loopback addresses, and ${outside} is not one. Create certificates with ` +
+      'npx synod cert and set tls, or set insecure: true on a trusted network.',
   );
 }
 
@@ -195,7 +197,7 @@ function peersOf(data: TransportData, binding: NativeBinding | undefined): PeerM
   });
 }
 
-/** `links`: of each worker. */
+/** `links` has one entry per worker. */
 function peerOf(
   member: TransportMember,
   workers: readonly TransportWorker[],
@@ -227,7 +229,7 @@ function makeReports(post: Post): LinkReports {
   };
 }
 
-/** Notices changed certificate files. One reading at a time. */
+/** Watches the certificate files for changes, and runs one reload at a time. */
 class TlsWatch {
   readonly #material: TlsCertificates | undefined;
   readonly #listener: Listener;
@@ -258,7 +260,10 @@ class TlsWatch {
       this.#links.renew();
     } catch (error) {
       const message = error instanceof Error ? error.message : String(error);
-      this.#post({ kind: 'warning', message: `The certificates that were in use stay: ${message}` });
+      this.#post({
+        kind: 'warning',
+        message: `The new certificates cannot be used, so the previous ones stay in effect: ${message}`,
+      });
     } finally {
       this.#isBusy = false;
     }

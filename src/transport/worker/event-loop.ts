@@ -1,24 +1,25 @@
 /**
- * The duty cycle of the transport worker, a thread with an event loop: it never parks, it waits with `Atomics.waitAsync`.
+ * The main loop of the transport worker. It runs on Node's event loop, so it waits with `Atomics.waitAsync` and never
+ * blocks.
  *
- *   doorbell (group workers), room (sockets), upgrades ─▶ turn: outbound rings ─▶ channels ─ work? again │ none: announce sleep, look
- *   socket data ─▶ inbound rings ─▶ doorbells of group workers                                             once more, wait
- *   every HOUSEKEEPING_MS: dials, pings, deadlines, beat; more rarely while all links stand
+ *   doorbell, socket capacity, upgrades ─▶ iteration: outbound rings ─▶ channels; if idle: announce sleep, recheck, wait
+ *   socket data ─▶ inbound rings ─▶ doorbells of the group workers
+ *   every HOUSEKEEPING_MS, or less often while all links are up: dials, pings, deadlines, heartbeat
  */
 import { HOUSEKEEPING_MS, HOUSEKEEPING_MS_MAX } from '../../base/limits.ts';
 import type { Sleeper } from '../../platform/memory/doorbell.ts';
 import { WORKER_BEAT_WORD, WORKER_STOP_WORD } from '../../platform/memory/layout.ts';
 
-/** A full inbound ring is looked at again after so long: its consumer rings no bell. */
+/** A full inbound ring is retried after this time, because its consumer does not signal free space. */
 const STALL_RETRY_MS = 1;
-/** Housekeeping makes a turn anyway, and a time limit would cost a timer with every wait. */
+/** The wait needs no timeout, which would cost a timer each time, because housekeeping triggers an iteration anyway. */
 const WAIT_MS = Number.POSITIVE_INFINITY;
 
-/** What the agent drives; link-manager has this form. */
+/** The part of LinkManager that the loop drives. */
 export interface AgentLinks {
   turn(): number;
   isDue(): boolean;
-  /** All links stand: nothing is due but pings. */
+  /** True if all links are up, so that only pings are due. */
   readonly isSettled: boolean;
   readonly isStalled: boolean;
   retryStalled(): void;
@@ -26,11 +27,11 @@ export interface AgentLinks {
 }
 
 export interface TransportAgentPorts {
-  /** Worker block. */
+  /** The worker's shared control block. */
   words: Int32Array;
   sleeper: Sleeper;
   now(): number;
-  /** Called with each housekeeping. */
+  /** Called after each round of housekeeping. */
   onHousekeeping(nowMs: number): void;
 }
 
@@ -50,7 +51,7 @@ export class TransportLoop {
     this.#ports = ports;
   }
 
-  /** Runs until the coordinator raises STOP. */
+  /** Runs until the application thread sets the STOP word. */
   run(): Promise<void> {
     return new Promise((resolve) => {
       this.#onStop = resolve;
@@ -59,7 +60,7 @@ export class TransportLoop {
     });
   }
 
-  /** How often housekeeping is due now. */
+  /** Adjusts the housekeeping interval to the state of the links. */
   #pace(): void {
     const pauseMs = this.#links.isSettled ? HOUSEKEEPING_MS_MAX : HOUSEKEEPING_MS;
     if (pauseMs === this.#pauseMs) return;
@@ -68,7 +69,7 @@ export class TransportLoop {
     this.#housekeeping = setInterval(() => this.#housekeep(), pauseMs);
   }
 
-  /** There may be work. */
+  /** Schedules an iteration. */
   readonly wake = (): void => {
     if (this.#isScheduled || this.#isStopped) return;
     this.#isScheduled = true;
@@ -99,7 +100,7 @@ export class TransportLoop {
     this.wake();
   };
 
-  /** Announces sleep, looks at all sources again, then waits. A wait that is under way still counts. */
+  /** Announces sleep, checks all sources of work again, and then waits. A wait that is already pending is reused. */
   #sleep(): void {
     // Only housekeeping may slow the pace. Each change restarts the timer, so a peer's probes could postpone it forever.
     if (!this.#links.isSettled) this.#pace();

@@ -19,7 +19,7 @@ const CALL_ERRORS = /^ERR_SYNOD_(TIMEOUT|OUTCOME_UNKNOWN|NO_LEADER|CLOSED|UPGRAD
 /** The errors of a start that a service manager repeats until another member answers. */
 const START_ERRORS = /^ERR_SYNOD_(DIRECTORY_MISMATCH|UNREACHABLE|MEMBERS)$/;
 /** Log lines that no fault of the simulator may cause. */
-const ALARMS = /INVARIANT|stopped on replica|different states|differ from|is in the log, and not|worker ended/;
+const ALARMS = /INVARIANT|stopped on replica|different states|differ from|in the log, but could not|worker exited/;
 
 export type Stop = 'close' | 'kill' | 'power cut';
 

@@ -20,7 +20,7 @@ test('a broken condition throws the typed error with its message', () => {
     const error = caught(action);
     check.instance(error, SynodError);
     check.is((error as SynodError).code, 'ERR_SYNOD_INVARIANT');
-    check.is((error as SynodError).message, 'no');
+    check.is((error as SynodError).message, 'Internal check failed: no');
     check.not((error as SynodError).retryable);
   }
 });

@@ -44,7 +44,7 @@ test('K4: what is not in a snapshot, or not chosen, is not truncated', () => {
   const { state, catchUp } = make();
   state.window.advance(100);
   assert.throws(() => catchUp.published(50, 1, 51), /K4/);
-  assert.throws(() => catchUp.published(101, 1, 0), /follow one another/);
+  assert.throws(() => catchUp.published(101, 1, 0), /a new snapshot must lie between/);
   catchUp.published(60, 1, 40);
   catchUp.published(80, 1, 30);
   assert.equal([state.truncationPoint, state.snapshotWatermark], [40, 80]);

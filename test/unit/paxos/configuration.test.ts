@@ -15,13 +15,13 @@ test('knows its own node, its peers and who is who', () => {
 });
 
 test('a node is a member once, this one is a member, epochs start at 1', () => {
-  assert.throws(() => new Configuration(1, [7, 7], 0), /once/);
-  assert.throws(() => new Configuration(1, [7], 1), /has a place/);
+  assert.throws(() => new Configuration(1, [7, 7], 0), /must be distinct/);
+  assert.throws(() => new Configuration(1, [7], 1), /must have a member index/);
   assert.throws(() => new Configuration(0, [7], 0), /epoch/);
 });
 
 test('quorums are of the same members', () => {
-  assert.throws(() => new Configuration(1, [1, 2, 3], 0, new Quorums(5)), /another member count/);
+  assert.throws(() => new Configuration(1, [1, 2, 3], 0, new Quorums(5)), /match the member count/);
 });
 
 test('an outsider has no vote, be it that another node has its place or that nobody is known', () => {

@@ -162,7 +162,7 @@ test('an answer to an old round that comes late says nothing against a clock', (
 });
 
 test('terms that bound nothing are refused', () => {
-  assert.throws(() => make(3, { ...LEASE, driftPpm: 1e6 }), /bounds nothing/);
+  assert.throws(() => make(3, { ...LEASE, driftPpm: 1e6 }), /clock drift/);
   assert.throws(() => make(3, { ...LEASE, leaseMs: -1 }), /negative/);
 });
 

@@ -24,7 +24,7 @@ test('flexible quorums: a small accept quorum needs a large prepare quorum', () 
   assert.not(quorums.isLeaderQuorum(0b00111));
 });
 
-test('quorums that would not meet are refused', () => assert.throws(() => new Quorums(5, 2, 3), /must meet/));
+test('quorums that would not meet are refused', () => assert.throws(() => new Quorums(5, 2, 3), /must intersect/));
 
 test('M6: answers of members that do not vote count for nothing', () => {
   const quorums = new Quorums(5, undefined, undefined, 0b10011);

@@ -170,7 +170,7 @@ test('several frames of one lane may be published together, frames of two lanes 
     a.transport.outWords[(offset >> 2) + 2] = mark;
     a.transport.outBytes[offset + 63] = mark;
   }
-  assert.throws(() => a.transport.claim(1, 64, false), /publish one lane/);
+  assert.throws(() => a.transport.claim(1, 64, false), /must be published before/);
   assert.not.ok(b.transport.hasInbound());
   a.transport.publish();
   assert.equal(receive(b.transport), [1, 2]);

@@ -13,8 +13,8 @@ test('it says what it did, and what it may cost; a second time it changes nothin
   try {
     const identity = { cluster: 'c', id: 1, memberIds: [1, 2, 3], shards: 1, workers: 1, bootstrap: true };
     openNodeDirectory({ ...identity, directory, lostReplicas: 'refuse' }).release();
-    assert.match((await runCli(['accept', directory])).stdout, /votes from its next start on; .* may be lost/);
-    assert.match((await runCli(['accept', directory])).stdout, /nothing was changed/);
+    assert.match((await runCli(['accept', directory])).stdout, /will vote from its next start, .* may be lost/);
+    assert.match((await runCli(['accept', directory])).stdout, /Nothing was changed/);
     assert.is(JSON.parse((await runCli(['accept', directory, '--json'])).stdout).ok, true);
     assert.match((await runCli(['accept', '--help'])).stdout, /synod accept <directory>/);
   } finally {

@@ -83,7 +83,7 @@ test('a removal or a replacement that is over can be repeated, and asks for noth
   assert.is((await run('replace', '9', '2@127.0.0.1:7102')).code, 2, 'it never was a member');
   const other = await run('replace', '7', '5@127.0.0.1:7105');
   assert.is(other.code, 2);
-  assert.match(other.stderr, /was removed.*synod member add/);
+  assert.match(other.stderr, /was already removed.*synod member add/);
   target.removed = undefined;
   assert.is((await run('remove', '7')).code, 2, 'an older node does not tell who left');
   assert.equal(target.calls, []);

@@ -40,18 +40,18 @@ test('it names the members that are away, and the explicit way out', async () =>
     ],
     './data',
   );
-  assert.match(text, /does not vote yet: its directory is a copy. It waits for node 3./);
+  assert.match(text, /does not vote yet: its directory is a copy. It is waiting for node 3 to start./);
   assert.match(text, /run synod accept .\/data/);
 });
 
 test('members that know another directory of this node are no reason to wait', async () => {
   const text = await notice([{ node: 3, state: 'down', reason: 'wrongIncarnation' }]);
-  assert.match(text, /node 3 had this node with another directory: .*lostReplicas: 'rejoin'/);
+  assert.match(text, /known to node 3 with another directory. .*lostReplicas: 'rejoin'/);
 });
 
 test('where most disks went back nobody can lead, though all are up', async () => {
   const text = await notice([{ node: 3, state: 'up', reason: '' }], './data', true);
-  assert.match(text, /did not go back are too few: put back newer disks. If this cannot be, .* synod accept .\/data/);
+  assert.match(text, /were not rolled back. Restore newer disks. If that is not possible, .* synod accept .\/data/);
 });
 
 test('a node that lost log names those without whom it neither votes nor gives its log back', async () => {

@@ -52,14 +52,14 @@ test('a new start of a peer is kept before its link goes on; a beat is only hear
 test('what cannot be kept is said, and parts nobody', () => {
   const { stamps, calls } = setUp('no space');
   stamps.onSeen(SEEN);
-  const warning = 'warn what node 2 showed of itself is not on the disk yet: Error: no space';
+  const warning = 'warn Could not record the generation stamp of node 2 on disk: Error: no space';
   assert.equal(calls, ['note 2', warning, 'kept']);
 });
 
 test('a disk that went back: noted, then every worker begins anew, then links may come again', async () => {
   const { stamps, calls } = setUp();
   await stamps.onWentBack({ kind: 'wentBack', memberIndex: 0, told: { start: 3, mark: 1, beat: 0 }, isSure: true });
-  const warning = 'warn the disk went back. This node learns from the others before it votes.';
+  const warning = 'warn the disk went back. This node will catch up from the others before it votes.';
   assert.equal(calls, ['refuted by 1', warning, 'begin anew', 'stamps anew']);
 });
 
@@ -67,14 +67,14 @@ test('where that cannot be noted the node stays apart', async () => {
   const { stamps, calls } = setUp('no space');
   await stamps.onWentBack({ kind: 'wentBack', memberIndex: 0, told: { start: 3, mark: 1, beat: 0 }, isSure: true });
   assert.is(calls.length, 2);
-  assert.match(calls[1], /stays apart/);
+  assert.match(calls[1], /stays disconnected/);
 });
 
 test('a node that was given up says so, and no later transport worker links it', () => {
   const { stamps, calls } = setUp();
   assert.not(stamps.own.isShutOut);
   stamps.onGivenUp({ kind: 'givenUp', memberIndex: 1 });
-  assert.match(calls.join(), /stays apart: node 2 went on without this node/);
+  assert.match(calls.join(), /is excluded from the cluster: node 2 went on without this node/);
   assert.ok(stamps.own.isShutOut);
 });
 

@@ -42,7 +42,7 @@ test('it is renewed again and again; a failure is told once', async () => {
   });
   await keeper.close();
   clearInterval(alive);
-  assert.equal(warnings, ['the stamp of the directory cannot be renewed: Error: no space']);
+  assert.equal(warnings, ['Could not renew the generation stamp in the data directory: Error: no space']);
 });
 
 test.run();

@@ -108,8 +108,8 @@ test('a time that is none, or standbys that are no list, change nothing', async 
     assert.match(await whyNot(members.change(['1@:7001'], options as never)), /^Invalid (standbys|timeout)/);
   assert.equal(posted, []);
   const change = members.change(['1@:7001', '2@:7002'], { timeout: 1 });
-  assert.match(await whyNot(change), /goes on/);
-  assert.match(warnings[0] ?? '', /neither can do without the other/);
+  assert.match(await whyNot(change), /and continues/);
+  assert.match(warnings[0] ?? '', /the failure of either one/);
 });
 
 test('what cannot be is refused with what to do, before anybody is asked', async () => {
@@ -120,15 +120,15 @@ test('what cannot be is refused with what to do, before anybody is asked', async
   const { members, posted, down } = make(there);
   const present = '1@:7001,2@:7002,3@:7003';
   assert.match(await whyNot(members.change(`${present},7@:7007`)), /does not answer .* join: true/);
-  assert.match(await whyNot(members.change(`${present},4@:7004`)), /says that it is node 5/);
+  assert.match(await whyNot(members.change(`${present},4@:7004`)), /reports that it is node 5/);
   assert.match(await whyNot(members.change(`${present},6@:7006`)), /belongs to another cluster/);
-  assert.match(await whyNot(members.change(present, { standbys: [9] })), /Node 9 is to be a standby/);
+  assert.match(await whyNot(members.change(present, { standbys: [9] })), /Node 9 is listed as a standby/);
   assert.match(await whyNot(members.change('1@:7001,1@:7002')), /is invalid/);
-  assert.match(await whyNot(members.change('1@:7001', { epoch: 5 })), /changed meanwhile/);
+  assert.match(await whyNot(members.change('1@:7001', { epoch: 5 })), /changed since this request/);
   down.add(1);
   assert.match(await whyNot(members.change('2@:7002')), /Too few of the new voters .* 2/);
   down.add(2);
-  assert.match(await whyNot(members.change('1@:7001')), /Without a majority .* 2, 3/);
+  assert.match(await whyNot(members.change('1@:7001')), /needs a majority .* 2, 3/);
   assert.equal(posted, []);
 });
 
@@ -137,13 +137,13 @@ test('of two changes at once the second is refused, though the first ends while 
   const change = members.change('1@:7001,2@:7002,3@:7003,4@:7004', { epoch: 1 });
   const set: MemberSet = { epoch: 2, members: FIRST.members.slice(0, 2), removed: [3] };
   members.onGroup({ kind: 'members', groupId: 0, set, isFounded: true });
-  assert.match(await whyNot(change), /changed meanwhile/);
+  assert.match(await whyNot(change), /changed since this request/);
 });
 
 test('nothing is asked for while a node could not follow', async () => {
   const { members, old } = make();
   old.push(2);
-  assert.match(await whyNot(members.change('1@:7001,3@:7003')), /Node 2 runs a version that cannot follow/);
+  assert.match(await whyNot(members.change('1@:7001,3@:7003')), /Node 2 runs a version that does not support/);
 });
 
 test('who was removed is told once nobody needs it any more', () => {

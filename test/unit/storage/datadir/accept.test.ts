@@ -47,7 +47,7 @@ test('of a cluster in one process every replica is looked at', () => {
 });
 
 test('what is no directory of ours is refused, and left alone', () => {
-  for (const path of [root, join(root, 'nowhere')]) assert.throws(() => acceptDirectory(path), /check the path/);
+  for (const path of [root, join(root, 'nowhere')]) assert.throws(() => acceptDirectory(path), /Check the path/);
   assert.not(existsSync(join(root, 'nowhere')));
 });
 

@@ -237,7 +237,7 @@ test('a path that cannot be a directory is an error that names it', () => {
   writeFileSync(join(root, 'file'), '');
   const error = refusal({ directory: join(root, 'file', 'data') });
   assert.is(error.code, 'ERR_SYNOD_DIRECTORY');
-  assert.match(error.message, /file.data cannot be made or written/);
+  assert.match(error.message, /file.data cannot be created or written/);
 });
 
 test('a directory in use is refused, and can be taken once it is released', () => {

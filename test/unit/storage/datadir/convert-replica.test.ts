@@ -57,7 +57,7 @@ test('the name to open it with is told, and every other mistake is refused befor
   const name = `moved-${clusterId}`;
   const mistakes: [NodeIdentity, RegExp][] = [
     [asked(home, 'synod'), new RegExp(`open every node with cluster: '${name}'`)],
-    [asked(home, name, { memberIds: [1, 2, 3, 4, 5] }), /one of 3 replicas: its nodes are 1, 2, 3/],
+    [asked(home, name, { memberIds: [1, 2, 3, 4, 5] }), /one of 3 replicas, so the members must be 1, 2, 3/],
     [asked(home, name, { id: 3 }), /belongs to node 2, not 3/],
     [asked(home, name, { shards: 4 }), /made with 5 shards, not 4/],
   ];
@@ -73,7 +73,7 @@ test('a home that is in use as a replica is no node, and one that became a node 
   assert.throws(() => openNodeDirectory(asked(home, `moved-${clusterId}`)), hasCode('ERR_SYNOD_DIRECTORY_LOCKED'));
   cluster.release();
   openNodeDirectory(asked(home, `moved-${clusterId}`)).release();
-  assert.throws(() => openCluster(root), /is the directory of a node now/);
+  assert.throws(() => openCluster(root), /is now the directory of a node/);
 });
 
 test('a home of the first release is known by the cluster beside it, and has to be opened once where it stands alone', ({
@@ -87,7 +87,7 @@ test('a home of the first release is known by the cluster beside it, and has to 
   }
   const alone = join(root, 'alone');
   cpSync(home, alone, { recursive: true });
-  assert.throws(() => openNodeDirectory(asked(alone, 'synod')), /open the cluster once in one process/);
+  assert.throws(() => openNodeDirectory(asked(alone, 'synod')), /Open the cluster once with openCluster/);
   const opened = openNodeDirectory(asked(home, `moved-${clusterId}-whole`));
   assert.is(opened.routesByTag, false);
   opened.release();

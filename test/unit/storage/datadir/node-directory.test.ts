@@ -156,8 +156,8 @@ test('another node, name, member set or shard count is refused, and the message 
 
 test('a new node joins a cluster by its name, also where the id does not follow from that: it was restored', () => {
   const joined = { clusterId: 77, memberIds: [1, 3], shards: 4, routesByTag: true };
-  assert.match(refusal({ joined }).message, /another name/);
-  assert.match(refusal({ joined: { ...joined, givenName: 'd' } }).message, /another name/);
+  assert.match(refusal({ joined }).message, /is not named/);
+  assert.match(refusal({ joined: { ...joined, givenName: 'd' } }).message, /is not named/);
   for (const boots of [1, 2]) {
     const directory = open(boots === 1 ? { joined: { ...joined, givenName: 'c' } } : {});
     assert.equal([directory.clusterId, directory.givenName, directory.boots], [77, 'c', boots]);
@@ -187,11 +187,11 @@ test('a member that lost everything and is stopped at once knows its place among
   directory.release();
 });
 
-test('a log that was used and is empty now is a loss', () => {
+test('a log that was in use but is now empty is a loss', () => {
   bootstrap();
   rmSync(join(root, 'data', 'log-1'), { recursive: true });
-  assert.match(refusal().message, /log-1 was used/);
-  assert.match(refusal({ bootstrap: true }).message, /log-1 was used/, 'and bootstrap does not hide it');
+  assert.match(refusal().message, /log-1 was in use/);
+  assert.match(refusal({ bootstrap: true }).message, /log-1 was in use/, 'and bootstrap does not hide it');
   const directory = open({ lostReplicas: 'rejoin' });
   assert.ok(directory.hasLostState);
   directory.release();
@@ -224,7 +224,7 @@ test('what others left beside the logs hides no loss: a new volume brings lost+f
     mkdirSync(join(root, 'data', log, 'lost+found'));
     writeFileSync(join(root, 'data', log, '.DS_Store'), '');
   }
-  assert.match(refusal().message, /log-0 was used and is empty now/);
+  assert.match(refusal().message, /log-0 was in use but is now empty/);
 });
 
 test('a replacement that no peer has taken yet gets a later incarnation at each start: its clock may have been behind', () => {

@@ -66,7 +66,7 @@ test('a node that others know better begins a start above what it was told, and 
   const told = { start: 9, mark: 123, beat: 4 };
   directory.markRolledBack(told, 3, true);
   assert.equal([directory.boots, directory.isUnverified, directory.isRolledBack], [10, true, true]);
-  assert.match(directory.doubt, /node 2 went back to 20.*, node 3 knows later answers/);
+  assert.match(directory.doubt, /node 2 was rolled back to 20.*, and node 3 has seen later responses/);
   directory.release();
   const again = open();
   assert.equal([again.boots, again.isRolledBack, remembers(again.starts, told)], [11, true, true]);

@@ -35,11 +35,11 @@ test('what the last start said is known, and nobody else gets in meanwhile', ({ 
 });
 
 test('what is none is refused with what it is', ({ root }) => {
-  assert.throws(() => lockOfflineDirectory(root), /is no directory of a node/);
+  assert.throws(() => lockOfflineDirectory(root), /is not the directory of a node/);
   writeRestored(root, { clusterId: 1, shards: 1, routesByTag: true, origin: {} });
   assert.throws(() => lockOfflineDirectory(root), /has not started yet: start it/);
   openDirectory({ directory: root, replicas: 1, shards: 1, workers: 1, lostReplicas: 'refuse' }).release();
-  assert.throws(() => lockOfflineDirectory(root), /holds all replicas of a cluster in one process/);
+  assert.throws(() => lockOfflineDirectory(root), /holds all replicas of an in-process cluster/);
 });
 
 test.run();

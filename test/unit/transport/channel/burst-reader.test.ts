@@ -64,10 +64,10 @@ test('a stream that is no burst is told at its first header', () => {
 test('a burst is used before the next is read', () => {
   const reader = new BurstReader(LINK, STREAM_CONTROL, makePortableBulk(crc32c));
   const bytes = stream();
-  assert.throws(() => reader.next(), /whole burst/);
+  assert.throws(() => reader.next(), /complete burst/);
   const at = reader.take(bytes, 0);
   assert.ok(reader.isComplete);
-  assert.throws(() => reader.take(bytes, at), /used before/);
+  assert.throws(() => reader.take(bytes, at), /consumed before/);
 });
 
 test.run();

@@ -33,7 +33,7 @@ test('a flood from one address is counted in full and reported once', () => {
   for (let i = 0; i < 1000; i++) add();
   assert.is(readLinkStatus(block, STRANGERS_LINE).refusals, 1000);
   assert.is(messages.length, 1);
-  assert.match(messages[0], /A stranger at 10\.0\.0\.9 was refused: a client that is not a Synod node/);
+  assert.match(messages[0], /An unidentified client at 10\.0\.0\.9 was refused: a client that is not a Synod node/);
 });
 
 test('another reason, address or side is news; the same one is, after a while', () => {

@@ -95,7 +95,7 @@ test('a ring gets its bytes back in the order in which they were sent, in parts 
   pump.release(channel, 64);
   assert.ok(put(0, 3));
   pump.release(channel, 192);
-  assert.throws(() => pump.release(channel, 64), /only what was sent/);
+  assert.throws(() => pump.release(channel, 64), /only bytes that were sent/);
 });
 
 test('a lane changes its channel only when the old one has nothing in flight', () => {

@@ -38,7 +38,7 @@ test('a missing file is named', async () => {
 test('a key of another certificate is refused', async () => {
   const [one, other] = [await certificates.node(1), await certificates.node(2)];
   const error = await failure(TlsCertificates.load({ ...one, key: other.key }));
-  assert.match(error.message, /do not make a usable whole/);
+  assert.match(error.message, /do not match/);
 });
 
 test('a replaced file is noticed, and unusable files leave what there was', async () => {

@@ -90,7 +90,7 @@ test('keys with a passphrase, DER, UTF-16, and files in each other’s place', a
     createPrivateKey(pem)
       .export({ type: 'pkcs8', format: 'pem', cipher: 'aes-256-cbc', passphrase: 'secret' })
       .toString();
-  refuses(await changed('key', encrypt), /key\.pem has a passphrase.*openssl pkey -in/);
+  refuses(await changed('key', encrypt), /key\.pem is protected by a passphrase.*openssl pkey -in/);
   refuses(await changed('certificate', der), /is DER, not PEM: openssl x509 -inform der -in/);
   refuses(await changed('ca', utf16), /ca\.pem is UTF-16: save it as UTF-8/);
   const { certificate, key, ...rest } = await certificates.node(1);
