@@ -134,6 +134,15 @@ test('index casts and the word "commit" in rings are reported', () => {
   assert.equal(rules.sourceViolations(parse('src/platform/memory/status-block.ts', 'this.commit();')), []);
 });
 
+test('a retired noun is reported in the name of a type or function', () => {
+  separates(
+    rules.sourceViolations,
+    'src/engine/a.ts',
+    ['class Accord {}', 'interface WorkerBirths {}', 'function showPulse() {}'],
+    ['function sortAccordingTo() {}', 'stored.isInDoubt = true;'],
+  );
+});
+
 test('a sleep in a test is reported', () => {
   separates(
     rules.testViolations,

@@ -29,6 +29,12 @@ const SOURCE_BANS: readonly Ban[] = [
   [/[^']\] as number\b|[^']\]!(?!=)/, 'an index needs no cast: noUncheckedIndexedAccess is off'],
 ];
 
+/** Invented nouns that were replaced by the field's terms. They may not return in the name of a type or function. */
+const RETIRED_NOUN: Ban = [
+  /\b(?:class|interface|type|function) \w*(?:Accord|Births|Thrift|Storey|Roster|Shelf|Mended|Pulse|Twin|InDoubt)(?![a-z])/,
+  'use the standard term of the field',
+];
+
 const RING_BANS: readonly Ban[] = [[/\bcommit\w*\(/i, '"commit" means Paxos only: rings publish']];
 
 const TEST_BANS: readonly Ban[] = [[/setTimeout\((?:r|res|resolve|done|settle)\b/, 'do not sleep: wait for the event']];
@@ -48,7 +54,7 @@ export const testViolations = (file: SourceFile): string[] => banned(file, file.
 export const textViolations = (file: SourceFile): string[] => banned(file, file.lines, TEXT_BANS);
 
 export function sourceViolations(file: SourceFile): string[] {
-  const bans = [...SOURCE_BANS];
+  const bans = [...SOURCE_BANS, RETIRED_NOUN];
   if (/^src\/(?:platform\/memory\/(?:.*ring|lane-)|replica\/requests\/)/.test(file.path)) bans.push(...RING_BANS);
   return banned(file, file.codeLines, bans);
 }

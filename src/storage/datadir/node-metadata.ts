@@ -406,7 +406,8 @@ export function keyRuleOf(cluster: string, routesByTag: boolean | null | undefin
 
 function doubtOf({ copy, isUnverified, isRolledBack, mayLackVotes }: StampStore, nodeId: number): string {
   if (copy !== undefined) return `the directory of node ${nodeId} is a copy of ${timeOf(copy)}`;
-  if (isRolledBack) return `the disk of node ${nodeId} was rolled back, and other nodes have seen later responses from it`;
+  if (isRolledBack)
+    return `the disk of node ${nodeId} was rolled back, and other nodes have seen later responses from it`;
   if (mayLackVotes) return `the directory of node ${nodeId} is an old copy, so every member must answer once`;
   return isUnverified ? FIRST_START : '';
 }
