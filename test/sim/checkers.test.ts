@@ -69,7 +69,7 @@ test('persistence: a forgotten vote', () => {
   assert.match(checker.violation, /forgot its vote for slot 3/);
 });
 
-test('monotony: a promise that goes back', () => {
+test('monotonicity: a promise that decreases', () => {
   const checker = new MonotonyChecker();
   const state = makeState();
   state.promisedBallot = 9;
@@ -89,7 +89,7 @@ test('leadership: two leaders in one ballot', () => {
   assert.match(checker.violation, /both led/);
 });
 
-test('history: a read that misses an answered write', () => {
+test('history: a read that misses an acknowledged write', () => {
   const history = new History();
   history.add(write(1, 0));
   history.add(read(0, 5, 0));
@@ -103,7 +103,7 @@ test('history: a read with the wrong value at its place', () => {
   assert.match(history.judge(), /the order says 42/);
 });
 
-test('history: a stale read, also where the witness lies', () => {
+test('history: a stale read, even if its reported position is false', () => {
   const history = new History();
   history.add({ ...write(1, 10), value: 7 });
   history.add({ ...write(2, 20), value: 8 });
@@ -120,7 +120,7 @@ test('history: two commands at one place', () => {
   assert.match(history.judge(), /two commands/);
 });
 
-test('history: a right one passes, unknown writes allowed for', () => {
+test('history: a correct one passes, allowing for writes with an unknown outcome', () => {
   const history = new History();
   history.add(write(1, 0, 10));
   history.add(read(2, 5, 99));

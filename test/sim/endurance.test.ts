@@ -24,7 +24,7 @@ effort(test.skip, test)(
   },
 );
 
-test('growth of any figure is told', () => {
+test('growth of any figure is reported', () => {
   for (const figure of ['segmentBytes', 'logKeptBytes', 'snapshotBytes', 'memoryBytes'] as const) {
     let bytes = 0;
     const endurance = new Endurance(1, 4, () => {

@@ -50,13 +50,13 @@ function rottenBlocks(make: () => DiskDamage, isIdle: boolean): number[] {
 
 const test = suite('sim fault storage');
 
-test('only what lies below a durable floor rots, and its segment header', () => {
+test('corruption hits only data below a durable floor, and its segment header', () => {
   assert.equal(rottenBlocks(twoWritten, false), [0, 1]);
   const none = new DiskDamage(new FaultCounts());
   assert.not(none.rot(new Prng(1), false, () => assert.unreachable()));
 });
 
-test('of an idle log everything rots but a floor record', () => {
+test('in an idle log, corruption can hit everything except a floor record', () => {
   assert.equal(rottenBlocks(twoWritten, true), [0, 1, 2]);
   const withFloor = (): DiskDamage => {
     const damage = twoWritten();
@@ -66,7 +66,7 @@ test('of an idle log everything rots but a floor record', () => {
   assert.equal(rottenBlocks(withFloor, true), [0, 1, 2]);
 });
 
-test('a damaged log opened as a whole one is a violation; one that says it forgot is none', () => {
+test('a damaged log that opens as intact is a violation, but one that reports its loss is not', () => {
   const silent = twoWritten();
   silent.rot(new Prng(1), false, () => {});
   assert.ok(silent.isPending);
@@ -77,7 +77,7 @@ test('a damaged log opened as a whole one is a violation; one that says it forgo
   assert.not(told.isPending);
 });
 
-test('what the cut leaves behind does not rot, what it keeps does', () => {
+test('corruption hits the records that a cut keeps, and not those that it discards', () => {
   const opened = (): DiskDamage => {
     const damage = twoWritten();
     damage.onOpened(1 << 24, segmentHeader(2 * LOG_BLOCK_BYTES, false));

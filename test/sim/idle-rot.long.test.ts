@@ -9,7 +9,7 @@ const FAULTS: FaultMix = { ...NO_FAULTS, bitRot: 0.02, idleRot: 1, crash: 0.001 
 
 const test = suite('sim idle rot');
 
-test('rot in the newest record of an idle log is never taken for a torn write', () => {
+test('corruption of the newest record of an idle log is never mistaken for a torn write', () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     const result = new Simulator({ seed, ticks: 3000, replicas: 3, clients: 1, swarm: false, faults: FAULTS }).run();
     assert.is(result.violation, '', `seed ${seed}`);

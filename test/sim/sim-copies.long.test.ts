@@ -32,7 +32,7 @@ function run(seeds: number, counts = new FaultCounts()): string[] {
 
 const test = suite('sim copies');
 
-test('whoever comes back with an old copy of its disk, and clusters that are all copies, lose nothing', () => {
+test('no data is lost if a member, or a whole cluster, restarts from old copies', () => {
   const counts = new FaultCounts();
   assert.equal(run(12, counts), []);
   assert.ok(counts.oldCopy > 0 && counts.move > 0 && counts.rejoin > 0);

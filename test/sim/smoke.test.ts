@@ -13,7 +13,7 @@ const TICKS = 2500;
 
 const test = suite('sim smoke');
 
-test('whole clusters survive the faults of so many seeds, and every fault class struck', () => {
+test('whole clusters survive the faults of a fixed set of seeds, and every kind of fault occurs', () => {
   const total = new FaultCounts();
   for (let seed = 1; seed <= SEEDS; seed++) {
     const options = { seed, ticks: TICKS, ...swarmShape(seed), swarm: true };

@@ -13,7 +13,7 @@ const run = (seed: number) =>
 
 const test = suite('sim: groups that stand still');
 
-test('S14: the log of the others is given back, and the mended group finds everything', () => {
+test('S14: the log is truncated for the other groups, and the repaired group recovers all its records', () => {
   const { retire } = WalWriter.prototype;
   const { add } = StoppedGroups.prototype;
   let hasStopped = false;
@@ -40,7 +40,7 @@ test('S14: the log of the others is given back, and the mended group finds every
   }
 });
 
-test('a log that is given back without regard for the stopped group is found out', () => {
+test('truncating the log without regard for the stopped group is detected', () => {
   const { moveBehind } = StoppedGroups.prototype;
   const keptFrom = Object.getOwnPropertyDescriptor(StoppedGroups.prototype, 'keptFrom') as PropertyDescriptor;
   StoppedGroups.prototype.moveBehind = () => {};

@@ -71,7 +71,7 @@ test('without faults every veto moves the leader, and the next one hears every p
   assert.equal([moved, heard], [TERMS - 1, TERMS - 1]);
 });
 
-test('under faults who may not lead never stands, and the others go on', () => {
+test('under faults an ineligible member never campaigns, and the others make progress', () => {
   const runs = Array.from({ length: 6 }, (_, index) => run(index + 1, MODERATE_FAULTS));
   assert.ok(
     runs.some(({ heard }) => heard > 0),

@@ -22,7 +22,7 @@ const prepare = (ballot: number, slot = 0) => message(PREPARE, { ballot, slot, a
 
 const test = suite('paxos/acceptor');
 
-test('A2, A3: a promise is persisted anew under its own sequence', () => {
+test('A2, A3: a new promise is persisted under its own sequence number', () => {
   const { state, acceptor } = make();
   assert.is(acceptor.promise(LOW), 1);
   assert.is(acceptor.promise(HIGH), 2);
@@ -95,7 +95,7 @@ test('A7, I4: every answer of phase 1 waits for all that was persisted', () => {
   for (const action of drain(state.outbox)) if (action.op === 'SEND') assert.is(action.sequence, state.lastSequence);
 });
 
-test('A17, I9: an attempt is answered once, a later one anew, an earlier one never', () => {
+test('A17, I9: an attempt is answered once, a later one again, and an earlier one never', () => {
   const { state, acceptor } = make();
   const ask = (attempt: number) => {
     acceptor.onPrepare(message(PREPARE, { ballot: HIGH, aux2: attempt }));
@@ -188,7 +188,7 @@ test('A14, I4: ACCEPTED waits for the record of its vote, also for a duplicate',
   );
 });
 
-test('a vote again for the same value records a header only', () => {
+test('a repeated vote for the same value records only a header', () => {
   const { state, acceptor } = make();
   acceptor.onAccept(accept(LOW, 0));
   acceptor.onAccept(accept(HIGH, 0));

@@ -50,7 +50,7 @@ test('K4: what is not in a snapshot, or not chosen, is not truncated', () => {
   assert.equal([state.truncationPoint, state.snapshotWatermark], [40, 80]);
 });
 
-test('K7: where the newest snapshot is damaged an older one is offered, and what was truncated stays so', () => {
+test('K7: if the newest snapshot is damaged an older one is offered, and the truncation point stays', () => {
   const { state, catchUp } = make();
   state.window.advance(100);
   catchUp.published(60, 10, 40);
@@ -105,7 +105,7 @@ test('K8: a replica without progress asks the member that is furthest ahead', ()
   assert.equal([fetch?.kind, fetch?.to, fetch?.slot, fetch?.aux], ['FETCH', 0b100, 0, 7]);
 });
 
-test('K9: who does not answer is not asked again before everybody else that is ahead', () => {
+test('K9: a member that does not answer is asked again only after all others that are ahead', () => {
   const { state, catchUp } = make();
   catchUp.note(1, 5);
   catchUp.note(2, 3);
@@ -144,7 +144,7 @@ function catchUpOver(way: number, behind: number, valueBytes: number): { ticks: 
   return { ticks: state.tick, values };
 }
 
-test('a far member is asked for more at once, so that the way counts but a few times', () => {
+test('a distant member is asked for more at once, so that few round trips are needed', () => {
   const { ticks, values } = catchUpOver(30, 20_000, 300);
   assert.ok(ticks < 14 * 60, `${ticks} ticks`);
   assert.ok(values < 20_100, `${values} values for 20,000 slots`);
@@ -169,14 +169,14 @@ test('K8: where much is settled at once several questions follow, none of them f
   ]);
 });
 
-test('over any way no value is sent twice because the answer takes its time', () => {
+test('no value is sent twice because of a long round-trip time', () => {
   for (const way of [1, 4, 13, 30]) {
     const { values } = catchUpOver(way, 3000, 300);
     assert.ok(values < 3100, `${values} values for 3,000 slots at ${way} ticks`);
   }
 });
 
-test('nobody is asked while nobody is ahead', () => {
+test('nothing is fetched while no member is ahead', () => {
   const { state, catchUp } = make();
   for (let n = 0; n < 50; n++) {
     state.tick += 1;

@@ -37,7 +37,7 @@ const reply = (from: number, hears: number, commit = 0) => message(STATUS_REPLY,
 
 const test = suite('paxos/election');
 
-test('a member whose log is a burden waits an election timeout longer than the others', () => {
+test('a member with an unhealthy log waits one election timeout longer than the others', () => {
   const { state, election, wait } = make();
   state.isBurdened = true;
   election.hear(1);
@@ -74,7 +74,7 @@ test('C1: a quorum that hears no leader starts the campaign', () => {
   assert.is(state.role, CANDIDATE);
 });
 
-test('C1: somebody who hears a leader stops it', () => {
+test('C1: a member that hears a leader prevents the campaign', () => {
   const { state, election, wait } = make();
   wait();
   election.onStatusReply(reply(1, 1));
@@ -82,7 +82,7 @@ test('C1: somebody who hears a leader stops it', () => {
   assert.is(state.role, FOLLOWER);
 });
 
-test('who does not hear the leader reaches it through a member that does, and asks that one often how far it is', () => {
+test('a member that cannot hear the leader reaches it through another, and polls that one for progress', () => {
   const { state, election, wait } = make();
   state.leaderHint = 1;
   wait();
@@ -101,7 +101,7 @@ test('who does not hear the leader reaches it through a member that does, and as
   assert.is(state.relay, -1, 'it hears none either');
 });
 
-test('who promised to another waits for it to lead', () => {
+test('a member that promised to a candidate waits for it to lead', () => {
   const { state, election, wait } = make();
   wait();
   drain(state.outbox);
@@ -111,7 +111,7 @@ test('who promised to another waits for it to lead', () => {
   assert.ok(wait() >= 40);
 });
 
-test('who promised to another does not campaign against it as soon as its own lease promise is over', () => {
+test('a member that promised to a candidate does not campaign as soon as its lease grant expires', () => {
   const { state, promise, election, wait } = make();
   state.promisedBallot = 5;
   promise.grant(1, 5, LEASE.leaseMs);
@@ -125,7 +125,7 @@ test('who promised to another does not campaign against it as soon as its own le
   assert.is(state.role, FOLLOWER);
 });
 
-test('who is behind catches up before it campaigns', () => {
+test('a lagging member catches up before it campaigns', () => {
   const { state, election, wait } = make();
   wait();
   drain(state.outbox);
@@ -138,7 +138,7 @@ test('who is behind catches up before it campaigns', () => {
   assert.is(state.role, CANDIDATE);
 });
 
-test('a sign of life puts the deadline off', () => {
+test('a message from the leader postpones the election timeout', () => {
   const { state, election, wait } = make();
   state.tick += 39;
   election.hear(1);
@@ -155,7 +155,7 @@ test('a suspected leader is not waited for', () => {
   assert.ok(wait() <= 3);
 });
 
-test('suspecting somebody else than the leader changes nothing', () => {
+test('suspecting a member other than the leader changes nothing', () => {
   const { election } = make();
   election.hear(1);
   election.suspect(2);
@@ -188,7 +188,7 @@ test('a member that granted a lease campaigns when that is over, not before (S21
   assert.is(state.role, CANDIDATE);
 });
 
-test('unless it hears a leader before, or the leader made way for it', () => {
+test('a deferred campaign is canceled by a leader, and starts early after a transfer', () => {
   const { state, promise, election, wait } = make();
   state.promisedBallot = 7;
   promise.grant(1, 7, LEASE.leaseMs);
@@ -221,7 +221,7 @@ test('a candidacy that had to catch up first does not wait for a lease that was 
   assert.is(state.releasedBallot, 0, 'ballots of another epoch may be lower');
 });
 
-test('C2: a leader below the own promise moves nobody', () => {
+test('C2: a leader with a ballot below the promise is ignored', () => {
   const { state, election } = make();
   state.promisedBallot = 9;
   election.onTransfer(message(TRANSFER, { ballot: 8 }));
@@ -229,7 +229,7 @@ test('C2: a leader below the own promise moves nobody', () => {
   assert.is(state.promisedBallot, 9);
 });
 
-test('who is putting an image in place campaigns neither in time, nor by the answers to an earlier question, nor when it is asked to', () => {
+test('a member that is restoring a snapshot never campaigns', () => {
   const { state, election, wait } = make();
   wait();
   drain(state.outbox);
@@ -272,7 +272,7 @@ function campaign({ state, proposer, election, wait }: ReturnType<typeof make>):
   drain(state.outbox);
 }
 
-test('candidacies that lead nowhere are waited for longer each time, within bounds', () => {
+test('the wait after each failed candidacy grows, up to a limit', () => {
   const parts = make();
   const patience: number[] = [];
   for (let round = 0; round < 4; round++) {
@@ -282,7 +282,7 @@ test('candidacies that lead nowhere are waited for longer each time, within boun
   assert.equal(patience, [1, 2, 4, 4]);
 });
 
-test('a leader that is heard, and a round that is answered at once, end the waiting', () => {
+test('hearing a leader, or a promptly answered round, resets the backoff', () => {
   const parts = make();
   const { state, proposer, contact, election } = parts;
   campaign(parts);

@@ -6,7 +6,7 @@ import { FETCH_SLOTS_MAX, FETCH_SLOTS_PER_TICK, FetchWindow, STUCK_TICKS } from 
 
 const test = suite('paxos/fetch-window');
 
-test('what is under way doubles with each round trip, up to a bound', () => {
+test('the window doubles with each round trip, up to a limit', () => {
   const pace = new FetchWindow();
   assert.is(pace.window, FETCH_SLOTS_MAX);
   pace.progress(pace.window);
@@ -18,7 +18,7 @@ test('what is under way doubles with each round trip, up to a bound', () => {
   assert.is(pace.window, 21 * FETCH_SLOTS_PER_TICK, 'far away');
 });
 
-test('after a loss it begins anew, and grows slowly from half of what was too much', () => {
+test('after a loss the window restarts, and grows slowly from half of its previous size', () => {
   const pace = new FetchWindow();
   pace.answered(60);
   while (pace.window < 1024) pace.progress(pace.window);
@@ -42,7 +42,7 @@ test('large values are asked for one by one, and no more of them than half a rin
   assert.ok(pace.window < FETCH_SLOTS_PER_TICK && pace.window * 100_000 <= PEER_RING_BYTES / 2);
 });
 
-test('a far member may have more under way', () => {
+test('a distant member gets a larger window', () => {
   const pace = new FetchWindow();
   pace.measure(100_000);
   for (let n = 0; n < 20; n++) pace.progress(pace.window);
@@ -52,7 +52,7 @@ test('a far member may have more under way', () => {
   assert.ok(pace.window > 10 * near);
 });
 
-test('an answer is awaited for twice the way there and back, and longer each time that none comes', () => {
+test('the timeout is twice the round-trip time, and grows with each retry', () => {
   const pace = new FetchWindow();
   assert.is(pace.patience, STUCK_TICKS);
   pace.lost();

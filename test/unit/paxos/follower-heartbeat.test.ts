@@ -72,7 +72,7 @@ test('a member without its state says that others should lead', () => {
   assert.is(drain(state.outbox).at(-1)?.aux2, REPLY_BURDENED);
 });
 
-test('it says that this member rests, and that the application wants others to lead', () => {
+test('the reply reports quiescence and ineligibility to lead', () => {
   const { state, contact } = make();
   state.mayLead = false;
   contact.answer(message(HEARTBEAT, { from: 1, ballot: 8, aux: 7, length: 1 }));
@@ -92,7 +92,7 @@ test('a leader of an earlier ballot is told of the promise', () => {
   assert.equal([reject?.kind, reject?.to, reject?.ballot, reject?.aux], ['REJECT', 0b010, 8, 9]);
 });
 
-test('H3, S10: who voted for a stop-sign grants no lease, as long as it may be chosen', () => {
+test('H3, S10: a member that voted for a stop-sign grants no lease while it may be chosen', () => {
   const { state, promise, contact } = make();
   const acceptor = new Acceptor(state);
   acceptor.onAccept(message(ACCEPT, { ballot: 8, slot: 0, length: STOP_SIGN + 8 }));

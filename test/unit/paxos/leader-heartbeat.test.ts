@@ -59,7 +59,7 @@ test('Q2: answers to different rounds confirm the oldest of them', () => {
   assert.is(contact.confirmedRound, first);
 });
 
-test('Q5: what a member attaches to its votes is known by its newest answer', () => {
+test('Q5: the vote payload of a member comes from its newest reply', () => {
   const { state, contact } = make();
   const [first, second] = [contact.beginRound(5), contact.beginRound(5)];
   const answer = (round: number, length: number): void =>
@@ -79,7 +79,7 @@ test('Q3, I18: without answers for an election timeout there is no quorum', () =
   assert.ok(contact.hasQuorum());
 });
 
-test('the successor is fit: it answered lately, carries no burden, and knows most chosen', () => {
+test('the successor has replied recently, is healthy, and has the highest watermark', () => {
   const { state, contact } = make(4);
   const catchUp = new CatchUp(state);
   assert.is(contact.successor(catchUp), 1, 'a leadership begins with trust');
@@ -100,7 +100,7 @@ test('a single member confirms its own rounds', () => {
   assert.is(contact.beginRound(5), contact.confirmedRound);
 });
 
-test('a round asks for the lease, and whoever grants it adds to it (S21)', () => {
+test('a round requests the lease, and each grant counts toward it (S21)', () => {
   const { state, contact } = make();
   const round = contact.beginRound(5);
   assert.not(contact.lease.holds());
@@ -135,7 +135,7 @@ test('an answer says in one number whether others should lead, and the clock of 
   assert.is(contact.successor(new CatchUp(state)), 2);
 });
 
-test('who takes part has answered this leadership, and lately', () => {
+test('a member is active if it has recently replied to this leadership', () => {
   const { state, contact } = make();
   const round = contact.beginRound(5);
   assert.not(contact.takesPart(1), 'nobody is trusted beforehand');

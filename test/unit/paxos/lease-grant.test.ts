@@ -46,7 +46,7 @@ test('G1: a lease is granted at the promised ballot only', () => {
   assert.throws(() => promise.grant(1, 6, 100), /G1/);
 });
 
-test('G3: nothing longer than the own terms is granted, nor what nobody asked for', () => {
+test('G3: no lease is granted beyond the configured length, or without a request', () => {
   const { promise } = make();
   assert.is(promise.grant(1, 7, 100.5), 0);
   assert.is(promise.grant(1, 7, 0), 0);
@@ -54,7 +54,7 @@ test('G3: nothing longer than the own terms is granted, nor what nobody asked fo
   assert.is(make(3, { ...LEASE, leaseMs: 0 }).promise.grant(1, 7, 100), 0);
 });
 
-test('G4: while bound, the holder passes and nobody else', () => {
+test('G4: while a grant lasts, only its holder may be promised', () => {
   const { promise } = make();
   promise.grant(1, 7, 100);
   assert.ok(promise.allows(1, 0));
@@ -74,7 +74,7 @@ test('the lease of a later leader replaces that of an earlier one', () => {
   assert.not(promise.allows(1, 7));
 });
 
-test('a restarted acceptor passes nobody for one whole lease', () => {
+test('a restarted acceptor answers no candidate for one lease period', () => {
   const { promise, at } = make();
   promise.restart();
   assert.not(promise.allows(1, 0));
@@ -88,7 +88,7 @@ test('a restarted acceptor passes nobody for one whole lease', () => {
   assert.ok(promise.allows(1, 0));
 });
 
-test('but where nothing was ever promised, nothing was granted', () => {
+test('an acceptor that never promised anything need not wait after a restart', () => {
   const { state, promise } = make();
   state.promisedBallot = 0;
   promise.restart();

@@ -69,7 +69,7 @@ test('a single member grants its own lease', () => {
   assert.ok(lease.holds());
 });
 
-test('who does not lead holds none', () => {
+test('a follower holds no lease', () => {
   const { state, lease, grant } = make();
   grant(1, 1, 1000);
   for (const role of [FOLLOWER, CANDIDATE]) {
@@ -78,7 +78,7 @@ test('who does not lead holds none', () => {
   }
 });
 
-test('B1: a grant to somebody who does not lead is a mistake', () => {
+test('B1: a grant to a member that does not lead violates the contract', () => {
   const { state, lease } = make();
   state.role = FOLLOWER;
   assert.throws(() => lease.onGrant(1, 1, 1), /B1/);
@@ -124,7 +124,7 @@ test('a lease that was given up is over for the whole leadership', () => {
   assert.ok(lease.holds());
 });
 
-test('a clock that runs off faster than the bound counts no more (scenario 34)', () => {
+test('a member whose clock drifts beyond the bound no longer counts', () => {
   for (const rate of [1.05, 2, 0.5]) {
     const { lease, grant } = make();
     for (let n = 0; n < 40; n++) grant(1, n + 1, 1000 + 50 * n, 1001 + 50 * n, (rate - 1) * 50 * n);
@@ -135,7 +135,7 @@ test('a clock that runs off faster than the bound counts no more (scenario 34)',
   }
 });
 
-test('a clock that jumps counts no more, in either direction', () => {
+test('a member whose clock jumps in either direction no longer counts', () => {
   for (const jump of [500, -500]) {
     const { lease, grant } = make();
     grant(1, 1, 1000, 1001, 40);
@@ -144,7 +144,7 @@ test('a clock that jumps counts no more, in either direction', () => {
   }
 });
 
-test('a clock within the bound is believed, wherever it stands and however long answers take', () => {
+test('a clock within the drift bound is trusted, at any offset and latency', () => {
   const { lease, grant } = make();
   for (let n = 0; n < 1000; n++) {
     const sent = 1000 + 50 * n;
@@ -161,7 +161,7 @@ test('an answer to an old round that comes late says nothing against a clock', (
   assert.is(lease.doubtedMembers, 0);
 });
 
-test('terms that bound nothing are refused', () => {
+test('a drift bound of 100 % is rejected', () => {
   assert.throws(() => make(3, { ...LEASE, driftPpm: 1e6 }), /clock drift/);
   assert.throws(() => make(3, { ...LEASE, leaseMs: -1 }), /negative/);
 });

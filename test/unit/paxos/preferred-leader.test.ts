@@ -52,7 +52,7 @@ test('a member that could not lead is asked ever more rarely; where it led for l
   assert.is(wait(), first);
 });
 
-test('it stays where it is preferred itself, where nobody is, and where an operator put it', () => {
+test('a leader stays if it is preferred, if no member is, or if an operator chose it', () => {
   assert.is(make(0).wait(), -1);
   assert.is(make(-1).wait(), -1);
   const { state, wait } = make();
@@ -67,7 +67,7 @@ test('a member that carries a burden, or lags by more than a window, gets nothin
   assert.is(wait(), -1);
 });
 
-test('whoever the application wants to lead no more hands on at once, again while that is lost, and stays where nobody is fit', () => {
+test('an ineligible leader transfers at once, retries a lost transfer, and stays if no member is fit', () => {
   const { state, wait } = make(0);
   state.tick = 1000;
   state.mayLead = false;

@@ -61,7 +61,7 @@ test('P1, I6: a campaign takes a ballot above everything promised and seen', () 
   assert.is(state.promisedBallot, proposer.ballot);
 });
 
-test('P18, I24: a promise that may lack votes makes no quorum, unless everybody promised', () => {
+test('P18, I24: a promise that may lack votes counts only if all members promised', () => {
   const { state, proposer, persist } = make();
   const promise = (from: number, length: number): void => {
     proposer.onPromise(message(PROMISE, { from, ballot: proposer.ballot, slot: state.lastAttempt, length }));
@@ -270,7 +270,7 @@ test('A17: a member that cannot answer any more ends a candidacy, not a leadersh
   assert.is(state.role, FOLLOWER);
 });
 
-test('P15: who steps down proposes nothing; its promise and its votes stay', () => {
+test('P15: a leader that steps down proposes nothing, and keeps its promise and votes', () => {
   const { state, proposer } = lead();
   const slot = proposer.propose(8, 1);
   proposer.stepDown();
@@ -279,7 +279,7 @@ test('P15: who steps down proposes nothing; its promise and its votes stay', () 
   assert.is(state.window.voteBallot[state.window.index(slot)], proposer.ballot);
 });
 
-test('P16: an unanswered ACCEPT is sent again to those who did not vote, so many at once', () => {
+test('P16: an unanswered ACCEPT is resent to the members that have not voted, in limited batches', () => {
   const { state, proposer } = lead();
   proposer.propose(8, 1);
   proposer.onAccepted(message(ACCEPTED, { ballot: proposer.ballot, slot: 0, aux: 1 }));

@@ -31,7 +31,7 @@ function make(role = LEADER, members = 3) {
 
 const test = suite('paxos/quiescence');
 
-test('Z4: a leader rests once all who live rest, and no sooner', () => {
+test('Z4: a leader quiesces only after all live members have', () => {
   const { state, rest, answer } = make();
   rest.onTick(7);
   assert.is(state.restRound, 7);
@@ -42,7 +42,7 @@ test('Z4: a leader rests once all who live rest, and no sooner', () => {
   assert.not(answer(1, 9, 0), 'one has something to do');
 });
 
-test('Z4: who is gone is not waited for, but a quorum is', () => {
+test('Z4: a leader waits for a quorum, but not for dead members', () => {
   const { rest, alive, answer } = make();
   rest.onTick(7);
   alive.delete(2);
@@ -51,7 +51,7 @@ test('Z4: who is gone is not waited for, but a quorum is', () => {
   assert.not(answer(1, 8, 0));
 });
 
-test('Z3: nobody but a leader hears that others rest', () => {
+test('Z3: only a leader handles replies that report quiescence', () => {
   const { answer } = make(FOLLOWER);
   assert.throws(() => answer(1), /Z3/);
 });
@@ -73,7 +73,7 @@ test('a leader asks for nothing while something is open, awaited or about to mov
   }
 });
 
-test('Z2: a follower rests where it was asked to, lacks nothing and waits for nothing', () => {
+test('Z2: a follower quiesces on request if it has every slot and nothing is pending', () => {
   const { state, rest, roles } = make(FOLLOWER);
   const hear = (length: number, commit = 0): boolean => {
     const rests = rest.onHeartbeat(message(HEARTBEAT, { length, commit }));
@@ -87,7 +87,7 @@ test('Z2: a follower rests where it was asked to, lacks nothing and waits for no
   assert.not(hear(1));
 });
 
-test('Z1: whatever comes in ends the rest, tells the host, and begins the time anew', () => {
+test('Z1: any input ends quiescence, notifies the worker, and restarts the idle timer', () => {
   const { state, rest, told, answer } = make();
   rest.onTick(7);
   answer(1);
@@ -103,7 +103,7 @@ test('Z1: whatever comes in ends the rest, tells the host, and begins the time a
   assert.is(state.restRound, 9);
 });
 
-test('a member alone rests without asking anybody', () => {
+test('a single member quiesces without messages', () => {
   const { state, rest } = make(LEADER, 1);
   rest.onTick(1);
   assert.ok(state.isQuiesced);

@@ -40,7 +40,7 @@ function leader() {
 
 const test = suite('paxos/read-index');
 
-test('a question is answered by its index', () => {
+test('a request is answered with its read index', () => {
   const { reads, asked, reply } = make();
   const serial = reads.ask(READ_BY_ROUND);
   assert.equal(asked(), [serial]);
@@ -64,7 +64,7 @@ test('reads that come while a question is open share the next one (S20)', () => 
   assert.ok(reads.answered(READ_BY_ROUND) >= second);
 });
 
-test('R2: each question of this life is answered once, for whoever waited when it was asked', () => {
+test('R2: each request of this run is answered once, for the reads that were waiting when it was sent', () => {
   const { state, reads, asked, reply } = make();
   const first = reads.ask(READ_BY_ROUND);
   reply(first, 9, READ_BY_ROUND, NONCE + 1);
@@ -187,7 +187,7 @@ test('a question that is asked again does not keep the first from being answered
   assert.equal(answers(), [[0b010, 9, 36, READ_BY_ROUND]]);
 });
 
-test('R6: a member between the two asks for both, and answers with what it is told', () => {
+test('R6: a relaying member requests an index for both, and passes on the response', () => {
   const { state, reads, reply } = make();
   const questions = () => drain(state.outbox).map(({ kind, to, aux, commit }) => [kind, to, aux, commit]);
   const own = reads.ask(READ_BY_ROUND);
@@ -245,7 +245,7 @@ test('what a leadership was asked keeps no place once another leads', () => {
   );
 });
 
-test('R3: who does not lead knows no index; R4: nor is one below what is chosen', () => {
+test('R3: a follower knows no read index; R4: an index is never below the chosen slots', () => {
   const { state, ask } = leader();
   state.window.advance(3);
   assert.throws(() => ask(1, 5, 2, 8), /R4/);

@@ -117,7 +117,7 @@ test('M4, M5, M7, M14, M17: an epoch begins with nothing but its mark and the pr
   assert.ok(answers.filter(({ op }) => op === 'SEND').every((answer) => answer.sequence > sequence));
 });
 
-test('M22: a lease that was granted binds nobody in the next epoch', () => {
+test('M22: a granted lease does not carry over into the next epoch', () => {
   const replica = make();
   step(replica, HEARTBEAT, { ballot: BALLOT, aux: 1, aux2: LEASE.leaseMs });
   const ask = (epoch: number): unknown[] =>
@@ -128,12 +128,12 @@ test('M22: a lease that was granted binds nobody in the next epoch', () => {
   assert.ok(ask(2).includes('PROMISE'));
 });
 
-test('M4: nobody enters an epoch before everything through the stop-sign is learned, or leaves one out', () => {
+test('M4: a member enters only the next epoch, and only after learning every slot up to the stop-sign', () => {
   assert.throws(() => make().epochs.enter(NEXT), /M4/);
   assert.throws(() => arrive().epochs.enter(new Configuration(3, [1, 2, 3], 0)), /M4/);
 });
 
-test('M9, M19: who has entered an epoch promises and votes in no earlier one, and says where it is', () => {
+test('M9, M19: a member that entered an epoch neither promises nor votes in an earlier one, and reports its epoch', () => {
   const replica = arrive();
   replica.epochs.enter(NEXT);
   persist(replica);
@@ -144,7 +144,7 @@ test('M9, M19: who has entered an epoch promises and votes in no earlier one, an
   assert.equal(sent(step(replica, FETCH, { from: 2, slot: 0, aux: 2 })), ['LEARNED', 'LEARNED']);
 });
 
-test('M19: who is behind takes chosen values of a later epoch one after the other, and no ballots', () => {
+test('M19: a lagging member takes chosen values from a later epoch in order, but no ballots', () => {
   const replica = make();
   step(replica, STATUS_REPLY, { from: 1, ballot: BALLOT, commit: 9 }, 3);
   assert.equal([replica.state.seenBallot, replica.catchUp.commitOf(1)], [0, 9]);
@@ -169,7 +169,7 @@ test('M20: a standby that hears nobody asks, and never campaigns', () => {
   assert.equal([[...asked], replica.state.role], [['STATUS_QUERY'], FOLLOWER]);
 });
 
-test('M10: who left asks until a slot of the next epoch is chosen', () => {
+test('M10: a removed member keeps polling until a slot of the next epoch is chosen', () => {
   const replica = arrive();
   replica.epochs.enter(new Configuration(2, [0, 2, 3], 0, new Quorums(3, undefined, undefined, 0b110), 1));
   replica.state.hasLeft = true;
@@ -189,7 +189,7 @@ test('M10: who left asks until a slot of the next epoch is chosen', () => {
   assert.equal([replica.epochs.isFounded, ask()], [true, []]);
 });
 
-test('M10: a member answers who left, and counts nothing that it says', () => {
+test('M10: a member answers a removed one, but counts none of its messages', () => {
   const replica = arrive();
   replica.epochs.enter(new Configuration(2, [1, 0, 3], 0, new Quorums(3, undefined, undefined, 0b101)));
   persist(replica);
@@ -197,7 +197,7 @@ test('M10: a member answers who left, and counts nothing that it says', () => {
   assert.equal([sent(answers), replica.state.seenBallot], [['STATUS_REPLY'], BALLOT]);
 });
 
-test('at the border nobody stands for leader, and a standby never does', () => {
+test('no member campaigns at the epoch boundary, and a standby never does', () => {
   const replica = arrive();
   for (let tick = 0; tick < 3 * TIMING.electionTimeoutTicks; tick++) {
     replica.tick();

@@ -51,7 +51,7 @@ test('the last record of a slot wins; a learned value is no vote', () => {
   assert.equal([state.window.valueLength[0], state.window.learned[0], state.window.voteBallot[0]], [9, 1, 7]);
 });
 
-test('a mark is hard state, not a promise made: who forgot stays so', () => {
+test('a marker restores hard state but is not a new promise, so lost state stays lost', () => {
   const state = makeState();
   recoverLostState(state);
   recoverMark(state, 7, 5, 1);
@@ -60,7 +60,7 @@ test('a mark is hard state, not a promise made: who forgot stays so', () => {
   assert.equal([state.promisedBallot, state.truncationPoint, state.lastSequence], [7, 5, 2]);
 });
 
-test('W2: who forgot has no votes left, and keeps what it learned', () => {
+test('W2: a member that lost its state has no votes, and keeps its learned values', () => {
   const state = makeState();
   recoverValue(state, 0, 7, 1, 8, 1);
   recoverValue(state, 1, 0, 2, 9, 2);
@@ -104,7 +104,7 @@ test('W4, S16: a void stop-sign below a snapshot ends no epoch', () => {
   assert.equal([snapshot.nextEpochSlot, marked.nextEpochSlot, marked.commitWatermark], [0, 0, 2]);
 });
 
-test('W5, M5, M14, M16: behind the mark of an epoch no older vote counts; the promise does, and who forgot stays so', () => {
+test('W5, M5, M14, M16: an epoch record voids older votes, but keeps the promise and any loss of state', () => {
   const state = makeState();
   recoverValue(state, 0, 7, 1, STOP_SIGN + 8, 1);
   recoverValue(state, 1, 7, 2, 8, 2);

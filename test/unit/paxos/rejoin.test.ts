@@ -59,7 +59,7 @@ const told = (nonce: number, from: number, ballot: number, leader = -1, end = 0)
 
 const test = suite('paxos/rejoin');
 
-test('I21: who forgot does not vote, promise, confirm, answer or campaign', () => {
+test('I21: a member that lost its state does not vote, promise, confirm reads, answer or campaign', () => {
   const replica = make();
   for (const words of [
     message(PREPARE, { ballot: NEW }),
@@ -77,7 +77,7 @@ test('I21: who forgot does not vote, promise, confirm, answer or campaign', () =
   }
 });
 
-test('J2: the floor is the highest promise of all others, told to a question of this life', () => {
+test('J2: the floor is the highest promise that the others report to a query of this run', () => {
   const replica = make();
   const { nonce } = ask(replica);
   replica.step(told(nonce + 1, 1, NEW));
@@ -89,7 +89,7 @@ test('J2: the floor is the highest promise of all others, told to a question of 
   assert.is(question.ballot, OLD);
 });
 
-test('J3: it ends above the floor only, with everything below the recovery end learned', () => {
+test('J3: rejoining ends only above the floor, after every recovered slot is learned', () => {
   const replica = make();
   const { nonce } = ask(replica);
   replica.step(told(nonce, 1, OLD, 1, 0));
@@ -113,7 +113,7 @@ test('J3: it ends above the floor only, with everything below the recovery end l
   );
 });
 
-test('J3: not at a ballot that was promised before the loss', () => {
+test('J3: rejoining does not end at a ballot that was promised before the loss', () => {
   const replica = make();
   recoverPromise(replica.state, NEW, 1);
   recoverLostState(replica.state);
@@ -144,7 +144,7 @@ test('a leader that is asked takes a fresh ballot, once', () => {
   assert.equal(sent(drain(replica.outbox)), ['STATUS_REPLY']);
 });
 
-test('what was recovered before a loss is knowledge: votes are gone, learned values stay', () => {
+test('records from before a loss keep their learned values but not their votes', () => {
   const { state } = make();
   recoverValue(state, 0, OLD, 1, 8, 1);
   recoverValue(state, 1, 0, 2, 9, 2);
@@ -173,7 +173,7 @@ const kindsAfter = (replica: Replica, words: Float64Array): string[] => {
   return sent(drain(replica.outbox));
 };
 
-test('I24: who is in doubt tells its promise, and says nothing else before all others told theirs', () => {
+test('I24: an unverified member reports its promise, and nothing else until all others reported theirs', () => {
   const { replica, nonce } = doubtful();
   assert.equal(kindsAfter(replica, message(PREPARE, { ballot: NEW, length: DOUBT })), []);
   assert.equal(kindsAfter(replica, message(ACCEPT, { ballot: NEW, length: 8, crc: 1 })), []);
@@ -185,7 +185,7 @@ test('I24: who is in doubt tells its promise, and says nothing else before all o
   assert.ok(replica.state.isUnverified);
 });
 
-test('J4: from then on it takes part above all that it may have forgotten, and only there', () => {
+test('J4: an unverified member then takes part only above every ballot that it may have forgotten', () => {
   const { replica } = doubtful(OLD);
   assert.ok(replica.state.promisedBallot > OLD);
   assert.equal(kindsAfter(replica, message(ACCEPT, { ballot: OLD, length: 8, crc: 1 })), [], 'no refusal: it may lead');
@@ -202,7 +202,7 @@ test('I24: its promise says that it may lack votes, to candidates that know what
   assert.is(promise?.length, DOUBT);
 });
 
-test('J3: doubt ends under a leader above the floor, with everything below its recovery end learned', () => {
+test('J3: a member is verified under a leader above the floor, after every recovered slot is learned', () => {
   const { replica, nonce } = doubtful(OLD);
   replica.step(told(nonce, 1, OLD, 1, 0));
   assert.ok(replica.state.isUnverified, 'a leader of before');
@@ -214,7 +214,7 @@ test('J3: doubt ends under a leader above the floor, with everything below its r
   assert.not(replica.state.isUnverified);
 });
 
-test('I24: who is in doubt under a leader asks as often as heartbeats come, because no member may be missing until it knows', () => {
+test('I24: an unverified member under a leader queries the others at the heartbeat rate', () => {
   const { replica, nonce } = doubtful(OLD);
   replica.step(told(nonce, 1, NEW, 1, 1));
   const pauseOf = (): number => {
@@ -231,7 +231,7 @@ test('I24: who is in doubt under a leader asks as often as heartbeats come, beca
   assert.is(pauseOf(), TIMING.heartbeatTicks);
 });
 
-test('what was recovered from a copy is true: votes stay; a log that says that it forgot is believed', () => {
+test('votes recovered from a copy are kept, and a log that reports a loss is believed', () => {
   const { state } = make();
   recoverUnverified(state);
   assert.not(state.isUnverified);
@@ -259,7 +259,7 @@ test('a sole voter does not lead while it is held, or in an epoch that is announ
   assert.equal([leads(false, 2), leads(false, 3)], [true, false], 'a verified shard may lag by one epoch');
 });
 
-test('a member alone has nobody to ask: its doubt ends when it leads', () => {
+test('a single member is verified as soon as it leads', () => {
   const replica = new Replica({
     configuration: new Configuration(1, [1], 0),
     timing: TIMING,
@@ -277,7 +277,7 @@ test('a member alone has nobody to ask: its doubt ends when it leads', () => {
   assert.ok(replica.isLeader && !replica.state.isUnverified);
 });
 
-test('I9: what an earlier life was promised elects nobody, though a copy of its disk comes to the same ballot', () => {
+test('I9: promises made to an earlier run elect no one, even if a copy reaches the same ballot', () => {
   const prepareOf = (replica: Replica) => {
     replica.tick();
     drain(replica.outbox);
@@ -301,13 +301,13 @@ test('I9: what an earlier life was promised elects nobody, though a copy of its 
   assert.ok(replica.isLeader);
 });
 
-test('J1: who forgot nothing is not on its way back', () => {
+test('J1: a member that lost nothing does not rejoin', () => {
   const state = makeState();
   const rejoin = new Rejoin(state, new Acceptor(state), new Prng(1));
   assert.throws(() => rejoin.onStatusReply(told(1, 1, NEW)), /J1/);
 });
 
-test('M16: who forgot asks the members of the new epoch, whatever those of the old one told', () => {
+test('M16: a rejoining member queries the members of the new epoch, whatever the old ones reported', () => {
   const replica = make();
   const { nonce } = ask(replica);
   for (const from of [1, 2]) replica.step(told(nonce, from, OLD));

@@ -84,7 +84,7 @@ test('P12, I11: a leader that learns another value than its own, or one that it 
   }
 });
 
-test('who lacks an image neither campaigns nor holds up a candidate that it cannot help', () => {
+test('a member without its state neither campaigns nor delays a candidate that it cannot help', () => {
   const replica = make();
   const { state } = replica;
   state.window.advance(9);
@@ -112,7 +112,7 @@ test('H2, S20: a heartbeat is answered at promise = ballot only, once that promi
   assert.equal(sent(drain(replica.outbox)), ['REJECT']);
 });
 
-test('an answer says where the log is a burden, and the leader does not hand over to such a member', () => {
+test('a reply reports an unhealthy log, and the leader does not transfer to that member', () => {
   const follower = make();
   follower.state.isBurdened = true;
   follower.step(message(HEARTBEAT, { ballot: makeBallot(3, 2), aux: 7 }));

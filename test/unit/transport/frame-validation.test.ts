@@ -37,16 +37,16 @@ function judge(change: (words: Int32Array) => void, size = 64): boolean {
   return isValidFrame(words, 0, size, FROM, GROUPS);
 }
 
-test('frames with and without value are sound', () => {
+test('frames with and without a value are valid', () => {
   assert.ok(judge(() => {}));
   assert.ok(judge(() => {}, 100));
 });
 
-test('a member speaks for itself only', () => {
+test('a frame must name its real sender', () => {
   assert.not.ok(judge((words) => (words[FRAME_TYPE_WORD] = (words[FRAME_TYPE_WORD] & ~0xff) | 1)));
 });
 
-test('a group beyond the last, or a negative one, is none', () => {
+test('a group number out of range is invalid', () => {
   for (const group of [GROUPS, -1, 2 ** 31 - 1]) {
     assert.not.ok(judge((words) => (words[FRAME_GROUP_WORD] = group)));
   }
@@ -72,7 +72,7 @@ test('a value is as long as its frame', () => {
   );
 });
 
-test('a record of another type, a short and an oversized frame are none', () => {
+test('a record of another type, a short frame and an oversized frame are invalid', () => {
   assert.not.ok(judge((words) => (words[FRAME_TYPE_WORD] = (TYPE_COMMAND << 24) | (HEARTBEAT << 8) | FROM)));
   const words = new Int32Array(32);
   writeFrame(words, 0, FROM, 0, 0, 64);

@@ -8,7 +8,7 @@ import { runCli } from '../../../support/run-cli.ts';
 
 const test = suite('cli/commands/accept');
 
-test('it says what it did, and what it may cost; a second time it changes nothing', async () => {
+test('accept reports what it did and what may be lost, and a second run changes nothing', async () => {
   const directory = mkdtempSync(`${tmpdir()}/synod-accept-`);
   try {
     const identity = { cluster: 'c', id: 1, memberIds: [1, 2, 3], shards: 1, workers: 1, bootstrap: true };

@@ -41,7 +41,7 @@ test.after.each(() => endpoint.close());
 
 const run = (...args: string[]): Promise<CliResult> => runCli(['member', ...args, '--url', endpoint.url]);
 
-test('members are listed for people and for programs', async () => {
+test('members are listed as text and as JSON', async () => {
   assert.is((await run('list')).stdout, '1@127.0.0.1:7101\n2@127.0.0.1:7102\n');
   const { epoch, isChanging, members } = JSON.parse((await run('list', '--json')).stdout) as ReturnType<
     Changing['status']
@@ -49,7 +49,7 @@ test('members are listed for people and for programs', async () => {
   assert.equal([epoch, isChanging, members], [3, false, target.members]);
 });
 
-test('each command asks for all members as they shall be, and names the epoch that it saw', async () => {
+test('each command requests the complete new member list, with the epoch that it saw', async () => {
   assert.is((await run('add', '4@127.0.0.1:7104', '--standby')).code, 0);
   assert.is((await run('add', '4@127.0.0.1:7104')).code, 0);
   assert.is((await run('replace', '2', '5@127.0.0.1:7105')).code, 0);
@@ -68,14 +68,14 @@ test('a standby replaces a voter, and a voter does not', async () => {
   assert.is((await run('replace', '2', '4@127.0.0.1:7104')).stdout, '1@127.0.0.1:7101\n4@127.0.0.1:7104\n');
 });
 
-test('what names nobody is a wrong command line, and asks for nothing', async () => {
+test('an unknown member is a usage error, and sends no request', async () => {
   assert.is((await run('remove', '9')).code, 2);
   assert.is((await run('add', '9')).code, 2);
   assert.is((await run('replace', '2')).code, 2);
   assert.equal(target.calls, []);
 });
 
-test('a removal or a replacement that is over can be repeated, and asks for nothing', async () => {
+test('repeating a completed removal or replacement succeeds without a request', async () => {
   target.removed = [7];
   assert.is((await run('remove', '7')).code, 0);
   const { code, stdout } = await run('replace', '7', '2@127.0.0.1:7102');
@@ -125,7 +125,7 @@ test('no node replaces itself, though it may move or be added again', async () =
   assert.match((await run('replace', '2', '2@127.0.0.1:7202')).stdout, '2@127.0.0.1:7202');
 });
 
-test('a move that is over can be repeated, and says that it repaired nothing', async () => {
+test('repeating a completed change of address succeeds, with a warning that nothing was repaired', async () => {
   assert.is((await run('replace', '2', '2@127.0.0.1:7202')).code, 0);
   const { code, stderr } = await run('replace', '2', '2@127.0.0.1:7202');
   assert.equal([code, target.calls.length], [0, 1]);

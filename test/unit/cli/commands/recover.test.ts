@@ -9,7 +9,7 @@ import { unpackFixture } from '../../../support/stored-directory.ts';
 
 const test = suite('cli/commands/recover');
 
-test('it says what is known and what is lost; only the flag makes a new cluster', async () => {
+test('recover reports what is stored and what is lost, and creates a cluster only with the flag', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'synod-cli-recover-'));
   const run = (...args: string[]) => runCli(['recover', ...args], { directory });
   try {

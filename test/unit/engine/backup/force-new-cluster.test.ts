@@ -26,7 +26,7 @@ test.after.each(({ directory }) => rmSync(directory, { recursive: true }));
 /** Nobody listens at port 1 of the loopback interface. */
 const GONE = { 2: '127.0.0.1:1', 3: '[::1]:1' };
 
-test('a majority that lives is left alone, and so is the directory', async ({ directory }) => {
+test('nothing is changed while a majority is alive', async ({ directory }) => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const addresses = { ...GONE, 2: `127.0.0.1:${(server.address() as AddressInfo).port}` };
@@ -46,7 +46,7 @@ test('a majority that lives is left alone, and so is the directory', async ({ di
   server.close();
 });
 
-test('the members of today are asked, not those of the first start', async ({ directory }) => {
+test('the current members are probed, not those of the first start', async ({ directory }) => {
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
@@ -66,7 +66,7 @@ test('the members of today are asked, not those of the first start', async ({ di
   server.close();
 });
 
-test('a look changes nothing; the act makes a new cluster, keeps the old directory, and leaves a record', async ({
+test('a trial changes nothing, and a real run creates a cluster, keeps the old data and records the action', async ({
   directory,
 }) => {
   const options = { machine: 'kv', addresses: GONE };

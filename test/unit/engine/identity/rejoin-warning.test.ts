@@ -32,7 +32,7 @@ function notice(links: Link[], path?: string, isRolledBack = false, isUnverified
   });
 }
 
-test('it names the members that are away, and the explicit way out', async () => {
+test('the warning names the absent members and synod accept', async () => {
   const text = await notice(
     [
       { node: 2, state: 'up', reason: '' },
@@ -44,22 +44,22 @@ test('it names the members that are away, and the explicit way out', async () =>
   assert.match(text, /run synod accept .\/data/);
 });
 
-test('members that know another directory of this node are no reason to wait', async () => {
+test('members that know this node with another directory get a different remedy', async () => {
   const text = await notice([{ node: 3, state: 'down', reason: 'wrongIncarnation' }]);
   assert.match(text, /known to node 3 with another directory. .*lostReplicas: 'rejoin'/);
 });
 
-test('where most disks went back nobody can lead, though all are up', async () => {
+test('the warning explains that no leader is possible if most disks were rolled back', async () => {
   const text = await notice([{ node: 3, state: 'up', reason: '' }], './data', true);
   assert.match(text, /were not rolled back. Restore newer disks. If that is not possible, .* synod accept .\/data/);
 });
 
-test('a node that lost log names those without whom it neither votes nor gives its log back', async () => {
+test('a node that lost its log names the members that it waits for', async () => {
   const text = await notice([{ node: 4, state: 'down', reason: 'unreachable' }], './data', false, false);
   assert.match(text, /lost its log .* waits for node 4. Start node 4 .*synod recover/);
 });
 
-test('while all members are up, shards are not looked at: there may be thousands that nobody uses', async () => {
+test('shards are not inspected while all members are up', async () => {
   let looks = 0;
   await new Promise<void>((resolve) => {
     const alive = setInterval(() => {}, 1000);

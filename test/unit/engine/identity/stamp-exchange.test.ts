@@ -42,35 +42,35 @@ function setUp(failure = '') {
   return { stamps, calls };
 }
 
-test('a new start of a peer is kept before its link goes on; a beat is only heard', () => {
+test('the new start of a peer is stored before its link proceeds, but a renewal is only noted', () => {
   const { stamps, calls } = setUp();
   stamps.onSeen(SEEN);
   stamps.onSeen({ ...SEEN, beat: 4 });
   assert.equal(calls, ['note 2', 'kept', 'beat 2 4', 'kept']);
 });
 
-test('what cannot be kept is said, and parts nobody', () => {
+test('a failure to store a stamp is logged, and does not block the link', () => {
   const { stamps, calls } = setUp('no space');
   stamps.onSeen(SEEN);
   const warning = 'warn Could not record the generation stamp of node 2 on disk: Error: no space';
   assert.equal(calls, ['note 2', warning, 'kept']);
 });
 
-test('a disk that went back: noted, then every worker begins anew, then links may come again', async () => {
+test('a rollback is recorded, then all workers restart, and then links are allowed again', async () => {
   const { stamps, calls } = setUp();
   await stamps.onWentBack({ kind: 'wentBack', memberIndex: 0, told: { start: 3, mark: 1, beat: 0 }, isSure: true });
   const warning = 'warn the disk went back. This node will catch up from the others before it votes.';
   assert.equal(calls, ['refuted by 1', warning, 'begin anew', 'stamps anew']);
 });
 
-test('where that cannot be noted the node stays apart', async () => {
+test('the node stays disconnected if the rollback cannot be recorded', async () => {
   const { stamps, calls } = setUp('no space');
   await stamps.onWentBack({ kind: 'wentBack', memberIndex: 0, told: { start: 3, mark: 1, beat: 0 }, isSure: true });
   assert.is(calls.length, 2);
   assert.match(calls[1], /stays disconnected/);
 });
 
-test('a node that was given up says so, and no later transport worker links it', () => {
+test('an excluded node logs that, and no later transport worker connects it', () => {
   const { stamps, calls } = setUp();
   assert.not(stamps.own.isShutOut);
   stamps.onGivenUp({ kind: 'givenUp', memberIndex: 1 });

@@ -29,7 +29,7 @@ test('the last renewal says whether anything was written since the one before', 
   assert.equal(worked, [false, true]);
 });
 
-test('it is renewed again and again; a failure is told once', async () => {
+test('the stamp is renewed periodically, and a failure is reported once', async () => {
   let renewals = 0;
   // The renewals themselves keep no process alive.
   const alive = setInterval(() => {}, 1000);

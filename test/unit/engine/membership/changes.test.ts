@@ -71,7 +71,7 @@ const asked = (posted: readonly ControlMessage[]): MemberSet => {
 
 const test = suite('engine/membership/changes');
 
-test('a new node is asked who it is, and gets its links once a group has learned of it', async () => {
+test('a new node is probed for its identity, and gets its links once a group has learned of it', async () => {
   const { members, posted, told, noted } = make({ 4: { nodeId: 4, clusterId: CLUSTER, incarnation: 9 } });
   const change = members.change(['1@:7001', '2@:7002', '3@:7003', '4@:7004'], { standbys: [4] });
   while (posted.length === 0) await Promise.resolve();
@@ -83,7 +83,7 @@ test('a new node is asked who it is, and gets its links once a group has learned
   assert.equal([members.epoch, members.isChanging, members.members.length], [2, false, 4]);
 });
 
-test('the list of the status can be changed and given back: a standby stays one, and who learns is to vote', async () => {
+test('the member list of the status can be edited and passed back, keeping standbys and learners as intended', async () => {
   const { members, posted } = make();
   const [first, second, third] = members.members as [MemberStatus, MemberStatus, MemberStatus];
   const learning = { ...second, votes: false, isLearning: true, shardsArrived: 0, slotsBehind: 7 };
@@ -102,7 +102,7 @@ test('the list of the status can be changed and given back: a standby stays one,
   assert.match(await whyNot(members.change([{ ...first, vote: false } as MemberStatus])), /is invalid/);
 });
 
-test('a time that is none, or standbys that are no list, change nothing', async () => {
+test('an invalid timeout or standby list changes nothing', async () => {
   const { members, posted, warnings } = make();
   for (const options of [{ timeout: -1 }, { timeout: 'soon' }, { standbys: '3' }])
     assert.match(await whyNot(members.change(['1@:7001'], options as never)), /^Invalid (standbys|timeout)/);
@@ -112,7 +112,7 @@ test('a time that is none, or standbys that are no list, change nothing', async 
   assert.match(warnings[0] ?? '', /the failure of either one/);
 });
 
-test('what cannot be is refused with what to do, before anybody is asked', async () => {
+test('an invalid change is rejected with a remedy before any node is probed', async () => {
   const there = {
     4: { nodeId: 5, clusterId: CLUSTER, incarnation: 9 },
     6: { nodeId: 6, clusterId: 1, incarnation: 9 },
@@ -140,13 +140,13 @@ test('of two changes at once the second is refused, though the first ends while 
   assert.match(await whyNot(change), /changed since this request/);
 });
 
-test('nothing is asked for while a node could not follow', async () => {
+test('no change is requested while a node runs a version that does not support it', async () => {
   const { members, old } = make();
   old.push(2);
   assert.match(await whyNot(members.change('1@:7001,3@:7003')), /Node 2 runs a version that does not support/);
 });
 
-test('who was removed is told once nobody needs it any more', () => {
+test('a removed node is notified once its data is no longer needed', () => {
   const { members, warnings } = make();
   const set: MemberSet = { epoch: 2, members: FIRST.members.slice(1), removed: [1] };
   members.onGroup({ kind: 'members', groupId: 0, set, isFounded: false });

@@ -24,7 +24,7 @@ const config = (join: boolean) =>
 
 const test = suite('engine/membership/join');
 
-test('who does not join, or has a place, opens at once', async () => {
+test('a node that is not joining, or is already a member, opens at once', async () => {
   const asked: (JoinedCluster | undefined)[] = [];
   const known = {
     state: 'member',
@@ -41,14 +41,14 @@ test('who does not join, or has a place, opens at once', async () => {
   assert.equal(asked, [undefined, undefined]);
 });
 
-test('where no member answers a new node says whom it asked, and opens nothing', async () => {
+test('if no member answers, a new node reports the addresses that it tried and opens nothing', async () => {
   const open = (): never => {
     throw new Error('opened');
   };
   assert.is(await codeOf(joinCluster(config(true), undefined, open)), 'ERR_SYNOD_UNREACHABLE');
 });
 
-test('who slept while everybody that it knows was replaced hears of the others by its settings', async () => {
+test('a node whose known members were all replaced finds the new ones through its settings', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'synod-join-'));
   const identity = { cluster: 'synod', id: 3, memberIds: [1, 2, 3], shards: 1, workers: 1, directory };
   const addresses = { 1: 'a:1', 2: 'b:1', 3: 'c:1' };

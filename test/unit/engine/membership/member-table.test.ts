@@ -18,7 +18,7 @@ const next = (present: MemberSet, ...wanted: WantedMember[]): MemberSet =>
 
 const test = suite('engine/membership/member-table');
 
-test('who is new comes to a place, who left keeps its place until it is needed', () => {
+test('a new member gets a free index, and a former member keeps its index until that is needed', () => {
   const roster = new MemberTable(FIRST, 6, 1, HOSTING);
   const { topology } = roster;
   assert.equal([topology.nodeIds, topology.hosted, topology.voters], [[5, 6, 7], [1], [0, 1, 2]]);
@@ -38,7 +38,7 @@ test('who is new comes to a place, who left keeps its place until it is needed',
   );
 });
 
-test('who left is known after a start, as long as it may be needed', () => {
+test('former members are remembered across a restart while they may be needed', () => {
   const roster = new MemberTable(FIRST, 6, 1, HOSTING);
   const second = next(FIRST, member(6), member(9, false));
   const left = roster.besides(second);
@@ -53,7 +53,7 @@ test('who left is known after a start, as long as it may be needed', () => {
   assert.equal([topology.nodeIds, topology.voters], [[5, 6, 7, 9], [1]]);
 });
 
-test('who is found elsewhere keeps its place', () => {
+test('a member keeps its index when its address changes', () => {
   const roster = new MemberTable(FIRST, 6, 1, HOSTING);
   const { come, moved } = roster.adopt(next(FIRST, member(5, true, 99), member(6), member(7)));
   assert.equal([come, moved.map(({ id, port }) => [id, port])], [[], [[5, 99]]]);
@@ -63,7 +63,7 @@ test('who is found elsewhere keeps its place', () => {
   );
 });
 
-test('a node that was removed is still at its last place', () => {
+test('a removed node keeps its last index', () => {
   const { topology } = new MemberTable(next(FIRST, member(5), member(7)), 6, 1, HOSTING);
   assert.equal([topology.nodeIds, topology.hosted, topology.voters], [[5, 6, 7], [1], [0, 2]]);
 });

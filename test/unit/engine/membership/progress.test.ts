@@ -8,7 +8,7 @@ const { members } = firstMembers([1, 2, 3].map((id) => ({ id, host: 'h', port: i
 
 const test = suite('engine/change-progress');
 
-test('members are asked while a change is under way, and who does not answer has no progress', async () => {
+test('members are polled during a change, and one that does not answer has no progress', async () => {
   const there = new Map<number, Told>([[2, { shards: 2, slots: 90 }]]);
   const state = { isChanging: false, told: 0 };
   const progress = new ChangeProgress({

@@ -41,7 +41,7 @@ test('the first group is asked for a change, the others follow it, and the call 
   assert.ok(membership.isSettled);
 });
 
-test('present members are a success at once; nobody who was removed comes back, and somebody must vote', async () => {
+test('requesting the current members succeeds at once, removed ids are rejected, and a voter is required', async () => {
   const { membership, wanted } = make({ ...FIRST, removed: [9] });
   await membership.change([member(3), member(2), member(1)]);
   assert.is(await codeOf(membership.change([member(1), member(9)])), 'ERR_SYNOD_MEMBERS');
@@ -65,7 +65,7 @@ test('one change at a time; the same one again only waits for it', async () => {
   await again;
 });
 
-test('a change that is given up goes on once every group has begun it: none is left an epoch behind', () => {
+test('an abandoned change continues once every group has begun it, so that none stays an epoch behind', () => {
   const { membership, wanted, learn } = make();
   membership.change([member(1), member(2), member(3), member(4)]).catch(() => {});
   learn(0, wanted[0]?.set as MemberSet);
@@ -108,7 +108,7 @@ test('the same call again waits until every group has arrived', async () => {
   await again;
 });
 
-test('while a change that nobody waits for may still begin, the present members are no success', async () => {
+test('requesting the current members does not succeed while an abandoned change may still begin', async () => {
   const { membership } = make();
   const change = membership.change([member(1), member(2)]);
   membership.giveUp(new SynodError('ERR_SYNOD_TIMEOUT', 'nobody waits'));
@@ -116,7 +116,7 @@ test('while a change that nobody waits for may still begin, the present members 
   assert.is(await codeOf(membership.change([member(1), member(2), member(3)])), 'ERR_SYNOD_MEMBERS_BUSY');
 });
 
-test('where another change came first the caller is told at once', async () => {
+test('the caller is notified at once if another change came first', async () => {
   const { membership, wanted, learn } = make();
   const change = membership.change([member(1), member(2)]);
   const other = { ...(wanted[0]?.set as MemberSet), members: FIRST.members.slice(1) };

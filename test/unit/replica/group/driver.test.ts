@@ -70,7 +70,7 @@ test('a vote is answered once it is durable, not before (S1)', () => {
   assert.equal([answer?.kind, answer?.to, answer?.slot, answer?.aux], ['ACCEPTED', 1, 0, 1]);
 });
 
-test('a lease is looked at by a clock that is read now, not by the one of before (S21)', () => {
+test('a lease is checked against a fresh clock reading (S21)', () => {
   const { driver, kit } = leased();
   assert.ok(driver.checkLease());
   kit.nowMs += LEASE.leaseMs;
@@ -134,7 +134,7 @@ test('a leader answers one under its lease at once, by a clock read after it cam
   assert.equal(ask(2), ['HEARTBEAT', 'HEARTBEAT']);
 });
 
-test('so is a promise', () => {
+test('a promise is answered only once it is durable', () => {
   const kit = follower();
   kit.receive(PREPARE, { from: 1, ballot: BALLOT });
   assert.equal(kit.transport.take(), []);

@@ -38,7 +38,7 @@ function restart({ fixture }: DriverKit): DriverKit {
 
 const test = suite('replica/group/epoch-transition');
 
-test('behind a stop-sign that is learned the next epoch begins, with a mark of its own kind', () => {
+test('the next epoch begins after a learned stop-sign, with its own kind of record', () => {
   const { driver, fixture } = changed();
   assert.equal([driver.replica.state.configuration.epoch, driver.border.members], [2, SECOND]);
   assert.is(driver.border.applied, undefined, 'nothing is applied yet');
@@ -55,7 +55,7 @@ test('M14: a start knows its epoch by the records, and its members by the stop-s
   assert.equal(driver.border.applied, SECOND);
 });
 
-test('M13: where the log tells nothing of the members, this replica has no voice until a snapshot names them', () => {
+test('M13: if the log does not name the members, the replica does not vote until a snapshot does', () => {
   const kit = changed();
   kit.driver.applyChosen(9);
   const again = open(kit.fixture.medium);
@@ -93,7 +93,7 @@ test('M13: what waits for the disk when a snapshot leads into a later epoch is l
   assert.equal(kit.transport.take(), []);
 });
 
-test('a set means to a node what it is in it', () => {
+test('a member set determines the role of a node', () => {
   assert.equal(
     [1, 2, 3].map((id, place) => {
       const { isMember, isVoter } = configurationOf(SECOND, place, id);

@@ -26,7 +26,7 @@ function leaderOf(nodeIds = [1, 2, 3]) {
   return { state, send, answer, choose };
 }
 
-test('who answered too late is spared, until it is the one that answers in time', () => {
+test('the slowest member is not woken, until it is the one that responds in time', () => {
   const { send, answer, choose } = leaderOf();
   choose(1);
   answer(2, 0);
@@ -50,7 +50,7 @@ test('all are woken for a long value, behind an open slot, and in a new tick', (
   assert.is(send(4, SPARED_BYTES_MAX), 0b100);
 });
 
-test('those that are woken are a quorum, and nobody sleeps through more than a few slots', () => {
+test('the woken members form a quorum, and none sleeps through more than a few slots', () => {
   const spells = fc.array(fc.tuple(fc.subarray([1, 2, 3, 4]), fc.nat(3 * SPARED_SLOTS_MAX)));
   const holds = fc.property(spells, (drawn) => {
     const { state, send, choose } = leaderOf([1, 2, 3, 4, 5]);

@@ -71,7 +71,7 @@ test('a new node follows, then votes, and the one that it replaces may go', () =
   );
 });
 
-test('M18: nobody votes who is far behind', () => {
+test('M18: a learner that lags far behind does not become a voter', () => {
   const cluster = make();
   const joined = next(FIRST, 1, 2, 3, 4);
   want(cluster, 0, joined, 3);
@@ -84,7 +84,7 @@ test('M18: nobody votes who is far behind', () => {
   want(cluster, 0, full, 4);
 });
 
-test('M23: a wish that nobody repeats is over before the group rests', () => {
+test('M23: a request that is not repeated expires before the group quiesces', () => {
   const cluster = make();
   const joined = next(FIRST, 1, 2, 3, 4);
   want(cluster, 0, joined, 3);
@@ -111,7 +111,7 @@ test('M18: no set begins whose quorum is not alive', () => {
   want(cluster, leader, alone, 3);
 });
 
-test('M18: who has forgotten its votes counts for no set: in a small one nobody could give them back', () => {
+test('M18: a member that lost its votes does not count toward the quorum of a new member set', () => {
   const cluster = make();
   const leader = cluster.leader();
   const follower = (leader + 1) % 3;
@@ -128,7 +128,7 @@ test('M18: who has forgotten its votes counts for no set: in a small one nobody 
   assert.is(state.configuration.epoch, 1);
 });
 
-test('M18: other shards than the first wait for who comes as long as it lives, and go on without who is gone', () => {
+test('M18: later shards wait for a new member while it is alive, and continue without a dead one', () => {
   const commits = [0, 0, 0, 0];
   const gone = new Set<number>();
   const configuration = new Configuration(2, [1, 2, 3, 4], 0, new Quorums(4, undefined, undefined, 0b0111));
@@ -151,7 +151,7 @@ test('M18: other shards than the first wait for who comes as long as it lives, a
   assert.is(change.work(), 1);
 });
 
-test('M23: a wish for an epoch that is not the next one, or that nobody repeats, does nothing', () => {
+test('M23: a request for the wrong epoch, or one that is not repeated, has no effect', () => {
   const cluster = make();
   const leader = cluster.leader();
   const change = cluster.members[leader]?.host.groups[0]?.change;

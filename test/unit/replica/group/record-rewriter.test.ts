@@ -71,7 +71,7 @@ const behind = (medium: TestMedium, position: number): Kept[] =>
 
 const test = suite('replica/group/record-rewriter');
 
-test('S14: the new records alone say what the old ones said', () => {
+test('S14: the rewritten records alone recover the same state as the old ones', () => {
   const kit = make();
   const { log, medium } = kit.fixture;
   const before = meaning(recover(medium).records);
@@ -88,7 +88,7 @@ test('S14: the new records alone say what the old ones said', () => {
   );
 });
 
-test('behind the old records any part of the new ones changes nothing', () => {
+test('any prefix of the rewritten records after the old ones recovers the same state', () => {
   const kit = make();
   const begin = kit.fixture.log.appendedPosition;
   moveAll(kit);
@@ -114,7 +114,7 @@ test('what was moved is moved again from where it stands now', () => {
   assert.equal(meaning(behind(kit.fixture.medium, begin)), before);
 });
 
-test('without room it waits, and goes on where it stood', () => {
+test('rewriting waits for space, and then resumes', () => {
   const kit = make();
   const { log } = kit.fixture;
   const before = meaning(recover(kit.fixture.medium).records);
@@ -136,7 +136,7 @@ test('a record that is not what the group remembers is refused', () => {
   assert.throws(() => moveAll(kit), /the record is of the slot/);
 });
 
-test('a group in the middle of a step, on its way back or without its state is not moved', () => {
+test('a group that is mid-step, rejoining or without its state is not rewritten', () => {
   const { driver } = make();
   assert.ok(isMovable(driver));
   const { state, outbox } = driver.replica;

@@ -21,7 +21,7 @@ const crc = crc32c(bytes, 0, 64, 0);
 
 const test = suite('replica/group/staged-value');
 
-test('a value is copied in where it is what was sent', () => {
+test('a value is staged if it matches its checksum', () => {
   const { staged } = make();
   assert.not(staged.has(64));
   assert.ok(staged.copyIn(bytes, 0, message(ACCEPT, { length: 64, crc })));
@@ -31,7 +31,7 @@ test('a value is copied in where it is what was sent', () => {
   assert.not(staged.has(64));
 });
 
-test('and is not where it is something else (S24)', () => {
+test('a value that does not match its checksum is not staged (S24)', () => {
   const { staged } = make();
   assert.not(staged.copyIn(bytes, 0, message(ACCEPT, { length: 64, crc: crc + 1 })));
   assert.not(staged.has(64));

@@ -91,7 +91,7 @@ test('a machine that cannot be loaded fails the start with its reason', async ()
   assert.ok(hasCode('ERR_SYNOD_MACHINE_MODULE')(error as Error));
 });
 
-test('told once: no group is in doubt, and everything written until then is durable', () => {
+test('a worker reports once that all its groups are verified, after its writes are durable', () => {
   let told = 0;
   const watch = new VerificationMonitor(() => {
     told += 1;

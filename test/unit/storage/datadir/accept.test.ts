@@ -38,7 +38,7 @@ test('a node of a first start votes without the member that never came, and this
   second.release();
 });
 
-test('of a cluster in one process every replica is looked at', () => {
+test('every replica of an in-process cluster is examined', () => {
   openDirectory({ directory: root, replicas: 3, shards: 1, workers: 1, lostReplicas: 'refuse' }).release();
   assert.equal(
     acceptDirectory(root).map(({ wasInDoubt }) => wasInDoubt),
@@ -46,7 +46,7 @@ test('of a cluster in one process every replica is looked at', () => {
   );
 });
 
-test('what is no directory of ours is refused, and left alone', () => {
+test('a foreign directory is rejected and left unchanged', () => {
   for (const path of [root, join(root, 'nowhere')]) assert.throws(() => acceptDirectory(path), /Check the path/);
   assert.not(existsSync(join(root, 'nowhere')));
 });

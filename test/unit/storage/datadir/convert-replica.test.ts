@@ -37,7 +37,7 @@ const asked = (directory: string, cluster: string, changes: Partial<NodeIdentity
   ...changes,
 });
 
-test('a home goes on as a directory of its node, with its logs, its cluster and its way to route keys', ({ root }) => {
+test('a replica folder becomes a node directory with its logs, cluster id and key routing', ({ root }) => {
   const clusterId = makeCluster(root);
   const home = join(root, 'elsewhere');
   cpSync(join(root, 'data/replica-1'), home, { recursive: true });
@@ -50,7 +50,7 @@ test('a home goes on as a directory of its node, with its logs, its cluster and 
   }
 });
 
-test('the name to open it with is told, and every other mistake is refused before anything changes', ({ root }) => {
+test('the error gives the required cluster name, and every other mistake is rejected before any change', ({ root }) => {
   const clusterId = makeCluster(root);
   const home = join(root, 'data/replica-1');
   const before = readFileSync(join(home, 'identity.json'), 'utf8');
@@ -66,7 +66,7 @@ test('the name to open it with is told, and every other mistake is refused befor
   assert.not(existsSync(join(home, 'node.json')));
 });
 
-test('a home that is in use as a replica is no node, and one that became a node is no replica', ({ root }) => {
+test('a folder in use as a replica cannot become a node, and a converted one is no longer a replica', ({ root }) => {
   const clusterId = makeCluster(root);
   const home = join(root, 'data/replica-1');
   const cluster = openCluster(root);
@@ -76,9 +76,7 @@ test('a home that is in use as a replica is no node, and one that became a node 
   assert.throws(() => openCluster(root), /is now the directory of a node/);
 });
 
-test('a home of the first release is known by the cluster beside it, and has to be opened once where it stands alone', ({
-  root,
-}) => {
+test('a folder of the first release needs its cluster.json, or must first be opened by this version', ({ root }) => {
   const clusterId = makeCluster(root);
   const home = join(root, 'data/replica-1');
   for (const path of [join(home, 'identity.json'), join(root, 'data/cluster.json')]) {

@@ -32,7 +32,7 @@ function accept(memberIds: number[], standby = 0, hasForgotten = false): void {
   );
 }
 
-test('nobody is given up before a majority has met, and then the rest is', () => {
+test('absent members are excluded only after a majority has connected', () => {
   accept([1, 2, 3, 4, 5]);
   for (const id of [2, 2]) opened().meet(id, 10 * id);
   assert.equal(givenUp(), []);
@@ -42,7 +42,7 @@ test('nobody is given up before a majority has met, and then the rest is', () =>
   assert.equal(givenUp(), [30], 'a link that was admitted in the same moment counts');
 });
 
-test('a standby makes no majority, and gives up nobody', () => {
+test('a standby does not count toward that majority, and excludes no one', () => {
   accept([1, 2, 3, 4], 4);
   opened().meet(4, 40);
   assert.equal(givenUp(), []);
@@ -52,7 +52,7 @@ test('a standby makes no majority, and gives up nobody', () => {
   assert.equal(givenUp(), []);
 });
 
-test('a second consent takes nobody back, and another directory at the path knows of none', () => {
+test('a second accept readmits no one, and a new directory at the path has no exclusions', () => {
   accept([1, 2, 3]);
   opened().meet(2, 20);
   accept([1, 2, 3]);
@@ -60,7 +60,7 @@ test('a second consent takes nobody back, and another directory at the path know
   assert.equal(new ExcludedMembers(home, OWN + 1).givenUp, []);
 });
 
-test('a directory that was given up opens no more; its successor does', () => {
+test('an excluded directory no longer opens, but its replacement does', () => {
   checkNotGivenUp(home, OWN);
   opened().shutOut(3);
   assert.throws(() => checkNotGivenUp(home, OWN), /node 3 went on without this node.*'rejoin'/);

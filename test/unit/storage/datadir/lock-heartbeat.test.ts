@@ -22,7 +22,7 @@ test.after.each(() => {
   rmSync(root, { recursive: true, force: true });
 });
 
-test('a turn shows the pulse when it is due, and costs nothing before', () => {
+test('check() updates the heartbeat only when it is due', () => {
   const pulse = new LockHeartbeat({ path, content: 'me' });
   pulse.check(1000);
   assert.ok(statSync(path).mtimeMs > 1000);
@@ -33,7 +33,7 @@ test('a turn shows the pulse when it is due, and costs nothing before', () => {
   assert.ok(statSync(path).mtimeMs > 1000);
 });
 
-test('who was suspended while another took over stops before it writes anything', () => {
+test('check() throws after another process has taken over the lock', () => {
   const pulse = new LockHeartbeat({ path, content: 'me' });
   pulse.check(0);
   writeFileSync(path, 'another');
@@ -45,7 +45,7 @@ test('who was suspended while another took over stops before it writes anything'
   assert.throws(() => pulse.check(LOCK_HEARTBEAT_MS), /took over/);
 });
 
-test('a lock that stands still, or goes away, has no pulse', () => {
+test('a lock file that does not change, or disappears, has no heartbeat', () => {
   assert.not(hasHeartbeat(path, 100));
   rmSync(path);
   assert.not(hasHeartbeat(path, 100));

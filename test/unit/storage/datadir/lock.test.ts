@@ -56,7 +56,7 @@ if (existsSync('/proc/self/stat')) {
   const [pid, started, ...surroundings] = ownLock().split(' ');
   const [boot, namespace] = surroundings;
 
-  test('a lock says who, since when, in which boot and among which processes', () => {
+  test('a lock records the pid, start time, boot id and pid namespace', () => {
     assert.is(Number(pid), process.pid);
     assert.match(boot ?? '', /^[0-9a-f-]{36}$/);
     assert.match(namespace ?? '', /^pid:\[\d+\]$/);
@@ -84,7 +84,7 @@ test('releasing twice does not release the lock of another', () => {
   assert.is(readFileSync(path(), 'utf8'), 'another');
 });
 
-test('a holder among other processes is seen by its pulse, and what it holds stays with it', () => {
+test('a holder in another pid namespace is detected by its heartbeat, and keeps the lock', () => {
   const holder = spawn(process.execPath, ['-e', BEATS, path()], { stdio: ['ignore', 'pipe', 'inherit'] });
   try {
     writeFileSync(path(), '17 1 00000000-0000-0000-0000-000000000000 pid:[1]');

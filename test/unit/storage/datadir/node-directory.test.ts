@@ -85,7 +85,7 @@ test('what decides on the shard of a key is agreed upon by the members, and kept
   assert.equal([moved.routesByTag, moved.keys], [true, 'plain'], 'all know it by the name');
 });
 
-test('a first start that broke off before its stamp was written is in doubt like any other', () => {
+test('a first start that was interrupted before its stamp was written is unverified', () => {
   open({ bootstrap: true }).release();
   rmSync(join(root, 'data', 'stamp.json'));
   const directory = open({ bootstrap: true });
@@ -93,7 +93,7 @@ test('a first start that broke off before its stamp was written is in doubt like
   directory.release();
 });
 
-test('one that may have been lost comes back without votes, where others can teach it', () => {
+test('a directory that may have been lost rejoins without votes if it has peers', () => {
   const directory = open({ lostReplicas: 'rejoin' });
   assert.ok(directory.hasLostState && directory.isReplacement);
   directory.release();
@@ -116,7 +116,7 @@ test('a directory made later has the higher incarnation, and says that it replac
   again.release();
 });
 
-test('what was forgotten stays so until the logs say it', () => {
+test('a loss of state stays recorded until the logs have recorded it', () => {
   open({ lostReplicas: 'rejoin' }).release();
   const again = open();
   assert.ok(again.hasLostState, 'a crash before the logs were open');
@@ -273,7 +273,7 @@ test('one process at a time', () => {
   held.release();
 });
 
-test('who was suspended while another took over changes nothing there', () => {
+test('a process that was suspended during a takeover writes nothing', () => {
   const directory = open({ bootstrap: true });
   const { lock } = directory;
   // Elsewhere the system itself holds the directory, and nobody takes it over.
@@ -298,7 +298,7 @@ test('without a directory only a bootstrap begins with votes (S4)', () => {
   assert.equal(directory.peer(1), { incarnation: 5, boots: 1 });
 });
 
-test('once every log says that it forgot, none is told to forget again', () => {
+test('once every log has recorded the loss, none is told to record it again', () => {
   const directory = open({ lostReplicas: 'rejoin' });
   directory.settle();
   assert.not(directory.hasLostState, 'a worker that is restarted asks anew');

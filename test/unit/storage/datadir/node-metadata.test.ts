@@ -61,7 +61,7 @@ test('a renewal that something newer overtakes changes nothing', async () => {
   assert.is(readFileSync(join(root, 'data', 'stamp.json'), 'utf8'), before);
 });
 
-test('a node that others know better begins a start above what it was told, and is refuted until it is trusted', () => {
+test('a rolled-back node starts above the stamp that peers reported, and stays marked until it is verified', () => {
   const directory = open();
   const told = { start: 9, mark: 123, beat: 4 };
   directory.markRolledBack(told, 3, true);
@@ -81,7 +81,7 @@ test('a node that others know better begins a start above what it was told, and 
   again.release();
 });
 
-test('logs that end before the place noted at the close make doubt, also after a crash', () => {
+test('logs that end before the position recorded at close make the directory unverified, even after a crash', () => {
   open().release([8192, 4096]);
   const directory = open();
   assert.equal([directory.endOf(0), directory.endOf(1), directory.isUnverified], [8192, 4096, false]);

@@ -16,7 +16,7 @@ test.before.each((context) => {
 });
 test.after.each(({ root }) => rmSync(root, { recursive: true }));
 
-test('what the last start said is known, and nobody else gets in meanwhile', ({ root }) => {
+test('the metadata of the last start is readable, and the directory is locked meanwhile', ({ root }) => {
   const identity = { directory: root, cluster: 'c', id: 2, memberIds: [1, 2], shards: 3, workers: 1 };
   const said = { machine: 'audit', addresses: { 1: 'a:1', 2: 'b:2' } };
   const open = () => openNodeDirectory({ ...identity, ...said, bootstrap: true, lostReplicas: 'refuse' });
@@ -34,7 +34,7 @@ test('what the last start said is known, and nobody else gets in meanwhile', ({ 
   assert.match(readFileSync(join(root, 'done.log'), 'utf8'), /^20\S+ this\n20\S+ that\n$/);
 });
 
-test('what is none is refused with what it is', ({ root }) => {
+test('other kinds of directory are rejected with a description', ({ root }) => {
   assert.throws(() => lockOfflineDirectory(root), /is not the directory of a node/);
   writeRestored(root, { clusterId: 1, shards: 1, routesByTag: true, origin: {} });
   assert.throws(() => lockOfflineDirectory(root), /has not started yet: start it/);

@@ -26,7 +26,7 @@ function copyHome(): void {
   renameSync(`${home}.copy`, home);
 }
 
-test('starts, crashes and renames leave a directory sound; every start has a mark of its own', () => {
+test('starts, crashes and renames leave a directory verified, and every start has its own nonce', () => {
   const first = new StampStore(home, 1, 'new');
   renameSync(home, `${home}.copy`);
   renameSync(`${home}.copy`, home);
@@ -35,7 +35,7 @@ test('starts, crashes and renames leave a directory sound; every start has a mar
   assert.is.not(first.stamp.mark, second.stamp.mark);
 });
 
-test('an empty directory is in doubt, one of an earlier version is believed once', () => {
+test('an empty directory is unverified, and one from an earlier version is trusted once', () => {
   assert.ok(new StampStore(home, 1, 'empty').isUnverified);
   rmSync(join(home, 'stamp.json'));
   assert.not(new StampStore(home, 7, 'known').isUnverified);
@@ -59,7 +59,7 @@ if (isSteady) {
       assert.equal([mayLackVotes(false, isStarted), mayLackVotes(true, isStarted)], [true, false]);
   });
 
-  test('a copy is in doubt, also when it starts twice, until it is trusted again', () => {
+  test('a copy stays unverified across restarts until it is verified', () => {
     new StampStore(home, 1, 'new').close();
     copyHome();
     const copy = new StampStore(home, 2, 'known');
@@ -80,7 +80,7 @@ if (isSteady) {
   });
 }
 
-test('a stamp that cannot be read makes doubt, and no work for an operator', () => {
+test('an unreadable stamp makes the directory unverified, without needing an operator', () => {
   new StampStore(home, 1, 'new');
   writeFileSync(join(home, 'stamp.json'), '{ half');
   assert.ok(new StampStore(home, 2, 'known').isUnverified);
@@ -101,7 +101,7 @@ test('the end of a process is written once', () => {
   assert.ok(hasStamp(home) && existsSync(home));
 });
 
-test('a member that was refuted is a copy once it is accepted, and sound only the second time', () => {
+test('a rolled-back member becomes a copy after one accept, and verified only after a second', () => {
   new StampStore(home, 1, 'new').doubt(true);
   const proofs: boolean[] = [];
   const accept = () => acceptStamp(home, (hasForgotten) => proofs.push(hasForgotten));

@@ -54,7 +54,7 @@ test('a flipped bit in a body is found, and nothing behind it is believed', () =
   assert.equal(read(bytes, 50), { found: [], violation: 'checksum' });
 });
 
-test('a stream that is no burst is told at its first header', () => {
+test('a stream of another protocol is detected at its first header', () => {
   assert.equal(read(Buffer.from('GET / HTTP/1.1\r\nHost: example.org\r\n\r\n'.padEnd(200)), 200), {
     found: [],
     violation: 'notSynod',

@@ -38,7 +38,7 @@ test('a listener on this machine is reached in plain text, under a name too', as
   }
 });
 
-test('who does not listen is unreachable, and so is who does not exist', async () => {
+test('a closed port and an unknown host are both unreachable', async () => {
   const dial = makeDial(undefined, false);
   const refused = await outcome((events) => dial({ nodeId: 2, host: '127.0.0.1', port: 1 }, events));
   assert.is(refused.reason, 'unreachable');

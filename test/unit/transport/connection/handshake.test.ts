@@ -111,14 +111,14 @@ const STAMPED = { stamp: { mark: 3, beat: 0, isSure: true }, starts: [{ start: 5
 const knowsBetter = (nodeId: number): Expected | undefined =>
   nodeId === 1 ? { nodeId, incarnation: 101, bootCounter: 6, mark: 9 } : known(nodeId);
 
-test('a dialler whose disk went back is answered, so that it learns of it, and refuses by itself', async () => {
+test('a dialer whose disk was rolled back gets a response, learns of the rollback, and disconnects itself', async () => {
   const both = shake({ dialler: identity(1, STAMPED), acceptor: identity(2, STAMPED), expect: knowsBetter });
   await settled(both);
   assert.equal([both.dialling.failure?.reason, both.dialling.failure?.isByPeer], ['wentBack', false]);
   assert.equal(both.dialling.failure?.hello?.told, { start: 6, mark: 9, beat: 0, directory: 101 });
 });
 
-test('who is not proved to be a member makes nobody believe that it went back', async () => {
+test('an unauthenticated peer cannot make a node believe that it was rolled back', async () => {
   const acceptor = identity(2, { ...STAMPED, bootCounter: 4 });
   const both = shake({ dialler: identity(1, STAMPED), acceptor, isNode: () => false });
   await settled(both);
@@ -142,7 +142,7 @@ async function greet(bytes: Uint8Array): Promise<{ at: Side; near: PairEnd; far:
   return { at, near, far };
 }
 
-test('HTTP is told after four bytes, without waiting for more', async () => {
+test('HTTP is detected after four bytes, without waiting for more', async () => {
   const { at, far } = await greet(Buffer.from('GET '));
   assert.is(at.failure?.reason, 'notSynod');
   await until(() => far.destroyed);

@@ -47,7 +47,7 @@ test('a hello is read as it was written, numbers beyond 2^32 and refusals includ
   assert.equal(decodeHello(encodeHello(HELLO)), { ...HELLO, wireVersion: 1, level: LEVEL });
 });
 
-test('nodes that look for keys in other shards do not speak', () => {
+test('nodes that route keys differently do not connect', () => {
   const judge = (self: KeyRule, other: KeyRule) => {
     const hello = decodeHello(encodeHello({ ...HELLO, keys: other }));
     assert.type(hello, 'object');
@@ -90,7 +90,7 @@ test('HTTP, TLS and noise are told from a hello by their first bytes', () => {
   assert.not.ok(canBeHello(Buffer.from('SYN!'), 4));
 });
 
-test('who is expected is welcome, after a restart too', () => {
+test('an expected member is accepted, even after a restart', () => {
   const hello = decodeHello(encodeHello(HELLO)) as Hello;
   assert.is(helloViolation(SELF, hello, EXPECTED), undefined);
   assert.is(helloViolation(SELF, { ...hello, bootCounter: 13 }, EXPECTED), undefined);
@@ -141,7 +141,7 @@ test('stamps travel where the first release sends zeros, and are read as they we
   assert.ok(old.subarray(56, 84).every((byte) => byte === 0));
 });
 
-test('a node that is told of a stamp of its own and does not know it has gone back; of another directory it need not know', () => {
+test('a node that does not recognize its own reported stamp was rolled back, unless the stamp is from another directory', () => {
   const self = { ...SELF, starts: [{ start: 7, mark: 70, beat: 1 }] };
   const judge = (change: object) =>
     helloViolation(self, decodeHello(encodeHello({ ...SHOWN, ...change })) as Hello, EXPECTED);
@@ -163,7 +163,7 @@ test('an older stamp than the one seen last is refused, and so is a copy beside 
   assert.is(helloViolation(SELF, { ...doubtful, stamp: { mark: 8, beat: 0, isSure: true } }, known), undefined);
 });
 
-test('a directory that was given up is refused where it may know more, and only there', () => {
+test('an excluded directory is rejected only if it may have newer data', () => {
   const judge = (hasForgotten: boolean, beat: number, incarnation = SHOWN.incarnation) => {
     const self = { ...SELF, starts: [{ start: 7, mark: 70, beat: 1 }], givenUp: [{ incarnation, hasForgotten }] };
     return helloViolation(self, decodeHello(encodeHello({ ...SHOWN, ...told(7, 70, beat) })) as Hello, EXPECTED);

@@ -18,7 +18,7 @@ test('a node that waits says who it is, also to members of another cluster', asy
   assert.equal([hello.nodeId, hello.incarnation, hello.clusterId, hello.shards, about], [4, 99, 7, 2, '']);
 });
 
-test('who is not there, or is somebody else, is told apart', async () => {
+test('a missing node is distinguished from a different node', async () => {
   const reasonOf = async (port: number): Promise<string> => {
     try {
       await ask({ nodeId: 4, host: HERE.host, port }, 2000);

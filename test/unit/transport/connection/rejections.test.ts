@@ -36,7 +36,7 @@ test('a flood from one address is counted in full and reported once', () => {
   assert.match(messages[0], /An unidentified client at 10\.0\.0\.9 was refused: a client that is not a Synod node/);
 });
 
-test('another reason, address or side is news; the same one is, after a while', () => {
+test('a different reason, address or side is logged at once, and the same one again after a while', () => {
   const { messages, clock, add } = make();
   add();
   add({ reason: 'slow' });
@@ -61,7 +61,7 @@ test('a flood from ever new addresses ends in one place, and memory stays bounde
   assert.ok(messages.length <= 259);
 });
 
-test('members and strangers have their own lines', () => {
+test('members and unidentified clients are counted separately', () => {
   const { block, add } = make();
   add({ memberIndex: 1, reason: 'oldBoot' });
   assert.is(readLinkStatus(block, 1).reason, 'oldBoot');

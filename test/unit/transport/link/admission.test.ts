@@ -18,7 +18,7 @@ function setUp(asked: number[]) {
   return { established, admission: new Admission(asked, (memberIndex) => established.push(memberIndex)) };
 }
 
-test('who starts waits for the answers of all before anybody hears it', () => {
+test('a starting node establishes no link until all members have answered', () => {
   const { admission, established } = setUp([1, 2]);
   admission.heard(1, undefined);
   admission.agreed(1, connection());
@@ -50,7 +50,7 @@ test('a link waits until the start that its peer showed is durable here; the mar
   assert.equal(established, [1]);
 });
 
-test('a connection that ended while it waited, or that another one replaces, is none', () => {
+test('a waiting connection that closed or was replaced is dropped', () => {
   const { admission, established } = setUp([]);
   admission.heard(1, 77);
   const [first, second] = [connection(), connection()];
@@ -63,7 +63,7 @@ test('a connection that ended while it waited, or that another one replaces, is 
   assert.equal([established, admission.isWaiting(1)], [[], false]);
 });
 
-test('a node whose disk went back establishes nothing until it begins anew', () => {
+test('a rolled-back node establishes no link until its workers have restarted', () => {
   const { admission, established } = setUp([]);
   admission.hold();
   admission.agreed(1, connection());

@@ -131,7 +131,7 @@ test('the node with the lower id dials both lanes once, and both ends see each o
   assert.is(net.link(0, 1).linkNumber, net.link(1, 0).linkNumber);
 });
 
-test('a lost connection is made anew under a new number', async () => {
+test('a lost connection is re-established under a new number', async () => {
   const net = await linked();
   const before = net.link(0, 1).linkNumber;
   net.streams[0].destroy();
@@ -207,7 +207,7 @@ test('half of a connection is ended with its time', async () => {
   assert.is(net.link(1, 0).state, 'down');
 });
 
-test('silence in one way is noticed by who does not hear, and told to the other', async () => {
+test('one-way silence is detected by the receiver and reported to the sender', async () => {
   const net = await linked();
   for (const stream of net.streams) stream.isHeld = true;
   net.pass(SILENT_MS_MAX + PING_MS);
@@ -217,7 +217,7 @@ test('silence in one way is noticed by who does not hear, and told to the other'
   await until(() => net.link(0, 1).state !== 'up');
 });
 
-test('a node that was held up itself listens again before it judges', async () => {
+test('a node that was stalled itself restarts its idle timeouts', async () => {
   const net = await linked();
   net.ms += 10 * SILENT_MS_MAX;
   net.managers[0].housekeep(net.ms);
@@ -311,7 +311,7 @@ test('a link waits until the start that the peer showed is kept', async () => {
   await until(() => net.log[0].includes('seen 1 51 3 11 5'));
 });
 
-test('a node that is told of later answers of its own speaks no more, until it begins anew above them', async () => {
+test('a node that learns of its own rollback stays disconnected until it restarts with a later stamp', async () => {
   const net = new Net();
   net.add(stamped(10));
   net.add(stamped(11, 4));

@@ -88,7 +88,7 @@ function connect(a: End, b: End, linkNumber = 5): { streams: PairEnd[] } {
   return { streams: [bulkA, controlA] };
 }
 
-test('coordinators hear each other while the link is up', async () => {
+test('application threads exchange messages while the link is up', async () => {
   const [a, b] = [makeEnd(0), makeEnd(1)];
   a.link.sendNews(Uint8Array.of(1));
   connect(a, b);

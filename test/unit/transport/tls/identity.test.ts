@@ -30,7 +30,7 @@ test('a DNS name ignores capitals', () => {
   assert.ok(namesNode(certificate('DNS:synod-node-3.prod'), 3, 'Prod', NOW));
 });
 
-test('and no other: not by prefix, wildcard, other kind of name or quoting', () => {
+test('a certificate matches no other node by prefix, wildcard, another kind of name or quoting', () => {
   for (const name of [
     'DNS:synod-node-31',
     'DNS:synod-node-*',
@@ -47,7 +47,7 @@ test('and no other: not by prefix, wildcard, other kind of name or quoting', () 
   assert.not.ok(namesNode(undefined, 3, '', NOW));
 });
 
-test('it does so while it is valid', () => {
+test('a certificate matches only while it is valid', () => {
   assert.not.ok(namesNode(certificate('DNS:synod-node-3'), 3, '', Date.parse('2026-04-30T00:00:00Z')));
   assert.not.ok(namesNode(certificate('DNS:synod-node-3'), 3, '', Date.parse('2026-07-02T00:00:00Z')));
   assert.not.ok(namesNode({ ...certificate('DNS:synod-node-3'), valid_to: 'never' }, 3, '', NOW));
