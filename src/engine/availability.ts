@@ -8,6 +8,9 @@ const LISTED_MAX = 16;
 /** Leader changes within this time share a log line, because a failover can move thousands of shards. */
 const LEADER_BATCH_MS = 100;
 
+/** A node that has reached no majority this long after its start logs that. */
+const FIRST_MAJORITY_MS = 10_000;
+
 /** What a node knows about the other members. */
 export interface MemberView {
   id: number;
@@ -56,6 +59,7 @@ export class AvailabilityLog {
   readonly #linked = new Set<number>();
   /** The new leader of each shard whose change has not been logged yet. */
   readonly #leaders = new Map<number, number>();
+  readonly #startTimer: NodeJS.Timeout;
   #timer: NodeJS.Timeout | undefined;
   #majority: 'not yet' | 'reached' | 'lost' = 'not yet';
   #isClosed = false;
@@ -63,6 +67,7 @@ export class AvailabilityLog {
   constructor(logger: Logger | undefined, view: () => MemberView) {
     this.#logger = logger;
     this.#view = view;
+    this.#startTimer = setTimeout(() => this.#checkMajority(true), FIRST_MAJORITY_MS).unref();
   }
 
   onLink({ node, isUp, transport, reason }: EngineEvents['link'][0]): void {
@@ -86,6 +91,7 @@ export class AvailabilityLog {
   close(): void {
     this.#isClosed = true;
     clearTimeout(this.#timer);
+    clearTimeout(this.#startTimer);
   }
 
   #logLeaders(): void {
@@ -99,7 +105,7 @@ export class AvailabilityLog {
     this.#leaders.clear();
   }
 
-  #checkMajority(): void {
+  #checkMajority(isOverdue = false): void {
     const view = this.#view();
     // A removed node drops its links on purpose.
     if (view.members.every(({ id }) => id !== view.id)) return;
@@ -108,7 +114,7 @@ export class AvailabilityLog {
       if (this.#majority === 'lost')
         this.#log('info', { event: 'majority', isReached: true }, `Node ${view.id} reaches a majority again.`);
       this.#majority = 'reached';
-    } else if (this.#majority === 'reached') {
+    } else if (this.#majority === 'reached' || (isOverdue && this.#majority === 'not yet')) {
       this.#majority = 'lost';
       this.#log('error', { event: 'majority', isReached: false }, loss);
     }

@@ -167,6 +167,19 @@ scripted('recover is refused while a member answers that the directory has not h
   assert.match(await recover.then(() => 'recovered', String), /Node 4 answers, .* missed a change/);
 });
 
+test('a node that restarts without a majority logs that, and a removed node does not', async () => {
+  const [{ trace }] = await expectToPass([1], async (operator) => {
+    const [one, two, three] = await operator.bootstrap([1, 2, 3]);
+    await operator.change(one, { voters: [one, two], standbys: [] });
+    await operator.until('node 3 has left', () => (three.node as Node).links.every(({ state }) => state !== 'up'));
+    for (const host of operator.members) host.kill();
+    one.start();
+    await operator.around.world.sleep(11_000);
+  });
+  const reporters = trace.flatMap((line) => /Node (\d) cannot reach a majority/.exec(line)?.[1] ?? []);
+  assert.equal(reporters, ['1']);
+});
+
 scripted('a majority serves although one of its members missed a change', async (operator) => {
   await operator.bootstrap([1, 2, 3]);
   await EPISODES['missed change'].run(operator);
