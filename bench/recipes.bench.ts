@@ -6,7 +6,7 @@
  *   job-cost         a job behind 100,000 delayed ones, and at concurrency 200, over a job alone
  *   lock-hand-over   a hand-over with 1,000 waiters over one with 10
  *   lease            commands per renewal of a lease with 100,000 keys
- *   queue-bullmq     durable jobs per second, added and processed, over BullMQ on redis with `appendfsync always`
+ *   queue-bullmq-N   jobs per second, added and processed on N replicas, over BullMQ on redis with `appendfsync always`
  *   memory           peak resident memory over fills of many value sizes, over that of the largest fill alone
  */
 import { execFile } from 'node:child_process';
@@ -58,7 +58,9 @@ export function recipesCases({ smoke }: Settings): BenchCase[] {
     named('job-cost', jobCost),
     named('lock-hand-over', lockHandOver),
     named('lease', leaseRenewal),
-    named('queue-bullmq', queueAndPeer),
+    ...[1, 3].map((replicas) =>
+      named(`queue-bullmq-${replicas}`, (_, context) => queueAndPeer(scale, context, replicas)),
+    ),
     named('memory', memoryAfterFills),
   ];
 }
@@ -187,11 +189,12 @@ async function leaseRenewal({ leaseKeys, leaseMs, idleMs }: Scale): Promise<Figu
   return { shards: 4, keysKept, heldPercent, commandsPerSecond, releaseMs };
 }
 
-/** Three durable replicas against one redis server. Both fsync each write before they answer. */
-async function queueAndPeer(scale: Scale, { scratch }: Context): Promise<Figures> {
+/** Durable replicas against one unreplicated redis server. Both fsync each write before they answer. */
+async function queueAndPeer(scale: Scale, { scratch }: Context, replicas: number): Promise<Figures> {
   const missing = missingRedis();
   if (missing !== undefined) return { skipped: missing };
-  const { jobs } = scale;
+  // Both sides need about this many jobs before V8 has compiled them.
+  const jobs = 2 * scale.jobs;
   const perSecond = async (run: () => Promise<unknown>): Promise<number> => {
     const since = performance.now();
     await run();
@@ -199,7 +202,7 @@ async function queueAndPeer(scale: Scale, { scratch }: Context): Promise<Figures
   };
   const bull = await import('bullmq');
   return withRedis(scratch(), async (port) => {
-    await using cluster = await openCluster({ directory: scratch(), replicas: 3, shards: 1 });
+    await using cluster = await openCluster({ directory: scratch(), replicas, shards: 1 });
     const own = queue<number>(cluster, 'jobs');
     const connection = { host: '127.0.0.1', port: Number(port) };
     const theirs = new bull.Queue('jobs', { connection, defaultJobOptions: { removeOnComplete: true } });

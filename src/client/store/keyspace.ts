@@ -218,7 +218,13 @@ export function byteKeys(prefix: string): Keyspace {
 export function recipeKeys(recipe: string, name: string): Keyspace {
   const isApart = recipe === SPREAD_RECIPE;
   const inside = concat(RECIPES, encodeUtf8(`${recipe}\0${name}\0`));
-  const encode = (key: AnyKey): Uint8Array => checked(concat(inside, encodeUtf8(key as string)));
+  // A job takes several keys, so they come from Buffer's pool instead of one allocation each.
+  const encode = (key: AnyKey): Uint8Array => {
+    const stored = Buffer.allocUnsafe(inside.length + Buffer.byteLength(key as string));
+    stored.set(inside);
+    stored.write(key as string, inside.length);
+    return checked(new Uint8Array(stored.buffer, stored.byteOffset, stored.length));
+  };
   return {
     route: (key) => (isApart ? spreadRoute(name, key) : name),
     encode,
