@@ -9,6 +9,7 @@ import { SynodError } from '../base/errors.ts';
 import { copyBytes, readUtf8 } from './calls.ts';
 import { type Codec, describeIssues, type Issue, json, type Schema } from './codecs.ts';
 import { tagOf } from './routing.ts';
+import { NOT_SMALL, readSmallJson, writeSmallJson } from './small-json.ts';
 import { StagingBuffer } from './staging-buffer.ts';
 import { textFormOf } from './text-form.ts';
 
@@ -36,7 +37,9 @@ export interface TypedProtocol {
 
 /** Decodes a value in place. JSON skips the copy unless it is invalid or begins with a byte order mark. */
 export function decodeAt(codec: Codec<unknown>, bytes: Uint8Array, from: number, to: number): unknown {
-  if (codec === json) {
+  if (codec.decode === json.decode) {
+    const small = readSmallJson(bytes, from, to);
+    if (small !== NOT_SMALL) return small;
     try {
       return JSON.parse(readUtf8(bytes, from, to));
     } catch {
@@ -55,8 +58,9 @@ export function typedProtocol(
 ): TypedProtocol {
   const form = textFormOf(codec);
   const encodeQuery = (key: string, value: unknown): Uint8Array => {
-    const field = form?.toText(value) ?? codec.encode(value);
-    if (state !== 'store' && typeof field !== 'string') return field;
+    const small = codec.encode === json.encode ? writeSmallJson(value) : undefined;
+    const field = small ?? form?.toText(value) ?? codec.encode(value);
+    if (state !== 'store' && typeof field !== 'string') return isStaged ? field : (small?.slice() ?? field);
     staging.begin();
     const at = state === 'store' ? writeKey(key) : 0;
     const payload = staging.view(at + staging.write(field, at));

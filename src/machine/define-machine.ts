@@ -7,6 +7,7 @@
 import { inspect, types } from 'node:util';
 import { type Codec, json, type Schema } from '../api/codecs.ts';
 import { MACHINE_NAME_LENGTH_MAX } from '../api/machine-identity.ts';
+import { writeSmallJson } from '../api/small-json.ts';
 import type { Command, MachineModule, MachineOptions, PlainState, Reply, StateMachine } from '../api/state-machine.ts';
 import {
   decodeAt,
@@ -206,7 +207,8 @@ abstract class ValueMachine {
   protected answer(reply: Reply, value: unknown): void {
     if (value instanceof Promise) throw new TypeError('The machine returned a promise, but it must be synchronous.');
     try {
-      writeReply(reply, TYPED_OK, this.codec.encode(value));
+      const small = this.codec.encode === json.encode ? writeSmallJson(value) : undefined;
+      writeReply(reply, TYPED_OK, small ?? this.codec.encode(value));
     } catch (error) {
       if (value !== undefined) throw error;
       writeReply(reply, TYPED_UNDEFINED, NOTHING);

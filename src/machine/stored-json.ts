@@ -1,10 +1,14 @@
 /** Encodes the values of a store-backed machine as JSON, and refuses those that JSON would silently change. */
+import { copyBytes } from '../api/calls.ts';
 import { json } from '../api/codecs.ts';
+import { writeSmallJson } from '../api/small-json.ts';
 import { encodeUtf8, isShortAscii } from '../base/utf8.ts';
 
 /** Returns the UTF-8 bytes of the JSON text, or the text itself if it is short and all ASCII. */
 export function storedJson(value: unknown): Uint8Array | string {
   if (typeof value === 'number' && Number.isFinite(value)) return String(value);
+  const small = writeSmallJson(value);
+  if (small !== undefined) return copyBytes(small, 0, small.length);
   const text = JSON.stringify(value) as string | undefined;
   // The codec throws its usual error.
   if (text === undefined) return json.encode(value);
@@ -13,7 +17,7 @@ export function storedJson(value: unknown): Uint8Array | string {
 }
 
 /** `value` has no cycle, because `JSON.stringify` has accepted it. */
-export function refuseLossy(value: unknown): void {
+function refuseLossy(value: unknown): void {
   if (typeof value === 'number' && !Number.isFinite(value))
     throw new TypeError(`The value contains ${value}, which JSON would store as null.`);
   if (typeof value !== 'object' || value === null) return;

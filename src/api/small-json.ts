@@ -1,0 +1,216 @@
+/**
+ * Reads and writes small JSON values directly as bytes. For the commands and replies of a typical machine, that takes
+ * less than half the time of `JSON.parse` or `JSON.stringify` plus the UTF-8 conversion. Only the compact ASCII subset is
+ * handled: no escapes, no white space and at most SMALL_JSON_BYTES. Callers fall back to the built-ins for the rest.
+ */
+
+/** The built-ins are faster for longer texts. */
+export const SMALL_JSON_BYTES = 192;
+/** Returned by `readSmallJson` for a text outside the subset, valid or not. */
+export const NOT_SMALL: unique symbol = Symbol('not small JSON');
+
+const QUOTE = 0x22;
+const COMMA = 0x2c;
+const MINUS = 0x2d;
+const ZERO = 0x30;
+const COLON = 0x3a;
+const OPEN_ARRAY = 0x5b;
+const BACKSLASH = 0x5c;
+const CLOSE_ARRAY = 0x5d;
+const OPEN_OBJECT = 0x7b;
+const CLOSE_OBJECT = 0x7d;
+/** Integers of up to this many digits are exact in a double. */
+const DIGITS_MAX = 15;
+const CACHED_NAMES = 512;
+const LITERALS = [true, false, null].map((value) => ({ value, text: String(value) }));
+
+const isPlain = (code: number): boolean => code >= 0x20 && code < 0x7f && code !== QUOTE && code !== BACKSLASH;
+
+/** Arrays of character codes by length, from which strings are made. */
+const codes = Array.from({ length: SMALL_JSON_BYTES }, (_, length) => Array.from({ length }, () => 0));
+/** Recent property names by hash. Reusing a string saves the lookup that V8 needs for a new property key. */
+const names: string[] = new Array<string>(CACHED_NAMES).fill('');
+
+class Reader {
+  bytes: Uint8Array = new Uint8Array(0);
+  at = 0;
+  end = 0;
+
+  /** Returns the next byte without consuming it, or 0 at the end. */
+  #peek(): number {
+    return this.at < this.end ? this.bytes[this.at] : 0;
+  }
+
+  #take(code: number): boolean {
+    if (this.#peek() !== code) return false;
+    this.at += 1;
+    return true;
+  }
+
+  value(): unknown {
+    if (this.#take(QUOTE)) return this.#string();
+    if (this.#take(OPEN_OBJECT)) return this.#object();
+    if (this.#take(OPEN_ARRAY)) return this.#array();
+    return this.#peek() < COLON ? this.#integer() : this.#literal();
+  }
+
+  /** A fraction or exponent is left unread, so the caller gives up at it. */
+  #integer(): unknown {
+    const isNegative = this.#take(MINUS);
+    const { bytes, end, at: from } = this;
+    let at = from;
+    let value = 0;
+    for (; at < end && bytes[at] >= ZERO && bytes[at] < COLON; at++) value = 10 * value + (bytes[at] - ZERO);
+    if (at === from || at - from > DIGITS_MAX || (bytes[from] === ZERO && at > from + 1)) return NOT_SMALL;
+    this.at = at;
+    return isNegative ? -value : value;
+  }
+
+  #literal(): unknown {
+    for (const { value, text } of LITERALS) {
+      if (this.at + text.length > this.end || !this.#hasText(this.at, text)) continue;
+      this.at += text.length;
+      return value;
+    }
+    return NOT_SMALL;
+  }
+
+  #hasText(from: number, text: string): boolean {
+    for (let i = 0; i < text.length; i++) if (this.bytes[from + i] !== text.charCodeAt(i)) return false;
+    return true;
+  }
+
+  #string(): string | typeof NOT_SMALL {
+    const { bytes, end, at: from } = this;
+    let at = from;
+    while (at < end && isPlain(bytes[at])) at++;
+    this.at = at;
+    if (!this.#take(QUOTE)) return NOT_SMALL;
+    const characters = codes[at - from];
+    for (let i = 0; i < characters.length; i++) characters[i] = bytes[from + i];
+    return String.fromCharCode.apply(undefined, characters);
+  }
+
+  #name(): string | typeof NOT_SMALL {
+    const { bytes, end, at: from } = this;
+    let at = from;
+    let hash = 0;
+    for (; at < end && bytes[at] !== QUOTE; at++) hash = (31 * hash + bytes[at]) & (CACHED_NAMES - 1);
+    const cached = names[hash];
+    if (at < end && cached.length === at - from && this.#hasText(from, cached)) {
+      this.at = at + 1;
+      return cached;
+    }
+    const name = this.#string();
+    // An assignment to an inherited name could run a setter, as that of __proto__, or fail on a frozen prototype.
+    if (name === NOT_SMALL || name in Object.prototype) return NOT_SMALL;
+    [names[hash]] = Object.keys({ [name]: 0 });
+    return name;
+  }
+
+  #object(): unknown {
+    const object: Record<string, unknown> = {};
+    if (this.#take(CLOSE_OBJECT)) return object;
+    do {
+      const name = this.#take(QUOTE) ? this.#name() : NOT_SMALL;
+      if (name === NOT_SMALL || !this.#take(COLON)) return NOT_SMALL;
+      const value = this.value();
+      if (value === NOT_SMALL) return NOT_SMALL;
+      object[name] = value;
+    } while (this.#take(COMMA));
+    return this.#take(CLOSE_OBJECT) ? object : NOT_SMALL;
+  }
+
+  #array(): unknown {
+    const array: unknown[] = [];
+    if (this.#take(CLOSE_ARRAY)) return array;
+    do {
+      const value = this.value();
+      if (value === NOT_SMALL) return NOT_SMALL;
+      array.push(value);
+    } while (this.#take(COMMA));
+    return this.#take(CLOSE_ARRAY) ? array : NOT_SMALL;
+  }
+}
+
+const reader = new Reader();
+
+/** Returns what `JSON.parse` would for `bytes[from, to)`, or NOT_SMALL. */
+export function readSmallJson(bytes: Uint8Array, from: number, to: number): unknown {
+  if (to - from > SMALL_JSON_BYTES) return NOT_SMALL;
+  reader.bytes = bytes;
+  reader.at = from;
+  reader.end = to;
+  const value = reader.value();
+  return reader.at === to ? value : NOT_SMALL;
+}
+
+const output = new Uint8Array(SMALL_JSON_BYTES);
+const outputViews = Array.from({ length: SMALL_JSON_BYTES + 1 }, (_, length) => output.subarray(0, length));
+/** The functions below return the next offset. This one is beyond the buffer, so that all further writes fail too. */
+const FAILED = SMALL_JSON_BYTES + 1;
+let isWriting = false;
+
+function writeByte(at: number, code: number): number {
+  if (at >= SMALL_JSON_BYTES) return FAILED;
+  output[at] = code;
+  return at + 1;
+}
+
+function writeText(at: number, text: string): number {
+  if (at + text.length > SMALL_JSON_BYTES) return FAILED;
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i);
+    if (!isPlain(code)) return FAILED;
+    output[at + i] = code;
+  }
+  return at + text.length;
+}
+
+const writeString = (at: number, text: string): number => writeByte(writeText(writeByte(at, QUOTE), text), QUOTE);
+
+function writeValue(at: number, value: unknown): number {
+  if (typeof value === 'string') return writeString(at, value);
+  if (typeof value === 'number') return Number.isFinite(value) ? writeText(at, `${value}`) : FAILED;
+  if (typeof value === 'boolean' || value === null) return writeText(at, `${value}`);
+  if (typeof value !== 'object' || at >= SMALL_JSON_BYTES || 'toJSON' in value) return FAILED;
+  if (Array.isArray(value)) return writeArray(at, value);
+  return Object.getPrototypeOf(value) === Object.prototype ? writeObject(at, value as Record<string, unknown>) : FAILED;
+}
+
+function writeArray(from: number, array: readonly unknown[]): number {
+  let at = writeByte(from, OPEN_ARRAY);
+  for (let i = 0; i < array.length && at !== FAILED; i++)
+    at = writeValue(i === 0 ? at : writeByte(at, COMMA), array[i]);
+  return writeByte(at, CLOSE_ARRAY);
+}
+
+function writeObject(from: number, object: Record<string, unknown>): number {
+  let at = writeByte(from, OPEN_OBJECT);
+  for (const name in object) {
+    // biome-ignore lint/suspicious/noPrototypeBuiltins: reason: V8 removes this form of the check inside for-in
+    if (at === FAILED || !Object.prototype.hasOwnProperty.call(object, name)) return FAILED;
+    if (at > from + 1) at = writeByte(at, COMMA);
+    at = writeValue(writeByte(writeString(at, name), COLON), object[name]);
+  }
+  return writeByte(at, CLOSE_OBJECT);
+}
+
+/**
+ * Returns the bytes of `JSON.stringify(value)`, which are valid until the next call. Returns undefined if they are not
+ * in the subset, or if JSON would change or omit any part of the value.
+ */
+export function writeSmallJson(value: unknown): Uint8Array | undefined {
+  // A getter in the value may encode another one.
+  if (isWriting) return undefined;
+  isWriting = true;
+  try {
+    const end = writeValue(0, value);
+    return end === FAILED ? undefined : outputViews[end];
+  } catch {
+    // A getter threw. The caller's fallback reports that.
+    return undefined;
+  } finally {
+    isWriting = false;
+  }
+}

@@ -1,0 +1,71 @@
+/** The fast path for small JSON values agrees with the built-ins wherever it gives a result. */
+import { deepStrictEqual } from 'node:assert';
+import fc from 'fast-check';
+import { suite } from 'uvu';
+import * as assert from 'uvu/assert';
+import { NOT_SMALL, readSmallJson, SMALL_JSON_BYTES, writeSmallJson } from '../../../src/api/small-json.ts';
+
+const test = suite('api/small-json');
+const RUNS = { seed: 1, numRuns: 3000 };
+
+/** The text is followed by bytes that would continue a number or close a string or container. */
+const read = (text: string, rest = '1"]}'): unknown =>
+  readSmallJson(Buffer.from(`"${text}${rest}`), 1, 1 + Buffer.byteLength(text));
+const write = (value: unknown): string | undefined => {
+  const bytes = writeSmallJson(value);
+  return bytes && Buffer.from(bytes).toString();
+};
+
+test('typical commands take the fast path', () => {
+  for (const value of [{ from: 'ann', to: '', amount: -30 }, [0, true, false, null, {}, []], 'x'.repeat(190)]) {
+    assert.is(write(value), JSON.stringify(value));
+    deepStrictEqual(read(JSON.stringify(value)), value);
+  }
+});
+
+test('any text is either read as JSON.parse reads it or left to it', () => {
+  const tokens = [...'{}[]",:-019.e\\ é', '"a"', '"b":', '""', '"__proto__":', 'true', 'tru', 'null', '999999999'];
+  const texts = fc.oneof(
+    fc.json({ maxDepth: 2 }),
+    fc.array(fc.constantFrom(...tokens)).map((parts) => parts.join('')),
+  );
+  const check = (text: string, rest: string): void => {
+    const value = read(text, rest);
+    if (value !== NOT_SMALL) deepStrictEqual(value, JSON.parse(text));
+  };
+  fc.assert(fc.property(texts, fc.constantFrom(...tokens), check), RUNS);
+  for (const text of ['-0', '01', '-', '', '{"a":1,"a":2}', '{"__proto__":{}}', '{"":1}', '[1,]', '{"a', '1.5'])
+    check(text, '"');
+});
+
+test('any value is either written as JSON.stringify writes it or left to it', () => {
+  const values = fc.anything({ maxDepth: 2, maxKeys: 3, withMap: true, withDate: true, withBoxedValues: true });
+  const check = (value: unknown): void => {
+    const text = write(value);
+    if (text !== undefined) assert.is(text, JSON.stringify(value));
+  };
+  fc.assert(fc.property(values, check), RUNS);
+  const cycle: unknown[] = [];
+  cycle.push(cycle);
+  for (const value of [
+    cycle,
+    new Set(),
+    [undefined],
+    { a: Number.NaN },
+    { toJSON: () => 1 },
+    'x'.repeat(SMALL_JSON_BYTES),
+  ])
+    assert.is(write(value), undefined);
+});
+
+test('a getter that encodes another value does not disturb the first', () => {
+  const value = {
+    a: 1,
+    get b() {
+      return write([7, 8, 9]) ?? 'left';
+    },
+  };
+  assert.is(write(value), '{"a":1,"b":"left"}');
+});
+
+test.run();
