@@ -1,10 +1,11 @@
 /*
- * A state machine in native code, with the contract of `StateMachine` (src/docs/machines.md): deterministic, no clock but log time, no randomness, no input
- * or output. Build it as a shared library that exports `synod_machine_v1`, and give its path as `machine`.
+ * The interface of a state machine in C, with the contract of a raw machine (src/docs/machines.md). It must be
+ * deterministic: no randomness, no I/O and no clock but log time. Build it as a shared library that exports
+ * `synod_machine_v1`, and pass the library's path as the setting `machine`.
  *
  *   c++ -O2 -fPIC -shared -I <synod>/native/include -o total.so ./total.cc
  *
- * All numbers are little-endian and stand at multiples of 8 where commands and answers begin. A machine is used by one thread at a time.
+ * Numbers are little-endian. Commands and replies are 8-byte aligned. Only one thread at a time calls a machine.
  */
 #ifndef SYNOD_MACHINE_H
 #define SYNOD_MACHINE_H
@@ -16,33 +17,35 @@ extern "C" {
 #endif
 
 #define SYNOD_MACHINE_VERSION 1
-/* Room that each answer has. */
+/* The maximum size of one reply. */
 #define SYNOD_REPLY_BYTES_MAX (1 << 20)
-/* Room that `read` has for a chunk of an image; some 256 KiB are a good size. */
+/* The size of the buffer that `read` receives. About 256 KiB per chunk is a good size. */
 #define SYNOD_CHUNK_BYTES_MAX (1 << 21)
-/* What `restore` returns while it has more to do. */
+/* Returned by `restore` while it has more work to do. */
 #define SYNOD_MORE 1
 
-/* Commands to apply one after the other. Command i is bytes[offsets[i], offsets[i] + lengths[i]). */
+/* Commands to apply in order. Command i is bytes[offsets[i], offsets[i] + lengths[i]). */
 typedef struct synod_commands {
   const uint8_t *bytes;
   const int32_t *offsets;
   const int32_t *lengths;
-  /* Session and request number of command i: together they name it for ever. */
+  /* The session and the request number of command i, which together identify it. */
   const int32_t *sessions;
   const double *numbers;
   int32_t count;
-  /* Milliseconds, equal on every replica; never goes back. */
+  /* Log time in milliseconds. It is equal on every replica and never decreases. */
   double log_time_ms;
 } synod_commands;
 
-/* Answers one behind the other: write one at `next`, then end it. */
+/* The buffer for replies. Write each reply at `next`, and then call `synod_end_reply`. */
 typedef struct synod_replies {
   uint8_t *next;
   int32_t count;
 } synod_replies;
 
-/* Ends the answer to the next command. Longer than SYNOD_REPLY_BYTES_MAX: nothing of it counts, and the client learns that it was too large. */
+/*
+ * Completes the reply to the next command. If `length` exceeds SYNOD_REPLY_BYTES_MAX, the caller gets an error instead.
+ */
 static inline void synod_end_reply(synod_replies *replies, int32_t length) {
   const int32_t fits = length >= 0 && length <= SYNOD_REPLY_BYTES_MAX;
   const int32_t size = 8 + (fits ? length : 0);
@@ -54,31 +57,43 @@ static inline void synod_end_reply(synod_replies *replies, int32_t length) {
 }
 
 typedef struct synod_machine {
-  /* SYNOD_MACHINE_VERSION */
+  /* Must be SYNOD_MACHINE_VERSION, the version of this interface. */
   int32_t version;
-  /* An empty machine, or null where there is no memory for one. */
+  /* Returns an empty machine, or null if memory is exhausted. */
   void *(*open)(int32_t group, int32_t replica);
   void (*close)(void *machine);
-  /* Applies all commands, in order, and ends one answer for each. Anything but 0 stops the group on this replica. */
+  /*
+   * Applies all commands in order and completes one reply for each. A result other than 0 stops the shard on this
+   * replica.
+   */
   int32_t (*apply)(void *machine, const synod_commands *commands, synod_replies *replies);
-  /* Answers without changing state; returns the answer's length. One that is longer than `capacity` is not written. Below 0: the query fails. */
+  /*
+   * Answers without changing the state, and returns the answer's length. An answer longer than `capacity` must not be
+   * written. A negative result fails the query.
+   */
   int64_t (*query)(void *machine, const uint8_t *query, int32_t length, double log_time_ms, uint8_t *answer, int64_t capacity);
-  /* An image of the state as of now begins; one that was begun before is given up. 0, or the snapshot fails. */
+  /* Begins a snapshot of the current state and abandons any earlier one. A result other than 0 fails the snapshot. */
   int32_t (*freeze)(void *machine);
-  /* Its next chunk, at most SYNOD_CHUNK_BYTES_MAX bytes; commands are applied in between. 0: that was all. */
+  /*
+   * Writes the snapshot's next chunk and returns its length, or 0 at the end. Commands are applied between the calls.
+   */
   int64_t (*read)(void *machine, uint8_t *chunk);
-  /* The image was read, or is of no use any more. */
+  /* Releases the snapshot, which has been read or abandoned. */
   void (*thaw)(void *machine);
-  /* Bytes kept aside for it; the more there are, the faster it is read. May be null. */
+  /* Returns the bytes saved for the snapshot in progress, which is read faster as they grow. May be null. */
   int64_t (*kept)(void *machine);
   /*
-   * Replaces the state by an image: called with null, then with each chunk as `read` gave it, at last with length 0, and again as long as it returns
-   * SYNOD_MORE: so that nobody waits long. Anything else but 0 refuses the image.
+   * Replaces the state with a snapshot. It is called with a null chunk, then with each chunk that `read` produced, and
+   * finally with length 0. That last call is repeated while it returns SYNOD_MORE, so that long work can be split. Any
+   * other result but 0 rejects the snapshot.
    */
   int32_t (*restore)(void *machine, const uint8_t *chunk, int64_t length);
-  /* Log time at which something happens in it by itself, infinite where nothing will; it is asked after each of the other calls. May be null. */
+  /*
+   * Returns the log time of the machine's next timed event, or infinity if there is none. It is called after each
+   * change. May be null.
+   */
   double (*due)(void *machine);
-  /* Log time has come to this moment, at or behind what `due` said. May be null where `due` is. */
+  /* Reports that log time has reached or passed the time that `due` returned. May be null if `due` is. */
   void (*elapse)(void *machine, double log_time_ms);
 } synod_machine;
 

@@ -93,6 +93,8 @@ export interface StateMachine {
   readonly declared?: MachineIdentity | undefined;
   /** @internal Tells the kv sidecar whether the user's machine was added to kv data, and whether it runs yet. */
   setOrigin?(beganAsKv: boolean, isInstalled: boolean): void;
+  /** @internal Announces the snapshot at close, which must fail rather than lose what a replay would restore. */
+  beforeFinalSnapshot?(): void;
   /** @internal Like `restore`, for a machine whose public `restore` finishes at once. */
   restoreInSteps?(chunks: Iterable<Uint8Array>): Iterable<unknown>;
   /**

@@ -56,12 +56,12 @@ export class MachineDeployment {
     this.#optionsHash = hashOptions(machineOptions);
     this.#activeVersion = stored?.version ?? 0;
     this.#isInstalled = stored?.kind !== 'kv' || identity.kind === 'kv';
-    this.snapshotsAtClose = directory !== '' && (machine.definition !== undefined || identity.version > 0);
+    this.snapshotsAtClose = directory !== '' && !Object.hasOwn(BUILTIN_MACHINES, config.machine);
     this.setup = {
       beganAsKv: stored?.beganAsKv === true || !this.#isInstalled,
       beganVersioned: stored?.beganVersioned === true || (stored === undefined && identity.version > 0),
       machineOptions,
-      checksReplay: directory !== '' && !Object.hasOwn(BUILTIN_MACHINES, config.machine),
+      checksReplay: this.snapshotsAtClose,
       acceptChangedReplies,
       agreement: { isAgreed: !isNode, kvVersion: isNode ? 0 : KV_VERSION_LATEST },
     };

@@ -341,7 +341,7 @@ class StoreMachine extends ValueMachine implements StateMachine {
     const { bytes, offset, length } = command;
     const end = KEYED_HEADER_BYTES + (bytes[offset + 1] | (bytes[offset + 2] << 8));
     if (bytes[offset] !== KEYED || !(end <= length))
-      throw new Error('The call has no routing key. Send it through a typed handle.');
+      throw new Error('The call has no routing key. Send it through a typed handle or client.');
     this.#transaction.begin(bytes, offset + KEYED_HEADER_BYTES, offset + end, command, isWritable);
     return this.decode(command, end);
   }

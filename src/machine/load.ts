@@ -151,5 +151,5 @@ function checkMachine(name: string, machine: StateMachine | undefined): void {
   if (types.isAsyncFunction(machine?.apply))
     throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `apply of ${name} is async, but a machine must be synchronous.`);
   if (missing.length === 0) return;
-  throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `The machine that ${name} makes lacks ${missing.join(', ')}.`);
+  throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `The machine of ${name} lacks ${missing.join(', ')}. Implement all four methods.`);
 }

@@ -15,7 +15,15 @@ export interface TimeMachine {
   advance(ms: number): Promise<void>;
 }
 
-/** Opens an in-memory cluster. By default it has one replica and one shard. */
+/**
+ * Opens an in-memory cluster whose log time a test can advance.
+ *
+ * @param options Those of `openCluster`. The default is one replica and one shard, and `durability` is always 'memory'.
+ * @example
+ * await using cluster = await openTestCluster();
+ * await kv(cluster).put('session', 'ann', { ttlMs: 60_000 });
+ * await cluster.advance(60_000); // the key has expired
+ */
 export async function openTestCluster<M = unknown>(
   options: ClusterOptions = {},
 ): Promise<Opened<Cluster, M> & TimeMachine> {

@@ -1,4 +1,4 @@
-/** A machine of one's own in values, with keys and locks beside it in the same cluster. */
+/** A `defineMachine` machine in a cluster that also serves keys and locks. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ const machine = new URL('./examples/ledger.js', import.meta.url);
 
 const test = suite('integration: typed machine');
 
-test('both sides are typed, the kv machine stands beside it, and both survive a restart', async () => {
+test('a typed machine and its kv sidecar both keep their state across a restart', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'synod-typed-'));
   const open = () => openCluster<typeof ledger>({ machine, directory, durability: 'buffered', replicas: 1, shards: 1 });
   try {

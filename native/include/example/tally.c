@@ -1,5 +1,5 @@
 /*
- * A whole state machine in native code: how many votes each of 256 choices has.
+ * A complete state machine in C, which counts the votes for 256 choices.
  *
  *   command   the choice, a word              reply   its votes, a word
  *   query     the choice, a word              answer  likewise
@@ -16,7 +16,7 @@ enum { CHOICES = 256 };
 
 typedef struct tally {
   int32_t votes[CHOICES];
-  /* The image that is being read: what was counted when it began. */
+  /* A copy of the votes for the snapshot that is being read. */
   int32_t frozen[CHOICES];
   int32_t is_frozen;
 } tally;
@@ -27,7 +27,7 @@ static void *open_tally(int32_t group, int32_t replica) {
   return calloc(1, sizeof(tally));
 }
 
-/* Whatever the bytes say: a machine must stand any command. */
+/* A machine must accept any command, so invalid bytes select some choice too. */
 static int32_t choice_of(const uint8_t *bytes, int32_t length) {
   int32_t choice = 0;
   if (length >= (int32_t)sizeof(choice)) memcpy(&choice, bytes, sizeof(choice));
@@ -52,7 +52,10 @@ static int64_t query(void *machine, const uint8_t *query, int32_t length, double
   return sizeof(int32_t);
 }
 
-/* The state is small, so an image is a copy of it. A large one keeps aside what changes before it was read, and tells by `kept` how much. */
+/*
+ * The state is small, so the snapshot is a copy. A large machine should instead save data before a command overwrites
+ * it, and report the saved bytes through `kept`.
+ */
 static int32_t freeze(void *machine) {
   tally *state = machine;
   memcpy(state->frozen, state->votes, sizeof(state->votes));

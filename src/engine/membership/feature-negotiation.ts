@@ -72,7 +72,7 @@ export class FeatureNegotiation {
     if (!this.#isOpen || !isTagged(key)) return shardOf(key, this.#routing);
     throw new SynodError(
       'ERR_SYNOD_NO_LEADER',
-      `The shard of ${JSON.stringify(key)} is not known before this new node has met the others: await node.ready().`,
+      `The shard of ${JSON.stringify(key)} is not known until this new node has met its peers. Await node.ready() first.`,
     );
   }
 
@@ -111,8 +111,8 @@ export class FeatureNegotiation {
       clearTimeout(timer);
       end.removeEventListener('abort', leave);
     }
-    if (signal?.aborted === true) throw new SynodError('ERR_SYNOD_ABORTED', 'Aborted: nothing was done.');
-    throw new SynodError('ERR_SYNOD_TIMEOUT', 'This new node has not met the others yet: nothing was done.');
+    if (signal?.aborted === true) throw new SynodError('ERR_SYNOD_ABORTED', 'The call was aborted. Nothing was done.');
+    throw new SynodError('ERR_SYNOD_TIMEOUT', 'This new node has not met its peers yet. Nothing was done.');
   }
 }
 

@@ -34,6 +34,7 @@ export class KvSidecar implements StateMachine {
   /** Unmarked commands with a kv opcode go to kv, for clients that connected before the machine was added. */
   #takesUnmarkedKv = false;
   #isInstalled = true;
+  #needsOwnImage = false;
   prefetch?: NonNullable<StateMachine['prefetch']>;
   applyBatch?: NonNullable<StateMachine['applyBatch']>;
 
@@ -150,7 +151,14 @@ export class KvSidecar implements StateMachine {
 
   snapshot(): Iterable<Uint8Array> {
     if (!this.#isInstalled) return this.#openKv().snapshot();
-    return this.#kv === undefined ? this.own.snapshot() : bothImages(this.#kv, this.own);
+    const own = this.#needsOwnImage ? { snapshot: () => refuseEmpty(this.own.snapshot()) } : this.own;
+    return this.#kv === undefined ? own.snapshot() : bothImages(this.#kv, own);
+  }
+
+  /** A raw machine of an earlier release may have an empty stub for `snapshot`, and rely on the replay of its log. */
+  beforeFinalSnapshot(): void {
+    if (this.own.plainState !== undefined) this.own.plainState.mustBeExact = true;
+    else this.#needsOwnImage = !this.#isStoreBacked && (this.declared?.version ?? 0) === 0;
   }
 
   /** A machine without a version may have given the second parameter a meaning of its own. */
@@ -205,7 +213,7 @@ export function isMark(chunk: Uint8Array): boolean {
 }
 
 /** Requests the first chunk of both images together, because a machine may freeze its state only at that point. */
-function* bothImages(kv: StateMachine, own: StateMachine): Generator<Uint8Array> {
+function* bothImages(kv: StateMachine, own: Pick<StateMachine, 'snapshot'>): Generator<Uint8Array> {
   const images = [kv, own].map((machine) => machine.snapshot()[Symbol.iterator]());
   try {
     const firsts = images.map((image) => image.next());
@@ -216,6 +224,15 @@ function* bothImages(kv: StateMachine, own: StateMachine): Generator<Uint8Array>
   } finally {
     for (let i = 0; i < images.length; i++) images[i]?.return?.();
   }
+}
+
+function* refuseEmpty(chunks: Iterable<Uint8Array>): Generator<Uint8Array> {
+  let bytes = 0;
+  for (const chunk of chunks) {
+    bytes += chunk.length;
+    yield chunk;
+  }
+  if (bytes === 0) throw new Error("the machine's snapshot() returned no data");
 }
 
 function* stepsOf(steps: void | Iterable<unknown>): Generator<unknown> {

@@ -126,6 +126,10 @@ export class Applier {
     return this.#machine.plainState;
   }
 
+  beforeFinalSnapshot(): void {
+    this.#machine.beforeFinalSnapshot?.();
+  }
+
   /** False before the first command and during a deployment, when replicas may have run different `init` functions. */
   get isComparable(): boolean {
     return this.commands > 0 && !this.isRestoring && !this.version.isBehind;
@@ -284,7 +288,7 @@ export class Applier {
     } catch (cause) {
       throw new MachineFailure(cause);
     }
-    if (replies.count !== batch.count) throw new MachineFailure(new Error('applyBatch ends one answer per command'));
+    if (replies.count !== batch.count) throw new MachineFailure(new Error('applyBatch must call replies.end once per command'));
     const { words } = replies;
     const { places, numbers, sessions } = batch;
     let digest = this.digest;

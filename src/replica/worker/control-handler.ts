@@ -120,8 +120,7 @@ export class ControlHandler {
   /** The snapshot at close is optional, so it must not lose what replaying the log would restore. */
   #snapshot(groupId: number, isFinal: boolean): void {
     const group = this.#worker.host.group(groupId);
-    const policy = group?.driver.applier.plainState;
-    if (isFinal && policy !== undefined) policy.mustBeExact = true;
+    if (isFinal) group?.driver.applier.beforeFinalSnapshot();
     group?.snapshots?.ask();
   }
 

@@ -81,7 +81,7 @@ function namesIn(directory: string): string[] {
     return readdirSync(directory);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
-    throw new SynodError('ERR_SYNOD_DIRECTORY', `${directory} cannot be read: check its rights.`, { cause: error });
+    throw new SynodError('ERR_SYNOD_DIRECTORY', `${directory} cannot be read. Check its permissions.`, { cause: error });
   }
 }
 

@@ -263,7 +263,7 @@ export class SnapshotVerifier {
 
   #next(): void {
     const blocks = this.#blocks;
-    if (blocks.kind === KIND_END) throw blocks.damaged('it goes on behind its end');
+    if (blocks.kind === KIND_END) throw blocks.damaged('data follows its end block');
     blocks.next();
     if (blocks.kind === KIND_HEADER && !blocks.isHeader()) throw blocks.foreign();
     this.#isInChunk = blocks.kind === KIND_DATA;
@@ -312,9 +312,9 @@ class BlockReader {
     this.#chained = crc;
     this.kind = this.#word(1);
     if (this.kind !== KIND_HEADER && this.kind !== KIND_DATA && this.kind !== KIND_CHUNK_END && this.kind !== KIND_END)
-      throw this.damaged('a block of unknown kind');
+      throw this.damaged('a block has an unknown kind');
     if ((this.kind === KIND_HEADER) !== (this.#index === 0))
-      throw this.damaged('a header stands before all other blocks');
+      throw this.damaged('its header is not the first block');
   }
 
   #readHeader(): number {
@@ -326,7 +326,7 @@ class BlockReader {
       length <= PAYLOAD_MAX &&
       fromWords(this.#word(4), this.#word(5)) === this.#index &&
       fromWords(this.#word(6), this.#word(7)) === this.#name.watermark;
-    if (!isHeader) throw this.damaged('no block begins here');
+    if (!isHeader) throw this.damaged('a block header is invalid');
     return length;
   }
 
@@ -382,7 +382,7 @@ class BlockReader {
     const { group, watermark } = this.#name;
     return new SynodError(
       'ERR_SYNOD_DIRECTORY_MISMATCH',
-      `The snapshot of shard ${group} at slot ${watermark} belongs to another cluster or shard, or another version wrote it: take it away, or use its own directory and version.`,
+      `The snapshot of shard ${group} at slot ${watermark} belongs to another cluster or shard, or another version of Synod wrote it. Remove it, or open it with its own directory and version.`,
     );
   }
 
@@ -390,7 +390,7 @@ class BlockReader {
     const { group, watermark } = this.#name;
     return new SynodError(
       'ERR_SYNOD_SNAPSHOT_DAMAGED',
-      `The snapshot of shard ${group} at slot ${watermark} is damaged near byte ${this.#base + this.#at}: ${reason}. An older one or a peer's is used.`,
+      `The snapshot of shard ${group} at slot ${watermark} is damaged near byte ${this.#base + this.#at}: ${reason}. An older snapshot or a peer's will be used.`,
     );
   }
 }

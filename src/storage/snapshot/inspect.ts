@@ -58,7 +58,7 @@ function entriesOf(directory: string) {
   try {
     return readdirSync(directory, { withFileTypes: true });
   } catch (cause) {
-    throw new SynodError('ERR_SYNOD_DIRECTORY', `${directory} cannot be read: check its path and rights.`, { cause });
+    throw new SynodError('ERR_SYNOD_DIRECTORY', `${directory} cannot be read. Check its path and permissions.`, { cause });
   }
 }
 
@@ -93,8 +93,8 @@ function nameIn(path: string) {
 
 function problemOf(named: ReturnType<typeof readSnapshotName>, watermark: number, group: number): string | null {
   if (named === undefined) return 'its first block is damaged';
-  if (named.watermark !== watermark) return `it says slot ${named.watermark}: it was renamed`;
-  if (group >= 0 && named.group !== group) return `it says shard ${named.group}: it was moved`;
+  if (named.watermark !== watermark) return `its header names slot ${named.watermark}, so it was renamed`;
+  if (group >= 0 && named.group !== group) return `its header names shard ${named.group}, so it was moved`;
   return null;
 }
 

@@ -80,7 +80,7 @@ export class MemorySnapshotStore implements SnapshotStore {
 
   create(watermark: Slot): SnapshotTarget {
     const place = this.#places.findIndex(({ users }, at) => users === 0 && this.#number(at, WATERMARK) === 0);
-    if (place < 0) throw new SynodError('ERR_SYNOD_FULL', 'every place for an image is in use: it is tried again');
+    if (place < 0) throw new SynodError('ERR_SYNOD_FULL', 'all memory for snapshots is in use');
     const name = { clusterId: this.#clusterId, group: this.#group, watermark };
     return new SharedTarget(name, this.#enter(place), this.#crc, (size) => {
       this.#leave(place);

@@ -1,4 +1,4 @@
-/** A machine whose replies depend on the replica: what no machine may do. */
+/** A nondeterministic machine: its replies depend on the replica's index. */
 import type { MachineOptions, StateMachine } from '../../../src/api/state-machine.ts';
 
 export function createMachine({ replicaIndex }: MachineOptions): StateMachine {

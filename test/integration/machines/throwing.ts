@@ -1,4 +1,4 @@
-/** A counter that throws at a command with the byte 13; a shard of it stops, others go on. */
+/** A counter that throws on a command with the byte 13. That stops one shard and leaves the others running. */
 import type { StateMachine } from '../../../src/api/state-machine.ts';
 
 const UNLUCKY = 13;

@@ -1,4 +1,4 @@
-/** Commands gathered for one call of the machine, and its replies as they are remembered. */
+/** Gathering commands for one call of the machine, and the layout of its replies. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { CommandBatch, Replies, StateMachine } from '../../../src/api/state-machine.ts';
@@ -25,7 +25,7 @@ function gather(value: BatchWriter, number: number): { batch: GatheredCommands; 
   return { batch, taken: batch.gather(from, value.offset + value.length, 3, number) - from };
 }
 
-test('a run ends at another session, a number out of order, another kind of record, and where the batch is full', () => {
+test('a run of commands ends at another session, an out-of-order number, another record type or a full batch', () => {
   const one = new Uint8Array(8);
   const value = (): BatchWriter => new BatchWriter().begin(0).command(SESSION, 5, one).command(SESSION, 6, one);
   const counts = [
@@ -44,7 +44,7 @@ test('a run ends at another session, a number out of order, another kind of reco
   assert.equal([batch.sessions[63], batch.numbers[63], batch.lengths[63], batch.places[63]], [SESSION, 64, 8, 3]);
 });
 
-test('replies stand one behind the other; one of an impossible length is none', () => {
+test('replies are stored consecutively, and one with an invalid length is marked as too large', () => {
   const run = new ReplyRun();
   run.words[run.offset >> 2] = 7;
   run.end(4);
@@ -55,21 +55,21 @@ test('replies stand one behind the other; one of an impossible length is none', 
   assert.equal([run.count, run.offset], [0, REPLY_HEADER_BYTES]);
 });
 
-test('every reply of a batch may be as long as one can be', () => {
+test('every reply in a batch can have the maximum size', () => {
   const run = new ReplyRun();
   for (let i = 0; i < BATCH_COMMANDS_MAX; i++) run.end(REPLY_BYTES_MAX);
   assert.ok(run.offset - REPLY_HEADER_BYTES <= run.bytes.length);
   assert.throws(() => run.end(0), /answered once/);
 });
 
-test('each byte, the length and the seed count in a digest', () => {
+test('a digest depends on every byte, the length and the seed', () => {
   const words = Int32Array.of(0x01020304, 0x05060708);
   const digests = [5, 6, 7, 8].map((length) => mixReply(9, words, 0, length, 1));
   digests.push(mixReply(9, words, 0, 8, 2), mixReply(8, words, 0, 8, 1), mixReply(9, words, 1, 4, 1));
   assert.is(new Set(digests).size, digests.length);
 });
 
-test('a machine that answers too little, or throws, fails as one that throws in apply does', () => {
+test('applyBatch fails like apply if it throws or completes too few replies', () => {
   const failing: ((batch: CommandBatch, replies: Replies) => void)[] = [
     () => {},
     () => {

@@ -13,7 +13,7 @@ const value = (reply: Uint8Array): number => {
 
 const test = suite('machine/counter');
 
-test('adds, also down and beyond 32 bits', () => {
+test('the counter adds negative numbers and numbers beyond 32 bits', () => {
   const calls = new MachineCalls(new CounterMachine());
   assert.is(value(calls.apply(add(5))), 5);
   assert.is(value(calls.apply(add(-8))), -3);
@@ -21,14 +21,14 @@ test('adds, also down and beyond 32 bits', () => {
   assert.is(value(calls.query(new Uint8Array(0))), 2 ** 40 - 3);
 });
 
-test('a short command, or one that would leave the safe integers, changes nothing', () => {
+test('a short command, or one whose sum is not a safe integer, changes nothing', () => {
   const calls = new MachineCalls(new CounterMachine());
   assert.is(value(calls.apply(new Uint8Array(3))), 0);
   calls.apply(add(2 ** 53 - 1));
   assert.is(value(calls.apply(add(1))), 2 ** 53 - 1);
 });
 
-test('a restored snapshot goes on from its number', () => {
+test('a restored counter continues from the value in its snapshot', () => {
   const machine = new CounterMachine();
   new MachineCalls(machine).apply(add(41));
   const copy = createMachine({ groupId: 0, replicaIndex: 0 });

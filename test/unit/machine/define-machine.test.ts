@@ -1,4 +1,4 @@
-/** A machine in values: commands, queries, snapshots, and what its codec cannot read. */
+/** Commands, queries and snapshots of a `defineMachine` machine, and commands that its codec cannot decode. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { json, text } from '../../../src/api/codecs.ts';
@@ -19,7 +19,7 @@ const dice = defineMachine<{ sides: number }, string, number, { rolls: number[] 
 
 const test = suite('machine/define-machine');
 
-test('replicas answer alike, random numbers included, and go on from a snapshot', () => {
+test('replicas give equal replies, including random numbers, and continue from a snapshot', () => {
   const machines = [1, 2].map(() => dice.createMachine(OPTIONS));
   const calls = machines.map((machine) => new MachineCalls(machine));
   const replies = calls.map((one) => Array.from({ length: 50 }, () => [...one.apply(json.encode({ sides: 6 }), 7)]));
@@ -31,7 +31,7 @@ test('replicas answer alike, random numbers included, and go on from a snapshot'
   assert.equal([answer[0], json.decode(answer.slice(1))], [TYPED_OK, 105]);
 });
 
-test('a command that its codec cannot read changes nothing and stops nothing', () => {
+test('a command that the codec cannot decode is refused without changing the state', () => {
   const machine = dice.createMachine(OPTIONS);
   const calls = new MachineCalls(machine);
   const reply = calls.apply(text.encode('{'));
@@ -41,7 +41,7 @@ test('a command that its codec cannot read changes nothing and stops nothing', (
   assert.throws(() => calls.query(text.encode('{')), /is not JSON/);
 });
 
-test('replicas answer alike to what they cannot read, whatever their codecs say', () => {
+test("the reply to an undecodable command does not depend on the codec's error message", () => {
   const replies = ['Unexpected end', 'Expected a name at 1', undefined].map((words) => {
     const decode = (): never => {
       throw words && new Error(words);

@@ -1,4 +1,4 @@
-/** Loading machines: ready-made ones by name, modules by path and URL, and what is said of those that are none. */
+/** Loading built-in machines by name and modules by path or URL, and the errors for invalid modules. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
@@ -32,7 +32,7 @@ function moduleOf(name: string, text: string): string {
   return path;
 }
 
-/** What loading `name` and making a machine is refused with. */
+/** Returns the error from loading `name` and creating a machine with it. */
 async function refusal(name: string): Promise<SynodError> {
   try {
     (await loadMachine(name))(OPTIONS);
@@ -43,7 +43,7 @@ async function refusal(name: string): Promise<SynodError> {
   throw new Error('it was not refused');
 }
 
-test('every ready-made machine loads by name and is whole', async () => {
+test('every built-in machine loads by name and has all required methods', async () => {
   for (const name of Object.keys(BUILTIN_MACHINES)) {
     const machine = (await loadMachine(name))(OPTIONS);
     assert.type(machine.apply, 'function');
@@ -59,7 +59,7 @@ test('a module loads by absolute path, relative path, file URL and data URL, and
   }
 });
 
-test('a machine of defineMachine loads from the default export of its module, and tells its definition', async () => {
+test('a defineMachine machine loads from the default export, and its definition is available', async () => {
   const path = moduleOf(
     'typed.mjs',
     `const machine = { apply() {}, query() {}, snapshot() { return []; }, restore() {} };
@@ -70,14 +70,14 @@ test('a machine of defineMachine loads from the default export of its module, an
   assert.is(await definitionOf('kv'), undefined);
 });
 
-test('a replica runs a kv machine beside any machine that takes no kv commands', async () => {
+test('every machine that does not accept kv commands gets a kv sidecar', async () => {
   const path = moduleOf('whole.mjs', WHOLE);
   assert.instance((await loadHostedMachine(path))(OPTIONS), KvSidecar);
   assert.instance((await loadHostedMachine('counter'))(OPTIONS), KvSidecar);
   assert.instance((await loadHostedMachine('kv'))(OPTIONS), KvMachine);
 });
 
-test('a module that is not there, or throws, is refused with its cause', async () => {
+test('a module that is missing or throws is refused with the cause', async () => {
   const missing = await refusal(join(directory, 'missing.mjs'));
   assert.is(missing.code, 'ERR_SYNOD_MACHINE_MODULE');
   assert.match(missing.message, /missing\.mjs cannot be loaded/);
@@ -86,7 +86,7 @@ test('a module that is not there, or throws, is refused with its cause', async (
   assert.is((throwing.cause as Error).message, 'no licence');
 });
 
-test('names that every object has are no ready-made machines', async () => {
+test('inherited property names such as constructor are not built-in machines', async () => {
   const error = await refusal('constructor');
   assert.is(error.code, 'ERR_SYNOD_MACHINE_MODULE');
   assert.ok(error.message.includes(join(process.cwd(), 'constructor')), 'it is a path');
@@ -109,7 +109,7 @@ test('a machine that lacks methods is refused, and the methods are named', async
   assert.match(none.message, /lacks apply, query, snapshot, restore\.$/);
 });
 
-test('where files run out the limit is named', async () => {
+test('running out of file descriptors produces an error that names the limit', async () => {
   const module = 'data:text/javascript,throw Object.assign(new Error("EMFILE"), { code: "EMFILE" })';
   const error = await loadMachine(module).catch((reason: Error) => reason);
   assert.match((error as Error).message, /cannot be loaded.*ulimit -n/);

@@ -1,4 +1,4 @@
-/** A machine in native code behind the engine's interface, over an addon that writes down what it is asked. */
+/** The adapter for native machines, tested against a fake addon that records its calls. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { GatheredCommands, ReplyRun } from '../../../src/machine/command-batch.ts';
@@ -12,7 +12,7 @@ const test = suite('machine/native-machine');
 
 const STATE: NativeMachineState = { native: 'machine' };
 
-/** Answers each command with its length; says `result` after `stopAt` of them. */
+/** Replies to each command with its length, and returns `result` after `stopAt` commands. */
 class FakeAddon implements Partial<MachineBinding> {
   result = 0;
   stopAt = Number.POSITIVE_INFINITY;
@@ -20,7 +20,7 @@ class FakeAddon implements Partial<MachineBinding> {
   thawed = 0;
   left = 2;
   restored: (number | undefined)[] = [];
-  /** Steps that a restore takes behind its last chunk. */
+  /** The number of further steps that a restore takes after its last chunk. */
   more = 2;
   elapsed: number[] = [];
   #lengths: Int32Array = new Int32Array(0);
@@ -92,7 +92,7 @@ const make = (): { addon: FakeAddon; machine: NativeMachine } => {
   return { addon, machine: new NativeMachine(addon as unknown as MachineBinding, STATE) };
 };
 
-test('a batch goes there in one call, and memory is told of once', () => {
+test('a batch takes one call into the addon, and its buffers are bound only once', () => {
   const { addon, machine } = make();
   const [batch, replies] = [new GatheredCommands(), new ReplyRun()];
   batch.lengths.set([5, 6, 7]);
@@ -105,7 +105,7 @@ test('a batch goes there in one call, and memory is told of once', () => {
   assert.is(addon.binds, 1);
 });
 
-test('what the machine refuses throws', () => {
+test('an error result of the native machine is thrown', () => {
   const { addon, machine } = make();
   const [batch, replies] = [new GatheredCommands(), new ReplyRun()];
   batch.count = 3;
@@ -120,7 +120,7 @@ test('what the machine refuses throws', () => {
   assert.throws(() => new MachineCalls(machine).query(new Uint8Array(8)), /query of the native machine returned -4/);
 });
 
-test('a machine hears of log time once it is due', () => {
+test('elapse reaches the native machine only once it is due', () => {
   const { addon, machine } = make();
   machine.elapse(1000);
   assert.is(machine.dueMs(), Number.POSITIVE_INFINITY);
@@ -133,13 +133,13 @@ test('a machine hears of log time once it is due', () => {
   assert.equal([addon.elapsed, machine.dueMs()], [[51], 61]);
 });
 
-test('one command alone is answered too', () => {
+test('a single command is applied and answered', () => {
   const { machine } = make();
   assert.equal(new MachineCalls(machine).apply(new Uint8Array(9)), new Uint8Array([9, 0, 0, 0]));
   assert.is(new MachineCalls(machine).query(new Uint8Array(9)).length, 3);
 });
 
-test('an image is read chunk by chunk, and given up where nobody reads on', () => {
+test('an image is read in chunks, and is thawed if the reader stops early', () => {
   const { addon, machine } = make();
   const chunks = [];
   for (const chunk of machine.snapshot()) chunks.push(chunk[0]);
@@ -159,7 +159,7 @@ test('an image is read chunk by chunk, and given up where nobody reads on', () =
   assert.is(machine.dueMs(), 10);
 });
 
-test('an opener gives a machine, or says why not', () => {
+test('the opener returns a machine, or the reason why it cannot', () => {
   const addon = new FakeAddon() as unknown as MachineBinding;
   assert.instance(nativeOpener(addon, 0, 0)('kv'), NativeMachine);
   assert.is(nativeOpener(addon, 0, 0)('other'), 'no other');

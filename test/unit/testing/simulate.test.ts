@@ -1,4 +1,7 @@
-/** A sound machine passes under every fault; each kind of mistake is found, told shortly, and repeated by its seed. */
+/**
+ * A correct machine passes under every fault. Each kind of mistake is detected, reported briefly and reproducible by
+ * its seed.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
@@ -17,7 +20,7 @@ const messageOf = async (run: Promise<unknown>): Promise<string> => {
 
 const test = suite('testing/simulate');
 
-test('a sound machine passes, and every fault struck', async () => {
+test('a correct machine passes, and every kind of fault is injected', async () => {
   const seeds = effort(30, 100);
   const report = await simulate(ledger, {
     seeds,
@@ -32,7 +35,7 @@ test('a sound machine passes, and every fault struck', async () => {
   for (const [fault, count] of Object.entries(report.faults)) assert.ok(count > seeds / 10, fault);
 });
 
-test('what depends on more than state and command is found', async () => {
+test('a nondeterministic machine is detected', async () => {
   let calls = 0;
   const random = defineMachine<number, null, number, { sum: number }>({
     init: () => ({ sum: 0 }),
@@ -42,7 +45,7 @@ test('what depends on more than state and command is found', async () => {
   assert.match(await messageOf(simulate(random, { command: () => 1 })), /reply to command 1 differs.*seed: 1 /s);
 });
 
-test('what a snapshot loses is found', async () => {
+test('a state that a snapshot cannot restore is detected', async () => {
   class Account {
     sum = 0;
   }
@@ -54,7 +57,7 @@ test('what a snapshot loses is found', async () => {
   assert.is(await messageOf(simulate(whole, { command: () => 1, seeds: 20 })), 'it passed');
 });
 
-test('a broken invariant comes with the few commands that it takes, and its seed repeats it', async () => {
+test('a violated invariant is reported with a minimal list of commands and a seed that reproduces it', async () => {
   const machine = defineMachine<number, null, number, { sum: number }>({
     init: () => ({ sum: 0 }),
     apply: (state, by) => (state.sum += by),

@@ -1,4 +1,4 @@
-/** The engine in one thread: it answers, and nothing is lost while replicas crash and forget. */
+/** The single-threaded cluster answers commands and loses none while replicas crash or lose their disks. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { CounterMachine } from '../../../src/machine/counter.ts';
@@ -26,7 +26,7 @@ const createMachine = () => new CounterMachine();
 
 const test = suite('testing/simulated-cluster');
 
-test('it goes on without one replica, which comes back from its log and image, or from the others', () => {
+test('the cluster continues without one replica, which recovers from its own log and snapshot or from its peers', () => {
   const cluster = new SimulatedCluster(memory, { seed: 1, createMachine });
   assert.is(add(cluster), 3);
   for (const replica of [0, 1, 2]) {
@@ -42,7 +42,7 @@ test('it goes on without one replica, which comes back from its log and image, o
   assert.is(cluster.failure, undefined);
 });
 
-test('what is cut off or silent does not answer, and catches up', () => {
+test('a partitioned or stalled replica does not respond, and catches up afterwards', () => {
   const cluster = new SimulatedCluster(memory, { seed: 2, createMachine });
   add(cluster);
   cluster.link(0, 1, false);

@@ -1,4 +1,4 @@
-/** A cluster in memory whose time is moved. */
+/** The in-memory test cluster, whose log time a test can advance. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { lock } from '../../../src/client/recipes/lock.ts';
@@ -8,7 +8,7 @@ import { codeOf } from '../../support/code-of.ts';
 
 const test = suite('testing/test-cluster');
 
-test('times to live and leases run out without sleeping', async () => {
+test('advancing time expires TTLs and leases without sleeping', async () => {
   await using cluster = await openTestCluster({ shards: 2 });
   const store = kv(cluster);
   for (const key of ['a', 'b', 'c', 'd']) await store.put(key, 'x', { ttlMs: 3_600_000 });
@@ -24,7 +24,7 @@ test('times to live and leases run out without sleeping', async () => {
   assert.is(await codeOf(cluster.advance(-1)), 'ERR_SYNOD_CONFIG');
 });
 
-test("time passes beside a machine of one's own, too", async () => {
+test('advancing time also works with a user machine', async () => {
   await using cluster = await openTestCluster({
     machine: new URL('../../integration/examples/ledger.js', import.meta.url),
   });

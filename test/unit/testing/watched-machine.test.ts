@@ -1,4 +1,7 @@
-/** Machines that are compared: what differs between them is found, and what they throw ends the world instead of a shard. */
+/**
+ * The simulator's comparison of machines: differences are detected, and an exception ends the run instead of stopping a
+ * shard.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { defineMachine } from '../../../src/machine/define-machine.ts';
@@ -7,7 +10,7 @@ import { MachineCalls } from '../../support/machine-calls.ts';
 
 const bytes = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value));
 
-/** Two replicas of a machine that adds, on which each command is applied in turn. */
+/** Returns two replicas of an adding machine. Each command is applied to both. */
 function pair(init: () => { sum: number }, invariant?: (state: unknown) => void) {
   const adding = defineMachine<number, null, number, { sum: number }>({
     init,
@@ -34,14 +37,14 @@ test('replicas that agree pass', () => {
   watched.compareStates();
 });
 
-test('other replies and other states are found, by the number of the command', () => {
+test('differing replies and states are detected, and a reply is identified by its command number', () => {
   let replicas = 0;
   const { watched, apply } = pair(() => ({ sum: replicas++ }));
   assert.throws(() => watched.compareStates(), /the state at the end differs/);
   assert.match(String(apply(3)), /^the reply to command 1 differs between replicas/);
 });
 
-test('what machine and invariant throw is the failure', () => {
+test("an exception from the machine or the invariant becomes the run's failure", () => {
   assert.is(pair(() => ({ sum: 0 })).apply(0), 'nothing to add');
   const refuse = (): void => {
     throw new Error('too much');

@@ -1,4 +1,4 @@
-/** What a new node learns from the hellos of the others before it acts, and what waits for nodes of an earlier version. */
+/** How a new node derives the routing rule from its peers' hellos, and which calls wait for that. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { shardOf } from '../../../../src/api/routing.ts';
@@ -20,7 +20,7 @@ function meet(routesByTag: boolean | undefined, others = [1, 3]) {
 
 const test = suite('engine/accord');
 
-test('nodes that are all new go by the part within braces, once each has heard all others', () => {
+test('new nodes route by hash tag once each has heard from all others', () => {
   const { accord, directory } = meet(undefined);
   assert.is(accord.heard(1, 'open', 1), undefined);
   assert.is(accord.heard(1, 'open', 1), undefined);
@@ -31,7 +31,7 @@ test('nodes that are all new go by the part within braces, once each has heard a
   assert.is(accord.heard(3, 'tag', 1), undefined, 'nothing more is decided');
 });
 
-test('one that comes later goes as the first that knows', () => {
+test('a new node adopts the routing rule of the first member that has decided', () => {
   for (const decided of ['tag', 'plain'] as const) {
     const { accord, directory } = meet(undefined);
     accord.heard(1, 'open', 1);
@@ -41,13 +41,13 @@ test('one that comes later goes as the first that knows', () => {
   }
 });
 
-test('a directory that knows asks nobody, nor does a node without others', () => {
+test('a stored routing rule applies at once, and a sole new node routes by hash tag', () => {
   assert.equal(meet(false).accord.routing, { shards: 64, byTag: false });
   assert.equal(meet(true).accord.routing, { shards: 64, byTag: true });
   assert.equal(meet(undefined, []).accord.routing, { shards: 64, byTag: true });
 });
 
-test('before that only keys with braces wait, no longer than their call', async () => {
+test("until the routing is decided, only keys with a hash tag wait, up to their call's deadline", async () => {
   const { accord } = meet(undefined);
   assert.is(accord.shardOf('a'), shardOf('a', ROUTING));
   assert.throws(() => accord.shardOf('{a}b'), /node\.ready/);

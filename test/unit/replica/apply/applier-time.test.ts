@@ -1,4 +1,4 @@
-/** What a machine hears of log time. */
+/** How the applier reports log time to a machine. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
@@ -8,7 +8,7 @@ import { BatchWriter } from '../../../support/batch-writer.ts';
 
 const test = suite('replica/apply/applier: time');
 
-test('a machine that wants to hear of time hears of it once per batch, before the commands, also where there are none', () => {
+test('elapse is called once per batch before its commands, even for an empty batch', () => {
   const events: string[] = [];
   let applied = 0;
   const machine: StateMachine = {

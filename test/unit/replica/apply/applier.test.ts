@@ -24,7 +24,10 @@ interface Applied {
   slot: number;
 }
 
-/** Writes down what it is called with; replies with the command's bytes. The command [0xff, n …] throws, [0xfe] answers too much, [0xfd] nothing. */
+/**
+ * Records its calls and replies with the command's bytes. A command that starts with 0xff throws, 0xfe gives an
+ * oversized reply, and 0xfd gives none.
+ */
 class Recorder implements StateMachine {
   readonly applied: Applied[] = [];
 
@@ -81,7 +84,7 @@ const bytes = (...values: number[]): Uint8Array => Uint8Array.from(values);
 const batch = (logTimeMs = 0): BatchWriter => new BatchWriter().begin(logTimeMs);
 const test = suite('replica/apply/applier');
 
-test('commands reach the machine in order, with their bytes, names, slot and log time', () => {
+test('commands reach the machine in order, with their bytes, session, number, slot and log time', () => {
   const rig = new Rig();
   const one = rig.open(1);
   const two = rig.open(2);
@@ -94,7 +97,7 @@ test('commands reach the machine in order, with their bytes, names, slot and log
   assert.is(rig.applier.commands, 3);
 });
 
-test('duplicates and numbers behind a gap do not reach the machine', () => {
+test('duplicate commands and commands after a gap in the numbers do not reach the machine', () => {
   const rig = new Rig();
   const id = rig.open(1);
   const value = batch();
@@ -104,7 +107,7 @@ test('duplicates and numbers behind a gap do not reach the machine', () => {
   assert.is(rig.sessions.lastApplied(rig.sessions.lookup(id)), 4);
 });
 
-test('numbers keep their high words', () => {
+test('request numbers above 32 bits are preserved', () => {
   const rig = new Rig();
   const id = rig.open(1);
   rig.apply(
@@ -138,14 +141,14 @@ test('a session may be opened and used in one value', () => {
   assert.equal(rig.numbers(), [1, 2]);
 });
 
-test('padding of any size is passed over', () => {
+test('padding records of any size are skipped', () => {
   const rig = new Rig();
   const id = rig.open(1);
   rig.apply(batch().padding(8).command(id, 1, bytes(1)).padding(56).command(id, 2, bytes(2)).padding(16));
   assert.equal(rig.numbers(), [1, 2]);
 });
 
-test('log time never goes back, and has 53 bits', () => {
+test('log time never decreases, and can use 53 bits', () => {
   const rig = new Rig();
   const id = rig.open(1);
   rig.apply(batch(2 ** 40 + 5).command(id, 1, bytes(1)));
@@ -157,7 +160,7 @@ test('log time never goes back, and has 53 bits', () => {
   assert.is(rig.applier.logTimeMs, 2 ** 40 + 5);
 });
 
-test('replies are remembered under their numbers; one that is too large leaves its status', () => {
+test('replies are stored by request number, and an oversized one is stored as its status only', () => {
   const rig = new Rig();
   const id = rig.open(1);
   rig.apply(
@@ -175,7 +178,7 @@ test('replies are remembered under their numbers; one that is too large leaves i
   assert.is(target[6 + REPLY_STATUS_WORD + 1] & 0xff, 5);
 });
 
-test('a machine that says nothing answers nothing', () => {
+test('a machine that writes no reply produces an empty one', () => {
   const rig = new Rig();
   const id = rig.open(1);
   rig.apply(
@@ -186,7 +189,7 @@ test('a machine that says nothing answers nothing', () => {
   assert.is(rig.sessions.measureRun(rig.sessions.lookup(id), 2, 1024), REPLY_HEADER_BYTES);
 });
 
-test('a no-op applies nothing and leaves the digest', () => {
+test('a no-op slot applies nothing and leaves the digest unchanged', () => {
   const rig = new Rig();
   const id = rig.open(1);
   rig.apply(batch().command(id, 1, bytes(1)));
@@ -197,7 +200,7 @@ test('a no-op applies nothing and leaves the digest', () => {
   assert.is(rig.applier.digestAt(rig.slot + 1), digest);
 });
 
-test('the digest is that of the replies and their order, to the last byte, however they were batched', () => {
+test('the digest depends on every reply byte and on the order of replies, but not on batching', () => {
   const digestOf = (...values: number[][]): number => {
     const rig = new Rig();
     const id = rig.open(1);
@@ -215,7 +218,7 @@ test('the digest is that of the replies and their order, to the last byte, howev
   assert.is.not(digestOf([1, 2, 3]), digestOf([1, 2, 4]));
 });
 
-test('an empty reply and one that is too large differ in the digest', () => {
+test('an empty reply and an oversized reply have different digests', () => {
   const digestOf = (payload: Uint8Array): number => {
     const rig = new Rig();
     return rig.apply(batch().command(rig.open(1), 1, payload)).applier.digest;
@@ -223,7 +226,7 @@ test('an empty reply and one that is too large differ in the digest', () => {
   assert.is.not(digestOf(bytes()), digestOf(bytes(0xfe)));
 });
 
-test('digests of the last 4096 watermarks are known, older and later ones are not', () => {
+test('digests are available for the last 4096 watermarks only', () => {
   const rig = new Rig();
   const id = rig.open(1);
   const digests = [0, rig.applier.digest];
@@ -238,7 +241,7 @@ test('digests of the last 4096 watermarks are known, older and later ones are no
   for (const watermark of [last + 1, last - 4096, 0]) assert.not(rig.applier.knowsDigestAt(watermark));
 });
 
-test('a malformed value is an invariant broken, and what stands behind the fault is not applied', () => {
+test('a malformed value violates an invariant, and the records after the fault are not applied', () => {
   const word = (at: number) => (24 + 16 + at) >> 2;
   const spoil: [RegExp, (value: BatchWriter) => void][] = [
     [/a value is a batch/, (value) => (value.words[24 >> 2] = 1)],
@@ -264,7 +267,7 @@ test('a malformed value is an invariant broken, and what stands behind the fault
   }
 });
 
-test('session records without their fields are malformed', () => {
+test('truncated session records are rejected as malformed', () => {
   const short = batch().openSession(1, 0);
   short.words[(24 + 16) >> 2] = 16;
   short.length -= 8;
@@ -274,7 +277,7 @@ test('session records without their fields are malformed', () => {
   assert.throws(() => new Rig().apply(close), /session record has a whole header/);
 });
 
-test('a throw in apply is the failure of the machine, with what it threw, and its watermark has no digest', () => {
+test('a throw in apply becomes a MachineFailure with its cause, and the slot gets no digest', () => {
   const rig = new Rig();
   const id = rig.open(1);
   const value = batch().command(id, 1, bytes(1)).command(id, 2, bytes(0xff)).command(id, 3, bytes(3));
@@ -288,7 +291,7 @@ test('a throw in apply is the failure of the machine, with what it threw, and it
   assert.not(rig.applier.knowsDigestAt(rig.slot + 1));
 });
 
-test('an error of this package that the machine throws is the failure of the machine, wrapped once', () => {
+test('a SynodError that the machine throws is wrapped in one MachineFailure', () => {
   const thrown = new SynodError('ERR_SYNOD_KEY', 'from within the machine');
   const sessions = new SessionTable();
   const apply = (): never => {
@@ -304,7 +307,7 @@ test('an error of this package that the machine throws is the failure of the mac
   );
 });
 
-test('whatever a query throws or claims to have answered fails that query alone', () => {
+test('any thrown value or invalid reply length fails only that query', () => {
   const ask = (query: StateMachine['query']): [number, number] => {
     const applier = new Applier({ ...noMachine, query }, new SessionTable());
     applier.query(new Uint8Array(8), new Int32Array(2), 0, 1, 100);
@@ -324,7 +327,7 @@ test('whatever a query throws or claims to have answered fails that query alone'
   }
 });
 
-test('a machine that wants to hear of its commands hears of each, part by part, before any of the part is applied', () => {
+test('prefetch announces each group of commands before any of them is applied', () => {
   const rig = new Rig();
   const id = rig.open(1);
   const events: string[] = [];
@@ -351,7 +354,7 @@ test('a machine that wants to hear of its commands hears of each, part by part, 
   ]);
 });
 
-test('V6: between the first and the last step of a restore there is no state to apply to, to ask or to take an image of', () => {
+test('V6: during a restore, applying, querying and taking an image are refused', () => {
   const donor = new Rig();
   const id = donor.open(1);
   donor.apply(batch(70).command(id, 1, bytes(10)));
@@ -370,7 +373,7 @@ test('V6: between the first and the last step of a restore there is no state to 
   assert.equal(rig.numbers(), [2]);
 });
 
-test('a query is answered apart from the log; one that throws or asks too much fails alone', () => {
+test('a query bypasses the log, and one that throws or has an oversized reply fails alone', () => {
   const rig = new Rig();
   const id = rig.open(1);
   rig.apply(batch(9).command(id, 1, bytes(1)));

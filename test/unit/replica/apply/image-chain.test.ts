@@ -1,11 +1,11 @@
-/** One image of several parts. */
+/** Joining several parts into one image. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { type Begun, chainParts, stepsOf } from '../../../../src/replica/apply/image-chain.ts';
 
 const HEAD = Uint8Array.of(1);
 
-/** A part of the given chunks that notes when it is let go. */
+/** Returns a part with the given chunks, which adds its name to `ended` when it is released. */
 function part(chunks: number[], ended: string[], name: string): Begun {
   const rest = (function* () {
     try {
@@ -19,7 +19,7 @@ function part(chunks: number[], ended: string[], name: string): Begun {
 
 const test = suite('replica/apply/image-chain');
 
-test('gives the head and then all parts, those without chunks too', () => {
+test('chainParts yields the head and then every part, including parts without chunks', () => {
   const ended: string[] = [];
   const image = chainParts(HEAD, [part([2, 3], ended, 'a'), part([], ended, 'b'), part([4], ended, 'c')]);
   assert.equal(
@@ -29,7 +29,7 @@ test('gives the head and then all parts, those without chunks too', () => {
   assert.equal(ended.sort(), ['a', 'b', 'c']);
 });
 
-test('who reads no further lets go of all parts', () => {
+test('abandoning an image releases all its parts', () => {
   const ended: string[] = [];
   const image = chainParts(HEAD, [part([2, 3], ended, 'a'), part([4], ended, 'b')]);
   image.next();
@@ -38,7 +38,7 @@ test('who reads no further lets go of all parts', () => {
   assert.equal(ended, ['a', 'b']);
 });
 
-test('steps are those of what can be driven; whatever else a machine returns is not looked at', () => {
+test('stepsOf steps through an iterable and ignores any other return value', () => {
   const kinds: [unknown, number][] = [
     [undefined, 0],
     [null, 0],

@@ -1,4 +1,7 @@
-/** Values that reach a native machine in one call, against the applier's own way, record by record. Skipped where there is no addon. */
+/**
+ * Compares passing a whole value to a native machine with applying it record by record. The tests are skipped without
+ * the addon.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import type { StateMachine } from '../../../../src/api/state-machine.ts';
@@ -35,7 +38,7 @@ class Replica {
     this.applier.applyValue(bytes, words, offset, length, this.#slot++);
   }
 
-  /** All that replicas share: log time, digest and count, sessions with their replies, and the machine. */
+  /** Returns the replicated state: log time, digest, command count, sessions with their replies, and the machine. */
   image(): string {
     const image = this.applier.image();
     const chunks: Buffer[] = [];
@@ -48,7 +51,9 @@ const put = (name: string, bytes = 5): Uint8Array => kv.put(name, new Uint8Array
 
 type Write = (value: BatchWriter, sessions: readonly number[]) => BatchWriter;
 
-/** Both ways end alike; returns how many commands were applied. `host`: what stands around both machines. */
+/**
+ * Asserts that both paths reach the same state, and returns the number of commands applied. `host` wraps both machines.
+ */
 function compare(write: Write, host = (machine: StateMachine): StateMachine => machine): number {
   const [native, portable] = [new Replica(host(makeNative())), new Replica(host(new KvMachine()))];
   const ids = [1, 2, 3].map((nonce) => native.sessions.findByNonce(nonce, 0));

@@ -1,4 +1,4 @@
-/** What is told of a query that threw: its message, as far as there is one and room for it. */
+/** The message that a caller receives when a query throws. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { encodeMessage } from '../../../../src/replica/apply/query-error.ts';
@@ -10,13 +10,13 @@ function told(thrown: unknown, capacity = 64): string {
   return new TextDecoder().decode(target.slice(0, encodeMessage(thrown, target, capacity)));
 }
 
-test('an error tells its message, anything else itself, cut to the room that there is', () => {
+test('an error is encoded as its message and any other value as its text, truncated to the capacity', () => {
   assert.is(told(new Error('no such key')), 'no such key');
   assert.is(told('text'), 'text');
   assert.is(told(new Error('no such key'), 7), 'no such');
 });
 
-test('what has no text says so', () => {
+test('a thrown value that cannot be converted to text gets a fixed message', () => {
   assert.match(told(Object.create(null)), /no message/);
 });
 

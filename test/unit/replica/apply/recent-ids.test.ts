@@ -1,11 +1,11 @@
-/** Names are remembered until newer ones take their places. */
+/** Recent ids are kept until newer ones replace them. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { RecentIds } from '../../../../src/replica/apply/recent-ids.ts';
 
 const test = suite('replica/apply/recent-ids');
 
-test('the last names are known by both their words, until they are deleted', () => {
+test('recent ids are matched on both words until they are deleted', () => {
   const names = new RecentIds(3);
   const known = (): number[] => [1, 2, 3, 4].filter((low) => names.has(low, -low));
   assert.equal(known(), []);

@@ -1,4 +1,7 @@
-/** Remembered replies: form, order, growth, eviction by count and by bytes, readers at any place. */
+/**
+ * Stored replies: their layout and order, growth of the ring, eviction by count and by size, and reading from any
+ * number.
+ */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
 import { SESSION_INFLIGHT_MAX, SESSION_REPLY_BYTES_MAX } from '../../../../src/base/limits.ts';
@@ -35,7 +38,7 @@ interface ReadReply {
   last: number;
 }
 
-/** The run from `first` on, as far as `bytesMax` reaches. */
+/** Reads the replies from number `first`, up to `bytesMax` bytes. */
 function read(store: ReplyStore, first: number, bytesMax: number): ReadReply[] {
   const bytes = store.measure(first, bytesMax);
   const target = new Uint8Array(bytes + 16);
@@ -53,19 +56,19 @@ function read(store: ReplyStore, first: number, bytesMax: number): ReadReply[] {
 
 const test = suite('replica/apply/reply-store');
 
-test('a reply comes back with size, status and bytes', () => {
+test('a stored reply is returned with its size, status and bytes', () => {
   const store = make();
   store.append(Int32Array.of(7, 8), 8, REPLY_TOO_LARGE);
   assert.equal(read(store, 1, 1024), [{ size: REPLY_HEADER_BYTES + 8, status: REPLY_TOO_LARGE, first: 7, last: 8 }]);
 });
 
-test('a reply without bytes takes its header only', () => {
+test('an empty reply occupies only its header', () => {
   const store = make();
   for (let i = 0; i < 3; i++) store.append(source, 0, REPLY_OK);
   assert.is(store.measure(1, 1024), 3 * REPLY_HEADER_BYTES);
 });
 
-test('a run holds whole replies, as many as its bytes allow, and at least one', () => {
+test('a run contains as many whole replies as fit its byte limit, and at least one', () => {
   const store = make();
   for (let n = 1; n <= 4; n++) append(store, n, 12);
   assert.is(store.measure(1, 24 + 23), 24);
@@ -77,13 +80,13 @@ test('a run holds whole replies, as many as its bytes allow, and at least one', 
   );
 });
 
-test('readers may stand at any remembered number, forth and back', () => {
+test('a reader can move forwards and backwards to any stored number', () => {
   const store = make();
   for (let n = 1; n <= 100; n++) append(store, n, 8 + 4 * (n % 5));
   for (const n of [50, 51, 1, 100, 99, 2, 100, 1]) assert.is(read(store, n, 1)[0]?.first, n);
 });
 
-test('the ring grows over what it holds, from any turn of the ring and any place of its reader', () => {
+test('growing the ring preserves its replies at any wrap position and reader position', () => {
   for (const reader of [0, 3, SESSION_INFLIGHT_MAX / 2, SESSION_INFLIGHT_MAX - 1]) {
     const store = make();
     const last = 3 * SESSION_INFLIGHT_MAX + 1000;
@@ -99,7 +102,7 @@ test('the ring grows over what it holds, from any turn of the ring and any place
   }
 });
 
-test('a reader that keeps up is never lost, however often the ring turns and grows', () => {
+test('a reader that keeps up loses no reply while the ring wraps and grows', () => {
   const store = make();
   for (let n = 1; n <= 3 * SESSION_INFLIGHT_MAX; n++) {
     append(store, n, n % 7 === 0 ? 40 : 16);
@@ -111,7 +114,7 @@ test('a reader that keeps up is never lost, however often the ring turns and gro
   }
 });
 
-test('a reply that needs the whole ring takes the place of all others', () => {
+test('a reply that needs the whole ring evicts all others', () => {
   const store = make();
   const length = 3 * LARGE;
   for (let n = 1; n <= 5; n++) {
@@ -120,7 +123,7 @@ test('a reply that needs the whole ring takes the place of all others', () => {
   }
 });
 
-test('the oldest replies give way by count: exactly SESSION_INFLIGHT_MAX are remembered', () => {
+test('the oldest replies are evicted so that exactly SESSION_INFLIGHT_MAX remain', () => {
   const store = make();
   const last = SESSION_INFLIGHT_MAX + 5;
   for (let n = 1; n <= last; n++) append(store, n, 8);
@@ -131,7 +134,7 @@ test('the oldest replies give way by count: exactly SESSION_INFLIGHT_MAX are rem
   assert.is(read(store, last, 1)[0]?.first, last);
 });
 
-test('the oldest replies give way by bytes, and what is left is whole', () => {
+test('the oldest replies are evicted at the byte limit, and the remaining ones are intact', () => {
   const store = make();
   for (let n = 1; n <= 10; n++) append(store, n, LARGE);
   assert.is(store.bytes.length, SESSION_REPLY_BYTES_MAX);
@@ -170,11 +173,11 @@ test('a number that was not applied has no reply', () => {
   assert.throws(() => store.copy(2, new Uint8Array(8), new Int32Array(2), 0, 8), /only what was applied has a reply/);
 });
 
-test('a reply that no session could remember is refused', () => {
+test("a reply larger than a session's store is refused", () => {
   assert.throws(() => make().append(source, SESSION_REPLY_BYTES_MAX, REPLY_OK), /a reply fits its session/);
 });
 
-test('after a reset numbers begin at 1 and nothing is remembered', () => {
+test('after a reset, numbers start at 1 and no reply is stored', () => {
   const store = make();
   for (let n = 1; n <= 10; n++) append(store, n, 8);
   store.reset();
@@ -183,7 +186,7 @@ test('after a reset numbers begin at 1 and nothing is remembered', () => {
   assert.is(read(store, 1, 1)[0]?.first, 1);
 });
 
-test('S18: a new session has a ring of the smallest size, so that all replicas evict alike', () => {
+test('S18: a new session starts with the smallest ring, so that all replicas evict the same replies', () => {
   const store = new ReplyStore();
   const fresh = store.bytes.length;
   const reply = new Int32Array(1 << 14);

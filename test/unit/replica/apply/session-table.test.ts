@@ -8,7 +8,7 @@ import { runSteps } from '../../../support/run-steps.ts';
 
 const at = (ms: number): Float64Array => Float64Array.of(ms);
 
-/** A full table, session i opened and last used at log time `i`. */
+/** Returns a full table in which session i was opened and last used at log time i. */
 function fullTable(): { table: SessionTable; ids: number[] } {
   const table = new SessionTable();
   const ids: number[] = [];
@@ -18,7 +18,7 @@ function fullTable(): { table: SessionTable; ids: number[] } {
 
 const test = suite('replica/apply/session-table');
 
-test('E2: opening twice with one nonce gives one session; other nonces give others', () => {
+test('E2: opening twice with one nonce yields one session, and different nonces yield different sessions', () => {
   const table = new SessionTable();
   const id = table.open(1, 2, 0);
   assert.ok(id > 0);
@@ -28,7 +28,7 @@ test('E2: opening twice with one nonce gives one session; other nonces give othe
   assert.is(table.count, 3);
 });
 
-test('opening again does not forget what was applied', () => {
+test('reopening a session keeps its last applied number', () => {
   const table = new SessionTable();
   const index = table.lookup(table.open(1, 2, 0));
   table.advance(index, 1, at(1));
@@ -36,7 +36,7 @@ test('opening again does not forget what was applied', () => {
   assert.is(table.lastApplied(index), 1);
 });
 
-test('a number is fresh only as the next one: lower is a duplicate, higher a gap', () => {
+test('only the next number is fresh: a lower one is a duplicate and a higher one is a gap', () => {
   const table = new SessionTable();
   const index = table.lookup(table.open(1, 2, 0));
   const judge = (number: number): number => table.judge(index, Float64Array.of(0, number), 1);
@@ -46,7 +46,7 @@ test('a number is fresh only as the next one: lower is a duplicate, higher a gap
   assert.equal([judge(2 ** 31), judge(2 ** 32 + 2), judge(2 ** 52)], [GAP, GAP, GAP]);
 });
 
-test('a closed session is unknown, and nothing closes it again', () => {
+test('a closed session is unknown, and closing it again has no effect', () => {
   const table = new SessionTable();
   const id = table.open(1, 2, 0);
   table.close(id);
@@ -58,7 +58,7 @@ test('a closed session is unknown, and nothing closes it again', () => {
   assert.is(table.count, 1);
 });
 
-test('E4: a resumed session goes on under another id with its numbers and replies, and the old id is unknown (S17)', () => {
+test('E4: a resumed session keeps its numbers and replies under a new id, and the old id is unknown (S17)', () => {
   const table = new SessionTable();
   const before = table.open(1, 2, 0);
   const index = table.lookup(before);
@@ -74,7 +74,7 @@ test('E4: a resumed session goes on under another id with its numbers and replie
   assert.is(table.count, 1);
 });
 
-test('an attempt that is logged twice changes nothing, nor does one that was overtaken', () => {
+test('a duplicate or superseded resume attempt changes nothing', () => {
   const table = new SessionTable();
   table.open(1, 2, 0);
   const first = table.resume(1, 2, 7, 7, 1);
@@ -84,7 +84,7 @@ test('an attempt that is logged twice changes nothing, nor does one that was ove
   assert.is(table.resume(1, 2, 8, 8, 5), second);
 });
 
-test('an unknown session is never created by resuming it, and the attempt is told (S17)', () => {
+test('resuming an unknown session does not create it, and the failure is reported (S17)', () => {
   const table = new SessionTable();
   assert.is(table.resume(1, 2, 7, 7, 0), 0);
   assert.is(table.count, 0);
@@ -92,7 +92,7 @@ test('an unknown session is never created by resuming it, and the attempt is tol
   assert.is(table.findByAttempt(1, 2, 8, 8), 0, 'of another attempt nothing is known');
 });
 
-test('every attempt is told what became of it', () => {
+test('the outcome of every resume attempt is reported', () => {
   const table = new SessionTable();
   assert.is(table.findByAttempt(1, 2, 1, 2), 0);
   const id = table.open(1, 2, 0);
@@ -108,7 +108,7 @@ test('every attempt is told what became of it', () => {
   assert.is(full.findByAttempt(9, 9, 9, 9), -1);
 });
 
-test('resuming counts as use, and an image knows the attempts', () => {
+test('resuming counts as use, and an image includes the resume attempts', () => {
   const { table } = fullTable();
   table.resume(1, 0, 7, 7, 5000);
   assert.is(table.lookup(table.open(9, 9, SESSION_EXPIRY_MS + 1)), 1, 'session 0 was used later');
@@ -118,24 +118,24 @@ test('resuming counts as use, and an image knows the attempts', () => {
   assert.is(copy.findByAttempt(1, 0, 1, 0), -2);
 });
 
-test('a closed session is known to be gone', () => {
+test('a closed session is reported as ended', () => {
   const table = new SessionTable();
   const id = table.open(1, 2, 0);
   table.close(id);
   assert.ok(table.isKnownGone(id));
 });
 
-test('E3: an attempt has a name', () => {
+test('E3: a resume attempt must have an id', () => {
   assert.throws(() => new SessionTable().resume(1, 2, 0, 0, 0), /E3/);
 });
 
-test('ids that were never given out are unknown', () => {
+test('ids that were never assigned are unknown', () => {
   const table = new SessionTable();
   const id = table.open(1, 2, 0);
   for (const other of [0, -1, id + 1, id + (1 << SESSION_INDEX_BITS), -id, 1]) assert.is(table.lookup(other), -1);
 });
 
-test('a full table refuses, tells whose opening it refused, and admits once a session closed', () => {
+test('a full table refuses an opening, reports its nonce, and accepts one after a session closes', () => {
   const { table, ids } = fullTable();
   assert.is(table.count, SESSIONS_MAX);
   assert.is(table.open(9, 9, SESSION_EXPIRY_MS - 1), -1);
@@ -147,7 +147,7 @@ test('a full table refuses, tells whose opening it refused, and admits once a se
   assert.is(table.lookup(ids[17]), -1);
 });
 
-test('a session that ended gives its replies back, and an image that is being read still has them', () => {
+test('closing a session frees its replies, but an image in progress still contains them', () => {
   const table = new SessionTable();
   const id = table.open(7, 0, 0);
   const replies = table.replies(table.lookup(id));
@@ -161,7 +161,7 @@ test('a session that ended gives its replies back, and an image that is being re
   assert.ok(table.open(8, 0, 2) > 0);
 });
 
-test('each of many openings that a full table refuses is told', () => {
+test('every opening that a full table refuses is reported', () => {
   const { table } = fullTable();
   const nonces = Array.from({ length: 100 }, (_, i) => 9000 + i);
   for (const nonce of nonces) assert.is(table.open(nonce, 3, 0), -1);
@@ -169,7 +169,7 @@ test('each of many openings that a full table refuses is told', () => {
   assert.is(table.findByAttempt(8999, 3, 8999, 3), 0, 'the log does not tell yet');
 });
 
-test('a full table expires the session that was unused for longest in log time, and only when that is long enough', () => {
+test('a full table expires the least recently used session, but only after the minimum idle log time', () => {
   const { table, ids } = fullTable();
   table.advance(table.lookup(ids[0]), 1, at(5000));
   assert.is(table.open(9, 9, SESSION_EXPIRY_MS), -1);
@@ -180,13 +180,13 @@ test('a full table expires the session that was unused for longest in log time, 
   assert.is(table.count, SESSIONS_MAX);
 });
 
-test('of sessions unused for equally long the one of the lowest index expires', () => {
+test('among equally idle sessions, the one with the lowest index expires', () => {
   const { table, ids } = fullTable();
   for (const id of ids) table.advance(table.lookup(id), 1, at(7000));
   assert.is(table.lookup(table.open(9, 9, 7000 + SESSION_EXPIRY_MS)), 0);
 });
 
-test('the successor in a table index starts anew: numbers from 1, no replies of its predecessor', () => {
+test("a session that reuses a table index starts at number 1, without its predecessor's replies", () => {
   const { table, ids } = fullTable();
   const first = ids[0];
   table.replies(0).append(new Int32Array(2), 8, REPLY_OK);
@@ -197,7 +197,7 @@ test('the successor in a table index starts anew: numbers from 1, no replies of 
   assert.throws(() => table.measureRun(0, 1, 1024), /only what was applied has a reply/);
 });
 
-test('runs of replies come from the session they were appended to', () => {
+test('runs of replies are read from the session to which they were appended', () => {
   const table = new SessionTable();
   const indices = [table.lookup(table.open(1, 0, 0)), table.lookup(table.open(2, 0, 0))];
   for (const index of indices) {
@@ -213,14 +213,14 @@ test('runs of replies come from the session they were appended to', () => {
   }
 });
 
-test('E1: a session that was never opened has no replies, a nonce of 0 no session', () => {
+test('E1: an unopened session has no replies, and nonce 0 has no session', () => {
   const table = new SessionTable();
   assert.throws(() => table.replies(0), /remembers replies/);
   assert.is(table.findByNonce(7, 0), 0);
   assert.throws(() => table.open(0, 0, 1), /E1/);
 });
 
-test('a session that was opened later than what is applied here is not one that is gone', () => {
+test('a session opened in a slot that is not applied here yet is not reported as ended', () => {
   const ahead = new SessionTable();
   const behind = new SessionTable();
   for (const table of [ahead, behind]) table.open(1, 1, 0);
@@ -232,7 +232,7 @@ test('a session that was opened later than what is applied here is not one that 
   assert.ok(behind.wasIssued(1 << SESSION_INDEX_BITS));
 });
 
-test('an image has the replies of its moment, whatever its sessions do while it is read; then nothing is kept', () => {
+test('an image keeps the replies from when it began while sessions change, and releases them afterwards', () => {
   const table = new SessionTable();
   const index = table.lookup(table.open(5, 1, 0));
   const other = table.open(6, 1, 0);
@@ -254,7 +254,7 @@ test('an image has the replies of its moment, whatever its sessions do while it 
   assert.is(table.lastApplied(index), 4);
 });
 
-test('an image ends where the next one began', () => {
+test('beginning a new image ends the previous one', () => {
   const table = new SessionTable();
   table.open(5, 1, 0);
   const image = table.image();
@@ -263,7 +263,7 @@ test('an image ends where the next one began', () => {
   assert.throws(() => image.next(), /before the next one begins/);
 });
 
-test('S17: an opening that comes late opens no session that was closed', () => {
+test('S17: a late duplicate of an opening does not reopen a closed session', () => {
   const table = new SessionTable();
   const id = table.open(7, 8, 0);
   table.close(id);
@@ -275,7 +275,7 @@ test('S17: an opening that comes late opens no session that was closed', () => {
   assert.is(copy.open(7, 8, 3), 0, 'nor where the table was restored');
 });
 
-test('E4: a resumed session gets another id where the serials begin again, too', () => {
+test('E4: a resumed session gets a different id even when serials wrap around', () => {
   const table = new SessionTable();
   const first = table.open(1, 1, 0);
   table.open(2, 2, 0);
@@ -283,7 +283,7 @@ test('E4: a resumed session gets another id where the serials begin again, too',
   assert.is.not(table.resume(1, 1, 9, 9, 0), first);
 });
 
-test('where an image puts another session in a place, nobody passes its replies on for the one of before', () => {
+test('if a restore puts another session at an index, its replies are not delivered to the previous one', () => {
   const [table, other] = [new SessionTable(), new SessionTable()];
   const keeper = { wantedNumber: 1, keep: () => {} };
   const ids = [table.open(1, 2, 0), table.open(3, 4, 0)];

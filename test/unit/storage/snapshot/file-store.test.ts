@@ -1,4 +1,4 @@
-/** Snapshots as files: half-made ones never count. */
+/** Snapshot files. An unfinished file is never listed as a snapshot. */
 import { existsSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -52,7 +52,7 @@ const textOf = (medium: FileSnapshotStore, watermark: number): string => {
   return Buffer.from(chunk as Uint8Array).toString();
 };
 
-test('a snapshot is listed once it was flushed, verified and named, not before', () => {
+test('a snapshot is listed only after it has been synced, verified and renamed', () => {
   const medium = open();
   assert.equal(medium.list(), []);
   const target = write(medium, 2 ** 33, 'image');
@@ -67,7 +67,7 @@ test('a snapshot is listed once it was flushed, verified and named, not before',
   assert.equal(readdirSync(root), ['0000000200000000.snap']);
 });
 
-test('what a former life left half-made is removed, and its answers name nothing here', () => {
+test('unfinished files of an earlier worker are removed, and responses to that worker are ignored', () => {
   write(open(), 5, 'half');
   assert.is(readdirSync(root).length, 1);
   const medium = open();
@@ -75,7 +75,7 @@ test('what a former life left half-made is removed, and its answers name nothing
   assert.not(medium.settle((tasks[0] as PublishTask).id, ''));
 });
 
-test('one that is not what was written is not published', () => {
+test('a file that differs from what was written is not published', () => {
   const medium = open();
   const target = write(medium, 5, 'image');
   const [task] = tasks as [PublishTask];
@@ -87,7 +87,7 @@ test('one that is not what was written is not published', () => {
   assert.not(existsSync(task.file));
 });
 
-test('what is appended is flushed in parts, two at a time, and waits while they fall behind', () => {
+test('appended data is synced in parts, two at a time, and appending waits while the syncs lag', () => {
   const medium = open();
   const target = medium.create(5);
   const block = new Uint8Array(MIB);
@@ -111,7 +111,7 @@ test('what is appended is flushed in parts, two at a time, and waits while they 
   target.abandon();
 });
 
-test('what was appended without waiting is flushed, also where nobody appends until it is', () => {
+test('data appended without waiting is synced even if nothing more is appended', () => {
   const medium = open();
   const target = medium.create(5);
   const block = new Uint8Array(MIB);
@@ -125,7 +125,7 @@ test('what was appended without waiting is flushed, also where nobody appends un
   target.abandon();
 });
 
-test('where appending cannot wait the logs do not come first any more; what is left is flushed when it is published', () => {
+test('if appending cannot wait, syncs stop yielding to the WAL, and publishing syncs the rest', () => {
   const medium = open();
   const target = medium.create(5);
   const block = new Uint8Array(MIB);
@@ -141,7 +141,7 @@ test('where appending cannot wait the logs do not come first any more; what is l
   target.abandon();
 });
 
-test('a published one is read to its end by somebody else, and found sound or not', () => {
+test('the snapshot worker reads a published file to its end and reports whether it is valid', () => {
   const medium = open();
   write(medium, 5, 'image');
   publish(tasks[0] as PublishTask);
@@ -157,7 +157,7 @@ test('a published one is read to its end by somebody else, and found sound or no
   assert.is(late(), SNAPSHOT_FAILED);
 });
 
-test('one damaged file is kept for a look, and all files count', () => {
+test('one damaged file is kept for inspection, and disk usage counts all files', () => {
   const medium = open();
   for (const watermark of [5, 6]) {
     write(medium, watermark, 'x');
@@ -189,7 +189,7 @@ test('snapshots are listed in order and can be removed; other files are left alo
   assert.ok(readdirSync(root).includes('0000000000000014.snap.damaged'));
 });
 
-test('what was not flushed is not published, whether that is known before or after it is asked for', () => {
+test('a snapshot whose sync failed is not published, whether it fails before or after the request', () => {
   const medium = open();
   const target = medium.create(5);
   target.append(new Uint8Array(9 << 20));

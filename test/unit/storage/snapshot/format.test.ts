@@ -1,4 +1,4 @@
-/** Snapshots as blocks: what was written is read back, and nothing else is taken for it. */
+/** The block format of snapshots: written data is read back, and damaged or foreign data is rejected. */
 import fc from 'fast-check';
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -40,7 +40,7 @@ const read = (bytes: Uint8Array, name = NAME): Uint8Array[] =>
 
 const test = suite('storage/snapshot/format');
 
-test('chunks of every size come back as they were', () => {
+test('chunks of every size round-trip', () => {
   const sizes = [0, 1, 7, 8, SNAPSHOT_BLOCK_BYTES - 32, SNAPSHOT_BLOCK_BYTES - 31, 3 * SNAPSHOT_BLOCK_BYTES + 5];
   const chunks = sizes.map((size, i) => new Uint8Array(size).fill(i + 1));
   const back = read(write(chunks));
@@ -48,7 +48,7 @@ test('chunks of every size come back as they were', () => {
   back.forEach((chunk, i) => void assert.is(Buffer.compare(chunk, chunks[i] as Uint8Array), 0, `chunk ${i}`));
 });
 
-test('M13: from the second epoch on a snapshot names the members, and is read like any other', () => {
+test('M13: from the second epoch on, a snapshot records the members and is read like any other', () => {
   const set: MemberSet = { ...firstMembers([{ id: 9, host: 'here', port: 1 }]), epoch: 5, removed: [2] };
   const [before, after] = [undefined, set].map((members) => write([Uint8Array.of(1, 2)], true, members));
   const [old, named] = [before, after].map((bytes) => sourceOf(bytes as Uint8Array)) as [
@@ -61,7 +61,7 @@ test('M13: from the second epoch on a snapshot names the members, and is read li
   verify(after as Uint8Array, []);
 });
 
-/** Verifies it as it grows to each of `sizes`, then to its end. */
+/** Verifies a snapshot as it grows to each of `sizes`, and then to its end. */
 function verify(bytes: Uint8Array, sizes: readonly number[], name = NAME): void {
   const verifier = new SnapshotVerifier(sourceOf(bytes).read, name, crc32c);
   try {
@@ -73,7 +73,7 @@ function verify(bytes: Uint8Array, sizes: readonly number[], name = NAME): void 
   }
 }
 
-test('one that grows is verified part by part, wherever the parts end, and any bit of it that differs is damage', () => {
+test('a growing snapshot is verified in parts of any size, and any flipped bit is detected', () => {
   const whole = write([new Uint8Array(3 * SNAPSHOT_BLOCK_BYTES + 5).fill(7), new Uint8Array(0), new Uint8Array(300)]);
   const sizes = fc.array(fc.nat(whole.length), { maxLength: 6 });
   fc.assert(
@@ -87,19 +87,19 @@ test('one that grows is verified part by part, wherever the parts end, and any b
   );
 });
 
-test('a verified one is whole: what is cut off, goes on, belongs elsewhere or has no end is damage', () => {
+test('verification rejects a snapshot that is truncated, extended, unfinished or from elsewhere', () => {
   const whole = write([new Uint8Array(SNAPSHOT_BLOCK_BYTES)]);
   for (let size = 0; size < whole.length; size += 8192)
     assert.throws(() => verify(whole.slice(0, size), []), /damaged/);
   assert.throws(() => verify(new Uint8Array([...whole, ...new Uint8Array(8)]), []), /ends too early/);
   const longer = new Uint8Array(whole.length + SNAPSHOT_BLOCK_BYTES);
   longer.set(whole);
-  assert.throws(() => verify(longer, [longer.length]), /goes on behind its end|no block begins here|ends too early/);
+  assert.throws(() => verify(longer, [longer.length]), /data follows its end block|a block header is invalid|ends too early/);
   assert.throws(() => verify(write([new Uint8Array(8)], false), []), /cut off/);
   assert.throws(() => verify(whole, [], { ...NAME, group: 4 }), /another cluster or shard, or another version/);
 });
 
-test('any bit that differs is damage, named with shard and slot', () => {
+test('any flipped bit is reported as damage, with the shard and slot', () => {
   const whole = write([new Uint8Array(300).fill(9), new Uint8Array(5)]);
   fc.assert(
     fc.property(fc.nat(whole.length * 8 - 1), (bit) => {
@@ -111,20 +111,20 @@ test('any bit that differs is damage, named with shard and slot', () => {
   );
 });
 
-test('a snapshot that is cut off at any block, or never ended, is damage', () => {
+test('a snapshot that is truncated at any block or lacks its end block is damaged', () => {
   const whole = write([new Uint8Array(100), new Uint8Array(100)]);
   for (let size = 0; size < whole.length; size += 8) assert.throws(() => read(whole.slice(0, size)), /damaged/);
   assert.throws(() => read(write([new Uint8Array(100)], false)), /cut off/);
 });
 
-test('blocks of two images of one slot and size never make up a third', () => {
+test('blocks from two snapshots of the same slot and size never combine into a valid one', () => {
   const [one, other] = [1, 2].map((fill) => write([new Uint8Array(100).fill(fill), new Uint8Array(100).fill(3)]));
   const mixed = Uint8Array.from(one as Uint8Array);
   mixed.set((other as Uint8Array).subarray(48 + 136), 48 + 136);
   assert.throws(() => read(mixed), /does not match its checksum/);
 });
 
-test('bytes behind the end are damage', () => {
+test('bytes after the end block are reported as damage', () => {
   const whole = write([new Uint8Array(8)]);
   assert.throws(() => read(new Uint8Array([...whole, ...new Uint8Array(8)])), /ends too early/);
 });
@@ -133,12 +133,12 @@ test('the snapshot of another group, cluster or slot is refused', () => {
   const whole = write([new Uint8Array(8)]);
   assert.throws(() => read(whole, { ...NAME, group: 4 }), /another cluster or shard/);
   assert.throws(() => read(whole, { ...NAME, clusterId: 5 }), /another cluster or shard/);
-  assert.throws(() => read(whole, { ...NAME, watermark: 5 }), /no block begins here/);
+  assert.throws(() => read(whole, { ...NAME, watermark: 5 }), /a block header is invalid/);
 });
 
 // The checksum of blocks is the same with and without the addon.
 
-test('shared and other memory, short and long ranges, from any seed', () => {
+test('the checksum is correct for shared and unshared memory, short and long ranges, and any seed', () => {
   const native = snapshotChecksum(loadNative('auto').binding);
   const portable = snapshotChecksum(undefined);
   for (const memory of [new SharedArrayBuffer(5000), new ArrayBuffer(5000)]) {

@@ -1,4 +1,4 @@
-/** Looking at snapshot directories from outside. */
+/** Listing and verifying snapshot directories without opening the cluster. */
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -16,7 +16,7 @@ test.before.each(() => {
 });
 test.after.each(() => rmSync(root, { recursive: true }));
 
-/** Writes a snapshot with two chunks; its path. */
+/** Writes a snapshot with two chunks and returns its path. */
 function write(replica: number, group: number, watermark: number): string {
   const blocks: Uint8Array[] = [];
   const encoder = new SnapshotEncoder({ clusterId: 7, group, watermark }, crc32c, (b) => blocks.push(b.slice()));
@@ -43,7 +43,7 @@ const verify = (): [number, number, number, string | null][] =>
     problem,
   ]);
 
-test('every snapshot of a cluster, a replica or a group is found, and what is not published is told apart', () => {
+test('all snapshots below a cluster, replica or group are listed, and unpublished ones are marked', () => {
   const path = write(0, 2, 300);
   write(1, 0, 20);
   cpSync(path, `${path}.damaged`);
@@ -64,7 +64,7 @@ test('every snapshot of a cluster, a replica or a group is found, and what is no
   assert.is(inspectSnapshots(join(path, '..'), 0).length, 3);
 });
 
-test('a sound one has all its chunks; any other says what is wrong', () => {
+test('verification counts the chunks of a valid snapshot and describes the problem of an invalid one', () => {
   write(0, 0, 1);
   damage(write(0, 0, 2), 150);
   damage(write(0, 0, 3), 20);
@@ -80,7 +80,7 @@ test('a sound one has all its chunks; any other says what is wrong', () => {
   assert.is(moved?.[3], 'it says shard 0: it was moved');
 });
 
-test('a directory that cannot be read is an error that names it', () => {
+test('an unreadable directory produces an error that names it', () => {
   assert.throws(() => inspectSnapshots(join(root, 'none'), 0), /none cannot be read/);
 });
 

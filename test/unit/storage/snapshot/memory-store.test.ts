@@ -1,4 +1,4 @@
-/** Images in memory that outlives the worker: published whole or not at all, and found by its successor. */
+/** Snapshots in shared memory are published atomically and survive a restart of the worker. */
 
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
@@ -39,7 +39,7 @@ function read(medium: MemorySnapshotStore, watermark: number): Uint8Array {
   return chunk as Uint8Array;
 }
 
-test('an image counts once it is published, and a successor reads it', () => {
+test('an image is listed once it is published, and a restarted worker can read it', () => {
   const memory = makeImageMemory(1);
   const medium = new MemorySnapshotStore(memory, 7, 2, crc32c);
   const image = new Uint8Array(5 * MIB).fill(9);
@@ -55,14 +55,14 @@ test('an image counts once it is published, and a successor reads it', () => {
   assert.ok(successor.bytes() >= image.length);
 });
 
-test('what a former life left half-made is free again', () => {
+test('the memory of an image that an earlier worker left unfinished is reused', () => {
   const memory = makeImageMemory(1);
   for (let life = 0; life < 2 * IMAGE_PLACES; life++)
     write(new MemorySnapshotStore(memory, 7, 2, crc32c), 5, Buffer.from('half'));
   assert.equal(new MemorySnapshotStore(memory, 7, 2, crc32c).list(), []);
 });
 
-test('damage on its way here is found before it is published', () => {
+test('an image that was damaged in transfer is detected before it is published', () => {
   const medium = new MemorySnapshotStore(makeImageMemory(1), 7, 2, crc32c);
   const target = write(medium, 5, new Uint8Array(MIB), (into, block) => {
     const copy = block.slice();
@@ -75,7 +75,7 @@ test('damage on its way here is found before it is published', () => {
   assert.equal(medium.list(), []);
 });
 
-test('whoever reads an image that is removed reads on, and its place is not written before', () => {
+test('a reader can finish a removed image, whose memory is not reused until then', () => {
   const medium = new MemorySnapshotStore(makeImageMemory(1), 7, 2, crc32c);
   write(medium, 1, Buffer.from('first')).publish();
   const source = medium.open(1);
@@ -95,13 +95,13 @@ test('whoever reads an image that is removed reads on, and its place is not writ
   assert.is(medium.verify(4)(), SNAPSHOT_FAILED);
 });
 
-test('an image that grows beyond its addresses says so', () => {
+test('an image that outgrows its reserved address space fails with an error', () => {
   const places = Array.from({ length: IMAGE_PLACES }, () => new SharedArrayBuffer(0, { maxByteLength: MIB }));
   const medium = new MemorySnapshotStore({ ...makeImageMemory(1), places }, 7, 2, crc32c);
   assert.throws(() => write(medium, 1, new Uint8Array(2 * MIB)), /use more shards/);
 });
 
-test('the interval grows with the image, within what the log holds and what was asked for', () => {
+test("the snapshot interval grows with the image, limited by the log's size and the configured interval", () => {
   assert.is(volatileInterval(2 ** 28, 2 ** 30, 0), 2 ** 25);
   assert.is(volatileInterval(2 ** 28, 2 ** 30, 2 ** 25), 2 ** 26);
   assert.is(volatileInterval(2 ** 28, 2 ** 30, 2 ** 30), 2 ** 27);

@@ -1,4 +1,4 @@
-/** The newest image is found where a worker keeps it, in files or in shared memory, and never half of one. */
+/** The reader finds the newest snapshot in files or in shared memory, and never returns a partial one. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -26,7 +26,7 @@ async function bytesOf(image: OpenImage | undefined): Promise<Uint8Array> {
   return await collect((image as OpenImage).parts());
 }
 
-test('a file is given once it is new enough, and read to its end though it is removed', async ({ root }) => {
+test('a file is opened once it covers the requested slot, and stays readable after it is removed', async ({ root }) => {
   const directory = join(root, 'group-0');
   const shelf = fileSnapshotReader(directory);
   assert.is(await shelf.open(at(1)), undefined, 'there is not even a directory');
@@ -41,7 +41,7 @@ test('a file is given once it is new enough, and read to its end though it is re
   await image?.close();
 });
 
-test('an image in shared memory is copied, and one whose place was given up meanwhile is none', async () => {
+test('an image in shared memory is copied, and is discarded if its memory was reused meanwhile', async () => {
   const memory = makeImageMemory(1);
   const images = new MemorySnapshotStore(memory, CLUSTER, 0, crc32c);
   const shelf = memorySnapshotReader(memory, CLUSTER, 0, crc32c);
