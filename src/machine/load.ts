@@ -151,5 +151,8 @@ function checkMachine(name: string, machine: StateMachine | undefined): void {
   if (types.isAsyncFunction(machine?.apply))
     throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `apply of ${name} is async, but a machine must be synchronous.`);
   if (missing.length === 0) return;
-  throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `The machine of ${name} lacks ${missing.join(', ')}. Implement all four methods.`);
+  throw new SynodError(
+    'ERR_SYNOD_MACHINE_MODULE',
+    `The machine of ${name} lacks ${missing.join(', ')}. Implement all four methods.`,
+  );
 }

@@ -216,7 +216,8 @@ test('a raw machine is snapshotted at close, unless its snapshot is an empty stu
     `data:text/javascript,export function createMachine() { let sum = 0;
       const query = (q, r) => { r.bytes[r.offset] = sum; r.length = 1; };
       return { query, apply(c, r) { sum += ${step}; query(c, r); }, snapshot: () => ${image}, restore(chunks) { [[sum]] = chunks; } }; }`;
-  const add = async (machine: string) => ((await using(machine, (c) => c.propose('k', Uint8Array.of(0)))) as Uint8Array)[0];
+  const add = async (machine: string) =>
+    ((await using(machine, (c) => c.propose('k', Uint8Array.of(0)))) as Uint8Array)[0];
   assert.equal([await add(raw(1, '[]')), await add(raw(1, '[]'))], [1, 2]);
   assert.equal([await add(raw(1, '[Uint8Array.of(sum)]')), await add(raw(10, '[Uint8Array.of(sum)]'))], [3, 13]);
 });

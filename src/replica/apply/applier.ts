@@ -288,7 +288,8 @@ export class Applier {
     } catch (cause) {
       throw new MachineFailure(cause);
     }
-    if (replies.count !== batch.count) throw new MachineFailure(new Error('applyBatch must call replies.end once per command'));
+    if (replies.count !== batch.count)
+      throw new MachineFailure(new Error('applyBatch must call replies.end once per command'));
     const { words } = replies;
     const { places, numbers, sessions } = batch;
     let digest = this.digest;

@@ -81,7 +81,9 @@ function namesIn(directory: string): string[] {
     return readdirSync(directory);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
-    throw new SynodError('ERR_SYNOD_DIRECTORY', `${directory} cannot be read. Check its permissions.`, { cause: error });
+    throw new SynodError('ERR_SYNOD_DIRECTORY', `${directory} cannot be read. Check its permissions.`, {
+      cause: error,
+    });
   }
 }
 

@@ -313,8 +313,7 @@ class BlockReader {
     this.kind = this.#word(1);
     if (this.kind !== KIND_HEADER && this.kind !== KIND_DATA && this.kind !== KIND_CHUNK_END && this.kind !== KIND_END)
       throw this.damaged('a block has an unknown kind');
-    if ((this.kind === KIND_HEADER) !== (this.#index === 0))
-      throw this.damaged('its header is not the first block');
+    if ((this.kind === KIND_HEADER) !== (this.#index === 0)) throw this.damaged('its header is not the first block');
   }
 
   #readHeader(): number {

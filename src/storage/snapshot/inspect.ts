@@ -58,7 +58,9 @@ function entriesOf(directory: string) {
   try {
     return readdirSync(directory, { withFileTypes: true });
   } catch (cause) {
-    throw new SynodError('ERR_SYNOD_DIRECTORY', `${directory} cannot be read. Check its path and permissions.`, { cause });
+    throw new SynodError('ERR_SYNOD_DIRECTORY', `${directory} cannot be read. Check its path and permissions.`, {
+      cause,
+    });
   }
 }
 

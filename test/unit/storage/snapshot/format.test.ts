@@ -94,7 +94,10 @@ test('verification rejects a snapshot that is truncated, extended, unfinished or
   assert.throws(() => verify(new Uint8Array([...whole, ...new Uint8Array(8)]), []), /ends too early/);
   const longer = new Uint8Array(whole.length + SNAPSHOT_BLOCK_BYTES);
   longer.set(whole);
-  assert.throws(() => verify(longer, [longer.length]), /data follows its end block|a block header is invalid|ends too early/);
+  assert.throws(
+    () => verify(longer, [longer.length]),
+    /data follows its end block|a block header is invalid|ends too early/,
+  );
   assert.throws(() => verify(write([new Uint8Array(8)], false), []), /cut off/);
   assert.throws(() => verify(whole, [], { ...NAME, group: 4 }), /another cluster or shard, or another version/);
 });
