@@ -5,7 +5,7 @@
  *   ledger           transfers between 100,000 accounts by 4,096 callers, on plain state and store-backed
  *   raw              a raw machine, through promises and through a lane
  *   snapshot-store   the longest wait of a command while ten times as many keys are snapshotted
- *   snapshot-plain   the same for as many entries in a Map, and the number of elections
+ *   snapshot-plain   the same for as many entries in a Map, the longest block of a worker, and the number of elections
  */
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -93,11 +93,11 @@ function laneWindow(cluster: Opened): Window {
   };
 }
 
-/** Returns the median rate of each subject. The first round warms up. */
+/** Returns the median rate of each subject. Rounds below 1 warm up. */
 async function inTurns(windows: readonly Window[], { settings }: Context): Promise<number[]> {
   const rounds = settings.smoke ? 1 : ROUNDS;
   const rates = windows.map((): number[] => []);
-  for (let round = settings.smoke ? 1 : 0; round <= rounds; round++) {
+  for (let round = settings.smoke ? 1 : -2; round <= rounds; round++) {
     for (const [i, window] of windows.entries()) {
       const start = performance.now();
       const commands = await window((1000 * settings.seconds) / ROUNDS);
@@ -150,8 +150,9 @@ async function plainSnapshot(context: Context): Promise<Figures> {
   const own = await snapshotWaits('largePlain', OWN, context);
   const base = baseOf(context);
   if (base === undefined) return own;
-  const { longestWaitMs, elections } = await snapshotWaits('largePlain', base, context, [1]);
-  return { ...own, baseWaitMs: longestWaitMs, baseElections: elections, ofBaseWait: own.longestWaitMs / longestWaitMs };
+  const { longestWaitMs, longestBlockMs, elections } = await snapshotWaits('largePlain', base, context, [1]);
+  const ofBaseBlock = own.longestBlockMs / longestBlockMs;
+  return { ...own, baseWaitMs: longestWaitMs, baseBlockMs: longestBlockMs, baseElections: elections, ofBaseBlock };
 }
 
 /** Snapshots all replicas, first beside one caller and then beside many. */
@@ -164,19 +165,38 @@ async function snapshotWaits(name: 'largePlain' | 'largeStore', entry: string, c
     await Promise.all([0, 1, 2, 3].map((n) => cluster.propose('k', [from + n * FILL_BATCH, FILL_BATCH])));
   const electionsBefore = countElections();
   const waits: number[] = [];
+  const blocks: number[] = [];
+  let loadedMedianMs = 0;
   let turn = 0;
   for (const slots of loads) {
     const latency = new Histogram();
     const load = new PromiseLoad(() => cluster.propose('k', [(++turn * 7919) % entries, 1]), slots, latency);
     load.start();
-    await load.window(100 * context.settings.seconds);
+    await load.window(300 * context.settings.seconds);
     const slot = Math.min(...replicas().map(({ appliedWatermark }) => appliedWatermark));
     latency.reset();
     cluster.snapshot(0);
-    while (load.error === undefined && replicas().some(({ snapshot }) => snapshot.watermark < slot)) await delay(20);
+    let block = 0;
+    while (load.error === undefined && replicas().some(({ snapshot }) => snapshot.watermark < slot)) {
+      // A worker answers between two iterations of its event loop.
+      const start = performance.now();
+      await Promise.allSettled(replicas().map((_, replica) => cluster.inspect(0, replica, new Uint8Array(0))));
+      block = Math.max(block, performance.now() - start);
+      await delay(5);
+    }
+    blocks.push(block);
     await load.stop();
     if (load.error !== undefined) throw load.error;
+    loadedMedianMs = latency.quantile(0.5) / 1000;
     waits.push(latency.max / 1000);
   }
-  return { entries, longestWaitMs: waits[0], loadedWaitMs: waits[1], elections: countElections() - electionsBefore };
+  const elections = countElections() - electionsBefore;
+  return {
+    entries,
+    longestBlockMs: blocks[0],
+    longestWaitMs: waits[0],
+    loadedWaitMs: waits[1],
+    loadedMedianMs,
+    elections,
+  };
 }

@@ -21,6 +21,7 @@ const OPEN_OBJECT = 0x7b;
 const CLOSE_OBJECT = 0x7d;
 /** Integers of up to this many digits are exact in a double. */
 const DIGITS_MAX = 15;
+const INTEGER_BYTES_MAX = 11;
 const CACHED_NAMES = 512;
 const LITERALS = [true, false, null].map((value) => ({ value, text: String(value) }));
 
@@ -167,11 +168,28 @@ function writeText(at: number, text: string): number {
   return at + text.length;
 }
 
+/** Writes the decimal digits of a 32-bit integer and returns the next offset. */
+export function writeInteger(bytes: Uint8Array, from: number, value: number): number {
+  if (value < 0) bytes[from] = MINUS;
+  let rest = Math.abs(value) >>> 0;
+  let end = from + (value < 0 ? 2 : 1);
+  for (let power = 10; power <= rest; power *= 10) end += 1;
+  for (let at = end - 1; at >= from + (value < 0 ? 1 : 0); at--) {
+    const tens = (rest / 10) >>> 0;
+    bytes[at] = ZERO + rest - 10 * tens;
+    rest = tens;
+  }
+  return end;
+}
+
 const writeString = (at: number, text: string): number => writeByte(writeText(writeByte(at, QUOTE), text), QUOTE);
 
 function writeValue(at: number, value: unknown): number {
   if (typeof value === 'string') return writeString(at, value);
-  if (typeof value === 'number') return Number.isFinite(value) ? writeText(at, `${value}`) : FAILED;
+  if (typeof value === 'number') {
+    if ((value | 0) === value && at + INTEGER_BYTES_MAX <= SMALL_JSON_BYTES) return writeInteger(output, at, value);
+    return Number.isFinite(value) ? writeText(at, `${value}`) : FAILED;
+  }
   if (typeof value === 'boolean' || value === null) return writeText(at, `${value}`);
   if (typeof value !== 'object' || at >= SMALL_JSON_BYTES || 'toJSON' in value) return FAILED;
   if (Array.isArray(value)) return writeArray(at, value);

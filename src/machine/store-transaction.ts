@@ -4,11 +4,12 @@
  *   get, list ─▶ pending writes, then a kv query        put, delete ─▶ pending writes ─ commit ─▶ one atomic kv command
  */
 import type { Codec } from '../api/codecs.ts';
+import { writeInteger } from '../api/small-json.ts';
 import type { Command, StateMachine } from '../api/state-machine.ts';
 import { decodeAt } from '../api/typed-protocol.ts';
 import { highWord } from '../base/bits.ts';
 import { KEY_BYTES_MAX, PAYLOAD_BYTES_MAX } from '../base/limits.ts';
-import { encodeUtf8, isShortAscii } from '../base/utf8.ts';
+import { encodeUtf8 } from '../base/utf8.ts';
 import { emptyCommand, emptyReply, mixReply } from './command-batch.ts';
 import { encodeRange, encodeUpgrade } from './kv/protocol/encode.ts';
 import {
@@ -60,31 +61,27 @@ function makeBuffers() {
 }
 let buffers: ReturnType<typeof makeBuffers> | undefined;
 
-/** Bytes, or a string that consists of ASCII characters only and so needs no encoding. */
-type Content = Uint8Array | string;
+/** An encoded value, or an integer that stands for its JSON text. */
+type Content = Uint8Array | number;
 
 interface Write {
   name: string;
-  key: Content;
   /** Undefined deletes the key. */
   value: Content | undefined;
   ttlMs: number;
 }
 
 const padded = (length: number): number => (length + 3) & ~3;
-const bytesOf = (content: Content): Uint8Array => (typeof content === 'string' ? encodeUtf8(content) : content);
-
-function copy(target: Uint8Array, at: number, content: Content): void {
-  if (typeof content !== 'string') target.set(content, at);
-  else for (let i = 0; i < content.length; i++) target[at + i] = content.charCodeAt(i);
-}
+const bytesOf = (content: Content): Uint8Array => (typeof content === 'number' ? encodeUtf8(`${content}`) : content);
 
 export class StoreTransaction implements StoreState {
   readonly #kv: StateMachine;
   readonly #codec: Codec<unknown>;
   readonly #isJson: boolean;
   readonly #buffers = (buffers ??= makeBuffers());
-  #writes: Write[] = [];
+  /** The first `#count` are pending. The objects are reused. */
+  readonly #writes: Write[] = [];
+  #count = 0;
   /** The position of each name in `#writes`, once there are many. */
   #index: Map<string, number> | undefined;
   /** `{routing key}`, in the first `#prefixLength` bytes. */
@@ -118,7 +115,8 @@ export class StoreTransaction implements StoreState {
   }
 
   #forgetWrites(): void {
-    if (this.#writes.length > 0) this.#writes = [];
+    if (this.#count > SEARCHED_WRITES_MAX) this.#writes.length = 0;
+    this.#count = 0;
     this.#index = undefined;
   }
 
@@ -133,7 +131,7 @@ export class StoreTransaction implements StoreState {
   #find(name: string): number {
     if (this.#index !== undefined) return this.#index.get(name) ?? -1;
     const writes = this.#writes;
-    for (let i = 0; i < writes.length; i++) if (writes[i].name === name) return i;
+    for (let i = 0; i < this.#count; i++) if (writes[i].name === name) return i;
     return -1;
   }
 
@@ -141,7 +139,7 @@ export class StoreTransaction implements StoreState {
     const pending = this.#find(name);
     if (pending >= 0) return this.#decode(this.#writes[pending].value);
     const { request, reply } = this.#buffers;
-    const keyLength = this.#writeKey(KV_HEADER_BYTES, this.#checkName(name));
+    const keyLength = this.#writeKey(KV_HEADER_BYTES, name);
     request.words[0] = KV_GET | (keyLength << 8);
     request.offset = 0;
     request.length = KV_HEADER_BYTES + padded(keyLength);
@@ -153,14 +151,14 @@ export class StoreTransaction implements StoreState {
 
   list<Value>(prefix = '', { limit = Number.POSITIVE_INFINITY } = {}): { key: string; value: Value }[] {
     if (!(limit >= 0)) throw new RangeError(`Invalid limit: expected a number that is not negative, got ${limit}.`);
-    const keyLength = this.#writeKey(0, this.#checkName(prefix));
-    const found = this.#range(this.#buffers.request.bytes.slice(0, keyLength), limit + this.#writes.length);
-    for (const { name, value } of this.#writes) {
+    const keyLength = this.#writeKey(0, prefix);
+    const found = this.#range(this.#buffers.request.bytes.slice(0, keyLength), limit + this.#count);
+    for (const { name, value } of this.#writes.slice(0, this.#count)) {
       if (value === undefined) found.delete(name);
       else if (name.startsWith(prefix)) found.set(name, bytesOf(value));
     }
     const entries = [...found];
-    if (this.#writes.length > 0) entries.sort(([a], [b]) => Buffer.compare(encodeUtf8(a), encodeUtf8(b)));
+    if (this.#count > 0) entries.sort(([a], [b]) => Buffer.compare(encodeUtf8(a), encodeUtf8(b)));
     return entries.slice(0, limit).map(([key, value]) => ({ key, value: this.#decode(value) as Value }));
   }
 
@@ -199,15 +197,17 @@ export class StoreTransaction implements StoreState {
 
   #write(name: string, value: Content | undefined, ttlMs: number): void {
     if (!this.#isWritable) throw new Error('The state can only be changed inside apply and migrate.');
-    const write = { name, key: this.#checkName(name), value, ttlMs };
     const writes = this.#writes;
-    const pending = this.#find(name);
-    if (pending >= 0) writes[pending] = write;
-    else {
-      this.#index?.set(name, writes.length);
-      writes.push(write);
-      if (writes.length === SEARCHED_WRITES_MAX) this.#index = new Map(writes.map((one, i) => [one.name, i]));
+    let at = this.#find(name);
+    if (at < 0) {
+      at = this.#count++;
+      this.#index?.set(name, at);
     }
+    if (at === writes.length) writes.push({ name, value, ttlMs });
+    writes[at].name = name;
+    writes[at].value = value;
+    writes[at].ttlMs = ttlMs;
+    if (this.#count > SEARCHED_WRITES_MAX) this.#index ??= new Map(writes.map((write, i) => [write.name, i]));
     if (!this.#writesAtOnce) return;
     this.prepare();
     this.commit();
@@ -236,34 +236,34 @@ export class StoreTransaction implements StoreState {
     this.#isWritable = false;
   }
 
-  /** Encodes the pending writes as one atomic command. Throws if they are too large, with nothing written. */
+  /** Encodes the pending writes as one atomic command. Throws if a key is invalid or they are too large, with nothing written. */
   prepare(): void {
     this.#isWritable = false;
     const { request } = this.#buffers;
     const { words, bytes } = request;
     const writes = this.#writes;
     let at = ATOMIC_HEADER_BYTES;
-    for (let i = 0; i < writes.length; i++) {
-      const { key, value, ttlMs } = writes[i];
-      const length = value === undefined ? 0 : value.length;
-      const valueAt = at + ITEM_HEADER_BYTES + padded(this.#prefixLength + key.length);
-      const end = valueAt + padded(length);
+    for (let i = 0; i < this.#count; i++) {
+      const { name, value, ttlMs } = writes[i];
+      const keyLength = this.#writeKey(at + ITEM_HEADER_BYTES, name);
+      const valueAt = at + ITEM_HEADER_BYTES + padded(keyLength);
+      let end = typeof value === 'number' ? writeInteger(bytes, valueAt, value) : valueAt + (value?.length ?? 0);
       if (end > WRITE_BYTES_MAX)
         throw new RangeError(`The command writes more than ${WRITE_BYTES_MAX} bytes. Split it.`);
-      words[(end >> 2) - 1] = 0;
+      if (typeof value === 'object') bytes.set(value, valueAt);
       const word = at >> 2;
-      words[word] = (value === undefined ? ITEM_DELETE : ITEM_PUT) | (this.#writeKey(at + ITEM_HEADER_BYTES, key) << 8);
-      words[word + 1] = length;
+      words[word] = (value === undefined ? ITEM_DELETE : ITEM_PUT) | (keyLength << 8);
+      words[word + 1] = end - valueAt;
       words[word + 2] = 0;
       words[word + 3] = 0;
       words[word + 4] = ttlMs;
       words[word + 5] = highWord(ttlMs);
-      if (value !== undefined) copy(bytes, valueAt, value);
+      while ((end & 3) !== 0) bytes[end++] = 0;
       at = end;
     }
     words[0] = KV_ATOMIC;
     words[1] = 0;
-    words[2] = writes.length;
+    words[2] = this.#count;
     words[3] = 0;
     request.offset = 0;
     request.length = at;
@@ -271,7 +271,7 @@ export class StoreTransaction implements StoreState {
 
   /** Applies what `prepare` encoded, and returns a digest of the writes for comparison between replicas. */
   commit(): number {
-    if (this.#writes.length === 0) return 0;
+    if (this.#count === 0) return 0;
     const { request, reply } = this.#buffers;
     const digest = mixReply(0, request.words, 0, request.length, 0);
     this.#kv.apply(request, reply);
@@ -290,32 +290,40 @@ export class StoreTransaction implements StoreState {
   }
 
   #decode<Value>(content: Content | undefined): Value | undefined {
-    if (typeof content === 'string') return JSON.parse(content) as Value;
-    return content === undefined ? undefined : (this.#codec.decode(content.slice()) as Value);
-  }
-
-  /** Validates a name and returns its encoding. */
-  #checkName(name: string): Content {
-    let key: Content = name;
-    if (!isShortAscii(key)) {
-      if (typeof name !== 'string' || /\p{Surrogate}/u.test(name))
-        throw new TypeError(`Invalid key: expected a well-formed string, got ${String(name)}.`);
-      key = encodeUtf8(name);
-    }
-    const length = this.#prefixLength + key.length;
-    if (length <= KEY_BYTES_MAX) return key;
-    throw new RangeError(`The key has ${length} bytes with its routing key, and the limit is ${KEY_BYTES_MAX}.`);
+    return (typeof content === 'object' ? decodeAt(this.#codec, content, 0, content.length) : content) as
+      | Value
+      | undefined;
   }
 
   /** Writes the prefix, the name and the padding to the request at byte `at`, and returns the key's length. */
-  #writeKey(at: number, name: Content): number {
-    const { bytes, words } = this.#buffers.request;
+  #writeKey(at: number, name: string): number {
+    const { bytes } = this.#buffers.request;
     const prefix = this.#prefix;
-    const prefixLength = this.#prefixLength;
-    const length = prefixLength + name.length;
-    words[((at + padded(length)) >> 2) - 1] = 0;
-    for (let i = 0; i < prefixLength; i++) bytes[at + i] = prefix[i];
-    copy(bytes, at + prefixLength, name);
+    const nameAt = at + this.#prefixLength;
+    for (let to = at; to < nameAt; to++) bytes[to] = prefix[to - at];
+    let end = nameAt + writeName(bytes, nameAt, name);
+    const length = end - at;
+    if (length > KEY_BYTES_MAX)
+      throw new RangeError(`The key has ${length} bytes with its routing key, and the limit is ${KEY_BYTES_MAX}.`);
+    while ((end & 3) !== 0) bytes[end++] = 0;
     return length;
   }
+}
+
+/** Writes a name as UTF-8 and returns its length in bytes. A name that is too long for a key is not written. */
+function writeName(bytes: Uint8Array, at: number, name: string): number {
+  if (typeof name !== 'string') throw new TypeError(`Invalid key: expected a string, got ${String(name)}.`);
+  const { length } = name;
+  if (length > KEY_BYTES_MAX) return length;
+  let all = 0;
+  for (let i = 0; i < length; i++) {
+    const code = name.charCodeAt(i);
+    all |= code;
+    bytes[at + i] = code;
+  }
+  if (all < 0x80) return length;
+  if (/\p{Surrogate}/u.test(name)) throw new TypeError(`Invalid key: ${JSON.stringify(name)} has a lone surrogate.`);
+  const encoded = encodeUtf8(name);
+  bytes.set(encoded, at);
+  return encoded.length;
 }

@@ -2,18 +2,18 @@
 import { copyBytes } from '../api/calls.ts';
 import { json } from '../api/codecs.ts';
 import { writeSmallJson } from '../api/small-json.ts';
-import { encodeUtf8, isShortAscii } from '../base/utf8.ts';
+import { encodeUtf8 } from '../base/utf8.ts';
 
-/** Returns the UTF-8 bytes of the JSON text, or the text itself if it is short and all ASCII. */
-export function storedJson(value: unknown): Uint8Array | string {
-  if (typeof value === 'number' && Number.isFinite(value)) return String(value);
+/** Returns the UTF-8 bytes of the JSON text. A 32-bit integer is returned as it is, to be written by `writeInteger`. */
+export function storedJson(value: unknown): Uint8Array | number {
+  if (typeof value === 'number' && (value | 0) === value) return value | 0;
   const small = writeSmallJson(value);
   if (small !== undefined) return copyBytes(small, 0, small.length);
   const text = JSON.stringify(value) as string | undefined;
   // The codec throws its usual error.
   if (text === undefined) return json.encode(value);
   refuseLossy(value);
-  return isShortAscii(text) ? text : encodeUtf8(text);
+  return encodeUtf8(text);
 }
 
 /** `value` has no cycle, because `JSON.stringify` has accepted it. */

@@ -215,7 +215,10 @@ test('a raw machine is snapshotted at close, unless its snapshot is an empty stu
   const raw = (step: number, image: string): string =>
     `data:text/javascript,export function createMachine() { let sum = 0;
       const query = (q, r) => { r.bytes[r.offset] = sum; r.length = 1; };
-      return { query, apply(c, r) { sum += ${step}; query(c, r); }, snapshot: () => ${image}, restore(chunks) { [[sum]] = chunks; } }; }`;
+      return { query, apply(c, r) { sum += ${step}; query(c, r); }, snapshot: () => ${image}, restore(chunks) { [[sum]] = chunks; } }; }`.replaceAll(
+      '\n',
+      '',
+    );
   const add = async (machine: string) =>
     ((await using(machine, (c) => c.propose('k', Uint8Array.of(0)))) as Uint8Array)[0];
   assert.equal([await add(raw(1, '[]')), await add(raw(1, '[]'))], [1, 2]);

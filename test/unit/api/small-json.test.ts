@@ -17,7 +17,11 @@ const write = (value: unknown): string | undefined => {
 };
 
 test('typical commands take the fast path', () => {
-  for (const value of [{ from: 'ann', to: '', amount: -30 }, [0, true, false, null, {}, []], 'x'.repeat(190)]) {
+  for (const value of [
+    { from: 'ann', to: '', amount: -30 },
+    [0, 9, 10, 2 ** 31 - 1, -(2 ** 31), 2 ** 31, true, false, null, {}, []],
+    'x'.repeat(190),
+  ]) {
     assert.is(write(value), JSON.stringify(value));
     deepStrictEqual(read(JSON.stringify(value)), value);
   }

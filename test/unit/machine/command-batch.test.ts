@@ -91,7 +91,7 @@ test('applyBatch fails like apply if it throws or completes too few replies', ()
     const value = new BatchWriter().begin(0).command(sessions.findByNonce(1, 0), 1, new Uint8Array(8));
     assert.throws(
       () => applier.applyValue(value.bytes, value.words, value.offset, value.length, 1),
-      (error: unknown) => error instanceof MachineFailure && /broken|one answer/.test(String(error.cause)),
+      (error: unknown) => error instanceof MachineFailure && /broken|once per command/.test(String(error.cause)),
     );
   }
 });

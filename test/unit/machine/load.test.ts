@@ -104,9 +104,9 @@ test('a machine that lacks methods is refused, and the methods are named', async
   const path = moduleOf('half.mjs', 'export const createMachine = () => ({ apply() {}, snapshot: 1, restore() {} });');
   const error = await refusal(path);
   assert.is(error.code, 'ERR_SYNOD_MACHINE_MODULE');
-  assert.match(error.message, /lacks query, snapshot\.$/);
+  assert.match(error.message, /lacks query, snapshot\./);
   const none = await refusal(moduleOf('none.mjs', 'export const createMachine = () => undefined;'));
-  assert.match(none.message, /lacks apply, query, snapshot, restore\.$/);
+  assert.match(none.message, /lacks apply, query, snapshot, restore\./);
 });
 
 test('running out of file descriptors produces an error that names the limit', async () => {

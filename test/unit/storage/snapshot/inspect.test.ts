@@ -75,9 +75,9 @@ test('verification counts the chunks of a valid snapshot and describes the probl
   assert.equal(one, [0, 1, 2, null]);
   assert.match(two?.[3] ?? '', /does not match its checksum/);
   assert.is(three?.[3], 'its first block is damaged');
-  assert.is(five?.[3], 'it says slot 4: it was renamed');
+  assert.is(five?.[3], 'its header names slot 4, so it was renamed');
   assert.equal(six, [0, 6, 2, null]);
-  assert.is(moved?.[3], 'it says shard 0: it was moved');
+  assert.is(moved?.[3], 'its header names shard 0, so it was moved');
 });
 
 test('an unreadable directory produces an error that names it', () => {

@@ -82,7 +82,7 @@ test('a reader can finish a removed image, whose memory is not reused until then
   medium.remove(1);
   assert.equal(medium.list(), []);
   const others = [2, 3].map((watermark) => write(medium, watermark, Buffer.from('other')));
-  assert.throws(() => medium.create(4), /every place/);
+  assert.throws(() => medium.create(4), /all memory for snapshots/);
   const [chunk] = readSnapshot(source, nameOf(1), crc32c);
   assert.is(Buffer.from(chunk as Uint8Array).toString(), 'first');
   source.close();
