@@ -8,6 +8,7 @@
 import { SynodError } from '../base/errors.ts';
 import { copyBytes, readUtf8 } from './calls.ts';
 import { type Codec, describeIssues, type Issue, json, type Schema } from './codecs.ts';
+import { refuseJsonLoss } from './json-loss.ts';
 import { tagOf } from './routing.ts';
 import { NOT_SMALL, readSmallJson, writeSmallJson } from './small-json.ts';
 import { StagingBuffer } from './staging-buffer.ts';
@@ -57,8 +58,12 @@ export function typedProtocol(
   isStaged = false,
 ): TypedProtocol {
   const form = textFormOf(codec);
-  const encodeQuery = (key: string, value: unknown): Uint8Array => {
-    const small = codec.encode === json.encode ? writeSmallJson(value) : undefined;
+  const isJson = codec.encode === json.encode;
+  const encode = (key: string, value: unknown, isSchemaOutput: boolean): Uint8Array => {
+    const small = isJson ? writeSmallJson(value) : undefined;
+    // Other machines may have been written for a release that accepted such values.
+    if (isJson && small === undefined && (isSchemaOutput || state === 'store'))
+      refuseJsonLoss(value, isSchemaOutput ? "The schema's output" : 'The command or query', isSchemaOutput);
     const field = small ?? form?.toText(value) ?? codec.encode(value);
     if (state !== 'store' && typeof field !== 'string') return isStaged ? field : (small?.slice() ?? field);
     staging.begin();
@@ -67,8 +72,9 @@ export function typedProtocol(
     return isStaged ? payload : payload.slice();
   };
   return {
-    encodeQuery,
-    encodeCommand: schema === undefined ? encodeQuery : (key, command) => encodeQuery(key, validate(schema, command)),
+    encodeQuery: (key, query) => encode(key, query, false),
+    encodeCommand: (key, command) =>
+      schema === undefined ? encode(key, command, false) : encode(key, validate(schema, command), true),
     decodeReply(bytes, offset = 0, length = bytes.length) {
       const status = bytes[offset];
       if (status === TYPED_OK) return decodeAt(codec, bytes, offset + 1, offset + length);
@@ -95,7 +101,7 @@ function writeKey(key: string): number {
   const tag = typeof key === 'string' ? tagOf(key) : '';
   // The keys `{tag}name` would otherwise be routed to another shard than the command.
   if (tag === '' || tag.includes('}')) {
-    const text = `Invalid routing key ${JSON.stringify(key)}: a store-backed machine needs a string without a stray '}'.`;
+    const text = `Invalid routing key ${JSON.stringify(key)}: a store-backed machine needs a non-empty string without a stray '}'.`;
     throw new SynodError('ERR_SYNOD_KEY', text);
   }
   const length = staging.write(tag, KEYED_HEADER_BYTES);

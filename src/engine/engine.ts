@@ -356,7 +356,7 @@ export class Engine<_Router = unknown> extends Handle {
     )
       return;
     this.warn(
-      'The snapshot at close is incomplete, so the next start replays the log. Start it with the same machine code.',
+      'The snapshot at close is incomplete, so the next start replays the log. Its machine must give the same replies to the logged commands.',
     );
   }
 

@@ -10,14 +10,16 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type AnnouncedMachine, type MachineIdentity, machineLabel } from '../api/machine-identity.ts';
 import { BUILTIN_MACHINES } from '../api/state-machine.ts';
 import { SynodError } from '../base/errors.ts';
-import type { CommonConfig } from '../config/index.ts';
+import type { CommonConfig, Config } from '../config/index.ts';
 import { KV_VERSION_LATEST } from '../machine/kv/protocol/layout.ts';
 import { describeMachine, type HostingOptions, type MachineDescription } from '../machine/load.ts';
 import { SNAPSHOT_FAILURES, SNAPSHOT_WATERMARK } from '../platform/memory/layout.ts';
 import type { StatusReader } from '../platform/memory/status-block.ts';
 import type { Agreement, MachineSetup } from '../replica/worker/protocol.ts';
+import type { OpenedDirectory } from '../storage/datadir/cluster-directory.ts';
 import { mismatch, readJson, writeDurably } from '../storage/datadir/files.ts';
 import { type Detected, detectMachine } from './backup/detect-machine.ts';
+import { shareNewestSnapshots } from './machine-snapshot-sharing.ts';
 
 const MACHINE_FILE = 'machine.json';
 
@@ -34,6 +36,7 @@ export class MachineDeployment {
   /** Read whenever a worker starts. */
   readonly setup: MachineSetup & { agreement: Agreement };
   readonly snapshotsAtClose: boolean;
+  readonly warnings: string[] = [];
   /** Empty if nothing is stored. */
   readonly #directory: string;
   readonly #stored: MachineFile | undefined;
@@ -51,6 +54,8 @@ export class MachineDeployment {
     this.#written = directory !== '' && existsSync(path) ? readJson<MachineFile>(path) : undefined;
     const stored = directory === '' ? undefined : checkDirectory(directory, this.#written, machine);
     this.machine = machine;
+    if (machine.stateProblem !== undefined)
+      this.warnings.push(`The machine's state does not survive a snapshot: ${machine.stateProblem}.`);
     this.#directory = directory;
     this.#stored = stored;
     this.#optionsHash = hashOptions(machineOptions);
@@ -73,9 +78,24 @@ export class MachineDeployment {
     return { ...this.machine.identity, beganAsKv: this.setup.beganAsKv, optionsHash, activeVersion, isInstalled };
   }
 
-  get warnings(): string[] {
-    const { stateProblem } = this.machine;
-    return stateProblem === undefined ? [] : [`The machine's state does not survive a snapshot: ${stateProblem}.`];
+  /**
+   * Lets the replicas of an in-process cluster replay the same slots, if changed code could otherwise give them
+   * different states without being refused. Call it with the directory locked, before the workers start.
+   */
+  alignReplicas(
+    directory: Pick<OpenedDirectory, 'snapshotDirectory' | 'hasLostState' | 'isUnverified'>,
+    { replicas, shards }: Config,
+  ): void {
+    const isPlain = this.machine.definition !== undefined && this.machine.identity.kind === 'user';
+    if (!this.snapshotsAtClose || !(isPlain || this.setup.acceptChangedReplies === true)) return;
+    const intact = Array.from({ length: replicas }, (_, replica) => replica).filter(
+      (one) => !directory.hasLostState(one) && !directory.isUnverified(one),
+    );
+    const warning = shareNewestSnapshots(
+      intact.map((replica) => directory.snapshotDirectory(replica)),
+      shards,
+    );
+    if (warning !== undefined) this.warnings.push(warning);
   }
 
   /** Call it once the workers have restored their snapshots, before any command is accepted. */

@@ -5,17 +5,14 @@
  *   handshake ─▶ announcements ─▶ agreement ─▶ workers ─▶ switch applied ─▶ machine.json, status, later handshakes
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { json } from '../api/codecs.ts';
 import { type AnnouncedMachine, isSameMachine, machineLabel } from '../api/machine-identity.ts';
 import type { ProposeOptions } from '../api/options.ts';
 import type { MachineStatus } from '../api/status.ts';
-import { structured } from '../api/structured-codec.ts';
 import { SynodError } from '../base/errors.ts';
 import { CommandGate } from '../machine/command-gate.ts';
 import { upgradeVersion } from '../machine/kv/protocol/encode.ts';
 import { KV_VERSION, KV_VERSION_LATEST } from '../machine/kv/protocol/layout.ts';
 import { KV_OPCODES_END, startsWithMark } from '../machine/kv/protocol/sidecar-mark.ts';
-import { isJsonCodec } from '../machine/state-image.ts';
 import type { ControlMessage } from '../replica/worker/protocol.ts';
 import { closed } from './calls/errors.ts';
 import { resolveTimeout, validateCallOptions } from './calls/validate.ts';
@@ -65,12 +62,12 @@ export class MachineRollout {
   #lowest: number;
 
   constructor(deployment: MachineDeployment, ports: RolloutPorts) {
-    const { definition, identity } = deployment.machine;
+    const { definition, identity, codecName = null } = deployment.machine;
     this.#deployment = deployment;
     this.#ports = ports;
     this.#lowest = deployment.setup.beganAsKv === true ? NOT_INSTALLED : 0;
     this.#active = new Array<number>(ports.shards).fill(this.#lowest);
-    this.gate = definition && new CommandGate(definition);
+    this.gate = definition && new CommandGate(definition, codecName);
     this.states = new StateComparison(ports, identity.version, (id) => this.#members.get(id)?.machine !== undefined);
   }
 
@@ -186,14 +183,13 @@ export class MachineRollout {
 
   /** The `machine` field of `status()`; absent for the kv machine. */
   get status(): { machine?: MachineStatus } {
-    const { identity, definition } = this.#deployment.machine;
+    const { identity, definition, codecName = null } = this.#deployment.machine;
     if (identity.kind === 'kv') return {};
-    const codec = definition && (definition.codec ?? json);
     const versionOf = (machine?: AnnouncedMachine) => (machine?.kind === identity.kind ? machine.version : null);
     const machine: MachineStatus = {
       name: identity.name ?? null,
       kind: definition === undefined ? 'raw' : identity.kind === 'store' ? 'store' : 'plain',
-      codec: codec === structured ? 'structured' : codec !== undefined && isJsonCodec(codec) ? 'json' : null,
+      codec: codecName,
       isInstalled: this.#lowest !== NOT_INSTALLED,
       version: identity.version,
       activeVersion: Math.max(0, this.#lowest),

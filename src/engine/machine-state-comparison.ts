@@ -83,7 +83,7 @@ export class StateComparison {
     this.#reported.add(shard);
     this.#ports.reportDivergence(
       shard,
-      `The replicas of shard ${shard} have different states at slot ${watermark}, so the machine is not deterministic. Look for I/O, performance.now(), node:crypto or module variables in apply, and for a query that changes the state.`,
+      `The replicas of shard ${shard} have different states at slot ${watermark}. Either their code differed without a new version, or the machine is not deterministic. Look for clocks or randomness in init and migrate; for I/O, performance.now(), node:crypto or module variables in apply; and for a query that changes the state.`,
     );
   }
 }

@@ -5,6 +5,7 @@
 import { readUtf8 } from '../api/calls.ts';
 import { type Codec, json } from '../api/codecs.ts';
 import { tagOf } from '../api/routing.ts';
+import type { MachineStatus } from '../api/status.ts';
 import {
   type CallerDefinition,
   decodeAt,
@@ -15,7 +16,6 @@ import {
 } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
 import { startsWithMark } from './kv/protocol/sidecar-mark.ts';
-import { isBuiltinCodec } from './state-image.ts';
 
 export interface GatedDefinition extends CallerDefinition {
   requiredVersion?(command: unknown): number;
@@ -32,10 +32,14 @@ export class CommandGate {
   readonly #codec: Codec<unknown>;
   readonly #protocol: TypedProtocol;
 
-  constructor(definition: GatedDefinition) {
+  readonly #hasBuiltinCodec: boolean;
+
+  constructor(definition: GatedDefinition, codecName: MachineStatus['codec']) {
     this.#definition = definition;
-    this.#codec = definition.codec ?? json;
-    this.#protocol = typedProtocol(definition);
+    this.#hasBuiltinCodec = codecName !== null;
+    // The machine may have imported another copy of this package, whose `json` would not be recognized here.
+    this.#codec = codecName === 'json' ? json : (definition.codec ?? json);
+    this.#protocol = typedProtocol({ ...definition, codec: this.#codec });
   }
 
   /**
@@ -52,7 +56,7 @@ export class CommandGate {
     if (key !== undefined && (key.includes('}') || !destination.isShardOf(`{${key}}`)))
       throw new SynodError('ERR_SYNOD_KEY', `The body has the routing key ${JSON.stringify(key)} of another shard.`);
     const lacksKey = state === 'store' && key === undefined;
-    if (lacksKey && (destination.key === undefined || !isBuiltinCodec(this.#codec))) return payload;
+    if (lacksKey && (destination.key === undefined || !this.#hasBuiltinCodec)) return payload;
     if (!lacksKey && (!isCommand || schema === undefined)) return payload;
     const decoded = this.#decode(payload, from);
     if (decoded === undefined) return payload;

@@ -6,9 +6,11 @@
 
 import { inspect, types } from 'node:util';
 import { type Codec, json, type Schema } from '../api/codecs.ts';
+import { refuseJsonLoss } from '../api/json-loss.ts';
 import { MACHINE_NAME_LENGTH_MAX } from '../api/machine-identity.ts';
 import { writeSmallJson } from '../api/small-json.ts';
 import type { Command, MachineModule, MachineOptions, PlainState, Reply, StateMachine } from '../api/state-machine.ts';
+import { structured } from '../api/structured-codec.ts';
 import {
   decodeAt,
   KEYED,
@@ -19,14 +21,16 @@ import {
   TYPED_UNDEFINED,
 } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
+import { suggestName } from '../base/suggest.ts';
 import { encodeUtf8, SHORT_LENGTH } from '../base/utf8.ts';
-import { CommandRandom, deterministicSources } from './determinism.ts';
+import { CommandRandom, deterministicSources, WideRandom } from './determinism.ts';
 import { fingerprintState } from './state-fingerprint.ts';
-import { decodeState, encodeState, isBuiltinCodec, stateProblem } from './state-image.ts';
+import { decodeState, encodeState, isBuiltinCodec, isJsonCodec, stateProblem } from './state-image.ts';
 import { finishSteps } from './state-walk.ts';
 import { type StoreState, StoreTransaction, type StoreView } from './store-transaction.ts';
 
-interface CommonDefinition<Command> {
+/** `Input` is the type that callers pass. It differs from `Command` if the schema has defaults or transforms. */
+interface CommonDefinition<Command, Input> {
   /** Up to 64 characters. Directories, snapshots, backups and peers refuse a machine with another name. */
   name?: string;
   /** A whole number, 0 by default. Each shard switches to it at one log position, once every member runs it. */
@@ -35,7 +39,7 @@ interface CommonDefinition<Command> {
   // biome-ignore lint/suspicious/noExplicitAny: reason: one codec for values of several types
   codec?: Codec<any>;
   /** A synchronous Standard Schema. Typed handles and the client endpoint check each command before it is logged. */
-  command?: Schema<Command>;
+  command?: Schema<Command, Input>;
   /**
    * Returns the version that introduced a command. During a rolling deployment, a node holds such a command back until
    * that version is active.
@@ -44,7 +48,8 @@ interface CommonDefinition<Command> {
 }
 
 /** A machine whose state is a JavaScript value in the worker's heap. */
-export interface MachineDefinition<Command, Query, Reply, State> extends CommonDefinition<Command> {
+export interface MachineDefinition<Command, Query, Reply, State, Input = unknown>
+  extends CommonDefinition<Command, Input> {
   init(context: MachineContext): State;
   /** Returns the state for `context.version`. It runs once per shard, at the switch; a throw stops the shard. */
   // biome-ignore lint/suspicious/noExplicitAny: reason: the old state has the type of an earlier version
@@ -61,7 +66,8 @@ export interface MachineDefinition<Command, Query, Reply, State> extends CommonD
 }
 
 /** A machine whose state is the kv keys `{routing key}name`. */
-export interface StoreMachineDefinition<Command, Query, Reply> extends CommonDefinition<Command> {
+export interface StoreMachineDefinition<Command, Query, Reply, Input = unknown>
+  extends CommonDefinition<Command, Input> {
   state: 'store';
   /** A throw discards the writes and rejects this call alone with `ERR_SYNOD_REJECTED`. */
   apply(state: StoreState, command: Command, context: ApplyContext): Reply;
@@ -84,7 +90,7 @@ export type QueryContext = MachineContext & Pick<ApplyContext, 'logTimeMs'>;
 export interface ApplyContext extends MachineContext {
   /** Milliseconds of log time, which never goes backwards and is not calendar time. */
   readonly logTimeMs: number;
-  /** Returns a number in [0, 1). */
+  /** Returns a number in [0, 1). Different shards and clusters may get the same numbers, unlike with `Math.random()`. */
   random(): number;
 }
 
@@ -92,11 +98,16 @@ export interface Machine<Command, Query, Reply, State = unknown> extends Machine
   readonly definition: MachineDefinition<Command, Query, Reply, State>;
 }
 
+/** A schema that accepts anything says nothing about what callers should pass. */
+type CallerCommand<Command, Input> = unknown extends Input ? Command : Input;
+
 type AnyDefinition = MachineDefinition<unknown, unknown, unknown, unknown> & { state?: unknown };
 
 /** The codec's own message differs between Node.js versions. This text is digested, so it must never change. */
 const UNREADABLE = encodeUtf8('The codec of the machine cannot read this command: write it with the same one.');
 const NOTHING = new Uint8Array(0);
+const OPTIONS =
+  'name version codec command requiredVersion state init apply query migrate exportByKey importByKey'.split(' ');
 const REJECTION_LENGTH_MAX = 4096;
 
 /**
@@ -111,27 +122,28 @@ const REJECTION_LENGTH_MAX = 4096;
  *   query: (state) => state.get('total'),
  * });
  */
-export function defineMachine<Command, Query, Reply>(
-  definition: StoreMachineDefinition<Command, Query, Reply>,
-): Machine<Command, Query, Reply, StoreView>;
+export function defineMachine<Command, Query, Reply, Input = Command>(
+  definition: StoreMachineDefinition<Command, Query, Reply, Input>,
+): Machine<CallerCommand<Command, Input>, Query, Reply, StoreView>;
 // biome-ignore lint/suspicious/noExplicitAny: reason: a state that is not named may be anything
-export function defineMachine<Command, Query, Reply, State = any>(
-  definition: MachineDefinition<Command, Query, Reply, State>,
-): Machine<Command, Query, Reply, State>;
+export function defineMachine<Command, Query, Reply, State = any, Input = Command>(
+  definition: MachineDefinition<Command, Query, Reply, State, Input>,
+): Machine<CallerCommand<Command, Input>, Query, Reply, State>;
 export function defineMachine(
   given: object,
-): MachineModule & { definition: unknown; stateProblem?(options: unknown): unknown } {
+): MachineModule & { definition: unknown; codecName?: string | null; stateProblem?(options: unknown): unknown } {
   const definition = given as AnyDefinition;
   checkDefinition(definition);
   const isStore = definition.state === 'store';
+  const { codec = json } = definition;
   return {
     definition,
-    createMachine: ({ machineOptions }: Partial<MachineOptions> = {}) =>
-      isStore ? new StoreMachine(definition, machineOptions) : new TypedMachine(definition, machineOptions),
+    // The engine may be another copy of this package, in which the codecs are other objects.
+    codecName: isJsonCodec(codec) ? 'json' : codec === structured ? 'structured' : null,
+    createMachine: (options) =>
+      isStore ? new StoreMachine(definition, options) : new TypedMachine(definition, options),
     stateProblem: (options) =>
-      isStore
-        ? undefined
-        : stateProblem(definition.init({ version: definition.version ?? 0, options }), definition.codec ?? json),
+      isStore ? undefined : stateProblem(definition.init({ version: definition.version ?? 0, options }), codec),
   };
 }
 
@@ -151,6 +163,20 @@ function checkDefinition(definition: AnyDefinition): void {
     fail(`name must be a string of 1 to ${MACHINE_NAME_LENGTH_MAX} characters, not ${inspect(name)}`);
   if (!Number.isSafeInteger(version) || version < 0) fail(`version must be a whole number, not ${inspect(version)}`);
   if (command !== undefined && command?.['~standard'] === undefined) fail('command must be a Standard Schema');
+  // A definition for an earlier release has none of these three, and may keep helpers in other properties.
+  if (name === undefined && version === 0 && state === undefined) return;
+  for (const [option, value] of Object.entries(definition)) {
+    if (OPTIONS.includes(option)) continue;
+    const meant = (value as Partial<Schema<unknown>> | undefined)?.['~standard']
+      ? 'command'
+      : suggestName(option, OPTIONS);
+    if (meant !== undefined && !(meant in definition)) fail(`${option} is not an option. Use ${meant}`);
+  }
+}
+
+function deepFreeze(value: unknown): unknown {
+  if (typeof value === 'object' && value !== null) Object.values(Object.freeze(value)).forEach(deepFreeze);
+  return value;
 }
 
 /** What both kinds of machine share: decoding, the deterministic context and the encoding of replies. */
@@ -160,7 +186,8 @@ abstract class ValueMachine {
   readonly #sources = deterministicSources();
   readonly #contextRandom = new CommandRandom();
   /** A separate sequence, so that calling `Math.random()` does not shift the values of `context.random()`. */
-  readonly #mathRandom = new CommandRandom();
+  readonly #mathRandom = new WideRandom();
+  readonly #groupId: number;
   /** Asks the leader to log its calendar time with each batch. */
   readonly usesCalendar = true;
   /** No command of this machine begins with a kv opcode. */
@@ -168,8 +195,9 @@ abstract class ValueMachine {
 
   protected readonly options: unknown;
 
-  constructor(definition: AnyDefinition, options?: unknown) {
-    this.options = options;
+  constructor(definition: AnyDefinition, { groupId = 0, machineOptions }: Partial<MachineOptions> = {}) {
+    this.#groupId = groupId;
+    this.options = deepFreeze(structuredClone(machineOptions));
     this.definition = definition;
     this.codec = definition.codec ?? json;
     this.isDistinctFromKv = definition.state === 'store' || isBuiltinCodec(this.codec);
@@ -180,7 +208,7 @@ abstract class ValueMachine {
     const seed = Math.imul(session ^ 0x9e3779b9, 0x85ebca6b) ^ Math.imul(number | 0, 0xc2b2ae35) ^ slot;
     const sources = this.#sources;
     this.#contextRandom.seed = seed;
-    this.#mathRandom.seed = ~seed;
+    this.#mathRandom.seed(command, this.#groupId);
     sources.nowMs = command.calendarMs ?? 0;
     sources.random = this.#mathRandom.next;
     try {
@@ -208,6 +236,9 @@ abstract class ValueMachine {
     if (value instanceof Promise) throw new TypeError('The machine returned a promise, but it must be synchronous.');
     try {
       const small = this.codec.encode === json.encode ? writeSmallJson(value) : undefined;
+      // Only a store-backed machine can refuse such a reply without stopping its shard.
+      if (small === undefined && this.definition.state === 'store' && isJsonCodec(this.codec))
+        refuseJsonLoss(value, 'The reply');
       writeReply(reply, TYPED_OK, small ?? this.codec.encode(value));
     } catch (error) {
       if (value !== undefined) throw error;

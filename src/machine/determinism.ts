@@ -4,6 +4,7 @@
  * The globals are replaced once per thread and behave as usual outside `apply`. The shared state is stored under a
  * global symbol, because a user's module may import another copy of this package than the worker does.
  */
+import type { Command } from '../api/state-machine.ts';
 
 interface Sources {
   /** Calendar time of the command being applied; 0 selects the real clock. */
@@ -30,6 +31,41 @@ export function deterministicSources(): Sources {
   });
   RealDate.prototype.constructor = globals.Date;
   return sources;
+}
+
+/**
+ * The sfc32 generator behind `Math.random()`. Its 128-bit state keeps commands, shards and clusters from sharing a
+ * sequence. The sequence is part of the stored format too.
+ */
+export class WideRandom {
+  readonly #state = new Int32Array(4);
+  #isMixed = false;
+
+  seed({ session, number, slot, calendarMs = 0 }: Command, groupId: number): void {
+    const state = this.#state;
+    state[0] = session ^ Math.imul(groupId, 0x9e3779b1);
+    state[1] = number;
+    state[2] = calendarMs;
+    state[3] = slot;
+    this.#isMixed = false;
+  }
+
+  #word(): number {
+    const state = this.#state;
+    const word = (state[0] + state[1] + state[3]) | 0;
+    state[0] = state[1] ^ (state[1] >>> 9);
+    state[1] = state[2] + (state[2] << 3);
+    state[2] = ((state[2] << 21) | (state[2] >>> 11)) + word;
+    state[3] += 1;
+    return word;
+  }
+
+  readonly next = (): number => {
+    // Most commands draw no number, so the seed is mixed only on demand.
+    for (let round = 0; !this.#isMixed && round < 15; round++) this.#word();
+    this.#isMixed = true;
+    return ((this.#word() >>> 5) * 2 ** 26 + (this.#word() >>> 6)) / 2 ** 53;
+  };
 }
 
 /** A mulberry32 generator. Its sequence is part of the stored format: replayed commands must get the same numbers. */

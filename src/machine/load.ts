@@ -13,6 +13,7 @@ import {
   type MachineOptions,
   type StateMachine,
 } from '../api/state-machine.ts';
+import type { MachineStatus } from '../api/status.ts';
 import type { CallerDefinition } from '../api/typed-protocol.ts';
 import { SynodError } from '../base/errors.ts';
 import { loadNative } from '../platform/addon/binding.ts';
@@ -24,7 +25,11 @@ export type MachineFactory = MachineModule['createMachine'];
 type Declared = { name?: unknown; version?: unknown; state?: unknown };
 type LoadedModule = Partial<MachineModule> &
   Declared & {
-    default?: Partial<MachineModule> & { definition?: Declared; stateProblem?(options: unknown): string | undefined };
+    default?: Partial<MachineModule> & {
+      definition?: Declared;
+      codecName?: MachineStatus['codec'];
+      stateProblem?(options: unknown): string | undefined;
+    };
   };
 
 export interface HostingOptions {
@@ -48,6 +53,7 @@ export interface MachineDescription {
   identity: MachineIdentity;
   /** The argument of `defineMachine`; undefined for other machines. */
   definition: CallerDefinition | undefined;
+  codecName?: MachineStatus['codec'] | undefined;
   /** None of its commands can be mistaken for a kv command. */
   isDistinctFromKv: boolean;
   /** Why its initial state would not survive a snapshot. */
@@ -66,7 +72,8 @@ export async function describeMachine(path: string, machineOptions?: unknown): P
     const { isDistinctFromKv = false } = create({ groupId: 0, replicaIndex: 0, machineOptions }) as {
       isDistinctFromKv?: boolean;
     };
-    return { identity, definition, isDistinctFromKv, stateProblem: module.default.stateProblem(machineOptions) };
+    const { codecName, stateProblem } = module.default;
+    return { identity, definition, codecName, isDistinctFromKv, stateProblem: stateProblem(machineOptions) };
   } catch (cause) {
     throw new SynodError('ERR_SYNOD_MACHINE_MODULE', `init() of ${path} threw: ${String(cause)}`, { cause });
   }

@@ -63,6 +63,10 @@ class Hasher implements StateVisitor {
     else this.#text(String(value));
   }
 
+  hole(): void {
+    this.primitive(undefined);
+  }
+
   leaf(value: object): void {
     this.#begin(4);
     const bytes = bytesOfView(value);

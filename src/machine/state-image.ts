@@ -34,8 +34,12 @@ export function* encodeState(state: unknown, codec: Codec<unknown>): Generator<v
     yield* walkState(state, text);
     if (!text.isDone) return { chunks: text.chunks };
   }
-  const binary = new BinaryWriter();
+  let binary = new BinaryWriter();
   yield* walkState(state, binary);
+  if (binary.sharedBuffers.size > 0) {
+    binary = new BinaryWriter(binary.sharedBuffers);
+    yield* walkState(state, binary);
+  }
   if (binary.unstorable !== undefined) return yield* encodeUnstorable(state, codec, binary.unstorable);
   if (codec === structured && !binary.isExtended) return { chunks: binary.chunks };
   const own = isBuiltinCodec(codec) || binary.hasReferences ? undefined : yield* encodeExactly(state, codec);

@@ -2,6 +2,8 @@
 import { ARRAY, MAP, OBJECT, SET, VALUES_PER_STEP } from './state-walk.ts';
 import { CONTAINER_TAGS, VIEW_TYPES } from './state-writers.ts';
 
+const HOLE = Symbol('hole');
+
 interface OpenContainer {
   value: object;
   kind: number;
@@ -77,10 +79,13 @@ class StateReader {
         return this.#text('utf16le');
       case 'r':
         return this.#objects[this.#count()];
+      case 'h':
+        return HOLE;
       default: {
-        const value = this.#readObject(tag);
-        this.#objects.push(value);
-        return value;
+        // A view is numbered before its buffer.
+        const index = this.#objects.push(this) - 1;
+        this.#objects[index] = this.#readObject(tag);
+        return this.#objects[index];
       }
     }
   }
@@ -88,7 +93,9 @@ class StateReader {
   #readObject(tag: string): object {
     if (tag === 'd') return new Date(this.#bytes.readDoubleLE(this.#skip(8)));
     if (tag === 'y') return this.#content();
-    if (tag === 'x') return new RegExp(this.read() as string, this.read() as string);
+    if (tag === 'x')
+      return Object.assign(new RegExp(this.read() as string, this.read() as string), { lastIndex: this.read() });
+    if (tag === 'V') return this.#readSharingView();
     if (tag === 'v') return this.#readView();
     const kind = tag === 'p' ? OBJECT : CONTAINER_TAGS.indexOf(tag);
     if (kind < 0) throw new RangeError(`The image of the state has the unknown tag '${tag}'.`);
@@ -96,6 +103,12 @@ class StateReader {
     const value = tag === 'p' ? (Object.create(null) as object) : emptyContainer(kind);
     this.#open.push({ value, kind, left: kind === OBJECT || kind === MAP ? 2 * count : count, key: undefined });
     return value;
+  }
+
+  #readSharingView(): object {
+    const type = VIEW_TYPES[this.#count()] as { new (...args: unknown[]): object; BYTES_PER_ELEMENT?: number };
+    const [offset, length, buffer] = [this.read(), this.read(), this.read()];
+    return new type(buffer, offset, (length as number) / (type.BYTES_PER_ELEMENT ?? 1));
   }
 
   #readView(): object {
@@ -114,7 +127,8 @@ function emptyContainer(kind: number): object {
 function add(container: OpenContainer, value: unknown): void {
   const { kind, key } = container;
   container.left -= 1;
-  if (kind === ARRAY) (container.value as unknown[]).push(value);
+  if (value === HOLE) (container.value as unknown[]).length += 1;
+  else if (kind === ARRAY) (container.value as unknown[]).push(value);
   else if (kind === SET) (container.value as Set<unknown>).add(value);
   else if (container.left % 2 === 1) container.key = value;
   else if (kind === MAP) (container.value as Map<unknown, unknown>).set(key, value);

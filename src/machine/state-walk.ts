@@ -18,6 +18,8 @@ export interface StateVisitor {
   readonly isDone: boolean;
   primitive(value: unknown): void;
   leaf(value: object): void;
+  /** An array has no element at this index. */
+  hole(): void;
   /** Returns false to skip the members of a container. `close` is then not called. */
   open(value: object, kind: number, size: number): boolean;
   /** Precedes each member. `key` is set for the property of an object; the key of a map is visited as a value. */
@@ -102,6 +104,7 @@ class Walk {
       visitor.member(at, key);
       if (key !== undefined) this.visit((frame.value as Record<string, unknown>)[key]);
       else if (kind === MAP) this.visit((at & 1) === 0 ? items[at >> 1] : frame.mapValues[at >> 1]);
+      else if (items[at] === undefined && !(at in items)) visitor.hole();
       else this.visit(items[at]);
     }
     return true;

@@ -6,7 +6,9 @@
  *   'p' count key value …      an object without a prototype
  *   'w' length UTF-16          a string with a lone surrogate
  *   'v' type length bytes      a typed array, `DataView` or `ArrayBuffer`; the type is an index into VIEW_TYPES
- *   'x' source flags           a regular expression
+ *   'V' type offset length buffer   a view of an `ArrayBuffer` that the state also reaches in another way
+ *   'x' source flags lastIndex a regular expression
+ *   'h'                        a hole in an array
  */
 import { SHORT_LENGTH } from '../base/utf8.ts';
 import { ARRAY, bytesOfView, OBJECT, type StateVisitor } from './state-walk.ts';
@@ -15,7 +17,7 @@ export const CHUNK_BYTES = 1 << 18;
 /** The order is part of the format. */
 export const VIEW_TYPES = [
   ...[ArrayBuffer, DataView, Buffer, Int8Array, Uint8ClampedArray, Int16Array, Uint16Array, Int32Array, Uint32Array],
-  ...[Float32Array, Float64Array, BigInt64Array, BigUint64Array],
+  ...[Float32Array, Float64Array, BigInt64Array, BigUint64Array, Uint8Array],
 ] as const;
 /** The tags of containers, by the kinds of machine/state-walk. */
 export const CONTAINER_TAGS = 'aeom';
@@ -25,6 +27,8 @@ const STRUCTURED_DEPTH_MAX = 1000;
 /** V8 limits a `Set` to 2^24 entries, and blocks while it grows a large one. */
 const SET_SIZE_MAX = 1 << 22;
 const LONE_SURROGATE = /\p{Surrogate}/u;
+
+const viewTypeOf = (prototype: unknown): number => VIEW_TYPES.findIndex((view) => view.prototype === prototype);
 
 class ChunkWriter {
   readonly #chunks: Uint8Array[] = [];
@@ -138,6 +142,10 @@ export class JsonWriter extends ChunkWriter implements StateVisitor {
     this.isDone = true;
   }
 
+  hole(): void {
+    this.isDone = true;
+  }
+
   open(value: object, kind: number): boolean {
     const isJson = kind === ARRAY || (kind === OBJECT && Object.getPrototypeOf(value) !== null);
     if (!isJson || this.#seen.add(value) >= 0) this.isDone = true;
@@ -165,7 +173,15 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
   isExtended = false;
   hasReferences = false;
   readonly #seen = new SeenObjects();
+  readonly #buffers = new Set<object>();
+  /** The buffers that several values use. If the walk adds one, it must be repeated with a new writer. */
+  readonly sharedBuffers: Set<object>;
   #depth = 0;
+
+  constructor(sharedBuffers: Iterable<object> = []) {
+    super();
+    this.sharedBuffers = new Set(sharedBuffers);
+  }
 
   #tag(tag: string): void {
     this.byte(tag.charCodeAt(0));
@@ -244,14 +260,35 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
   leaf(value: object): void {
     if (this.#isRepeated(value)) return;
     const prototype: unknown = Object.getPrototypeOf(value);
-    if (prototype === Date.prototype) this.#double('d', (value as Date).getTime());
+    if (this.#isSharingView(value, prototype)) this.#sharingView(value as ArrayBufferView, prototype);
+    else if (prototype === Date.prototype) this.#double('d', (value as Date).getTime());
     else if (prototype === Uint8Array.prototype) this.#content('y', value as Uint8Array);
     else this.#extendedLeaf(value, prototype);
   }
 
+  hole(): void {
+    this.isExtended = true;
+    this.#tag('h');
+  }
+
+  /** A `Buffer` does not count, because unrelated ones share Node's pool. */
+  #isSharingView(value: object, prototype: unknown): boolean {
+    const buffer = ArrayBuffer.isView(value) ? value.buffer : value;
+    if (!(buffer instanceof ArrayBuffer) || prototype === Buffer.prototype || viewTypeOf(prototype) < 0) return false;
+    if (this.#buffers.size === this.#buffers.add(buffer).size) this.sharedBuffers.add(buffer);
+    return buffer !== value && this.sharedBuffers.has(buffer);
+  }
+
+  #sharingView({ buffer, byteOffset, byteLength }: ArrayBufferView, prototype: unknown): void {
+    this.#word('V', viewTypeOf(prototype));
+    this.primitive(byteOffset);
+    this.primitive(byteLength);
+    this.leaf(buffer);
+  }
+
   #extendedLeaf(value: object, prototype: unknown): void {
     this.isExtended = true;
-    const type = VIEW_TYPES.findIndex((view) => view.prototype === prototype);
+    const type = viewTypeOf(prototype);
     if (type >= 0) {
       this.#word('v', type);
       this.#content('y', bytesOfView(value) as Uint8Array);
@@ -259,6 +296,7 @@ export class BinaryWriter extends ChunkWriter implements StateVisitor {
       this.#tag('x');
       this.#string('s', (value as RegExp).source);
       this.#string('s', (value as RegExp).flags);
+      this.primitive(Number((value as RegExp).lastIndex));
     } else this.#refuse(`an instance of ${value.constructor?.name}`);
   }
 

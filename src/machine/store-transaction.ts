@@ -3,6 +3,7 @@
  *
  *   get, list ─▶ pending writes, then a kv query        put, delete ─▶ pending writes ─ commit ─▶ one atomic kv command
  */
+import { inspect } from 'node:util';
 import type { Codec } from '../api/codecs.ts';
 import { writeInteger } from '../api/small-json.ts';
 import type { Command, StateMachine } from '../api/state-machine.ts';
@@ -149,7 +150,9 @@ export class StoreTransaction implements StoreState {
       : undefined;
   }
 
-  list<Value>(prefix = '', { limit = Number.POSITIVE_INFINITY } = {}): { key: string; value: Value }[] {
+  list<Value>(prefix = '', options: { limit?: number } = {}): { key: string; value: Value }[] {
+    checkOptions('list', options, 'limit');
+    const { limit = Number.POSITIVE_INFINITY } = options;
     if (!(limit >= 0)) throw new RangeError(`Invalid limit: expected a number that is not negative, got ${limit}.`);
     const keyLength = this.#writeKey(0, prefix);
     const found = this.#range(this.#buffers.request.bytes.slice(0, keyLength), limit + this.#count);
@@ -159,7 +162,7 @@ export class StoreTransaction implements StoreState {
     }
     const entries = [...found];
     if (this.#count > 0) entries.sort(([a], [b]) => Buffer.compare(encodeUtf8(a), encodeUtf8(b)));
-    return entries.slice(0, limit).map(([key, value]) => ({ key, value: this.#decode(value) as Value }));
+    return entries.slice(0, limit).map(([key, value]) => ({ key, value: this.#decodeEntry(key, value) as Value }));
   }
 
   /** Reads pages until `count` entries are found. A kv machine that was never upgraded has no ranges. */
@@ -185,6 +188,7 @@ export class StoreTransaction implements StoreState {
 
   put(name: string, value: unknown, options?: { ttlMs?: number }): void {
     const ttlMs = options?.ttlMs;
+    if (options !== undefined) checkOptions('put', options, 'ttlMs');
     if (ttlMs !== undefined && !(Number.isInteger(ttlMs) && ttlMs > 0 && ttlMs <= TTL_MS_MAX))
       throw new RangeError(`Invalid ttlMs: expected a positive whole number of milliseconds, got ${ttlMs}.`);
     // A codec may return its argument or reuse a buffer.
@@ -289,6 +293,14 @@ export class StoreTransaction implements StoreState {
     this.#kv[method](request, reply);
   }
 
+  #decodeEntry(name: string, value: Uint8Array): unknown {
+    try {
+      return this.#decode(value);
+    } catch (cause) {
+      throw new Error(`The key ${JSON.stringify(name)} cannot be decoded: ${(cause as Error)?.message}`, { cause });
+    }
+  }
+
   #decode<Value>(content: Content | undefined): Value | undefined {
     return (typeof content === 'object' ? decodeAt(this.#codec, content, 0, content.length) : content) as
       | Value
@@ -308,6 +320,11 @@ export class StoreTransaction implements StoreState {
     while ((end & 3) !== 0) bytes[end++] = 0;
     return length;
   }
+}
+
+function checkOptions(method: string, options: unknown, known: string): void {
+  if (typeof options === 'object' && options !== null && Object.keys(options).every((name) => name === known)) return;
+  throw new TypeError(`Invalid options for ${method}: expected { ${known} }, got ${inspect(options)}.`);
 }
 
 /** Writes a name as UTF-8 and returns its length in bytes. A name that is too long for a key is not written. */

@@ -23,8 +23,8 @@ export interface Random {
 export interface SimulateOptions<Command, State> {
   /** Generates a command. It must take all its randomness from `random`, so that a seed reproduces the run. */
   command(random: Random): Command;
-  /** Called after every command on every replica. It throws if the state is invalid. */
-  invariant?(state: State): void;
+  /** Called after every command on every replica. It throws or returns false if the state is invalid. */
+  invariant?(state: State): unknown;
   /** The number of runs. The default is 100. */
   seeds?: number;
   /** Repeats only the run with this seed, as given in a failure's message. */
@@ -43,6 +43,8 @@ export interface SimulateOptions<Command, State> {
 export interface SimulateReport {
   seeds: number;
   commands: number;
+  /** The commands that a store-backed machine rejected. If that is all of them, the runs have tested nothing. */
+  rejected: number;
   faults: Record<Fault, number>;
 }
 
@@ -78,8 +80,11 @@ export async function simulate<M extends AnyMachine>(
     (options.upgradeFrom.definition.version ?? 0) >= (machine.definition.version ?? 0)
   )
     throw new SynodError('ERR_SYNOD_CONFIG', 'upgradeFrom must have a lower version than the machine.');
+  const unknown = options.faults?.find((fault) => !FAULTS.includes(fault));
+  if (unknown !== undefined)
+    throw new SynodError('ERR_SYNOD_CONFIG', `Invalid fault: expected one of ${FAULTS.join(', ')}, got '${unknown}'.`);
   const { seed, seeds = SEEDS, command } = options;
-  const report: SimulateReport = { seeds: 0, commands: 0, faults: emptyCounts() };
+  const report: SimulateReport = { seeds: 0, commands: 0, rejected: 0, faults: emptyCounts() };
   const tried = { machine, options, memory: new SimulatedMemory(options.replicas ?? REPLICAS) };
   const first = seed ?? 1;
   for (let world = first; world < first + (seed === undefined ? seeds : 1); world++) {
@@ -158,6 +163,7 @@ class World {
       this.#upgrade(answered);
     }
     this.#report.commands += this.#commands.length;
+    this.#report.rejected += this.#machines.rejected;
     this.#heal();
     while (!this.#cluster.isSettled) this.#pass();
     this.#machines.compareStates();
@@ -250,7 +256,7 @@ class World {
 
 /** Shrinks the list of commands while the run still fails, and returns an error that lists the rest. */
 function failed(tried: Tried, seed: number, commands: readonly unknown[], failure: Failure): Error {
-  const unread = { seeds: 0, commands: 0, faults: emptyCounts() };
+  const unread = { seeds: 0, commands: 0, rejected: 0, faults: emptyCounts() };
   let [left, { cause }] = [commands, failure];
   for (let size = Math.ceil(left.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
     for (let at = 0; at < left.length; ) {

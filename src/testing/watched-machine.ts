@@ -6,6 +6,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { MachineIdentity } from '../api/machine-identity.ts';
 import type { MachineModule, MachineOptions, Reply, StateMachine } from '../api/state-machine.ts';
+import { TYPED_REJECTED } from '../api/typed-protocol.ts';
 import type { Machine, TypedMachine } from '../machine/define-machine.ts';
 import { KvSidecar } from '../machine/kv/sidecar.ts';
 import type { MachineFactory } from '../machine/load.ts';
@@ -18,11 +19,14 @@ export interface Failure {
   cause: unknown;
 }
 
+/** The calendar time at which every run begins. */
+const START_MS = Date.UTC(2030, 0, 1);
+
 export class WatchedMachines {
   readonly #module: MachineModule;
-  readonly #invariant: ((state: unknown) => void) | undefined;
+  readonly #invariant: ((state: unknown) => unknown) | undefined;
   /** The expected replies by request number. */
-  readonly #replies = new Map<number, Uint8Array>();
+  readonly #replies = new Map<number, { reply: Uint8Array; version: number }>();
   /** Each replica's machine since its last start. */
   readonly #machines: { machine: StateMachine; own: TypedMachine }[] = [];
   /** The replicas that still start with the previous version of the machine. */
@@ -30,7 +34,7 @@ export class WatchedMachines {
   /** The first failure of the run. */
   failure: Failure | undefined;
 
-  constructor(module: MachineModule, invariant: ((state: unknown) => void) | undefined) {
+  constructor(module: MachineModule, invariant: ((state: unknown) => unknown) | undefined) {
     this.#module = module;
     this.#invariant = invariant;
   }
@@ -46,10 +50,13 @@ export class WatchedMachines {
       // A throw would stop the shard; here it ends the run.
       apply: (command, reply) =>
         this.#watch(() => {
+          // The leader's real clock would keep a seed from reproducing its run.
+          command.calendarMs = START_MS + command.logTimeMs;
           machine.apply(command, reply);
-          this.#compare(command.number, reply);
+          this.#compare(command.number, reply, declaredBy(module).version);
           // The invariant is written for the state of the new version.
-          if ((command.version ?? 0) === declaredBy(this.#module).version) this.#invariant?.(own.state);
+          const isCurrent = (command.version ?? 0) === declaredBy(this.#module).version;
+          if (isCurrent && this.#invariant?.(own.state) === false) throw new Error('The invariant returned false.');
         }),
       declared: declaredBy(module),
       usesCalendar: own.usesCalendar,
@@ -69,11 +76,24 @@ export class WatchedMachines {
     }
   }
 
-  #compare(number: number, { bytes, offset, length }: Reply): void {
+  /** `version` is that of the replica's code. */
+  #compare(number: number, { bytes, offset, length }: Reply, version: number): void {
     const reply = bytes.slice(offset, offset + length);
-    const first = this.#replies.get(number) ?? reply;
+    const first = this.#replies.get(number) ?? { reply, version };
     this.#replies.set(number, first);
-    if (Buffer.compare(reply, first) !== 0) throw differs(`the reply to command ${number}`);
+    if (Buffer.compare(reply, first.reply) === 0) return;
+    const [one, other] = [first.reply, reply].map((text) =>
+      JSON.stringify(new TextDecoder().decode(text.slice(1, 200))),
+    );
+    if (version === first.version) throw differs(`the reply to command ${number}`, ` (${one} and ${other})`);
+    throw new Error(
+      `The reply to command ${number} differs between version ${first.version} (${one}) and version ${version} (${other}). Keep the old rules until context.version changes.`,
+    );
+  }
+
+  /** The number of commands that a store-backed machine rejected by throwing. */
+  get rejected(): number {
+    return [...this.#replies.values()].filter(({ reply }) => reply[0] === TYPED_REJECTED).length;
   }
 
   /** Throws if two replicas that applied the same commands have different states. */
@@ -95,5 +115,5 @@ function declaredBy(module: MachineModule & { definition?: { name?: string; vers
   return { kind: 'user', name: module.definition?.name, version: module.definition?.version ?? 0 };
 }
 
-const differs = (what: string): Error =>
-  new Error(`${what} differs between replicas: the machine depends on more than state and command`);
+const differs = (what: string, values = ''): Error =>
+  new Error(`${what} differs between replicas${values}: the machine depends on more than state and command`);

@@ -249,6 +249,32 @@ test('after a crash, code that answers differently is refused, unless that is ac
   assert.is(await accepted.read('k', 0), -1);
 });
 
+test('after a crash, changed code gives all replicas the same state although their snapshots differ', async () => {
+  const withFee = (fee: number) =>
+    define(`init: () => ({ sum: 0 }), query: (s) => s.sum, apply: (s, c) => (s.sum += c + ${fee})`);
+  const directory = join(root, 'crashed');
+  {
+    await using cluster = await open(withFee(0), { replicas: 3 });
+    const replicas = () => cluster.status().shards[0].replicas;
+    await cluster.propose('k', 10);
+    await until(() => replicas().every(({ commands }) => commands === 1));
+    cluster.snapshot(0);
+    await until(() => replicas().every(({ snapshot }) => snapshot.taken > 0));
+    await cluster.propose('k', 10);
+    await until(() => replicas().every(({ commands }) => commands === 2));
+    cpSync(data(), directory, {
+      recursive: true,
+      filter: (path) => !/(lock|\.next|\.tmp|spare.*|replica-0.*\.snap)$/.test(path),
+    });
+  }
+  for (const acceptChangedReplies of [true, false]) {
+    await using cluster = await open(withFee(1), { directory, replicas: 3, acceptChangedReplies });
+    assert.is(await cluster.read('k', 0), 21);
+    for (const replica of [0, 1, 2])
+      await until(async () => json.decode((await cluster.inspect(0, replica, json.encode(0))).reply.slice(1)) === 21);
+  }
+});
+
 /** The watermark of the last reply checkpoint at the start of a log. */
 function lastCheckpoint(log: string): number {
   const words = new Int32Array(readFileSync(join(log, segmentFileName(0))).buffer, 0, 1 << 16);

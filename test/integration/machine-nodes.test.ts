@@ -108,6 +108,7 @@ for (const kind of ['store-backed', 'raw']) {
     await deploy(0, machine);
     assert.is(nodes[0].status().machine?.isInstalled, false);
     assert.is(await codeOf(add(0, { timeout: 1 })), 'ERR_SYNOD_UPGRADING');
+    if (!isRaw) assert.match(await nodes[0].read('k', 0).then(String, String), /not installed/);
     if (isRaw) {
       nodes[0].snapshot(0);
       await until(() => nodes[0].status().shards[0].snapshot.taken > 0);

@@ -87,6 +87,11 @@ export class KvSidecar implements StateMachine {
     return this.#takesUnmarkedKv && command.length > 0 && command.bytes[command.offset] < KV_OPCODES_END;
   }
 
+  /** True if the payload is certainly not for the kv machine. */
+  #isForOwn({ bytes, words, offset, length }: Command): boolean {
+    return this.#takesUnmarkedKv && bytes[offset] >= KV_OPCODES_END && !isMarked(words, offset >> 2, length);
+  }
+
   apply(command: Command, reply: Reply): void {
     if (this.#routesToKv(command)) this.#openKv().apply(command, reply);
     else this.own.apply(command, reply);
@@ -116,6 +121,7 @@ export class KvSidecar implements StateMachine {
   }
 
   query(query: Command, reply: Reply): void {
+    if (!this.#isInstalled && this.#isForOwn(query)) throw new Error('The machine is not installed on every node yet.');
     if (!this.#routesToKv(query)) this.own.query(query, reply);
     else if (this.#kv !== undefined) this.#kv.query(query, reply);
     else {
@@ -228,7 +234,7 @@ function* bothImages(kv: StateMachine, own: Pick<StateMachine, 'snapshot'>): Gen
 
 function* refuseEmpty(chunks: Iterable<Uint8Array>): Generator<Uint8Array> {
   let bytes = 0;
-  for (const chunk of chunks) {
+  for (const chunk of chunks /* reason: snapshots are not on the hot path */) {
     bytes += chunk.length;
     yield chunk;
   }

@@ -57,7 +57,7 @@ export function verifyReplay(driver: GroupDriver, onStep: () => void): void {
     if (driver.applier.digest !== (digest | 0)) {
       throw new SynodError(
         'ERR_SYNOD_REPLAY_DIFFERS',
-        `This code answers commands in slots ${verified} to ${watermark - 1} of shard ${driver.groupId} differently than the code that acknowledged them. Start the previous code once and close it after a snapshot, or set acceptChangedReplies to keep the new outcome.`,
+        `This code answers commands in slots ${verified} to ${watermark - 1} of shard ${driver.groupId} differently than the code that acknowledged them. Start the previous code once, with its machineOptions, and close it cleanly, or set acceptChangedReplies to keep the new outcome.`,
       );
     }
     verified = watermark;

@@ -335,7 +335,7 @@ export class DivergenceError extends Error {
   readonly slot: number;
 
   constructor(slot: number) {
-    super('replies differ from those of most replicas');
+    super('its replies or its state differ from those of most replicas');
     this.slot = slot;
   }
 }

@@ -1,9 +1,9 @@
 /** Commands, queries and snapshots of a `defineMachine` machine, and commands that its codec cannot decode. */
 import { suite } from 'uvu';
 import * as assert from 'uvu/assert';
-import { json, text } from '../../../src/api/codecs.ts';
-import { TYPED_OK, TYPED_REFUSED } from '../../../src/api/typed-protocol.ts';
-import { defineMachine } from '../../../src/machine/define-machine.ts';
+import { json, type Schema, text } from '../../../src/api/codecs.ts';
+import { TYPED_OK, TYPED_REFUSED, typedProtocol } from '../../../src/api/typed-protocol.ts';
+import { defineMachine, type Machine } from '../../../src/machine/define-machine.ts';
 import { MachineCalls } from '../../support/machine-calls.ts';
 import { runSteps } from '../../support/run-steps.ts';
 
@@ -51,6 +51,36 @@ test("the reply to an undecodable command does not depend on the codec's error m
   });
   assert.equal(replies[1], replies[0]);
   assert.equal(replies[2], replies[0]);
+});
+
+test('Math.random differs between shards and is equal between replicas', () => {
+  const machine = defineMachine({ init: () => ({}), apply: () => Math.random(), query: () => 0 });
+  const [first, replica, other] = [
+    [0, 0],
+    [0, 1],
+    [1, 0],
+  ].map(([groupId, replicaIndex]) =>
+    json.decode(new MachineCalls(machine.createMachine({ groupId, replicaIndex })).apply(json.encode(0)).slice(1)),
+  );
+  assert.is(replica, first);
+  assert.ok(other !== first && first >= 0 && first < 1);
+});
+
+test("callers pass the schema's input, and an output that JSON would change is refused", () => {
+  const command: Schema<Date, string> = {
+    '~standard': { validate: (value) => ({ value: new Date(value as string) }) },
+  };
+  const machine = defineMachine({ state: 'store', command, apply: (_, date) => date.getTime(), query: () => 0 });
+  const typed: Machine<string, unknown, number> = machine;
+  assert.throws(() => typedProtocol(typed.definition).encodeCommand('k', '2030-01-01'), /contains a Date.*structured/);
+  assert.throws(() => typedProtocol({ state: 'store' }).encodeCommand('k', [new Map()]), /contains a Map/);
+});
+
+test('a misspelled option is refused, and other properties are left to the machine', () => {
+  const definition = { ...dice.definition, name: 'dice', helper: 1 };
+  defineMachine(definition);
+  assert.throws(() => defineMachine({ ...definition, ...{ schema: { '~standard': {} } } }), /schema is not.*command/);
+  assert.throws(() => defineMachine({ ...definition, ...{ verison: 2 } }), /verison is not.*version/);
 });
 
 test.run();

@@ -59,6 +59,24 @@ test('shared references, cycles and deep chains are restored', () => {
   assert.is(hashOf(roundTrip(chain, structured)), hashOf(chain));
 });
 
+test('views of one buffer, holes in arrays and the position of a regular expression are restored', () => {
+  const bytes = new Uint8Array(16);
+  const state = {
+    bytes,
+    words: new Int32Array(bytes.buffer, 8, 1),
+    raw: bytes.buffer,
+    holes: new Array(2),
+    pattern: /a/g,
+  };
+  state.pattern.lastIndex = 3;
+  for (const codec of [json, structured]) {
+    const restored = roundTrip(state, codec);
+    deepStrictEqual(restored, state);
+    restored.words[0] = 7;
+    assert.equal([restored.bytes[8], restored.bytes.buffer === restored.raw, restored.pattern.lastIndex], [7, true, 3]);
+  }
+});
+
 test('no step of a large state visits more than VALUES_PER_STEP values', () => {
   let reads = 0;
   const counted = { enumerable: true, get: () => ++reads };

@@ -59,4 +59,11 @@ test('an invalid key or an oversized command is refused before anything is writt
   }
 });
 
+test('an unknown option is refused', () => {
+  const transaction = new StoreTransaction(new KvMachine(), json);
+  begin(transaction);
+  assert.throws(() => transaction.put('a', 1, { ttl: 5 } as object), /expected { ttlMs }, got { ttl: 5 }/);
+  assert.throws(() => transaction.list('', 5 as never), /expected { limit }, got 5/);
+});
+
 test.run();

@@ -96,7 +96,7 @@ test('an upgrade passes if it keeps the old rules until the switch, and fails if
         options,
       ),
     ),
-    /differs between replicas/,
+    /differs between version . .* and version/,
   );
 });
 
@@ -119,6 +119,21 @@ test('a store-backed machine is simulated, and a rejected command leaves no trac
     },
   });
   assert.ok(highest > 0);
+});
+
+test('an unknown fault is refused, an invariant may return false, and rejections are counted', async () => {
+  const machine = defineMachine<number, null, number>({
+    state: 'store',
+    query: () => 0,
+    apply() {
+      throw new Error('always');
+    },
+  });
+  const options = { command: () => 1, seeds: 2 };
+  assert.match(await messageOf(simulate(machine, { ...options, faults: ['x' as 'disk'] })), /Invalid fault.*'x'/);
+  assert.match(await messageOf(simulate(machine, { ...options, invariant: () => false })), /returned false/);
+  const { commands, rejected } = await simulate(machine, options);
+  assert.is(rejected, commands);
 });
 
 test.run();

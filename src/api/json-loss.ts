@@ -1,0 +1,34 @@
+/** Finds the parts of a value that JSON would silently change. */
+import { noValue } from './codecs.ts';
+
+/** Deeper values are left to `JSON.stringify`, which also reports cycles. */
+const DEPTH_MAX = 64;
+
+/**
+ * Throws ERR_SYNOD_VALUE if JSON would turn a part of `value` into `{}` or `null`. Objects with `toJSON`, such as dates,
+ * are refused only if `mustKeepTypes`. `what` is the subject of the message.
+ */
+export function refuseJsonLoss(value: unknown, what: string, mustKeepTypes = false): void {
+  const lost = findLoss(value, mustKeepTypes, []);
+  if (lost === undefined) return;
+  throw noValue(
+    `${what} contains ${lost}, which JSON cannot keep. Convert it, or give the machine the codec \`structured\`.`,
+  );
+}
+
+function findLoss(value: unknown, mustKeepTypes: boolean, ancestors: object[]): string | undefined {
+  if (typeof value === 'number') return Number.isFinite(value) ? undefined : String(value);
+  if (typeof value !== 'object' || value === null) return undefined;
+  if (ancestors.length > DEPTH_MAX || ancestors.includes(value)) return undefined;
+  const hasOwnForm = typeof (value as { toJSON?: unknown }).toJSON === 'function';
+  if (hasOwnForm && !mustKeepTypes && !ArrayBuffer.isView(value)) return undefined;
+  const isOrdinary = Array.isArray(value) || Object.prototype.toString.call(value) === '[object Object]';
+  if (hasOwnForm || !isOrdinary) return `a ${value.constructor?.name}`;
+  ancestors.push(value);
+  for (const member of Object.values(value)) {
+    const lost = findLoss(member, mustKeepTypes, ancestors);
+    if (lost !== undefined) return lost;
+  }
+  ancestors.pop();
+  return undefined;
+}

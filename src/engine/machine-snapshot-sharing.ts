@@ -1,0 +1,40 @@
+/**
+ * Gives all replicas of an in-process cluster the newest snapshot that any of them has. Replicas snapshot at different
+ * slots, so after a crash each would replay another part of the log, and changed code would make their states differ.
+ */
+import { copyFileSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { makeDirectory, syncDirectory, syncFile } from '../storage/datadir/files.ts';
+import { listSnapshots, snapshotFileName } from '../storage/snapshot/file-store.ts';
+
+/**
+ * `homes` are the replicas' snapshot directories, and no worker may be running. A copy looks like a snapshot that the
+ * replica received from a peer just before it stopped. Returns a warning if a copy failed.
+ */
+export function shareNewestSnapshots(homes: readonly string[], shards: number): string | undefined {
+  try {
+    for (let shard = 0; shard < shards; shard++) {
+      const folders = homes.map((home) => join(home, `group-${shard}`));
+      const newest = folders.map((folder) => listSnapshots(folder).at(-1) ?? 0);
+      const watermark = Math.max(...newest);
+      for (const [replica, folder] of folders.entries())
+        if (newest[replica] < watermark) copy(folders[newest.indexOf(watermark)], folder, snapshotFileName(watermark));
+    }
+    return undefined;
+  } catch (error) {
+    return `The newest snapshots could not be copied to all replicas: ${String(error)}. If the machine's code has changed since a crash, their states may now differ.`;
+  }
+}
+
+function copy(from: string, to: string, name: string): void {
+  const temporary = join(to, `${name}.0.tmp`);
+  makeDirectory(to);
+  try {
+    copyFileSync(join(from, name), temporary);
+    syncFile(temporary);
+    renameSync(temporary, join(to, name));
+  } finally {
+    rmSync(temporary, { force: true });
+  }
+  syncDirectory(to);
+}
