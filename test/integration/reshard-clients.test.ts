@@ -162,7 +162,7 @@ long('the programs of the manual print what their comments say', () => {
 });
 
 long("the manual's script moves three nodes to five shards", async () => {
-  const output = await paste(`set -e\n${blocksOf('sh')[0]}`);
+  const output = await paste(`set -e\ntrap 'kill $PIDS 2>/dev/null || true' EXIT\n${blocksOf('sh')[0]}`);
   assert.match(output, /new-3: 5 shards[\s\S]*^hello/m);
 });
 

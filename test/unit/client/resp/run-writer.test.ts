@@ -159,5 +159,22 @@ for (const [protocol, options] of [
     for (const i of range(20)) assert.is((await kv(next.cluster.process()).get(`k${i}`))?.value, 'v');
   });
 
+  test('a write that may have been applied before the shard count changed is not sent again', async () => {
+    const old = await serve(upgraded(1), options);
+    await using client = openClient({ url: old.url });
+    await kv(client).put('a', '0');
+    const arrived = new Promise<void>((resolve) => {
+      old.target.propose = () => new Promise(() => resolve());
+    });
+    const outcome = codeOf(kv(client).increment('a'));
+    await arrived;
+    const listen = old.endpoint.address;
+    await old.endpoint.close(10);
+    const next = await serve(upgraded(4), { ...options, listen });
+    cleanups.push(() => next.endpoint.close(10));
+    assert.is(await outcome, 'ERR_SYNOD_OUTCOME_UNKNOWN');
+    assert.is(await kv(client).get('a'), undefined);
+  });
+
   test.run();
 }
