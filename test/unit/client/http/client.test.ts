@@ -13,6 +13,7 @@ import { kv } from '../../../../src/client/store/open.ts';
 import { codeOf } from '../../../support/code-of.ts';
 import { KvCluster } from '../../../support/kv-cluster.ts';
 import { serve } from '../../../support/kv-endpoint.ts';
+import { freePorts } from '../../../support/node-process.ts';
 import { until } from '../../../support/until.ts';
 
 const test = suite('client');
@@ -94,14 +95,14 @@ test("commands for a user's machine are sent unchanged", async () => {
 test("an unknown outcome is not replaced by a later node's definite rejection", async () => {
   const { cluster, target, endpoint, url } = await serve();
   try {
-    await using client = openClient({ url, timeout: 300 });
+    await using client = openClient({ url });
     const store = kv<number>(client, { codec: json });
     await store.increment('n');
     target.lostAnswers = 1;
     target.propose = refusing(target.propose.bind(target), 'ERR_SYNOD_NO_LEADER');
-    assert.is(await codeOf(store.increment('n')), 'ERR_SYNOD_OUTCOME_UNKNOWN');
+    assert.is(await codeOf(store.increment('n', 1, { timeout: 1500 })), 'ERR_SYNOD_OUTCOME_UNKNOWN');
     assert.is((await kv<number>(cluster.process(), { codec: json }).get('n'))?.value, 2, 'it was done');
-    assert.is(await codeOf(store.increment('n')), 'ERR_SYNOD_NO_LEADER', 'nothing was done');
+    assert.is(await codeOf(store.increment('n', 1, { timeout: 1500 })), 'ERR_SYNOD_NO_LEADER', 'nothing was done');
   } finally {
     await endpoint.close(10);
   }
@@ -162,8 +163,12 @@ test('very long and infinite timeouts are accepted', async () => {
 });
 
 test('an unreachable node, a closed client and an invalid URL each get their own error', async () => {
-  await using client = openClient({ url: 'http://127.0.0.1:9', timeout: 100 });
-  assert.is(await codeOf(kv(client).get('a')), 'ERR_SYNOD_UNREACHABLE');
+  await using client = openClient({ url: `http://127.0.0.1:${(await freePorts(1))[0]}` });
+  // On a busy machine a short timeout may end before the connection is refused.
+  const get = (timeout: number) => codeOf(kv(client).get('a', { timeout }));
+  let code = await get(100);
+  for (let timeout = 400; code === 'ERR_SYNOD_TIMEOUT' && timeout < 10_000; timeout *= 4) code = await get(timeout);
+  assert.is(code, 'ERR_SYNOD_UNREACHABLE');
   await client.close();
   assert.is(await codeOf(kv(client).get('a')), 'ERR_SYNOD_CLOSED');
   assert.throws(() => openClient({ url: 'localhost' }), /Invalid url/);

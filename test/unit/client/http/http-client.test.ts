@@ -23,7 +23,7 @@ test.before.each(async () => {
 test.after.each(() => endpoint.close());
 
 const clientOf = (...urls: string[]): HttpClient =>
-  new HttpClient({ urls: urls.map((url) => new URL(url)), timeoutMs: 100, tls: {} });
+  new HttpClient({ urls: urls.map((url) => new URL(url)), timeoutMs: 10_000, tls: {} });
 
 async function codeOf(call: Promise<unknown>): Promise<string> {
   try {

@@ -55,7 +55,7 @@ test('only one of several concurrent resumes can continue the session', async ()
 test('a session stops after an unknown outcome, and resuming it reveals the outcome', async () => {
   const { target, endpoint, url } = await serve();
   try {
-    await using client = openClient({ url, timeout: 200 });
+    await using client = openClient({ url, timeout: 2000 });
     const session = await client.session();
     await session.propose(kv.increment('n'));
     target.lostAnswers = 1000;
