@@ -83,13 +83,13 @@ export class MachineDeployment {
    * different states without being refused. Call it with the directory locked, before the workers start.
    */
   alignReplicas(
-    directory: Pick<OpenedDirectory, 'snapshotDirectory' | 'hasLostState' | 'isUnverified'>,
+    directory: Pick<OpenedDirectory, 'snapshotDirectory' | 'hasLostState'>,
     { replicas, shards }: Config,
   ): void {
     const isPlain = this.machine.definition !== undefined && this.machine.identity.kind === 'user';
     if (!this.snapshotsAtClose || !(isPlain || this.setup.acceptChangedReplies === true)) return;
     const intact = Array.from({ length: replicas }, (_, replica) => replica).filter(
-      (one) => !directory.hasLostState(one) && !directory.isUnverified(one),
+      (one) => !directory.hasLostState(one),
     );
     const warning = shareNewestSnapshots(
       intact.map((replica) => directory.snapshotDirectory(replica)),
