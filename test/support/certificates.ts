@@ -51,7 +51,11 @@ export class TestCertificates {
       nextUpdate: notAfter,
       entries: [
         { serialNumber: '01', revocationDate: notBefore },
-        ...revoked.map((pem) => ({ serialNumber: new X509Certificate(pem).serialNumber, revocationDate: notBefore })),
+        // Without a leading zero byte, the generator writes a serial number with its top bit set as a negative number.
+        ...revoked.map((pem) => ({
+          serialNumber: new X509Certificate(pem).serialNumber.replace(/^(?=[89a-f])/i, '00'),
+          revocationDate: notBefore,
+        })),
       ],
       signingAlgorithm,
       signingKey: await webcrypto.subtle.importKey('pkcs8', der, signingAlgorithm, false, ['sign']),
