@@ -60,9 +60,10 @@ async function live(monitor: Monitor, refresh: () => Promise<void>): Promise<voi
   process.once('SIGTERM', () => end.abort());
   const stopReading = onQuitKey(() => end.abort());
   process.stdout.write(ALTERNATE_ON);
+  let notice = '';
   try {
     while (!end.signal.aborted) {
-      process.stdout.write(HOME + screen(monitor));
+      process.stdout.write(HOME + screen(monitor) + notice);
       await delay(POLL_MS, undefined, { signal: end.signal }).catch(() => undefined);
       if (end.signal.aborted) break;
       const failure = await refresh().then(
@@ -70,7 +71,7 @@ async function live(monitor: Monitor, refresh: () => Promise<void>): Promise<voi
         (error: unknown) => error,
       );
       if (failure === undefined) monitor.look(Date.now());
-      else process.stdout.write(`\nupdate failed: ${String((failure as Error).message)}`);
+      notice = failure === undefined ? '' : `\nupdate failed: ${String((failure as Error).message)}`;
     }
   } finally {
     stopReading();

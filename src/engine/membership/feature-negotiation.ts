@@ -98,7 +98,8 @@ export class FeatureNegotiation {
   async decided({ timeout, signal }: ProposeOptions, timeoutMs: number): Promise<void> {
     const patienceMs = resolveTimeout(timeout ?? timeoutMs);
     const late = new AbortController();
-    const timer = Number.isFinite(patienceMs) ? setTimeout(() => late.abort(), patienceMs) : undefined;
+    // A timer with a longer delay would fire at once.
+    const timer = patienceMs < 2 ** 31 ? setTimeout(() => late.abort(), patienceMs) : undefined;
     const end = AbortSignal.any(signal == null ? [late.signal] : [late.signal, signal]);
     let leave: () => void = () => {};
     const isOver = new Promise<'over'>((resolve) => {
