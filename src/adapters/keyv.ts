@@ -15,7 +15,7 @@ export type { AdapterOptions } from './options.ts';
  * await cache.set('apple', 3, 60_000);
  */
 export class KeyvSynod extends EventEmitter {
-  /** Keyv sets this. `clear` and `iterator` cover one namespace only. */
+  /** The namespace of the entries, which Keyv assigns. `clear` and `iterator` cover only this namespace. */
   namespace: string | undefined = undefined;
   /** Keyv 5 offers `iterator()` only if `dialect` is on its fixed list of stores. Synod's model is closest to etcd. */
   readonly opts = { dialect: 'etcd', url: '' };

@@ -6,7 +6,7 @@ import { kv } from '../client/store/open.ts';
 import { type AdapterOptions, checkAdapterOptions } from './options.ts';
 
 const TTL_MS_DEFAULT = 86_400_000;
-/** Errors with which a lookup rejects an id that no session can have, such as one that is too long. */
+/** The error code with which a lookup rejects an impossible session id, such as an id that is too long. */
 const INVALID_ID = 'ERR_SYNOD_KEY';
 
 export interface SessionStoreOptions extends AdapterOptions {
@@ -67,7 +67,7 @@ export function fastifySessionStore(host: Host, options: SessionStoreOptions = {
       isTouch ? store.touch(id, expiry) : store.put(id, JSON.parse(JSON.stringify(session)), expiry);
     if (expiresAt <= Date.now()) return void (await store.delete(id));
     await write({ expiresAt }).catch((error: SynodError) => {
-      // During a rolling upgrade the shard has no calendar yet, so the session counts log time.
+      // During a rolling upgrade the shard cannot expire keys at a calendar date yet, so fall back to a time to live.
       if (error.code !== 'ERR_SYNOD_UPGRADING') throw error;
       return write({ ttlMs: Math.max(1, expiresAt - Date.now()) });
     });

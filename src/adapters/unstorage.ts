@@ -84,8 +84,9 @@ export function synodDriver(host: Host, options: DriverOptions = {}): SynodDrive
 }
 
 /**
- * Reports the changes of all instances until the returned function is called. unstorage has no channel for the errors
- * of a watch, so they become process warnings. If changes were missed, the watch continues with the next ones.
+ * Reports every change of an item, made by any process, until the returned function is called. unstorage has no channel
+ * for the errors of a watch, so they become process warnings. If changes were missed, the watch continues with later
+ * changes.
  */
 function follow(store: Store<{ [key: string]: Uint8Array }>, callback: WatchCallback): () => Promise<void> {
   const controller = new AbortController();

@@ -43,7 +43,7 @@ function codeOfBatch(errors: readonly unknown[]): ErrorCode {
   return codes.includes('ERR_SYNOD_OUTCOME_UNKNOWN') ? 'ERR_SYNOD_OUTCOME_UNKNOWN' : codes[0];
 }
 
-/** How one kind of batch sends an entry and decodes its reply. Either may throw, which fails that entry only. */
+/** How one kind of batch sends an entry and decodes its reply. If either method throws, only that entry fails. */
 export interface BatchSteps<Entry, Value, Options> {
   send(entry: Entry, receiver: Receiver<number>, index: number, options: Options | undefined): void;
   decode(bytes: Uint8Array, offset: number, length: number, index: number): Value;
@@ -164,7 +164,10 @@ function show(value: unknown): string {
   return inspect(value, { depth: 0, maxStringLength: 40, maxArrayLength: 4, breakLength: Number.POSITIVE_INFINITY });
 }
 
-/** `proposeMany` for any sender. A typed machine passes its own `encode` and `decode`. */
+/**
+ * Implements `proposeMany` on top of any `Sender`. A handle for a `defineMachine` machine passes `encode` and `decode`
+ * to convert between the machine's values and bytes.
+ */
 export function proposeMany<Command = Uint8Array, Reply = Uint8Array>(
   sender: Pick<Sender, 'sendCommand'>,
   entries: Iterable<readonly [key: string, command: Command]>,

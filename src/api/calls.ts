@@ -1,6 +1,7 @@
 /**
- * The path of every call. A sender copies the payload before it returns and hands the reply to a receiver, which decodes
- * it where it is stored. A promise, a batch and a socket are different receivers on the same path.
+ * The interfaces through which every command and query is sent. A `Sender` copies the payload before it returns, and
+ * later hands the reply to a `Receiver`, which decodes it without copying it first. There are receivers that settle a
+ * promise, fill in a batch, or write to a socket. A lane is a shared-memory queue to a worker thread.
  *
  *   payload ─▶ Sender ─▶ lane or network ─▶ Receiver.reply(context, bytes, offset, length)
  */
@@ -63,7 +64,10 @@ function captureResolve(resolve: unknown): void {
   lastResolve = resolve;
 }
 
-/** Creates a promise without allocating an executor. `takeResolve` must be called next. */
+/**
+ * Creates a promise without allocating an executor closure. The caller must call `takeResolve` immediately afterwards
+ * to get the promise's `resolve` function.
+ */
 export function newPromise<Value>(): Promise<Value> {
   return new Promise<Value>(captureResolve);
 }
@@ -112,10 +116,13 @@ export function copyBytes(bytes: Uint8Array, offset: number, length: number): Ui
   return copy;
 }
 
-/** Resolves with a copy of the reply. */
+/** A receiver that resolves a call's promise with a copy of the reply bytes. */
 export const BYTES_RECEIVER = new PromiseReceiver(copyBytes);
 
-/** `Buffer` views of completion rings, so that decoding a string allocates no view. */
+/**
+ * Caches a `Buffer` view of each shared-memory ring in which replies arrive, so that decoding a string does not
+ * allocate a view.
+ */
 const ringViews = new WeakMap<Uint8Array, Buffer>();
 
 /** Decodes `bytes[from, to)` as UTF-8. A leading byte order mark is kept. */

@@ -119,8 +119,9 @@ function stableJson(schema: Schema<unknown>, output: unknown): string | undefine
 }
 
 /**
- * Reads pass the stored value through the schema. The output is stored if that leaves it unchanged, which fixes defaults
- * and drops unknown fields. Otherwise the input is stored, so that the reader sees a transform applied exactly once.
+ * Returns the JSON text to store for a value that has a schema. Every read passes the stored value through the schema
+ * again. If that second pass leaves the schema's output unchanged, the output is stored, which persists defaults and
+ * drops unknown fields. Otherwise the input is stored, so that the reader sees a transform applied exactly once.
  */
 function stringifyWith(schema: Schema<unknown>, input: unknown): string {
   const stable = stableJson(schema, parse(schema, input));

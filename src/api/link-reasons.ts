@@ -1,7 +1,7 @@
 /**
- * The reasons why a connection was rejected or closed. The numeric codes are sent in hello and goodbye messages and
- * stored in the link status block, so a code must never change its meaning. The texts appear in log messages.
- * `isHostile` marks a reason that points to a misconfigured or foreign peer rather than a normal event.
+ * The reasons why a connection between nodes was rejected or closed. The numeric codes are sent in hello and goodbye
+ * messages and stored in the link's shared-memory status, so a code must never change its meaning. The texts appear in
+ * log messages. `isHostile` marks a reason that points to a misconfigured or foreign peer rather than a normal event.
  */
 
 export const REASONS = {
@@ -17,7 +17,7 @@ export const REASONS = {
   /** After certificates are reloaded, every peer must authenticate again. */
   reloaded: { code: 5, text: 'the certificates were reloaded', isHostile: false },
   unreachable: { code: 6, text: 'the address could not be reached', isHostile: false },
-  /** Codes 10 to 25 are handshake failures. */
+  /** Codes 10 to 26 are handshake failures. Codes from 30 are errors in the data that follows the handshake. */
   slow: { code: 10, text: 'the handshake timed out', isHostile: true },
   notSynod: { code: 11, text: 'a client that is not a Synod node connected to the peer port', isHostile: true },
   wireVersion: { code: 12, text: 'the nodes use different wire protocol versions', isHostile: false },
@@ -48,8 +48,8 @@ export const REASONS = {
     isHostile: false,
   },
   /**
-   * Sent by a node that learns from the hello that its disk was rolled back. It reconnects as a member that has lost
-   * its state.
+   * Sent by a node that learns from a peer's hello message that its own disk was rolled back. The node then reconnects
+   * as a member that has lost its state.
    */
   wentBack: { code: 23, text: 'its disk was rolled back to an earlier state', isHostile: false },
   runsElsewhere: {
@@ -58,7 +58,6 @@ export const REASONS = {
     isHostile: true,
   },
   givenUp: { code: 25, text: 'its data directory was excluded from the cluster by synod accept', isHostile: false },
-  /** Codes from 30 are errors in the data that follows the handshake. */
   machine: { code: 26, text: 'the state machines differ', isHostile: false },
   malformed: { code: 30, text: 'received a malformed burst or frame', isHostile: true },
   tooLong: { code: 31, text: 'received a length that exceeds the limit', isHostile: true },

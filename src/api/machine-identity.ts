@@ -4,20 +4,29 @@ export interface MachineIdentity {
   kind: 'kv' | 'user' | 'store';
   name?: string | undefined;
   version: number;
-  /** The machine was added to a cluster that ran kv alone, so the start of the log holds unmarked kv commands. */
+  /**
+   * True if the user's machine was added to a cluster that previously ran only the kv machine. The early part of the
+   * log then holds kv commands without the prefix that later distinguishes them from the user machine's commands.
+   */
   beganAsKv?: boolean | undefined;
 }
 
-/** What a node says about its machine in the handshake. `version` is that of its code. */
+/**
+ * The description of its state machine that a node sends in the handshake. `version` is the version of the machine code
+ * that the node has loaded.
+ */
 export interface AnnouncedMachine extends MachineIdentity {
   optionsHash: string;
-  /** The highest version that one of its shards has switched to. */
+  /** The highest machine version that any shard on the announcing node has switched to. */
   activeVersion: number;
-  /** False while the machine is still being added to kv data, so that members may run kv alone. */
+  /**
+   * False while the user's machine is still being added to a cluster that ran only the kv machine. Until then, members
+   * that run only the kv machine are accepted.
+   */
   isInstalled: boolean;
 }
 
-/** The longest name in UTF-16 units. It must fit the handshake. */
+/** The maximum length of a machine's name in UTF-16 code units. The name must fit in the handshake message. */
 export const MACHINE_NAME_LENGTH_MAX = 64;
 
 export function machineLabel({ kind, name, version }: MachineIdentity): string {
@@ -26,12 +35,18 @@ export function machineLabel({ kind, name, version }: MachineIdentity): string {
   return `${name === undefined ? `an unnamed ${what}` : `the ${what} '${name}'`} (version ${version})`;
 }
 
-/** True unless the kinds or names differ. A missing name matches any, so that a machine can be named node by node. */
+/**
+ * True unless the kinds or names differ. A missing name matches any name, so that a rolling restart can give a name to
+ * an unnamed machine.
+ */
 export function isSameMachine(one: MachineIdentity, other: MachineIdentity): boolean {
   return one.kind === other.kind && (one.name === undefined || other.name === undefined || one.name === other.name);
 }
 
-/** Returns why two nodes must not replicate with each other, or undefined if they may. The order does not matter. */
+/**
+ * Returns why two nodes must not replicate with each other, or undefined if they may. The order of the arguments does
+ * not matter.
+ */
 export function machineConflict(one: AnnouncedMachine, other: AnnouncedMachine): string | undefined {
   if ((one.kind === 'kv' && !other.isInstalled) || (other.kind === 'kv' && !one.isInstalled)) return undefined;
   if (!isSameMachine(one, other)) return 'start both with the same machine';

@@ -28,7 +28,10 @@ export interface SessionOptions {
 }
 
 export interface LaneOptions {
-  /** Opens a lane for reads of this consistency instead of a lane for commands. */
+  /**
+   * By default a lane (a shared-memory queue to one shard) carries commands. With this option it carries reads of the
+   * given consistency instead.
+   */
   reads?: Consistency;
 }
 

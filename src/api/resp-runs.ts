@@ -18,7 +18,10 @@ import type { Routing } from './routing.ts';
 /** The value of the `Upgrade` header with which a client opens `GET /routing`. */
 export const UPGRADE_PROTOCOL = 'synod-resp/1';
 
-/** A run holds commands, or queries of one consistency. The index is the `mode` argument of SYNOD.RUN. */
+/**
+ * A run is a batch of calls to one shard, sent as one SYNOD.RUN request. It holds either commands or queries of one
+ * consistency level. An index into this list is the request's `mode` argument.
+ */
 export const RUN_MODES = ['write', 'linearizable', 'lease', 'session', 'stale'] as const;
 export type RunMode = (typeof RUN_MODES)[number];
 
@@ -27,7 +30,10 @@ export const RECORD_HEADER_BYTES = 4;
 export const RECORD_ERROR_BIT = 0x8000_0000;
 /** A request may exceed `payloadBytesMax` by this many bytes. */
 export const REQUEST_SLACK_BYTES = 1 << 20;
-/** A node stops reading from a connection that has this many unanswered records, or this many bytes in them. */
+/**
+ * A node stops reading from a connection that has this many unanswered commands and queries, or whose unanswered
+ * payloads reach PENDING_BYTES_MAX.
+ */
 export const PENDING_RECORDS_MAX = 16_384;
 export const PENDING_BYTES_MAX = 1 << 24;
 
@@ -36,16 +42,16 @@ export interface NodeHello {
   protocol: 1;
   /** The node's id; 0 for an in-process cluster. */
   node: number;
-  /** Null while a new node has not met its peers. */
+  /** How keys map to shards. Null until a new node has completed its first handshakes with the other members. */
   routing: Routing | null;
   payloadBytesMax: number;
-  /** The deadline of runs that are sent with `timeoutMs` 0. */
+  /** The timeout that the node applies to SYNOD.RUN requests whose `timeoutMs` argument is 0. */
   timeoutMs: number;
   /** The number of shards that this node leads. */
   leads: number;
   /** Shards that have no known leader or have stopped on this node. */
   unavailable: number[];
-  /** Shards that serve reads here but reject writes because the disk is full. */
+  /** Shards for which this node serves reads but rejects writes, because the disk is full. */
   full: number[];
 }
 
@@ -57,7 +63,10 @@ export interface WireError {
 const PUSH_KINDS = ['run', 'hello', 'moved', 'error', 'closing'] as const;
 export type PushKind = (typeof PUSH_KINDS)[number];
 
-/** No valid push is longer: a node replaces replies with errors before it holds this much for a connection. */
+/**
+ * The maximum size of a valid push message. A node replaces replies with errors before it has buffered this many bytes
+ * for one connection.
+ */
 const PUSH_BYTES_MAX = 1 << 27;
 const PUSH_HEAD_BYTES_MAX = 64;
 const PUSH_HEAD = /^>3\r\n\+([a-z]{1,12})\r\n:(\d{1,16})\r\n\$(\d{1,9})\r\n/;
@@ -111,7 +120,10 @@ export class PushReader {
     this.#onPush = onPush;
   }
 
-  /** @throws {SynodError} `ERR_SYNOD_UNREACHABLE` if the bytes are not pushes. The connection is then unusable. */
+  /**
+   * Consumes bytes from the socket, and calls `onPush` for each complete push message.
+   * @throws {SynodError} `ERR_SYNOD_UNREACHABLE` if the bytes are not valid pushes. The connection is then unusable.
+   */
   read(chunk: Buffer): void {
     this.#chunks.push(chunk);
     this.#buffered += chunk.length;

@@ -106,7 +106,10 @@ export interface Routing {
   readonly shards: number;
   /** True if a key's hash tag (`{…}`) selects its shard. Otherwise, and for a key without a tag, the whole key does. */
   readonly byTag: boolean;
-  /** True if the kv machine is the sidecar of a user machine, so that kv commands begin with a mark. */
+  /**
+   * True if the kv machine runs as a sidecar next to a user's machine. Every kv command must then begin with a fixed
+   * prefix that distinguishes it from the user machine's commands.
+   */
   readonly isKvBeside?: boolean;
 }
 

@@ -1,6 +1,7 @@
 /**
- * A reused buffer in which a call encodes its payload, so that it allocates no byte array. The payload is valid until
- * the next `begin`, and a `Sender` copies it before it returns. No application code may run in between.
+ * A reused buffer in which a call encodes its payload, so that the call allocates no byte array. The payload is valid
+ * until the next `begin`, and a `Sender` copies it before returning. No application code may run between encoding and
+ * sending, because it could make another call and overwrite the buffer.
  */
 import { SynodError } from '../base/errors.ts';
 
@@ -8,16 +9,16 @@ import { SynodError } from '../base/errors.ts';
 export type Field = Uint8Array | string;
 
 const INITIAL_BYTES = 1 << 16;
-/** A buffer that grew beyond this size for one payload is released by the next. */
+/** If the buffer grew beyond this size for a large payload, the next `begin` replaces it with a small buffer. */
 const KEPT_BYTES_MAX = 1 << 22;
 /** Views up to this length are cached. For a longer payload, creating the view is a small part of the cost. */
 const CACHED_VIEW_BYTES = 2048;
-/** Up to this length, a loop is faster than a call into Node. */
+/** For strings up to this length, copying the characters in a loop is faster than `Buffer.write`. */
 const LOOP_LENGTH_MAX = 24;
 const UTF8_BYTES_PER_UNIT = 3;
 
 export class StagingBuffer {
-  /** Both views are replaced when the buffer grows. */
+  /** `bytes` and `words` are views of the same memory. Both are replaced when the buffer grows. */
   bytes = new Uint8Array(0);
   words = new Int32Array(0);
   #buffer = Buffer.alloc(0);
@@ -64,7 +65,7 @@ export class StagingBuffer {
     return this.#views[length];
   }
 
-  /** Ensures capacity up to `end` and its padding, and keeps what is written. */
+  /** Grows the buffer if it cannot hold `end` bytes plus padding. The bytes already written are kept. */
   #reserve(end: number): void {
     if (end + 4 <= this.bytes.length) return;
     const needed = INITIAL_BYTES * (Math.floor((end + 4) / INITIAL_BYTES) + 1);

@@ -20,12 +20,18 @@ export interface Command {
   session: number;
   /** The request number within the session, starting at 1. It is 0 for queries. */
   number: number;
-  /** Log time in milliseconds. It is equal on every replica, never goes backwards, and is not calendar time (S19). */
+  /**
+   * Log time in milliseconds, from a clock that is replicated through the log. It is equal on every replica, never goes
+   * backwards, and is not calendar time (rule S19).
+   */
   logTimeMs: number;
   slot: number;
   /** @internal The leader's calendar time in milliseconds; 0 or absent if the batch has none. */
   calendarMs?: number;
-  /** The shard's active machine version; 0 until the first switch. The engine always sets it. */
+  /**
+   * The version of the user's machine that is active in this shard; 0 until the shard first switches to a version. The
+   * engine always sets this field.
+   */
   version?: number;
 }
 
@@ -44,7 +50,7 @@ export interface Reply {
   length: number;
   /** @internal If positive, replicas compare only this many leading bytes of the reply. */
   digestedLength?: number;
-  /** @internal A digest of the command's writes, which replicas compare too. */
+  /** @internal A digest of the writes that the command made. Replicas compare it in addition to the reply. */
   writesDigest?: number;
 }
 
@@ -89,28 +95,38 @@ export interface Replies {
 export interface StateMachine {
   /** @internal Set by a `defineMachine` machine whose state is a JavaScript value. */
   readonly plainState?: PlainState | undefined;
-  /** @internal What the machine's module declares. It is absent for the kv machine. */
+  /** @internal The kind, name and version that the machine's module declares. Absent for the kv machine. */
   readonly declared?: MachineIdentity | undefined;
-  /** @internal Tells the kv sidecar whether the user's machine was added to kv data, and whether it runs yet. */
+  /**
+   * @internal Tells the kv sidecar whether the cluster ran only the kv machine before the user's machine was added
+   * (`beganAsKv`), and whether the user's machine accepts commands yet (`isInstalled`).
+   */
   setOrigin?(beganAsKv: boolean, isInstalled: boolean): void;
-  /** @internal Announces the snapshot at close, which must fail rather than lose what a replay would restore. */
+  /**
+   * @internal Called before the snapshot that is taken at shutdown. That snapshot must fail rather than omit state that
+   * replaying the log would have restored.
+   */
   beforeFinalSnapshot?(): void;
-  /** @internal Like `restore`, for a machine whose public `restore` finishes at once. */
+  /**
+   * @internal A stepwise variant of `restore`, for a machine whose public `restore` method runs to completion in one
+   * call.
+   */
   restoreInSteps?(chunks: Iterable<Uint8Array>): Iterable<unknown>;
   /**
    * Optional, for modules that export a `version`: converts the state when the shard switches versions. It runs at the
    * same log position on every replica. `isUnused` is true if the machine has not applied a command yet.
    */
   migrate?(fromVersion: number, toVersion: number, isUnused: boolean): void;
-  /** @internal The leader logs its calendar time with each batch. */
+  /** @internal If true, the leader adds its wall-clock time to each batch of commands in the log. */
   readonly usesCalendar?: boolean;
-  /** @internal Receives the leader's calendar time from each batch without commands. */
+  /** @internal Called with the leader's wall-clock time for each log batch that contains no commands. */
   setCalendar?(unixMs: number, logTimeMs: number): void;
   /** @internal The command that made `apply` throw, as text. */
   readonly failedCommand?: string | undefined;
   /**
-   * Declares that `applyBatch`, `dueMs` and `elapse` implement this interface. Machines written for the first release
-   * may have unrelated methods of the same names.
+   * Set this to 2 to declare that the machine's `applyBatch`, `dueMs` and `elapse` methods implement this interface.
+   * The declaration is needed because machines written for Synod's first release may have unrelated methods of the same
+   * names.
    */
   readonly contract?: 2;
   /** Applies one chosen command. Throwing stops the group on this replica with ERR_SYNOD_MACHINE_FAILED. */
@@ -141,7 +157,7 @@ export interface StateMachine {
    * commands that may grow the state are rejected before they are sent.
    */
   memoryShare?(): number;
-  /** Answers without changing state. Throwing fails this query alone. */
+  /** Answers a read-only query, and must not change the state. If it throws, only this query fails. */
   query(query: Command, reply: Reply): void;
   /**
    * Returns the chunks of an image of the state at the time of the call. Commands continue while the chunks are read,
@@ -154,15 +170,16 @@ export interface StateMachine {
    */
   snapshot(): Iterable<Uint8Array>;
   /**
-   * Optional: returns the bytes saved for the image that is being read. The engine reads faster as this number grows.
+   * Optional: returns how many bytes the machine has copied to preserve the old state for the snapshot in progress. The
+   * engine reads the snapshot faster as this number grows.
    */
   snapshotBytesKept?(): number;
   /**
-   * Replaces the state with an image, whose chunks arrive as `snapshot` produced them. If it returns an iterable, as a
-   * generator method does, the engine runs it in steps between other work: yield after each chunk, so that a large
-   * image does not block other shards. No command or query arrives until it has finished.
+   * Replaces the state with a snapshot, whose chunks arrive as `snapshot` produced them. If this method returns an
+   * iterable, as a generator method does, the engine runs it in steps between other work: yield after each chunk, so
+   * that a large snapshot does not block other shards. No command or query arrives until the restore has finished.
    *
-   * A machine that declares a version also receives the `version` that was active when the image was taken.
+   * A machine that declares a version also receives the `version` that was active when the snapshot was taken.
    */
   restore(chunks: Iterable<Uint8Array>, version?: number): void | Iterable<unknown>;
   /**
@@ -174,13 +191,19 @@ export interface StateMachine {
   importByKey?(key: string, entry: Uint8Array, shiftMs: number): void;
 }
 
-/** @internal The generators yield between steps. No command may be applied until they have finished. */
+/**
+ * @internal Extra operations of a machine whose state is a plain JavaScript value. The generator methods work in steps,
+ * and no command may be applied until a generator has finished.
+ */
 export interface PlainState {
-  /** Set by the worker: a snapshot must fail rather than lose anything. */
+  /** Set by the worker. If true, a snapshot must fail if some part of the state cannot be serialized. */
   mustBeExact: boolean;
-  /** Set by the machine: what its last image lost, until the worker has reported it. */
+  /**
+   * Set by the machine to describe the part of the state that its last snapshot could not preserve. It stays set until
+   * the worker has reported the loss.
+   */
   loss: string | undefined;
-  /** Encodes the image that the next call of `snapshot` returns. */
+  /** Serializes the state in steps. The next call of `snapshot` returns the result. */
   prepareImage(): Generator<void>;
   fingerprint(): Generator<void, Fingerprint>;
 }

@@ -8,7 +8,10 @@ export interface MemberStatus {
   /** The address at which the other nodes reach this member. */
   host: string;
   port: number;
-  /** False for a standby, which follows the log and serves `session` and `stale` reads but is in no quorum. */
+  /**
+   * False for a standby (non-voting member), which follows the log and serves `session` and `stale` reads but is in no
+   * quorum.
+   */
   votes: boolean;
   /** True while the member is catching up. It votes afterwards. */
   isLearning?: boolean;
@@ -115,15 +118,16 @@ export interface WorkerStatus {
 /** The latency of one stage, over the most recently sampled commands. */
 export interface StageStatus {
   /**
-   * A stage ends when the command is in a batch (`ring`), durable here (`log`), durable on a majority (`quorum`),
-   * applied (`apply`), or answered in the caller's ring (`reply`).
+   * The name of the stage. `ring` ends when the leader has put the command in a batch, `log` when the command is
+   * durable on the leader, `quorum` when it is durable on a majority, `apply` when it has been applied, and `reply`
+   * when its reply is in the caller's shared-memory ring.
    */
   stage: (typeof STAGE_NAMES)[number];
-  /** The number of commands sampled since the start. */
+  /** The number of commands whose latency has been sampled since the worker started. */
   timed: number;
   p50Ms: number;
   p99Ms: number;
-  /** All samples since the start. */
+  /** A histogram of all latency samples since the worker started. */
   duration: StageHistogram;
 }
 
@@ -134,11 +138,17 @@ export interface MachineStatus {
   kind: 'plain' | 'store' | 'raw';
   /** The codec of a `defineMachine` machine, if it is a built-in one. */
   codec: 'json' | 'structured' | null;
-  /** False while the machine is being added to kv data, and takes no commands yet. */
+  /**
+   * False while the machine is still being added to a cluster that ran only the kv machine. It accepts no commands
+   * until then.
+   */
   isInstalled: boolean;
   /** The version of the code in this process. */
   version: number;
-  /** The lowest version that a shard here has switched to. Commands that this version introduced are safe to send. */
+  /**
+   * The lowest machine version that is active in any shard of this process. It is safe to send commands that were
+   * introduced in this version or earlier.
+   */
   activeVersion: number;
   /** The version that each other node announced; null if it has announced none. */
   members: { id: number; version: number | null }[];
@@ -146,7 +156,7 @@ export interface MachineStatus {
 
 /** The result of `cluster.status()`. */
 export interface ClusterStatus {
-  /** Absent for the kv machine. */
+  /** The versions of the user's state machine. Absent if the cluster runs only the built-in kv machine. */
   machine?: MachineStatus;
   calls?: CallStatus;
   /** The `durability` setting. `workers[].device` is the mode that it resolved to. */
@@ -176,7 +186,7 @@ export interface LinkStatus extends LinkSnapshot {
 
 /** The result of `node.status()`. It describes only this node and its connections. */
 export interface NodeStatus {
-  /** Absent for the kv machine. */
+  /** The versions of the user's state machine. Absent if the node runs only the built-in kv machine. */
   machine?: MachineStatus;
   id: number;
   /** The `durability` setting. `workers[].device` is the mode that it resolved to. */
@@ -186,7 +196,7 @@ export interface NodeStatus {
   shards: NodeShardStatus[];
   workers: WorkerStatus[];
   links: LinkStatus[];
-  /** Starts at 1 and increases with each membership change. */
+  /** The number of the current membership configuration. It starts at 1 and increases with each membership change. */
   epoch: number;
   /** True while a membership change is in progress or some shards on this node have not completed it. */
   isChanging: boolean;

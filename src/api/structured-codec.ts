@@ -17,7 +17,10 @@ class Writer {
   #bytes = new Uint8Array(256);
   #view = new DataView(this.#bytes.buffer);
   #at = 0;
-  /** The objects that contain the one being written. Meeting one of them again closes a cycle. */
+  /**
+   * The objects that contain the value being written. If one of them is visited again, the value has a circular
+   * reference.
+   */
   readonly #ancestors = new Set<object>();
 
   #reserve(count: number): number {

@@ -1,6 +1,7 @@
 /**
- * The codecs `text` and `json` as functions on strings, so that a value needs no byte array between it and the lane.
- * They are recognized by their functions: a codec that overrides `encode` or `decode` has no text form.
+ * String-based equivalents of the codecs `text` and `json`. They let a value be written directly into a command without
+ * an intermediate byte array. The two codecs are recognized by the identity of their functions, so a codec that
+ * overrides `encode` or `decode` has no string-based equivalent.
  */
 import { encodeUtf8 } from '../base/utf8.ts';
 import { type Codec, json, text } from './codecs.ts';
@@ -28,7 +29,7 @@ const JSON_TEXT: TextForm = {
     try {
       return JSON.parse(stored);
     } catch {
-      // The codec skips a byte order mark, or throws its own error.
+      // Fall back to the `json` codec, which either skips a leading byte order mark or throws the proper SynodError.
       return json.decode(encodeUtf8(stored));
     }
   },

@@ -44,7 +44,7 @@ export function decodeAt(codec: Codec<unknown>, bytes: Uint8Array, from: number,
     try {
       return JSON.parse(readUtf8(bytes, from, to));
     } catch {
-      // The codec accepts the mark, or throws its typed error.
+      // Fall through to the codec, which either skips a leading byte order mark or throws the proper SynodError.
     }
   }
   return codec.decode(copyBytes(bytes, from, to - from));
@@ -52,7 +52,11 @@ export function decodeAt(codec: Codec<unknown>, bytes: Uint8Array, from: number,
 
 const staging = new StagingBuffer();
 
-/** With `isStaged`, an encoded payload is valid only until the next one is encoded, which is enough for a `Sender`. */
+/**
+ * Returns the encoders and the reply decoder for a `defineMachine` machine. If `isStaged` is true, payloads are encoded
+ * into a reused buffer and are valid only until the next payload is encoded. That is enough for a `Sender`, which
+ * copies them.
+ */
 export function typedProtocol(
   { codec = json, command: schema, state }: CallerDefinition,
   isStaged = false,
@@ -61,7 +65,8 @@ export function typedProtocol(
   const isJson = codec.encode === json.encode;
   const encode = (key: string, value: unknown, isSchemaOutput: boolean): Uint8Array => {
     const small = isJson ? writeSmallJson(value) : undefined;
-    // Other machines may have been written for a release that accepted such values.
+    // Reject values that JSON would alter, but only for machines with a schema or a store. Other machines may have been
+    // written for an earlier release that accepted such values.
     if (isJson && small === undefined && (isSchemaOutput || state === 'store'))
       refuseJsonLoss(value, isSchemaOutput ? "The schema's output" : 'The command or query', isSchemaOutput);
     const field = small ?? form?.toText(value) ?? codec.encode(value);
@@ -96,10 +101,14 @@ function validate(schema: Schema<unknown>, command: unknown): unknown {
   );
 }
 
-/** Stages the header of a store-backed machine's payload, and returns its length. */
+/**
+ * Writes the header of a store-backed machine's payload (a marker byte and the key's hash tag) into the staging buffer,
+ * and returns the header's length.
+ */
 function writeKey(key: string): number {
   const tag = typeof key === 'string' ? tagOf(key) : '';
-  // The keys `{tag}name` would otherwise be routed to another shard than the command.
+  // A store-backed machine stores its keys as `{tag}name`. If the tag were empty or contained '}', those keys would be
+  // routed to a different shard than the command.
   if (tag === '' || tag.includes('}')) {
     const text = `Invalid routing key ${JSON.stringify(key)}: a store-backed machine needs a non-empty string without a stray '}'.`;
     throw new SynodError('ERR_SYNOD_KEY', text);

@@ -27,7 +27,7 @@ export interface SimulateOptions<Command, State> {
   invariant?(state: State): unknown;
   /** The number of runs. The default is 100. */
   seeds?: number;
-  /** Repeats only the run with this seed, as given in a failure's message. */
+  /** Repeats only the run with this seed. The error message of a failed run includes its seed. */
   seed?: number;
   /** The size of the cluster. The default is 3. */
   replicas?: number;
@@ -35,7 +35,10 @@ export interface SimulateOptions<Command, State> {
   machineOptions?: unknown;
   /** The faults to inject. The default is all of them. */
   faults?: readonly Fault[];
-  /** The previous version. Replicas start with it and are upgraded one at a time, so `command` must suit both. */
+  /**
+   * The previous version of the machine. Replicas start with it and are upgraded one at a time, so `command` must
+   * generate commands that both versions accept.
+   */
   upgradeFrom?: AnyMachine;
 }
 
@@ -156,7 +159,7 @@ class World {
 
   run(): void {
     for (let answered = 0; answered < this.#commands.length; ) {
-      if (this.#tick < FAULTY_TICKS) this.#strike();
+      if (this.#tick < FAULTY_TICKS) this.#injectFaults();
       this.#send();
       this.#pass();
       answered += this.#cluster.lane.poll(() => {}, this.#commands.length);
@@ -180,7 +183,9 @@ class World {
     if (this.#tick > TICKS_MAX) throw new Error(`The simulated cluster made no progress within ${TICKS_MAX} ticks.`);
   }
 
-  /** Restarts the replicas with the new version, evenly spread over the commands. */
+  /**
+   * Restarts the replicas with the new machine version one at a time, at evenly spaced points in the list of commands.
+   */
   #upgrade(answered: number): void {
     const { previous } = this.#machines;
     for (const replica of previous.keys()) {
@@ -209,38 +214,38 @@ class World {
     }
   }
 
-  #strike(): void {
+  #injectFaults(): void {
     const cluster = this.#cluster;
     const replica = this.#random.range(0, this.#replicas);
     const other = (replica + 1) % this.#replicas;
     // Only one replica at a time may lose its state, so that the others can restore it.
-    if (this.#strikes('disk', cluster.isWhole && this.#replicas > 2)) {
+    if (this.#shouldInject('disk', cluster.isWhole && this.#replicas > 2)) {
       cluster.crash(replica);
       cluster.forget(replica);
       this.#last(() => cluster.start(replica));
     }
-    if (this.#strikes('crash', cluster.isUp(replica))) {
+    if (this.#shouldInject('crash', cluster.isUp(replica))) {
       cluster.crash(replica);
       this.#last(() => cluster.start(replica));
     }
-    if (this.#strikes('partition', other !== replica)) {
+    if (this.#shouldInject('partition', other !== replica)) {
       cluster.link(replica, other, false);
       this.#last(() => cluster.link(replica, other, true));
     }
-    if (this.#strikes('delay')) {
+    if (this.#shouldInject('delay')) {
       cluster.silent.add(replica);
       this.#last(() => cluster.silent.delete(replica));
     }
-    if (this.#strikes('loss')) {
+    if (this.#shouldInject('loss')) {
       this.#isLossy = true;
       this.#last(() => (this.#isLossy = false));
     }
-    if (this.#strikes('snapshot', cluster.isUp(replica))) cluster.takeSnapshot(replica);
-    if (this.#strikes('clock')) cluster.advanceLogTime(this.#random.range(0, JUMP_MS_MAX));
+    if (this.#shouldInject('snapshot', cluster.isUp(replica))) cluster.takeSnapshot(replica);
+    if (this.#shouldInject('clock')) cluster.advanceLogTime(this.#random.range(0, JUMP_MS_MAX));
   }
 
-  #strikes(fault: Fault, canStrike = true): boolean {
-    if (!this.#random.chance(SHARES[fault]) || !canStrike || !this.#faults.includes(fault)) return false;
+  #shouldInject(fault: Fault, canInject = true): boolean {
+    if (!this.#random.chance(SHARES[fault]) || !canInject || !this.#faults.includes(fault)) return false;
     this.#report.faults[fault] += 1;
     return true;
   }
@@ -254,7 +259,10 @@ class World {
   }
 }
 
-/** Shrinks the list of commands while the run still fails, and returns an error that lists the rest. */
+/**
+ * Removes commands from a failing run for as long as it still fails, and returns an error that lists the remaining
+ * commands.
+ */
 function failed(tried: Tried, seed: number, commands: readonly unknown[], failure: Failure): Error {
   const unread = { seeds: 0, commands: 0, rejected: 0, faults: emptyCounts() };
   let [left, { cause }] = [commands, failure];

@@ -59,16 +59,22 @@ export interface SimulatedWorld {
   createMachine: MachineFactory;
   /** Returns true if the next frame should be dropped. */
   loses?: () => boolean;
-  /** Whether a replica may switch to the version of its code. The default is true. */
+  /**
+   * Returns whether a replica may switch the shard to the machine version that the replica has loaded. The default is
+   * true.
+   */
   maySwitch?: (replica: number) => boolean;
 }
 
-/** The memory that outlives the workers. Runs reuse it, because allocating it takes longer than most runs. */
+/**
+ * The shared memory of a simulated cluster, which survives replica crashes. All simulation runs reuse it, because
+ * allocating it takes longer than most runs.
+ */
 export class SimulatedMemory {
   readonly config: Config;
   readonly topology: Topology;
   readonly births: WorkerDataFactory;
-  /** The completion ring from each replica to the client. */
+  /** One ring buffer per replica, which carries its replies to the client. */
   readonly completions: readonly SharedArrayBuffer[];
   readonly replies = makeReplyMemory();
   readonly #forgotten = new Set<number>();
@@ -78,11 +84,11 @@ export class SimulatedMemory {
     this.config = validateOptions({ replicas, shards: 1, workers: 1, ...memory, ...TIMING });
     const hosted = Array.from({ length: replicas }, (_, member) => member);
     this.topology = { logs: 1, workers: 1, nodeIds: hosted.map((member) => member + 1), hosted };
-    const homes: WorkerDirectories = {
+    const directories: WorkerDirectories = {
       ...volatileDirectory(),
       hasLostState: (replica) => this.#forgotten.has(replica),
     };
-    this.births = new WorkerDataFactory(this.config, this.topology, homes);
+    this.births = new WorkerDataFactory(this.config, this.topology, directories);
     this.completions = hosted.map(() => createRing(this.config.completionBytes));
   }
 
@@ -115,14 +121,14 @@ export class SimulatedCluster {
   readonly #router: Router;
   readonly #clock: WorkerClock = { ms: new Float64Array(1), read: () => {}, countsSuspend: true };
   /** Each replica's scheduler; undefined while the replica is down. */
-  readonly #hosts: (GroupScheduler | undefined)[];
+  readonly #schedulers: (GroupScheduler | undefined)[];
   /** The number of times that each replica has started. */
-  readonly #lives: number[];
-  /** The lane of the only client. */
+  readonly #startCounts: number[];
+  /** The lane (shared-memory command queue) through which the simulation's only client sends commands. */
   readonly lane: LaneClient;
   /** The replicas that are up but stalled. */
   readonly silent = new Set<number>();
-  /** Why a replica of the shard stopped. */
+  /** The first error that stopped the shard on any replica. */
   failure: Failure | undefined;
 
   constructor(memory: SimulatedMemory, world: SimulatedWorld) {
@@ -131,8 +137,8 @@ export class SimulatedCluster {
     this.#world = world;
     const { births, topology, config, completions } = memory;
     const { status, workers } = births.memory;
-    this.#hosts = topology.hosted.map(() => undefined);
-    this.#lives = topology.hosted.map(() => 0);
+    this.#schedulers = topology.hosted.map(() => undefined);
+    this.#startCounts = topology.hosted.map(() => 0);
     const ends = {
       onLeader: () => {},
       onGroupError: (_group: number, _member: number, cause: Error) => {
@@ -140,8 +146,8 @@ export class SimulatedCluster {
       },
       slot: (replica: number) => ({
         isUp: this.isUp(replica),
-        epoch: this.#lives[replica],
-        post: () => this.#hosts[replica]?.group(0)?.driver.replica.rest.recordActivity(),
+        epoch: this.#startCounts[replica],
+        post: () => this.#schedulers[replica]?.group(0)?.driver.replica.rest.recordActivity(),
       }),
     };
     this.#router = new Router({ status }, ends, topology);
@@ -162,16 +168,16 @@ export class SimulatedCluster {
   }
 
   isUp(replica: number): boolean {
-    return this.#hosts[replica] !== undefined;
+    return this.#schedulers[replica] !== undefined;
   }
 
   start(replica: number): void {
-    this.#lives[replica] += 1;
+    this.#startCounts[replica] += 1;
     const birth = this.#memory.births.of(replica, 0, () => [this.lane.dataFor(replica)]);
     const data = {
       ...birth,
       seed: this.#world.seed,
-      ownerEpoch: this.#lives[replica],
+      ownerEpoch: this.#startCounts[replica],
       machineSetup: { beganVersioned: true },
     } as WorkerData;
     const transport = new LossyTransport(data, this.#world.loses);
@@ -190,12 +196,12 @@ export class SimulatedCluster {
       replyMemory: this.#memory.replies,
     });
     const [log] = data.logs as [HostedLog];
-    this.#hosts[replica] = openHostedLog(data, log, 0, undefined, builder, transport, post).host;
+    this.#schedulers[replica] = openHostedLog(data, log, 0, undefined, builder, transport, post).host;
   }
 
   /** Discards the replica's in-memory state. Its log and snapshots remain for the next start. */
   crash(replica: number): void {
-    this.#hosts[replica] = undefined;
+    this.#schedulers[replica] = undefined;
   }
 
   /** Erases the log and snapshots of a replica that is down. */
@@ -205,7 +211,7 @@ export class SimulatedCluster {
 
   /** True if every replica is up and none is rejoining after losing its state. */
   get isWhole(): boolean {
-    return this.#hosts.every((host) => host !== undefined && !groupOf(host).driver.replica.state.isRejoining);
+    return this.#schedulers.every((host) => host !== undefined && !groupOf(host).driver.replica.state.isRejoining);
   }
 
   /** Cuts or restores a link in both directions. */
@@ -214,21 +220,21 @@ export class SimulatedCluster {
   }
 
   takeSnapshot(replica: number): void {
-    const host = this.#hosts[replica];
+    const host = this.#schedulers[replica];
     if (host !== undefined) groupOf(host).snapshots?.ask();
   }
 
   advanceLogTime(ms: number): void {
-    for (const host of this.#hosts) if (host !== undefined) groupOf(host).advanceLogTime(ms);
+    for (const host of this.#schedulers) if (host !== undefined) groupOf(host).advanceLogTime(ms);
   }
 
   /** Advances time by one tick, and runs every replica that is neither down nor stalled. */
   tick(): void {
     this.#clock.ms[0] += this.#memory.config.tickMs;
-    const hosts = this.#hosts.filter(
+    const hosts = this.#schedulers.filter(
       (host, replica) => host !== undefined && !this.silent.has(replica),
     ) as GroupScheduler[];
-    for (const [replica, host] of this.#hosts.entries())
+    for (const [replica, host] of this.#schedulers.entries())
       if (host !== undefined)
         groupOf(host).agreeOnMachine({
           isAgreed: this.#world.maySwitch?.(replica) ?? true,
@@ -243,9 +249,12 @@ export class SimulatedCluster {
     }
   }
 
-  /** True once every replica has switched to its version and applied every slot that any of them knows to be chosen. */
+  /**
+   * True once every replica has activated the machine version that it loaded, and has applied every slot that any
+   * replica knows to be chosen.
+   */
   get isSettled(): boolean {
-    const drivers = this.#hosts.map((host) => host && groupOf(host).driver);
+    const drivers = this.#schedulers.map((host) => host && groupOf(host).driver);
     const chosen = Math.max(...drivers.map((driver) => driver?.replica.commitWatermark ?? 0));
     const hasSwitched = drivers.every(
       (driver) => driver?.applier.version.active === driver?.applier.version.code.version,

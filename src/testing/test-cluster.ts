@@ -36,7 +36,8 @@ export async function openTestCluster<M = unknown>(
 async function advanceAll(cluster: Cluster, ms: number): Promise<void> {
   const routing = await cluster.routing;
   const calls = KvCalls.of(cluster as ByteHost);
-  // The calendar moves with log time, and is then put back. A shard below kv version 3 ignores this command.
+  // Sets a shard's calendar clock to the real time. Advancing log time advances that clock too, so it is set beforehand
+  // and reset afterwards. A shard below kv version 3 ignores this command.
   const setCalendar = (key: string) => calls.propose(key, encodeAtomic([], [item.clock(Date.now())]));
   await Promise.all(keysOfShards(routing).map(setCalendar));
   await Promise.all(Array.from({ length: routing.shards }, (_, shard) => cluster.advanceLogTime(shard, ms)));

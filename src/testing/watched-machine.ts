@@ -43,18 +43,22 @@ export class WatchedMachines {
     const module = this.previous.get(options.replicaIndex) ?? this.#module;
     const own = module.createMachine(options) as TypedMachine;
     const machine = 'attachStore' in own ? new KvSidecar(own as StateMachine, options) : (own as StateMachine);
-    // A snapshot that would lose a part of the state then throws, which ends the run in `compareStates`.
+    // Make a snapshot throw if it cannot preserve the whole state. `compareStates` takes a snapshot, so the run then
+    // fails.
     if (own.plainState !== undefined) own.plainState.mustBeExact = true;
     this.#machines[options.replicaIndex] = { machine, own };
     return {
-      // A throw would stop the shard; here it ends the run.
+      // Catch errors from the machine and record them as the failure of the simulation run. Otherwise they would only
+      // stop the shard.
       apply: (command, reply) =>
         this.#watch(() => {
-          // The leader's real clock would keep a seed from reproducing its run.
+          // Derive the calendar time from log time, because the leader's real clock would make a run impossible to
+          // reproduce from its seed.
           command.calendarMs = START_MS + command.logTimeMs;
           machine.apply(command, reply);
           this.#compare(command.number, reply, declaredBy(module).version);
-          // The invariant is written for the state of the new version.
+          // Check the invariant only after the shard has switched to the new machine version, because it is written for
+          // that version's state.
           const isCurrent = (command.version ?? 0) === declaredBy(this.#module).version;
           if (isCurrent && this.#invariant?.(own.state) === false) throw new Error('The invariant returned false.');
         }),
@@ -76,7 +80,10 @@ export class WatchedMachines {
     }
   }
 
-  /** `version` is that of the replica's code. */
+  /**
+   * Throws if a reply differs from the first reply that any replica gave to the same command. `version` is the machine
+   * version that the replying replica has loaded.
+   */
   #compare(number: number, { bytes, offset, length }: Reply, version: number): void {
     const reply = bytes.slice(offset, offset + length);
     const first = this.#replies.get(number) ?? { reply, version };
@@ -103,7 +110,8 @@ export class WatchedMachines {
       state: machine === own ? own.state : undefined,
     }));
     for (const { image, state } of others) {
-      // Equal states may share objects differently, so unequal images alone prove nothing.
+      // Fall back to a deep comparison if the snapshot bytes differ. Equal states can serialize differently when they
+      // share object references differently.
       const isEqual = first.image.equals(image) || (state !== undefined && isDeepStrictEqual(first.state, state));
       if (!isEqual) throw differs('the state at the end');
     }

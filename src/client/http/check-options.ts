@@ -11,7 +11,10 @@ const CALL_OPTIONS = ['timeout', 'signal', 'consistency'];
 
 const invalid = (message: string): SynodError => new SynodError('ERR_SYNOD_CONFIG', message);
 
-/** Rejects misspelled names only, because programs pass configuration objects that have other fields too. */
+/**
+ * Throws for an option name that looks like a misspelling of a known one. Other unknown names are allowed, because
+ * programs pass configuration objects that have unrelated fields.
+ */
 function checkNames(options: object, known: readonly string[]): void {
   for (const [name, value] of Object.entries(options)) {
     if (known.includes(name) || value === undefined) continue;
@@ -40,7 +43,10 @@ export function checkPayload(bytes: Uint8Array): void {
   throw new SynodError('ERR_SYNOD_PAYLOAD_TOO_LARGE', `${bytes.length} bytes exceed payloadBytesMax. Send less.`);
 }
 
-/** As for an embedded handle, 0 means no deadline. */
+/**
+ * Validates a timeout and caps it at the longest timer delay. A timeout of 0 means no deadline, as it does for an
+ * in-process cluster or node.
+ */
 export function checkTimeout(timeout: number): number {
   if (typeof timeout === 'number' && !Number.isNaN(timeout)) return Math.min(timeout || TIMEOUT_MS_MAX, TIMEOUT_MS_MAX);
   throw invalid(`Invalid timeout: expected a number of milliseconds, got ${String(timeout)}.`);

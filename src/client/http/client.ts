@@ -3,7 +3,8 @@
  *
  *   call ─▶ Batcher ─▶ RunWriter (kv commands) ─▶ Transport ─▶ NodePool ─▶ pipelined protocol, or HTTP
  *
- * While some nodes are too old for runs, each kv command carries an id instead, so that it can still be repeated.
+ * kv commands are sent in runs: numbered batches that the kv machine applies at most once. While some nodes are too old
+ * to support runs, each kv command carries an idempotency id instead, so that it can still be retried safely.
  */
 import { randomBytes } from 'node:crypto';
 import { BYTES_RECEIVER, callCommand, callQuery, forward, type Receiver } from '../../api/calls.ts';
@@ -50,7 +51,7 @@ import { WatchPoller } from './watch-poller.ts';
 export interface ClientOptions {
   /** The client endpoints of some or all nodes, as an array or separated by commas. A path prefix is kept. */
   url: string | URL | readonly (string | URL)[];
-  /** The authority and the client's certificate, for `https:` URLs. It has no effect on `http:` URLs. */
+  /** The certificate authority and the client's certificate, for `https:` URLs. It has no effect on `http:` URLs. */
   tls?: ClientTls;
   /** A token from `synod token`, for nodes with `client.access`. Surrounding white space is ignored. */
   token?: string | undefined;
@@ -59,10 +60,15 @@ export interface ClientOptions {
 }
 
 const TIMEOUT_MS = 10_000;
-/** How long the machine keeps a reply for a repeated command, beyond the call's deadline. */
+/**
+ * How long after a call's deadline the kv machine keeps the reply, so that it can answer a duplicate of the command.
+ */
 const KEPT_MS = 60_000;
 const CONNECTIONS = 64;
-/** How long a node may hold a long poll. It bounds the time in which watches notice a paused or cut-off node. */
+/**
+ * How long a node may hold a long poll before answering. This bounds how long watches take to notice that the node is
+ * paused or partitioned from the cluster.
+ */
 const NEWS_MS = 2000;
 const MARK = besideMark();
 
@@ -71,7 +77,10 @@ const parse = <T>(bytes: Uint8Array): T => JSON.parse(new TextDecoder().decode(b
 export class Client implements ByteHost, AsyncDisposable {
   readonly #http: HttpClient;
   readonly #timeoutMs: number;
-  /** Random. A command's id is this value with the command's number in the first 8 bytes. */
+  /**
+   * Random bytes from which idempotency ids are built. A command's id is this value with the first 8 bytes replaced by
+   * the command's sequence number.
+   */
   readonly #id = randomBytes(ONCE_ID_BYTES);
   #commands = 0;
   readonly #transport: Transport;
@@ -102,12 +111,17 @@ export class Client implements ByteHost, AsyncDisposable {
     return this.#routingRequest;
   }
 
-  /** The protocol of the most recent connection: 'http' if a proxy or an older node did not allow the faster one. */
+  /**
+   * The protocol of the most recent connection. It is 'http' if a proxy or an older node did not allow the upgrade to
+   * the faster 'resp' protocol.
+   */
   get protocol(): 'resp' | 'http' | undefined {
     return this.#transport.protocol;
   }
 
-  /** @internal `routing` under the timeout and signal of one call. */
+  /**
+   * @internal Like the `routing` getter, but any request to a node is limited by the timeout and signal in `options`.
+   */
   async routingWithin(options: ProposeOptions | undefined): Promise<Routing> {
     return this.#transport.routing ?? this.#fetchRouting(this.#limits(options));
   }
@@ -137,7 +151,8 @@ export class Client implements ByteHost, AsyncDisposable {
     const limits = this.#limits(options);
     const known = this.#transport.routing;
     const routing = known ?? (await this.#fetchRouting(limits));
-    // Inside a run, the node does not check this. The command would be applied where no reader looks for its key.
+    // Check that the key inside a kv command belongs to the shard of `key`, because the node does not check this for
+    // batched commands. Otherwise the command would be applied in a shard where no reader looks for that key.
     const named = routing.isKvBeside === true ? undefined : keyOfKvCommand(command);
     if (named !== undefined && shardOf(named, routing) !== shardOf(key, routing)) {
       const keys = `${JSON.stringify(named)}, which is not in the shard of ${JSON.stringify(key)}`;
@@ -247,7 +262,8 @@ export class Client implements ByteHost, AsyncDisposable {
       const results = isAllowedInRun ? await writer.write(commands, limits) : undefined;
       if (results !== undefined) return results;
     } catch (error) {
-      // These reject the run as a whole and apply nothing, although some of its commands may be acceptable.
+      // The two errors below reject the whole batch and apply nothing. Some of its commands may be acceptable on their
+      // own, so each is then sent separately.
       const { code } = error as SynodError;
       if (code !== 'ERR_SYNOD_PAYLOAD_TOO_LARGE' && code !== 'ERR_SYNOD_STATE_FULL') throw error;
       if (commands.length > 1) return each(async (command) => (await this.#write(target, [command], limits))[0]);
@@ -263,7 +279,8 @@ export class Client implements ByteHost, AsyncDisposable {
     const once = isRepeatable ? command : this.#withId(command, limits);
     const reply = await send('idempotent', once);
     if (reply[0] !== KV_MALFORMED || isRepeatable) return reply;
-    // A machine that has not been upgraded knows no ids and has done nothing. Repeating the upgrade is harmless.
+    // The shard's kv machine is at a version without idempotency ids, so it rejected the command without applying it.
+    // Upgrade the machine and retry. The upgrade command is safe to repeat.
     const hasOtherCopies = copies > 1;
     try {
       await send('read', encodeUpgrade());
@@ -271,7 +288,7 @@ export class Client implements ByteHost, AsyncDisposable {
     } catch (cause) {
       if (hasOtherCopies) throw copyInTransit(cause);
       if ((cause as SynodError).code !== 'ERR_SYNOD_UPGRADING') throw cause;
-      // While some nodes run the first release, commands go without an id.
+      // The upgrade is impossible while some nodes run Synod's first release, so send the command without an id.
       return send('write', command);
     }
   }
@@ -293,7 +310,8 @@ export class Client implements ByteHost, AsyncDisposable {
     const parameters = { after, timeout: NEWS_MS };
     const answer = await this.#http.send({ ...request, path: '/news', parameters, holdMs: NEWS_MS });
     const news = parse<Record<string, number>>(answer);
-    // A node that is cut off or removed also reports nothing new. Its readiness shows the difference.
+    // An empty response may also come from a node that is partitioned or was removed from the cluster. Check readiness,
+    // so that the next poll goes to a healthy node.
     if (Object.keys(news).length === 0) await this.#http.findReadyNode();
     return news;
   }
@@ -303,12 +321,18 @@ export class Client implements ByteHost, AsyncDisposable {
     return watchOf(this);
   }
 
-  /** Opens a session for kv commands to the shard of `key` that outlives this process. A `token` resumes one. */
+  /**
+   * Opens a session for kv commands to the shard of `options.key`. The session outlives this process, and
+   * `options.token` resumes an earlier session.
+   */
   session(options?: SessionOptions): Promise<ClientSession> {
     return openClientSession(this, options);
   }
 
-  /** Opens a session for numbered commands of any machine. Each number takes effect once, at whichever node. */
+  /**
+   * Opens a session for numbered commands of any state machine. Each command number takes effect once, even if the
+   * request is repeated at another node.
+   */
   machineSession(options?: SessionOptions): Promise<MachineSession> {
     const post: Post = async (path, parameters, body, calling) => {
       checkPayload(body);
@@ -342,7 +366,10 @@ export class Client implements ByteHost, AsyncDisposable {
     return callQuery(this, key, query, BYTES_RECEIVER, options);
   }
 
-  /** Serves `openClient<typeof machine>`, which knows only types: a node tells how the machine encodes its values. */
+  /**
+   * Sends a command or query that is a value instead of bytes. This serves `openClient<typeof machine>`, which has the
+   * machine's types but not its codec, so the client asks a node how the machine encodes its values.
+   */
   async #callWithValue(
     key: string,
     value: unknown,

@@ -29,7 +29,7 @@ export interface HttpRequest extends Omit<PoolRequest<unknown>, 'send'> {
   path: string;
   parameters?: Parameters;
   body?: Uint8Array;
-  /** Tell the node how much time remains, in the `timeout` parameter. */
+  /** If true, the call's remaining time is sent to the node in the `timeout` parameter. */
   passesTimeout?: boolean;
   /** The request may outlive the call that began it, and must not keep the process alive. */
   isBackground?: boolean;
@@ -38,9 +38,15 @@ export interface HttpRequest extends Omit<PoolRequest<unknown>, 'send'> {
 }
 
 const BINARY = 'application/octet-stream';
-/** Time for the node's own timeout error to arrive. Unlike silence, that error can say that nothing was done. */
+/**
+ * Extra time that the client waits beyond the timeout, so that the node's own timeout error can arrive. That error can
+ * confirm that nothing was applied, whereas a missing response leaves the outcome unknown.
+ */
 const GRACE_MS = 1000;
-/** For the same reason, a node that is told the remaining time gets this share of it. */
+/**
+ * The fraction of a call's remaining time that is sent to the node as its timeout. The node thus times out first, and
+ * its error reaches the client before the client's own deadline.
+ */
 export const NODE_SHARE = 0.9;
 const ANSWER_BYTES_MAX = 1 << 26;
 
@@ -80,17 +86,21 @@ export class HttpClient {
     return this.send({ method: 'GET', kind: 'read', path, signal, ...this.#singlePass() });
   }
 
-  /** Returns the response as it arrives. The deadline covers only its start. */
+  /** Sends a request and returns the response body as a stream. The deadline applies only until the response starts. */
   stream(path: string, parameters: Parameters): Promise<AsyncIterable<Uint8Array>> {
     const limits = this.#singlePass();
-    // A backup is expensive, so a slow start must not begin a second one at another node.
+    // This method streams backups, which are expensive. `holdMs` keeps a slow response from triggering a second backup
+    // at another node.
     const request = { method: 'POST', kind: 'read', path, parameters, holdMs: this.timeoutMs, ...limits } as const;
     const send: PoolRequest<AsyncIterable<Uint8Array>>['send'] = ({ url }, signal, remainingMs) =>
       this.#exchange(url, request, signal, remainingMs, async (response) => readOn(response));
     return this.pool.run({ ...request, send });
   }
 
-  /** Ranks a ready node first. Call it before a write that cannot be repeated, so that no paused node receives it. */
+  /**
+   * Probes `/readyz` so that a ready node becomes the preferred one. Call this before a write that cannot be retried,
+   * so that the write is not sent to a paused node.
+   */
   async findReadyNode(): Promise<void> {
     if (this.pool.nodes.length > 1) await this.get('/readyz').catch(() => {});
   }
@@ -222,14 +232,15 @@ async function collect(response: IncomingMessage): Promise<Uint8Array> {
 
 function failureOf(url: URL, status: number, bytes: Uint8Array, broken: (what: string) => SynodError): SynodError {
   const reported = readFailure(bytes);
-  // To a caller, ERR_SYNOD_CLOSED means that its own handle is closed.
+  // Report a node's ERR_SYNOD_CLOSED as unreachable, because the caller would take that code to mean that its own
+  // client is closed.
   if (reported?.code === 'ERR_SYNOD_CLOSED') return noNodeAt(url, 'the node is shutting down');
   if (reported !== undefined) return reported;
   const text = Buffer.from(bytes).toString().trim();
   if (url.pathname.endsWith('/readyz') && status === 503 && text.startsWith('{')) {
     return new SynodError('ERR_SYNOD_NO_LEADER', `${url.origin} is not ready: ${text}`);
   }
-  // These come from a proxy, which may already have forwarded the request.
+  // A 5xx response without a Synod error comes from a proxy, which may already have forwarded the request to a node.
   if (status >= 500) return broken(`answered with status ${status} instead of a node's response`);
   if (status === 408 || status === 429) return noNodeAt(url, `status ${status}`);
   const message = `${url.origin}${url.pathname} answered with status ${status}. Check that the URL leads to a node's client.listen.`;

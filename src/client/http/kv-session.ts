@@ -1,12 +1,13 @@
 /**
- * A remote kv session that outlives the client's process. Commands are numbered and sent one at a time. The machine
- * keeps each reply for a while, so a repeat is answered from its record, and the highest stored number tells a resuming
- * client what was applied.
+ * A remote kv session that outlives the client's process. Commands are numbered and sent one at a time. The kv machine
+ * stores each reply for a while under the command's id, so a duplicate gets the stored reply, and the highest stored
+ * number tells a resuming client which commands were applied.
  *
  *   command id = session nonce │ life │ number, big-endian      so a session's records sort together, in order
  *
- * Each resume begins a new life. It first stores a signature under the next number of the previous life. A late command
- * of that life finds the signature and is not applied.
+ * A life is the period from one open or resume of the session to the next. A resume first stores a fencing record,
+ * called a signature, under the next command id of the previous life. A delayed command with that id is then treated as
+ * a duplicate and is not applied.
  */
 
 import { randomBytes } from 'node:crypto';
@@ -26,39 +27,48 @@ const LIFE_MAX = 2 ** (8 * LIFE_BYTES) - 1;
 /** A session that is idle for longer than this expires. */
 const KEPT_MS = 86_400_000;
 /**
- * A received reply is kept this long beyond its call's deadline, for copies that are still in transit. Retention is
- * shortened in batches of RECEIVED_AT_ONCE.
+ * Once the client has received a reply, the kv machine needs to keep it only this long beyond the call's deadline, for
+ * duplicates that are still in transit. The client shortens the retention of RECEIVED_AT_ONCE replies at a time.
  */
 const LATE_MS = 120_000;
 const RECEIVED_AT_ONCE = 100;
-/** A signature is this marker followed by the signer's random id, or by CLOSED if the session was closed. */
+/**
+ * A signature is the record that fences earlier handles of a session. It consists of this marker followed by the random
+ * id of the handle that wrote it, or by CLOSED if the session was closed.
+ */
 const SIGNED = Buffer.from('session\0');
 const CLOSED = Buffer.alloc(8);
 /** The signature's offset in the reply to the signing command, after the reply header and two result headers. */
 const SIGNATURE_AT = 48;
 const SIGNED_REPLY_BYTES = 80;
 
-interface Place {
+interface SessionAddress {
   /** A key of the session's shard. */
   key: string;
   nonce: Uint8Array;
 }
 
-/** The period from one open or resume to the next, and the number after which its commands start. */
+/**
+ * A life is the period from one open or resume of a session to the next. `life` numbers these periods, and the commands
+ * of this one start at `lastApplied + 1`.
+ */
 interface Life {
   life: number;
   lastApplied: number;
 }
 
 export class ClientSession {
-  /** Resumes the session. Store it durably before the first command, and treat it as a secret. */
+  /**
+   * The token with which the session can be resumed. Store it durably before the first command, and treat it as a
+   * secret.
+   */
   readonly token: string;
   /** The number of the last command that was applied before this handle was opened; 0 for a new session. */
   readonly lastApplied: number;
   /** The number of the last proposed command. The next command gets the following number. */
   lastNumber: number;
   readonly #calls: KvCalls;
-  readonly #place: Place;
+  readonly #place: SessionAddress;
   readonly #life: number;
   #received: number;
   #keptMs = LATE_MS;
@@ -68,7 +78,7 @@ export class ClientSession {
   #failure: unknown;
   #isOver = false;
 
-  constructor(calls: KvCalls, place: Place, { life, lastApplied }: Life) {
+  constructor(calls: KvCalls, place: SessionAddress, { life, lastApplied }: Life) {
     this.#calls = calls;
     this.#place = place;
     this.#life = life;
@@ -84,12 +94,12 @@ export class ClientSession {
     const generation = this.#generation;
     this.lastNumber += 1;
     const number = this.lastNumber;
-    const reply = this.#last.then(() => this.#inTurn(generation, number, command, options));
+    const reply = this.#last.then(() => this.#sendInOrder(generation, number, command, options));
     this.#last = reply.catch(() => {});
     return reply;
   }
 
-  async #inTurn(
+  async #sendInOrder(
     generation: number,
     number: number,
     command: Uint8Array,
@@ -115,12 +125,15 @@ export class ClientSession {
     const reply = await this.#calls.proposeUpgraded(key, once, options);
     if (signatureIn(reply) !== undefined) throw expired();
     this.#keptMs = Math.max(this.#keptMs, LATE_MS + (options?.timeout ?? 0));
-    if (number - this.#received > RECEIVED_AT_ONCE) this.#tellReceived().catch(() => {});
+    if (number - this.#received > RECEIVED_AT_ONCE) this.#acknowledgeReplies().catch(() => {});
     return reply;
   }
 
-  /** Shortens the retention of the oldest received replies. Only copies already in transit can still need them. */
-  #tellReceived(): Promise<unknown> {
+  /**
+   * Shortens the time for which the kv machine keeps the oldest replies that this client has received. Only duplicates
+   * that are already in transit can still need them.
+   */
+  #acknowledgeReplies(): Promise<unknown> {
     const { key, nonce } = this.#place;
     const first = this.#received + 1;
     this.#received += RECEIVED_AT_ONCE;
@@ -133,7 +146,7 @@ export class ClientSession {
     if (this.#isOver) return;
     this.detach();
     const { key, nonce } = this.#place;
-    // If this fails, the session expires within a day.
+    // Record in the shard that the session is closed. If that write fails, the session expires within a day anyway.
     void this.#last
       .then(() => sign(this.#calls, key, idOf(nonce, this.#life, this.lastNumber + 1), CLOSED))
       .catch(() => {});
@@ -154,12 +167,12 @@ export async function openClientSession(client: Host, options: SessionOptions = 
   const { key = SESSION_KEY, token, timeout } = options;
   const calls = KvCalls.of(client);
   const calling = timeout === undefined ? {} : { timeout };
-  const place = token === undefined ? { key, nonce: randomBytes(NONCE_BYTES) } : placeOf(token);
+  const place = token === undefined ? { key, nonce: randomBytes(NONCE_BYTES) } : parseToken(token);
   const last = token === undefined ? { life: 0, lastApplied: 0 } : await lastOf(calls, place, calling);
   return new ClientSession(calls, place, await begin(calls, place, last, calling));
 }
 
-function placeOf(token: string): Place {
+function parseToken(token: string): SessionAddress {
   const [, nonce, key] = TOKEN.exec(token) ?? [];
   if (nonce !== undefined && key !== undefined)
     return { key: Buffer.from(key, 'base64url').toString(), nonce: Buffer.from(nonce, 'hex') };
@@ -169,8 +182,11 @@ function placeOf(token: string): Place {
   );
 }
 
-/** Finds the session's newest record, a command or a signature, and derives its life and last applied number. */
-async function lastOf(calls: KvCalls, { key, nonce }: Place, options: ProposeOptions): Promise<Life> {
+/**
+ * Finds the session's newest stored reply, and returns the life (the count of opens and resumes) and the last applied
+ * command number that its id encodes.
+ */
+async function lastOf(calls: KvCalls, { key, nonce }: SessionAddress, options: ProposeOptions): Promise<Life> {
   const range = { from: nameOf(idOf(nonce, 0, 0)), to: nameOf(idOf(nonce, LIFE_MAX, NUMBER_MAX)) };
   const { entries } = await calls.range(key, { ...range, limit: 1, flags: RANGE_REVERSE }, options);
   const last = entries[0];
@@ -181,8 +197,16 @@ async function lastOf(calls: KvCalls, { key, nonce }: Place, options: ProposeOpt
   return { life: id.readUIntBE(NONCE_BYTES, LIFE_BYTES), lastApplied: isSigned ? number - 1 : number };
 }
 
-/** Begins a new life by signing the number after the last applied command, which fences all earlier lives. */
-async function begin(calls: KvCalls, { key, nonce }: Place, last: Life, options: ProposeOptions): Promise<Life> {
+/**
+ * Takes over the session by storing a signature (a fencing record) under the id of the next command. Delayed commands
+ * from earlier handles of the session can then no longer be applied.
+ */
+async function begin(
+  calls: KvCalls,
+  { key, nonce }: SessionAddress,
+  last: Life,
+  options: ProposeOptions,
+): Promise<Life> {
   const own = randomBytes(CLOSED.length);
   let { life, lastApplied } = last;
   for (;;) {
@@ -194,7 +218,10 @@ async function begin(calls: KvCalls, { key, nonce }: Place, last: Life, options:
   }
 }
 
-/** Tries to store a signature under `id`. Resolves with the reply to the first command that used this id. */
+/**
+ * Tries to store a signature (a fencing record) under the command id `id`. Resolves with the reply to the first command
+ * that used this id, which may be another command than this one.
+ */
 function sign(
   calls: KvCalls,
   key: string,
@@ -222,7 +249,7 @@ function idOf(nonce: Uint8Array, life: number, number: number): Buffer {
   return id;
 }
 
-/** The key under which the machine keeps the reply. */
+/** Returns the key under which the kv machine stores the reply to the command with this id. */
 const nameOf = (id: Uint8Array): Uint8Array => Buffer.concat([Uint8Array.from(ONCE_KEY), id]);
 
 const expired = (): SynodError =>

@@ -15,7 +15,7 @@ export type Post = (
 ) => Promise<Uint8Array>;
 
 export interface MachineSession<Command = Uint8Array, Reply = Uint8Array> {
-  /** Resumes the session in any process. */
+  /** The token with which any process can resume the session. */
   readonly token: string;
   /**
    * The last applied number when this handle was opened; 0 for a new session. A request with the next number may still

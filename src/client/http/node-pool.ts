@@ -64,11 +64,17 @@ export interface PoolRequest<T> {
   isSinglePass?: boolean | undefined;
 }
 
-/** The longest delay of a timer, less a margin: 24 days. */
+/** The longest delay that a Node.js timer accepts, minus a margin. It is about 24 days. */
 export const TIMEOUT_MS_MAX = 2 ** 31 - 10_000;
-/** Silence after which another node is asked too. It leaves time to renew a lock with a TTL of a few seconds. */
+/**
+ * If a node has not answered after this many milliseconds, a repeatable request is also sent to another node. The delay
+ * is short enough to renew a lock whose time to live is a few seconds.
+ */
 const STALL_MS = 400;
-/** Under load the limit follows the usual latency, so that repeated requests do not add to an overload. */
+/**
+ * The delay before a request is also sent to another node is at least this multiple of the average latency, so that
+ * duplicate requests do not add to an overload.
+ */
 const STALL_LATENCIES = 4;
 const LATENCY_WEIGHT = 1 / 16;
 const RETRY_MS_MIN = 25;
@@ -114,7 +120,10 @@ export class NodePool {
     this.#latencyMs += LATENCY_WEIGHT * (ms - this.#latencyMs);
   }
 
-  /** Settles by the request's deadline. Once an attempt may have taken effect, no error claims that nothing was done. */
+  /**
+   * Runs a request with retries, and settles by its deadline. If any attempt may have taken effect, a failure is
+   * reported as an unknown outcome, never as a definite rejection.
+   */
   run<T>(request: PoolRequest<T>): Promise<T> {
     if (this.#isClosed) return Promise.reject(clientClosed());
     if (request.signal?.aborted) return Promise.reject(aborted());
@@ -149,9 +158,9 @@ class PoolCall<T> {
   readonly #deadline: number;
   /** The open attempts, oldest first. */
   readonly #attempts = new Map<PoolNode, Attempt>();
-  /** The nodes that failed since the last pause. */
+  /** The nodes that have failed since the last backoff pause. */
   readonly #failed = new Set<PoolNode>();
-  /** One timer serves the next step and the deadline, whichever comes first. */
+  /** A single timer, set for the next attempt or for the deadline, whichever comes first. */
   #timer: NodeJS.Timeout | undefined;
   #hasOnlyHandshakeErrors = true;
   #retryMs = RETRY_MS_MIN;
@@ -193,10 +202,12 @@ class PoolCall<T> {
 
   readonly #onDeadline = (): void => {
     const message = `No answer from ${this.#waitingFor()} within ${this.#request.timeoutMs} ms. Check the cluster's status.`;
-    // A deadline that is shorter than the stall limit must still steer later calls away from a silent node.
+    // Demote the node that has been silent longest. Otherwise calls whose timeout is shorter than `stallMs` would keep
+    // choosing that node.
     const [oldest] = this.#attempts.keys();
     if (oldest !== undefined) this.#pool.demote(oldest);
-    // A node that is down is not the cause if another one accepted the request and did not answer it.
+    // If one node was unreachable but another accepted the request and never answered, report a timeout instead of the
+    // unreachable node.
     const isSilence = oldest !== undefined && this.#lastError?.code === 'ERR_SYNOD_UNREACHABLE';
     const timeout = new SynodError('ERR_SYNOD_TIMEOUT', isSilence ? `${message} ${this.#lastError?.message}` : message);
     this.end(isSilence ? timeout : (this.#lastError ?? timeout));
@@ -219,7 +230,8 @@ class PoolCall<T> {
     const jittered = this.#retryMs * (0.5 + Math.random() / 2);
     this.#retryMs = Math.min(2 * this.#retryMs, RETRY_MS_MAX);
     if (this.#attempts.size === 0 && performance.now() + jittered + RETRY_MS_MIN >= this.#deadline) {
-      // An attempt that the deadline cuts short would turn a definite rejection into an unknown outcome.
+      // Give up now, because too little time is left. An attempt that the deadline cuts short would turn a definite
+      // rejection into an unknown outcome.
       this.end(this.#lastError as SynodError);
       return;
     }
@@ -260,7 +272,7 @@ class PoolCall<T> {
     if (this.#isSettled) return;
     this.#attempts.delete(node);
     if (error.code === 'ERR_SYNOD_REPLY_EVICTED') {
-      // The write was applied, which settles any earlier uncertainty.
+      // This error proves that the write was applied, so it overrides an unknown outcome of any earlier attempt.
       this.#settle();
       this.#outcome.reject(error);
       return;
@@ -269,12 +281,14 @@ class PoolCall<T> {
     if (isUnknown) this.#unknown = error;
     const isNodeFailure = isUnknown || error.retryable === true;
     if (isNodeFailure) this.#pool.demote(node);
-    // Waiting for an upgrade takes longer than any call, so the caller falls back instead.
+    // Do not retry errors that another node would repeat, or a non-idempotent write with an unknown outcome.
+    // ERR_SYNOD_UPGRADING is not retried either: a rolling upgrade outlasts any call, so the caller falls back to an
+    // older command instead.
     if (!isNodeFailure || error.code === 'ERR_SYNOD_UPGRADING' || (isUnknown && this.#request.kind === 'write')) {
       this.end(error);
       return;
     }
-    // What a running node reports explains more than the fact that another node is down.
+    // Keep an error from a running node in preference to "unreachable", because it tells the caller more.
     const isUnreachable = (one: SynodError): boolean => one.code === 'ERR_SYNOD_UNREACHABLE';
     if (this.#lastError === undefined || isUnreachable(this.#lastError) || !isUnreachable(error))
       this.#lastError = error;

@@ -46,12 +46,15 @@ function readPem(name: string, value: ClientTls['ca']): Buffer | undefined {
   }
 }
 
-/** True if the server rejected the handshake. With TLS 1.3, the alert arrives after the client considers it done. */
+/**
+ * True if the error code is a TLS alert, which means that the server rejected the handshake. With TLS 1.3, the alert
+ * arrives after the client already considers the handshake complete.
+ */
 export function isAlert(code: string | undefined): boolean {
   return code?.startsWith('ERR_SSL') === true && code.includes('_ALERT_');
 }
 
-/** Returns undefined unless the error comes from a TLS handshake. */
+/** Converts a failed TLS handshake into an error with advice. Returns undefined for any other error. */
 export function handshakeFailure({ origin }: URL, { code = '' }: NodeJS.ErrnoException): HandshakeError | undefined {
   const failed = (advice: string) => new HandshakeError(`The TLS handshake with ${origin} failed (${code}). ${advice}`);
   if (isAlert(code)) return failed('The node requires a valid client certificate: check tls.cert (--tls-cert).');

@@ -36,7 +36,8 @@ export function typedClient(client: ByteClient, machine: { definition: object })
   if (typeof machine?.definition !== 'object')
     throw new SynodError('ERR_SYNOD_CONFIG', 'Invalid machine: expected the result of defineMachine.');
   const { encodeCommand: check, encodeQuery, decodeReply } = typedProtocol(machine.definition as CallerDefinition);
-  // The node applies the schema too, so it must get the input: a transform would otherwise run twice.
+  // Validate the command locally, but send the original input instead of the schema's output. The node applies the
+  // schema too, so a transform would otherwise run twice.
   const encodeCommand = (key: string, command: unknown): Uint8Array => {
     const checked = check(key, command);
     return (machine.definition as CallerDefinition).command === undefined ? checked : encodeQuery(key, command);

@@ -22,7 +22,7 @@ const RETRY_MS = 100;
 export class WatchPoller {
   readonly #ask: AskNews;
   /** The newest revision reported for each shard. */
-  readonly #heard = new Map<number, number>();
+  readonly #revisions = new Map<number, number>();
   readonly #waiting = new Set<Waiting>();
   /** The shards that the current poll covers. */
   #asked = new Set<number>();
@@ -35,9 +35,10 @@ export class WatchPoller {
   /** Resolves once the shard may have changes after this revision, or `signal` is aborted. */
   wait(shard: number, after: number, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return Promise.resolve();
-    if ((this.#heard.get(shard) ?? 0) > after) {
-      // A remembered revision wakes a caller only once: it may come from a cluster that has since been recreated.
-      this.#heard.delete(shard);
+    if ((this.#revisions.get(shard) ?? 0) > after) {
+      // Use a cached revision only once. It may come from a cluster that has since been recreated with lower revisions,
+      // and would then wake the caller forever.
+      this.#revisions.delete(shard);
       return Promise.resolve();
     }
     return new Promise((resolve) => {
@@ -64,14 +65,14 @@ export class WatchPoller {
     while (this.#waiting.size > 0) {
       const request = new AbortController();
       this.#request = request;
-      const places = this.#places(moved);
-      this.#asked = new Set(places.keys());
+      const positions = this.#positions(moved);
+      this.#asked = new Set(positions.keys());
       try {
-        const after = [...places].map(([shard, revision]) => `${shard}:${revision}`).join();
+        const after = [...positions].map(([shard, revision]) => `${shard}:${revision}`).join();
         const news = await this.#ask(after, request.signal);
         moved = Object.keys(news).map(Number);
-        for (const shard of moved) this.#heard.set(shard, news[shard]);
-        this.#tell(({ shard, after }) => (this.#heard.get(shard) ?? 0) > after);
+        for (const shard of moved) this.#revisions.set(shard, news[shard]);
+        this.#tell(({ shard, after }) => (this.#revisions.get(shard) ?? 0) > after);
       } catch {
         if (request.signal.aborted) continue;
         await pause(RETRY_MS);
@@ -81,14 +82,14 @@ export class WatchPoller {
     this.#request = undefined;
   }
 
-  /** Returns the revision of each shard after which the poll waits for changes. */
-  #places(moved: readonly number[]): Map<number, number> {
-    const places = new Map(moved.map((shard) => [shard, this.#heard.get(shard) ?? 0]));
-    for (const { shard, after } of this.#waiting) places.set(shard, Math.min(after, places.get(shard) ?? after));
-    return places;
+  /** Returns, for each shard to poll, the revision after which the poll waits for changes. */
+  #positions(moved: readonly number[]): Map<number, number> {
+    const positions = new Map(moved.map((shard) => [shard, this.#revisions.get(shard) ?? 0]));
+    for (const { shard, after } of this.#waiting) positions.set(shard, Math.min(after, positions.get(shard) ?? after));
+    return positions;
   }
 
-  #tell(isNews: (waiting: Waiting) => boolean): void {
-    for (const waiting of [...this.#waiting]) if (isNews(waiting)) waiting.resolve();
+  #tell(shouldWake: (waiting: Waiting) => boolean): void {
+    for (const waiting of [...this.#waiting]) if (shouldWake(waiting)) waiting.resolve();
   }
 }

@@ -43,7 +43,8 @@ async function waitForParties(
       if (change.type === 'delete') present.delete(change.key);
       if (change.type === 'put' && change.key === OPEN) return;
       if (change.type === 'put') present.add(change.key);
-      // The first process to see all parties records that, because some may leave before the others have seen them.
+      // The first process that sees all parties writes the `open` key, because some parties may leave before the other
+      // processes have seen them.
       if (present.size >= parties) await store.put(OPEN, '', { ttlMs: OPEN_MS });
     }
   }

@@ -14,7 +14,10 @@ import { KeepAlive } from '../store/keep-alive.ts';
 import { contains } from '../store/keyspace.ts';
 import { currentRevision, type RecipeStore } from './namespace.ts';
 
-/** The value of a `wait/` key. The machine increments `attempt`, which must therefore come last. */
+/**
+ * The JSON value of a job's `wait/` key. The kv machine increments the number at the end of this text when it claims
+ * the job, so `attempt` must be the last field.
+ */
 export interface Waiting {
   id: string;
   attempt: number;
@@ -23,14 +26,19 @@ export interface Waiting {
 export interface Claim extends Waiting {
   place: string;
   payload: Uint8Array;
-  /** True if the held key is the parked `wait/` key, and false if it is a `taken/` key. */
+  /**
+   * True if the claim is held through the job's `wait/` key, which the kv machine has parked (moved to a reserved key
+   * until the claim expires). False if it is held through a separate `taken/` key, as on older shards.
+   */
   isParked: boolean;
   hold: KeepAlive;
 }
 
 export interface Claims {
   claims: Claim[];
-  /** The revision at which no further job was free. Undefined if there may be more. */
+  /**
+   * The shard's revision at which the queue had no more unclaimed jobs. Undefined if there may be more jobs to claim.
+   */
   emptyAt: number | undefined;
 }
 
@@ -40,7 +48,10 @@ const PAGE = 500;
 export class JobClaims {
   readonly #line: RecipeStore<unknown>;
   readonly #ttlMs: number;
-  /** Covers later/, taken/ and wait/, and leaves out the payloads. */
+  /**
+   * The watch filter for the queue's `later/`, `taken/` and `wait/` keys. It leaves out the `job/` keys, which hold the
+   * payloads.
+   */
   readonly #filter: Filter;
 
   constructor(line: RecipeStore<unknown>, ttlMs: number) {
@@ -49,7 +60,10 @@ export class JobClaims {
     this.#filter = filterOf(line.handle.keys.ranges({ from: 'later/' }));
   }
 
-  /** Claims up to `count` jobs. Each claim counts as an attempt, so that a job that kills its workers fails in the end. */
+  /**
+   * Claims up to `count` jobs. Each claim counts as an attempt, so that a job that crashes its workers is eventually
+   * marked as failed.
+   */
   async claim(count: number): Promise<Claims> {
     const { calls, handle, name } = this.#line;
     if (!calls.knownCurrent(name) && !(await calls.isCurrent(name))) return this.#claimListed(count);
@@ -83,7 +97,8 @@ export class JobClaims {
       const free = jobs.filter(({ place }) => !busy.has(place)).slice(0, limit);
       const tries = await Promise.allSettled(free.map((job) => this.#claimOne(job.place, job)));
       const claims = tries.flatMap((one) => (one.status === 'fulfilled' && one.value) || []);
-      // Jobs that were claimed are already being renewed, so an error must not discard them.
+      // Throw only if no claim succeeded. Successful claims are already being renewed, so they must be returned to the
+      // caller.
       const failure = tries.find((one) => one.status === 'rejected');
       if (claims.length === 0 && failure !== undefined) throw failure.reason;
       if (free.length > 0) return { claims, emptyAt: undefined };
@@ -92,7 +107,9 @@ export class JobClaims {
     }
   }
 
-  /** The places from `first` to `last` whose jobs are taken or delayed. */
+  /**
+   * Returns the places (the key suffixes that identify jobs) from `first` to `last` whose jobs are claimed or delayed.
+   */
   async #busyPlaces(first: string | undefined, last: string | undefined): Promise<Set<string>> {
     if (first === undefined) return new Set();
     const lists = ['taken/', 'later/'].map((kind) =>
@@ -101,7 +118,7 @@ export class JobClaims {
     return new Set((await Promise.all(lists)).flat().map(({ key }) => key.slice(key.indexOf('/') + 1)));
   }
 
-  /** Resolves with undefined if another worker was faster. */
+  /** Claims one listed job with a conditional command. Resolves with undefined if another worker claimed it first. */
   async #claimOne(place: string, listed: { value: unknown; revision: number }): Promise<Claim | undefined> {
     const { calls, handle, name } = this.#line;
     const [wait, taken, later, job] = [WAIT, 'taken/', 'later/', 'job/'].map((kind) =>
@@ -126,7 +143,8 @@ export class JobClaims {
   async waitForJob(revision: number, signal: AbortSignal): Promise<void> {
     for (let after = revision; !signal.aborted; ) {
       const page = await this.#nextChanges(after, signal);
-      // If history is lost or long, another claim is cheaper than finding out what has happened.
+      // If the change history is no longer available or spans several pages, attempting another claim is cheaper than
+      // finding out whether a job became free.
       if (page?.status !== KV_OK || page.hasMore || this.#freesJob(page)) return;
       after = page.revision;
     }

@@ -1,4 +1,7 @@
-/** Settings that all processes follow. A process that is cut off keeps the last value that it received. */
+/**
+ * Shared settings that every process keeps up to date by watching one key. A process that cannot reach the cluster
+ * keeps the last value that it received.
+ */
 import { EventEmitter } from 'node:events';
 import { bytes, type Codec, json, noValue } from '../../api/codecs.ts';
 import type { ProposeOptions } from '../../api/options.ts';
@@ -19,7 +22,10 @@ function copyOf<Value>(value: Value): Value {
   return Object.fromEntries(copyOf(Object.entries(value))) as Value;
 }
 
-/** Settings that follow the stored value. It emits `change` with each new value, and `error` if one is unusable. */
+/**
+ * A local copy of the stored settings that updates itself. It emits `change` with each new value, and `error` if a
+ * stored value cannot be decoded.
+ */
 export class LiveConfig<Value extends object>
   extends EventEmitter<{ change: [value: Value]; error: [error: unknown] }>
   implements AsyncDisposable
@@ -40,7 +46,9 @@ export class LiveConfig<Value extends object>
     this.#value = defaults;
   }
 
-  /** The latest settings that this process has received. They are stale while it is cut off. */
+  /**
+   * The latest settings that this process has received. They may be stale while the process cannot reach the cluster.
+   */
   get value(): Readonly<Value> {
     return this.#value;
   }
@@ -50,7 +58,8 @@ export class LiveConfig<Value extends object>
     await new Promise<void>((resolve, reject) => {
       this.#follow(resolve).catch((error: unknown) => {
         reject(error);
-        // Without a listener the last value stays in place, as it does when the process is cut off.
+        // The watch has failed permanently, and `value` keeps the last settings received. Emit the error only if there
+        // is a listener, because an unhandled `error` event would throw.
         if (this.listenerCount('error') > 0) this.emit('error', error);
       });
     });
@@ -60,7 +69,8 @@ export class LiveConfig<Value extends object>
   async #follow(onReady: () => void): Promise<void> {
     const { signal } = this.#controller;
     for await (const change of this.#store.watch({ key: KEY }, { initial: true, signal })) {
-      // After a reset the cluster may be a new one, with lower revisions.
+      // A `reset` event may mean that the cluster was recreated, so accept lower revisions until the reload has
+      // finished.
       if (change.type === 'reset') this.#isReloading = true;
       if (change.type === 'put') this.#receive(change.value, change.revision);
       if (change.type !== 'ready') continue;
@@ -69,7 +79,10 @@ export class LiveConfig<Value extends object>
     }
   }
 
-  /** Neither a value that cannot be decoded nor a listener that throws may end the watch. */
+  /**
+   * Adopts a stored value and notifies the `change` listeners. Errors from decoding or from a listener are reported
+   * instead of thrown, so that they do not end the watch.
+   */
   #receive(bytes: Uint8Array, revision: number): void {
     if (this.#isReloading ? revision === this.#revision : revision <= this.#revision) return;
     this.#revision = revision;
@@ -101,7 +114,7 @@ export class LiveConfig<Value extends object>
     checkOptions('liveConfig.update', options);
     checkFunction('update function', change);
     const encodeChanged = (stored?: Uint8Array): Uint8Array => {
-      // The function may modify its argument and then throw, or run again, so it gets a copy.
+      // Pass a copy to `change`, because it may modify its argument and then throw or be called again.
       const changed = change(copyOf(this.#current(stored)));
       if (typeof changed === 'object' && changed !== null) return this.#codec.encode(changed);
       throw noValue(`The update function must return the new settings as an object, but returned ${show(changed)}.`);

@@ -1,4 +1,7 @@
-/** The keys of one recipe, as a store of their own. They are in one shard and hidden from other stores. */
+/**
+ * Gives each instance of a recipe (a lock, queue, election and so on) a private store. Its keys are in one shard and
+ * are hidden from other stores.
+ */
 
 import { type Codec, type CodecsByPrefix, codecByKey, json } from '../../api/codecs.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -8,9 +11,12 @@ import { type Host, KvCalls } from '../store/kv-calls.ts';
 import { StoreHandle } from '../store/store.ts';
 import type { HoldOptions, Store } from '../store/types.ts';
 
-/** Longer than the pauses of a healthy process, and short enough to wait out after a crash. */
+/**
+ * The default time to live of locks and claims. It is longer than the pauses of a healthy process, and short enough
+ * that others can wait for it to expire after a crash.
+ */
 export const TTL_MS_DEFAULT = 10_000;
-/** Renewals need time to arrive. */
+/** The shortest allowed time to live. With less, renewals could not reach the shard before the key expires. */
 const TTL_MS_MIN = 100;
 const NAME_CHARACTERS_MAX = 200;
 

@@ -31,7 +31,7 @@ interface Settings<Job> {
   decode(value: Uint8Array): Job;
 }
 
-/** The delay after a job's first failure. It doubles with each further one. */
+/** The delay before a job is retried after its first failure. It doubles with each further failure. */
 const BACKOFF_MS = 500;
 const BACKOFF_MS_MAX = 600_000;
 /** An error message is cut to this length, so that the command that stores it fits. */
@@ -70,7 +70,10 @@ export class QueueWorkers<Job> {
     this.#claims = new JobClaims(line, ttlOf(holding));
   }
 
-  /** Works until the signal is aborted or a call fails permanently, then finishes the jobs that it has. */
+  /**
+   * Processes jobs until the signal is aborted or a call fails permanently, and then waits for the running jobs to
+   * finish.
+   */
   async run(concurrency: number): Promise<void> {
     if (this.#signal?.aborted) return;
     const stop = (): void => this.#stop.abort();
@@ -99,11 +102,14 @@ export class QueueWorkers<Job> {
     await new Promise<void>((resolve) => {
       this.#onFreeSlot = resolve;
     });
-    // Jobs that end in the same turn of the event loop are replaced by one claim.
+    // Wait for the next event loop iteration, so that one claim command can replace all jobs that finish in this one.
     if (this.#running.size > 1) await nextTurn();
   }
 
-  /** If the answer to a claim is lost, its jobs return to the queue when the claim expires. */
+  /**
+   * Claims jobs for the free slots, and retries transient errors. If the reply to a claim is lost, the claimed jobs
+   * return to the queue when the claim expires.
+   */
   async #claim(): Promise<Claims> {
     try {
       return await withRetries(
@@ -133,7 +139,7 @@ export class QueueWorkers<Job> {
         attempt,
         token: hold.token,
         value: this.#settings.decode(payload),
-        // Creating a signal is costly, and most jobs never ask for theirs.
+        // This is a getter because creating an AbortSignal is costly, and most jobs never read it.
         get signal() {
           return hold.signal;
         },
@@ -144,7 +150,10 @@ export class QueueWorkers<Job> {
     }
   }
 
-  /** Records the outcome, provided that the job is still this worker's. That check also makes a repetition safe. */
+  /**
+   * Records that a job succeeded or failed, provided that this worker still holds the claim. That condition also makes
+   * the command safe to retry.
+   */
   async #end(claim: Claim, error: string | undefined): Promise<void> {
     const { calls, name } = this.#line;
     const { hold } = claim;
@@ -158,7 +167,8 @@ export class QueueWorkers<Job> {
     } catch {
       // The outcome is unknown: the job is either done, or runs again when its claim expires.
     }
-    // The hold must not be released, because deleting a parked key would lose the job.
+    // Stop renewing the claim without releasing it. A release deletes the held key, which may be the job's only queue
+    // entry, so the job would be lost.
     hold.settle();
   }
 

@@ -56,7 +56,7 @@ export interface Queue<Job> {
   status(): Promise<{ waiting: number; taken: number; failed: number }>;
   /** Lists the failed jobs, oldest first. */
   failed(): AsyncIterable<{ id: string; value: Job; error: string }>;
-  /** Queues a failed job again with all its attempts. Resolves with false if no failed job has this id. */
+  /** Queues a failed job again and resets its attempt count. Resolves with false if no failed job has this id. */
   retry(id: string): Promise<boolean>;
   /** Deletes a failed job and frees its id. Resolves with false if no failed job has this id. */
   remove(id: string): Promise<boolean>;
@@ -68,7 +68,10 @@ const ATTEMPTS_MAX = 10;
 const IDS_KEPT_MS = 86_400_000;
 const TIME_DIGITS = 14;
 
-/** Starts a place that is made from a revision. It sorts after the digits with which older places start. */
+/**
+ * The first character of a job's place (its key suffix) if the place is derived from a revision. It sorts after the
+ * digits that begin the older, clock-based places, so those jobs run first.
+ */
 const LOG_ORDER = 'r';
 const PLACE_TEMPLATE = json.encode(LOG_ORDER + '0'.repeat(SEQUENCE_BYTES));
 const TEMPLATE_DIGITS_AT = `"${LOG_ORDER}`.length;
@@ -92,8 +95,9 @@ let lastAddedMs = 0;
 let placesMade = 0;
 
 /**
- * Adds a job below kv version 3. Its place starts with the time at which it is due, so that a worker's listing meets
- * ready jobs first. The jobs of this process keep their order, even if the clock steps back.
+ * Returns the operations that add a job on a shard below kv version 3. The job's key suffix (its place) starts with the
+ * time at which the job is due, so that a worker that lists the queue finds due jobs first. The jobs of this process
+ * keep their order, even if the clock steps back.
  */
 function addByClock(keys: Keyspace, { id, payload, delayMs }: NewJob): Item[] {
   lastAddedMs = Math.max(lastAddedMs, Date.now());
@@ -108,7 +112,10 @@ function addByClock(keys: Keyspace, { id, payload, delayMs }: NewJob): Item[] {
   ];
 }
 
-/** Counts the jobs that have a key of this kind or are parked with this tag. */
+/**
+ * Counts the jobs in one state, claimed or delayed. Such a job either has a marker key with the prefix `kind`, or its
+ * `wait/` key is parked (moved to a reserved key) under `tag`.
+ */
 async function countMarked(
   { calls, handle, name, store }: RecipeStore<unknown>,
   kind: string,
@@ -116,7 +123,8 @@ async function countMarked(
 ): Promise<number> {
   const [{ from, to }] = handle.keys.ranges('wait/');
   const range = { from: parkedKey(tag, from), to: parkedKey(tag, to), flags: RANGE_COUNT };
-  // A claim may replace a mark with a parked key. Reading in this order never counts that job twice.
+  // A new claim may replace a job's marker key with a parked key between the two counts. Counting the parked keys first
+  // ensures that such a job is not counted twice.
   const { count } = await calls.range(name, range);
   return count + (await store.count(kind));
 }
@@ -168,7 +176,8 @@ export function queue<Job>(host: Host, name: string, options: QueueOptions<Job> 
       ).run(concurrency);
     },
     async status() {
-      // The payload exists in every state, so a job that changes its state between the counts is not missed.
+      // Derive the waiting count from the `job/` keys, which exist in every state, so that a job that changes state
+      // between the counts is not missed.
       const counts = [store.count('job/'), countMarked(line, 'taken/', PARKED_TAKEN), store.count('failed/')];
       const [all, taken, failed] = await Promise.all(counts);
       return { waiting: Math.max(0, all - taken - failed), taken, failed };

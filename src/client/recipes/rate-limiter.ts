@@ -1,4 +1,7 @@
-/** A token bucket per key, shared by all processes. It refills steadily in log time, and each call is one command. */
+/**
+ * A token bucket per key, shared by all processes. A bucket refills steadily according to the shard's replicated clock
+ * (log time), and each call costs one command.
+ */
 
 import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -48,7 +51,8 @@ export function rateLimiter(host: Host, name: string, options: { limit: number; 
       const operations = [item.take(keys.encode(key), costUs, holdsUs)];
       const { results } = await calls.atomic(keys.route(key), { operations }, calling);
       let usedUs = Number(new TextDecoder().decode(results[0]?.value));
-      // Only a limiter with a longer `perMs` can leave the bucket below empty. It refills from empty at the new rate.
+      // The stored usage exceeds the bucket's capacity, which happens only if a limiter with a longer `perMs` wrote it.
+      // Reset the bucket to empty, so that it refills at the new rate.
       if (usedUs - costUs > holdsUs) {
         const empty = [item.delete(keys.encode(key)), item.take(keys.encode(key), holdsUs, holdsUs)];
         await calls.atomic(keys.route(key), { operations: empty }, withoutId(calling));
@@ -57,7 +61,8 @@ export function rateLimiter(host: Host, name: string, options: { limit: number; 
       const ok = results[0]?.status === KV_OK;
       const leftUs = holdsUs - (ok ? usedUs : usedUs - costUs);
       const retryAfterMs = ok ? 0 : Math.ceil((usedUs - holdsUs) / US_PER_MS);
-      // The cost of a token is rounded down, so a whole token may be one microsecond short.
+      // Token costs are rounded to whole microseconds. Add one microsecond so that the rounding does not hide a
+      // remaining token.
       return { ok, remaining: Math.min(limit, Math.floor((leftUs + 1) / eachUs)), retryAfterMs };
     },
   };

@@ -1,4 +1,7 @@
-/** Runs a job once per period across all processes. A lock admits one runner, and a marker records the last period done. */
+/**
+ * Runs a job once per period across all processes. A lock admits one process at a time, and a key records the last
+ * period for which the job completed.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import { isPassing, withRetries } from '../store/change-feed.ts';
 import { checkFunction, checkInteger, checkOptions, invalid } from '../store/check-options.ts';
@@ -14,7 +17,7 @@ export interface ScheduleOptions {
   offsetMs?: number;
   /** The pause before this process repeats a run that failed. Default: 10,000. */
   retryMs?: number;
-  /** How long a runner that died keeps the others waiting. Default: 10,000. */
+  /** How long the other processes must wait if the process that runs the job dies, in milliseconds. Default: 10,000. */
   ttlMs?: number;
   /** Receives the error of a failed run. Default: a process warning. */
   onError?: (error: unknown) => void;
@@ -31,13 +34,13 @@ export interface ScheduledRun {
   readonly signal: AbortSignal;
 }
 
-/** The clock is read at least this often, because it may be set while the process sleeps. */
+/** The longest sleep between two checks of the time, because the system clock may be adjusted during a sleep. */
 const SLEEP_MS_MAX = 60_000;
 
 /**
- * Runs `work` once in each period, in one of the processes that call this with the same name. The current period is
- * run at once unless it is done; earlier periods are not made up for. A run that rejects, or whose process dies, is
- * repeated, so `work` should be idempotent.
+ * Runs `work` once in each period, in one of the processes that call this with the same name. `work` starts immediately
+ * unless it has already completed in the current period. Missed periods are skipped. If `work` rejects or its process
+ * dies, it runs again, so it should be idempotent.
  *
  * @returns Resolves when `signal` is aborted.
  * @throws {SynodError} `ERR_SYNOD_CLOSED`: the handle was closed.
@@ -65,7 +68,9 @@ export async function schedule(
   const isDone = async (start: number): Promise<boolean> =>
     ((await store.get('last', abortable))?.value ?? -1) >= start;
 
-  /** Returns the time of the next try. */
+  /**
+   * Runs `work` unless it has already completed in the current period. Returns the Unix time at which to check again.
+   */
   async function runIfDue(): Promise<number> {
     let start = periodStart();
     if (await isDone(start)) return start + everyMs;

@@ -63,7 +63,10 @@ class TicketMirror {
     return mirror;
   }
 
-  /** Resolves with true when it is the ticket's turn, and with false when one of `signals` is aborted first. */
+  /**
+   * Resolves with true once no earlier ticket blocks the ticket `key`, or with false if one of `signals` is aborted
+   * first.
+   */
   async wait(key: string, signals: readonly AbortSignal[]): Promise<boolean> {
     const leave = (): void => this.#waiters.get(key)?.resolve(false);
     try {
@@ -112,8 +115,9 @@ class TicketMirror {
   }
 
   /**
-   * Loads the tickets up to a revision, and returns it. Later tickets are left to the watch: a listing of several pages
-   * could show one of them and miss its predecessor.
+   * Loads the tickets up to the shard's current revision, and returns that revision. Later tickets are ignored, because
+   * the watch delivers them in order. A listing of several pages could include a later ticket but miss the ticket
+   * before it.
    */
   async #load(): Promise<number> {
     const after = await currentRevision(this.#line);
@@ -124,14 +128,18 @@ class TicketMirror {
   }
 }
 
-/** Joins the wait queue and resolves with the hold. With `ifAvailable`, resolves with undefined instead of waiting. */
+/**
+ * Joins the wait queue, and resolves with the held lock once it is granted. With `ifAvailable`, resolves with undefined
+ * instead of waiting.
+ */
 export function enter(line: Line, ticket: QueueTicket, options: LineOptions): Promise<KeepAlive | undefined> {
   const ttlMs = ttlOf(options);
   return withDeadline(options, async (signal) => {
     for (;;) {
       if (signal?.aborted) throw aborted(signal);
       const isCurrent = await line.calls.isCurrentWithin(line.name, signal && { signal });
-      // An older shard cannot decide in one command. There, a try that is bound to fail at least puts no ticket.
+      // A shard at an older kv version cannot check for blocking tickets and write a ticket in one command. Check
+      // first, so that an `ifAvailable` attempt that is certain to fail writes no ticket.
       if (options.ifAvailable && !isCurrent && (await isBlocked(line, ticket, Number.POSITIVE_INFINITY, signal)))
         return undefined;
       const key = crypto.randomUUID();
@@ -155,7 +163,7 @@ export function enter(line: Line, ticket: QueueTicket, options: LineOptions): Pr
   });
 }
 
-/** True if a ticket with a revision below `token` excludes this one. */
+/** True if the queue has a ticket with a revision below `token` that conflicts with a ticket of the given mode. */
 async function isBlocked(line: Line, { mode }: QueueTicket, token: number, signal?: AbortSignal): Promise<boolean> {
   const isAnyEnough = mode === 'exclusive' && token === Number.POSITIVE_INFINITY;
   const options = { ...(isAnyEnough ? { limit: 1 } : {}), ...(signal === undefined ? {} : { signal }) };
@@ -164,12 +172,19 @@ async function isBlocked(line: Line, { mode }: QueueTicket, token: number, signa
   return false;
 }
 
-/** The check that no ticket excludes this one. No ticket is empty, so for an exclusive one there must be none. */
+/**
+ * Returns a transaction check that passes if no existing ticket conflicts with the given mode. For a shared lock, all
+ * tickets must be shared. For an exclusive lock, all tickets must have an empty value, which is true only if there are
+ * no tickets.
+ */
 function isFreeFor({ handle }: Line, { mode }: QueueTicket): Item {
   return item.uniform(handle.keys.encode(''), mode === 'shared' ? json.encode({ mode }) : new Uint8Array());
 }
 
-/** Puts a key that exists for as long as this process renews it. If a required condition is not met, nothing is put. */
+/**
+ * Writes a key that exists for as long as this process renews it. `isMet` reports whether `checks` passed. If they fail
+ * and `isRequired` is true, the key is not written.
+ */
 export async function putHeldKey(
   { calls, handle, name }: Pick<RecipeStore<unknown>, 'calls' | 'handle' | 'name'>,
   entry: { key: string; value: unknown },
@@ -186,7 +201,8 @@ export async function putHeldKey(
     if (isRequired && !isMet) return { hold: undefined, isMet };
     return { hold: new KeepAlive(calls, name, { route: name, key, revision }, ttlMs, since), isMet };
   } catch (error) {
-    // The put may have been applied. Deleting the key spares the others the wait for its expiry.
+    // The put may have been applied despite the error. Delete the key, so that other waiters need not wait for it to
+    // expire.
     calls.atomic(name, { operations: [item.delete(key)] }).catch(() => {});
     throw signal?.aborted && error instanceof SynodError ? aborted(signal) : error;
   }

@@ -18,7 +18,10 @@ import {
 import { KV_GET, KV_INCREMENT, KV_PUT } from '../../machine/kv/protocol/single-key.ts';
 import type { Limits, Result, Target } from './transport.ts';
 
-/** Half of the default `payloadBytesMax`, which a run must not exceed. */
+/**
+ * The maximum payload bytes in one batch. A batch of writes is sent as a single command, so this is half of the default
+ * `payloadBytesMax`.
+ */
 const BATCH_BYTES_MAX = 1 << 15;
 const SHORT_RESULTS = [ITEM_PUT, ITEM_DELETE, ITEM_INCREMENT, ITEM_TOUCH, ITEM_TAKE];
 
@@ -43,7 +46,7 @@ export class Batch implements Limits {
     this.signal = signal;
   }
 
-  /** Copies the payload, because the caller may reuse it. */
+  /** Adds a call to the batch. The payload is copied, because the caller may reuse its buffer. */
   add<C>(key: string, payload: Uint8Array, receiver: Receiver<C>, context: C): void {
     const copy = Buffer.allocUnsafe(payload.length);
     copy.set(payload);
@@ -69,7 +72,10 @@ export class Batcher {
     this.#send = send;
   }
 
-  /** Returns the batch to which `payload` must be added. A batch that cannot take it is sent first, to keep the order. */
+  /**
+   * Returns the batch to which `payload` must be added. If the shard's open batch cannot take the payload, that batch
+   * is sent first, so that the calls keep their order.
+   */
   batchFor(
     target: Target,
     mode: RunMode,
@@ -78,7 +84,8 @@ export class Batcher {
     signal: AbortSignal | undefined,
   ): Batch {
     const name = target.shard * RUN_MODES.length + RUN_MODES.indexOf(mode);
-    // The replies of a run share one size limit, so a command that may return values travels alone.
+    // All replies to a batch of writes share one size limit, so a command whose reply may contain values gets a batch
+    // of its own.
     const isAlone = mode === 'write' && !hasShortReply(payload);
     const open = this.#open.get(name);
     if (open !== undefined) {

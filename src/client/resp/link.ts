@@ -14,9 +14,15 @@ import {
 import { SynodError } from '../../base/errors.ts';
 import type { Cancellation } from '../http/node-pool.ts';
 
-/** While watches wait, the node is pinged at this interval. They fail if it sends nothing until the next ping. */
+/**
+ * While any watch is waiting, the node is pinged at this interval. The watches fail if the node has sent nothing by the
+ * time of the next ping.
+ */
 const PING_MS = 500;
-/** A connection that has owed a response for this long without sending anything is closed when a caller gives up. */
+/**
+ * When a request is aborted or fails, the connection is closed if it has had a response outstanding for this long
+ * without receiving any data.
+ */
 const SILENCE_MS_MAX = 5000;
 
 interface Pending {
@@ -34,14 +40,18 @@ export class RespLink {
   #tag = 0;
   #watches = 0;
   #pinger: NodeJS.Timeout | undefined;
-  /** When the first request after the last received byte was sent. */
+  /**
+   * The send time of the first request since data last arrived from the node. Undefined if no request has been sent
+   * since then.
+   */
   #silentSince: number | undefined;
 
   constructor(socket: Socket, origin: string) {
     this.#socket = socket;
     this.#origin = origin;
     const reader = new PushReader((kind, tag, body) => this.#onPush(kind, tag, body));
-    // The timers of pending calls keep the process alive. An idle client does not.
+    // Unref the socket so that an idle client does not keep the process alive. Pending calls do so through their
+    // timers.
     socket.unref().setNoDelay(true).setTimeout(0);
     socket.on('data', (chunk: Buffer) => {
       this.#silentSince = undefined;
@@ -59,7 +69,7 @@ export class RespLink {
     return JSON.parse((await this.#request('read', encodeHello, signal)).toString()) as NodeHello;
   }
 
-  /** Resolves with the body of the `run` push. */
+  /** Sends a batch of commands or queries as one SYNOD.RUN request, and resolves with the encoded replies. */
   run(
     shard: number,
     mode: RunMode,
@@ -147,7 +157,10 @@ export class RespLink {
   }
 }
 
-/** To a caller, ERR_SYNOD_CLOSED means that its own handle is closed. */
+/**
+ * Converts a node's ERR_SYNOD_CLOSED to ERR_SYNOD_UNREACHABLE, because the caller would take the former to mean that
+ * its own client is closed.
+ */
 export function asNodeFailure(error: SynodError): SynodError {
   return error.code === 'ERR_SYNOD_CLOSED' ? new SynodError('ERR_SYNOD_UNREACHABLE', error.message) : error;
 }

@@ -1,7 +1,9 @@
 /**
- * Applies kv commands to one shard exactly once. A run carries the client's id, a slot, a number and a deadline in log
- * time. The machine keeps one record per slot until that deadline, so a copy that arrives late, even by days, finds
- * either the record or its deadline passed. A wrong estimate of the log time can make a run expire, but never repeat.
+ * Applies kv commands to one shard exactly once. Commands are sent in batches called runs. A run carries the client's
+ * id, a slot (one per concurrent run of the client; not a Paxos slot), a sequence number, and a deadline on the shard's
+ * replicated clock (log time). The kv machine keeps one record per slot until that deadline. A duplicate that arrives
+ * late, even by days, is therefore either recognized by the record or rejected as expired. If the client estimates the
+ * log time wrongly, a run may expire, but it is never applied twice.
  */
 import { randomBytes } from 'node:crypto';
 import { SynodError } from '../../base/errors.ts';
@@ -15,11 +17,17 @@ import { waitWithin } from './wait-within.ts';
 
 const RUN_VERSION = 3;
 const SLOTS = 256;
-/** Added to a run's deadline, for the error of the estimate. */
+/** Added to the deadline of a batch of commands, to allow for error in the client's estimate of the shard's clock. */
 const MARGIN_MS = 10_000;
-/** Bounds how long a client without a timeout leaves its records behind. */
+/**
+ * The longest deadline of a batch of commands. It bounds how long the shard keeps the deduplication records of a client
+ * that has no timeout.
+ */
 const LIFETIME_MS_MAX = 3_600_000;
-/** While some nodes are too old for runs, the shard's version is checked again at this interval. */
+/**
+ * While some nodes are too old to support deduplicated batches (runs), the shard's version is checked again at this
+ * interval.
+ */
 const VERSION_CHECK_MS = 1000;
 const PROBE_MS = 10_000;
 const MARK = besideMark();
@@ -31,12 +39,18 @@ export class RunWriter {
   readonly #transport: Transport;
   readonly #target: Target;
   readonly #client = randomBytes(16);
-  /** Free slots are reused before new ones, so the number of records follows the concurrency. */
+  /**
+   * The deduplication slots that no batch is using. They are reused before new slots are allocated, so the shard keeps
+   * only as many records as the client has had concurrent batches.
+   */
   readonly #freeSlots: number[] = [];
   #usedSlots = 0;
   readonly #waiters = new Set<(slot: number) => void>();
   #number = 0;
-  /** Log time less `performance.now()`; undefined until the shard is known to take runs. */
+  /**
+   * The shard's log time minus `performance.now()`. Undefined until the shard is known to support deduplicated batches
+   * (runs).
+   */
   #clockOffset: number | undefined;
   #probe: Promise<void> | undefined;
   #probeAt = 0;
@@ -46,9 +60,12 @@ export class RunWriter {
     this.#target = target;
   }
 
-  /** Resolves with a result per command, or with undefined if the shard does not take runs and nothing was done. */
+  /**
+   * Sends the commands as one deduplicated batch, and resolves with a result per command. Resolves with undefined,
+   * having applied nothing, if the shard's kv version does not support such batches.
+   */
   async write(commands: readonly Uint8Array[], limits: Limits): Promise<Result[] | undefined> {
-    // Only the first check delays a write.
+    // A write waits only for the first probe of the shard's version. Later probes run in the background.
     while (this.#probeAt === 0) await this.#awaitFirstProbe(limits);
     if (this.#clockOffset === undefined && performance.now() >= this.#probeAt)
       this.#startProbe({ deadline: performance.now() + PROBE_MS, signal: undefined }).catch(() => {});
@@ -70,7 +87,10 @@ export class RunWriter {
     return this.#probe;
   }
 
-  /** The probe has the limits of the write that started it, so its failure does not fail the other writes. */
+  /**
+   * Starts or awaits the first probe of the shard's version. The probe uses the deadline and signal of the write that
+   * started it, so the other waiting writes ignore its failure.
+   */
   #awaitFirstProbe(limits: Limits): Promise<void> {
     if (this.#probe === undefined) return this.#startProbe(limits);
     return waitWithin(
@@ -88,7 +108,10 @@ export class RunWriter {
     return waitWithin(slot, limits, () => this.#waiters.delete(waiter));
   }
 
-  /** The query makes a node upgrade the shard if it may. A run with deadline 0 only reports the log time. */
+  /**
+   * Probes the shard's kv version and its log time. The version query also prompts the node to upgrade the shard if it
+   * can. The log time comes from the reply to an empty batch whose deadline has already passed.
+   */
   async #learnLogTime(limits: Limits): Promise<void> {
     const target = this.#target;
     const [info] = await this.#transport.read(target, 'linearizable', [withMark(target, encodeInfo())], limits);
@@ -120,14 +143,18 @@ export class RunWriter {
       this.#clockOffset = status === KV_MALFORMED ? undefined : logTimeMs - performance.now();
       if (status === KV_OK) return replies.map((one) => one ?? replyEvicted());
       if (status === KV_REPLY_EVICTED) throw replyEvicted();
-      // This copy did nothing. Another one may have been applied before its record expired.
+      // The shard rejected this attempt without applying it. If the batch was sent more than once, though, an earlier
+      // attempt may have been applied and its deduplication record may have expired.
       if (copies > 1) throw repeatExpired();
     }
     return undefined;
   }
 }
 
-/** The probe changes nothing, so the caller's command was certainly not applied. */
+/**
+ * Converts an unknown outcome of the version probe into a timeout. The caller's command has not been sent yet, so it
+ * was certainly not applied.
+ */
 function withoutOutcome(error: SynodError): never {
   if (error.code !== 'ERR_SYNOD_OUTCOME_UNKNOWN') throw error;
   throw new SynodError('ERR_SYNOD_TIMEOUT', 'The shard did not answer in time. Nothing was done.', { cause: error });

@@ -17,19 +17,21 @@ export interface Limits {
   signal: AbortSignal | undefined;
 }
 
-/** A shard under the routing that selected it. `key` is any key of the shard. */
+/** The destination of a call: a shard, and the key-to-shard mapping that selected it. `key` is any key of the shard. */
 export interface Target {
   routing: Routing;
   shard: number;
   key: string;
 }
 
-/** The way to one node. Without a link, it is HTTP. */
+/**
+ * How the client talks to one node: over the pipelined connection `link`, or over plain HTTP if `link` is undefined.
+ */
 interface Route {
   node: PoolNode;
   link: RespLink | undefined;
   routing: Routing;
-  /** The node's limit, if it has told it. */
+  /** The node's `payloadBytesMax` setting, or Infinity if the node has not reported it. */
   payloadBytesMax: number;
   openedAt: number;
 }
@@ -67,7 +69,7 @@ export class Transport {
     return this.#http.pool.run({ kind: 'read', ...remaining(limits), send: async (node) => this.#route(node) });
   }
 
-  /** Sends one command. `onAttempt` is called whenever a copy is about to leave. */
+  /** Sends one command, with retries. `onAttempt` is called just before each attempt is sent to a node. */
   async write(
     target: Target,
     command: Uint8Array,
@@ -75,7 +77,8 @@ export class Transport {
     limits: Limits,
     onAttempt?: () => void,
   ) {
-    // A command that cannot be repeated must not wait for the handshake of a paused node.
+    // A command that cannot be retried is sent to only one node. Connect first, with failover, so that the command does
+    // not get stuck in the handshake with a paused node.
     if (kind === 'write') await this.connect(limits);
     const send: PoolRequest<Uint8Array>['send'] = async (node, signal, remainingMs) => {
       const route = await this.#route(node);
@@ -87,7 +90,9 @@ export class Transport {
     return this.#http.pool.run({ kind, send, ...remaining(limits) });
   }
 
-  /** Sends queries, and repeats those that failed because of their node. */
+  /**
+   * Sends a batch of queries. Those that fail with a retryable error are sent again, to another node if there is one.
+   */
   read(target: Target, mode: RunMode, queries: readonly Uint8Array[], limits: Limits): Promise<Result[]> {
     const results: Result[] = new Array(queries.length);
     const send: PoolRequest<Result[]>['send'] = async (node, signal, remainingMs) => {
@@ -107,7 +112,10 @@ export class Transport {
     return this.#http.pool.run({ kind: 'read', send, ...remaining(limits) });
   }
 
-  /** Waits until the shard may have changed. Resolves with false at once if the node cannot push. */
+  /**
+   * Resolves with true once the shard may have changed after the revision `after`. Resolves with false immediately if
+   * the connection is plain HTTP, which cannot push notifications.
+   */
   async watch(shard: number, after: number, signal: AbortSignal): Promise<boolean> {
     let route: Route | undefined;
     try {
@@ -115,7 +123,8 @@ export class Transport {
       if (route.link === undefined) return false;
       await route.link.watch(shard, after, signal);
     } catch {
-      // The watch now reads the shard's history at the next node, which reports any lasting error.
+      // Drop the error. The caller next reads the shard's change history from another node, and that read reports the
+      // error if it persists.
       if (signal.aborted) return true;
       if (route !== undefined) this.#http.pool.demote(route.node);
       await pause(WATCH_RETRY_MS);
@@ -175,7 +184,10 @@ export class Transport {
     if (this.#routes.get(route.node) === route) this.#routes.delete(route.node);
   }
 
-  /** Moves to the node that leads most shards if this one leads less than its share. That saves a forwarding hop. */
+  /**
+   * If the current node leads fewer shards than the average, makes the node that leads the most shards the preferred
+   * one. Requests that go directly to a leader save a forwarding hop.
+   */
   async #preferLeader({ node: current, link, routing }: Route): Promise<void> {
     const { pool } = this.#http;
     this.#leaderCheckAt = performance.now() + LEADER_CHECK_MS;
@@ -202,7 +214,10 @@ export class Transport {
     return opening;
   }
 
-  /** Some proxies neither pass nor ignore an Upgrade: they reject it or never answer. A plain request gets through. */
+  /**
+   * Requests the protocol upgrade, and falls back to a plain `GET /routing`. The fallback is needed because some
+   * proxies reject a request with an Upgrade header or never answer it.
+   */
   #handshake(url: URL, signal: AbortSignal): Promise<Socket | Uint8Array> {
     const [upgrading, plain] = [new AbortController(), new AbortController()];
     return new Promise((resolve, reject) => {
@@ -212,7 +227,7 @@ export class Transport {
         clearTimeout(timer);
         plain.abort();
       };
-      const askPlainly = (): void => {
+      const requestWithoutUpgrade = (): void => {
         if (isAsked) return;
         isAsked = true;
         const request = { method: 'GET', kind: 'read', path: '/routing', timeoutMs: 0, isBackground: true } as const;
@@ -221,7 +236,7 @@ export class Transport {
           .then(resolve, reject)
           .finally(() => plain.signal.aborted || upgrading.abort());
       };
-      const timer = setTimeout(askPlainly, UPGRADE_MS).unref();
+      const timer = setTimeout(requestWithoutUpgrade, UPGRADE_MS).unref();
       signal.addEventListener('abort', () => {
         stop();
         upgrading.abort();
@@ -231,7 +246,7 @@ export class Transport {
         resolve(answer);
         stop();
         if (upgrading.signal.aborted && !(answer instanceof Uint8Array)) answer.destroy();
-      }, askPlainly);
+      }, requestWithoutUpgrade);
     });
   }
 

@@ -2,7 +2,10 @@
 import { SynodError } from '../../base/errors.ts';
 import type { Limits } from './transport.ts';
 
-/** Settles like `work`, or calls `onGiveUp` and rejects with an error that says that nothing was done. */
+/**
+ * Settles as `work` does, unless the deadline passes or the signal is aborted first. In that case it calls `onGiveUp`
+ * and rejects with an error that reports that nothing was applied.
+ */
 export function waitWithin<T>(work: Promise<T>, { deadline, signal }: Limits, onGiveUp?: () => void): Promise<T> {
   return new Promise((resolve, reject) => {
     const stop = (): void => {

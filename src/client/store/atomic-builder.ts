@@ -53,7 +53,8 @@ export class AtomicBuilder {
   increment(key: AnyKey, by = 1, options: { ttlMs?: number } = {}): this {
     checkOptions('atomic.increment', options);
     const name = this.#store.keys.encode(key);
-    // The machine validates all numbers before it writes, so an earlier operation must not replace this one.
+    // The kv machine validates the values to be incremented before it applies any write of the command. An earlier put
+    // or delete of the same key would invalidate that check.
     if (this.#operations.some((other) => other.read === undefined && Buffer.compare(other.item.key, name) === 0))
       throw new SynodError(
         'ERR_SYNOD_CONFIG',

@@ -11,7 +11,10 @@ import { KV_MALFORMED, KV_NOT_FOUND, KV_OK } from '../../machine/kv/protocol/sin
 import type { KeyRange } from './keyspace.ts';
 import { type ByteHost, KvCalls } from './kv-calls.ts';
 
-/** A position in a shard's history: after this revision and the first `skip` changes of the next one. */
+/**
+ * A position in a shard's change history: after the revision `after`, and after the first `skip` changes of the next
+ * revision.
+ */
 export interface FeedCursor {
   after: number;
   skip: number;
@@ -28,31 +31,45 @@ export function filterOf(ranges: readonly KeyRange[]): Filter {
   return { name: ranges.map(({ from, to }) => `${hex(from)}-${hex(to)}`).join(), ranges };
 }
 
-/** Beyond this many different filters on a shard, one unfiltered query for the rest is cheaper than a query for each. */
+/**
+ * The maximum number of filtered polls per shard. Further watches share one unfiltered poll, which is cheaper than a
+ * filtered poll for each.
+ */
 const FILTERS_MAX = 16;
 
-/** How an embedded handle wakes a watch; see engine/calls/apply-signals.ts. */
+/**
+ * The interface through which an in-process cluster or node wakes a watch when a shard has applied commands; see
+ * engine/calls/apply-signals.ts.
+ */
 interface ApplyWaiter {
   mark(shard: number): number;
   wait(shard: number, mark: number, signal: AbortSignal): Promise<void>;
 }
 
-/** The polling interval, for a host that cannot wake a watch. */
+/** The bounds of the polling interval, which is used if the handle cannot notify a watch of changes. */
 const PAUSE_MS_MIN = 2;
 const PAUSE_MS_MAX = 20;
 /** The pause between attempts while no replica answers. */
 const RETRY_MS = 100;
-const QUESTION_MS = 2000;
-/** An abort without a reason would create an error and capture its stack. */
+const QUERY_TIMEOUT_MS = 2000;
+/**
+ * The reason passed to `abort()`. Without a reason, `abort()` would create an error and capture a stack trace, which is
+ * slow.
+ */
 const NO_LISTENERS = 'no listeners';
 const LATER_THAN_ALL = Number.MAX_SAFE_INTEGER;
 
-/** Receives the answer or the error of a poll, once. A listener that awaits the promise needs no `hear`. */
+/**
+ * A subscriber to a poll. `hear` is called once with the poll's result or error. A listener that awaits the poll's
+ * `answer` promise instead may omit `hear`.
+ */
 export interface Listener {
   hear?(answer: HistoryAnswer | undefined, error?: unknown): void;
 }
 
-/** A query that several watches share. Each listener costs one call and no promise. */
+/**
+ * A query for changes that several watches share. Listeners are notified by callback, which avoids a promise per watch.
+ */
 export class ChangePoll {
   readonly answer: Promise<HistoryAnswer>;
   readonly #listeners = new Set<Listener>();
@@ -68,7 +85,7 @@ export class ChangePoll {
     this.#forget = forget;
     this.#listeners.add(first);
     this.answer = ask(this).finally(() => forget(this));
-    // Only the remaining listeners are told, so an error after the last one has left is dropped.
+    // Only current listeners are notified, so an error that occurs after the last listener has left is dropped.
     this.answer.then(
       (answer) => this.#tell(answer),
       (error) => this.#tell(undefined, error),
@@ -102,7 +119,7 @@ export class ChangePoll {
 export class ChangeFeeds {
   static readonly #all = new WeakMap<ByteHost, ChangeFeeds>();
   readonly #calls: KvCalls;
-  readonly #questions = new Map<string, ChangePoll>();
+  readonly #polls = new Map<string, ChangePoll>();
   /** The number of pending filtered polls by route. */
   readonly #filterCounts = new Map<string, number>();
 
@@ -124,7 +141,7 @@ export class ChangeFeeds {
     const name = `${route}\0${place.after}\0${place.skip}`;
     const filtered = `${name}\0${filter?.name}`;
     const count = this.#filterCounts.get(route) ?? 0;
-    if (filter === undefined || (count >= FILTERS_MAX && !this.#questions.has(filtered)))
+    if (filter === undefined || (count >= FILTERS_MAX && !this.#polls.has(filtered)))
       return this.#join(name, listener, (question) => this.#ask(route, place, question));
     return this.#join(filtered, listener, (question) => {
       this.#filterCounts.set(route, count + 1);
@@ -138,8 +155,9 @@ export class ChangeFeeds {
 
   /** Reads a page of changes. A node of an earlier release cannot filter, and sends the changes of all keys. */
   async #read(route: string, { after, skip }: FeedCursor, filter: Filter | undefined): Promise<HistoryAnswer> {
-    // What a replica has applied is chosen. A replica that lags has nothing new, and is asked again.
-    const options = { consistency: 'stale', timeout: QUESTION_MS } as const;
+    // A stale read is safe, because a replica applies only chosen commands. A lagging replica returns no new changes,
+    // and the query is repeated.
+    const options = { consistency: 'stale', timeout: QUERY_TIMEOUT_MS } as const;
     if (filter !== undefined) {
       const answer = readChanges(await this.#calls.read(route, encodeChanges(after, skip, filter.ranges), options));
       if (answer.status !== KV_MALFORMED) return answer;
@@ -151,7 +169,8 @@ export class ChangeFeeds {
   now(route: string, listener: Listener): ChangePoll {
     return this.#join(route, listener, async (question) => {
       await undefined;
-      // A later watch needs its own query, because its caller may have written in the meantime.
+      // Stop sharing this query before it is sent. A watch that starts later needs its own query, because its caller
+      // may have written in the meantime.
       this.#forget(route, question);
       return withRetries(
         () => this.#calls.history(route, LATER_THAN_ALL, 0),
@@ -161,18 +180,18 @@ export class ChangeFeeds {
   }
 
   #join(name: string, listener: Listener, ask: (question: ChangePoll) => Promise<HistoryAnswer>): ChangePoll {
-    const asked = this.#questions.get(name);
+    const asked = this.#polls.get(name);
     if (asked !== undefined) {
       asked.join(listener);
       return asked;
     }
     const question = new ChangePoll(listener, ask, (own) => this.#forget(name, own));
-    this.#questions.set(name, question);
+    this.#polls.set(name, question);
     return question;
   }
 
   #forget(name: string, question: ChangePoll): void {
-    if (this.#questions.get(name) === question) this.#questions.delete(name);
+    if (this.#polls.get(name) === question) this.#polls.delete(name);
   }
 
   async #ask(route: string, place: FeedCursor, question: ChangePoll, filter?: Filter): Promise<HistoryAnswer> {
@@ -194,7 +213,10 @@ export class ChangeFeeds {
     }
   }
 
-  /** True if the position is ahead of the shard, which means that it was saved in another cluster or in a lost one. */
+  /**
+   * True if the revision `after` is higher than the shard's current revision. The cursor then comes from another
+   * cluster, or from a cluster whose data was lost.
+   */
   async #isAhead(route: string, after: number, isOver: () => boolean): Promise<boolean> {
     const { revision } = await withRetries(() => this.#calls.history(route, LATER_THAN_ALL, 0), isOver);
     return revision < after;
@@ -219,16 +241,19 @@ export function isPassing(error: unknown): boolean {
 }
 
 export const BEGIN = 'begin';
-const PLACE = /^(\d{1,5}):(\d{1,16})\.(\d{1,9})$/;
+const CURSOR_PART = /^(\d{1,5}):(\d{1,16})\.(\d{1,9})$/;
 
 /** Formats the positions of a watch in all its shards, for example `0:120.0,1:33.2`. */
-export function writeCursor(places: ReadonlyMap<number, FeedCursor>): string {
-  return [...places].map(([shard, { after, skip }]) => `${shard}:${after}.${skip}`).join(',');
+export function writeCursor(positions: ReadonlyMap<number, FeedCursor>): string {
+  return [...positions].map(([shard, { after, skip }]) => `${shard}:${after}.${skip}`).join(',');
 }
 
-/** Returns the highest revision in a valid cursor that does not cover exactly these shards, and otherwise undefined. */
+/**
+ * If a well-formed cursor names a different set of shards than `shards`, returns the highest revision in it. Otherwise
+ * returns undefined.
+ */
 export function foreignRevision(cursor: string, shards: readonly number[]): number | undefined {
-  const parts = cursor.split(',').map((part) => PLACE.exec(part));
+  const parts = cursor.split(',').map((part) => CURSOR_PART.exec(part));
   const named = new Set(parts.map((part) => Number(part?.[1])));
   if (parts.includes(null) || (named.size === shards.length && shards.every((shard) => named.has(shard))))
     return undefined;
@@ -238,14 +263,14 @@ export function foreignRevision(cursor: string, shards: readonly number[]): numb
 /** Parses a cursor. Returns undefined for BEGIN, and throws if the cursor does not cover exactly these shards. */
 export function readCursor(cursor: string, shards: readonly number[]): Map<number, FeedCursor> | undefined {
   if (cursor === BEGIN) return undefined;
-  const places = new Map<number, FeedCursor>();
+  const positions = new Map<number, FeedCursor>();
   for (const part of cursor.split(',')) {
-    const numbers = PLACE.exec(part)?.slice(1).map(Number);
+    const numbers = CURSOR_PART.exec(part)?.slice(1).map(Number);
     if (numbers === undefined) break;
     const [shard, after, skip] = numbers as [number, number, number];
-    places.set(shard, { after, skip });
+    positions.set(shard, { after, skip });
   }
-  if (places.size === shards.length && shards.every((shard) => places.has(shard))) return places;
+  if (positions.size === shards.length && shards.every((shard) => positions.has(shard))) return positions;
   throw new SynodError(
     'ERR_SYNOD_CONFIG',
     `Invalid cursor '${cursor}'. Pass the cursor of a watch of the same keys, or omit it.`,

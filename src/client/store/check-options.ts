@@ -1,12 +1,15 @@
 /**
- * The one table of which call takes which option. An option that a call does not take is rejected, because a write that
- * silently lost its condition, fence or time to live looks like any other write.
+ * Lists the options that each call of the store and the recipes accepts. Any other option is rejected, because the
+ * caller would not notice if a write silently ignored its condition, lock or time to live.
  */
 
 import { inspect } from 'node:util';
 import { SynodError } from '../../base/errors.ts';
 
-/** Every call accepts these, so one object can carry them to all calls. Ignoring them never changes a result. */
+/**
+ * The options that every call accepts, so that an application can pass the same object to all calls. A call that has no
+ * use for one of them can ignore it without changing its result.
+ */
 export const COMMON_OPTIONS = ['timeout', 'signal', 'consistency'] as const;
 
 /** The options of each call, in addition to `COMMON_OPTIONS`. */
@@ -82,7 +85,7 @@ export function checkOptions(call: CallName, options: object | null | undefined)
 
 function isOptionsObject(options: object): boolean {
   if (typeof options !== 'object') return false;
-  // The tag excludes arrays, promises, maps and signals, also those of another realm.
+  // The `toString` check excludes arrays, promises, maps and signals, including those from another realm.
   return options.constructor === Object || Object.prototype.toString.call(options) === '[object Object]';
 }
 

@@ -1,8 +1,10 @@
 /**
- * Sends a store's command, with what its lock, leases and id add to it.
+ * Sends a store's transaction, after adding the lock check, lease bookkeeping and idempotency id that its options
+ * require.
  *
- * At kv version 3 the machine binds a key to its lease, and the holder renews one record per shard. Below that, during
- * a rolling upgrade, each key has the lease's time to live, and the holder renews it by its revision.
+ * At kv version 3 the kv machine binds a key to its lease, and the lease holder renews one lease record per shard. At
+ * older versions, which occur during a rolling upgrade, each key gets the lease's time to live, and the holder renews
+ * each key for as long as its revision is unchanged.
  */
 import type { Routing } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -20,15 +22,16 @@ import type { GuardOptions, Named } from './types.ts';
 export interface Command {
   checks: readonly Item[];
   operations: readonly Operation[];
-  /** The else branch. */
+  /** The operations that run instead of `operations` if a check fails. */
   others?: readonly Operation[];
 }
 
 const EMPTY = new Uint8Array();
 
 /**
- * Resolves with what `finish` makes of the answer. Rejects with ERR_SYNOD_LOST if the lock in `options.held` is no
- * longer held. The command is sent before this function returns, unless the routing or the shard's version is unknown.
+ * Sends a transaction and resolves with the result of `finish(answer)`. Rejects with ERR_SYNOD_LOST if the lock in
+ * `options.held` is no longer held. The command is sent before this function returns, unless the routing or the shard's
+ * version is unknown.
  */
 export function commit<Value>(
   { calls, idsKeptMs }: { calls: KvCalls; idsKeptMs: number | undefined },
@@ -40,9 +43,10 @@ export function commit<Value>(
   try {
     const guard = guardOf(options ?? {});
     const named = naming(options, idsKeptMs);
-    // A repetition is the same request even if it is made under a new lock.
+    // Identify an idempotent request without its lock check, so that a retry under a newly acquired lock counts as the
+    // same request.
     if (named?.id !== undefined) named.request = encodeAtomic(checks, operations, others);
-    // The guard is the last check, so that the caller's checks keep their positions.
+    // Append the lock check last, so that the caller's checks keep their indexes in the reply.
     const guarded = { checks: guard === undefined ? checks : [...checks, guard.check], operations, others };
     const hasDate = operations.some(isDated) || others.some(isDated);
     const hasLease = operations.some(isLeased) || others.some(isLeased);
@@ -52,7 +56,7 @@ export function commit<Value>(
       if (answer.status !== KV_OK && answer.status !== KV_CONFLICT) return finish(answer);
       const added = answer.results.length - (answer.status === KV_OK ? operations : others).length;
       if (added < 0) throw replyEvicted(named?.id);
-      // The results of operations that were added in front are dropped.
+      // Drop the results of the lease bookkeeping operations, which were inserted before the caller's operations.
       answer.results.splice(0, added);
       return finish(answer);
     };
@@ -76,14 +80,20 @@ export function commit<Value>(
   }
 }
 
-/** Before leases are bound, only a calendar expiry is below TTL_KEPT. */
+/**
+ * True if the operation expires its key at a calendar date, which is encoded as a `ttl` below TTL_KEPT. Lease bindings
+ * use that range too, so call this before `sendBound` adds them.
+ */
 const isDated = ({ ttl = 0 }: Operation): boolean => ttl < TTL_KEPT;
 const isLeased = ({ lease }: Operation): boolean => lease !== undefined;
 const leasesOf = (branch: readonly Operation[]): KeepAlive[] => [
   ...new Set(branch.flatMap(({ lease }) => lease?.hold ?? [])),
 ];
 
-/** Each branch first writes the records of its leases, so a shard needs no separate command to learn of a lease. */
+/**
+ * Sends a transaction that binds keys to their leases (kv version 3). The success branch and the else branch each first
+ * write the records of the leases that they use, so no separate command is needed to register a lease in the shard.
+ */
 function sendBound<Value>(
   calls: KvCalls,
   route: string,
@@ -98,21 +108,25 @@ function sendBound<Value>(
   const register = (): void => {
     for (const lease of leasesOf([...command.operations, ...command.others])) lease.addShard(route);
   };
-  // Before, for a release that overlaps the command; and after, since renewals forget a record that does not exist yet.
+  // Register the shard with each lease before sending, so that a concurrent release deletes the lease's record there.
+  // Register again after the reply, because a renewal in between may have dropped a record that did not exist yet.
   register();
   const bound = { checks: command.checks, operations: bind(command.operations), others: bind(command.others) };
   const call = calls.atomic(route, bound, options, (answer) => {
     register();
     return finish(answer);
   });
-  // A command that failed may still take effect.
+  // Register the shard after an error too, because the command may still take effect.
   return call.catch((error) => {
     register();
     throw error;
   });
 }
 
-/** Tells leases the new revisions of their keys. A write that keeps a key's expiry first reads the one it replaces. */
+/**
+ * Sends a transaction and reports the new revisions of leased keys to their leases, which renew each key by revision.
+ * If a write keeps the expiry of a leased key, a read is inserted before it to learn which revision the write replaces.
+ */
 function sendTracked<Value>(
   calls: KvCalls,
   route: string,

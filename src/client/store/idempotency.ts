@@ -1,4 +1,7 @@
-/** Writes with an `id`: the command that carries it, and the errors of a repetition that cannot be answered. */
+/**
+ * Idempotent writes. This file wraps a command with the caller's `id`, and creates the errors for a retry whose
+ * original result cannot be returned.
+ */
 import { createHash } from 'node:crypto';
 import type { Receiver } from '../../api/calls.ts';
 import type { ProposeOptions } from '../../api/options.ts';
@@ -11,15 +14,21 @@ import { show } from './check-options.ts';
 export interface NamedOptions extends ProposeOptions {
   id?: string;
   idsKeptMs?: number | undefined;
-  /** The bytes that identify the request, if the command contains more than that. Default: the command. */
+  /**
+   * The bytes that are compared to decide whether a retry is the same request. Set this if the command has parts that
+   * may differ between retries. Default: the whole command.
+   */
   request?: Uint8Array;
 }
 
 const IDS_KEPT_MS_DEFAULT = 86_400_000;
-/** The longest retention that a shard below version 3 takes. */
+/** The longest time for which a shard below kv version 3 can remember an id. */
 const ONCE_MS_MAX = 2 ** 31 - 1;
 
-/** Wraps a command. An id is scoped to its route. Only a shard at version 3 (`isCurrent`) compares the request. */
+/**
+ * Wraps a command with its idempotency id, which is scoped to the routing key `route`. Only a shard at kv version 3
+ * (`isCurrent`) detects that an id is reused for a different request.
+ */
 export function withId(route: string, command: Uint8Array, options: NamedOptions, isCurrent: boolean): Uint8Array {
   const { id, idsKeptMs = IDS_KEPT_MS_DEFAULT, request = command } = options;
   const hash = createHash('sha256').update(`${id}\0${route}`).digest().subarray(0, ONCE_ID_BYTES);
@@ -27,7 +36,10 @@ export function withId(route: string, command: Uint8Array, options: NamedOptions
   return encodeOnce(hash, Math.min(idsKeptMs, ONCE_MS_MAX), command);
 }
 
-/** Passes replies on to `receiver`, and turns the two refusals of a repeated id into errors. */
+/**
+ * Returns a receiver that passes replies on to `receiver`, but turns two of them into errors: the id was used for a
+ * different write, or the original result is no longer stored.
+ */
 export function checkingId<Context>(id: string, receiver: Receiver<Context>): Receiver<Context> {
   return {
     fail: (context, error) => receiver.fail(context, error),

@@ -1,12 +1,13 @@
 /**
- * Renews the keys of a lease, lock or claimed job. The first key represents the hold itself. A key is renewed only
- * while it has the revision that the holder wrote, so a key that another writer replaced is left alone.
+ * Renews the keys of a hold, which is a lease, a lock or a claim on a job. The first key represents the hold itself. A
+ * key is renewed only while it has the revision that the holder wrote, so a key that another writer replaced is left
+ * alone.
  *
  *   put ──── renewed ──── renewed ─ ✕ ─ ✕ ── lost
  *            │◀──────── ttlMs ────────────▶│
  *
- * The holder counts from before a renewal is sent, and the machine from when it is applied. The holder therefore learns
- * of a loss before another process can acquire the hold.
+ * The holder measures the time to live from before it sends a renewal, and the kv machine from when it applies the
+ * renewal. The holder therefore learns of a loss before another process can acquire the hold.
  */
 import { keysOfShards, type Routing, shardOf } from '../../api/routing.ts';
 import { SynodError } from '../../base/errors.ts';
@@ -27,23 +28,31 @@ export interface HeldKey {
 }
 
 /**
- * Renewals per time to live. They run on the application's event loop on purpose: a separate thread would keep renewing
- * for a program that is stuck. With SHARE_SURE, blocking the loop for half the time to live loses nothing.
+ * The number of renewals per time to live. Renewals run on the application's event loop on purpose, because a separate
+ * thread would keep renewing for a program that is stuck. Given this value and SHARE_SURE, a lock or lease survives an
+ * event loop that is blocked for half the time to live.
  */
 const RENEWALS = 3;
-/** The size of one renewal command. A release takes twice as much, which is still below the default payload limit. */
+/**
+ * The target size of one renewal command. The command that releases the same keys is twice as large, which is still
+ * below the default payload limit.
+ */
 const BATCH_BYTES = 16_384;
 const RETRY_MS = 200;
 /** The longest delay that a timer accepts. A longer wait fires early, which only causes an early renewal. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
-/** After the event loop was blocked, replies that have arrived get this long to be read before a loss is declared. */
+/**
+ * Extra time before a lock or lease is declared lost. If the event loop was blocked, a renewal's reply may have arrived
+ * but not been read yet.
+ */
 const ARRIVED_MS = 5;
 /**
- * The share of the time to live that the holder relies on. The rest allows for clock drift and for stopping its work.
+ * The fraction of the time to live during which the holder assumes that it still has the lock or lease. The remaining
+ * time allows for clock drift and for the holder to stop its work.
  */
 const SHARE_SURE = 0.9;
 
-/** Only the holder writes the record of its lease, so it is renewed and deleted whatever its revision is. */
+/** A revision value that disables the revision check. It is used for lease records, which only their holder writes. */
 const ANY_REVISION = 0;
 
 const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1');
@@ -55,7 +64,10 @@ export class KeepAlive implements Lease, Lock {
   readonly ttlMs: number;
   readonly #calls: KvCalls;
   readonly #first: HeldKey;
-  /** Single keys by their bytes, and the records of a lease by their shard. */
+  /**
+   * Everything that is renewed. Ordinary keys are indexed by their bytes as a string, and lease records by their shard
+   * number.
+   */
   readonly #keys = new Map<string | number, HeldKey>();
   readonly #controller = new AbortController();
   #sureUntil: number;
@@ -84,12 +96,12 @@ export class KeepAlive implements Lease, Lock {
     return this.#controller.signal;
   }
 
-  /** True once the hold is lost or released. */
+  /** True once the lock, lease or claim has been lost or released. */
   get isOver(): boolean {
     return this.#isOver;
   }
 
-  /** The key that exists for as long as the hold does. */
+  /** The key that represents the lock, lease or claim. It exists for as long as that is held. */
   get heldKey(): HeldKey {
     return this.#first;
   }
@@ -101,13 +113,16 @@ export class KeepAlive implements Lease, Lock {
     leasesWithKeys.set(this.#calls, (leasesWithKeys.get(this.#calls) ?? new Set()).add(this));
   }
 
-  /** The id by which machines know this lease. */
+  /** The id that identifies this lease in the kv machine of each shard. */
   get id(): number {
     this.#id ??= newLeaseId();
     return this.#id;
   }
 
-  /** Renews this lease's record in the route's shard from now on, and with it all keys that are bound to it there. */
+  /**
+   * Starts renewing this lease's record in the shard of `route`. Renewing the record keeps alive all keys of that shard
+   * that are bound to the lease.
+   */
   addShard(route: string): void {
     this.#recordRouting ??= this.#calls.knownRouting;
     this.#keys.set(this.#calls.shardOf(route), { route, key: leaseKey(this.id), revision: ANY_REVISION });
@@ -117,12 +132,15 @@ export class KeepAlive implements Lease, Lock {
     return (leasesWithKeys.get(calls)?.size ?? 0) > 0;
   }
 
-  /** The leases of a handle that renew this key. */
+  /** Returns the leases created through `calls` that currently renew `key`. */
   static renewing(calls: KvCalls, key: Uint8Array): KeepAlive[] {
     return [...(leasesWithKeys.get(calls) ?? [])].filter((lease) => lease.#keys.has(nameOf(key)));
   }
 
-  /** Follows a write that kept the key's expiry, if it replaced the revision that this lease renews. */
+  /**
+   * Records a key's new revision after a write that kept the key's expiry, so that renewals continue. It does nothing
+   * unless the write replaced the revision that this lease was renewing.
+   */
   follow(key: Uint8Array, replaced: number, revision: number): void {
     const held = this.#keys.get(nameOf(key));
     if (held?.revision === replaced) this.add({ route: held.route, key, revision });
@@ -147,7 +165,7 @@ export class KeepAlive implements Lease, Lock {
       this.#lose(`it was not renewed within ${this.ttlMs} ms`);
       return;
     }
-    // The deadline also applies while the reply is pending.
+    // Set the expiry timer now, so that the loss is detected even if the renewal's reply never arrives.
     this.#after(this.#sureUntil - sentAt, () => this.#after(ARRIVED_MS, () => void this.#renew()));
     try {
       const isThere = await onEveryShard(this.#calls, () => this.#touchAll());
@@ -172,7 +190,8 @@ export class KeepAlive implements Lease, Lock {
       for (const [i, held] of keys.entries()) {
         if (results[i]?.status === KV_OK) continue;
         if (held === this.#first) isHeld = false;
-        // A write by the holder may have been in flight, so the key is dropped only at its second miss.
+        // A renewal can fail because the holder's own write has just changed the key's revision. Stop renewing the key
+        // only after a second failure.
         const name = held.revision === ANY_REVISION ? this.#calls.shardOf(held.route) : nameOf(held.key);
         if (held.hasMissed && this.#keys.get(name) === held) this.#keys.delete(name);
         held.hasMissed = true;
@@ -227,7 +246,8 @@ export class KeepAlive implements Lease, Lock {
     if (this.#isOver) return;
     this.#end();
     const timeout = Math.max(1, this.#sureUntil - performance.now());
-    // Keys that cannot be deleted now expire within the time that is waited here.
+    // Errors are ignored: `timeout` is the time left until expiry, so keys that cannot be deleted by then expire by
+    // themselves.
     await onEveryShard(this.#calls, async () =>
       Promise.allSettled((await this.#batches()).map((keys) => this.#drop(keys, timeout))),
     ).catch(() => {});

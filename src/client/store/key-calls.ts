@@ -1,6 +1,6 @@
 /**
- * The store's calls on single keys, alone and in batches. Each writes its command into a reused buffer and decodes its
- * reply where the host received it, with one promise per call or batch.
+ * The store's calls on single keys, alone and in batches. To limit allocations, each call encodes its command in a
+ * reused buffer and decodes its reply in the buffer in which it arrived. Each call or batch creates only one promise.
  */
 import { checkPair, listOf, runBatch } from '../../api/batch.ts';
 import {
@@ -91,10 +91,16 @@ function entryReceiver(codec: Codec<unknown>): PromiseReceiver<Found> {
   return receiver;
 }
 
-/** The methods throw for invalid arguments; the store turns that into a rejection. Option names are checked there. */
+/**
+ * Sends the single-key calls of a store. The methods throw synchronously for invalid arguments. `StoreHandle` converts
+ * such errors to rejections, and also validates the option names.
+ */
 export class KeyCalls {
   readonly #store: StoreContext;
-  /** The last codec that was used, with its lookups. Most stores have only one. */
+  /**
+   * Caches the most recently used codec, with its string-based form and its reply receiver. Most stores have only one
+   * codec.
+   */
   #codec: Codec<unknown> | undefined;
   #form: TextForm | undefined;
   #entry: PromiseReceiver<Found> | undefined;
@@ -211,7 +217,10 @@ export class KeyCalls {
     return keys.asText?.(key) ?? keys.encode(key);
   }
 
-  /** A text key is its own route, which saves a second concatenation with the prefix. */
+  /**
+   * Returns the routing key. If the stored key `name` is a string, it is already the routing key, which saves
+   * concatenating the prefix again.
+   */
   #routeOf(key: AnyKey, name: Field): string {
     return typeof name === 'string' ? name : this.#store.keys.route(key);
   }
@@ -236,7 +245,10 @@ function operationOf(kind: number, key: Field, value: Field, operand: number, tt
   return { kind, key, value, operand, ttl };
 }
 
-/** True if the write fits a single-key command, which a machine accepts even before its upgrade. */
+/**
+ * True if the write has no time to live, condition or id. It can then be sent as a basic single-key command, which
+ * every version of the kv machine accepts.
+ */
 function isPlain(options: KeyWriteOptions | undefined): boolean {
   return options?.ttlMs === undefined && options?.if === undefined && options?.id === undefined;
 }

@@ -28,7 +28,8 @@ export interface Keyspace {
   route(key: AnyKey): string;
   encode(key: AnyKey): Uint8Array;
   /**
-   * The stored key as a string, which a command writer validates and copies directly. Undefined if `encode` is needed.
+   * Returns the stored key as a string, which can be validated and copied directly into a command. Returns undefined if
+   * the caller must use `encode` instead.
    */
   asText?(key: AnyKey): string | undefined;
   decode(key: Uint8Array): AnyKey;
@@ -36,17 +37,20 @@ export interface Keyspace {
   ofText?(key: string): string;
   /** The ranges of stored keys that `keys` selects. */
   ranges(keys: Keys<AnyKey>): KeyRange[];
-  /** The route of `keys` if they are certain to be in one shard. */
+  /** Returns a routing key for the shard that holds all of `keys`, or undefined if they may span several shards. */
   onlyRoute(keys: Keys<AnyKey>, routing: Routing): string | undefined;
 }
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 const NOTHING = new Uint8Array();
 /** Sorts after every string, because this byte does not occur in UTF-8. */
-const BEHIND_TEXTS = Uint8Array.of(0xff);
+const AFTER_ALL_STRINGS = Uint8Array.of(0xff);
 /** The prefix of all keys of recipes. */
 export const RECIPES = Uint8Array.of(0xff, ...encodeUtf8('synod'), 0);
-/** The maximum length of a derived route. One character may take up to four bytes. */
+/**
+ * The maximum length, in characters, of a routing key that is derived from a stored key. One character may take up to
+ * four bytes.
+ */
 const ROUTE_CHARACTERS = KEY_BYTES_MAX / 4;
 /** The rate limiter is the only recipe whose keys are spread over all shards. */
 const SPREAD_RECIPE = 'rate';
@@ -97,7 +101,10 @@ export function checkKeys(keys: Keys<AnyKey>): void {
   );
 }
 
-/** Rejects a range such as `{ from: undefined }`, whose bounds were meant to be set but select every key. */
+/**
+ * Rejects a range such as `{ from: undefined }`. The caller most likely meant to set a bound, but the range would
+ * select every key.
+ */
 export function checkBounded(keys: Keys<AnyKey>): void {
   if (isKey(keys) || 'key' in keys || Object.keys(keys).length === 0) return;
   if (keys.from !== undefined || (keys.to !== undefined && keys.to.length > 0)) return;
@@ -112,7 +119,7 @@ export function contains(ranges: readonly KeyRange[], key: Uint8Array): boolean 
   return ranges.some(({ from, to }) => Buffer.compare(key, from) >= 0 && isBefore(key, to));
 }
 
-/** Cuts the keys of recipes out of a range. */
+/** Returns the parts of a range that lie outside the key space reserved for recipes. */
 function withoutRecipes({ from, to }: KeyRange): KeyRange[] {
   const end = behind(RECIPES);
   const before = { from, to: isBefore(RECIPES, to) ? RECIPES : to };
@@ -120,7 +127,10 @@ function withoutRecipes({ from, to }: KeyRange): KeyRange[] {
   return [before, later].filter((range) => isBefore(range.from, range.to));
 }
 
-/** `inside` is the store's prefix as bytes. */
+/**
+ * Converts a prefix, a single key or a pair of bounds to a range of stored keys. `inside` is the store's own prefix as
+ * bytes.
+ */
 function rangeOf(keys: Keys<AnyKey>, inside: Uint8Array, encode: (key: AnyKey) => Uint8Array): KeyRange {
   if (typeof keys === 'string' || keys instanceof Uint8Array) {
     const from = keys.length === 0 ? inside : encode(keys);
@@ -158,7 +168,7 @@ export function textKeys(prefix: string): Keyspace {
     ranges(keys) {
       if (keys instanceof Uint8Array) encode(keys);
       const { from, to } = rangeOf(keys, inside, encode);
-      return [{ from, to: to.length === 0 ? BEHIND_TEXTS : to }];
+      return [{ from, to: to.length === 0 ? AFTER_ALL_STRINGS : to }];
     },
     onlyRoute(keys, { byTag }) {
       if (typeof keys === 'object' && 'key' in keys) return prefix + keys.key;
@@ -180,7 +190,7 @@ export function parseRecipeKey(stored: Uint8Array): { recipe: string; name: stri
   return { recipe, name, key: rest.join('\0') };
 }
 
-/** The inverse of all keyspaces: the route under which a store or recipe writes this stored key. */
+/** Returns the routing key that a store or recipe uses when it writes this stored key. */
 export function routeOfStoredKey(stored: Uint8Array): string {
   const parts = parseRecipeKey(stored);
   if (parts === undefined) return routeOfBytes(stored);
@@ -207,7 +217,8 @@ export function byteKeys(prefix: string): Keyspace {
     ranges: (keys) => withoutRecipes(rangeOf(keys, inside, encodeBound)),
     onlyRoute(keys, { byTag }) {
       if (typeof keys === 'object' && 'key' in keys) return route(keys.key);
-      // The tag of a key that is not UTF-8 is read as Latin-1, which may select another shard than the prefix does.
+      // The hash tag of a key that is not valid UTF-8 is read as Latin-1. All keys are therefore in one shard only if
+      // the prefix has the same hash tag in both encodings.
       const tag = tagOf(prefix);
       return byTag && tag !== prefix && tag === tagOf(latin1Route(inside)) ? prefix : undefined;
     },
@@ -218,7 +229,8 @@ export function byteKeys(prefix: string): Keyspace {
 export function recipeKeys(recipe: string, name: string): Keyspace {
   const isApart = recipe === SPREAD_RECIPE;
   const inside = concat(RECIPES, encodeUtf8(`${recipe}\0${name}\0`));
-  // A job takes several keys, so they come from Buffer's pool instead of one allocation each.
+  // Allocate keys from Buffer's shared pool, because each queue job needs several keys and separate allocations are
+  // slow.
   const encode = (key: AnyKey): Uint8Array => {
     const stored = Buffer.allocUnsafe(inside.length + Buffer.byteLength(key as string));
     stored.set(inside);

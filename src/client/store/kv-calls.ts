@@ -1,7 +1,8 @@
 /**
- * The kv commands and queries of the store and the recipes, on a cluster, a node or a client. This layer also upgrades
- * a shard's kv machine. In a cluster that routes by hash tag, the first command to a shard does so. Otherwise the first
- * call that needs the upgrade does.
+ * Sends the kv commands and queries of the store and the recipes through a cluster, a node or a client. This layer also
+ * upgrades a shard's kv machine to a newer protocol version. The "first upgrade" is the step from the original version
+ * to the one with transactions, ranges and change history. If the cluster routes by hash tag, the first command to a
+ * shard triggers that upgrade. Otherwise the first call that needs it does.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import {
@@ -42,9 +43,9 @@ import { type Hold, WriteBarrier } from './write-barrier.ts';
 export interface ByteHost {
   propose(key: string, command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
   read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
-  /** It is a promise until the host has learned the routing. */
+  /** How keys map to shards. It is a promise until the handle has learned the mapping. */
   readonly routing: Routing | Promise<Routing>;
-  /** `routing` under the timeout and signal of one call. Only a remote client has it. */
+  /** Like `routing`, but limited by the timeout and signal in `options`. Only a remote client has this method. */
   routingWithin?(options: ProposeOptions | undefined): Promise<Routing>;
   /**
    * Only a remote client has this long poll. It resolves once the shard has passed the revision `after`, or after a
@@ -66,8 +67,8 @@ export type Host = ByteHost | { readonly inBytes: ByteHost };
 export { keysOfShards, type NamedOptions };
 
 const BESIDE_MARK = besideMark();
-const MEET_MS = 1000;
-const MEET_RETRY_MS = 50;
+const UPGRADE_WAIT_MS = 1000;
+const UPGRADE_RETRY_MS = 50;
 const VERSION_RECHECK_MS = 1000;
 const NO_ITEMS: readonly Item[] = [];
 
@@ -90,15 +91,23 @@ const ATOMIC = atomicReceiver<unknown>((answer) => answer);
 const decodePage: Decode<RangePage> = (bytes, offset, length) => new RangePage(copyBytes(bytes, offset, length));
 const decodeHistory: Decode<HistoryAnswer> = (bytes, offset, length) => readHistory(copyBytes(bytes, offset, length));
 
-/** Each handle has one instance. In all methods, `route` is any key of the target shard. */
+/**
+ * Sends kv commands and queries for one cluster, node or client; each of these has a single instance. In all methods,
+ * `route` is any key of the target shard.
+ */
 export class KvCalls {
   static readonly #all = new WeakMap<ByteHost, KvCalls>();
   readonly host: ByteHost;
   readonly #sender: Sender;
   #routing: Routing | undefined;
-  /** Shards that have accepted a command that needs the first upgrade. */
+  /**
+   * Shards whose kv machine is known to support transactions, because it has accepted such a command from this handle.
+   */
   readonly #upgradedShards = new Set<number>();
-  /** Shards that are known to be at the latest kv version, and recent or pending checks of the others. */
+  /**
+   * The shards that are known to be at the latest kv version. `#versionChecks` holds the pending and recent version
+   * checks of the other shards.
+   */
   readonly #currentShards = new Set<number>();
   readonly #versionChecks = new Map<number, Promise<boolean>>();
   readonly #versionHolds = new Set<number>();
@@ -107,7 +116,10 @@ export class KvCalls {
   /** The pending request for the routing. */
   #opening: Promise<void> | undefined;
   #isOpen = false;
-  /** The shards that this handle has not written to yet. It is set only if every member supports the first upgrade. */
+  /**
+   * The shards to which this handle has not written yet, and which get a kv upgrade command before the first write. It
+   * is set only if every member supports that upgrade.
+   */
   #untouched: Set<number> | undefined;
   #isBeside = false;
 
@@ -116,14 +128,17 @@ export class KvCalls {
     this.#sender = senderOf(host);
     const { routing } = host;
     if (routing instanceof Promise) {
-      // Each call requests the routing again until one succeeds.
+      // Ignore a failure to fetch the routing. Later calls request it again until a request succeeds.
       routing.catch(() => {});
       return;
     }
     this.#open(routing);
   }
 
-  /** Returns undefined once the routing is known. Otherwise resolves with `options`, less the time spent waiting. */
+  /**
+   * Returns undefined if the routing is already known. Otherwise returns a promise that waits for the routing and
+   * resolves with `options`. For a remote client, the timeout is reduced by the time spent waiting.
+   */
   #opened<Options extends ProposeOptions>(options?: Options): Promise<Options | undefined> | undefined {
     if (this.#isOpen) return undefined;
     const since = performance.now();
@@ -145,7 +160,8 @@ export class KvCalls {
     this.#isOpen = true;
     this.#routing = routing;
     this.#isBeside = routing.isKvBeside === true;
-    // A remote client leaves the first upgrade to the nodes.
+    // Only an in-process handle upgrades a shard's kv machine before its first write. A remote client (which has
+    // `moved`) leaves that to the nodes.
     if (routing.byTag && this.host.moved === undefined) this.#untouched = new Set(keysOfShards(routing).keys());
   }
 
@@ -161,7 +177,11 @@ export class KvCalls {
     return calls;
   }
 
-  /** Holds this handle's writes until a starting watch has its position, or until `inShard` releases their shard. */
+  /**
+   * Delays this handle's writes while a new watch determines its starting position, so that the watch does not miss
+   * them. `watch` settles when all positions are known. `inShard` returns the promise that a write to one shard must
+   * wait for.
+   */
   begins(watch: Promise<unknown>, inShard: Hold = () => watch): void {
     this.#barrier.add(watch, inShard);
   }
@@ -188,15 +208,25 @@ export class KvCalls {
       this.#send(route, command, receiver, context, options);
       return;
     }
-    this.#sendBehindOthers(route, command, receiver, context, options);
+    this.#sendAfterPrerequisites(route, command, receiver, context, options);
   }
 
-  /** Sends the command after the shard's upgrade and after the watches that are starting. */
-  #sendBehindOthers<C>(route: string, given: Uint8Array, to: Receiver<C>, context: C, options?: NamedOptions): void {
+  /**
+   * Sends a command that must follow other work: the kv upgrade of a shard that this handle has not written to yet, or
+   * anything that the write barrier is waiting for, such as a starting watch.
+   */
+  #sendAfterPrerequisites<C>(
+    route: string,
+    given: Uint8Array,
+    to: Receiver<C>,
+    context: C,
+    options?: NamedOptions,
+  ): void {
     let command = given;
     try {
       if (this.#untouched?.has(shardOf(route, this.#routing as Routing))) {
-        // A trace subscriber that makes a call during the upgrade would overwrite the command buffer.
+        // Copy the command out of the shared buffer. Proposing the upgrade can run a tracing subscriber, which could
+        // make another call and overwrite that buffer.
         command = new Uint8Array(given);
         this.#touch(route, this.#untouched);
       }
@@ -221,7 +251,7 @@ export class KvCalls {
     this.#sender.sendCommand(route, this.#marked(named), checkingId(id, receiver), context, calling);
   }
 
-  /** `isCurrent` within the deadline of a call. */
+  /** Like `isCurrent`, but limited by the timeout and signal in `options`. */
   async isCurrentWithin(route: string, options: ProposeOptions | undefined): Promise<boolean> {
     if (this.knownCurrent(route)) return true;
     await this.#opened(options);
@@ -243,7 +273,10 @@ export class KvCalls {
     return shardOf(route, this.knownRouting as Routing);
   }
 
-  /** Holds writes to the route's shard until its version is known, which decides how an id is sent. */
+  /**
+   * Delays writes to the shard of `route` until its kv version is known, because the version decides how an idempotency
+   * id is encoded.
+   */
   #awaitVersion(route: string): void {
     const routing = this.#routing as Routing;
     const shard = shardOf(route, routing);
@@ -254,8 +287,8 @@ export class KvCalls {
   }
 
   /**
-   * `sendCommand` for a command that needs the first upgrade and no later one. Until the shard has accepted such a
-   * command, a copy is kept so that it can be repeated after the upgrade.
+   * Like `sendCommand`, for a command that the original kv version rejects but every later version accepts. Until the
+   * shard has accepted such a command, a copy is kept so that it can be sent again after upgrading the shard.
    */
   sendUpgraded<C>(route: string, command: Uint8Array, receiver: Receiver<C>, context: C, options?: NamedOptions): void {
     const routing = this.#routing;
@@ -288,8 +321,8 @@ export class KvCalls {
   }
 
   /**
-   * Sends the upgrade before the first write, so that the history includes that write. A handle's commands keep their
-   * order, so there is no need to wait.
+   * Proposes the kv upgrade before this handle's first write to a shard. The upgrade enables the change history, which
+   * must include that write. A handle's commands keep their order, so the write need not wait for the reply.
    */
   #touch(route: string, untouched: Set<number>): void {
     if (!untouched.delete(shardOf(route, this.host.routing as Routing))) return;
@@ -321,7 +354,8 @@ export class KvCalls {
 
   async #checkVersion(route: string, shard: number): Promise<boolean> {
     if (readInfo(await this.read(route, encodeInfo())).version < KV_VERSION_LATEST) {
-      // A remote client never proposes the upgrade, because an old node would not gate it. `readFor` does it instead.
+      // A remote client never proposes this upgrade, because an old node would pass it on without checking that all
+      // members support it. The node proposes it instead, in `readFor`.
       if (!('versionRefusalOf' in this.host)) return false;
       try {
         if ((await this.host.propose(route, this.#marked(encodeUpgrade(KV_VERSION_LATEST))))[0] !== KV_OK) return false;
@@ -356,7 +390,10 @@ export class KvCalls {
     return promise;
   }
 
-  /** Proposes a command that needs the first upgrade, and repeats it after the upgrade if it is rejected. */
+  /**
+   * Proposes a command that the original kv version does not support. If the shard rejects it, upgrades the shard and
+   * proposes the command again.
+   */
   async proposeUpgraded(route: string, command: Uint8Array, options?: NamedOptions): Promise<Uint8Array> {
     const reply = await this.propose(route, command, options);
     return reply[0] === KV_MALFORMED ? this.#afterUpgrade(route, () => this.propose(route, command, options)) : reply;
@@ -385,7 +422,10 @@ export class KvCalls {
     return this.#query(route, () => encodeHistory(after, skip), decodeHistory, options);
   }
 
-  /** Sends a query that needs the first upgrade. If the machine rejects it, it is encoded again after the upgrade. */
+  /**
+   * Sends a query that the original kv version does not support. If the shard rejects it, upgrades the shard, and then
+   * encodes and sends the query again.
+   */
   #query<Answer>(
     route: string,
     encode: () => Uint8Array,
@@ -410,8 +450,8 @@ export class KvCalls {
   }
 
   /**
-   * Runs a remote client's query unchanged. If it needs an upgrade, this node proposes it, because the client may lack
-   * write access.
+   * Runs a query on behalf of a remote client. If the query needs a newer kv version, this node proposes the upgrade,
+   * because the client may lack write access.
    */
   async readFor(route: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array> {
     if (query.at(-8) === KV_INFO && query.length <= BESIDE_MARK_BYTES + 8) {
@@ -431,15 +471,18 @@ export class KvCalls {
     return this.host.read(route, query, options);
   }
 
-  /** Retries briefly, because a node that has just started does not know yet whether the others support the upgrade. */
+  /**
+   * Proposes the upgrade of the shard's kv machine. It retries briefly, because a node that has just started does not
+   * know yet whether the other members support the upgrade.
+   */
   async #upgrade(route: string): Promise<Uint8Array> {
-    const deadline = performance.now() + MEET_MS;
+    const deadline = performance.now() + UPGRADE_WAIT_MS;
     for (;;) {
       try {
         return await this.host.propose(route, this.#marked(encodeUpgrade()));
       } catch (error) {
         if ((error as SynodError).code !== 'ERR_SYNOD_UPGRADING' || performance.now() > deadline) throw error;
-        await pause(MEET_RETRY_MS);
+        await pause(UPGRADE_RETRY_MS);
       }
     }
   }

@@ -25,7 +25,7 @@ type Listed = { key: AnyKey; value?: unknown; revision: number };
 /** The largest limit that a range query can carry. */
 const LIMIT_MAX = 2 ** 31 - 1;
 
-/** One route for each shard that may hold some of the keys. */
+/** Returns one routing key for each shard that may hold some of `keys`. */
 export async function routesOf(store: StoreContext, keys: Keys<AnyKey>, options?: ReadOptions): Promise<string[]> {
   const routing = await routingFor(store.calls, options);
   const only = store.keys.onlyRoute(keys, routing);
@@ -42,7 +42,7 @@ export const behindKey = (key: Uint8Array): Uint8Array => {
 const later = (a: Uint8Array, b: Uint8Array): Uint8Array => (Buffer.compare(a, b) < 0 ? b : a);
 const earlier = (a: Uint8Array, b: Uint8Array): Uint8Array => (a.length > 0 && Buffer.compare(a, b) < 0 ? a : b);
 
-/** The rest of a range after a key, in the direction of the listing. */
+/** Returns the part of a range that follows the key `after` in the direction of the listing. */
 function rest({ from, to }: KeyRange, after: Uint8Array, isReverse: boolean): KeyRange {
   return isReverse ? { from, to: earlier(to, after) } : { from: later(from, behindKey(after)), to };
 }
@@ -54,7 +54,7 @@ class Pages {
   readonly #store: StoreContext;
   readonly #route: string;
   readonly #options: Options;
-  /** The remaining ranges, including that of the current page. */
+  /** The key ranges that remain to be listed. The first is the range that the current page came from. */
   #ranges: readonly KeyRange[];
   #page: RangePage | undefined;
 
@@ -106,7 +106,7 @@ class Pages {
   }
 }
 
-/** Merges the entries of all shards. It awaits pages, not single entries. */
+/** Merges the entries of all shards in key order. Only fetching a page is asynchronous; taking an entry is not. */
 class Merged {
   readonly routing: Routing;
   readonly #store: StoreContext;
@@ -134,7 +134,7 @@ class Merged {
     return new Merged(store, shards, options, routing);
   }
 
-  /** Fetches the pages that are due. Returns undefined if none is. */
+  /** Fetches the next page of every shard whose current page is used up. Returns undefined if no shard needs a page. */
   fill(): Promise<unknown> | undefined {
     if (!this.#shards.some(({ isDue }) => isDue)) return undefined;
     return Promise.all(this.#shards.map((pages) => pages.fill()));
@@ -237,7 +237,8 @@ async function clearShards(
 ) {
   const routes = await routesOf(store, keys, options);
   const guard = guardOf(options ?? {});
-  // A lock can fence only its own shard. Check all of them before anything is deleted.
+  // A lock can protect writes only in its own shard. Verify that every affected shard is the lock's shard before
+  // anything is deleted.
   if (guard !== undefined) for (const route of routes) sameShard(await store.calls.host.routing, route, guard.route);
   const ranges = store.keys.ranges(keys);
   await Promise.all(

@@ -27,9 +27,9 @@ export interface StoreOptions {
 }
 
 export interface OpenStore {
-  /** Values are strings. */
+  /** Opens a store whose keys and values are strings. */
   (host: Host, options?: StoreOptions): Store;
-  /** Keys are arbitrary bytes. So are values, unless a codec is given. */
+  /** Opens a store whose keys are arbitrary bytes. Its values are bytes too, unless a codec is given. */
   <Value = Uint8Array>(
     host: Host,
     options: StoreOptions & { keys: 'bytes'; codec?: Codec<Value> },
@@ -50,7 +50,11 @@ export interface OpenStore {
 
 type AnyOptions = StoreOptions & { keys?: 'bytes'; codec?: Codec<unknown> | CodecsByPrefix };
 
-/** Also reads the decimal text that `increment` stores. The text '0' is the encoding of null, and remains so. */
+/**
+ * The `structured` codec, extended to read counters, which `increment` stores as decimal text. A value that starts with
+ * '-' or a digit from 1 to 9 is decoded as a number. The byte '0' is also the `structured` encoding of null, so a
+ * counter of zero is read as null.
+ */
 const STRUCTURED_OR_COUNTER: Codec<unknown> = {
   encode: (value) => structured.encode(value),
   decode: (stored) => (/[-1-9]/.test(String.fromCharCode(stored[0])) ? json : structured).decode(stored),

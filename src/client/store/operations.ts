@@ -13,7 +13,10 @@ import type { AnyKey, Keyspace } from './keyspace.ts';
 import type { KvCalls, NamedOptions } from './kv-calls.ts';
 import type { Expected, GuardOptions, Lease, Named, PutOptions } from './types.ts';
 
-/** An operation of a command. A put with a lease names it, and the route of its key. */
+/**
+ * One operation of a transaction. For a put with a lease, `lease` holds that lease and the routing key of the written
+ * key.
+ */
 export interface Operation extends Item {
   lease?: { hold: KeepAlive; route: string };
 }
@@ -60,7 +63,10 @@ export function putOf(coding: Coding, key: AnyKey, value: unknown, options?: Put
   return putBytes(coding, key, coding.codecOf(key).encode(value), options ?? {}, false);
 }
 
-/** With `keepsTtl`, a put that names no expiry leaves the key's expiry as it is. */
+/**
+ * Builds a put operation for an encoded value. If `keepsTtl` is true and `options` specify no expiry, the key keeps its
+ * current expiry.
+ */
 export function putBytes(
   coding: Coding,
   key: AnyKey,
@@ -75,13 +81,14 @@ export function putBytes(
   return { ...item.put(name, value, hold.ttlMs), lease: { hold, route: coding.keys.route(key) } };
 }
 
-/** The machine's form of `ttlMs` or `expiresAt`; 0 if neither is given. */
+/** Converts `ttlMs` or `expiresAt` to the `ttl` field of a kv operation. Returns 0 if neither is given. */
 export function expiryOf({ ttlMs, expiresAt, lease }: PutOptions): number {
   if ([ttlMs, expiresAt, lease].filter((given) => given !== undefined).length > 1)
     throw new SynodError('ERR_SYNOD_CONFIG', 'A key has one expiry. Pass only one of ttlMs, expiresAt and lease.');
   if (expiresAt === undefined) return checkTtl(ttlMs);
   const unixMs = types.isDate(expiresAt) ? expiresAt.getTime() : expiresAt;
-  // A smaller number is most likely in seconds, or a duration, and would delete the key at once.
+  // Reject a number below UNIX_MS_MIN. It is most likely a time in seconds or a duration, and would make the key expire
+  // immediately.
   if (Number.isSafeInteger(unixMs) && (unixMs >= UNIX_MS_MIN || types.isDate(expiresAt))) return calendar(unixMs);
   throw invalid('expiresAt', 'a Date or a Unix time in milliseconds', expiresAt);
 }
@@ -91,7 +98,10 @@ export function checkAddend(by: number): number {
   throw invalid('increment', 'a safe integer', by);
 }
 
-/** Decodes a value that was read with others. The error names the key, which the caller could not tell otherwise. */
+/**
+ * Decodes one value from a reply that covers several keys. A decoding error names the key, because the caller could not
+ * otherwise tell which value failed.
+ */
 export function decodeValue({ codecOf }: Coding, key: AnyKey, value: Uint8Array): unknown {
   const codec = codecOf(key);
   try {

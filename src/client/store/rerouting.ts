@@ -45,7 +45,10 @@ export function canReroute(payload: Uint8Array, route: string, routing: Routing)
   }
 }
 
-/** Returns undefined for a record that is in whichever shard needs it, such as that of a lease. */
+/**
+ * Returns the routing key of a stored key. Returns undefined for internal records that may exist in any shard, such as
+ * lease records.
+ */
 function routeOf(key: Uint8Array): string | undefined {
   const kind = reservedKind(key);
   if (kind === RESERVED_PARKED) return routeOf(key.subarray(PARKED_PREFIX_BYTES));
@@ -56,11 +59,12 @@ interface Routed {
   readonly routing: Routing | Promise<Routing>;
 }
 
-/** True if the host has learned another shard count since it had `routing`. */
+/** True if the handle now knows a shard count that differs from the count in `routing`. */
 export function isRerouted(host: Routed, routing: Routing): boolean {
   const now = host.routing;
   if (!(now instanceof Promise)) return now.shards !== routing.shards;
-  // The client is asking for the routing, so it has had no answer under a new one. The next call reports any error.
+  // The client is still fetching the routing, so no reply so far can have come from a new shard layout. If the fetch
+  // fails, the next call reports the error.
   now.catch(() => {});
   return false;
 }

@@ -86,7 +86,7 @@ export class StoreHandle implements StoreContext {
       : { ...options, consistency: options?.consistency ?? this.#consistency };
   }
 
-  /** It is not `async`, because a suspended function takes as much memory as the rest of the call. */
+  /** This method avoids `async`, because the suspended function would double the memory that a pending call uses. */
   get(key: AnyKey, options?: ReadOptions): Promise<Entry<unknown> | undefined> {
     try {
       checkOptions('get', options);
@@ -275,7 +275,7 @@ function encodeChanged(
   change: (value: unknown) => unknown,
 ): Uint8Array {
   if (stored === undefined) return codec.encode(change(undefined));
-  // The function may modify its argument, which the `bytes` codec does not copy.
+  // Decode a copy, because `change` may modify its argument and the `bytes` codec returns its input without copying.
   const value = change(codec.decode(new Uint8Array(stored)));
   return isDeepStrictEqual(value, codec.decode(stored)) ? stored : codec.encode(value);
 }

@@ -29,7 +29,7 @@ type Stored = Entry<Uint8Array> | undefined;
 
 const PAUSE_MS_MAX = 64;
 
-/** The result of an attempt that lost against another writer. */
+/** The result of an attempt that failed because another writer changed a key that it read. */
 export const CONFLICT = Symbol('conflict');
 
 const nameOf = (key: AnyKey): string => (typeof key === 'string' ? key : Buffer.from(key).toString('latin1'));
@@ -42,9 +42,9 @@ export class BufferedTransaction {
   readonly #writes = new Map<string, Write>();
   /** One revision check for each read in the snapshot. */
   readonly #checks: Item[] = [];
-  /** The revisions at which all reads so far were current. */
+  /** The interval of shard revisions throughout which every value read so far was current. */
   #snapshot = { first: 0, last: Number.POSITIVE_INFINITY };
-  /** Reads are fetched concurrently, but join the snapshot one at a time. */
+  /** Reads are fetched concurrently, but this promise chain validates them against the snapshot one at a time. */
   #joining: Promise<unknown> = Promise.resolve();
   #route: string | undefined;
   #isClosed = false;
@@ -57,7 +57,8 @@ export class BufferedTransaction {
 
   get(key: AnyKey, options?: object): Promise<Entry<unknown> | undefined> {
     const entry = this.#get(key, options);
-    // A conflict rejects all pending reads, and the function may have stopped at the first of them.
+    // Avoid an unhandled rejection. A conflict rejects all pending reads, but the transaction function may stop at the
+    // first and never await the others.
     entry.catch(ignore);
     return entry;
   }
@@ -107,7 +108,10 @@ export class BufferedTransaction {
     return entry;
   }
 
-  /** Reads a key and checks the earlier reads in one step: by a query, or by a command if the node is too old for that. */
+  /**
+   * Reads a key and, atomically with that read, verifies that the keys read earlier are unchanged. It uses a query, or
+   * a command if the node is too old to support that query.
+   */
   async #readChecked(route: string, key: Uint8Array): Promise<AtomicAnswer> {
     const { calls } = this.#store;
     const operations = [item.get(key)];

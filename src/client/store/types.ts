@@ -151,7 +151,10 @@ export interface Store<Types extends object = { [key: string]: string }, Inputs 
 
 export interface Entry<Value> {
   value: Value;
-  /** Rises with every change in the shard, including deletions. It is also a fencing token, and the ETag over HTTP. */
+  /**
+   * The shard's revision at which the key was last written. A shard's revision rises with every change, including
+   * deletions. It also serves as a fencing token, and as the ETag over HTTP.
+   */
   revision: number;
 }
 
@@ -181,7 +184,8 @@ export interface Named {
 
 export interface WriteOptions extends GuardOptions {
   /**
-   * Milliseconds of log time until the key expires. It never expires early. Log time stops while the cluster is down.
+   * Milliseconds until the key expires, measured by the shard's replicated clock (log time). The key never expires
+   * early. Log time stops while the cluster is down.
    */
   ttlMs?: number;
 }
@@ -231,7 +235,7 @@ export interface WatchOptions {
    * `ready`, and then the changes. Nothing is missed in between, so a copy that is emptied at `reset` converges.
    */
   initial?: boolean;
-  /** Ends the loop, without an error. */
+  /** Aborting this signal ends the iteration over the watch, without an error. */
   signal?: AbortSignal;
 }
 
@@ -241,20 +245,24 @@ export interface WatchOptions {
  */
 export interface Watch<Event = Change> extends AsyncIterable<Event>, AsyncDisposable {
   /**
-   * The position after the last delivered event. It also advances while only other keys change. Pass it as `after` to
-   * resume, in any process. Between `reset` and `ready` it means "reload".
+   * The position after the last delivered event. It also advances when only unwatched keys change. Pass it as `after`
+   * to resume, in any process. A cursor that was taken between `reset` and `ready` makes a watch with `initial` reload
+   * all keys.
    */
   readonly cursor: string;
 }
 
-/** Changes of one command have the same revision. */
+/** A put or deletion that a watch delivers. All changes made by one command have the same revision. */
 export type Change<Types extends object = { [key: string]: string }> =
   | ({ type: 'put' } & EntryOf<Types>)
   | { type: 'delete'; key: KeyOf<Types>; revision: number; isExpired: boolean };
 
 export type Marker = { type: 'reset' } | { type: 'ready' };
 
-/** A chain that ends with `commit`. `get` and `increment` give results, in the order of the calls. */
+/**
+ * Builds an atomic command through chained calls that end with `commit`. Each `get` and `increment` adds one entry to
+ * the results, in call order.
+ */
 export interface Atomic<
   Types extends object,
   Results extends readonly unknown[] = [],
@@ -307,20 +315,26 @@ export interface Transaction<Types extends object, Inputs extends object = Types
 /** A lease, lock or leadership, which this process renews in the background. */
 export interface Held extends AsyncDisposable {
   /**
-   * Aborted when the hold is lost, before another process can acquire it. A paused process notices late, so protect
-   * work that must not happen twice with the lock's `token`.
+   * Aborted when the lease, lock or leadership is lost, before another process can acquire it. A paused process notices
+   * late, so protect work that must not happen twice with the lock's `token`.
    */
   readonly signal: AbortSignal;
-  /** Releases the hold. Resolves at once if it was lost, and no later than it would have expired. */
+  /**
+   * Releases the lease, lock or leadership. Resolves immediately if it was already lost, and otherwise no later than it
+   * would have expired.
+   */
   release(): Promise<void>;
 }
 
 export interface HoldOptions {
-  /** Milliseconds for which the hold outlasts its last renewal. The default in recipes is 10,000. */
+  /**
+   * The number of milliseconds after its last renewal at which a lease or lock expires. The default in recipes is
+   * 10,000.
+   */
   ttlMs: number;
   /** The longest time to wait, in milliseconds. Locks, elections and barriers wait indefinitely by default. */
   timeout?: number;
-  /** Ends the wait. It does not release a hold that was acquired. */
+  /** Aborting this signal cancels the wait. It does not release a lock that has already been acquired. */
   signal?: AbortSignal;
 }
 
@@ -348,7 +362,10 @@ export type Under<Types, Where> = Where extends string
     }
   : Types;
 
-/** `{ 'cart/': Codec<Cart> }` as `{ [key: `cart/${string}`]: Cart }`. */
+/**
+ * Derives a store's key and value types from its codecs. For example, `{ 'cart/': Codec<Cart> }` becomes ``{ [key:
+ * `cart/${string}`]: Cart }``.
+ */
 export type TypesOf<Codecs> = {
   [Prefix in keyof Codecs & string as `${Prefix}${string}`]: Codecs[Prefix] extends Codec<infer Value, never>
     ? Value

@@ -85,7 +85,7 @@ class Shard implements Listener {
 }
 
 /** A pending call of `next()`. */
-interface Asker {
+interface PendingNext {
   resolve(result: IteratorResult<Event>): void;
   reject(error: unknown): void;
 }
@@ -98,9 +98,12 @@ export class Watcher implements Watch<Event> {
   readonly #options: WatchOptions;
   readonly #ranges: readonly KeyRange[];
   readonly #filter: Filter;
-  /** The query for the starting position in each shard, while the watch starts at the current state. */
+  /** For a watch that starts at the current state: the query for each shard's current revision, by shard number. */
   readonly #positions = new Map<number, Promise<unknown>>();
-  /** Resolves with the starting positions. They are fixed at the call, so the handle's later writes are delivered. */
+  /**
+   * Resolves with the shards once their starting positions are known. The positions are requested when the watch is
+   * created, so that it delivers every write that the handle makes afterwards.
+   */
   readonly #start: Promise<Shard[]>;
   #shards: Shard[] = [];
   /** The routing under which the shards were chosen. */
@@ -112,13 +115,16 @@ export class Watcher implements Watch<Event> {
   /** True if the existing keys must be listed before changes are delivered. */
   #begins = false;
   #listing: AsyncGenerator<Event> | undefined;
-  /** The shard whose page is being delivered, the index of its next change, and the shards whose pages are waiting. */
+  /**
+   * `#shard` is the shard whose page of changes is being delivered, and `#at` is the index of the next change in that
+   * page. `#waiting` holds the other shards whose pages have arrived.
+   */
   #shard: Shard | undefined;
   #at = 0;
   readonly #waiting: Shard[] = [];
-  #asker: Asker | undefined;
+  #pending: PendingNext | undefined;
   /** Calls of `next()` that were made before the previous one was answered. */
-  readonly #laterAskers: Asker[] = [];
+  readonly #queuedNexts: PendingNext[] = [];
   /** True while the starting positions or the initial listing are awaited. */
   #isBusy = false;
   #isOver = false;
@@ -151,18 +157,26 @@ export class Watcher implements Watch<Event> {
     if (this.#shards.length === 0 && this.#placed !== undefined && !this.#begins)
       return writeCursor(new Map(this.#placed.map(({ number, place }) => [number, place])));
     const isWhole = this.#shards.length > 0 && !this.#begins && this.#shards.every(({ listed }) => listed.length === 0);
-    return isWhole ? writeCursor(new Map(this.#shards.map(({ number, place }) => [number, place]))) : this.#unread();
+    return isWhole
+      ? writeCursor(new Map(this.#shards.map(({ number, place }) => [number, place])))
+      : this.#initialCursor();
   }
 
-  /** @internal The parts of `cursor` that may have changed since the last call. Its cost is independent of the shard count. */
+  /**
+   * @internal Returns the parts of `cursor` that may have changed since the last call. Unlike `cursor`, its cost does
+   * not grow with the shard count.
+   */
   takeMoves(): string {
     const moves = writeCursor(new Map([...this.#moved].map(({ number, place }) => [number, place])));
     this.#moved.clear();
     return moves;
   }
 
-  /** The cursor while there is no position yet: the one that was passed in, or BEGIN. */
-  #unread(): string {
+  /**
+   * Returns the cursor to report while the watch has no position of its own: the cursor that the caller passed in, or
+   * BEGIN.
+   */
+  #initialCursor(): string {
     const { after } = this.#options;
     return this.#shards.length === 0 && typeof after === 'string' ? after : BEGIN;
   }
@@ -172,7 +186,7 @@ export class Watcher implements Watch<Event> {
     this.#routing = routing;
     const routes = await routesOf(this.#store, this.#keys);
     const feeds = ChangeFeeds.of(this.#store.calls.host);
-    return routes.map((route) => new Shard(shardOf(route, routing), route, feeds, this.#hear));
+    return routes.map((route) => new Shard(shardOf(route, routing), route, feeds, this.#onShardPage));
   }
 
   get #isRerouted(): boolean {
@@ -180,10 +194,11 @@ export class Watcher implements Watch<Event> {
   }
 
   /**
-   * Returns the position of a cursor from before the shard count changed. Every new shard starts its history above all
-   * old revisions, which tells such a cursor from that of a watch of other keys.
+   * Detects a cursor that was saved before the shard count changed, and returns a position for it; otherwise returns
+   * undefined. After resharding, every shard's history starts above all old revisions, so the history at the cursor's
+   * revision is missing. That distinguishes such a cursor from the cursor of a watch of other keys.
    */
-  async #outdatedPlace(cursor: string, shards: readonly Shard[]): Promise<FeedCursor | undefined> {
+  async #outdatedPosition(cursor: string, shards: readonly Shard[]): Promise<FeedCursor | undefined> {
     const after = foreignRevision(
       cursor,
       shards.map(({ number }) => number),
@@ -195,9 +210,10 @@ export class Watcher implements Watch<Event> {
 
   async #place(shards: Shard[]): Promise<Shard[]> {
     const { from, initial = false } = this.#options;
-    // A database returns null for a cursor that was never saved.
+    // Treat null like undefined, because an application that loads its cursor from a database gets null if none was
+    // saved.
     const after = this.#options.after ?? undefined;
-    const outdated = typeof after === 'string' ? await this.#outdatedPlace(after, shards) : undefined;
+    const outdated = typeof after === 'string' ? await this.#outdatedPosition(after, shards) : undefined;
     if (this.#isRerouted) return this.#place(await this.#findShards());
     if (outdated !== undefined) for (const shard of shards) shard.place = outdated;
     else if (typeof after === 'string') {
@@ -226,10 +242,13 @@ export class Watcher implements Watch<Event> {
     for (const [i, { revision }] of answers.entries()) (shards[i] as Shard).place = { after: revision, skip: 0 };
   }
 
-  /** This is not a generator, because its extra promises are costly when thousands of watches receive one change. */
+  /**
+   * The iterator is written by hand, because an async generator creates extra promises, which are costly when thousands
+   * of watches receive one change.
+   */
   [Symbol.asyncIterator](): AsyncIterator<Event> {
     return {
-      next: () => new Promise(this.#onAsked),
+      next: () => new Promise(this.#onNext),
       return: async () => {
         this.#end();
         return OVER;
@@ -237,20 +256,20 @@ export class Watcher implements Watch<Event> {
     };
   }
 
-  readonly #onAsked = (resolve: Asker['resolve'], reject: Asker['reject']): void => {
-    const asker = { resolve, reject };
-    if (this.#asker !== undefined) {
-      this.#laterAskers.push(asker);
+  readonly #onNext = (resolve: PendingNext['resolve'], reject: PendingNext['reject']): void => {
+    const pending = { resolve, reject };
+    if (this.#pending !== undefined) {
+      this.#queuedNexts.push(pending);
       return;
     }
-    this.#asker = asker;
+    this.#pending = pending;
     this.#serve();
   };
 
   /** Answers pending calls of `next()` for as long as events are available. */
   #serve(): void {
     try {
-      while (this.#asker !== undefined) {
+      while (this.#pending !== undefined) {
         const event = this.#isOver ? undefined : this.#next();
         if (event !== undefined) this.#give({ value: event, done: false });
         else if (this.#isOver) this.#give(OVER);
@@ -262,17 +281,17 @@ export class Watcher implements Watch<Event> {
   }
 
   #give(result: IteratorResult<Event>): void {
-    const asker = this.#asker;
-    this.#asker = this.#laterAskers.shift();
-    asker?.resolve(result);
+    const pending = this.#pending;
+    this.#pending = this.#queuedNexts.shift();
+    pending?.resolve(result);
   }
 
   #fail(error: unknown): void {
     // An error that follows the end of the watch is not reported.
     if (this.#isOver) return;
-    const asker = this.#asker;
-    this.#asker = this.#laterAskers.shift();
-    asker?.reject(error);
+    const pending = this.#pending;
+    this.#pending = this.#queuedNexts.shift();
+    pending?.reject(error);
     this.#end();
   }
 
@@ -317,7 +336,7 @@ export class Watcher implements Watch<Event> {
     else for (const shard of this.#shards) shard.ask(this.#filter);
   }
 
-  readonly #hear = (shard: Shard): void => {
+  readonly #onShardPage = (shard: Shard): void => {
     if (this.#shard === undefined) this.#open(shard);
     else this.#waiting.push(shard);
     this.#serve();
@@ -334,7 +353,7 @@ export class Watcher implements Watch<Event> {
       const shard = this.#shard;
       if (shard.page === undefined) throw shard.error;
       if (shard.page.status !== KV_OK || this.#isRerouted) {
-        this.#beginAgain(shard);
+        this.#reload(shard);
         return undefined;
       }
       this.#moved.add(shard);
@@ -359,8 +378,11 @@ export class Watcher implements Watch<Event> {
     return undefined;
   }
 
-  /** Handles lost history: reloads with `initial`, and throws otherwise. */
-  #beginAgain({ place }: Shard): void {
+  /**
+   * Handles a position whose change history is no longer available. If the `initial` option is set, the watch reloads
+   * all keys. Otherwise this throws ERR_SYNOD_REVISION_GONE.
+   */
+  #reload({ place }: Shard): void {
     if (this.#options.initial !== true) throw gone(place.after);
     this.#leaveAll();
     this.#begins = true;

@@ -5,7 +5,7 @@
 import type { ProposeOptions } from '../../api/options.ts';
 import { SynodError } from '../../base/errors.ts';
 
-/** Returns what a write to the route's shard must wait for. */
+/** Returns the promise that a write to the shard of `route` must wait for, or undefined if the write need not wait. */
 export type Hold = (route: string) => Promise<unknown> | undefined;
 
 /** The longest wait of a write that has no timeout of its own. */
@@ -19,15 +19,19 @@ export class WriteBarrier {
     return this.#holds.size === 0;
   }
 
-  /** Applies `hold` until `done` is settled. */
+  /** Until `done` settles, makes each write wait for the promise that `hold` returns for its shard. */
   add(done: Promise<unknown>, hold: Hold): void {
     this.#holds.add(hold);
-    // The hold outlasts the current microtasks, so that a later write cannot overtake one that is being released.
+    // Remove the hold only in the next event loop iteration, so that a new write cannot overtake waiting writes that
+    // are still being released in microtasks.
     const remove = (): void => void setImmediate(() => this.#holds.delete(hold));
     done.then(remove, remove);
   }
 
-  /** Resolves with the call's options, less the time that was spent waiting. */
+  /**
+   * Waits until a write to the shard of `route` may be sent. Resolves with `options`, whose timeout is reduced by the
+   * time spent waiting.
+   */
   pass<Options extends ProposeOptions>(route: string, options: Options | undefined): Promise<Options | undefined> {
     const { timeout, signal } = options ?? {};
     const since = performance.now();
