@@ -32,7 +32,7 @@ const SLICES = 8;
 /** Shorter ranges are checksummed in JavaScript, because calling the addon would cost more than it saves. */
 const NATIVE_BYTES_MIN = 256;
 
-/** Shorter ranges are read byte by byte. */
+/** Ranges shorter than this are read byte by byte instead of in 32-bit words. */
 const WORDS_BYTES_MIN = 32;
 
 /** TABLE[s * 256 + b] is the contribution of byte b when it is s bytes before the end of a step. */
@@ -112,9 +112,9 @@ export function crc32cPair(first: number, second: number, seed: number): number 
 
 /** The portable implementation. It reads attached buffers word by word, which is twice as fast. */
 export class SoftwareChecksum implements Checksum {
-  /** The map is weak, so a buffer that is never detached does not leak. */
+  /** The 32-bit view of each attached buffer. The map is weak, so a buffer that is never detached does not leak. */
   readonly #views = new WeakMap<ArrayBufferLike, Int32Array>();
-  /** Caches the last lookup, since most calls use one of very few buffers. */
+  /** The buffer that was looked up last. It is cached because most calls use one of very few buffers. */
   #lastBuffer: ArrayBufferLike | undefined;
   #lastWords: Int32Array | undefined;
 
@@ -152,11 +152,11 @@ export class SoftwareChecksum implements Checksum {
 
 export const softwareChecksum: Checksum = new SoftwareChecksum();
 
-/** Sends ranges of attached buffers to the addon and does the rest in TypeScript. */
+/** Checksums long ranges of attached buffers in the native addon, and all other ranges in TypeScript. */
 export class NativeChecksum implements Checksum {
   readonly #binding: ChecksumBinding;
   readonly #ids = new Map<ArrayBufferLike, number>();
-  /** Caches the last lookup, since most calls use one of very few buffers. */
+  /** The buffer that was looked up last. It is cached because most calls use one of very few buffers. */
   #lastBuffer: ArrayBufferLike | undefined;
   #lastId = -1;
 

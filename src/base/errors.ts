@@ -11,7 +11,10 @@ export const ERROR_CODES = {
   ERR_SYNOD_PAYLOAD_TOO_LARGE: { retryable: false },
   /** The key is empty or longer than KEY_BYTES_MAX. */
   ERR_SYNOD_KEY: { retryable: false },
-  /** The lane's request ring is full. Poll for completions, then retry. */
+  /**
+   * The request ring of the lane (the shared-memory queue from a client to a shard) is full. Poll for completions, then
+   * retry.
+   */
   ERR_SYNOD_FULL: { retryable: true },
   /** The call was aborted before the command was submitted. The command was not applied. */
   ERR_SYNOD_ABORTED: { retryable: true },
@@ -54,7 +57,10 @@ export const ERROR_CODES = {
   ERR_SYNOD_DURABILITY: { retryable: false },
   /** The shard found no leader or no quorum before the deadline. */
   ERR_SYNOD_NO_LEADER: { retryable: true },
-  /** The call needs every node to run this version, and one is older or has not connected yet. Nothing was done. */
+  /**
+   * The call needs every node to run this version of Synod, but some node runs an older version or has not connected
+   * yet. Nothing was done.
+   */
   ERR_SYNOD_UPGRADING: { retryable: true },
   /** A forced recovery was refused because a majority of the members is still running. */
   ERR_SYNOD_QUORUM: { retryable: false },
@@ -74,13 +80,16 @@ export const ERROR_CODES = {
   ERR_SYNOD_LOST: { retryable: false },
   /** The codec rejected a value, or `increment` found a value that is not a number. */
   ERR_SYNOD_VALUE: { retryable: false },
-  /** A store-backed machine threw in `apply`. The command was rolled back. */
+  /** A state machine that keeps its state in the key-value store threw in `apply`. The command was rolled back. */
   ERR_SYNOD_REJECTED: { retryable: false },
   /** Over HTTP: the key does not exist. */
   ERR_SYNOD_NOT_FOUND: { retryable: false },
   /** Over HTTP: `If-Match` or `If-None-Match` does not hold. Nothing was changed. */
   ERR_SYNOD_PRECONDITION: { retryable: false },
-  /** After a crash, the machine answers logged commands differently than the code that acknowledged them. */
+  /**
+   * During WAL replay after a crash, the state machine gave different replies than when the commands were first
+   * acknowledged.
+   */
   ERR_SYNOD_REPLAY_DIFFERS: { retryable: false },
   /** The requested membership change is invalid. Nothing was changed. */
   ERR_SYNOD_MEMBERS: { retryable: false },

@@ -5,15 +5,18 @@
  */
 export interface GenerationStamp {
   start: number;
-  /** The nonce, or 0 if the member ran the first release, which had none. */
+  /** The random nonce of this start, or 0 if the member ran Synod's first release, which had no nonces. */
   mark: number;
   beat: number;
 }
 
-/** The directory of a peer that an accepted member went on without. */
+/** A peer's data directory that was excluded from the cluster because the peer was absent after `synod accept`. */
 export interface ExcludedMember {
   incarnation: number;
-  /** The accepted member is known to have forgotten answers. Otherwise only a stamp that the peer tells can show it. */
+  /**
+   * True if the member on which `synod accept` was run is known to have lost responses that it had sent. If false, such
+   * a loss can be detected only from a generation stamp that the excluded peer reports.
+   */
   hasForgotten: boolean;
 }
 

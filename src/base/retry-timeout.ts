@@ -22,7 +22,9 @@ export class RetryTimeout {
     return this.#answerTime;
   }
 
-  /** The time after which a request counts as lost, in the unit that is passed to `answered`. */
+  /**
+   * The current timeout, after which a request counts as lost. It has the same unit as the times passed to `answered`.
+   */
   get time(): number {
     const twice = 2 * this.#answerTime < this.#timeMin ? this.#timeMin : 2 * this.#answerTime;
     const patient = twice * 2 ** this.#losses;

@@ -19,5 +19,8 @@ export type NodeId = number;
 export type MemberIndex = number;
 /** A byte position in a write-ahead log. Positions only grow, and stay below 2^53. */
 export type LogPosition = number;
-/** The serial number of a record that a group persists. The driver maps it to a position in the write-ahead log. */
+/**
+ * The serial number of a record that a group persists. The replica code that drives the Paxos core maps this number to
+ * a position in the write-ahead log.
+ */
 export type Sequence = number;

@@ -4,7 +4,9 @@
  */
 import { GCProfiler, getHeapStatistics } from 'node:v8';
 
-/** Also counts the commands of the interval, for a figure per command. */
+/**
+ * Measures the bytes allocated and the commands processed over the same interval, to give the allocation per command.
+ */
 export class AllocationMeter {
   readonly #heap = new HeapMeter();
   #commandsAtStart = 0;

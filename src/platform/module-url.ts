@@ -8,8 +8,8 @@ import { fileURLToPath } from 'node:url';
 import { SynodError } from '../base/errors.ts';
 
 /**
- * `path` is relative to the package and has no extension, such as `workers/group-worker`. Throws ERR_SYNOD_CONFIG
- * inside a bundle, where these files do not exist.
+ * Returns the URL of a module of this package. `path` is relative to the package and has no extension, such as
+ * `workers/group-worker`. Throws ERR_SYNOD_CONFIG if Synod was bundled, because the file then does not exist.
  */
 export function moduleUrl(path: string): URL {
   return moduleUrlFrom(import.meta.url, path);

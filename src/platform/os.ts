@@ -15,8 +15,9 @@ export interface MediumFlush {
 }
 
 /**
- * The existence of O_DSYNC proves nothing: macOS has it but leaves data in the drive's cache. libuv implements
- * fdatasync with F_FULLFSYNC on macOS and with FlushFileBuffers on Windows.
+ * Returns how writes are made durable on a platform. O_DSYNC is trusted only on Linux: macOS has the flag but leaves
+ * data in the drive's cache. Other systems use fdatasync, which libuv implements with F_FULLFSYNC on macOS and with
+ * FlushFileBuffers on Windows.
  */
 export function mediumFlushOf(platform: NodeJS.Platform): MediumFlush {
   if (platform === 'linux') return { openFlag: constants.O_DSYNC, means: 'O_DSYNC' };
@@ -41,8 +42,8 @@ const RENAME_ATTEMPTS = 40;
 const RENAME_PAUSE_MS = 50;
 
 /**
- * Renames a file over another. Windows fails while a virus scanner, backup or editor has the target open, so it
- * retries.
+ * Renames a file over another. On Windows the rename fails while a virus scanner, backup or editor has the target open,
+ * so it is retried there.
  */
 export function renameOver(from: string, to: string, rename = renameSync, isPatient = isWindows): void {
   for (let attempt = 1; ; attempt++) {

@@ -1,6 +1,6 @@
 /**
- * Creates thread pools for this package's modules. piscina is loaded on first use, because in a bundle it would fail
- * before Synod could explain that it must be external.
+ * Creates thread pools for this package's modules. piscina is loaded on first use, because if Synod is bundled,
+ * importing piscina would fail before Synod could report that it must not be bundled.
  */
 import { createRequire } from 'node:module';
 import type { Piscina } from 'piscina';
@@ -9,7 +9,8 @@ export type ThreadPool = Piscina;
 
 export function makeThreadPool(options: ConstructorParameters<typeof Piscina>[0]): ThreadPool {
   const library = createRequire(import.meta.url)('piscina') as typeof import('piscina');
-  // This variable keeps the application's preloads, from its command line or NODE_OPTIONS, out of the threads.
+  // If set, this variable replaces NODE_OPTIONS and the command-line flags in the threads, so that they do not load the
+  // application's preloaded modules.
   const threadOptions = process.env['SYNOD_THREAD_OPTIONS'];
   if (threadOptions === undefined) return new library.Piscina(options);
   return new library.Piscina({ ...options, execArgv: [], env: { ...process.env, NODE_OPTIONS: threadOptions } });

@@ -90,7 +90,7 @@ export interface FabricStatus {
   provider?: string;
   /** True if the provider's endpoints are connected, and false if they are connectionless. */
   connections?: boolean;
-  /** True if remote completion data announces arrivals. */
+  /** True if the provider signals incoming writes through libfabric's remote completion data. */
   doorbell?: boolean;
   fence?: 'proven' | 'untested';
   mrMode?: number;
@@ -102,20 +102,26 @@ export interface FabricStatus {
  */
 export interface LinkBinding {
   /**
-   * Returns 1 if the burst was accepted and 0 if there is no space. Keep its bytes unchanged until `linkReleased`
-   * counts it.
+   * Sends a burst (a batch of frames). Returns 1 if the burst was accepted and 0 if there is no space. The caller must
+   * not change the bytes until the count returned by `linkReleased` includes this burst.
    */
   linkSend(link: number, id: number, offset: number, length: number, tag: number): number;
-  /** Returns 1 if a burst of `length` fits. Otherwise it returns 0, and `onWake` is called once it does. */
+  /**
+   * Returns 1 if the link has space for a message of `length` bytes. Otherwise it returns 0, and `onWake` is called
+   * once there is space.
+   */
   linkHasRoom(link: number, length: number): number;
   /**
-   * Copies whole bursts into the region, each after a 64-byte header with its length and tag. Returns the bytes
-   * written.
+   * Copies received bursts (batches of frames) into the attached buffer `id`. Each burst is copied whole, after a
+   * 64-byte header with its length and tag. Returns the number of bytes written.
    */
   linkPoll(link: number, id: number, offset: number, size: number): number;
   /** Returns the total number of sent bursts whose bytes may be overwritten. */
   linkReleased(link: number): number;
-  /** Returns true if the link is idle. `onWake` is then called once when that changes. */
+  /**
+   * Requests a wake-up. Returns true if the link is idle, in which case `onWake` is called once when the link has work
+   * again.
+   */
   linkArm(link: number): boolean;
   linkState(link: number): number;
   linkReason(link: number): number;
@@ -125,7 +131,7 @@ export interface LinkBinding {
   shmOpen(capacity: number, spinNs: number): number;
   shmDescribe(link: number): SharedMailbox | number;
   shmAttach(link: number, pid: number, fd: number, nonce: Uint8Array, capacity: number, onWake?: () => void): number;
-  /** Opens a domain on a separate thread, and calls `onChange` when it is ready or has failed. */
+  /** Opens a libfabric domain on a separate thread, and calls `onChange` when the domain is ready or has failed. */
   fabricOpen(provider: string, address: string, onChange: () => void): number;
   fabricStatus(domain: number): FabricStatus;
   fabricClose(domain: number): void;
@@ -137,8 +143,8 @@ export interface LinkBinding {
   /** For tests: copies the raw bytes of the mailbox. */
   fabricPeek(link: number, offset: number, target: Uint8Array): number;
   /**
-   * For the bench: the nanoseconds per round trip, or per streamed burst, between two pinned threads that poll
-   * mailboxes.
+   * Benchmarks two pinned threads that poll shared-memory mailboxes. `mailboxRoundTrip` returns the nanoseconds per
+   * round trip, and `mailboxStream` the nanoseconds per streamed message.
    */
   mailboxRoundTrip(length: number, rounds: number): number;
   mailboxStream(length: number, bursts: number): number;
@@ -159,8 +165,9 @@ export interface MachineBinding {
   /** Opens a built-in machine by name, or a shared library by path. Returns an error message on failure. */
   machineOpen(name: string, group: number, replica: number): NativeMachineState | string;
   /**
-   * Sets the memory for batches and replies, which the caller must keep alive. `shared` passes in the log time, and
-   * returns the result of `apply`, the offset after the last reply and the log time at which the machine is next due.
+   * Registers the arrays through which a machine receives commands and returns replies. The caller must keep them
+   * alive. The caller writes the log time into `shared`. The addon writes three results there: the return value of
+   * `apply`, the offset after the last reply, and the log time of the machine's next timer.
    */
   machineBind(
     machine: NativeMachineState,
@@ -171,12 +178,16 @@ export interface MachineBinding {
     replies: Uint8Array,
     shared: Float64Array,
   ): void;
-  /** Writes the first reply at `offset`, and returns the number of commands answered. */
+  /**
+   * Applies a batch of `count` commands. Their replies are written from `offset` of the reply buffer. Returns the
+   * number of commands answered.
+   */
   machineApply(machine: NativeMachineState, bytes: Uint8Array, count: number, offset: number): number;
   /**
-   * Prepares a bound machine for `machineApplyRuns`. `ids` and `last` hold each session's id and last applied number.
-   * `runs` receives three words per run: the session's index, the number of commands and the words of their replies. A
-   * command that starts with `mark` ends a call, unless `mark` is empty.
+   * Registers the session table for `machineApplyRuns`; call `machineBind` first. `ids` and `last` hold each session's
+   * id and last applied request number. A run is a sequence of consecutive commands of one session. `runs` receives
+   * three words per run: the session's index, the number of commands and the size of their replies in words. If `mark`
+   * is not empty, `machineApplyRuns` stops at a command that starts with those bytes.
    */
   machineBindSessions(
     machine: NativeMachineState,
@@ -186,9 +197,9 @@ export interface MachineBinding {
     mark: Uint8Array,
   ): void;
   /**
-   * Applies the commands of a value from byte `from` until a command is out of sequence, a record of another type
-   * follows or `end` is reached. Returns the offset at which it stopped. It also updates the digest and the run count
-   * in `shared`.
+   * Applies the commands in a slot's value, starting at byte `from`. It stops at a command that is out of sequence for
+   * its session, at a record that is not a command, or at `end`, and returns that offset. It also updates the reply
+   * digest and the number of runs (sequences of commands of one session) in the `shared` array of `machineBind`.
    */
   machineApplyRuns(machine: NativeMachineState, bytes: Uint8Array, from: number, end: number): number;
   machineQuery(
@@ -200,7 +211,10 @@ export interface MachineBinding {
     answer: Uint8Array,
     capacity: number,
   ): number;
-  /** Answers consecutive queries, advances `places`, and returns the number answered. */
+  /**
+   * Answers consecutive queries and returns how many it answered. `places` holds the offsets into `queries` and
+   * `replies` (QUERY_* in platform/memory/layout), which the call advances.
+   */
   machineQueryRun(
     machine: NativeMachineState,
     queries: Uint8Array,
@@ -209,15 +223,30 @@ export interface MachineBinding {
     places: Int32Array,
     logTimeMs: number,
   ): number;
-  /** Attaches the built-in kv machine to the read window of its replica. Other machines are never shared. */
+  /**
+   * Attaches the built-in kv machine to its replica's read window, through which application threads read the state
+   * directly. Other machines are never shared between threads.
+   */
   machineShare(machine: NativeMachineState, windowId: Int32Array): void;
-  /** Shows the state after `position` slots to readers, until the machine next changes. */
+  /**
+   * Lets application threads read the machine's state, which reflects the first `position` slots, until the machine
+   * next changes.
+   */
   machinePublish(machine: NativeMachineState, position: number, logTimeMs: number): void;
-  /** Queries are read from the start of `memory`. The caller keeps `memory` and `seen` alive while it uses the reader. */
+  /**
+   * Opens a reader that takes each query from the start of `memory`. The caller must keep `memory` and `seen` alive
+   * while it uses the reader.
+   */
   readerOpen(memory: Uint8Array, answerAt: number, seen: Float64Array, windowIds: readonly Int32Array[]): NativeReader;
-  /** Runs a get at or after position `seen[0]`, which it raises. Returns the answer's length, or -1 to use the lane. */
+  /**
+   * Runs a kv get on a state that reflects at least `seen[0]` slots, and raises `seen[0]` to the position of that
+   * state. Returns the length of the answer, or -1 if the caller must send the query to the worker instead.
+   */
   readerQuery(reader: NativeReader, queryBytes: number): number;
-  /** Returns what a library declares. The object is empty if it declares nothing or cannot be loaded. */
+  /**
+   * Returns the machine name and version that the shared library at `path` declares. The object is empty if the library
+   * declares neither or cannot be loaded.
+   */
   machineIdentity(path: string): { name?: string; version?: number };
   machineMigrate(machine: NativeMachineState, fromVersion: number, toVersion: number, isUnused: boolean): number;
   machineBeforeRestore(machine: NativeMachineState, version: number): void;
@@ -225,9 +254,12 @@ export interface MachineBinding {
   machineRead(machine: NativeMachineState, chunk: Uint8Array): number;
   machineThaw(machine: NativeMachineState): void;
   machineKept(machine: NativeMachineState): number;
-  /** A call without a chunk starts an image, and an empty chunk ends it. */
+  /**
+   * Restores the machine from a snapshot, one chunk per call. A call without a chunk starts the restore, and an empty
+   * chunk ends it.
+   */
   machineRestore(machine: NativeMachineState, chunk?: Uint8Array): number;
-  /** Returns the log time at which the machine is next due. */
+  /** Advances the machine's clock to `logTimeMs`. Returns the log time of the machine's next timer. */
   machineElapse(machine: NativeMachineState, logTimeMs: number): number;
 }
 
@@ -239,19 +271,22 @@ export interface NativeBinding extends LinkBinding, MachineBinding {
   /** Returns the `layoutVersion` of the constants that the addon was compiled with. */
   layoutVersion(): number;
   /**
-   * If `isKeptByCaller`, the addon holds no reference to the buffer, and the caller must keep it alive while it uses
-   * the id.
+   * Registers a shared buffer with the addon and returns its id. If `isKeptByCaller` is true, the addon holds no
+   * reference to the buffer, and the caller must keep the buffer alive while it uses the id.
    */
   attach(view: Uint8Array, isKeptByCaller?: boolean): number;
   detach(id: number): void;
   copy(source: number, sourceOffset: number, target: number, targetOffset: number, size: number): void;
   crc32c(id: number, offset: number, length: number, seed: number): number;
-  /** Returns 0 if woken, 1 on timeout, and 2 if the word differed from `expected`. */
+  /**
+   * Sleeps while a word of the attached buffer `id` equals `expected`. Returns 0 if woken, 1 on timeout, and 2 if the
+   * word already differed.
+   */
   park(id: number, word: number, expected: number, timeoutUs: number): number;
   /** Polls the word for `spinUs` microseconds. Returns one of SPIN_* in platform/addon/spinning-waker. */
   spin(id: number, word: number, expected: number, spinUs: number): number;
   wake(id: number, word: number, count: number): void;
-  /** Writes monotonic milliseconds to the Float64 at `index` of the region. */
+  /** Writes the monotonic time in milliseconds to the Float64 at `index` of the attached buffer `id`. */
   clockMs(id: number, index: number): void;
   adviseHuge(id: number): void;
   probePath(path: string): PathProbe;
@@ -263,18 +298,22 @@ export interface NativeBinding extends LinkBinding, MachineBinding {
   logBind(log: number, id: number, durableWord: number, errorWord: number, doorbellWord: number): number;
   logOpenSegment(log: number, base: number, header: Uint8Array): number;
   /**
-   * Returns 0 once the segment is open, and -EAGAIN while a thread is opening it. The doorbell rings when it is done.
+   * Opens a WAL segment in the background. Returns -EAGAIN while that is in progress, and 0 once the segment is open.
+   * The addon wakes the worker when it has finished.
    */
   logOpenAhead(log: number, base: number, header: Uint8Array): number;
   /** Allows the segment's file to be recycled. */
   logRetire(log: number, base: number): void;
   logSubmit(log: number, chunk: number, offset: number, size: number, segment: number, alone: boolean): number;
   logRead(log: number, position: number, target: Uint8Array, offset: number, size: number): number;
-  /** Starts writeback of [from, end) of a file, unless a log of this process is busy. Returns 0 or -errno. */
+  /**
+   * Starts writeback of the bytes [from, end) of a snapshot file, unless a WAL of this process is busy writing. Returns
+   * 0 or -errno.
+   */
   imageBegin(path: string, from: number, end: number): number;
   /**
-   * Blocks until [from, end) is written, and yields to this process's logs unless `isUrgent`. The file must still be
-   * flushed at the end. Returns 0 or -errno.
+   * Blocks until the bytes [from, end) of a snapshot file are written back. WAL writes of this process take priority
+   * unless `isUrgent` is true. The finished file still needs an fsync. Returns 0 or -errno.
    */
   imageFlush(path: string, from: number, end: number, isUrgent: boolean): number;
   /** Waits until no write is in flight, then closes the log. It is idempotent. */
@@ -289,7 +328,10 @@ export interface NativeLoad {
   reason: string;
 }
 
-/** Returns the addon if it supports logs, images and links, which exist only on Linux. */
+/**
+ * Returns the addon if it has the functions for WAL writes, snapshot writeback and links between processes, which exist
+ * only on Linux.
+ */
 export function linuxPart(binding: NativeBinding | undefined): NativeBinding | undefined {
   return binding !== undefined && 'logOpen' in binding ? binding : undefined;
 }

@@ -11,7 +11,10 @@ import { type BulkCopy, equalBytes } from '../memory/bulk-copy.ts';
 import type { Waker } from '../memory/doorbell.ts';
 import type { NativeBinding } from './binding.ts';
 
-/** Parks and wakes on the words of one block through the addon, so that native threads can wake JavaScript threads. */
+/**
+ * Sleeps and wakes on the words of one shared buffer through the addon, so that native threads can wake JavaScript
+ * threads.
+ */
 export class NativeWaker implements Waker {
   protected readonly binding: NativeBinding;
   protected readonly id: number;
@@ -43,7 +46,10 @@ const WORDS_BYTES_MAX = 128;
  */
 const LARGE_BYTES = 1 << 22;
 
-/** A view as the addon addresses it, by buffer id and byte offset, together with a view of its words. */
+/**
+ * A typed-array view in the form that the addon needs (buffer id and byte offset), plus an Int32Array over the same
+ * bytes.
+ */
 interface Attached {
   readonly id: number;
   readonly start: number;
@@ -55,12 +61,15 @@ class NativeBulk implements BulkCopy {
   readonly isNative = true;
   readonly #binding: NativeBinding;
   /**
-   * Ids are never released. Group workers never run finalizers, and a buffer with a finalizer survives minor
-   * collections.
+   * The id under which each buffer is attached to the addon. Ids are never released, because that would need a
+   * finalizer: group workers never run finalizers, and a buffer with a finalizer survives minor garbage collections.
    */
   readonly #ids = new WeakMap<ArrayBufferLike, number>();
   readonly #attached = new WeakMap<Uint8Array, Attached>();
-  /** The most recently used views. Most calls use one of very few, and the `buffer` getter is slow. */
+  /**
+   * The source and target views of the last call. They are cached because most calls use one of very few views, and the
+   * `buffer` getter is slow.
+   */
   #sourceView: Uint8Array | undefined;
   #source: Attached | undefined;
   #targetView: Uint8Array | undefined;

@@ -18,19 +18,26 @@ export const SPIN_IN_VAIN = 1;
 export const SPIN_DISPLACED = 2;
 
 /**
- * The maximum number of parks without a spin. A useless spin only costs its time. Preemption is worse: the thread
- * responds a time slice late, whereas the scheduler would have preferred a sleeping thread.
+ * The most sleeps for which spinning is skipped after a spin that timed out (IN_VAIN) or was preempted (DISPLACED). A
+ * spin that times out only wastes its own duration. Preemption is worse, because the thread then responds a whole time
+ * slice late, whereas the scheduler would have run a sleeping thread at once.
  */
 const IN_VAIN_SKIPS_MAX = 128;
 const DISPLACED_SKIPS_MAX = 8192;
 const DISPLACED_GROWTH = 8;
 
-/** Polls a word of the attached block `id`, unless recent spins have failed. */
+/**
+ * Busy-waits briefly for a word to change in the shared buffer that is registered with the addon as `id`. It skips the
+ * wait if recent waits timed out or were preempted.
+ */
 export class Spinner {
   readonly spinUs: number;
   readonly #binding: NativeBinding;
   readonly #id: number;
-  /** `#skips` counts the waits until the next spin. The other two are its next values after each kind of failure. */
+  /**
+   * `#skips` is the number of calls that will still skip spinning. It is set to `#inVainSkips` after a spin that timed
+   * out, and to `#displacedSkips` after a spin that was preempted.
+   */
   #skips = 0;
   #inVainSkips = 0;
   #displacedSkips = 0;

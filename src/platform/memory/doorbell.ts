@@ -17,8 +17,8 @@ import { IDLE_MS, PARK_US_MAX } from '../../base/limits.ts';
 import { DOORBELL_ASLEEP, DOORBELL_AWAKE } from './layout.ts';
 
 /**
- * The wait mechanism of one memory block, implemented here and by the addon. `word` is an index into the block's
- * Int32Array.
+ * Lets threads sleep and wake each other on the words of one shared buffer. It is implemented by `AtomicsWaker` and by
+ * the addon. `word` is an index into an Int32Array over the buffer.
  */
 export interface Waker {
   /** Blocks for at most `timeoutUs` while the word equals `expected`. It may return early. */
@@ -45,7 +45,7 @@ export class AtomicsWaker implements Waker {
   }
 }
 
-/** The ringing side. Any number of threads may ring the same word. */
+/** Wakes the thread that sleeps on a shared word. Any number of threads may ring the same word. */
 export class Doorbell {
   private readonly words: Int32Array;
   private readonly word: number;
@@ -58,7 +58,7 @@ export class Doorbell {
     this.waker = waker;
   }
 
-  /** Call this after publishing. Returns true if this call woke the sleeper. */
+  /** Call this after making work visible to the sleeping thread. Returns true if this call woke that thread. */
   ring(): boolean {
     if (Atomics.load(this.words, this.word) !== DOORBELL_ASLEEP) return false;
     if (Atomics.compareExchange(this.words, this.word, DOORBELL_ASLEEP, DOORBELL_AWAKE) !== DOORBELL_ASLEEP)
@@ -69,7 +69,8 @@ export class Doorbell {
 }
 
 /**
- * The sleeping side, of which each word has one. Call `prepare`, check all sources again, and then `park` or `cancel`.
+ * The sleeping side of a doorbell. Only one thread may sleep on each word. It calls `prepare`, checks all its sources
+ * of work again, and then calls `park` if it found none or `cancel` if it found some.
  */
 export class Sleeper {
   private readonly words: Int32Array;

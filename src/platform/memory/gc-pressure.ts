@@ -1,17 +1,18 @@
 /**
  * Makes V8 collect unused shared memory. V8 does not count SharedArrayBuffers as memory pressure, so a thread with
- * little other garbage would keep the memory of closed lanes and connections forever. Allocating and dropping a private
- * buffer of the same size triggers the collection of short-lived ones. An occasional full collection frees the rest.
+ * little other garbage would keep the buffers of closed client queues and connections forever. Allocating and dropping
+ * a private buffer of the same size triggers a collection that frees short-lived shared buffers. An occasional full
+ * collection frees the long-lived ones.
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { assert } from '../../base/assert.ts';
 
-/** A full collection runs after this many bytes have been counted. */
+/** A full garbage collection is forced each time that this many bytes have been reported to `countShared`. */
 const COLLECT_BYTES = 1 << 26;
 /**
- * Up to this heap size, a full collection takes milliseconds. A program with a larger heap triggers enough of them
- * itself.
+ * Full garbage collections are forced only up to this heap size, at which they take milliseconds. A program with a
+ * larger heap triggers enough full collections itself.
  */
 const SMALL_HEAP_BYTES = 1 << 26;
 
@@ -37,8 +38,9 @@ export function collectGarbage(): void {
 }
 
 /**
- * The flag affects only contexts that are created while it is set. It is shared by all threads, so another one may
- * clear it too early, and the next call then tries again.
+ * Obtains V8's `gc` function by setting `--expose-gc` briefly and creating a new context. All threads share the flag,
+ * so another thread may clear it too early. This function then returns undefined, and the next `collectGarbage` tries
+ * again.
  */
 function findCollector(): (() => void) | undefined {
   try {

@@ -14,7 +14,10 @@
 import { loadNumber, storeNumber } from './counters.ts';
 import { LANE_LEASE_END_WORD, LANE_LEASE_HELD_WORD, LANE_LEASE_INDEX_WORD } from './layout.ts';
 
-/** Indices into a lease: its end in whole milliseconds of the addon's clock (0 for no lease), and the read index. */
+/**
+ * Indices into the Float64Array that describes a leader lease: its expiry in whole milliseconds of the addon's clock (0
+ * for no lease), and the read index.
+ */
 export const LEASE_END = 0;
 export const LEASE_INDEX = 1;
 
@@ -22,7 +25,10 @@ export function clearLease(lane: Int32Array): void {
   Atomics.store(lane, LANE_LEASE_HELD_WORD, 0);
 }
 
-/** A lease that ends earlier than one published before is not published. */
+/**
+ * Publishes the leader's lease to the client thread. If the lease expires earlier than one that was published before,
+ * the lease is marked as not held instead.
+ */
 export function publishLease(lane: Int32Array, lease: Float64Array): void {
   const end = lease[LEASE_END];
   const published = loadNumber(lane, LANE_LEASE_END_WORD);
@@ -36,7 +42,10 @@ export function publishLease(lane: Int32Array, lease: Float64Array): void {
   Atomics.store(lane, LANE_LEASE_HELD_WORD, 1);
 }
 
-/** Copies the published lease into `lease`, and returns false if none is held. The caller must still check its end. */
+/**
+ * Copies the published lease into `lease`, and returns false if no lease is held. The caller must still check that the
+ * lease has not expired.
+ */
 export function loadLease(lane: Int32Array, lease: Float64Array): boolean {
   lease[LEASE_END] = loadNumber(lane, LANE_LEASE_END_WORD);
   if (Atomics.load(lane, LANE_LEASE_HELD_WORD) === 0) return false;

@@ -1,6 +1,8 @@
 /**
- * A worker's end of a lane. It reads runs of records while the lane is routed to this worker, and can read unanswered
- * records again. lane-writer.ts explains why it never passes on overwritten bytes.
+ * A worker's end of a lane, the shared-memory request queue from one client session to one group. The client sets the
+ * lane's route, which names the replica that may consume it. While the route names this worker's replica, the reader
+ * takes runs (contiguous sequences) of records, and can read unanswered records again. lane-writer.ts explains why the
+ * reader never passes on overwritten bytes.
  *
  *        settled            cursor                 TAIL
  *   ┄┄┄┄┄┄┄┼───────────────────┼──────────────────────┼┄┄┄┄
@@ -50,11 +52,14 @@ export class LaneReader {
   readonly capacity: number;
   /** LANE_WRITES or one of LANE_READS_*. */
   readonly kind: number;
-  /** True while the route adopted last names this worker. */
+  /** True while the client's route, as `refresh` last read it, names this worker as the consumer of the lane. */
   active = false;
-  /** The ROUTE_CHANGE counter of the last adopted route, which identifies that route. */
+  /** The value of the lane's ROUTE_CHANGE counter when `refresh` last read the route. It identifies that route. */
   adoptedChange = 0;
-  /** The offset and size of the run that `take` found. It consists of whole records, including their alignment. */
+  /**
+   * The byte offset and size of the contiguous records that `take` found. The range consists of whole records,
+   * including their alignment padding.
+   */
   runOffset = 0;
   runSize = 0;
   /** While true, `take` finds nothing, because the client has too many replies left to fetch. */
@@ -65,7 +70,10 @@ export class LaneReader {
   /** All records before this position are completed. Those between it and the cursor are in flight. */
   private settled = 0;
   private runEnd = 0;
-  /** The value of LANE_WITHDRAWN when `take` was called. */
+  /**
+   * The value of the client's withdrawal counter (LANE_WITHDRAWN) when `take` was called. A later change means that the
+   * client withdrew records.
+   */
   private withdrawn = 0;
   private serial = 0;
 
@@ -78,7 +86,7 @@ export class LaneReader {
     assert(this.kind >= LANE_WRITES && this.kind <= LANE_READS_STALE, 'a lane carries writes or reads');
   }
 
-  /** The request number of the adopted route's first record. */
+  /** The request number of the oldest unanswered record at the time when the client set the current route. */
   get routedNumber(): number {
     return this.numbers[0];
   }
@@ -99,8 +107,9 @@ export class LaneReader {
   }
 
   /**
-   * Checks the route, once per iteration. If it names this replica and its current leadership, reading starts at the
-   * oldest unanswered record. Returns true if this worker may read the lane.
+   * Checks which replica the client has routed the lane to. Call it once per event loop iteration. If a new route names
+   * this replica and its current leadership, reading starts at the oldest unanswered record. Returns true if this
+   * worker may read the lane.
    */
   refresh(replicaIndex: number, leadershipSerial: number): boolean {
     const words = this.words;
@@ -145,7 +154,7 @@ export class LaneReader {
     const distance = this.available();
     if (distance === 0) return false;
     const padding = this.paddingAt(this.cursor, distance);
-    if (padding < 0) return this.refuse();
+    if (padding < 0) return this.rejectInvalid();
     const start = (this.cursor + padding) | 0;
     const remaining = distance - padding;
     const place = start & this.mask;
@@ -153,7 +162,7 @@ export class LaneReader {
     // Without a wrap, everything up to TAIL is whole records, so their sizes need not be read.
     const single = remaining <= maxBytes && remaining <= toEnd;
     const size = single ? remaining : this.walk(place, Math.min(remaining, toEnd), maxBytes);
-    if (size <= 0) return this.refuse();
+    if (size <= 0) return this.rejectInvalid();
     this.runOffset = LANE_DATA_BYTES + place;
     this.runSize = size;
     this.runEnd = (start + size) | 0;
@@ -161,9 +170,10 @@ export class LaneReader {
   }
 
   /**
-   * Call this after copying the run. If the copy is intact, it advances the cursor and returns true. It returns false
-   * if the route changed or the client withdrew records in the meantime, and the copy must then be dropped. The client
-   * writes WITHDRAWN and then reads TAKEN, and the reader does the reverse, so at least one of them sees the other.
+   * Call this after copying the records that `take` found. If the copy is intact, it advances the cursor and returns
+   * true. It returns false if the route changed or the client withdrew records in the meantime, and the copy must then
+   * be dropped. The client writes WITHDRAWN and then reads TAKEN, and the reader writes TAKEN and then reads WITHDRAWN,
+   * so at least one of them sees the other's write.
    */
   confirm(): boolean {
     this.announceTaken();
@@ -177,7 +187,10 @@ export class LaneReader {
     return true;
   }
 
-  /** Only ever raises TAKEN, because the reader of a deposed leader may arrive late. */
+  /**
+   * Tells the client how far records have been taken. LANE_TAKEN is only ever raised, because the reader of a deposed
+   * leader may write an older position late.
+   */
   private announceTaken(): void {
     const { words, runEnd } = this;
     let taken = Atomics.load(words, LANE_TAKEN_WORD);
@@ -193,7 +206,10 @@ export class LaneReader {
     Atomics.store(this.words, LANE_STAMP_WORD, STAMP_ASKED);
   }
 
-  /** Returns that time once the records have been taken, and UNKNOWN_MS until then. */
+  /**
+   * Returns the publish time that `askStamp` requested, once this reader has taken records of that publish. Until then
+   * it returns UNKNOWN_MS.
+   */
   takeStamp(): number {
     const { words } = this;
     if (Atomics.load(words, LANE_STAMP_WORD) !== STAMP_GIVEN) return UNKNOWN_MS;
@@ -202,8 +218,9 @@ export class LaneReader {
   }
 
   /**
-   * Moves the cursor past records with numbers below `number` (the second rule in lane-writer.ts). Do not call it
-   * between `take` and `confirm`.
+   * Moves the cursor past records with request numbers below `number`. The worker must do this before it completes such
+   * requests, because the client then overwrites their records (see lane-writer.ts). Do not call it between `take` and
+   * `confirm`.
    */
   skipBelow(number: number): void {
     while (this.find(1)) {
@@ -248,7 +265,10 @@ export class LaneReader {
     this.runSize = 0;
   }
 
-  /** A CLOSE record has number 0 but is the lane's last, so no command's completion may skip it. */
+  /**
+   * Returns true if the record at `word` closes the session. That record is the last in the lane although its request
+   * number is 0, so it must not be skipped along with completed commands.
+   */
   private isClose(word: number): boolean {
     return this.words[word + RECORD_TYPE_WORD] >>> RECORD_TYPE_SHIFT === TYPE_CLOSE_SESSION;
   }
@@ -289,10 +309,10 @@ export class LaneReader {
   }
 
   /**
-   * Invalid contents are expected if the bytes were reused after a route change or a withdrawal. Otherwise the lane is
-   * corrupt.
+   * Handles an invalid record in the ring, and returns false. Invalid bytes are expected if the client reused the space
+   * after it rerouted the lane or withdrew records. Otherwise the lane is corrupt, and an assertion fails.
    */
-  private refuse(): boolean {
+  private rejectInvalid(): boolean {
     if (this.isWithdrawn()) return false;
     assert(!this.isRouteUnchanged(), 'a routed lane holds a record that cannot be');
     this.active = false;

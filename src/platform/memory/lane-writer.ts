@@ -72,8 +72,9 @@ const NEXT = 0;
 const OLDEST = 1;
 
 /**
- * Allocates a lane. `capacity` is a power of two, and `kind` is LANE_WRITES or one of LANE_READS_*. An `attempt` that
- * differs from `nonce` resumes an earlier session.
+ * Allocates a lane, the shared-memory request queue of one session. `capacity` is a power of two, and `kind` is
+ * LANE_WRITES or one of LANE_READS_*. `nonce` identifies the session. If `attempt` differs from `nonce`, the lane
+ * resumes that session instead of opening a new one.
  */
 export function createLane(capacity: number, kind: number, nonce: number, attempt = nonce): SharedArrayBuffer {
   assertPowerOfTwo(capacity);
@@ -89,7 +90,10 @@ export function createLane(capacity: number, kind: number, nonce: number, attemp
   return lane;
 }
 
-/** A lane must keep the same writer for its whole life, because only the writer knows which records are unanswered. */
+/**
+ * Writes a client's requests into a lane, the shared-memory queue to a group. A lane must keep the same writer for its
+ * whole life, because only the writer knows which records are unanswered.
+ */
 export class LaneWriter {
   readonly words: Int32Array;
   readonly bytes: Uint8Array;
@@ -104,11 +108,11 @@ export class LaneWriter {
   private claimed = 0;
   private session: number;
   /**
-   * The end position of each command in flight, by request number. This avoids a cache miss on the record when it is
-   * freed.
+   * The ring position at which each command in flight ends, indexed by request number. With it, `free` need not read
+   * the record, which would be a cache miss.
    */
   private readonly ends = new Int32Array(SESSION_INFLIGHT_MAX);
-  /** The number of session records that are claimed and not freed. */
+  /** The number of records in the ring that open, resume or close the session. They have no request number. */
   private unnumbered = 0;
 
   constructor(lane: SharedArrayBuffer, firstNumber = 1) {
@@ -191,7 +195,7 @@ export class LaneWriter {
     return !isSameLow || words[LANE_ATTEMPT_WORD + 1] !== words[LANE_NONCE_WORD + 1];
   }
 
-  /** Continues numbering at `number`. Call it before the first command. */
+  /** Sets the request number of the next command. Call it before the first command is claimed. */
   beginAt(number: number): void {
     assert(number >= 1 && this.inFlight === 0 && this.claimed === 0, 'numbering begins before the first command');
     this.numbers[NEXT] = number;
@@ -200,7 +204,8 @@ export class LaneWriter {
   }
 
   /**
-   * Makes all claimed records visible. Their numbers are now assigned, and only `withdraw` can take them back (S18).
+   * Makes all claimed records visible to the workers. Their request numbers are now assigned, and only `withdraw` can
+   * release those numbers for reuse (rule S18).
    */
   publish(): void {
     if (this.cursor === this.tail) return;
@@ -224,7 +229,7 @@ export class LaneWriter {
     for (let position = this.tail; position !== this.cursor; position = this.behind(position)) {
       const word = this.wordOf(this.pastPadding(position));
       const from = 4 * word + COMMAND_HEADER_BYTES;
-      // reason: this runs only when the machine's memory is nearly full
+      // reason: allocating a view is acceptable, because this runs only when the state machine's memory is nearly full
       const payload = this.bytes.subarray(from, 4 * word + this.words[word]);
       if (test(payload)) return true;
     }
@@ -281,7 +286,10 @@ export class LaneWriter {
     return (record + align(this.words[this.wordOf(record)], RECORD_ALIGNMENT)) | 0;
   }
 
-  /** Frees the oldest `count` records, whose completions have arrived through the current route. */
+  /**
+   * Frees the oldest `count` records. Their replies must have come from the replica that the lane is currently routed
+   * to.
+   */
   free(count: number): void {
     assert(count >= 0, 'records freed are counted');
     let left = count;
@@ -300,7 +308,7 @@ export class LaneWriter {
     this.oldest = this.behind(this.oldest);
   }
 
-  /** Makes further reads wait until the replica that runs them has applied all slots below `slot`. */
+  /** Makes later reads on this lane wait until the replica that serves them has applied all slots below `slot`. */
   setFloor(slot: number): void {
     storeNumber(this.words, LANE_FLOOR_WORD, slot);
   }
@@ -322,8 +330,8 @@ export class LaneWriter {
   }
 
   /**
-   * Routes the lane to `replica` in its leadership `serial`. That worker starts at the oldest unanswered record, even
-   * if the lane was already routed to it.
+   * Selects `replica` as the consumer of the lane, for as long as its leadership serial is `serial`. That replica's
+   * worker starts reading at the oldest unanswered record, even if the lane was already routed to it.
    */
   route(replica: number, serial: number): void {
     const words = this.words;

@@ -7,7 +7,7 @@
 
 import { GROUPS_MAX } from '../../base/limits.ts';
 
-/** The distance in bytes between words of different writers. */
+/** Words that different threads write are kept this many bytes apart, to avoid false sharing. */
 export const LINE_BYTES = 128;
 export const LINE_WORDS = LINE_BYTES / 4;
 
@@ -42,7 +42,7 @@ export const TYPE_REPLIES = 6;
 export const TYPE_FRAME = 7;
 export const TYPE_ROUTE = 8;
 export const TYPE_RESUME_SESSION = 9;
-/** Switches the version of a user machine (replica/apply/machine-version). */
+/** A record that switches a user-defined state machine to another version (replica/apply/machine-version). */
 export const TYPE_SWITCH = 16;
 
 /*
@@ -122,13 +122,15 @@ export const STAMP_ASKED = 1;
 export const STAMP_GIVEN = 2;
 export const LANE_DATA_BYTES = 3 * LINE_BYTES;
 export const LANE_WRITES = 1;
-/** Linearizable reads, confirmed by a quorum round. */
+/**
+ * The kind of a lane (a client's request queue) for linearizable reads that the leader confirms with a quorum round.
+ */
 export const LANE_READS = 2;
-/** Linearizable reads that need no round while the leader holds its lease. */
+/** The kind of a lane for linearizable reads that need no quorum round while the leader holds its lease. */
 export const LANE_READS_LEASE = 3;
-/** Reads that reflect at least what their client has written or seen; see LANE_FLOOR. */
+/** The kind of a lane for reads that reflect at least what their client has written or seen; see LANE_FLOOR. */
 export const LANE_READS_SESSION = 4;
-/** Reads of the state that the serving replica has applied. */
+/** The kind of a lane for possibly stale reads, which return whatever state the serving replica has applied. */
 export const LANE_READS_STALE = 5;
 
 /*
@@ -186,7 +188,8 @@ export const REPLY_NO_SPACE = 7;
  */
 export const DOORBELL_WORDS = LINE_WORDS;
 /**
- * The word after the application's doorbell. Any worker increments it when a status block changes, statistics excepted.
+ * The index of a change counter that is stored after the application thread's doorbell word. A worker increments it
+ * whenever it changes a field of a group's status block other than the statistics.
  */
 export const CLIENT_NEWS_WORD = 1;
 export const DOORBELL_AWAKE = 0;
@@ -253,10 +256,16 @@ export const STATUS_LOG_STATE_WORD = 22;
 export const STATUS_FLUSH_US_WORD = 23;
 export const STATUS_LOG_KEPT_WORD = 24;
 export const STATUS_CROWDED_WORD = 26;
-/** 1 while a watch waits for the next applied slot. Watches set it; the worker clears it and notifies. */
+/**
+ * This word is 1 while a client's watch waits for the next slot to be applied. The watch sets it, and the worker clears
+ * it and wakes the waiters.
+ */
 export const STATUS_WATCHED_WORD = 31;
 export const STATUS_SNAPSHOT_WORD = LINE_WORDS;
-/** The newest snapshot: the slot below which it is complete, its size, its wall-clock time and how long it took. */
+/**
+ * Indices of the statistics of a group's newest snapshot: the first slot that it does not include, its size, its
+ * wall-clock time and how long it took to write.
+ */
 export const SNAPSHOT_WATERMARK = 0;
 export const SNAPSHOT_BYTES = 1;
 export const SNAPSHOT_AT_MS = 2;
@@ -285,9 +294,9 @@ export const ROLE_FOLLOWER = 1;
 export const ROLE_CANDIDATE = 2;
 export const ROLE_LEADER = 3;
 export const ROLE_STOPPED = 4;
-/** The replica has lost promises or votes. It learns but does not vote yet (S12). */
+/** The replica has lost promises or votes. It learns chosen values but does not vote yet (rule S12). */
 export const ROLE_REJOINING = 5;
-/** The replica learns but is not a member yet. With ROLE_REMOVED, it is no longer a member. */
+/** A joining replica learns chosen values but is not a member yet. A removed replica is no longer a member. */
 export const ROLE_JOINING = 6;
 export const ROLE_REMOVED = 7;
 export const GROUP_ERROR_MACHINE = 1;
@@ -295,9 +304,9 @@ export const GROUP_ERROR_NONDETERMINISTIC = 2;
 export const GROUP_ERROR_INVARIANT = 3;
 export const GROUP_ERROR_LOG = 4;
 export const LOG_SOUND = 0;
-/** There is no space for values. Hard state can still be written. */
+/** The WAL has no space for values. Hard state, such as promises, can still be written. */
 export const LOG_FULL = 1;
-/** The other members' logs are much faster. */
+/** This replica's WAL is much slower than those of the other members. */
 export const LOG_SLOW = 2;
 /** The device reported an error and accepts no more writes. */
 export const LOG_FAILED = 3;
@@ -334,30 +343,38 @@ export const WORKER_DURABLE_WORD = 3 * LINE_WORDS;
 export const WORKER_LOG_ERROR_WORD = 3 * LINE_WORDS + 1;
 export const WORKER_CLOCK_WORD = 4 * LINE_WORDS;
 export const WORKER_STAGES_WORD = 5 * LINE_WORDS;
-/** The stages of a command at the leader's worker: ring, log, quorum, apply and reply. */
+/**
+ * The number of timed stages that a command passes at the leader's worker: waiting in the request ring, WAL write,
+ * quorum, apply and reply.
+ */
 export const STAGES = 5;
-/** The number of sampled commands that are kept. */
+/** The number of recently sampled commands whose stage latencies are kept. */
 export const STAGE_ROWS = 102;
 export const WORKER_STIRS_WORD = WORKER_STAGES_WORD + 37 * LINE_WORDS;
 export const WORKER_QUIET_WORD = WORKER_STIRS_WORD + LINE_WORDS;
 export const WORKER_WORDS = WORKER_QUIET_WORD + GROUPS_MAX / 32;
 
-/** Returns the size in words of the block of a worker that hosts `logs` logs. */
+/** Returns the size, in 32-bit words, of the shared control block of a worker that hosts `logs` WALs. */
 export function workerWords(logs: number): number {
   return WORKER_WORDS + (Math.max(logs, 1) - 1) * LINE_WORDS;
 }
 
-/** Returns the DURABLE word of one of the worker's logs. */
+/**
+ * Returns the index, in the worker's control block, of the word that counts the durable writes of WAL number `index`.
+ */
 export function durableWordOf(index: number): number {
   return index === 0 ? WORKER_DURABLE_WORD : WORKER_WORDS + (index - 1) * LINE_WORDS;
 }
 
-/** Returns the LOG_ERROR word of one of the worker's logs. */
+/** Returns the index, in the worker's control block, of the word that holds the errno of WAL number `index`. */
 export function logErrorWordOf(index: number): number {
   return durableWordOf(index) + WORKER_LOG_ERROR_WORD - WORKER_DURABLE_WORD;
 }
 
-/** Returns the LOG_END of one of the worker's logs, as an index into a Float64Array over the block. */
+/**
+ * Returns where the worker's control block stores the end position of WAL number `index`, as an index into a
+ * Float64Array over the block.
+ */
 export function logEndIndexOf(index: number): number {
   return durableWordOf(index) / 2 + 1;
 }
@@ -406,8 +423,9 @@ export const LINK_KIND_SHM = 3;
 export const LINK_KIND_RDMA = 4;
 
 /**
- * Indices into the `places` of a run of queries. They hold the byte offsets of the next query, the end of the queries,
- * the next reply, the point after which no reply starts and the end of the replies, and then the maximum answer size.
+ * Indices into the `places` array that the addon's `machineQueryRun` takes. In order, the entries are the byte offsets
+ * of the next query, the end of the queries, the next reply, the point after which no further reply may start and the
+ * end of the reply buffer. The last entry is the maximum size of one answer.
  */
 export const QUERY_AT = 0;
 export const QUERY_END = 1;

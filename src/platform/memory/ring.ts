@@ -45,7 +45,10 @@ export function createRing(capacity: number): SharedArrayBuffer {
   return new SharedArrayBuffer(RING_DATA_BYTES + capacity);
 }
 
-/** Returns the validated data capacity of a ring or lane. */
+/**
+ * Returns the number of bytes that a ring buffer has for records after its `controlBytes` of header, and asserts that
+ * this capacity is valid.
+ */
 export function dataCapacity(memory: SharedArrayBuffer, controlBytes: number): number {
   const capacity = memory.byteLength - controlBytes;
   assertPowerOfTwo(capacity);

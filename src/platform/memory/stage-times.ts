@@ -27,7 +27,7 @@ export function processMs(): number {
 export class StageTimes {
   readonly #figures: Float64Array;
 
-  /** `block` is the worker block (WORKER_* in platform/memory/layout). */
+  /** `block` is the worker thread's shared control block (WORKER_* in platform/memory/layout). */
   constructor(block: SharedArrayBuffer) {
     assert(WORKER_STAGES_WORD + 2 * FIGURES <= WORKER_STIRS_WORD, 'the figures fit their part of the block');
     this.#figures = new Float64Array(block, WORKER_STAGES_WORD * 4, FIGURES);

@@ -47,7 +47,7 @@ export function createStatusBlock(): SharedArrayBuffer {
   return new SharedArrayBuffer(STATUS_WORDS * 4);
 }
 
-/** The worker's side. */
+/** Writes a group's status into shared memory. Only the group's worker thread uses it. */
 export class StatusWriter {
   private readonly words: Int32Array;
 
@@ -68,7 +68,8 @@ export class StatusWriter {
   }
 
   /**
-   * Sets the serial of a leadership that this replica won. It increases across worker restarts, because routes use it.
+   * Sets the serial number of the leadership that this replica has just won. The number must increase even across
+   * worker restarts, because clients use it to address requests to one particular leadership.
    */
   setLeadership(serial: number): void {
     assert(serial > Atomics.load(this.words, STATUS_LEADERSHIP_WORD), 'leadership serials grow');
@@ -156,7 +157,7 @@ export class StatusWriter {
     const bytes = new Uint8Array(this.words.buffer, 4 * STATUS_REASON_WORD, STATUS_REASON_BYTES);
     const encoded = new TextEncoder().encode(reason);
     bytes.fill(0);
-    bytes.set(encoded.subarray(0, STATUS_REASON_BYTES)); // reason: a snapshot failed, which is not the hot path
+    bytes.set(encoded.subarray(0, STATUS_REASON_BYTES)); // reason: snapshot failures are not on the hot path
   }
 
   /** Sets the payload that each member attached to its votes. */
@@ -185,7 +186,7 @@ export class StatusWriter {
   }
 }
 
-/** The application thread's side. */
+/** Reads a group's status from shared memory, on an application thread. */
 export class StatusReader {
   /** The digest that `sampleApplied` read. */
   sampledDigest = 0;
@@ -306,7 +307,10 @@ export class StatusReader {
   }
 }
 
-/** Returns the words by which the addon finds the read window of the block's replica. */
+/**
+ * Returns the two words of a status block that identify the replica's read window, through which the addon lets
+ * application threads read the kv state directly.
+ */
 export function windowIdOf(block: SharedArrayBuffer): Int32Array {
   return new Int32Array(block, 4 * STATUS_WINDOW_WORD, 2);
 }

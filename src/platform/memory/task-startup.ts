@@ -11,8 +11,8 @@ import { SynodError } from '../../base/errors.ts';
 import { WORKER_LOADED_WORD, WORKER_OWNER_WORD, WORKER_THREAD_ID_WORD } from './layout.ts';
 
 /**
- * Checks that this task owns the rings (S22). The supervisor writes the task's epoch into the owner word before it
- * starts it.
+ * Checks that this task is the one that may use the worker's shared rings (rule S22), and records its thread id. The
+ * supervisor writes a task's epoch into the owner word before it starts the task.
  */
 export function beginTask(words: Int32Array, epoch: number): void {
   checkOwner(words, epoch);
@@ -20,8 +20,8 @@ export function beginTask(words: Int32Array, epoch: number): void {
 }
 
 /**
- * Reports that loading is complete. If the supervisor has abandoned the task meanwhile, it throws before the task opens
- * anything.
+ * Tells the supervisor that the task has loaded its modules. If the supervisor has abandoned the task meanwhile, this
+ * function throws, so that the task opens nothing.
  */
 export function noteLoaded(words: Int32Array, epoch: number): void {
   checkOwner(words, epoch);

@@ -8,7 +8,7 @@
  */
 import { IMAGE_BYTES_MAX, IMAGE_PLACES, IMAGE_RESERVE_BYTES } from '../../base/limits.ts';
 
-/** The index at which the chunk table starts in a log's control block. */
+/** The index at which the table that maps segments to memory chunks starts in the control block of an in-memory WAL. */
 export const VOLATILE_TABLE = 2;
 /** The number of fields per buffer in a snapshot control block. */
 export const IMAGE_NUMBERS = 3;
@@ -26,7 +26,9 @@ export interface ImageMemory {
   places: SharedArrayBuffer[];
 }
 
-/** Allocates the snapshot memory of one group, with its share of the address space for `groups` groups. */
+/**
+ * Allocates the snapshot memory of one group. The address space for snapshots is divided equally among `groups` groups.
+ */
 export function makeImageMemory(groups: number): ImageMemory {
   const bytes = Math.min(IMAGE_BYTES_MAX, Math.floor(IMAGE_RESERVE_BYTES / (groups * IMAGE_PLACES)));
   return {
@@ -35,7 +37,10 @@ export function makeImageMemory(groups: number): ImageMemory {
   };
 }
 
-/** If address space is limited (`ulimit -v`), it reserves less, and snapshots cannot grow as large. */
+/**
+ * Reserves address space for a growable snapshot buffer. If address space is limited (`ulimit -v`), it reserves less
+ * than `bytes`, which lowers the maximum snapshot size.
+ */
 function reserve(bytes: number): SharedArrayBuffer {
   try {
     return new SharedArrayBuffer(0, { maxByteLength: bytes });

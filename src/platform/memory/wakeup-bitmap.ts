@@ -32,7 +32,7 @@ export class GroupDoorbell {
     this.#doorbell = doorbell;
   }
 
-  /** Call this after publishing. */
+  /** Wakes the group and its worker. Call this after publishing a request to the group. */
   ring(): void {
     if ((Atomics.load(this.#words, this.#word) & this.#bit) !== 0) {
       Atomics.and(this.#words, this.#word, ~this.#bit);
@@ -42,19 +42,22 @@ export class GroupDoorbell {
   }
 }
 
-/** The worker's side. It has one for each of its WALs. */
+/** The worker's side of the bitmap of idle groups. A worker has one instance for each of its WALs. */
 export class WakeupBitmap {
   readonly #words: Int32Array;
   /** The bits that this instance has set. */
   readonly #own = new Int32Array(WORDS);
-  #stirs: number;
+  #wakeups: number;
 
   constructor(block: SharedArrayBuffer) {
     this.#words = new Int32Array(block);
-    this.#stirs = Atomics.load(this.#words, WORKER_STIRS_WORD);
+    this.#wakeups = Atomics.load(this.#words, WORKER_STIRS_WORD);
   }
 
-  /** Marks a group as idle. The caller must check the group's lanes once more afterwards. */
+  /**
+   * Marks a group as idle. The caller must then check the group's request queues once more, because a client may have
+   * published just before the bit was set.
+   */
   add(group: GroupId): void {
     assert(group >= 0 && group < GROUPS_MAX, 'the group has a bit');
     const bit = 1 << (group & 31);
@@ -69,14 +72,14 @@ export class WakeupBitmap {
     Atomics.and(this.#words, WORKER_QUIET_WORD + (group >> 5), ~bit);
   }
 
-  /** Calls `onStirred` for each idle group that a client has woken. */
-  poll(onStirred: (group: GroupId) => void): void {
-    const stirs = Atomics.load(this.#words, WORKER_STIRS_WORD);
-    if (stirs === this.#stirs) return;
-    this.#stirs = stirs;
+  /** Calls `onWoken` for each idle group that a client has woken. */
+  poll(onWoken: (group: GroupId) => void): void {
+    const wakeups = Atomics.load(this.#words, WORKER_STIRS_WORD);
+    if (wakeups === this.#wakeups) return;
+    this.#wakeups = wakeups;
     for (let word = 0; word < WORDS; word++) {
-      let stirred = this.#own[word] & ~Atomics.load(this.#words, WORKER_QUIET_WORD + word);
-      for (let bit = 0; stirred !== 0; bit++, stirred >>>= 1) if ((stirred & 1) === 1) onStirred((word << 5) + bit);
+      let wokenBits = this.#own[word] & ~Atomics.load(this.#words, WORKER_QUIET_WORD + word);
+      for (let bit = 0; wokenBits !== 0; bit++, wokenBits >>>= 1) if ((wokenBits & 1) === 1) onWoken((word << 5) + bit);
     }
   }
 }

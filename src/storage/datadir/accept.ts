@@ -1,4 +1,7 @@
-/** Accepts a directory as it is: its member votes again without first learning what it may lack (T16). */
+/**
+ * The result of `synod accept` for one data directory. The command declares a possibly stale directory to be valid, so
+ * its member votes again without first catching up from its peers (rule T16).
+ */
 import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { ExcludedMembers } from './excluded-members.ts';
@@ -12,19 +15,22 @@ import { acceptStamp, hasStamp } from './stamp-file.ts';
 export interface Accepted {
   home: string;
   wasInDoubt: boolean;
-  /** True if another member knows more, so that the next election needs all members. */
+  /**
+   * True if a peer has seen a later state of this member than the directory holds. The next election then needs all
+   * members.
+   */
   needsAll: boolean;
-  /** When the member last wrote its stamp, or 0 if unknown. */
+  /** The wall-clock time in milliseconds at which the member last wrote `stamp.json`, or 0 if unknown. */
   madeMs: number;
 }
 
 /**
- * Accepts a node's directory, or every replica of an in-process cluster. Throws ERR_SYNOD_DIRECTORY_MISMATCH or
- * ERR_SYNOD_DIRECTORY_LOCKED.
+ * Implements `synod accept`: marks a node's directory, or every replica directory of an in-process cluster, as
+ * verified. Throws ERR_SYNOD_DIRECTORY_MISMATCH or ERR_SYNOD_DIRECTORY_LOCKED.
  */
 export function acceptDirectory(path: string): Accepted[] {
   const directory = resolve(path);
-  const homes = homesIn(directory);
+  const homes = findDataDirectories(directory);
   if (homes.length === 0)
     throw mismatch(
       `${directory} is not the directory of a node or cluster that this version has started. Check the path.`,
@@ -42,7 +48,10 @@ export function acceptDirectory(path: string): Accepted[] {
   }
 }
 
-/** The replicas of an in-process cluster have no `node.json`, and none of them is ever absent. */
+/**
+ * Records that the accepted node must wait for its peers, and exclude those that stay absent. It does nothing for a
+ * replica of an in-process cluster, which has no `node.json` and whose peers are never absent.
+ */
 function awaitPeers(home: string, hasForgotten: boolean): void {
   const path = join(home, 'node.json');
   if (!existsSync(path)) return;
@@ -50,7 +59,7 @@ function awaitPeers(home: string, hasForgotten: boolean): void {
   new ExcludedMembers(home, node.incarnation).awaitPeers(node, hasForgotten);
 }
 
-function homesIn(directory: string): string[] {
+function findDataDirectories(directory: string): string[] {
   if (!existsSync(directory)) return [];
   if (hasStamp(directory)) return [directory];
   const replicas = readdirSync(directory).filter((name) => name.startsWith('replica-'));

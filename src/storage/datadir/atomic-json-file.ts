@@ -24,8 +24,9 @@ export class AtomicJsonFile<T extends object> {
   }
 
   /**
-   * Resolves with true once the content is durable. `onNamed` is called after the rename. `isOurs` reports whether this
-   * process still holds the directory.
+   * Replaces the file asynchronously. Resolves with true once the content is durable, and with false if a newer write
+   * superseded it or the directory lock was lost. `isOurs` reports whether this process still holds that lock.
+   * `onNamed` is called after the new file has been renamed into place.
    */
   async writeBehind(contentOf: ContentOf<T>, isOurs: () => boolean, onNamed: (content: T) => void): Promise<boolean> {
     const writes = ++this.#writes;

@@ -31,7 +31,10 @@ import { forgetRestored, readRestored, shareState } from './restored-directory.t
 import { type Origin, StampStore, timeOf } from './stamp-file.ts';
 
 const FORMAT = 1;
-/** The file names a new generation that is not installed in every replica yet. Earlier releases refuse this format. */
+/**
+ * The format number of `cluster.json` while resharded data is not yet installed in every replica. Earlier releases
+ * reject this format.
+ */
 const FORMAT_SWITCHING = 2;
 /** A replica that lost its state can rejoin only if the others can elect a leader without it. */
 const REPLICAS_TO_REJOIN = 3;
@@ -55,7 +58,10 @@ interface ClusterFile {
   logs: number;
   /** True if a key's hash tag selects its shard. Absent in directories that predate hash tags. */
   routesByTag?: boolean;
-  /** The number of starts that every replica has recorded. A replica that has recorded fewer is an old copy. */
+  /**
+   * The number of cluster starts that every replica has recorded. A replica directory that records fewer starts is an
+   * old copy.
+   */
   settledBoots: number;
   /** The number of times that the directory was resharded. Absent if it never was. */
   generation?: number;
@@ -70,9 +76,12 @@ interface IdentityFile {
   nodeId: number;
   incarnation: number;
   boots: number;
-  /** The directory was lost or rolled back, and the replica's logs do not record that yet (S12). */
+  /** True if the directory was lost or rolled back, and the replica's WALs do not record that loss yet (rule S12). */
   isForgotten: boolean;
-  /** Lets the replica's directory be opened as a node on another machine, without `cluster.json`. */
+  /**
+   * A copy of the cluster's settings, so that the replica's directory can be opened as a node on another machine,
+   * without `cluster.json`.
+   */
   shape?: ClusterShape;
 }
 
@@ -81,9 +90,15 @@ export interface OpenedDirectory extends ReplicaDirectories {
   logs: number;
   /** What the user should know about this start. */
   warnings: readonly string[];
-  /** Counts this start, once all logs are open and record any lost state. `short` lists replicas whose log ends early. */
+  /**
+   * Records this start as completed. Call it once all WALs are open and have recorded any loss of state. `short` lists
+   * the replicas with a WAL that ends earlier than it did at the last clean shutdown.
+   */
   settle(short?: readonly number[]): void;
-  /** `ends` has the end position of each log after an orderly close, by replica and then by log. */
+  /**
+   * Unlocks the directory. After a clean shutdown, pass the end position of each WAL in `ends`, indexed by replica and
+   * then by WAL.
+   */
   release(ends?: readonly (readonly number[])[]): void;
 }
 
@@ -141,15 +156,19 @@ export function homeOf(directory: string, replica: number): string {
 }
 
 /**
- * A lost replica counts as new, because its logs will record the loss. An old copy is unverified even on a file system
- * where stamps cannot detect copies.
+ * Classifies a replica's directory for `StampStore`. A lost replica counts as 'new', because its WALs will record the
+ * loss. An old copy counts as 'empty', which makes it unverified even on a file system where `stamp.json` cannot detect
+ * copies.
  */
 function originOf(cluster: ClusterFile, loss: Loss | undefined): Origin {
   if (loss === 'old') return 'empty';
   return loss === 'lost' || cluster.settledBoots === 0 ? 'new' : 'known';
 }
 
-/** Copied replicas catch up by themselves, so the warnings only say what may have been lost. */
+/**
+ * Returns warnings about replica directories that are copies. Such replicas catch up by themselves, so the warnings
+ * only say what may have been lost.
+ */
 function copyWarnings(stamps: readonly StampStore[]): string[] {
   const copies = stamps.flatMap(({ copy }, replica) => (copy === undefined ? [] : [{ replica, copy }]));
   if (copies.length < stamps.length) {
@@ -168,8 +187,8 @@ function copyWarnings(stamps: readonly StampStore[]): string[] {
 }
 
 /**
- * Reads `cluster.json`, if there is one. It first completes a switch of generations that was interrupted, and deletes
- * a generation that was never switched to. The caller holds the lock.
+ * Reads `cluster.json`, if it exists. If resharding was interrupted after its commit point, this function completes it.
+ * Otherwise it deletes any resharded data that was staged but never committed. The caller must hold the directory lock.
  */
 function readCluster(directory: string): ClusterFile | undefined {
   const path = join(directory, 'cluster.json');
@@ -193,8 +212,9 @@ export function readStoredCluster(directory: string): StoredCluster | undefined 
 }
 
 /**
- * Switches a locked directory to the generation that is staged in every replica (generation-switch.ts). The new
- * generation is a new cluster with its own id, so a copy of a replica from before the switch can never vote in it.
+ * Commits resharding: switches a locked directory to the new generation of data that is staged in every replica
+ * (generation-switch.ts). The new generation is a new cluster with its own id, so a copy of a replica from before the
+ * switch can never vote in it.
  */
 export function switchGeneration(directory: string, next: Pick<ClusterFile, 'clusterId' | 'shards' | 'logs'>): void {
   const path = join(directory, 'cluster.json');
@@ -204,14 +224,18 @@ export function switchGeneration(directory: string, next: Pick<ClusterFile, 'clu
   readCluster(directory);
 }
 
-/** A process that was killed may have left its last change unsynced, so each step syncs what it relies on. */
+/**
+ * Installs the resharded data in every replica, and marks `cluster.json` as no longer switching. A process that was
+ * killed during an earlier attempt may have left its last change unsynced, so each step syncs what it relies on.
+ */
 function completeSwitch(directory: string, switching: ClusterFile): ClusterFile {
   const cluster = { ...switching, format: FORMAT };
   syncDirectory(directory);
   for (let replica = 0; replica < cluster.replicas; replica++) {
     const home = homeOf(directory, replica);
     const path = join(home, 'identity.json');
-    // A replica without an identity or a stage is left as it is, and the start reports it as lost or foreign.
+    // A replica without an identity file or staged data is left unchanged. Startup later reports it as lost or as
+    // belonging to another cluster.
     if (!existsSync(path)) continue;
     if (readJson<IdentityFile>(path).clusterId === cluster.clusterId) syncDirectory(home);
     else if (installStage(home, cluster.clusterId, cluster.logs)) writeFirstIdentity(home, cluster, replica);
@@ -237,7 +261,10 @@ function readOrMakeCluster(config: StoredConfig): ClusterFile {
   return cluster;
 }
 
-/** Creates the replicas first and `cluster.json` last, so that the start after a crash is a first start again. */
+/**
+ * Creates the replica directories first and `cluster.json` last, so that after a crash in between, the next start
+ * creates the cluster again.
+ */
 function makeCluster(config: StoredConfig, path: string): ClusterFile {
   const restored = readRestored(config.directory, config.shards);
   const cluster = {
@@ -287,12 +314,15 @@ function wasUsed(home: string): boolean {
   return readdirSync(home).some((name) => name.startsWith('log-') && hasSegments(join(home, name)));
 }
 
-/** 'old' is a copy from an earlier start, which catches up from the other replicas by itself. */
+/**
+ * How a replica lost state. 'lost' means that its files are missing. 'old' means that its directory is a copy from an
+ * earlier start; such a replica catches up from the others by itself.
+ */
 type Loss = 'lost' | 'old';
 
 /**
- * Finds the replicas whose directories are missing or old copies. Throws unless the other replicas can rebuild them
- * and, for a missing one, `lostReplicas` allows it (S13).
+ * Finds the replicas whose directories are missing or are old copies. Throws if the other replicas cannot rebuild them,
+ * or if a directory is missing and `lostReplicas` is not 'rejoin' (rule S13).
  */
 function findLosses(config: StoredConfig, cluster: ClusterFile): Map<number, Loss> {
   const reasons: string[] = [];

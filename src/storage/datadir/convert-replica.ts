@@ -27,7 +27,7 @@ interface ReplicaIdentity {
   nodeId: number;
   boots: number;
   isForgotten: boolean;
-  /** Absent if only earlier versions have opened the folder. */
+  /** The cluster's settings. Absent if only earlier versions of Synod have opened the folder. */
   shape?: ClusterShape;
 }
 

@@ -21,11 +21,13 @@ const GIVEN_UP = 'given-up.json';
 interface Absentee extends ExcludedMember {
   id: number;
   isVoter: boolean;
-  /** Identifies the run of `synod accept`. Absent in files of earlier versions. */
+  /** A random id of the `synod accept` invocation that created this entry. Absent in files of earlier versions. */
   decision?: number;
 }
 
-/** An exclusion as the members exchange it. */
+/**
+ * The record that a member's data directory is excluded from the cluster, in the form that members send to each other.
+ */
 export interface Exclusion {
   id: number;
   incarnation: number;
@@ -35,26 +37,35 @@ export interface Exclusion {
   isFinal?: boolean;
 }
 
-/** The members as one node knows them, without that node's own entry in `others`. An unknown incarnation is 0. */
+/**
+ * One node's view of the membership. `others` lists every member except that node, with the incarnation (id) of its
+ * data directory, or 0 if the incarnation is unknown.
+ */
 export interface KnownMembers {
   voters: readonly number[];
   others: readonly { id: number; incarnation: number }[];
 }
 
 interface AbsentFile {
-  /** The incarnation that wrote the file. A later directory at the same path ignores it. */
+  /**
+   * The incarnation (id) of the data directory that wrote this file. A later directory at the same path ignores the
+   * file.
+   */
   incarnation: number;
-  /** The number of voters still to be met before the rest is excluded. */
+  /** The number of voters that must still connect before the members that are still absent are excluded. */
   needed: number;
   awaited: Absentee[];
   givenUp: Absentee[];
-  /** Exclusions by any member, this one included. */
+  /** All known exclusions, whether this node or another member made them. */
   shared?: Exclusion[];
-  /** The number of other voters that must store the exclusions before this node takes part. */
+  /** The number of other voters that must store the exclusions before this node takes part in consensus. */
   confirmations?: number;
-  /** Ids of the voters that have stored them. */
+  /** The ids of the voters that have stored the exclusions. */
   confirmed?: number[];
-  /** The last run of `synod accept`, and the members that have been met since. Absent in files of earlier versions. */
+  /**
+   * The last invocation of `synod accept`, and the ids of the members that have connected since. Absent in files of
+   * earlier versions.
+   */
   last?: { decision: number; hasForgotten: boolean; met: number[] };
 }
 
@@ -76,7 +87,10 @@ export class ExcludedMembers {
     return this.#file.shared ?? [];
   }
 
-  /** The incarnations to refuse without any check. This node's own exclusions are not among them if it may lift them. */
+  /**
+   * The incarnations (data directory ids) whose connections are rejected outright. Exclusions that this node made and
+   * may still lift are left out.
+   */
   get refused(): number[] {
     const mayLift = (one: Exclusion): boolean =>
       one.isFinal !== true && this.#file.givenUp.some((own) => isSame(one, toExclusion(own)));
@@ -88,24 +102,31 @@ export class ExcludedMembers {
     return this.shared.some(({ incarnation, isFinal }) => isFinal === true && incarnation === this.#file.incarnation);
   }
 
-  /** True until the decision of `synod accept` is made and durable on a majority. */
+  /**
+   * True after `synod accept` until this node has decided which members to exclude and a majority has stored that
+   * decision.
+   */
   get isPending(): boolean {
     const { needed, confirmations = 0, confirmed = [] } = this.#file;
     return needed > 0 || confirmed.length < confirmations;
   }
 
-  /** Stores the exclusions that another member knows. Returns true if any was new. */
+  /** Merges the exclusions that another member reported into the stored ones. Returns true if anything changed. */
   merge(told: readonly Exclusion[]): boolean {
     const shared = merged(this.shared, told);
     if (JSON.stringify(shared) === JSON.stringify(this.shared)) return false;
-    // A peer takes `shared` as proof of durability, so it changes only after the write.
+    // Peers treat an exclusion that this node reports as durable here, so the in-memory list changes only after the
+    // file is written.
     const file = { ...this.#file, shared };
     writeDurably(this.#home, join(this.#home, ABSENT), file);
     this.#file = file;
     return true;
   }
 
-  /** Voter `id` has stored `told`; undefined if its version cannot store exclusions. */
+  /**
+   * Counts voter `id` as having confirmed this node's exclusions if the list that it reported contains them all. The
+   * list is undefined if the voter's version cannot store exclusions, which also counts as a confirmation.
+   */
   confirm(id: number, told: readonly Exclusion[] | undefined): void {
     const { needed, confirmed = [], last } = this.#file;
     if (needed > 0 || !this.isPending || confirmed.includes(id) || last?.met.includes(id) === false) return;
@@ -116,7 +137,7 @@ export class ExcludedMembers {
   /** Starts waiting for the peers after `synod accept`. Earlier exclusions remain. */
   awaitPeers(node: NodeFile, hasForgotten: boolean): void {
     const voters = voterIdsOf(node);
-    // A standby does not vote, so accepting it excludes no member.
+    // A standby does not vote, so running `synod accept` on a standby excludes no member.
     if (!voters.includes(node.nodeId)) return;
     const others = (node.members?.members ?? node.memberIds.map((id) => ({ id, incarnation: 0 })))
       .filter(({ id }) => id !== node.nodeId)
@@ -127,8 +148,9 @@ export class ExcludedMembers {
   }
 
   /**
-   * Extends a pending decision by what a peer knows. The accepted directory may be older than a change of members, or
-   * than the directory that an absent member has now.
+   * While the exclusions are still pending, adds the members that a peer knows of to those that this node waits for.
+   * This node's own list may be outdated: its directory may predate a membership change, or the replacement of an
+   * absent member's directory.
    */
   review(known: KnownMembers): void {
     if (this.isPending && this.#file.last !== undefined) this.#await(known);
@@ -157,9 +179,10 @@ export class ExcludedMembers {
    */
   meet(id: number, incarnation: number): void {
     const { needed, awaited, givenUp, last } = this.#file;
-    // A standby takes no part in the election, so it may keep commands that the new leader replaces.
+    // A standby takes no part in the election, so it may keep commands that the new leader replaces. It therefore
+    // counts as arrived only if the accepted node has not lost votes.
     const isArrived = (one: Absentee): boolean => one.id === id && (one.isVoter || !one.hasForgotten);
-    // The exclusion of an earlier directory of this member stays.
+    // An exclusion of an earlier data directory of the same member is not lifted.
     const isLifted = (one: Absentee): boolean =>
       one.id === id && (one.incarnation === 0 || (one.incarnation === incarnation && !one.hasForgotten));
     const [arrived, lifted] = [awaited.filter(isArrived), givenUp.filter(isLifted)];
@@ -177,7 +200,7 @@ export class ExcludedMembers {
     });
   }
 
-  /** Records that node `by` has continued without this directory. */
+  /** Durably records that node `by` has excluded this data directory, so that the directory cannot be opened again. */
   shutOut(by: number): void {
     writeDurably(this.#home, join(this.#home, GIVEN_UP), { incarnation: this.#file.incarnation, by });
   }
@@ -197,7 +220,7 @@ function isSame(one: Exclusion, other: Exclusion): boolean {
   return one.id === other.id && one.incarnation === other.incarnation && one.decision === other.decision;
 }
 
-/** The union of both lists. An exclusion that either has lifted stays lifted. */
+/** Returns the union of two lists of exclusions. An exclusion that is lifted in either list is lifted in the result. */
 function merged(known: readonly Exclusion[], told: readonly Exclusion[]): Exclusion[] {
   const all = [...known, ...told.filter((one) => one?.incarnation > 0)];
   return all
@@ -205,7 +228,7 @@ function merged(known: readonly Exclusion[], told: readonly Exclusion[]): Exclus
     .map((one) => ({ ...one, isLifted: all.some((other) => isSame(one, other) && other.isLifted) }));
 }
 
-/** Throws ERR_SYNOD_DIRECTORY_MISMATCH if the cluster has continued without this directory. */
+/** Throws ERR_SYNOD_DIRECTORY_MISMATCH if this data directory has been excluded from the cluster. */
 export function checkNotGivenUp(home: string, incarnation: number): void {
   const note = readOwn<{ by: number }>(home, GIVEN_UP, incarnation);
   if (note !== undefined) throw mismatch(`${home}: ${givenUpText(note.by)}`);

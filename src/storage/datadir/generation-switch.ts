@@ -20,12 +20,18 @@ const LOG = /^log-(\d+)$/;
 
 const namesIn = (directory: string): string[] => (existsSync(directory) ? readdirSync(directory) : []);
 
-/** The directory in which a replica's snapshots of the generation `clusterId` are built. */
+/**
+ * Returns the staging directory in which resharding builds a replica's new snapshots. `clusterId` is the id that the
+ * cluster will have afterwards.
+ */
 export function stageOf(home: string, clusterId: number): string {
   return join(home, SNAPSHOTS, `reshard-${clusterId}.tmp`);
 }
 
-/** Gives another replica the staged snapshots, durably, one shard per step. */
+/**
+ * Durably links or copies the resharded snapshots from one replica's staging directory to another's. It yields after
+ * each shard.
+ */
 export function* shareStage(from: string, to: string): Generator<void> {
   makeDirectory(to);
   const groups = readdirSync(from);
@@ -39,8 +45,9 @@ export function* shareStage(from: string, to: string): Generator<void> {
 }
 
 /**
- * Replaces a replica's logs and snapshots with its stage. Returns false, and changes nothing, if the replica has no
- * stage, which means that its directory was replaced after the switch.
+ * Replaces a replica's WALs and snapshots with the resharded snapshots in its staging directory. Returns false, and
+ * changes nothing, if there is no staging directory. That happens if the replica's directory was replaced after
+ * resharding was committed.
  */
 export function installStage(home: string, clusterId: number, logs: number): boolean {
   const snapshots = join(home, SNAPSHOTS);
@@ -51,7 +58,8 @@ export function installStage(home: string, clusterId: number, logs: number): boo
     renameSync(staged, cleared);
   }
   if (!existsSync(cleared)) return false;
-  // If the rename were lost after a group has moved, the next start would delete that group as old data.
+  // Make the rename to `.new` durable first. If a crash undid it after a group's snapshots had moved, the next start
+  // would delete them as old data.
   syncDirectory(snapshots);
   for (const group of readdirSync(cleared)) renameSync(join(cleared, group), join(snapshots, group));
   syncDirectory(snapshots);
@@ -82,11 +90,11 @@ function removeIfPossible(directory: string): void {
   try {
     rmdirSync(directory);
   } catch {
-    // reason: a mount point or a symbolic link stays behind empty, and is not used.
+    // reason: a mount point or a symbolic link cannot be removed. It is empty and unused, so it may stay.
   }
 }
 
-/** Deletes what an abandoned or completed switch left in a replica's directory. */
+/** Deletes the staging directories that an abandoned or completed resharding left in a replica's directory. */
 export function removeStages(home: string): void {
   const snapshots = join(home, SNAPSHOTS);
   for (const name of namesIn(snapshots)) if (STAGE.test(name)) rmSync(join(snapshots, name), { recursive: true });

@@ -14,7 +14,10 @@ import { SynodError } from '../../base/errors.ts';
 import { pause } from '../../platform/os.ts';
 
 export const LOCK_HEARTBEAT_MS = 500;
-/** This spans several heartbeats, because a busy holder may be late. */
+/**
+ * How long a process watches a lock file before it considers the holder dead. This spans several heartbeats, because a
+ * busy holder may be late.
+ */
 const WATCH_MS = 2500;
 const POLL_MS = 100;
 const GONE = 'gone';
@@ -34,8 +37,8 @@ export class LockHeartbeat {
   }
 
   /**
-   * A thread that writes to the directory calls this in every iteration. Throws ERR_SYNOD_DIRECTORY_LOCKED if another
-   * process has taken the lock.
+   * Renews the lock heartbeat if it is due. Every thread that writes to the directory calls this in each iteration of
+   * its event loop. Throws ERR_SYNOD_DIRECTORY_LOCKED if another process has taken the lock.
    */
   check(nowMs: number): void {
     if (nowMs - this.#shownMs < LOCK_HEARTBEAT_MS) return;
@@ -65,8 +68,8 @@ export class LockHeartbeat {
 }
 
 /**
- * Watches a lock whose holder cannot be checked by its process id. If the holder is dead, this blocks the thread for
- * `watchMs`.
+ * Returns true if the lock file changes within `watchMs`, which shows that its holder is alive. It is used for holders
+ * that cannot be checked by process id. If the holder is dead, this blocks the thread for all of `watchMs`.
  */
 export function hasHeartbeat(path: string, watchMs = WATCH_MS): boolean {
   const before = stateOf(path);
@@ -78,7 +81,10 @@ export function hasHeartbeat(path: string, watchMs = WATCH_MS): boolean {
   return false;
 }
 
-/** The file is reopened each time, because a network file system revalidates its cache only on open. */
+/**
+ * Returns the lock file's modification time and contents as one string. The file is reopened each time, because a
+ * network file system revalidates its cache only on open.
+ */
 function stateOf(path: string): string {
   try {
     const file = openSync(path, 'r');

@@ -25,7 +25,10 @@ import { HOLD_FLAGS, statField } from '../../platform/os.ts';
 import { hasHeartbeat, LOCK_HEARTBEAT_MS, LockHeartbeat, type LockOwner } from './lock-heartbeat.ts';
 
 const LOCK_ATTEMPTS = 3;
-/** The boot id and the pid namespace. Outside them, the same pid and start time may belong to another process. */
+/**
+ * The kernel boot id and the pid namespace of this process. A pid and start time identify a process only within the
+ * same boot and namespace.
+ */
 const SURROUNDINGS: readonly string[] = [bootId(), pidNamespace()];
 /** The error codes with which a file system reports that it has no hard links. */
 const NO_LINKS = new Set(['EPERM', 'EOPNOTSUPP', 'ENOTSUP', 'ENOSYS', 'EINVAL', 'EXDEV']);
@@ -50,7 +53,7 @@ export function lockDirectory(directory: string, watchMs?: number, holdFlags = H
   try {
     writeFileSync(own, content);
     for (let attempt = 0; attempt < LOCK_ATTEMPTS; attempt++) {
-      if (isPlaced(own, path)) return held({ path, content });
+      if (tryCreateLock(own, path)) return held({ path, content });
       removeStale(directory, path, `${own}.stale`, watchMs);
     }
   } catch (cause) {
@@ -64,7 +67,8 @@ export function lockDirectory(directory: string, watchMs?: number, holdFlags = H
 
 function held(name: LockOwner): HeldDirectory {
   const heartbeat = new LockHeartbeat(name);
-  // Workers also update the heartbeat. This timer covers their startup, while they read their logs.
+  // Worker threads also update the lock heartbeat, but not while they read their WALs at startup. This timer covers
+  // that period.
   const timer = setInterval(() => heartbeat.show(), LOCK_HEARTBEAT_MS);
   timer.unref();
   let isReleased = false;
@@ -80,7 +84,10 @@ function held(name: LockOwner): HeldDirectory {
   };
 }
 
-/** Uses the operating system's lock, which needs neither a pid nor a hard link. The file `lock` only informs people. */
+/**
+ * Locks the directory with the operating system's exclusive open, which needs neither a pid nor a hard link. The file
+ * `lock` is written only to show which process holds the directory.
+ */
 function holdDirectory(directory: string, flags: number): HeldDirectory {
   const path = join(directory, 'lock');
   let file: number;
@@ -118,7 +125,7 @@ function heldBy(directory: string, holder: string): SynodError {
 }
 
 /** Creates the lock file from `own`. Returns false if one already exists. */
-function isPlaced(own: string, path: string): boolean {
+function tryCreateLock(own: string, path: string): boolean {
   try {
     linkSync(own, path);
     return true;
@@ -151,8 +158,9 @@ function removeStale(directory: string, path: string, stale: string, watchMs?: n
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return;
     throw error;
   }
-  // Another process was faster, and the renamed file is its new lock, so put it back.
-  if (readIfThere(stale) !== content) isPlaced(stale, path);
+  // If the contents differ, another process replaced the stale lock first and this process has just renamed that new
+  // lock. Put it back.
+  if (readIfThere(stale) !== content) tryCreateLock(stale, path);
   rmSync(stale, { force: true });
 }
 

@@ -40,7 +40,10 @@ import { setStateAside } from './spare-state.ts';
 import { hasStamp, mintMark } from './stamp-file.ts';
 
 const FORMAT = 1;
-/** The range of the random part of an incarnation. */
+/**
+ * An incarnation (the id of a data directory) is its creation time in milliseconds times this value, plus a random
+ * number below this value.
+ */
 const INCARNATION_RANDOM = 2 ** 11;
 
 /** Derives the cluster id from the name and the first members, so that all nodes of a bootstrap agree on it. */
@@ -52,16 +55,18 @@ export function clusterIdOf(cluster: string, memberIds: readonly number[]): numb
 }
 
 /**
- * Returns a new incarnation that exceeds `above`. Incarnations are ordered by creation time (milliseconds, then random
- * bits), so that peers can tell a replacement from a lost directory that reappears. No vote depends on the clock.
+ * Returns a new incarnation (the id of a data directory) that exceeds `above`. Incarnations are ordered by creation
+ * time (milliseconds, then random bits), so that peers can tell a replacement directory from a lost one that reappears.
+ * The safety of votes does not depend on the clock.
  */
 function mintIncarnation(above = 0): number {
   return Math.max(Date.now() * INCARNATION_RANDOM, above + 1) + randomInt(INCARNATION_RANDOM);
 }
 
 /**
- * A replacement created while the clock was behind looks older than its predecessor, and peers refuse it. Until one has
- * accepted it, it gets a later incarnation at each start.
+ * Returns the incarnation (data directory id) to use for this start. A replacement directory that was created while the
+ * clock was behind looks older than its predecessor, so peers reject it. Such a directory therefore gets a later
+ * incarnation at each start, until a peer has accepted it.
  */
 function presentIncarnation({ isReplacement, incarnation, peers }: NodeFile): number {
   const wasTaken = Object.keys(peers).length > 0;
@@ -82,13 +87,14 @@ export function openNodeDirectory(asked: NodeIdentity): OpenedNodeDirectory {
     undoMistakenStart(identity);
     const former = existsSync(path) ? checked(identity, path) : adopted(identity);
     const restored = former === undefined ? restoredNode(identity) : undefined;
-    const reborn = restored && { ...restored, format: FORMAT, incarnation: mintIncarnation() };
-    const stored = former ?? reborn ?? firstStart(identity, path);
+    const restoredFile = restored && { ...restored, format: FORMAT, incarnation: mintIncarnation() };
+    const stored = former ?? restoredFile ?? firstStart(identity, path);
     const { machine, addresses } = identity;
     const said = { ...(machine !== undefined && { machine }), ...(addresses !== undefined && { addresses }) };
     const file = { ...stored, ...said, incarnation: presentIncarnation(stored), boots: stored.boots + 1 };
     for (let log = 0; log < file.logs; log++) makeDirectory(join(identity.directory, `log-${log}`));
-    // A first start that was interrupted before it wrote its stamp still counts as a first start.
+    // A first start that was interrupted before it wrote `stamp.json` does not count, so the next start is a first
+    // start again.
     const isKnown = former !== undefined && (former.isSettled || hasStamp(identity.directory));
     const origin = isKnown ? 'known' : stored.isReplacement || stored.isJoined === true ? 'new' : 'empty';
     const home = new NodeMetadata(identity, path, file, held, origin);
@@ -101,8 +107,8 @@ export function openNodeDirectory(asked: NodeIdentity): OpenedNodeDirectory {
 }
 
 /**
- * The metadata of a node without a directory. It loses its state at exit, so only a bootstrap may start with voting
- * rights (S4).
+ * Returns in-memory metadata for a node without a data directory. Such a node loses its state at exit, so it may start
+ * with voting rights only when it bootstraps a new cluster (rule S4).
  */
 export function volatileNodeDirectory(identity: Omit<NodeIdentity, 'directory'>): OpenedNodeDirectory {
   const { joined } = identity;
@@ -216,14 +222,17 @@ function firstStart(identity: NodeIdentity, path: string): NodeFile {
   };
 }
 
-/** A moved cluster's name determines its routing rule. Otherwise it is null until the members agree. */
+/**
+ * Returns whether a new directory routes keys by hash tag. For a cluster that was converted from an in-process cluster,
+ * the cluster name decides. Otherwise the result is null, which means that the members have yet to agree.
+ */
 function firstRouting(cluster: string): boolean | null {
   return movedCluster(cluster)?.routesByTag ?? null;
 }
 
 /**
- * The identity of a joining or rejoining node. A new node votes only after it is added with this incarnation, and a
- * rejoining one only after it has caught up (M16).
+ * Returns the initial `node.json` of a joining or rejoining node. A new node votes only after it has been added to the
+ * membership with this directory's incarnation (id), and a rejoining node only after it has caught up (rule M16).
  */
 function joining(identity: NodeIdentity, joined: JoinedCluster): NodeFile {
   checkJoined(identity, joined);
@@ -241,7 +250,8 @@ function joining(identity: NodeIdentity, joined: JoinedCluster): NodeFile {
       isForgotten: isLost,
     },
     ...{ peers: {}, isJoined: isBack !== 'founder', ...(givenName !== undefined && { cluster: givenName }) },
-    // The members are stored with the identity. Otherwise a restart would wait to be added as a new node.
+    // A rejoining member stores the membership in the same write as its identity. Otherwise, after a restart, it would
+    // wait to be added as a new node.
     ...(place !== undefined && { format: FORMAT_CHANGED, members: set, place }),
   };
 }

@@ -15,18 +15,29 @@ import type { LockOwner } from './lock-heartbeat.ts';
 import { dropSpareState } from './spare-state.ts';
 import { type Origin, StampStore, timeOf } from './stamp-file.ts';
 
-/** The format after a change of members. Versions without membership changes refuse it. */
+/**
+ * The format number of `node.json` once the membership has changed. Versions of Synod that do not support membership
+ * changes reject it.
+ */
 export const FORMAT_CHANGED = 2;
 export const SNAPSHOTS = 'snapshots';
-/** Rejoining needs a leader that is elected without the node that lost its state. */
+/**
+ * The fewest members with which a node that lost its state can rejoin, because the others must be able to elect a
+ * leader without it.
+ */
 export const MEMBERS_TO_REJOIN = 3;
 export const FIRST_START = 'every member must connect once at the first start';
 
-/** The identity and newest stamp that a peer has shown. */
+/**
+ * What a peer last reported about its data directory: the directory's incarnation (id) and its generation stamp, by
+ * which rollbacks are detected.
+ */
 export interface SeenPeer {
   incarnation: number;
   boots: number;
-  /** The nonce of its newest stamp; absent or 0 if its version has no stamps. */
+  /**
+   * The random nonce of the peer's newest generation stamp; absent or 0 if the peer's version of Synod has no stamps.
+   */
   mark?: number;
   beat?: number;
 }
@@ -42,9 +53,12 @@ export interface NodeFile {
   boots: number;
   /** True once all logs have been opened. From then on an empty log means lost data. */
   isSettled: boolean;
-  /** True if the directory replaces a lost one. Peers then accept its later incarnation. */
+  /**
+   * True if this directory replaces a lost one. Peers then accept that the node has a new, higher incarnation
+   * (directory id).
+   */
   isReplacement: boolean;
-  /** True if votes were lost and the logs do not record that yet (S12). */
+  /** True if this node has lost votes and its WALs do not record that loss yet (rule S12). */
   isForgotten: boolean;
   peers: Record<string, SeenPeer>;
   /**
@@ -52,22 +66,33 @@ export interface NodeFile {
    * before hash tags.
    */
   routesByTag?: boolean | null;
-  /** The cluster's name, stored only for a restored cluster, whose id is not derived from it. */
+  /**
+   * The cluster's name. It is stored only for a cluster that was restored from a backup, because the id of such a
+   * cluster is not derived from its name.
+   */
   cluster?: string;
   /** The state machine named at the last start. */
   machine?: string;
   addresses?: Readonly<Record<string, string>>;
-  /** The newest known members; absent in the first epoch, whose ids are `memberIds`. The logs take precedence. */
+  /**
+   * The newest known membership. It is absent until the first membership change; until then `memberIds` lists the
+   * members. If the WALs disagree with this field, they take precedence.
+   */
   members?: MemberSet;
   /** Departed members that a lagging shard may still need. */
   former?: readonly MemberEntry[];
   /** This node's member index, once the members have changed. */
   place?: number;
-  /** The newest epoch that was learned from another node instead of from the log (M26). */
+  /**
+   * The newest membership epoch that this node learned from another node instead of from the replicated log (rule M26).
+   */
   announcedEpoch?: number;
-  /** The sole voter has led without reaching a standby, so no peer has confirmed that its disk is current. */
+  /**
+   * True if this node, as the only voter, has acted as leader without reaching a standby. No peer has then confirmed
+   * that its disk was not rolled back.
+   */
   hasLedUnconfirmed?: boolean;
-  /** True if the node joined, and so does not know the first epoch's configuration. */
+  /** True if the node joined an existing cluster, and so does not know the cluster's initial configuration. */
   isJoined?: boolean;
 }
 
@@ -79,70 +104,94 @@ export interface OpenedNodeDirectory {
   incarnation: number;
   /** The durable count of starts, including this one. A detected rollback raises it. */
   readonly boots: number;
-  /** The directory's stamps, the current one last. A stamp that a peer reports must be among them. */
+  /**
+   * The generation stamps of this directory's recent starts, the current one last. If a peer reports a stamp of this
+   * node that is not among them, the directory was rolled back.
+   */
   readonly starts: readonly GenerationStamp[];
   /** True if the directory replaces a lost one. */
   isReplacement: boolean;
   hasLostState: boolean;
-  /** True if the directory is unverified: it may be an old copy, or was empty (I24). False after `release`. */
+  /**
+   * True if the directory may lack state that this node once had, because it may be an old copy or was empty at startup
+   * (rule I24). False after `release`.
+   */
   readonly isUnverified: boolean;
   /**
-   * True if a verified peer knows a later stamp. The node then votes only after a leader was elected without it (S12).
+   * True if a verified peer has seen a later generation stamp of this node than the directory holds, which proves a
+   * rollback. The node then votes only after a leader has been elected without it (rule S12).
    */
   readonly isRolledBack: boolean;
   /** Why the directory is unverified, for messages; otherwise ''. */
   readonly doubt: string;
-  /** Records that every group holds what the other members know. */
+  /** Marks the directory as verified. Call it once every group has caught up with the other members. */
   markVerified(): void;
-  /** Undefined until the members have agreed. */
+  /** True if a key's hash tag selects its shard. Undefined until the members have agreed on that. */
   readonly routesByTag: boolean | undefined;
-  /** The routing rule as it is sent in hellos. */
+  /**
+   * How keys are routed to shards, as announced in handshakes: by hash tag ('tag'), by the whole key ('plain'), or not
+   * agreed yet ('open').
+   */
   readonly keys: 'tag' | 'plain' | 'open';
-  /** Durably stores the agreed routing rule. */
+  /** Durably stores whether keys are routed by hash tag, once the members have agreed. */
   decideRouting(byTag: boolean): void;
-  /** The name of a restored cluster, whose id is not derived from it. */
+  /**
+   * The cluster's name if the cluster was restored from a backup. The id of such a cluster is not derived from its
+   * name.
+   */
   readonly givenName: string | undefined;
   /** Ids of the first epoch's members. */
   readonly memberIds: readonly number[];
   readonly isJoined: boolean;
   readonly state: DirectoryState;
-  /** The newest epoch that another node has announced. It is stored with the next member set. */
+  /** The newest membership epoch that another node has announced. It is written to disk with the next member set. */
   announcedEpoch?: number;
-  /** See `NodeFile`. Setting it writes the file. */
+  /**
+   * True if this node, as the only voter, has acted as leader without reaching a standby. Setting it writes
+   * `node.json`.
+   */
   hasLedUnconfirmed?: boolean;
   /** This node's member index, or its last one if it was removed. */
   readonly place: number;
   /** The newest members that are stored; undefined in the first epoch. */
   readonly members: MemberSet | undefined;
-  /** Departed members that may still be needed. */
+  /** Removed members that a lagging shard may still need to contact. */
   readonly former: readonly MemberEntry[];
   /**
    * Durably stores the current members and the former ones that may still be needed. Throws on an invalid state
    * transition.
    */
   noteMembers(set: MemberSet, former?: readonly MemberEntry[]): void;
-  /** Returns '' for volatile logs. */
+  /** Returns the path of a WAL's directory, or '' if the WALs are in memory. */
   logDirectory(log: number): string;
   snapshotDirectory: string;
   peer(nodeId: number): SeenPeer;
-  /** Durably stores a peer's stamp. A failed write is retried with each renewal. */
+  /** Durably stores the generation stamp that a peer reported. If the write fails, each later `renew` retries it. */
   notePeer(nodeId: number, seen: SeenPeer): void;
-  /** Notes a new beat of a peer's known start. It is written with the next renewal. */
+  /**
+   * Notes that the counter (`beat`) in a peer's generation stamp has advanced. The next `renew` writes the new value to
+   * disk.
+   */
   hearBeat(nodeId: number, beat: number): void;
   /**
-   * Writes the peers' beats in the background, and a new own beat if the node `worked`. Resolves with true once a new
-   * own beat is durable.
+   * Writes the peers' generation stamps in the background. If `worked` is true, it also increments the counter in this
+   * node's own stamp. Resolves with true once the incremented stamp is durable.
    */
   renew(worked: boolean): Promise<boolean>;
   /**
-   * Records that node `by` knows a stamp that this directory lacks, and begins a higher start without voting rights.
+   * Records that this directory was rolled back: node `by` has reported a generation stamp of this node that the
+   * directory does not know. The node raises its start count above that stamp's, and does not vote until it is
+   * verified.
    */
   markRolledBack(told: GenerationStamp, by: number, isSure: boolean): void;
-  /** The position that a log must reach (T18), or 0 if unknown. */
+  /**
+   * Returns the end position that a WAL had at the last clean shutdown, or 0 if unknown. A WAL that ends earlier was
+   * rolled back (rule T18).
+   */
   endOf(log: number): number;
   /**
-   * Called once all logs are open and record any lost state. `short` is not empty if a log ends before its recorded end
-   * (T18).
+   * Completes startup. Call it once all WALs are open and have recorded any loss of state. `short` is not empty if a
+   * WAL ends earlier than it did at the last clean shutdown (rule T18).
    */
   settle(short?: readonly number[]): void;
   /** The lock that writers must recheck; undefined if no other process can take the directory over. */
@@ -163,10 +212,10 @@ export class NodeMetadata implements OpenedNodeDirectory {
   readonly #stamp: StampStore;
   #doubt: string;
   #isReleased = false;
-  /** True if a peer's stamp has not been written yet. */
+  /** True if a peer's generation stamp has changed in memory and is not yet written to `node.json`. */
   #isBehind = false;
 
-  /** Durably counts this start. `path` is the path of `node.json`. */
+  /** Writes `file`, which already counts this start, to `path`, the path of `node.json`. */
   constructor(
     { directory, cluster }: { directory: string; cluster: string },
     path: string,
@@ -353,7 +402,8 @@ export class NodeMetadata implements OpenedNodeDirectory {
       `the disk of node ${nodeId} was rolled back to ${timeOf({ madeMs: this.#stamp.lastMs })}, and node ${by} ` +
       'has seen later responses from it';
     if (!this.#held.isOurs()) return;
-    // With fewer than three voters each has every acknowledged command, and no leader can be elected without this node.
+    // With fewer than three voters, the node is not barred from elections: every voter has every acknowledged command,
+    // and no leader could be elected without this node.
     const isFinal = isSure && voterIdsOf(this.#file).length >= MEMBERS_TO_REJOIN;
     this.#stamp.doubt(isFinal);
     this.#file.boots = Math.max(this.#file.boots, told.start) + 1;
@@ -382,8 +432,8 @@ export class NodeMetadata implements OpenedNodeDirectory {
   }
 
   /**
-   * Writes only while the lock is held. A process that was suspended during a takeover would otherwise restore an old
-   * boot count.
+   * Writes `node.json`, but only while this process holds the directory lock. Otherwise a process that was suspended
+   * while another took over the directory would write back an old boot count.
    */
   #write(): void {
     if (this.#held.isOurs()) this.#store.write(this.#file);
@@ -396,8 +446,9 @@ export function voterIdsOf({ members, memberIds }: NodeFile): readonly number[] 
 }
 
 /**
- * The routing rule for hellos. A moved cluster's name determines its rule, so its nodes send 'plain', like earlier
- * versions.
+ * Returns the key routing rule that a node announces in handshakes; 'open' means not agreed yet. If the cluster was
+ * converted from an in-process cluster, its name already determines the rule, so its nodes announce 'plain', as earlier
+ * versions do.
  */
 export function keyRuleOf(cluster: string, routesByTag: boolean | null | undefined): 'tag' | 'plain' | 'open' {
   if (routesByTag === null) return 'open';
@@ -423,27 +474,36 @@ export interface NodeIdentity {
   workers: number;
   bootstrap: boolean;
   lostReplicas: 'refuse' | 'rejoin';
-  /** The state machine and the members' addresses by id are stored for offline tools. */
+  /** The name of the state machine. It and `addresses` (by member id) are stored in the directory for offline tools. */
   machine?: string;
   addresses?: Readonly<Record<string, string>>;
-  /** The members' description of the cluster that a new directory joins. */
+  /** The description of the cluster that this node is joining, as received from the existing members. */
   joined?: JoinedCluster | undefined;
 }
 
 /** The identity of a cluster, as a joining or rejoining node learns it. */
 export interface JoinedCluster {
   clusterId: number;
-  /** The ids of the first epoch. With the name they determine the cluster id. */
+  /** The ids of the cluster's initial members. Together with the cluster's name they determine the cluster id. */
   memberIds: readonly number[];
   shards: number;
-  /** Undefined if the members have not agreed yet. */
+  /** True if a key's hash tag selects its shard. Undefined if the members have not agreed on that yet. */
   routesByTag?: boolean;
-  /** The name of a restored cluster, whose id is not derived from it. */
+  /**
+   * The cluster's name if the cluster was restored from a backup. The id of such a cluster is not derived from its
+   * name.
+   */
   givenName?: string;
-  /** Set if this node is already a member and lost its directory: 'founder' in the first epoch, 'member' later. */
+  /**
+   * Set if this node is already a member and has lost its directory. It is 'founder' if the membership has never
+   * changed, and 'member' otherwise.
+   */
   isBack?: 'founder' | 'member';
   /** The current members, for a rejoining node. */
   set?: MemberSet;
-  /** The newest incarnation of this node that any member has seen. A replacement directory must exceed it. */
+  /**
+   * The highest incarnation (data directory id) of this node that any member has seen. A replacement directory must get
+   * a higher one.
+   */
   lastIncarnation?: number;
 }

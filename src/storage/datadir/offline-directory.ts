@@ -17,20 +17,21 @@ export interface OfflineDirectory extends Pick<NodeFile, 'clusterId' | 'nodeId' 
   voterIds: readonly number[];
   /** The members' addresses by id; empty if an earlier version did not record them. */
   addresses: Readonly<Record<string, string>>;
-  /** The wall-clock time of the last stamp in milliseconds, or 0 if unknown. */
+  /** The wall-clock time in milliseconds at which the node last wrote `stamp.json`, or 0 if unknown. */
   workedMs: number;
   release(): void;
 }
 
 /**
- * Throws ERR_SYNOD_DIRECTORY_MISMATCH if this is not a node's directory or its state has not arrived, and
- * ERR_SYNOD_DIRECTORY_LOCKED if the node is running.
+ * Locks a stopped node's directory and reads its metadata. Throws ERR_SYNOD_DIRECTORY_MISMATCH if the path is not a
+ * node's directory or the node has not yet received its state from a peer, and ERR_SYNOD_DIRECTORY_LOCKED if the node
+ * is running.
  */
 export function lockOfflineDirectory(path: string): OfflineDirectory {
   const directory = resolve(path);
   const file = join(directory, 'node.json');
   if (!existsSync(file)) {
-    throw mismatch(`${directory} ${whatElse(directory)}.`);
+    throw mismatch(`${directory} ${describeNonNodeDirectory(directory)}.`);
   }
   const { release } = lockDirectory(directory);
   try {
@@ -58,7 +59,7 @@ export function lockOfflineDirectory(path: string): OfflineDirectory {
   }
 }
 
-function whatElse(directory: string): string {
+function describeNonNodeDirectory(directory: string): string {
   if (isRestored(directory)) return 'was restored or recovered, and has not started yet: start it';
   const isCluster = existsSync(join(directory, 'cluster.json'));
   return isCluster

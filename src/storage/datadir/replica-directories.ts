@@ -1,21 +1,35 @@
-/** The stored state of the replicas in one process, which is the same for both layouts of a data directory. */
+/**
+ * A common interface to the stored state of the replicas in one process. It covers both the directory of an in-process
+ * cluster and the directory of a single node.
+ */
 import type { LockOwner } from './lock-heartbeat.ts';
 import type { OpenedNodeDirectory } from './node-metadata.ts';
 
-/** `replica` is an index among the local replicas. The paths are empty if logs are volatile. */
+/**
+ * The data directories of this process's replicas. `replica` is an index among those replicas. The paths are empty if
+ * the WALs are in memory.
+ */
 export interface ReplicaDirectories {
   clusterId: number;
   /** True if a key's hash tag decides its shard. False for directories created before hash tags existed. */
   routesByTag: boolean;
   logDirectory(replica: number, log: number): string;
   snapshotDirectory(replica: number): string;
-  /** True if the replica has lost its state. Its logs must record that before it votes. */
+  /**
+   * True if the replica has lost its state. The loss must be recorded in the replica's WALs before the replica votes.
+   */
   hasLostState(replica: number): boolean;
-  /** True if the replica's directory may be a stale copy, or replaces a lost one (I24). */
+  /** True if the replica's directory may be a stale copy, or replaces a lost one (rule I24). */
   isUnverified(replica: number): boolean;
-  /** True if peers know of later responses from this replica (S12). Absent if all replicas are local. */
+  /**
+   * True if peers have seen responses from this replica that are newer than its directory (rule S12). Absent if all
+   * replicas are in this process.
+   */
   isRolledBack?(replica: number): boolean;
-  /** The position that a log must reach at least (T18), or 0 if it is unknown. */
+  /**
+   * Returns the end position that a WAL had at the last clean shutdown, or 0 if unknown. A WAL that ends earlier was
+   * rolled back (rule T18).
+   */
   endOf(replica: number, log: number): number;
   /** Marks the replica as verified, once each of its groups has caught up with its peers. */
   trust(replica: number): void;
@@ -23,7 +37,10 @@ export interface ReplicaDirectories {
   lock: LockOwner | undefined;
 }
 
-/** Presents a node's directory as that of its only replica. `onVerified` is called once that state is stored. */
+/**
+ * Adapts a node's directory to `ReplicaDirectories`, with a single replica. `onVerified` is called after the directory
+ * has been marked as verified.
+ */
 export function replicaOfNode(directory: OpenedNodeDirectory, onVerified: () => void): ReplicaDirectories {
   return {
     clusterId: directory.clusterId,

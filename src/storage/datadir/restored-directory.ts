@@ -73,7 +73,10 @@ export function restoredNode(identity: NodeIdentity): Omit<NodeFile, 'format' | 
   };
 }
 
-/** A restored cluster's id is not derived from its name and members, so both are compared directly. */
+/**
+ * Returns true if the requested cluster name and member ids match those stored for a restored cluster. They are
+ * compared directly, because a restored cluster's id is not derived from them.
+ */
 export function isReborn(file: Pick<NodeFile, 'cluster' | 'memberIds'>, asked: NodeIdentity): boolean {
   const isSame =
     asked.memberIds.length === file.memberIds.length && file.memberIds.every((id) => asked.memberIds.includes(id));
@@ -91,7 +94,9 @@ export function shareState(directory: string, home: string): void {
   }
 }
 
-/** Replaces any partial file left by an earlier attempt. */
+/**
+ * Hard-links a file, or copies it if linking fails. Any partial file that an earlier attempt left at `to` is replaced.
+ */
 export function linkOrCopy(from: string, to: string): void {
   rmSync(to, { force: true });
   try {
@@ -104,9 +109,10 @@ export function linkOrCopy(from: string, to: string): void {
 }
 
 /**
- * Ends the restored state once the directory has an identity. Two restores of one backup differ in their revisions, so
- * only one member of a cluster `keepsState`. By default the state is deleted, which suits an in-process cluster: each
- * replica has a durable copy by then. A node passes a `discard` that sets it aside.
+ * Turns a restored directory into an ordinary one, once it has a node or cluster identity. Two restores of the same
+ * backup differ in their revision numbers, so `keepsState` is true for only one member of a cluster. Otherwise
+ * `discard` is called on the restored snapshots. By default it deletes them, which suits an in-process cluster, whose
+ * replicas each have a durable copy by then. A node passes a function that moves them aside instead.
  */
 export function forgetRestored(directory: string, keepsState: boolean, discard = deleteState): void {
   if (!isRestored(directory)) return;
@@ -120,8 +126,9 @@ function deleteState(directory: string): void {
 }
 
 /**
- * Returns the directory to the restored state if its first start named other members and never reached any of them.
- * Such a node had no quorum, so its logs hold nothing. `node.json` is deleted last, so an interrupted call is repeated.
+ * Resets a restored directory to its state before the first start, if that start listed other members and never reached
+ * any of them. Such a node had no quorum, so its WALs hold nothing. `node.json` is deleted last, so the next start
+ * repeats an interrupted reset.
  */
 export function undoMistakenStart(identity: NodeIdentity): void {
   const { directory } = identity;
@@ -132,7 +139,8 @@ export function undoMistakenStart(identity: NodeIdentity): void {
   const isUnused = file.memberIds.length > 1 && file.members === undefined && Object.keys(file.peers).length === 0;
   const hasState = hasSpareState(directory) || hasEverySnapshot(directory, file.shards);
   const isSameNode = file.nodeId === identity.id && file.shards === identity.shards;
-  // Only a start as the sole member is safe to assume: it asks for nothing but the state that is stored here.
+  // Reset only if the node is now started as the sole member. That is the only safe case, because the node then needs
+  // nothing but the state in its own directory.
   if (!isUnused || !hasState || !isSameNode || identity.memberIds.length > 1) return;
   putStateBack(directory);
   for (const name of readdirSync(directory))
@@ -144,8 +152,8 @@ export function undoMistakenStart(identity: NodeIdentity): void {
 }
 
 /**
- * Throws ERR_SYNOD_DIRECTORY_MISMATCH for a node that still waits for the restored state. A tool that took such a
- * directory at face value would produce an empty cluster.
+ * Throws ERR_SYNOD_DIRECTORY_MISMATCH if this node of a restored cluster has not yet received the restored state from
+ * its peer. An offline tool that used such a directory would produce an empty cluster.
  */
 export function checkArrived(directory: string): void {
   const path = join(directory, 'node.json');

@@ -1,6 +1,6 @@
 /**
- * The restored state of a node that receives its state from another member. It is kept in `spare-snapshots/` until
- * the replacement is durable here, so a start with the wrong members deletes nothing.
+ * In a restored cluster, one member sends its state to all others. Each of the others keeps its own restored snapshots
+ * in `spare-snapshots/` until the received state is durable, so that starting with a wrong member list deletes nothing.
  */
 import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -29,7 +29,9 @@ export function putStateBack(directory: string): void {
   syncDirectory(directory);
 }
 
-/** Deletes the spare state if every shard has received its replacement. */
+/**
+ * Deletes `spare-snapshots/`, the node's own restored snapshots, once every shard has a snapshot that replaces them.
+ */
 export function dropSpareState(directory: string, shards: number): void {
   const spare = join(directory, SPARE);
   if (existsSync(spare) && hasEverySnapshot(directory, shards)) rmSync(spare, { recursive: true });

@@ -20,10 +20,12 @@ const STAMP = 'stamp.json';
 const STARTS_MAX = 64;
 const MARK_MAX = 2 ** 31 - 1;
 /**
- * File systems with stable inodes and birth times (ext4, XFS, Btrfs, tmpfs, ZFS, F2FS, bcachefs). On others a copy does
- * not detect itself.
+ * The statfs types of file systems with stable inodes and birth times (ext4, XFS, Btrfs, tmpfs, ZFS, F2FS, bcachefs).
+ * On other file systems, a node cannot detect by itself that its directory is a copy.
  */
-const STEADY = new Set([0xef53, 0x58465342, 0x9123683e, 0x01021994, 0x2fc12fc1, 0xf2f52010, 0xca451a4e]);
+const STABLE_INODE_FILE_SYSTEMS = new Set([
+  0xef53, 0x58465342, 0x9123683e, 0x01021994, 0x2fc12fc1, 0xf2f52010, 0xca451a4e,
+]);
 
 type StoredStart = [start: number, mark: number, beat?: number];
 
@@ -31,42 +33,61 @@ interface StampFile {
   start: number;
   mark: number;
   isInDoubt: boolean;
-  /** A verified peer knows a later stamp, so this member takes no part in an election by all (T10). */
+  /**
+   * True if a verified peer has seen a later generation stamp of this member, which proves a rollback. The member then
+   * does not vote even in an election in which all members respond (rule T10).
+   */
   isRefuted?: boolean;
-  /** Votes may be lost even if no peer knows a later stamp. `synod accept` then excludes absent members permanently. */
+  /**
+   * True if this member may have lost votes even though no peer has seen a later generation stamp of it. `synod accept`
+   * then excludes absent members permanently.
+   */
   hasForgotten?: boolean;
   /** The inode and birth time of this file; empty if the file system does not keep them stable. */
   file: string;
   writtenMs: number;
   /** True after an orderly close: nothing was acknowledged after this write. */
   isClosed: boolean;
-  /** The end of each log at that close (T18). It is kept until the logs have been checked. */
+  /**
+   * The end position of each WAL at the last clean shutdown. It is kept until the next start has checked that no WAL
+   * ends earlier (rule T18).
+   */
   ends?: readonly number[];
-  /** The most recent starts, including this one and those reported by peers. */
+  /**
+   * The generation stamps of this member's most recent starts. They include the current start, and starts that only
+   * peers remembered.
+   */
   starts: StoredStart[];
 }
 
-/** What the directory was before this start. */
+/**
+ * What the directory was before this start: 'known' was used before, 'new' was just created and is trusted, and 'empty'
+ * may replace lost state.
+ */
 export type Origin = 'known' | 'new' | 'empty';
 
 export class StampStore {
   readonly #home: string;
   readonly #store: AtomicJsonFile<StampFile>;
   #file: StampFile;
-  /** Undefined unless the directory is a copy. */
+  /**
+   * Set only if the directory is a copy. `madeMs` is when the original last wrote `stamp.json`, and `isWhole` is true
+   * if the original had been shut down cleanly.
+   */
   readonly copy: { madeMs: number; isWhole: boolean } | undefined;
   /** When the previous start last wrote the file, or 0 if unknown. */
   readonly lastMs: number;
 
   /**
-   * Begins start number `start` in `home`. Without a stamp file, `origin` decides: 'known' is a directory of an earlier
-   * version and is trusted once, 'new' is trusted, and 'empty' may have been lost (T6).
+   * Writes a new generation stamp for start number `start` into the directory `home`. If there is no stamp file yet,
+   * `origin` decides whether the directory is trusted. 'known' means that an earlier version of Synod wrote it, and it
+   * is trusted this once. 'new' is trusted. 'empty' is unverified, because its state may have been lost (rule T6).
    */
   constructor(home: string, start: number, origin: Origin) {
     this.#home = home;
     this.#store = new AtomicJsonFile(join(home, STAMP));
     const before = readStamp(home);
-    const isCopy = before !== undefined && (before.start > start || !isItself(home, before.file));
+    const isCopy = before !== undefined && (before.start > start || !isOriginalFile(home, before.file));
     this.copy = isCopy ? { madeMs: before.writtenMs, isWhole: before.isClosed } : undefined;
     this.lastMs = before?.writtenMs ?? 0;
     this.#file = {
@@ -104,38 +125,45 @@ export class StampStore {
     return this.#file.isInDoubt && this.#file.hasForgotten === true;
   }
 
-  /** The position that a log must reach, or 0 if unknown. */
+  /** Returns the end position that a WAL had at the last clean shutdown, or 0 if unknown. */
   endOf(log: number): number {
     return this.#file.ends?.[log] ?? 0;
   }
 
   /**
-   * Records the check of the logs. A short log was rolled back on its own (T18); otherwise the recorded ends are
-   * dropped.
+   * Records the result of comparing the WALs with their end positions at the last clean shutdown. If one is shorter, it
+   * was rolled back separately from the directory, which becomes unverified (rule T18). Otherwise the stored end
+   * positions are discarded.
    */
   checked(isShort: boolean): void {
     if (isShort) this.doubt(false);
     else this.#file.ends = [];
   }
 
-  /** Marks the directory as verified: every group durably holds what the others know. */
+  /** Marks the directory as verified. Call it once every group has durably caught up with the other members. */
   settle(): void {
     if (this.#file.isInDoubt) this.#change({ isInDoubt: false, isRefuted: false, ends: [] });
   }
 
-  /** Records that the disk was rolled back. `isFinal` is true if a verified peer reported it (T11). */
+  /**
+   * Records that the disk was rolled back. `isFinal` is true if the evidence came from a peer whose own directory is
+   * verified (rule T11).
+   */
   doubt(isFinal: boolean): void {
     this.#change({ isInDoubt: true, hasForgotten: true, isRefuted: isFinal || this.isRolledBack });
   }
 
-  /** Remembers the stamp that a peer `told`, and begins the higher start `start`. */
+  /**
+   * Adds a generation stamp of this member that a peer reported to the history, and creates a new stamp with the higher
+   * start number `start`.
+   */
   learn(told: GenerationStamp, start: number): void {
     this.#change(newStart(start, [...this.#file.starts, [told.start, told.mark, told.beat]]));
   }
 
   /**
-   * Writes a new beat, so that earlier copies of the disk become detectable. Resolves with true once it is durable and
-   * may be shown.
+   * Increments the counter in the generation stamp, so that peers can detect a rollback to any earlier state of the
+   * disk. Resolves with true once the new stamp is durable and may be sent to peers.
    */
   renew(isOurs: () => boolean): Promise<boolean> {
     const [start, mark, beat = 0] = this.#file.starts[this.#file.starts.length - 1];
@@ -174,8 +202,8 @@ export class StampStore {
 }
 
 /**
- * True if the peers' stamps cannot rule out that the directory lacks votes. A copy of a running member is such a case,
- * because its original went on voting under the same stamp.
+ * Returns true if the directory may lack votes even though no peer has seen a later generation stamp of it. That holds
+ * for a copy of a running member's directory, because the original continued to vote under the same stamp.
  */
 function mayLackUnseenVotes({ isInDoubt, hasForgotten, isClosed }: StampFile, isCopy: boolean): boolean {
   return (isInDoubt && hasForgotten === true) || (isCopy && !isClosed);
@@ -186,7 +214,7 @@ function newStart(start: number, before: readonly StoredStart[]): Pick<StampFile
   return { start, mark, starts: [...before, [start, mark, 0] as StoredStart].slice(-STARTS_MAX) };
 }
 
-/** Returns the random nonce of a start. */
+/** Returns a random nonce for the generation stamp of a new start. */
 export function mintMark(): number {
   return randomInt(1, MARK_MAX);
 }
@@ -196,25 +224,26 @@ export function hasStamp(home: string): boolean {
 }
 
 /**
- * Marks a stopped member as verified on the operator's authority. A member that a peer has shown to be rolled back only
- * becomes an ordinary copy (`needsAll`): two such members would otherwise elect each other and overwrite what that peer
- * has applied. `beforeVoting` is called before the member becomes verified.
+ * Marks a stopped member as verified on the operator's authority (`synod accept`). If a peer has proved that the member
+ * was rolled back, the member stays unverified like an ordinary copy, and the result has `needsAll` set. Otherwise two
+ * such members could elect each other and overwrite commands that the peer has applied. `beforeVoting` is called before
+ * the member becomes verified.
  */
 export function acceptStamp(
   home: string,
   beforeVoting?: (hasForgotten: boolean) => void,
 ): { wasInDoubt: boolean; needsAll: boolean; madeMs: number } {
   const before = readStamp(home) as StampFile;
-  const wasInDoubt = before.isInDoubt || !isItself(home, before.file);
+  const wasInDoubt = before.isInDoubt || !isOriginalFile(home, before.file);
   const needsAll = before.isRefuted === true;
-  const hasForgotten = mayLackUnseenVotes(before, !isItself(home, before.file));
+  const hasForgotten = mayLackUnseenVotes(before, !isOriginalFile(home, before.file));
   const accepted = { ...before, hasForgotten, isInDoubt: needsAll, isRefuted: false, ends: [], writtenMs: Date.now() };
   if (wasInDoubt && !needsAll) beforeVoting?.(hasForgotten);
   if (wasInDoubt) writeDurably(home, join(home, STAMP), (file) => ({ ...accepted, file: nameOf(home, file) }));
   return { wasInDoubt, needsAll, madeMs: before.writtenMs };
 }
 
-/** When the member last wrote its stamp, or 0 if unknown. */
+/** Returns the wall-clock time in milliseconds at which the member last wrote `stamp.json`, or 0 if unknown. */
 export function lastWritten(home: string): number {
   return readStamp(home)?.writtenMs ?? 0;
 }
@@ -224,7 +253,10 @@ export function timeOf({ madeMs }: { madeMs: number }): string {
   return madeMs === 0 ? 'unknown age' : new Date(madeMs).toISOString().slice(0, 16).replace('T', ' ');
 }
 
-/** An unreadable stamp makes the member unverified, so it recovers without an operator. */
+/**
+ * Reads `stamp.json`. If the file is unreadable, the result marks the member as unverified, so that it catches up from
+ * its peers without an operator.
+ */
 function readStamp(home: string): StampFile | undefined {
   const path = join(home, STAMP);
   if (!existsSync(path)) return undefined;
@@ -244,14 +276,14 @@ function readStamp(home: string): StampFile | undefined {
   }
 }
 
-function isItself(home: string, name: string): boolean {
+function isOriginalFile(home: string, name: string): boolean {
   const now = nameOf(home, join(home, STAMP));
   return name === '' || now === '' || now === name;
 }
 
 /** Returns a file's inode and birth time, or '' if the file system does not keep them stable. */
 function nameOf(home: string, file: string | number): string {
-  if (process.platform !== 'linux' || !STEADY.has(statfsSync(home).type)) return '';
+  if (process.platform !== 'linux' || !STABLE_INODE_FILE_SYSTEMS.has(statfsSync(home).type)) return '';
   const { ino, birthtimeNs } =
     typeof file === 'number' ? fstatSync(file, { bigint: true }) : statSync(file, { bigint: true });
   return birthtimeNs === 0n ? '' : `${ino} ${birthtimeNs}`;

@@ -44,7 +44,10 @@ export interface PublishTask {
   /** The byte range [from, end) to flush. For 'publish', it is the range that has not been flushed yet. */
   from: number;
   end: number;
-  /** The task does not yield to WAL writes, because the backlog is large or the snapshot is small. */
+  /**
+   * If true, the task does not wait for WAL writes to finish first. It is set if much of the snapshot is still
+   * unflushed, or if the snapshot is small.
+   */
   isUrgent: boolean;
   directory: string;
   file: string;
@@ -55,14 +58,18 @@ export interface PublishTask {
 }
 
 /**
- * The size of a flushed part, the number of parts in flight (two keep the disk busy), and the maximum unflushed bytes.
+ * A snapshot file is flushed in parts of FLUSH_BYTES, with at most FLUSHES_MAX in flight (two keep the disk busy). The
+ * writer should pause while BEHIND_BYTES are unflushed.
  */
 const FLUSH_BYTES = 8 << 20;
 const FLUSHES_MAX = 2;
 const BEHIND_BYTES = 4 * FLUSH_BYTES;
-/** The backlog exceeds this only if the writer had to ignore `mayAppend`. */
+/**
+ * With more unflushed bytes than this, flushes no longer wait for WAL writes. That happens only if the writer had to
+ * ignore `mayAppend`.
+ */
 const URGENT_BYTES = 2 * BEHIND_BYTES;
-/** A snapshot of this size does not delay WAL writes for long. */
+/** A snapshot up to this size is published without waiting for WAL writes, because it cannot delay them for long. */
 const SMALL_BYTES = 2 << 20;
 
 export const snapshotFileName = (watermark: Slot): string =>
@@ -105,7 +112,7 @@ function readAll(file: number, path: string, offset: number, target: Uint8Array,
 }
 
 type Part = Pick<PublishTask, 'step' | 'file' | 'from' | 'end' | 'isUrgent' | 'watermark'>;
-type Ask = (part: Part, settled: (failure: string) => void) => void;
+type RequestTask = (part: Part, settled: (failure: string) => void) => void;
 
 export class FileSnapshotStore implements SnapshotStore {
   readonly #directory: string;
@@ -206,7 +213,7 @@ class FileTarget implements SnapshotTarget {
   size = 0;
   failure = '';
   readonly #temporary: string;
-  readonly #ask: Ask;
+  readonly #ask: RequestTask;
   #file: number;
   #state = SNAPSHOT_WRITING;
   /** The bytes that are flushed, and the bytes that will be once the flushes in flight finish. */
@@ -214,7 +221,7 @@ class FileTarget implements SnapshotTarget {
   #asked = 0;
   #flushes = 0;
 
-  constructor(watermark: Slot, temporary: string, ask: Ask) {
+  constructor(watermark: Slot, temporary: string, ask: RequestTask) {
     this.watermark = watermark;
     this.#temporary = temporary;
     this.#ask = ask;
@@ -239,7 +246,7 @@ class FileTarget implements SnapshotTarget {
       if (failure !== '') this.#settle(failure);
       else if (this.#flushes > 0) return;
       else if (this.#state === SNAPSHOT_PUBLISHING) this.#name();
-      // The backlog may be blocking appends, which would otherwise trigger the next flush.
+      // An append normally starts the next flush, but appends may be paused until more data is flushed.
       else if (this.#file >= 0 && this.size - this.#asked >= FLUSH_BYTES) this.#flush();
     });
   }
@@ -256,8 +263,8 @@ class FileTarget implements SnapshotTarget {
   }
 
   /**
-   * Called only after every flush has returned. The kernel reports a failed write once, so a later fsync would not see
-   * it.
+   * Requests the final fsync, verification and rename. It must be called only after every partial flush has returned,
+   * because the kernel reports a failed write only once, so the final fsync could miss it.
    */
   #name(): void {
     const rest = { from: this.#asked, end: this.size, isUrgent: this.size <= SMALL_BYTES };

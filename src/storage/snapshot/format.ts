@@ -73,7 +73,9 @@ function takeScratch(): Scratch {
   return { bytes: new Uint8Array(memory), words: new Int32Array(memory) };
 }
 
-/** Splits an image into blocks, and passes each finished block to `append`. */
+/**
+ * Splits the serialized state of a state machine into checksummed blocks, and passes each finished block to `append`.
+ */
 export class SnapshotEncoder {
   readonly #name: SnapshotName;
   readonly #crc: Crc;
@@ -85,7 +87,10 @@ export class SnapshotEncoder {
   #chained = 0;
   #isClosed = false;
 
-  /** `members` are those of the epoch that continues after the image; undefined in the first epoch. */
+  /**
+   * `members` is the membership that applies to the slots after the snapshot. It is undefined if the membership has
+   * never changed.
+   */
   constructor(name: SnapshotName, crc: Crc, append: (block: Uint8Array) => void, members?: MemberSet) {
     this.#name = name;
     this.#crc = crc;
@@ -135,7 +140,7 @@ export class SnapshotEncoder {
   }
 }
 
-/** Returns the size of a first-epoch snapshot with these chunks. */
+/** Returns the encoded size of a snapshot with these chunks, assuming that its header contains no member list. */
 export function snapshotBytes(chunks: Iterable<Uint8Array>): number {
   const blockOf = (length: number): number => align(SNAPSHOT_BLOCK_HEADER_BYTES + length, 8);
   let bytes = 2 * blockOf(SMALL_PAYLOAD_BYTES);
@@ -191,8 +196,8 @@ export function readSnapshotName(source: SnapshotSource): SnapshotName | undefin
 }
 
 /**
- * Returns the members of the epoch that continues after the image; undefined in the first epoch. Throws
- * ERR_SYNOD_SNAPSHOT_DAMAGED.
+ * Returns the membership that applies to the slots after the snapshot, or undefined if the membership had never
+ * changed. Throws ERR_SYNOD_SNAPSHOT_DAMAGED.
  */
 export function readSnapshotMembers(source: SnapshotSource): MemberSet | undefined {
   const words = readFirstBlock(source);
@@ -202,7 +207,7 @@ export function readSnapshotMembers(source: SnapshotSource): MemberSet | undefin
   return decodeMembers(bytes.subarray(0, words[2] - SMALL_PAYLOAD_BYTES));
 }
 
-/** Returns undefined if the block is invalid. */
+/** Reads a snapshot's header block. Returns undefined if that block is invalid. */
 function readFirstBlock(source: SnapshotSource): Int32Array | undefined {
   const head = new Int32Array(SNAPSHOT_BLOCK_HEADER_BYTES / 4);
   if (source.size < SNAPSHOT_BLOCK_HEADER_BYTES + SMALL_PAYLOAD_BYTES) return undefined;
@@ -219,8 +224,8 @@ function readFirstBlock(source: SnapshotSource): Int32Array | undefined {
 }
 
 /**
- * Returns a copy with room for `length` bytes, and spare room only if more blocks follow. Most chunks are one small
- * block.
+ * Returns a copy of `chunk` that can hold `length` bytes. It has extra capacity only if more blocks of the chunk
+ * follow, because most chunks consist of one small block.
  */
 function grown(chunk: Uint8Array<ArrayBuffer>, length: number, isLast: boolean): Uint8Array<ArrayBuffer> {
   const larger = new Uint8Array(isLast ? length : Math.max(4 * SNAPSHOT_BLOCK_BYTES, 2 * length));

@@ -24,7 +24,7 @@ export interface SnapshotInspection {
   state: 'published' | 'setAside' | 'unfinished';
   publishedAt: string;
   ageMs: number;
-  /** The number of chunks in the image, or -1 if it was not verified. */
+  /** The number of chunks of state machine data in the snapshot, or -1 if the snapshot was not verified. */
   chunks: number;
   /** What is wrong with the file, or null if nothing was found. */
   problem: string | null;

@@ -27,8 +27,9 @@ const WATERMARK = 2;
 const GROW_BYTES = 1 << 22;
 
 /**
- * Returns the log bytes after which a group takes its next snapshot. That is twice the image's size, so that copying
- * stays a fraction of the cost of writing, but at most `everyBytes` (0 means never) and an eighth of the log.
+ * Returns the number of WAL bytes after which a group takes its next snapshot. The result is twice the snapshot's size,
+ * so that snapshots cost only a fraction of what WAL writes cost. It is at most `everyBytes` (0 means never) and at
+ * most an eighth of the WAL's capacity.
  */
 export function volatileInterval(everyBytes: number, logBytes: number, imageBytes: number): number {
   return Math.min(everyBytes, logBytes / 8, Math.max(VOLATILE_INTERVAL_BYTES, 2 * imageBytes));
@@ -92,7 +93,7 @@ export class MemorySnapshotStore implements SnapshotStore {
     });
   }
 
-  /** Readers that have the snapshot open can finish reading it. */
+  /** Removes a snapshot from the list. Readers that have it open can finish reading it. */
   remove(watermark: Slot): void {
     this.#control[this.#find(watermark) * IMAGE_NUMBERS + WATERMARK] = 0;
   }
@@ -138,7 +139,10 @@ export class MemorySnapshotStore implements SnapshotStore {
   }
 }
 
-/** The snapshot is verified as it grows, because data from a peer is not trusted until then. */
+/**
+ * A snapshot that is being written into shared memory. Its checksums are verified as it grows, because the data may
+ * come from a peer.
+ */
 class SharedTarget implements SnapshotTarget {
   readonly watermark: Slot;
   readonly mayAppend = true;

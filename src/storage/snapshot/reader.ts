@@ -47,7 +47,10 @@ export function fileSnapshotReader(directory: string): SnapshotReader {
   };
 }
 
-/** The file may just have been replaced by a newer snapshot. */
+/**
+ * Ignores ENOENT and rethrows other errors. A snapshot file may be deleted just after it was listed, when a newer
+ * snapshot replaces it.
+ */
 function gone(error: unknown): undefined {
   if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
 }

@@ -10,8 +10,9 @@ export function isTransient(errno: number): boolean {
 }
 
 /**
- * True if a worker whose WAL failed may restart in the same process, because this device's reads bypass the page cache.
- * With other devices, the cache may hold clean pages that the failed write never brought to disk.
+ * Returns true if a worker may restart in the same process after a WAL write failed on this kind of device. That is
+ * safe only if reads bypass the page cache, because the cache may hold pages that are marked clean but never reached
+ * the disk.
  */
 export function startsAnew(device: string): boolean {
   return ['direct', 'dax', 'sim'].includes(device);

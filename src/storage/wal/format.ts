@@ -91,11 +91,20 @@ export const KIND_VOTE = 1;
 export const KIND_VOTE_AGAIN = 2;
 /** A promise of BALLOT. */
 export const KIND_PROMISE = 3;
-/** A chosen value that was fetched from a peer. It never counts as a vote (S5). */
+/** A chosen value that was fetched from a peer. It never counts as a vote (rule S5). */
 export const KIND_LEARNED = 4;
-/** A record without a value that carries watermarks and the durable floor. It is written when the WAL becomes idle. */
+/**
+ * A record without a value that is written when the WAL becomes idle. It carries watermarks and the durable floor, the
+ * position below which the WAL was already durable.
+ */
 export const KIND_FLOOR = 5;
-/** A copy of the hard state: BALLOT is promised, and all slots below SLOT are in a published snapshot (S14, S16). */
+/**
+ * A checkpoint of a group's hard state: BALLOT is promised, and all slots below SLOT are in a published snapshot (rules
+ * S14, S16).
+ */
 export const KIND_MARK = 6;
-/** Replaces KIND_MARK from the second epoch on, so that versions without epochs reject the WAL. */
+/**
+ * Replaces KIND_MARK after the first membership change, so that versions of Synod without membership changes reject the
+ * WAL.
+ */
 export const KIND_EPOCH_MARK = 7;

@@ -31,7 +31,7 @@ export class FsDevice implements WalDevice {
   readonly #fs: FileCalls;
   readonly #flush: MediumFlush;
   readonly #spares: SegmentPool;
-  /** Descriptors by segment base, least recently used first. */
+  /** The open file descriptors, keyed by the WAL position at which their segment starts, least recently used first. */
   readonly #files = new Map<LogPosition, number>();
   #count = 0;
   #error = 0;

@@ -42,7 +42,10 @@ export interface SegmentHeader {
   incarnation: number;
   base: number;
   cut: number;
-  /** True if durable records from before this incarnation were lost (S12). */
+  /**
+   * True if durable records had been lost when the WAL was opened for this incarnation, that is, this run of the writer
+   * (rule S12).
+   */
   hasLostState: boolean;
 }
 
@@ -123,7 +126,10 @@ export function emptyRecord(): RecoveredRecord {
   };
 }
 
-/** Indices into the Float64Array that locates a submission in the WAL. An array avoids boxing the numbers. */
+/**
+ * Indices into the Float64Array that holds the header fields of a submission (one write to the WAL device). An array
+ * avoids boxing the numbers.
+ */
 export const PLACE_SERIAL = 0;
 export const PLACE_INCARNATION = 1;
 export const PLACE_POSITION = 2;

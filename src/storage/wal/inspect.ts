@@ -40,7 +40,7 @@ export interface SegmentInspection {
   generation: number;
   incarnation: number;
   cut: LogPosition;
-  /** True if durable records from before this incarnation were lost (S12). */
+  /** True if durable records had been lost when the WAL was opened for the run that wrote this segment (rule S12). */
   isForgotten: boolean;
 }
 
@@ -65,14 +65,15 @@ export interface LogInspection {
   incarnation: number;
   segments: SegmentInspection[];
   records: number;
-  /** The total size of the submissions that hold these records. */
+  /** The total size of the device writes that hold the records, including their headers. */
   bytes: number;
   /** The number of records of each kind. */
   kinds: Record<string, number>;
-  /** The end of the WAL, which becomes the cut at the next start. */
+  /** The position at which the valid records end. The next start discards everything after it. */
   endPosition: LogPosition;
   /**
-   * True if bytes follow the end: a torn write or the old contents of a recycled segment. They were never acknowledged.
+   * True if data follows `endPosition`: a torn write or the old contents of a recycled segment. That data was never
+   * acknowledged.
    */
   tornTail: boolean;
   groups: GroupInspection[];
@@ -120,7 +121,7 @@ export function inspectLog(directory: string, onRecord: (record: DumpedRecord) =
   const reader = new FileSegmentReader(directory);
   const segments = readSegments(reader, checksum);
   const owner = segments.findLast(({ identity }) => identity !== undefined)?.identity;
-  const groups = new GroupLedger();
+  const groups = new GroupTracker();
   const kinds: Record<string, number> = {};
   const report = recoverWal(
     reader,
@@ -174,7 +175,7 @@ function readSegments(
 }
 
 /** Accumulates each group's state from its records, as recovery does. */
-class GroupLedger {
+class GroupTracker {
   readonly #groups = new Map<GroupId, GroupInspection & { ballot: number }>();
   #hasForgotten = false;
 

@@ -14,7 +14,7 @@ import { VOLATILE_TABLE } from '../../platform/memory/volatile-memory.ts';
 
 /** The position after the last complete record. */
 const END = 0;
-/** Base of the oldest segment that is kept. */
+/** The index of the field that holds the start position of the oldest retained segment. */
 const FIRST = 1;
 
 export class MemoryChunks {
@@ -23,7 +23,7 @@ export class MemoryChunks {
   readonly #control: Float64Array;
   readonly #free: Int32Array;
   #freeCount = 0;
-  /** Base of the newest segment. */
+  /** The WAL position at which the newest segment starts. */
   readonly #last = new Float64Array(1);
 
   constructor(chunks: readonly SharedArrayBuffer[], control: SharedArrayBuffer) {
@@ -67,7 +67,7 @@ export class MemoryChunks {
     return this.#control[FIRST];
   }
 
-  /** Base of the newest segment. */
+  /** The WAL position at which the newest segment starts. */
   get last(): LogPosition {
     return this.#last[0];
   }
@@ -90,7 +90,8 @@ export class MemoryChunks {
   retireFirst(): void {
     assert(this.#control[FIRST] < this.#last[0], 'the current segment must not be released');
     const chunk = this.chunkOf(this.#control[FIRST]);
-    // If the worker dies between these two steps, its successor finds the chunk unused and frees it.
+    // If the worker dies after advancing FIRST and before freeing the chunk, the replacement worker finds the chunk
+    // unused and frees it.
     this.#control[FIRST] += LOG_SEGMENT_BYTES;
     this.#give(chunk);
   }

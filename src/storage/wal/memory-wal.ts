@@ -104,7 +104,10 @@ export class MemoryWal implements Wal {
     return this.#fullTicks >= VOLATILE_FULL_TICKS;
   }
 
-  /** Appending a record without a value cancels the staging, so the caller must stage again. */
+  /**
+   * Reserves space for a value. Appending a record without a value cancels the reservation, so the caller must then
+   * call `stage` again.
+   */
   stage(valueBytes: number): number {
     assert(valueBytes >= 0 && valueBytes <= VALUE_BYTES_MAX, 'a staged value must not exceed VALUE_BYTES_MAX');
     this.#staged = this.#place(align(ENTRY_HEADER_BYTES + valueBytes, ENTRY_ALIGNMENT), this.reserveBytes);
@@ -137,7 +140,8 @@ export class MemoryWal implements Wal {
     const words = this.#chunks.words[this.#chunk];
     writeRecordHeader(words, start >> 2, header, size, INCARNATION, lowWord(position), highWord(position));
     this.#offset = start + align(size, ENTRY_ALIGNMENT);
-    // The end is stored only after the record is complete, because a successor recovers everything before it.
+    // The WAL's end position is advanced only after the record is complete, because a replacement worker recovers
+    // everything before that position.
     this.#chunks.end = this.#numbers[SEGMENT_BASE] + this.#offset;
     this.#numbers[APPENDED] = position;
   }
@@ -189,7 +193,10 @@ export class MemoryWal implements Wal {
     assert(size >= ENTRY_HEADER_BYTES, 'a record must start at the position');
   }
 
-  /** An in-memory WAL has no torn writes, so it needs no floor record. */
+  /**
+   * Does nothing. A floor record helps recovery to tell corruption from a torn write, and an in-memory WAL has no torn
+   * writes.
+   */
   writeFloor(): boolean {
     return false;
   }

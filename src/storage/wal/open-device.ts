@@ -18,7 +18,10 @@ export interface DeviceOptions {
   durability: 'auto' | 'dax' | 'direct' | 'buffered' | 'fs' | 'memory';
   directory: string;
   chunks: readonly SharedArrayBuffer[];
-  /** The worker block, which holds the durable count, the error and the doorbell. */
+  /**
+   * The worker's shared control block. The device reports completed writes and errors there, and wakes the worker
+   * through it.
+   */
   block: SharedArrayBuffer;
   /** The index of this WAL among those of its worker. The default is 0. */
   index?: number;

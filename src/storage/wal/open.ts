@@ -24,16 +24,18 @@ export interface OpenLogOptions {
   identity: LogIdentity;
   visitor: RecordVisitor;
   /**
-   * Reports that durable records were lost, so all groups must rejoin (S12). It is called in WAL order, before any
-   * record that follows the loss.
+   * Called if durable records were lost, which means that all groups of this WAL must rejoin without their votes (rule
+   * S12). It is called before `visitor` receives any record that was written after the loss.
    */
   onForgotten(): void;
   onProgress?: ScanProgress;
-  /** True if other replicas can supply what is damaged here. Otherwise damage is an error. */
+  /** True if other replicas can resupply the data of a damaged WAL. If false, damage makes `openWal` throw. */
   mayRejoin: boolean;
   /** True if the disk is known to have been lost or rolled back, regardless of its contents. */
   hasLostState?: boolean;
-  /** The offset in a segment at which the next segment is requested. */
+  /**
+   * Once a segment is filled to this offset, the writer starts opening the next segment. The default is half a segment.
+   */
   aheadOffset?: number;
 }
 
@@ -43,9 +45,8 @@ export interface OpenedLog {
 }
 
 /**
- * Opens the WAL; an empty directory means a first start. Damage is never truncated silently: the records before it are
- * kept, the new incarnation records the loss, and the segments stay in place.
- *
+ * Opens the WAL; an empty directory means a first start. A damaged WAL is never truncated silently: the records before
+ * the damage are kept, the header of the next segment records the loss, and the old segments stay on disk.
  * @throws {SynodError} `ERR_SYNOD_LOG_DAMAGED` if the WAL is damaged and `mayRejoin` is false.
  */
 export function openWal(options: OpenLogOptions): OpenedLog {
@@ -68,7 +69,8 @@ export function openWal(options: OpenLogOptions): OpenedLog {
     hasLostState,
   });
   log.open();
-  // The cut is durable now, so no recovery will read past it. Without this, every restart would cost a whole segment.
+  // The new segment header durably records where the old records end, so no recovery will read past that point. Release
+  // the unused space after it; otherwise every restart would waste most of a segment.
   if (!hasLostState) for (const { base, usedBytes } of recovery.unusedTails) reader.trim?.(base, usedBytes);
   return { log, recovery };
 }

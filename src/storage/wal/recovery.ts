@@ -33,29 +33,37 @@ export interface LogDamage {
 }
 
 export interface RecoveryReport {
-  /** The number of visited records, and the total size of the valid submissions. */
+  /** The number of records passed to the visitor, and the total size of the valid device writes that hold them. */
   records: number;
   bytes: number;
   /** Segments found. */
   segments: number;
-  /** The cut: all recovered records are before this position. */
+  /** The position at which the valid WAL ends, called the cut. All recovered records are before it. */
   endPosition: LogPosition;
-  /** The base of the oldest segment, or `nextBase` if there is none. */
+  /** The start position of the oldest segment, or `nextBase` if there is no segment. */
   firstBase: LogPosition;
-  /** The base for the next incarnation. No live segment begins at or after it. */
+  /** The position at which the reopened WAL starts its first new segment. No valid segment begins at or after it. */
   nextBase: LogPosition;
-  /** 0 if the WAL has never had a segment. */
+  /**
+   * The incarnation in the newest segment header, which counts how often the WAL has been opened. It is 0 if the WAL
+   * has never had a segment.
+   */
   lastIncarnation: number;
   lastGeneration: number;
-  /** True if bytes follow the cut: a write was torn, or became durable after a gap. */
+  /**
+   * True if data follows `endPosition`, because a write was torn, or reached the disk while an earlier write did not.
+   */
   isTorn: boolean;
   /** The first damage found. Only the records before it were visited. */
   damage: LogDamage | undefined;
-  /** Segments that extend past a cut. Their tails can be released once the next incarnation is durable. */
+  /**
+   * The segments that have unused space after their last valid record. That space can be released once the first
+   * segment header of the reopened WAL is durable.
+   */
   unusedTails: UnusedTail[];
 }
 
-/** A segment whose bytes from `usedBytes` on are void. */
+/** A segment that holds no valid data from offset `usedBytes` on. */
 export interface UnusedTail {
   base: LogPosition;
   usedBytes: number;
@@ -72,8 +80,7 @@ export type ScanProgress = (bytes: number, total: number) => void;
 
 /**
  * Passes every valid record to `visitor` in order, then closes the reader. Nothing on disk is changed.
- *
- * @param onForgotten Called at the start of each incarnation before which records were lost.
+ * @param onForgotten Called when a segment header says that earlier records were lost, before its records are visited.
  * @param lent A buffer of LOG_SEGMENT_BYTES to read segments into.
  */
 export function recoverWal(
@@ -100,13 +107,16 @@ class Recovery {
   /** Bytes of all segments. */
   #total = 0;
 
-  /** The incarnation being scanned. The following fields describe it. */
+  /**
+   * The incarnation (one run of the WAL writer, from open to close or crash) that is being scanned. The following
+   * fields describe that incarnation.
+   */
   #incarnation = 0;
-  /** The end of the gapless prefix of complete submissions. */
+  /** The position up to which all submissions (device writes) of this incarnation are complete and without a gap. */
   #prefixEnd = 0;
   /**
-   * The serial that continues the prefix. 0 accepts any, because segments before the oldest one may have been
-   * truncated.
+   * The serial number that the next submission (device write) must have. 0 accepts any number, because earlier segments
+   * may have been truncated.
    */
   #serial = 0;
   /**
@@ -114,7 +124,10 @@ class Recovery {
    * gap.
    */
   #isSuspended = false;
-  /** True once a gap is certain, so that nothing can continue the prefix. */
+  /**
+   * True once a submission (device write) is certainly missing, so that no later one of this incarnation may be
+   * replayed.
+   */
   #isEnded = false;
   #floor = 0;
   /** The group and slot of the last visited record; -1 before the first. */
@@ -174,7 +187,10 @@ class Recovery {
     return report;
   }
 
-  /** Stops at an incarnation that lost records: the segments before it may hold the evidence of the damage. */
+  /**
+   * Finds the segments with unused space after their valid data, newest first. The search stops at a header that
+   * reports lost records, because older segments may hold the evidence of the damage.
+   */
   #findUnusedTails(segments: readonly Segment[]): UnusedTail[] {
     const tails: UnusedTail[] = [];
     let limit = this.#report.endPosition;
@@ -223,7 +239,11 @@ class Recovery {
     );
   }
 
-  /** Scans each incarnation up to the lowest cut of all later ones, because a later one may have voided it entirely. */
+  /**
+   * Scans the incarnations (runs of the WAL writer) in order. Each incarnation records a cut, the position from which
+   * older data is invalid. An incarnation is therefore scanned only up to the lowest cut of all later ones, which may
+   * exclude it entirely.
+   */
   #walkIncarnations(segments: Segment[]): void {
     let first = 0;
     while (first < segments.length && this.#report.damage === undefined) {
@@ -232,7 +252,8 @@ class Recovery {
       const end = behind < 0 ? segments.length : behind;
       const limit = lowestCut(segments.slice(end));
       for (const { base, header } of segments.slice(first, end))
-        if (header === undefined && base >= limit) this.#checkHeaderless(base, heirOf(segments.slice(end), base));
+        if (header === undefined && base >= limit)
+          this.#checkHeaderless(base, discardingIncarnation(segments.slice(end), base));
       if (this.#report.damage !== undefined) return;
       this.#walkIncarnation(segments.slice(first, end), incarnation, limit, first === 0);
       first = end;
@@ -240,8 +261,8 @@ class Recovery {
   }
 
   /**
-   * Scans one incarnation's segments up to `limit`. The oldest incarnation may have lost its first serials to
-   * truncation.
+   * Scans the segments of one incarnation (run of the WAL writer) up to `limit`. The serial numbers of the oldest
+   * incarnation need not start at 1, because its first segments may have been truncated.
    */
   #walkIncarnation(segments: Segment[], incarnation: number, limit: LogPosition, isOldest: boolean): void {
     assert(segments.length > 0, 'an incarnation must have a segment');
@@ -324,8 +345,9 @@ class Recovery {
   }
 
   /**
-   * Checks a segment without a header. It is normally incomplete or void, but a submission of `incarnation` or later in
-   * it proves that the header is corrupt.
+   * Checks a segment that has no valid header. Normally such a segment was never completed or holds only discarded
+   * data. But if it contains a write from `incarnation` or a later one, its header was once durable, and it is reported
+   * as corrupt.
    */
   #checkHeaderless(base: LogPosition, incarnation: number): void {
     this.#scan.load(base);
@@ -352,10 +374,10 @@ class Recovery {
 }
 
 /**
- * Returns the newest incarnation that voided the segment at `base`. Submissions there from it or a later one were never
- * void.
+ * Returns the newest incarnation (run of the WAL writer) whose recorded cut discarded the segment at `base`, or 0 if
+ * none did. Data that this incarnation or a later one wrote to the segment was not discarded.
  */
-function heirOf(behind: readonly Segment[], base: LogPosition): number {
+function discardingIncarnation(behind: readonly Segment[], base: LogPosition): number {
   return Math.max(
     0,
     ...behind.map(({ header }) => (header !== undefined && header.cut <= base ? header.incarnation : 0)),

@@ -16,22 +16,31 @@ import type { LogPosition } from '../../base/types.ts';
 import { type LogIdentity, writeSegmentHeader } from './headers.ts';
 import type { WalDevice } from './wal.ts';
 
-/** The header fields that all segments of an incarnation share. */
+/**
+ * The segment header fields that are shared by one incarnation, which is one run of the WAL writer from open to close
+ * or crash.
+ */
 export interface Incarnation {
   identity: LogIdentity;
   incarnation: number;
-  /** Highest segment generation written so far. */
+  /** The highest generation number written so far. The number increases with every segment header. */
   generation: number;
-  /** Data of older incarnations at or after this position is void (S11). */
+  /**
+   * The position at which recovery found the end of the WAL. Data that earlier runs wrote at or after it is invalid
+   * (rule S11).
+   */
   cut: LogPosition;
-  /** True if durable records from before this incarnation were lost (S12). */
+  /** True if durable records had been lost when the WAL was opened for this run (rule S12). */
   hasLostState: boolean;
 }
 
 /** Indices into `#numbers`. */
 const OPENED = 0;
-/** The base of the segment that has been requested and whose header is in `#block`; NONE if there is no request. */
-const ASKED = 1;
+/**
+ * The index of the start position of the segment that is being opened, whose header is in `#block`. The entry is NONE
+ * if no segment is being opened.
+ */
+const REQUESTED = 1;
 const GENERATION = 2;
 const NUMBERS = 3;
 
@@ -53,11 +62,14 @@ export class SegmentOpener {
     this.#block = new Uint8Array(new SharedArrayBuffer(LOG_BLOCK_BYTES));
     this.#words = new Int32Array(this.#block.buffer);
     this.#numbers[OPENED] = NONE;
-    this.#numbers[ASKED] = NONE;
+    this.#numbers[REQUESTED] = NONE;
     this.#numbers[GENERATION] = incarnation.generation;
   }
 
-  /** Blocks until the incarnation's first segment, and with it the cut, is durable (S11). */
+  /**
+   * Opens the first segment after recovery, and blocks until its header is durable. That header records where the
+   * recovered data ends (rule S11).
+   */
   openFirst(base: LogPosition): void {
     assert(this.#numbers[OPENED] === NONE, 'a log must be opened only once');
     this.#ask(base, this.#incarnation.hasLostState);
@@ -70,13 +82,16 @@ export class SegmentOpener {
     if (base <= this.#numbers[OPENED]) return true;
     assert(base === this.#numbers[OPENED] + LOG_SEGMENT_BYTES, 'segments must be opened in order');
     if (this.#waitTicks > 0) return false;
-    if (this.#numbers[ASKED] !== base) this.#ask(base, false);
+    if (this.#numbers[REQUESTED] !== base) this.#ask(base, false);
     if (!this.#tryAhead(base)) return false;
     this.#finish(base);
     return true;
   }
 
-  /** Requests the next segment, unless one is already open beyond `filling`, the base of the segment being filled. */
+  /**
+   * Starts or continues opening the next segment, unless that segment is already open. `filling` is the start position
+   * of the segment that is being filled.
+   */
   goOn(filling: LogPosition): void {
     const opened = this.#numbers[OPENED];
     if (opened <= filling) this.ensure(opened + LOG_SEGMENT_BYTES);
@@ -101,19 +116,20 @@ export class SegmentOpener {
     const { identity, incarnation, cut } = this.#incarnation;
     const generation = this.#numbers[GENERATION] + 1;
     writeSegmentHeader(this.#words, identity, generation, incarnation, base, cut, hasLostState);
-    this.#numbers[ASKED] = base;
+    this.#numbers[REQUESTED] = base;
   }
 
   #finish(base: LogPosition): void {
     this.#numbers[GENERATION] += 1;
     this.#numbers[OPENED] = base;
     this.#openedSegment = base / LOG_SEGMENT_BYTES;
-    this.#numbers[ASKED] = NONE;
+    this.#numbers[REQUESTED] = NONE;
     this.#isFull = false;
   }
 
   /**
-   * A permanent failure is reported by the device's `error()`. Any other error is treated as a full disk and retried.
+   * Asks the device to open the segment at `base`, and returns true once it is open. A permanent failure is reported by
+   * the device's `error()`. Any other error is treated as a full disk and retried.
    */
   #tryAhead(base: LogPosition): boolean {
     try {

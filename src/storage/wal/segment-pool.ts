@@ -42,7 +42,8 @@ export class SegmentPool {
   }
 
   /**
-   * Renames a spare to the segment at `base`, or returns false if there is none. The caller must sync the directory.
+   * Renames a recycled file to be the segment that starts at `base`. Returns false if there is no recycled file. The
+   * caller must sync the directory.
    */
   take(base: LogPosition): boolean {
     const spare = this.#paths.at(-1);
@@ -91,7 +92,10 @@ export class SegmentPool {
     }
   }
 
-  /** Adopts the spares of an earlier run, and deletes those that are surplus or have the wrong size. */
+  /**
+   * Collects the recycled segment files that an earlier process left, and deletes those that are surplus or have the
+   * wrong size.
+   */
   #adopt(): void {
     for (const name of this.#fs.readdirSync(this.#directory)) {
       if (!NAME.test(name)) continue;

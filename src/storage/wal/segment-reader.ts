@@ -19,7 +19,10 @@ const NAME = /^[0-9a-f]{16}\.seg$/;
 export interface SegmentReader {
   /** Returns the base positions of the existing segments in ascending order. */
   list(): LogPosition[];
-  /** Returns the segment's size. The rest up to LOG_SEGMENT_BYTES was never written or has been trimmed. */
+  /**
+   * Returns the size of the segment's file. If it is below LOG_SEGMENT_BYTES, the missing bytes were never written or
+   * have been trimmed.
+   */
   sizeOf(base: LogPosition): number;
   /**
    * Reads `size` bytes from `offset`, all of which must be below `sizeOf`. A media error is thrown with the cause EIO.

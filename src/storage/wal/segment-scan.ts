@@ -31,7 +31,7 @@ const READ_BYTES = 1 << 20;
 /** Receives a recovered record, whose header is at `offset` of `bytes`. The memory is reused after the call. */
 export type RecordVisitor = (record: RecoveredRecord, bytes: Uint8Array, words: Int32Array, offset: number) => void;
 
-/** A submission found at a block boundary. */
+/** A submission (one write to the WAL device, holding a batch of records) that was found at a block boundary. */
 export interface SubmissionView {
   offset: number;
   /** Bytes without the block padding. */
@@ -51,8 +51,8 @@ export class SegmentScan {
   readonly #checksum: Checksum;
   readonly #header = new Int32Array(layout.SEGMENT_HEADER_BYTES / 4);
   /**
-   * The caller's buffer if one was lent. Otherwise it grows to the largest segment so far, so short WALs need little
-   * memory.
+   * The buffer that holds the loaded segment. Unless the caller supplied it, it grows to the size of the largest
+   * segment so far, so short WALs need little memory.
    */
   #bytes: Uint8Array = new Uint8Array(0);
   #words: Int32Array = new Int32Array(0);
@@ -139,7 +139,10 @@ export class SegmentScan {
     return view;
   }
 
-  /** Visits the records of a complete submission, except floor records that carry no reply checkpoint. */
+  /**
+   * Passes the records of a complete submission (device write) to `visitor`. KIND_FLOOR records are skipped unless they
+   * carry a checkpoint of the reply digest.
+   */
   visit(view: SubmissionView, visitor: RecordVisitor): void {
     assert(view.isWhole, 'only complete submissions may be visited');
     let at = view.offset + layout.SUBMISSION_HEADER_BYTES;

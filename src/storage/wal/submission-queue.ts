@@ -25,7 +25,10 @@ assert(LOG_SEGMENT_BYTES >= 4 * SUBMISSION_BYTES_MAX, 'too many closed submissio
 assert(SUBMISSION_BYTES_MAX >= 2 * VALUE_BYTES_MAX, 'too many closed submissions are waiting');
 
 export class SubmissionQueue {
-  /** Serials, counted from 0 and wrapping: retired <= accepted <= pushed. */
+  /**
+   * Wrapping counts of the submissions that are durable (`#retired`), were handed to the device (`#accepted`) and were
+   * queued (`#pushed`). Always retired <= accepted <= pushed.
+   */
   #retired = 0;
   #accepted = 0;
   #pushed = 0;
@@ -51,7 +54,10 @@ export class SubmissionQueue {
     return inFlight < BULK_IN_FLIGHT_MAX || this.#bytesInFlight < BULK_BYTES;
   }
 
-  /** Adds a closed submission: `size` bytes without padding at `offset` of `chunk` and of segment number `segment`. */
+  /**
+   * Queues a finished submission (device write). It has `size` bytes without padding, lies at `offset` in the memory
+   * chunk `chunk`, and is written at the same offset of segment number `segment`.
+   */
   push(chunk: number, offset: number, size: number, records: number, segment: number): void {
     assert(((this.#pushed - this.#retired) | 0) < ENTRIES, 'the submission queue must hold all closed submissions');
     assert(records > 0, 'a submission must hold at least one record');

@@ -12,7 +12,10 @@ import type { GroupId, LogPosition, Sequence } from '../../base/types.ts';
 import { M_FROM, M_SEQUENCE } from '../../paxos/message.ts';
 import { ENTRY_HEADER_BYTES } from './format.ts';
 
-/** Makes submissions durable, and acknowledges them in the order in which they were submitted. */
+/**
+ * The storage device of a WAL. It makes submissions (writes of a batch of records) durable, and acknowledges them in
+ * the order in which they were submitted.
+ */
 export interface WalDevice {
   /** 'direct' | 'buffered' | 'fs' | 'memory' | 'dax' | 'sim'. */
   readonly name: string;
@@ -31,8 +34,8 @@ export interface WalDevice {
    */
   submit(chunkIndex: number, offset: number, size: number, segment: number, alone: boolean): boolean;
   /**
-   * Returns the length of the durable prefix of submissions since opening, wrapping at 32 bits. It costs one atomic
-   * load.
+   * Returns how many submissions have become durable since the device was opened, counting only up to the first that is
+   * still in flight. The count wraps at 32 bits. A call costs one atomic load.
    */
   durableCount(): number;
   /** Returns the errno that permanently failed the device, or 0. A failed device never makes anything durable again. */
@@ -86,7 +89,7 @@ export interface Wal {
    * has a value, the staged value is used. There is always space for a record without a value (S23).
    */
   append(header: Float64Array): LogPosition;
-  /** The space that values leave free for records without a value; see `reserveBytesFor`. */
+  /** The number of bytes that are reserved for records without a value, such as promises; see `reserveBytesFor`. */
   reserveBytes: number;
 
   /** Submits as much of the appended data as the device accepts. Returns the number of submissions. */
@@ -104,14 +107,15 @@ export interface Wal {
   readonly readOffset: number;
 
   /**
-   * Appends a floor record if the WAL is idle, so that recovery can tell corruption of the last records from a torn
-   * write (S11). Returns true if it did; the caller must then submit.
+   * If the WAL is idle, appends a floor record, which states that everything before it is durable. Recovery can then
+   * tell corruption of the last records from a torn write (rule S11). Returns true if a record was appended; the caller
+   * must then call `submit`.
    */
   writeFloor(): boolean;
 
   /**
-   * True while the disk has no space for the next segment. Values are soon rejected, and other records use the reserve
-   * (S14).
+   * True while the disk has no space for the next segment. `stage` then soon rejects values, while records without a
+   * value use the remaining space of the current segment (rule S14).
    */
   readonly isFull: boolean;
   /** Advances logical time, which drives the retries on a full disk. */
@@ -127,7 +131,8 @@ export interface Wal {
 }
 
 /**
- * A full WAL must still accept two promises and a mark per group, because no segment can be retired without the marks.
+ * Returns the space to reserve for records without a value. A full WAL must still accept two promises and one
+ * hard-state checkpoint (KIND_MARK) per group, because no segment can be freed until those checkpoints are written.
  */
 export function reserveBytesFor(groups: number): number {
   return Math.max(ENTRY_RESERVE_BYTES, 3 * groups * ENTRY_HEADER_BYTES);

@@ -44,12 +44,13 @@ import type { TailCache } from './tail-cache.ts';
 import { HEADER_FIELDS, type Wal, type WalDevice } from './wal.ts';
 
 export interface LogStart extends Incarnation {
-  /** First byte of the segment in which this incarnation begins. */
+  /** The start position of the first segment that this writer fills. */
   base: LogPosition;
   /** The base of the oldest segment on disk, or `base` if there is none. */
   firstBase: LogPosition;
   /**
-   * The offset at which the next segment is requested. The rest of the segment is the reserve for a full disk (S14).
+   * Once a segment is filled to this offset, the writer starts opening the next segment. The space after the offset
+   * serves as a reserve if the disk turns out to be full (rule S14).
    */
   aheadOffset: number;
 }
@@ -61,23 +62,23 @@ const DURABLE = 1;
 const SERIAL = 2;
 /** Position of the record appended last. */
 const APPENDED = 3;
-/** Base of the oldest segment that is kept. */
+/** The index of the start position of the oldest retained segment. */
 const FIRST = 4;
 const NUMBERS = 5;
 
 /**
- * A record that ends at least one reserve before this offset fits however it is aligned, so the next segment need not
- * be checked.
+ * A record that ends at least `reserveBytes` before this offset fits in the current segment regardless of padding, so
+ * `#findRoom` need not check whether the next segment is available.
  */
 const NEAR_END = LOG_SEGMENT_BYTES - LOG_BLOCK_BYTES - SUBMISSION_HEADER_BYTES;
 
 /**
- * On a full disk, values are accepted up to this multiple of `aheadOffset`, so that commands in flight complete. The
- * rest of the segment is for hard state (S14).
+ * On a full disk, values are accepted until the segment is filled to this multiple of `aheadOffset`, so that commands
+ * in flight complete. The remaining space is kept for hard state, such as promises (rule S14).
  */
 const LAST_VALUES = 1.5;
 
-/** `#open` while no submission is open. */
+/** The value of `#open` while no submission is being filled, and of `#staged` while no value is staged. */
 const NONE = -1;
 
 export class WalWriter implements Wal {
@@ -106,7 +107,7 @@ export class WalWriter implements Wal {
   /** The offset of the staged record (NONE if there is none), and the space reserved for its value. */
   #staged = NONE;
   #stagedRoom = 0;
-  /** True if a record has been appended since the last floor record. */
+  /** True if a record has been appended since `writeFloor` last wrote a floor record. */
   #owesFloor = false;
 
   constructor(device: WalDevice, store: TailCache, checksum: Checksum, start: LogStart) {
@@ -130,7 +131,10 @@ export class WalWriter implements Wal {
     this.#chunk = store.enter(start.base, start.base);
   }
 
-  /** Makes the incarnation's first segment durable, and with it the cut. It must precede any submission (S11). */
+  /**
+   * Opens the first new segment and waits until its header, which records where the recovered data ends, is durable.
+   * Call it before any write is submitted (rule S11).
+   */
   open(): void {
     this.#opener.openFirst(this.#numbers[SEGMENT_BASE]);
   }
@@ -143,7 +147,10 @@ export class WalWriter implements Wal {
     this.#opener.tick();
   }
 
-  /** An open submission without records, left by staging without appending, does not count. */
+  /**
+   * The end of the appended records. If `stage` has begun a new submission (device write) that has no record yet, its
+   * header is not counted.
+   */
   get appendedPosition(): LogPosition {
     const end = this.#open !== NONE && this.#openRecords === 0 ? this.#open : this.#offset;
     return this.#numbers[SEGMENT_BASE] + end;
@@ -182,7 +189,10 @@ export class WalWriter implements Wal {
     return this.#openRecords > 0 || this.#queue.waiting > 0 || this.#queue.inFlight > 0;
   }
 
-  /** `submit`, or appending a record without a value, cancels the staging, so the caller must stage again. */
+  /**
+   * Reserves space for a value. Calling `submit`, or appending a record without a value, cancels the reservation, so
+   * the caller must then call `stage` again.
+   */
   stage(valueBytes: number): number {
     assert(valueBytes >= 0 && valueBytes <= VALUE_BYTES_MAX, 'a staged value must not exceed VALUE_BYTES_MAX');
     if (this.#opener.isFull && this.#offset > this.#aheadOffset * LAST_VALUES) return -1;
@@ -281,8 +291,9 @@ export class WalWriter implements Wal {
   }
 
   /**
-   * Appends a floor record if the WAL is idle and its last records have none, so that recovery can tell their
-   * corruption from a torn write (S11). Returns true if it did; the caller must then submit.
+   * Appends a floor record, which states that everything before it is durable, if the WAL is idle and has grown since
+   * the last such record. Recovery can then tell corruption of the last records from a torn write (rule S11). Returns
+   * true if a record was appended; the caller must then call `submit`.
    */
   writeFloor(): boolean {
     if (!this.#owesFloor || this.isBusy || this.device.error() !== 0) return false;
