@@ -105,8 +105,9 @@ export class Acceptor {
   }
 
   /**
-   * Returns false for a duplicate. After a restart the acceptor does not know which attempts of the promised ballot it
-   * has answered, so it rejects them and the candidate takes a new ballot.
+   * Records the attempt number of a PREPARE, and returns false if that attempt has been answered before. After a
+   * restart, the acceptor does not know which attempts of its promised ballot it has answered. It therefore rejects all
+   * of them, which makes the candidate take a new ballot.
    */
   #isNewAttempt(message: Float64Array): boolean {
     const state = this.#state;
@@ -185,8 +186,9 @@ export class Acceptor {
   }
 
   /**
-   * A vote implies a promise of its ballot. A separate promise record would overwrite the value staged at the WAL's
-   * tail.
+   * Votes for the value of an ACCEPT. If the ballot is above the current promise, the vote's record also serves as the
+   * new promise. Appending a separate promise record would overwrite the received value, which is waiting at the tail
+   * of the WAL.
    */
   #vote(slot: Slot, same: boolean, message: Float64Array): void {
     const state = this.#state;

@@ -28,7 +28,7 @@ export function ballotNode(ballot: Ballot): NodeId {
   return ballot % ROUND_UNIT;
 }
 
-/** Returns `node`'s ballot in the round after that of `ballot` (I6). */
+/** Returns a ballot for `node` whose round is one higher than the round of `ballot` (rule I6). */
 export function nextBallot(ballot: Ballot, node: NodeId): Ballot {
   assert(ballot >= BALLOT_NULL && ballot < BALLOT_CHOSEN, 'not a ballot');
   return makeBallot(ballotRound(ballot) + 1, node);

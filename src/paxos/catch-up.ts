@@ -43,18 +43,19 @@ export class CatchUp {
   #asked: MemberIndex = 0;
   #askTick: Tick = -1;
   /**
-   * Exclusive ends of the slots requested in this fetch, of the slots ever requested, and of the slots already learned.
+   * Three exclusive slot bounds. `#askedEnd` ends the slots requested in the current fetch, `#everAskedEnd` ends all slots
+   * ever requested, and `#settledEnd` ends the slots already learned.
    */
   #askedEnd: Slot = 0;
-  #askedMost: Slot = 0;
+  #everAskedEnd: Slot = 0;
   #settledEnd: Slot = 0;
   /**
-   * One slot (-1 if none) and the tick at which it was first requested. Its arrival gives an upper bound on the
-   * round-trip time.
+   * The slot whose fetch is being timed (-1 if none), and the tick at which it was first requested. The time until its
+   * value arrives is an upper bound on the round-trip time.
    */
   #timedSlot: Slot = -1;
   #timedTick: Tick = 0;
-  readonly #pace = new FetchWindow();
+  readonly #fetchWindow = new FetchWindow();
 
   constructor(state: ReplicaState) {
     this.#state = state;
@@ -74,8 +75,8 @@ export class CatchUp {
   }
 
   /**
-   * Returns true if the candidate would have to catch up from this replica, which has neither the log nor a snapshot
-   * for it. Other members may still elect it.
+   * Returns true if the candidate that sent this PREPARE lacks slots that this replica cannot supply, because this
+   * replica has truncated them and has no snapshot. Other members may still elect the candidate.
    */
   cannotHelp(message: Float64Array): boolean {
     return this.#state.lacksImage && (message[M_SLOT] as Slot) < this.#state.truncationPoint;
@@ -110,14 +111,15 @@ export class CatchUp {
   }
 
   /**
-   * Returns the member to fetch from, or -1 if none is ahead. It prefers the one furthest ahead, and the leader in a
-   * tie. That member may be dead, so a retry goes to the next member that is ahead.
+   * Returns the member to fetch from, or -1 if no member has a higher commit watermark than this replica. A first
+   * request goes to the member that is furthest ahead, or to the leader in a tie. That member may be dead, so a retry
+   * goes to the next member, in index order, that is ahead.
    */
   #source(isRetry: boolean): MemberIndex {
     const state = this.#state;
     let best = -1;
     let bestCommit = state.commitWatermark;
-    // Members that are already in a later epoch can serve these slots too.
+    // Check every member index, because members that are already in a later epoch can also serve the missing slots.
     for (let n = 1; n <= MEMBERS_MAX; n++) {
       const m = (this.#asked + n) % MEMBERS_MAX;
       const commit = this.#peerCommit[m] as Slot;
@@ -149,8 +151,8 @@ export class CatchUp {
     }
     const isAsking = this.#askTick >= 0;
     const since = isAsking && this.#askTick > this.#progressTick ? this.#askTick : this.#progressTick;
-    if (state.tick - since < (isAsking ? this.#pace.patience : STUCK_TICKS)) return;
-    if (isAsking) this.#pace.lost();
+    if (state.tick - since < (isAsking ? this.#fetchWindow.patience : STUCK_TICKS)) return;
+    if (isAsking) this.#fetchWindow.lost();
     this.#begin(isAsking);
   }
 
@@ -162,7 +164,7 @@ export class CatchUp {
   /** Updates the fetch window after a chosen value has been learned, and requests more slots. */
   onLearned(message: Float64Array): void {
     const state = this.#state;
-    const pace = this.#pace;
+    const pace = this.#fetchWindow;
     if (this.#askTick < 0) return;
     if (message[M_SLOT] === this.#timedSlot) {
       this.#timedSlot = -1;
@@ -182,7 +184,7 @@ export class CatchUp {
   #begin(isRetry: boolean): void {
     const state = this.#state;
     const source = this.#source(isRetry);
-    if (!isRetry) this.#pace.begin();
+    if (!isRetry) this.#fetchWindow.begin();
     this.#askTick = source < 0 ? -1 : state.tick;
     if (source < 0) return;
     assert(source !== state.configuration.self, 'no replica is ahead of itself');
@@ -193,13 +195,16 @@ export class CatchUp {
     this.#ask();
   }
 
-  /** Sends full-sized requests until the window is full. A smaller one is sent only if nothing is in flight. */
+  /**
+   * Sends full-sized FETCH requests until the flow-control window is full. A request for fewer slots is sent only if no
+   * other request is in flight.
+   */
   #ask(): void {
     const { window, commitWatermark } = this.#state;
     const told = this.#peerCommit[this.#asked] as Slot;
-    const allowed = commitWatermark + this.#pace.window;
+    const allowed = commitWatermark + this.#fetchWindow.window;
     const limit = allowed < told ? allowed : told;
-    const size = this.#pace.question;
+    const size = this.#fetchWindow.question;
     for (;;) {
       while (window.contains(this.#askedEnd) && window.learned[window.index(this.#askedEnd)] === 1) this.#askedEnd += 1;
       const first = this.#askedEnd;
@@ -218,14 +223,14 @@ export class CatchUp {
     words[at + M_SLOT] = first;
     words[at + FETCH_END] = end;
     words[at + M_COMMIT] = state.commitWatermark;
-    if (this.#timedSlot < 0 && first >= this.#askedMost) {
+    if (this.#timedSlot < 0 && first >= this.#everAskedEnd) {
       this.#timedSlot = first;
       this.#timedTick = state.tick;
     }
-    if (end > this.#askedMost) this.#askedMost = end;
+    if (end > this.#everAskedEnd) this.#everAskedEnd = end;
     if (CONTRACTS) {
-      const isTold = first >= state.commitWatermark && end <= (this.#peerCommit[this.#asked] as Slot);
-      ensures(isTold && end <= first + FETCH_SLOTS_MAX, 'K8: a fetch must be bounded');
+      const isInRange = first >= state.commitWatermark && end <= (this.#peerCommit[this.#asked] as Slot);
+      ensures(isInRange && end <= first + FETCH_SLOTS_MAX, 'K8: a fetch must be bounded');
     }
   }
 
@@ -334,8 +339,8 @@ export class CatchUp {
   }
 
   /**
-   * Appends the promise, truncation point and watermark again, so that older records can be deleted (S14). Returns the
-   * persist sequence.
+   * Emits a WAL record that repeats the current promise, truncation point and commit watermark, so that older records
+   * can be deleted (rule S14). Returns the persist sequence of the new record.
    */
   mark(): Sequence {
     const state = this.#state;
@@ -361,7 +366,7 @@ export class CatchUp {
     const promised = state.promisedBallot;
     state.window.advance(watermark);
     this.published(watermark, bytes, watermark);
-    this.#pace.begin();
+    this.#fetchWindow.begin();
     this.#askTick = -1;
     if (CONTRACTS) ensures(state.promisedBallot === promised, 'K6: installing a snapshot must not change the promise');
   }

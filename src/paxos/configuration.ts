@@ -51,7 +51,10 @@ export class Configuration {
     return new Configuration(epoch, places, self, new Quorums(MEMBERS_MAX), nodeId);
   }
 
-  /** False for an outsider. */
+  /**
+   * True if this node is a voter or a standby in this epoch. False if it has not been added yet, was removed, or does
+   * not know the members.
+   */
   get isMember(): boolean {
     return this.nodeIds[this.self] === this.nodeId;
   }
@@ -60,7 +63,9 @@ export class Configuration {
     return this.nodeIds.some((id) => id !== 0);
   }
 
-  /** False for a standby, which follows the log but counts in no quorum (M6). */
+  /**
+   * True if this node is a voting member. False for a standby, which follows the log but counts in no quorum (rule M6).
+   */
   get isVoter(): boolean {
     return this.isMember && ((this.quorums.voters >>> this.self) & 1) === 1;
   }

@@ -30,37 +30,40 @@ import type { Proposer } from './proposer.ts';
 import { CANDIDATE, FOLLOWER, LEADER, type ReplicaState } from './replica-state.ts';
 
 /**
- * The largest factor by which a candidate stretches its timeouts. Responses that take this many election timeouts still
- * elect a leader.
+ * The largest factor by which a candidate lengthens its timeouts after failed campaigns. An election can therefore
+ * succeed even if responses take up to this many election timeouts.
  */
-const PATIENCE_MAX = 4;
+const TIMEOUT_FACTOR_MAX = 4;
 
 export class Election {
   readonly #state: ReplicaState;
   readonly #proposer: Proposer;
-  readonly #contact: LeaderHeartbeat;
+  readonly #heartbeats: LeaderHeartbeat;
   readonly #lease: LeaseGrant;
   readonly #prng: Prng;
   #deadline: Tick = 0;
   #heardTick: Tick = -1;
   #heartbeatTick: Tick = 0;
   #queryTick: Tick = -1;
-  /** The tick at which the relay member is polled again. A campaign still waits for `#deadline`. */
-  #lookTick: Tick = 0;
+  /**
+   * The tick of the next status query while this replica reaches the leader only through another member (the relay).
+   * Such a query starts no campaign before `#deadline`.
+   */
+  #relayPollTick: Tick = 0;
   #leaderlessMembers = 0;
   /** The highest watermark among the members that hear no leader in this pre-vote round. */
   #leaderlessCommit: Slot = 0;
   /** The watermark that this replica must reach before it campaigns, or 0 if no campaign is planned. */
   campaignAt: Slot = 0;
   /** True if this replica has campaigned and no leader has emerged since. */
-  #isAgain = false;
+  #isRetry = false;
   /** True if a campaign is waiting for a granted lease to expire. */
   #isDue = false;
 
   constructor(state: ReplicaState, proposer: Proposer, contact: LeaderHeartbeat, lease: LeaseGrant, prng: Prng) {
     this.#state = state;
     this.#proposer = proposer;
-    this.#contact = contact;
+    this.#heartbeats = contact;
     this.#lease = lease;
     this.#prng = prng;
     this.#deadline = this.#isPreferred ? 1 : this.#timeout();
@@ -71,8 +74,8 @@ export class Election {
   }
 
   /**
-   * Returns a randomized election timeout. The preferred member gets a quarter of the jitter, and a member with a full
-   * or slow log waits twice as long.
+   * Returns a randomized election timeout in ticks. The preferred leader gets only a quarter of the random jitter, so
+   * it tends to campaign first. A member whose WAL is full or slow waits one extra election timeout.
    */
   #timeout(): number {
     const timing = this.#state.timing;
@@ -90,7 +93,7 @@ export class Election {
     this.#queryTick = -1;
     this.campaignAt = 0;
     this.#isDue = isFirst && this.#mayStand;
-    this.#isAgain = false;
+    this.#isRetry = false;
     this.#state.isAppointed = false;
     this.#deadline = this.#state.tick + this.#timeout();
   }
@@ -107,7 +110,7 @@ export class Election {
     this.#queryTick = -1;
     this.campaignAt = 0;
     this.#isDue = false;
-    this.#isAgain = false;
+    this.#isRetry = false;
   }
 
   /**
@@ -127,7 +130,7 @@ export class Election {
   /** Returns true if a leader was heard within the last election timeout. */
   hearsLeader(): boolean {
     const state = this.#state;
-    if (state.role === LEADER) return this.#contact.hasQuorum();
+    if (state.role === LEADER) return this.#heartbeats.hasQuorum();
     return this.#heardTick >= 0 && state.tick - this.#heardTick < state.timing.electionTimeoutTicks;
   }
 
@@ -161,7 +164,10 @@ export class Election {
       ensures(wasCandidate || isPlanned || state.role !== CANDIDATE, 'C4: a tick alone must not start a campaign');
   }
 
-  /** A standby also queries the others. It may have missed its own removal, and would not find out otherwise (M20). */
+  /**
+   * True if this replica may send pre-vote queries. A standby (non-voting member) sends them too, because otherwise it
+   * would never find out that it has missed its own removal (rule M20).
+   */
   get #mayAsk(): boolean {
     const { hasState, isHeld, configuration, nextEpochSlot } = this.#state;
     return hasState && configuration.isMember && nextEpochSlot === 0 && !isHeld;
@@ -174,9 +180,9 @@ export class Election {
 
   #tickLeader(): void {
     const state = this.#state;
-    this.#isAgain = false;
-    if (this.#contact.isPrompt) state.timeoutFactor = 1;
-    if (!this.#contact.hasQuorum()) {
+    this.#isRetry = false;
+    if (this.#heartbeats.isPrompt) state.timeoutFactor = 1;
+    if (!this.#heartbeats.hasQuorum()) {
       this.#proposer.stepDown();
       this.#heardTick = -1;
       this.#deadline = state.tick + this.#timeout();
@@ -189,7 +195,7 @@ export class Election {
   heartbeat(): number {
     assert(this.#state.role === LEADER, 'only a leader sends heartbeats');
     this.#heartbeatTick = this.#state.tick;
-    return this.#contact.beginRound(this.#proposer.ballot);
+    return this.#heartbeats.beginRound(this.#proposer.ballot);
   }
 
   #tickFollower(): void {
@@ -198,7 +204,7 @@ export class Election {
       this.#campaign(state.isAppointed);
       return;
     }
-    if (state.tick < this.#deadline && (state.relay < 0 || state.tick < this.#lookTick)) return;
+    if (state.tick < this.#deadline && (state.relay < 0 || state.tick < this.#relayPollTick)) return;
     if (this.#queryTick >= 0 && state.tick - this.#queryTick < state.timing.retryTicks) return;
     this.#query();
   }
@@ -209,7 +215,8 @@ export class Election {
     this.#leaderlessMembers = state.selfBit;
     this.#leaderlessCommit = 0;
     this.campaignAt = 0;
-    // An unverified sole voter waits for a standby, which may hold commands that its own copy lacks.
+    // A sole voter campaigns without a pre-vote. The exception is an unverified voter, whose data directory may be a
+    // stale copy: it first queries the standbys, which may hold commands that it lacks.
     if (state.isQuorumAlone && (!state.isUnverified || state.configuration.peers === 0)) {
       this.#campaign(false);
       return;
@@ -232,15 +239,15 @@ export class Election {
     const isAskedToElect = message[STATUS_QUERY_ELECTS] === 1 && (message[M_BALLOT] as Ballot) >= state.promisedBallot;
     if (state.role === LEADER && isAskedToElect) {
       state.see(message[M_BALLOT] as Ballot);
-      this.#campaignAnew();
+      this.#campaignAgain();
     } else this.answerStatus(message);
     if (CONTRACTS)
       ensures(state.promisedBallot === promised || isAskedToElect, 'C3: a pre-vote must not change the promise');
   }
 
   /**
-   * The response repeats the query's nonce. A leader also reports the end of the slots that its phase 1 recovered
-   * (S12).
+   * Sends the STATUS_REPLY to a STATUS_QUERY, repeating the query's nonce. A leader also reports the end of the slots
+   * that it recovered in phase 1, which a rejoining member must learn before it votes again (rule S12).
    */
   answerStatus(message: Float64Array): void {
     const state = this.#state;
@@ -248,9 +255,11 @@ export class Election {
     const words = state.outbox.words;
     const asked = message[M_COMMIT] as Slot;
     words[at + M_BALLOT] = state.promisedBallot;
-    // Without a snapshot to serve, hide that this replica is ahead, or the sender would wait to catch up from it.
+    // A replica whose snapshot is missing reports no higher watermark than the querying member's. Otherwise that member
+    // would wait to catch up from a replica that cannot serve it.
     words[at + M_COMMIT] = state.lacksImage && asked < state.commitWatermark ? asked : state.commitWatermark;
-    // If the leader itself is asking, it has restarted while the group was quiesced and no longer leads.
+    // If the query comes from the member that this replica takes for the leader, that member has restarted while the
+    // group was quiesced and no longer leads.
     words[at + STATUS_REPLY_HEARS] = this.hearsLeader() && state.leaderHint !== message[M_FROM] ? 1 : 0;
     words[at + STATUS_REPLY_LEADER] = state.leaderHint + 1;
     words[at + STATUS_REPLY_END] = state.role === LEADER ? this.#proposer.recoveryEnd : 0;
@@ -258,14 +267,15 @@ export class Election {
   }
 
   /** Makes the leader repeat phase 1 with a new ballot. */
-  #campaignAnew(): void {
+  #campaignAgain(): void {
     assert(this.#state.role === LEADER, 'only a leader is asked for another ballot');
     this.#proposer.stepDown();
     this.#campaign(false);
   }
 
   /**
-   * Counts a pre-vote. With a quorum, it starts a campaign or defers it until this replica has caught up.
+   * Counts a response to this replica's pre-vote query. Once a quorum hears no leader, this replica campaigns, or
+   * defers its campaign until it has caught up with the responders.
    *
    * ensures C1: a campaign starts only if a leader quorum, including this replica, hears no leader
    */
@@ -294,14 +304,14 @@ export class Election {
   }
 
   /**
-   * The leader is alive but unreachable from here. `member` relays messages to it, and is polled for the commit
-   * watermark.
+   * Makes `member` the relay to a leader that is alive but that this replica cannot reach. Requests for the leader then
+   * go through `member`, and this replica polls for the commit watermark.
    */
   #reachThrough(member: MemberIndex): void {
     const state = this.#state;
     state.relay = member;
     this.#queryTick = -1;
-    this.#lookTick = state.tick + 2 * state.timing.heartbeatTicks;
+    this.#relayPollTick = state.tick + 2 * state.timing.heartbeatTicks;
     this.#deadline = state.tick + this.#timeout();
   }
 
@@ -325,7 +335,10 @@ export class Election {
       );
   }
 
-  /** Starts a campaign, or defers it while a granted lease lasts. All campaigns go through here. */
+  /**
+   * Starts a campaign, or defers it until the lease that this replica has granted expires. Every campaign starts
+   * through this method.
+   */
   #campaign(isAppointed: boolean): void {
     const state = this.#state;
     assert(state.role !== LEADER, 'a leader does not campaign');
@@ -334,15 +347,18 @@ export class Election {
     if (this.#isDue || !state.mayLead) return;
     state.isAppointed = isAppointed;
     // The previous campaign failed, perhaps because its responses arrived after the timeout.
-    if (this.#isAgain && state.timeoutFactor < PATIENCE_MAX) state.timeoutFactor *= 2;
-    this.#isAgain = true;
+    if (this.#isRetry && state.timeoutFactor < TIMEOUT_FACTOR_MAX) state.timeoutFactor *= 2;
+    this.#isRetry = true;
     state.relay = -1;
     this.#queryTick = -1;
     this.#deadline = state.tick + this.#timeout();
     this.#proposer.campaign();
   }
 
-  /** Abandons a campaign because a member is ahead. It is retried once this replica has reached `commit`. */
+  /**
+   * Abandons a campaign because another member has a higher commit watermark. The campaign is retried once this
+   * replica's watermark has reached `commit`.
+   */
   postpone(commit: Slot): void {
     assert(this.#state.role === CANDIDATE, 'only a candidate postpones');
     this.#proposer.stepDown();

@@ -20,24 +20,27 @@ export const FETCH_SLOTS_MAX = 16;
  */
 export const FETCH_SLOTS_PER_TICK = 64;
 /**
- * A gap counts as a loss after this many ticks without progress. That is longer than a busy thread waits to be
- * scheduled.
+ * Missing slots are considered lost, and are fetched, after the commit watermark has not moved for this many ticks.
+ * This is longer than a busy thread has to wait to be scheduled.
  */
 export const STUCK_TICKS = 5;
 /** The longest retry timeout, which is twice the longest supported round trip. */
-const PATIENCE_TICKS_MAX = 128;
-/** The most bytes for one request, and the most bytes in flight per STUCK_TICKS of round-trip time. */
-const QUESTION_BYTES = PEER_RING_BYTES / 4;
+const RETRY_TICKS_MAX = 128;
+/**
+ * The most bytes that one request may ask for. `WINDOW_BYTES` is the most bytes in flight for each STUCK_TICKS of
+ * round-trip time.
+ */
+const REQUEST_BYTES = PEER_RING_BYTES / 4;
 const WINDOW_BYTES = PEER_RING_BYTES / 2;
 /** The expected value size is the recent maximum, which decays by this fraction with each value. */
-const FADING = 1 / 16;
+const SIZE_DECAY = 1 / 16;
 
 export class FetchWindow {
   /** The current window in slots. */
   #slots = FETCH_SLOTS_MAX;
   /** The slow-start threshold: below it, the window grows by one for each slot received. */
-  #steepBelow = Number.POSITIVE_INFINITY;
-  readonly #wait = new RetryTimeout(STUCK_TICKS, PATIENCE_TICKS_MAX);
+  #slowStartThreshold = Number.POSITIVE_INFINITY;
+  readonly #wait = new RetryTimeout(STUCK_TICKS, RETRY_TICKS_MAX);
   /** The shortest response time of this catch-up, which estimates the round trip without queueing. */
   #wayTicks = 0;
   /** The expected size of a value. */
@@ -45,7 +48,7 @@ export class FetchWindow {
 
   /** The number of slots to ask for in one request. */
   get question(): number {
-    const fitting = Math.floor(QUESTION_BYTES / (this.#valueBytes + 1));
+    const fitting = Math.floor(REQUEST_BYTES / (this.#valueBytes + 1));
     return fitting < 1 ? 1 : fitting < FETCH_SLOTS_MAX ? fitting : FETCH_SLOTS_MAX;
   }
 
@@ -62,10 +65,13 @@ export class FetchWindow {
     return this.#wait.time;
   }
 
-  /** Resets the window for a new catch-up, and keeps the last response time. */
+  /**
+   * Resets the window for a new catch-up. The last measured response time becomes the initial estimate of the
+   * round-trip time.
+   */
   begin(): void {
     this.#slots = FETCH_SLOTS_MAX;
-    this.#steepBelow = Number.POSITIVE_INFINITY;
+    this.#slowStartThreshold = Number.POSITIVE_INFINITY;
     this.#wait.begin();
     this.#wayTicks = this.#wait.answerTime;
   }
@@ -79,14 +85,14 @@ export class FetchWindow {
   /** Records the size of a received value. */
   measure(bytes: number): void {
     assert(bytes <= VALUE_BYTES_MAX, 'a value must not exceed the maximum size');
-    const faded = this.#valueBytes * (1 - FADING);
+    const faded = this.#valueBytes * (1 - SIZE_DECAY);
     this.#valueBytes = bytes > faded ? bytes : faded;
   }
 
   /** Grows the window after `slots` missing slots were learned. */
   progress(slots: number): void {
     assert(slots > 0, 'a fetch must advance by at least one slot');
-    this.#slots += this.#slots < this.#steepBelow ? slots : slots / 8;
+    this.#slots += this.#slots < this.#slowStartThreshold ? slots : slots / 8;
     const most = FETCH_SLOTS_PER_TICK * (1 + this.#wayTicks);
     if (this.#slots > most) this.#slots = most;
   }
@@ -94,7 +100,7 @@ export class FetchWindow {
   /** Shrinks the window after a timeout. */
   lost(): void {
     // A very small window cannot have caused the loss, so it does not lower the threshold.
-    if (this.#slots >= 2 * FETCH_SLOTS_MAX) this.#steepBelow = this.#slots / 2;
+    if (this.#slots >= 2 * FETCH_SLOTS_MAX) this.#slowStartThreshold = this.#slots / 2;
     this.#slots = FETCH_SLOTS_MAX;
     this.#wait.lost();
   }

@@ -42,19 +42,20 @@ export class FollowerHeartbeat {
   readonly #acceptor: Acceptor;
   readonly #learner: Learner;
   readonly #lease: LeaseGrant;
-  readonly #rest: Quiescence;
+  readonly #quiescence: Quiescence;
 
   constructor(state: ReplicaState, acceptor: Acceptor, { learner, leasePromise, rest }: FollowerRoles) {
     this.#state = state;
     this.#acceptor = acceptor;
     this.#learner = learner;
     this.#lease = leasePromise;
-    this.#rest = rest;
+    this.#quiescence = rest;
   }
 
   /**
-   * Answers a heartbeat whose ballot is at or above the promise. The response's watermark already reflects the
-   * heartbeat's, because a closing leader waits for that.
+   * Answers a heartbeat whose ballot is at or above the promise. The follower advances its commit watermark from the
+   * heartbeat before it responds, because a leader that is shutting down waits for its followers to report the new
+   * watermark.
    *
    * requires H1: the message is a HEARTBEAT
    * ensures  H3: a member that has voted for a stop-sign grants no lease (S10)
@@ -73,7 +74,7 @@ export class FollowerHeartbeat {
     words[at + M_BALLOT] = ballot;
     words[at + HEARTBEAT_ROUND] = message[HEARTBEAT_ROUND];
     const isBurdened = state.isBurdened || !state.mayLead || !state.hasState;
-    const rests = this.#rest.onHeartbeat(message);
+    const rests = this.#quiescence.onHeartbeat(message);
     words[at + HEARTBEAT_REPLY_FLAGS] =
       REPLY_STAMP * stamp + (isBurdened ? REPLY_BURDENED : 0) + (rests ? REPLY_QUIESCED : 0);
     words[at + HEARTBEAT_REPLY_PAYLOAD] = state.payload;
@@ -84,7 +85,10 @@ export class FollowerHeartbeat {
       ensures(state.promisedBallot === ballot, 'H2: a heartbeat is answered only if the promise equals its ballot');
   }
 
-  /** Learns the watermark from a leader's TRANSFER, which saves the successor a fetch. */
+  /**
+   * Learns the leader's commit watermark from a TRANSFER message, so that this replica need not fetch the last chosen
+   * slots before it takes over.
+   */
   hearLast(message: Float64Array): void {
     if (message[M_BALLOT] === this.#state.promisedBallot)
       this.#learner.hear(message[M_BALLOT] as Ballot, message[M_COMMIT] as Slot);

@@ -34,13 +34,18 @@ const NO_END = -1;
 export class LeaderHeartbeat {
   readonly #state: ReplicaState;
   readonly lease: Lease;
-  /** The number of the last round that began. It keeps growing across leaderships. */
+  /** The number of the most recently started heartbeat round. It is not reset when a new leadership begins. */
   roundSerial = 0;
   /** The highest round that an accept quorum has answered in this leadership. */
   confirmedRound = 0;
-  /** Later rounds confirm no reads, because they began after a stop-sign was proposed (M12). */
+  /**
+   * The last heartbeat round that may confirm reads, or NO_END. Rounds that begin after a stop-sign was proposed must
+   * not confirm reads (rule M12).
+   */
   #readsEnd = NO_END;
-  /** Only later rounds belong to this leadership. */
+  /**
+   * The value of `roundSerial` when this leadership began. Only rounds with higher numbers belong to this leadership.
+   */
   #firstRound = 0;
   readonly #lastRound = new Float64Array(MEMBERS_MAX);
   /** The mask of members whose last response said that they should not lead. */
@@ -64,8 +69,8 @@ export class LeaderHeartbeat {
   }
 
   /**
-   * Ends lease and quorum reads before a stop-sign is proposed, because the next epoch's members are not bound by this
-   * leader.
+   * Stops both lease reads and quorum-confirmed reads before a stop-sign is proposed. The next epoch's members have
+   * promised nothing to this leader, so they could commit writes that such reads would miss.
    *
    * ensures Q4: the lease is revoked, and no round that begins from now on confirms a read (M11, M12)
    */
@@ -103,9 +108,10 @@ export class LeaderHeartbeat {
   }
 
   /**
-   * Handles a HEARTBEAT_REPLY in the leader's ballot.
+   * Handles a HEARTBEAT_REPLY in the leader's ballot. The reply carries the member's vote payload, a number set by the
+   * application.
    *
-   * ensures Q5: a member's vote payload is the one from its response to the newest round
+   * ensures Q5: the payload stored for a member comes from that member's response to the newest round
    */
   onAnswer(message: Float64Array): void {
     const from = message[M_FROM] as MemberIndex;
@@ -140,7 +146,10 @@ export class LeaderHeartbeat {
     this.#confirm(round);
   }
 
-  /** After a response to `round`, checks whether it or an earlier round now has a quorum. */
+  /**
+   * Advances `confirmedRound` if, after a response to `round`, an accept quorum has answered that round or an earlier
+   * one.
+   */
   #confirm(round: number): void {
     const { nodeIds, quorums } = this.#state.configuration;
     for (let m = 0; m < nodeIds.length; m++) {
@@ -184,7 +193,10 @@ export class LeaderHeartbeat {
     return isOther && this.#lastReplyTick[member] >= tick - 3 * timing.heartbeatTicks;
   }
 
-  /** Returns the member with the highest watermark among those for which `isFit` holds, or -1. */
+  /**
+   * Returns the best member to take over leadership: the responsive, willing voter with the highest commit watermark.
+   * Returns -1 if there is no such voter.
+   */
   successor(catchUp: CatchUp): MemberIndex {
     const { configuration } = this.#state;
     let best = -1;
@@ -196,8 +208,8 @@ export class LeaderHeartbeat {
   }
 
   /**
-   * Gives up the lease and asks `member` to campaign. Members that granted the lease to `ballot` may then promise to it
-   * (S21).
+   * Gives up the lease and asks `member` to campaign. Members that granted the lease to `ballot` may then answer the
+   * PREPARE of `member` without waiting for the lease to expire (rule S21).
    */
   transfer(ballot: Ballot, member: MemberIndex, isAppointed: boolean): void {
     const state = this.#state;
@@ -209,7 +221,10 @@ export class LeaderHeartbeat {
     state.outbox.words[at + TRANSFER_APPOINTS] = isAppointed ? 1 : 0;
   }
 
-  /** True if a quorum has answered the previous round already, so responses are as fast as the timing assumes. */
+  /**
+   * True if a quorum has answered the current or the previous heartbeat round, which shows that responses arrive as
+   * fast as the configured timeouts assume.
+   */
   get isPrompt(): boolean {
     return this.confirmedRound > this.#firstRound && this.roundSerial - this.confirmedRound <= 1;
   }

@@ -1,6 +1,7 @@
 /**
- * The learner, which tracks chosen slots and the commit watermark. The leader learns from votes. A follower learns from
- * the leader's watermark if its own vote has the leader's ballot (S5), and otherwise from values that a peer serves.
+ * The learner, which tracks chosen slots and the commit watermark. The leader learns that a slot is chosen by counting
+ * votes. A follower learns it from the leader's commit watermark, provided that the follower voted for the slot in that
+ * leader's ballot (rule S5). Otherwise the follower must fetch the chosen value from a peer.
  * @hot
  */
 import { assert, CONTRACTS, ensures, requires } from '../base/assert.ts';

@@ -16,18 +16,20 @@ import type { Ballot, MemberIndex } from '../base/types.ts';
 import type { LeaseTerms, ReplicaState } from './replica-state.ts';
 
 const MILLION = 1e6;
-/** Clock readings are sent as whole milliseconds. */
+/** Added to the length of every grant, because clock readings are rounded to whole milliseconds in messages. */
 const ROUNDING_MS = 1;
 /**
- * A candidate waits this fraction of a lease beyond its own grant, so that members that received the last heartbeat
- * later are free too.
+ * After the lease that it granted has expired, a member waits this fraction of a lease length before it campaigns. By
+ * then the grants of members that received the last heartbeat slightly later have expired too.
  */
 const CANDIDATE_MARGIN = 1 / 16;
 
 export class LeaseGrant {
   readonly #state: ReplicaState;
   readonly #terms: LeaseTerms;
-  /** The factor by which a grant is longer than its lease. */
+  /**
+   * The factor by which a follower's grant lasts longer than the leader's lease, to allow for the drift of both clocks.
+   */
   readonly #stretch: number;
   /** The member that holds the lease, or -1 if the grant blocks all candidates. */
   #holder: MemberIndex = -1;
@@ -84,11 +86,11 @@ export class LeaseGrant {
   }
 
   /**
-   * Returns true if a PREPARE from `from` may be answered. `released` is the ballot whose leader gave up its lease for
-   * this candidate, or 0.
+   * Returns true if the granted lease allows this acceptor to answer a PREPARE from `from`. `released` is the ballot
+   * whose leader gave up its lease for this candidate, or 0.
    *
-   * ensures G4: while bound, it admits only the holder, or the successor named by a leader of the granted or a later
-   * ballot
+   * ensures G4: while a grant lasts, only two candidates are admitted: the leaseholder, and a successor
+   *         named by the leader of the granted ballot or of a later ballot
    */
   allows(from: MemberIndex, released: Ballot): boolean {
     const isOver = this.#state.clock[0] > this.#untilMs[0];
@@ -98,7 +100,10 @@ export class LeaseGrant {
     return allows;
   }
 
-  /** Returns true if no grant keeps this member from campaigning. */
+  /**
+   * Returns true if this member may campaign, because the lease that it granted has expired or the leader has given the
+   * lease up. `released` is the ballot of the leader that gave up its lease, or 0.
+   */
   allowsCampaign(released: Ballot): boolean {
     if (released > 0 && released >= this.#ballot) return true;
     const margin = this.#terms.leaseMs * CANDIDATE_MARGIN;

@@ -18,7 +18,10 @@ export const NO_LEASE: LeaseTerms = { leaseMs: 0, driftPpm: 0, countsSuspend: fa
 
 /** The number of rounds whose send time is kept, a power of two. Responses to older rounds do not extend the lease. */
 const ROUNDS_KEPT = 1024;
-/** A member's clock is compared with a reference reading that is at most this old. */
+/**
+ * To detect drift, each clock reading that a member reports is compared with an earlier reference reading from that
+ * member. The reference is replaced once it is older than this many milliseconds.
+ */
 const COMPARE_MS = 10_000;
 const MILLION = 1e6;
 
@@ -30,7 +33,10 @@ export class Lease {
   readonly #sentRound = new Float64Array(ROUNDS_KEPT);
   /** For each member, the send time of the newest round in which it granted the lease. */
   readonly #grantedMs = new Float64Array(MEMBERS_MAX);
-  /** For each member, the bounds of its clock's offset from this one at the reference reading. */
+  /**
+   * For each member, the lower and upper bound of the offset between its clock and this replica's clock, and the time
+   * at which these reference bounds were measured.
+   */
   readonly #lowOffset = new Float64Array(MEMBERS_MAX);
   readonly #highOffset = new Float64Array(MEMBERS_MAX);
   readonly #comparedMs = new Float64Array(MEMBERS_MAX);
@@ -59,7 +65,10 @@ export class Lease {
     this.#isRevoked = false;
   }
 
-  /** Records the start of a round. The clock was read before sending, so the lease never starts too late. */
+  /**
+   * Records the send time of a heartbeat round. The clock was read before the heartbeat was sent, so the recorded time
+   * can only be early, which shortens the lease and is safe.
+   */
   onRound(round: number): void {
     const i = round & (ROUNDS_KEPT - 1);
     this.#sentMs[i] = this.#state.clock[0];
@@ -84,8 +93,8 @@ export class Lease {
   }
 
   /**
-   * Checks a member's clock for drift. It read between `theirMs` and `theirMs` + 1 at some moment between `sentMs` and
-   * now.
+   * Adds a member to `doubtedMembers` if its clock has drifted beyond the allowed bound. The member's clock showed a
+   * time between `theirMs` and `theirMs` + 1 at some moment between `sentMs` and now.
    */
   #compareClock(from: MemberIndex, sentMs: number, theirMs: number): void {
     const now = this.#state.clock[0];
@@ -98,7 +107,8 @@ export class Lease {
       this.#comparedMs[from] = sentMs;
       return;
     }
-    // A response to an older round may arrive after the reference was taken from a newer one.
+    // A response to an older round may arrive after the reference offsets were measured from a newer round. The allowed
+    // drift then counts from the older round's send time.
     const apart = sentMs < this.#comparedMs[from] ? now - sentMs : since;
     const slack = (2 * this.#terms.driftPpm * apart) / MILLION;
     const isOff = low > this.#highOffset[from] + slack || high < this.#lowOffset[from] - slack;
@@ -124,8 +134,8 @@ export class Lease {
   }
 
   /**
-   * Writes to `end[at]` a whole millisecond before which `holds` stays true, unless a message or a transfer intervenes.
-   * Writes 0 if it is false now.
+   * Writes the lease's expiry time, in whole milliseconds, to `end[at]`. Writes 0 if the lease is not held now. A later
+   * message or a leadership transfer may still end the lease earlier.
    */
   writeEnd(end: Float64Array, at: number): void {
     end[at] = 0;

@@ -14,7 +14,10 @@ export interface MemberEntry {
   readonly id: number;
   /** The member's index in every group. */
   readonly place: number;
-  /** Identifies the data directory that was added. It is 0 for the members of the first epoch. */
+  /**
+   * Identifies the data directory that the member had when it was added to the cluster. It is 0 for the members of the
+   * first epoch.
+   */
   readonly incarnation: number;
   readonly host: string;
   readonly port: number;
@@ -35,7 +38,10 @@ export interface MemberSet {
   readonly members: readonly MemberEntry[];
   /** The ids of former members. They can never be used again. */
   readonly removed: readonly number[];
-  /** The target of the change, if this set is an intermediate step. */
+  /**
+   * The members that the reconfiguration is to end with. Present only if this set is an intermediate step of that
+   * reconfiguration.
+   */
   readonly wanted?: readonly Pick<MemberEntry, 'id' | 'isVoter'>[];
 }
 
@@ -84,7 +90,10 @@ export function nextMembers(
   return { epoch, members, removed: [...present.removed, ...gone] };
 }
 
-/** Returns the final set of the change that `present` is a step of, or undefined if no change is in progress. */
+/**
+ * Returns the member set that completes the reconfiguration if `present` is an intermediate step. Returns undefined if
+ * no reconfiguration is in progress.
+ */
 export function goOn(present: MemberSet, places: number): MemberSet | undefined {
   const { wanted, members } = present;
   if (wanted === undefined) return undefined;
@@ -96,8 +105,9 @@ export function goOn(present: MemberSet, places: number): MemberSet | undefined 
 }
 
 /**
- * Returns the reconfigurations that are due, given each group's epoch at this node. Groups that lag move to `newest`.
- * Once all have it, group 0 takes the next step. Every node computes this, and the leaders act on it.
+ * Returns the reconfigurations that are due, given each group's epoch at this node. Groups in an earlier epoch must
+ * move to the member set `newest`. Once all groups have reached `newest`, group 0 takes the next step of the change, if
+ * there is one. Every node computes this list, but only a group's leader acts on it.
  */
 export function dueSteps(
   newest: MemberSet,

@@ -28,7 +28,10 @@ export const M_AUX2 = 8;
 export const M_VALUE_LENGTH = 9;
 export const M_VALUE_CRC = 10;
 export const MESSAGE_FIELDS = 11;
-/** The persist sequence, which follows the message fields in an outbox action and in a WAL record. */
+/**
+ * The index of the persist sequence, the serial number by which a replica tracks which of its WAL records are durable.
+ * This field follows the message fields in an outbox action and in a WAL record.
+ */
 export const M_SEQUENCE = MESSAGE_FIELDS;
 
 /**
@@ -39,7 +42,9 @@ export const PREPARE = 1;
 /** The ballot whose leader gave up its lease for this candidate, or 0. */
 export const PREPARE_RELEASED = M_AUX;
 export const PREPARE_ATTEMPT = M_AUX2;
-/** Set to DOUBT if the candidate understands PROMISE_UNVERIFIED. */
+/**
+ * A candidate sets this field to DOUBT to announce that its software version understands the PROMISE_UNVERIFIED field.
+ */
 export const PREPARE_UNVERIFIED = M_VALUE_LENGTH;
 export const DOUBT = 1;
 
@@ -56,7 +61,7 @@ export const PROMISE = 3;
 export const PROMISE_ATTEMPT = M_SLOT;
 /** The number of PROMISE_VOTE messages in this response. */
 export const PROMISE_VOTES = M_AUX;
-/** The acceptor's truncation point (S6). */
+/** The acceptor's truncation point: the first slot that it still stores in its log (rule S6). */
 export const PROMISE_TRUNCATION = M_AUX2;
 /** Set to DOUBT if the acceptor's directory may be an old copy that lacks some votes. */
 export const PROMISE_UNVERIFIED = M_VALUE_LENGTH;
@@ -84,34 +89,44 @@ export const HEARTBEAT_LEASE_MS = M_AUX2;
 /** Set to 1 if the leader wants the group to quiesce (quiescence.ts). */
 export const HEARTBEAT_QUIESCE = M_VALUE_LENGTH;
 /**
- * The driver adds the sender's applied watermark and its reply digest at that slot, both here and in HEARTBEAT_REPLY.
+ * Two fields that the driver fills in for HEARTBEAT and HEARTBEAT_REPLY. HEARTBEAT_APPLIED is the slot up to which the
+ * sender has applied the log. HEARTBEAT_DIGEST is a checksum of the replies that its state machine produced up to that
+ * slot, which lets replicas detect divergence.
  */
 export const HEARTBEAT_APPLIED = M_SLOT;
 export const HEARTBEAT_DIGEST = M_VALUE_CRC;
 
 /** Confirms that the sender has promised BALLOT. It repeats HEARTBEAT_ROUND. */
 export const HEARTBEAT_REPLY = 8;
-/** The same as PROMISE_PAYLOAD. */
+/** The number that the application attached to the sender's votes (`ReplicaState.payload`), as in PROMISE_PAYLOAD. */
 export const HEARTBEAT_REPLY_PAYLOAD = M_VALUE_LENGTH;
-/** Two flag bits. If the sender grants the lease, the higher bits hold its clock in whole milliseconds plus 1. */
+/**
+ * The two lowest bits of this field are REPLY_QUIESCED and REPLY_BURDENED. If the sender grants the lease, the higher
+ * bits hold the sender's clock in whole milliseconds plus 1.
+ */
 export const HEARTBEAT_REPLY_FLAGS = M_AUX2;
 /** The sender has quiesced as requested. */
 export const REPLY_QUIESCED = 1;
 /** The sender should not lead, because its log is full or slow or its application forbids it. */
 export const REPLY_BURDENED = 2;
-/** The factor by which the clock is multiplied in HEARTBEAT_REPLY_FLAGS. */
+/**
+ * The sender's clock reading is multiplied by this factor to place it above the two flag bits of HEARTBEAT_REPLY_FLAGS.
+ */
 export const REPLY_STAMP = 4;
 
 /**
- * A pre-vote: asks whether the receiver hears a leader. BALLOT is the sender's promise. If the sender lost its state,
- * it is the highest promise that others have reported to it.
+ * A pre-vote: asks whether the receiver hears a leader. BALLOT is normally the sender's promise. If the sender has lost
+ * its state, BALLOT is the highest promise that other members have reported to the sender.
  */
 export const STATUS_QUERY = 9;
-/** Identifies the current run of a sender that lost its state. */
+/**
+ * A random number that a member chooses at startup and sends while it rejoins after losing its state. It lets the
+ * member ignore responses to queries from before its restart.
+ */
 export const STATUS_QUERY_NONCE = M_AUX;
 /**
- * Set to 1 once all members have reported their promises to a sender that lost its state. It asks the leader for a
- * higher ballot (S12).
+ * A member that lost its state sets this field to 1 once all other voters have reported their promises. The flag asks
+ * the leader to campaign again with a ballot above those promises (rule S12).
  */
 export const STATUS_QUERY_ELECTS = M_AUX2;
 
@@ -119,9 +134,9 @@ export const STATUS_QUERY_ELECTS = M_AUX2;
 export const STATUS_REPLY = 10;
 /** Set to 1 if the sender hears a live leader. */
 export const STATUS_REPLY_HEARS = M_AUX;
-/** That leader's member index plus 1, or 0 if no leader is known. */
+/** The member index, plus 1, of the leader that the sender knows, or 0 if it knows no leader. */
 export const STATUS_REPLY_LEADER = M_AUX2;
-/** A leader reports the end of the slots that its phase 1 recovered. */
+/** If the sender leads, one past the last slot that it recovered in phase 1. Otherwise 0. */
 export const STATUS_REPLY_END = M_SLOT;
 /** Repeats the query's STATUS_QUERY_NONCE. */
 export const STATUS_REPLY_NONCE = M_VALUE_CRC;
@@ -135,12 +150,12 @@ export const LEARNED = 12;
 
 /** A leader requests the value of a vote that it must propose again in SLOT. */
 export const FETCH_VOTE = 13;
-/** The ballot of that vote. */
+/** The ballot of the vote whose value FETCH_VOTE requests. */
 export const FETCH_VOTE_BALLOT = M_AUX;
 
 /** Answers FETCH_VOTE with the value. BALLOT is the leader's. */
 export const VOTE_VALUE = 14;
-/** The ballot of the vote. */
+/** The ballot of the vote whose value VOTE_VALUE carries. */
 export const VOTE_VALUE_BALLOT = M_AUX;
 
 /** The leader asks the receiver to campaign at once, and gives up the lease of BALLOT. */
@@ -154,12 +169,12 @@ export const TRANSFER_APPOINTS = M_AUX;
 /** The requested slots are truncated, so the sender offers a snapshot. SLOT is the snapshot's watermark. */
 export const SNAPSHOT_OFFER = 16;
 export const SNAPSHOT_OFFER_BYTES = M_AUX;
-/** The reason for the offer: OFFER_* in replica/snapshot/sender. */
+/** The reason for the snapshot offer: one of the OFFER_* constants in replica/snapshot/sender. */
 export const SNAPSHOT_OFFER_WHY = M_AUX2;
 
 /**
- * Requests a part of the snapshot with watermark SLOT. With SLOT 0, it requests an offer of a snapshot whose watermark
- * is at least the offset field.
+ * Requests a part of the snapshot whose watermark is SLOT. If SLOT is 0, the message instead asks the receiver to offer
+ * a snapshot, and SNAPSHOT_FETCH_OFFSET holds the lowest acceptable watermark.
  */
 export const SNAPSHOT_FETCH = 17;
 /** The offset of the first requested byte. */
@@ -175,8 +190,9 @@ export const SNAPSHOT_PART_OFFSET = M_AUX;
 export const SNAPSHOT_PART_TOTAL = M_AUX2;
 
 /**
- * Carries a run of client commands from a follower to the leader. There is no response: the follower replies to its
- * client when it applies them. This is outside Paxos, and sessions handle loss, duplication and delay.
+ * Carries a batch of client commands from a follower to the leader. There is no response: the follower replies to its
+ * clients when it applies the commands. Forwarding is not part of Paxos, and client sessions handle lost, duplicated
+ * and delayed messages.
  */
 export const FORWARD = 19;
 /** Set to 1 if a third member relayed the message. */
@@ -186,11 +202,17 @@ export const FORWARD_PASSED = M_AUX;
  * Requests a read index: the slot below which the sender must have applied everything before it runs its waiting reads.
  */
 export const READ_INDEX = 20;
-/** How the index must be confirmed: READ_BY_* in read-index.ts. */
+/**
+ * How the leader must confirm the read index, by a heartbeat round or by its lease: one of the READ_BY_* constants in
+ * read-index.ts.
+ */
 export const READ_INDEX_MODE = M_SLOT;
 /** The request's serial number. */
 export const READ_INDEX_SERIAL = M_AUX;
-/** Identifies the sender's current run. */
+/**
+ * A random number that the sender chooses at startup, so that it can ignore responses to requests from before a
+ * restart.
+ */
 export const READ_INDEX_NONCE = M_AUX2;
 
 /** Answers READ_INDEX, and repeats its mode, serial number and nonce. */
@@ -198,16 +220,17 @@ export const READ_INDEX_REPLY = 21;
 export const READ_INDEX_ANSWER = M_COMMIT;
 
 /**
- * Asks the leader to end the epoch with the stop-sign in the value. This is outside Paxos, and the sender repeats it
- * until the epoch ends.
+ * Asks the leader to propose the stop-sign that this message carries as its value, which ends the epoch. The request is
+ * not part of Paxos, and the sender repeats it until the epoch ends.
  */
 export const CHANGE = 22;
 
 export const MESSAGE_KINDS = 23;
 
 /**
- * This is added to the length of a stop-sign, the last value of an epoch, which names the next members. The flag thus
- * travels with the length into votes, frames and records, and a stop-sign never equals a batch of commands.
+ * A flag that is added to a value's length to mark the value as a stop-sign. A stop-sign is the last value of an epoch
+ * and names the next epoch's members. As part of the length, the flag is copied into votes, frames and WAL records, and
+ * a stop-sign never compares equal to a batch of commands.
  */
 export const STOP_SIGN = 2 ** 30;
 

@@ -17,7 +17,7 @@ import { M_AUX, M_AUX2, M_EPOCH, M_FROM, M_KIND, M_SEQUENCE, M_TO } from './mess
 export const PERSIST_VOTE = 1;
 /** Append the promise of BALLOT. */
 export const PERSIST_PROMISE = 2;
-/** Append the staged value as a chosen value that was fetched from a peer. */
+/** Append a chosen value that was fetched from a peer to the WAL. The driver has already staged the value's bytes. */
 export const PERSIST_LEARNED = 3;
 /** Send a message of KIND to the members in TO, once SEQUENCE is durable. With SEQUENCE 0, send it at once. */
 export const SEND = 4;
@@ -28,21 +28,25 @@ export const SEND = 4;
 export const COMMIT = 5;
 /** This replica's role has changed. BALLOT is that of its last campaign. */
 export const ROLE = 6;
-/** The new role: ROLE_* of the status block. */
+/** The field of a ROLE action that holds the new role: one of the ROLE_* constants of the status block. */
 export const ROLE_NOW = M_AUX;
 /** The serial number of this replica's last leadership. */
 export const ROLE_SERIAL = M_AUX2;
 
 /**
- * Append the durable state again: BALLOT is promised, and all slots below SLOT are in a published snapshot (S14, S16).
+ * Append a record that repeats the durable state, so that older records can be deleted: BALLOT is promised, and all
+ * slots below SLOT are in a published snapshot (rules S14, S16).
  */
 export const PERSIST_MARK = 7;
 /** Append the start of a new epoch, which begins at SLOT with BALLOT promised (M14). */
 export const PERSIST_EPOCH = 8;
 
-/** PERSIST_VOTE: the value is the staged one. */
+/**
+ * A source for PERSIST_VOTE: the value is the bytes that the driver staged before this step, from a received message or
+ * a new proposal.
+ */
 export const VALUE_STAGED = 1;
-/** PERSIST_VOTE: the value is the one already recorded for the slot. */
+/** A source for PERSIST_VOTE: the value is already in an earlier WAL record for the same slot. */
 export const VALUE_RECORDED = 2;
 /** PERSIST_VOTE: the value is a no-op (length 0). */
 export const VALUE_NOOP = 3;

@@ -14,23 +14,35 @@ import type { CatchUp } from './catch-up.ts';
 import type { LeaderHeartbeat } from './leader-heartbeat.ts';
 import type { ReplicaState } from './replica-state.ts';
 
-const PATIENCE_TIMEOUTS = 25;
-/** An idle group waits this many times less, because moving it delays no calls. */
-const IDLE_HASTE = 5;
-/** An idle group stops trying and quiesces once its wait has grown by this factor. */
+const WAIT_TIMEOUTS = 25;
+/**
+ * In an idle group, the wait before leadership returns to the preferred member is divided by this number, because a
+ * transfer then delays no calls.
+ */
+const IDLE_WAIT_DIVISOR = 5;
+/**
+ * Once failed transfers have lengthened the wait by this factor, an idle group stops trying to return leadership to the
+ * preferred member, and quiesces.
+ */
 const IDLE_FACTOR_MAX = 8;
-/** The largest factor by which the wait grows. */
-const PATIENCE_MOST = 32;
+/** The largest factor by which failed transfers lengthen the wait before the next transfer. */
+const WAIT_FACTOR_MAX = 32;
 
 export class PreferredLeader {
   readonly #state: ReplicaState;
-  readonly #contact: LeaderHeartbeat;
+  readonly #heartbeats: LeaderHeartbeat;
   readonly #catchUp: CatchUp;
-  /** The wait in ticks. It is randomized, so that a restarted member does not get all its groups back at once. */
-  readonly #patience: number;
-  /** The current backoff factor. It doubles with each transfer, and is reset if the transfer lasted. */
+  /**
+   * The base wait in ticks before leadership returns to the preferred member. It is randomized, so that a restarted
+   * member does not get all its groups back at once.
+   */
+  readonly #waitTicks: number;
+  /**
+   * The factor by which the wait is currently lengthened. It doubles with each transfer, and is reset to 1 if
+   * leadership stayed away from this replica for longer than the wait.
+   */
   #factor = 1;
-  #handedTick: Tick = 0;
+  #transferTick: Tick = 0;
   /** The tick since which the preferred member has been able to lead. */
   #fitTick: Tick = 0;
   /** The serial number of the leadership that `#fitTick` belongs to. */
@@ -38,33 +50,33 @@ export class PreferredLeader {
 
   constructor(state: ReplicaState, contact: LeaderHeartbeat, catchUp: CatchUp, prng: Prng) {
     this.#state = state;
-    this.#contact = contact;
+    this.#heartbeats = contact;
     this.#catchUp = catchUp;
-    const patience = PATIENCE_TIMEOUTS * state.timing.electionTimeoutTicks;
-    this.#patience = patience + prng.range(0, patience);
+    const patience = WAIT_TIMEOUTS * state.timing.electionTimeoutTicks;
+    this.#waitTicks = patience + prng.range(0, patience);
   }
 
   /** Called on every tick of a leader. Returns the member to transfer leadership to now, or -1. */
   onTick(): MemberIndex {
     const state = this.#state;
     const { preferred } = state;
-    if (!state.mayLead) return this.#handOn();
+    if (!state.mayLead) return this.#pickSuccessor();
     if (preferred < 0 || preferred === state.configuration.self || state.isAppointed) return -1;
     if (this.#serial !== state.leadershipSerial) {
       this.#serial = state.leadershipSerial;
       this.#fitTick = state.tick;
-      if (state.tick - this.#handedTick > this.#factor * this.#patience) this.#factor = 1;
+      if (state.tick - this.#transferTick > this.#factor * this.#waitTicks) this.#factor = 1;
       return -1;
     }
     if (!this.isFit(preferred)) {
       this.#fitTick = state.tick;
       return -1;
     }
-    const patience = state.isIdle ? this.#patience / IDLE_HASTE : this.#patience;
+    const patience = state.isIdle ? this.#waitTicks / IDLE_WAIT_DIVISOR : this.#waitTicks;
     if (state.tick - this.#fitTick < this.#factor * patience) return -1;
-    if (this.#factor < PATIENCE_MOST) this.#factor *= 2;
+    if (this.#factor < WAIT_FACTOR_MAX) this.#factor *= 2;
     this.#fitTick = state.tick;
-    this.#handedTick = state.tick;
+    this.#transferTick = state.tick;
     return preferred;
   }
 
@@ -72,30 +84,31 @@ export class PreferredLeader {
   get isMoving(): boolean {
     const { preferred, configuration, isAppointed, mayLead } = this.#state;
     if (!mayLead) return this.successor >= 0;
-    const isHome = preferred < 0 || preferred === configuration.self || isAppointed;
-    return !isHome && this.#factor < IDLE_FACTOR_MAX && this.isFit(preferred);
+    const shouldStay = preferred < 0 || preferred === configuration.self || isAppointed;
+    return !shouldStay && this.#factor < IDLE_FACTOR_MAX && this.isFit(preferred);
   }
 
   /**
-   * Returns a successor once per election timeout, because a TRANSFER may be lost. Without one, this replica keeps
-   * leading.
+   * Picks the member to take over from a leader that the application forbids to lead. Returns that member once per
+   * election timeout, because a TRANSFER may be lost, and -1 in between. If no member is suitable, it returns -1 and
+   * this replica keeps leading.
    */
-  #handOn(): MemberIndex {
+  #pickSuccessor(): MemberIndex {
     const { tick, timing } = this.#state;
-    if (tick - this.#handedTick < timing.electionTimeoutTicks) return -1;
-    this.#handedTick = tick;
+    if (tick - this.#transferTick < timing.electionTimeoutTicks) return -1;
+    this.#transferTick = tick;
     return this.successor;
   }
 
   /** The best member to transfer leadership to, or -1 if none is suitable. */
   get successor(): MemberIndex {
-    return this.#contact.successor(this.#catchUp);
+    return this.#heartbeats.successor(this.#catchUp);
   }
 
   /** Returns true if `member` is caught up, responsive and willing to lead. */
   isFit(member: MemberIndex): boolean {
     const isCaughtUp =
       this.#catchUp.commitOf(member) + this.#state.timing.windowSlotsMax >= this.#state.commitWatermark;
-    return isCaughtUp && this.#contact.isFit(member);
+    return isCaughtUp && this.#heartbeats.isFit(member);
   }
 }

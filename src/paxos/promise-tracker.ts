@@ -51,7 +51,10 @@ export class PromiseTracker {
     this.report(slot, bit, message[PROMISE_VOTE_BALLOT] as Ballot, message[M_VALUE_LENGTH], message[M_VALUE_CRC]);
   }
 
-  /** Keeps the slot's report with the highest ballot, and the members that hold its value (I7). */
+  /**
+   * Merges one reported vote into the slot's state. For each slot, the tracker keeps the vote with the highest ballot,
+   * and the mask of members that reported that vote (rule I7).
+   */
   report(slot: Slot, bit: number, ballot: Ballot, length: number, crc: number): void {
     const window = this.#state.window;
     const i = window.index(slot);
@@ -71,7 +74,7 @@ export class PromiseTracker {
     window.reportedHolders[i] = window.reportedHolders[i] | bit;
   }
 
-  /** Reports this replica's own votes. Call it once its own promise is durable. */
+  /** Adds this replica's own votes to the phase 1 reports. Call it once this replica's own promise is durable. */
   reportOwn(): void {
     const state = this.#state;
     const window = state.window;
@@ -84,8 +87,9 @@ export class PromiseTracker {
   }
 
   /**
-   * Returns false for an outdated attempt, and for one that this run of the candidate has not made. A newer attempt
-   * discards what was counted for the member's older ones (I9).
+   * Returns true if a response to the PREPARE numbered `attempt` may be counted. Returns false if the member has
+   * answered a later attempt, or if the candidate has not made this attempt since it started. A response to a newer
+   * attempt resets the count of votes received from that member (rule I9).
    */
   isCurrentAttempt(from: MemberIndex, attempt: number): boolean {
     const known = this.#attempts[from];

@@ -51,10 +51,14 @@ export class Proposer {
   ballot: Ballot = 0;
   /** The mask of members whose PROMISE for `ballot` is complete (I9). */
   promisedMembers = 0;
-  /** The promised members that are unverified and may have lost votes. */
+  /**
+   * The mask of members that have promised but are unverified: their data directory may be a stale copy that lacks some
+   * votes.
+   */
   #doubtfulMembers = 0;
   /**
-   * The end of the slots that phase 1 recovered. No new value is proposed below it, and no read index is lower (S20).
+   * One past the last slot that phase 1 recovered. New values are proposed only from this slot on, and a read index is
+   * never below it (rule S20).
    */
   recoveryEnd: Slot = 0;
   /** The lowest read index of this leadership. It is at least `recoveryEnd`. */
@@ -78,8 +82,8 @@ export class Proposer {
   }
 
   /**
-   * True if new values may be proposed: all recovered values are proposed, and the leader is neither ending the epoch
-   * nor leaving.
+   * True if this replica leads and may propose new values. All values recovered in phase 1 must have been proposed
+   * again, and the leader must be neither ending the epoch nor transferring leadership.
    */
   get isOpen(): boolean {
     return this.#state.role === LEADER && this.awaitedValues === 0 && !this.hasProposedStop && !this.#state.isLeaving;
@@ -177,7 +181,8 @@ export class Proposer {
     this.#movedTick = state.tick;
     this.#ownVoteCursor = state.commitWatermark;
     this.#setRole(LEADER);
-    // A slot that an earlier leadership of this replica awaited may lie above all reported slots. It needs a no-op too.
+    // Recovery must also cover slots whose value this replica was still fetching in an earlier leadership. Such a slot
+    // may be above all reported slots, and is then filled with a no-op.
     const occupied = state.window.nextSlot;
     this.recoveryEnd = occupied > this.#ledger.end ? occupied : this.#ledger.end;
     if (this.recoveryEnd === state.firstSlot) this.recoveryEnd += 1;
@@ -198,8 +203,9 @@ export class Proposer {
   }
 
   /**
-   * Proposes the slot's learned value, its reported value or a no-op. If this replica lacks the value, it fetches it
-   * first.
+   * Proposes a value for a slot after phase 1: the value known to be chosen, else the reported value with the highest
+   * ballot, else a no-op. If this replica lacks the value's bytes, it first fetches them from a member that reported
+   * the vote.
    */
   #recoverSlot(slot: Slot): void {
     const state = this.#state;
@@ -330,7 +336,10 @@ export class Proposer {
     this.#learner.maybeAdvance();
   }
 
-  /** P11: a slot is chosen exactly when an accept quorum has voted for it (I10). */
+  /**
+   * Counts one member's vote for a slot. The slot is chosen exactly when an accept quorum has voted for it (rules P11,
+   * I10).
+   */
   #count(slot: Slot, bit: number): void {
     const window = this.#state.window;
     const i = window.index(slot);
@@ -427,7 +436,7 @@ export class Proposer {
   }
 }
 
-const RETRY_SLOTS = 16; // per tick, so that retries do not flood a peer
+const RETRY_SLOTS = 16; // the most slots resent per tick, so that retries do not flood a peer
 
 /** Sends PREPARE once this replica's own promise is durable (I5). */
 export function sendPrepare(state: ReplicaState, ballot: Ballot, attempt: number, to: number): void {
@@ -441,7 +450,7 @@ export function sendPrepare(state: ReplicaState, ballot: Ballot, attempt: number
   words[at + PREPARE_UNVERIFIED] = DOUBT;
 }
 
-/** Requests a vote's value from all other members that reported it. */
+/** Requests the value of the slot's highest reported vote from all other members that reported that vote. */
 export function sendFetchVote(state: ReplicaState, ballot: Ballot, slot: Slot): void {
   const window = state.window;
   const i = window.index(slot);

@@ -46,16 +46,16 @@ export class Quiescence {
   readonly #state: ReplicaState;
   readonly #roles: QuiescenceRoles;
   /** The tick of the last activity. */
-  #stirredTick: Tick;
+  #activityTick: Tick;
   /** The mask of members that have reported that they are quiesced. */
-  #resting = 0;
+  #quiescedMembers = 0;
   /** Called when quiescence ends, so that the worker visits this group on every iteration again. */
   onUnquiesced: () => void = () => {};
 
   constructor(state: ReplicaState, roles: QuiescenceRoles) {
     this.#state = state;
     this.#roles = roles;
-    this.#stirredTick = state.tick - state.timing.quiesceTicks;
+    this.#activityTick = state.tick - state.timing.quiesceTicks;
   }
 
   /** Records the arrival of a message. Election messages wake the group without counting as activity. */
@@ -80,7 +80,7 @@ export class Quiescence {
   /** Wakes the group and restarts its idle timer. */
   recordActivity(): void {
     this.wake();
-    this.#stirredTick = this.#state.tick;
+    this.#activityTick = this.#state.tick;
   }
 
   /**
@@ -91,7 +91,7 @@ export class Quiescence {
   wake(): void {
     const state = this.#state;
     if (state.isQuiesced) this.onUnquiesced();
-    this.#resting = 0;
+    this.#quiescedMembers = 0;
     state.isQuiesced = false;
     state.restRound = 0;
     if (CONTRACTS) ensures(!state.isQuiesced && state.restRound === 0, 'Z1: any activity must end quiescence');
@@ -115,7 +115,7 @@ export class Quiescence {
   /** True if no slot is open, all records are durable, and there has been no activity for `quiesceTicks`. */
   get #isIdle(): boolean {
     const { tick, timing, window, commitWatermark, nextEpochSlot, isUnverified, isRejoining } = this.#state;
-    if (timing.quiesceTicks === 0 || tick - this.#stirredTick < timing.quiesceTicks) return false;
+    if (timing.quiesceTicks === 0 || tick - this.#activityTick < timing.quiesceTicks) return false;
     const isSettled = window.nextSlot === commitWatermark && nextEpochSlot === 0 && !isUnverified && !isRejoining;
     return isSettled && this.#state.hasState && this.#state.persistedSequence === this.#state.lastSequence;
   }
@@ -151,16 +151,19 @@ export class Quiescence {
     const from = message[M_FROM] as MemberIndex;
     const isMeant = state.restRound > 0 && message[HEARTBEAT_ROUND] >= state.restRound;
     const rests = isMeant && (message[HEARTBEAT_REPLY_FLAGS] & REPLY_QUIESCED) !== 0;
-    this.#resting = rests ? this.#resting | (1 << from) : this.#resting & ~(1 << from);
-    state.isQuiesced = isMeant && this.#areAllResting();
+    this.#quiescedMembers = rests ? this.#quiescedMembers | (1 << from) : this.#quiescedMembers & ~(1 << from);
+    state.isQuiesced = isMeant && this.#areAllQuiesced();
     if (CONTRACTS)
-      ensures(!state.isQuiesced || rests || this.#resting !== 0, 'Z4: a leader must not quiesce before its followers');
+      ensures(
+        !state.isQuiesced || rests || this.#quiescedMembers !== 0,
+        'Z4: a leader must not quiesce before its followers',
+      );
   }
 
-  #areAllResting(): boolean {
+  #areAllQuiesced(): boolean {
     const { configuration, selfBit } = this.#state;
-    for (let m = 0, left = configuration.peers & ~this.#resting; left !== 0; m++, left >>>= 1)
+    for (let m = 0, left = configuration.peers & ~this.#quiescedMembers; left !== 0; m++, left >>>= 1)
       if ((left & 1) === 1 && this.#roles.catchUp.isAlive(m)) return false;
-    return configuration.quorums.isLeaderQuorum(this.#resting | selfBit);
+    return configuration.quorums.isLeaderQuorum(this.#quiescedMembers | selfBit);
   }
 }

@@ -31,25 +31,34 @@ import { LEADER, type ReplicaState } from './replica-state.ts';
 export const READ_BY_ROUND = 0;
 export const READ_BY_LEASE = 1;
 const MODES = 2;
-/** A leader keeps two requests per member and mode: the oldest, which is answered next, and the newest. */
+/**
+ * A leader stores at most this many pending requests per member and mode: the oldest request, which is answered next,
+ * and the newest.
+ */
 const DEPTH = 2;
-const PLACES = MEMBERS_MAX * MODES * DEPTH;
+const ENTRIES = MEMBERS_MAX * MODES * DEPTH;
 const NONCE_MAX = 2 ** 31 - 1;
-/** The value of `#keptFor` if the stored requests are being relayed and wait for this replica's own request. */
+/**
+ * The value of `#keptFor` while this replica, as a follower, relays the stored requests of other members. They are
+ * answered when the leader responds to this replica's own request.
+ */
 const PASSED_ON = -1;
 
 /** The retry interval grows with the response time, up to this many times `retryTicks`. */
-const PATIENCE_MAX = 8;
+const RETRY_FACTOR_MAX = 8;
 
 /**
- * Serial numbers start at the clock times this, so they exceed those of earlier runs. No run sends this many requests
- * per millisecond.
+ * A request's serial number starts at the clock in milliseconds times this factor, so it exceeds the numbers used
+ * before a restart. No replica sends this many requests per millisecond.
  */
 const SERIALS_PER_MS = 1024;
 
 export class ReadIndex {
   readonly #state: ReplicaState;
-  /** Identifies the requests of this run. */
+  /**
+   * A random number, sent with every request, that distinguishes this replica's requests from those that it sent before
+   * a restart.
+   */
   readonly #nonce: number;
   // The follower's side, by mode: the serial numbers of the last request sent, needed and answered.
   readonly #asked = new Float64Array(MODES);
@@ -58,17 +67,17 @@ export class ReadIndex {
   readonly #index = new Float64Array(MODES);
   readonly #askTick = new Float64Array(MODES);
   /**
-   * When the awaited request was first sent, and how long the previous one took. Retrying a distant leader too early
-   * only delays the response.
+   * For each mode, the tick at which the pending request was first sent, and how many ticks the previous request took.
+   * The retry timeout grows with that duration, because retrying a distant leader too early only delays the response.
    */
   readonly #sinceTick = new Float64Array(MODES);
   readonly #tookTicks = new Float64Array(MODES);
   readonly #askedMember = new Int32Array(MODES);
   // The leader's side: DEPTH entries per member and mode. An entry with round 0 is free.
-  readonly #round = new Float64Array(PLACES);
-  readonly #roundIndex = new Float64Array(PLACES);
-  readonly #theirSerial = new Float64Array(PLACES);
-  readonly #theirNonce = new Float64Array(PLACES);
+  readonly #round = new Float64Array(ENTRIES);
+  readonly #roundIndex = new Float64Array(ENTRIES);
+  readonly #theirSerial = new Float64Array(ENTRIES);
+  readonly #theirNonce = new Float64Array(ENTRIES);
   #pending = 0;
   /** The serial number of the leadership that the stored requests belong to, or PASSED_ON. */
   #keptFor = PASSED_ON;
@@ -80,7 +89,10 @@ export class ReadIndex {
 
   // --- the follower's side ---
 
-  /** Requests a read index for the reads that are waiting now. Returns the serial number whose response covers them. */
+  /**
+   * Requests a read index for the reads that are waiting now, and returns a serial number. Those reads may use the read
+   * index once `answered(mode)` has reached that number.
+   */
   ask(mode: number): number {
     assert(mode === READ_BY_ROUND || mode === READ_BY_LEASE, 'a read must be confirmed by a round or by a lease');
     if (this.#isAwaited(mode)) {
@@ -107,7 +119,7 @@ export class ReadIndex {
     return this.#answered[mode];
   }
 
-  /** Returns the read index from that response. */
+  /** Returns the read index from the newest response for this mode. */
   indexOf(mode: number): Slot {
     return this.#index[mode] as Slot;
   }
@@ -161,7 +173,7 @@ export class ReadIndex {
     for (let mode = 0; mode < MODES; mode++) {
       if (!this.#isAwaited(mode)) continue;
       const since = state.tick - (this.#askTick[mode] as Tick);
-      const patience = Math.min(retryTicks + this.#tookTicks[mode], PATIENCE_MAX * retryTicks);
+      const patience = Math.min(retryTicks + this.#tookTicks[mode], RETRY_FACTOR_MAX * retryTicks);
       const isLate = since >= patience || this.#askedMember[mode] !== state.wayToLeader;
       if (isLate && since > 0) this.#begin(mode);
     }
@@ -191,14 +203,16 @@ export class ReadIndex {
   }
 
   /**
-   * Stores a request. A leader stores rounds and a relay stores serial numbers, so a change of role clears the table.
+   * Stores a member's request until it can be answered. A leader passes a heartbeat round as `round`, while a relaying
+   * follower passes the serial number of its own request. The two are not comparable, so a change of role or leadership
+   * clears all stored requests.
    */
   #keep(message: Float64Array, mode: number, round: number, index: Slot): void {
     const keptFor = this.#state.role === LEADER ? this.#state.leadershipSerial : PASSED_ON;
     if (keptFor !== this.#keptFor) this.clear();
     this.#keptFor = keptFor;
     const from = message[M_FROM] as MemberIndex;
-    const place = this.#placeFor((from * MODES + mode) * DEPTH);
+    const place = this.#entryFor((from * MODES + mode) * DEPTH);
     this.#round[place] = round;
     this.#roundIndex[place] = index;
     this.#theirSerial[place] = message[READ_INDEX_SERIAL];
@@ -207,9 +221,10 @@ export class ReadIndex {
   }
 
   /**
-   * Returns a free entry, or else that of the newer request. The older one is kept, so that retries cannot starve it.
+   * Chooses which of the two entries starting at `first` stores a new request: a free entry, or else the entry of the
+   * newer request. The older request is never overwritten, so that retries cannot starve it.
    */
-  #placeFor(first: number): number {
+  #entryFor(first: number): number {
     if (this.#round[first] === 0) return first;
     return this.#round[first + 1] === 0 || this.#round[first + 1] > this.#round[first] ? first + 1 : first;
   }
@@ -222,7 +237,7 @@ export class ReadIndex {
   onConfirmed(confirmed: number): void {
     if (this.#pending === 0) return;
     let pending = 0;
-    for (let place = 0; place < PLACES; place++) {
+    for (let place = 0; place < ENTRIES; place++) {
       const round = this.#round[place];
       if (round === 0) continue;
       const from = Math.floor(place / (MODES * DEPTH));
@@ -250,7 +265,8 @@ export class ReadIndex {
   // --- relaying ---
 
   /**
-   * Relays the request of a member that cannot reach the leader. This follower's next request covers both.
+   * Relays the request of a member that cannot reach the leader. This follower requests a read index of its own, and
+   * passes the leader's response on to that member.
    *
    * ensures R6: the index is taken after the request arrived (S20)
    */
@@ -260,7 +276,10 @@ export class ReadIndex {
     this.#keep(message, mode, this.ask(mode), 0);
   }
 
-  /** For relayed requests, `#round` holds the serial number of this replica's own request. */
+  /**
+   * Answers the relayed requests that the leader's latest response covers. For a relayed request, `#round` holds the
+   * serial number of the request that this replica made on its behalf.
+   */
   #answerPassedOn(mode: number): void {
     for (let from = 0; from < MEMBERS_MAX; from++) {
       for (let place = (from * MODES + mode) * DEPTH, end = place + DEPTH; place < end; place++) {

@@ -40,7 +40,7 @@ import type { Rejoin } from './rejoin.ts';
 import { LEADER, type ReplicaState } from './replica-state.ts';
 
 /** The mask of all member indexes. */
-const EVERYBODY = 2 ** MEMBERS_MAX - 1;
+const ALL_MEMBERS = 2 ** MEMBERS_MAX - 1;
 
 export interface EpochRoles {
   proposer: Proposer;
@@ -56,7 +56,7 @@ export class Reconfiguration {
   readonly #state: ReplicaState;
   readonly #roles: EpochRoles;
   /** The last epoch boundary that `afterStep` has handled. */
-  #toldBorder: Slot = 0;
+  #handledBoundary: Slot = 0;
   #askTick: Tick = 0;
 
   constructor(state: ReplicaState, roles: EpochRoles) {
@@ -80,8 +80,8 @@ export class Reconfiguration {
   }
 
   /**
-   * Returns true if the member takes part in this epoch. One that is still rejoining might find no peer to help it in
-   * the next.
+   * Returns true if the member is this replica or has recently answered its heartbeats. A member that is still
+   * rejoining after losing its state does not answer, and might find no peer to help it rejoin in the next epoch.
    */
   isFit(member: MemberIndex): boolean {
     return member === this.#state.configuration.self || this.#roles.contact.takesPart(member);
@@ -93,13 +93,13 @@ export class Reconfiguration {
   }
 
   /**
-   * Called after every step. A leader that has reached the boundary announces it with a heartbeat, because no further
-   * proposal would (M21).
+   * Called after every step. When a leader has learned the epoch's last slot, it announces its commit watermark with a
+   * heartbeat, because no further ACCEPT will carry the watermark (rule M21). A candidate steps down.
    */
   afterStep(): void {
     const { role, nextEpochSlot } = this.#state;
-    if (nextEpochSlot === 0 || nextEpochSlot === this.#toldBorder) return;
-    this.#toldBorder = nextEpochSlot;
+    if (nextEpochSlot === 0 || nextEpochSlot === this.#handledBoundary) return;
+    this.#handledBoundary = nextEpochSlot;
     if (role === LEADER) this.#roles.election.heartbeat();
     else this.#roles.proposer.stepDown();
   }
@@ -133,7 +133,11 @@ export class Reconfiguration {
     return this.#begin(next);
   }
 
-  /** The previous leader, or else the next voter after it, campaigns at once instead of waiting for a timeout. */
+  /**
+   * Starts the epoch `next`, emits its WAL record and returns the record's persist sequence. The previous leader
+   * campaigns at once instead of waiting for a timeout. If it is no longer a voter, the next voter in index order does
+   * so.
+   */
   #begin(next: Configuration): Sequence {
     const state = this.#state;
     const { promisedBallot, commitWatermark: nextEpochSlot, leaderHint } = state;
@@ -160,8 +164,8 @@ export class Reconfiguration {
   }
 
   /**
-   * True if a slot of this epoch is known to be chosen. Its voters then hold all earlier slots (M8), so removed members
-   * may stop (M10).
+   * True if at least one slot of the current epoch is known to be chosen. The epoch's voters then hold all earlier
+   * slots (rule M8), so removed members may stop serving (rule M10).
    */
   get isFounded(): boolean {
     const { firstSlot, commitWatermark, configuration } = this.#state;
@@ -171,19 +175,21 @@ export class Reconfiguration {
   }
 
   /**
-   * A removed member polls the new epoch's progress until it may stop (M10). It asks every member index, because the
-   * members that it knows may have been removed too.
+   * On a removed member, polls the new epoch's commit watermark until a slot of that epoch is chosen and the member may
+   * stop (rule M10). The query goes to every member index, because the members that this node knows may have been
+   * removed too.
    */
   onTick(): void {
     const state = this.#state;
     const { configuration, tick, timing, nextEpochSlot } = state;
-    // A member that can only learn polls too, because the other members of its epoch may be gone.
+    // A current member also polls if it is not allowed to vote and may only learn chosen values, because the other
+    // members of its epoch may be gone.
     const isStranded = state.isSuperseded || (state.isRejoining && !state.isUnverified && state.isQuorumAlone);
     const isContent = configuration.isMember ? !isStranded : configuration.isKnown && this.isFounded;
     if (nextEpochSlot !== 0 || isContent) return;
     if (tick - this.#askTick < (configuration.isKnown ? timing.retryTicks : timing.electionTimeoutTicks)) return;
     this.#askTick = tick;
-    const at = state.send(STATUS_QUERY, EVERYBODY & ~state.selfBit, 0);
+    const at = state.send(STATUS_QUERY, ALL_MEMBERS & ~state.selfBit, 0);
     state.outbox.words[at + M_BALLOT] = state.promisedBallot;
     state.outbox.words[at + M_COMMIT] = state.commitWatermark;
   }
@@ -204,19 +210,19 @@ export class Reconfiguration {
       this.#roles.replica.catchUp.onFetch(message);
       return false;
     }
-    const isQuestion = kind === PREPARE || kind === HEARTBEAT || kind === STATUS_QUERY;
+    const isRequest = kind === PREPARE || kind === HEARTBEAT || kind === STATUS_QUERY;
     const { epoch, isMember } = state.configuration;
     const isFormer = kind === STATUS_QUERY && message[M_EPOCH] === epoch && isMember;
     if (message[M_EPOCH] < epoch || isFormer) {
-      if (isQuestion && !state.isRejoining) this.#roles.election.answerStatus(message);
+      if (isRequest && !state.isRejoining) this.#roles.election.answerStatus(message);
       return false;
     }
     // Accept only the next slot, because a later one may lie beyond this epoch's boundary.
     if (kind === LEARNED) return state.nextEpochSlot === 0 && message[M_SLOT] === state.commitWatermark;
-    if (!isQuestion && kind !== ACCEPT && kind !== STATUS_REPLY) return false;
+    if (!isRequest && kind !== ACCEPT && kind !== STATUS_REPLY) return false;
     this.#roles.replica.catchUp.note(from, message[M_COMMIT]);
-    // Slots learned before a restart must advance the watermark here, because this epoch has no leader left to trigger
-    // that.
+    // Advance the watermark over slots that were learned before a restart. Normally a leader's message triggers this,
+    // but this replica's epoch no longer has a leader.
     this.#roles.learner.maybeAdvance();
     return false;
   }

@@ -53,8 +53,10 @@ export function recoverEpoch(
 }
 
 /**
- * ensures W1: the promise covers every promise and vote recovered so far, and none of its attempts is answered again
- * (I1, I9)
+ * Restores the promise of `ballot` from a promise or vote record.
+ *
+ * ensures W1: the promise is at least the ballot of every promise and vote recovered so far, and no
+ *         PREPARE for the promised ballot is answered again (I1, I9)
  */
 export function recoverPromise(state: ReplicaState, ballot: Ballot, sequence: Sequence): void {
   assert(ballot > 0 && ballot < BALLOT_CHOSEN, 'a promise names a ballot');
@@ -74,8 +76,8 @@ export function recoverPromise(state: ReplicaState, ballot: Ballot, sequence: Se
 }
 
 /**
- * Applies a record that repeats the durable state. It is not a new promise, so a replica that lost its state keeps
- * rejoining.
+ * Applies a PERSIST_MARK record, which repeats the promise and truncation point so that older records can be deleted.
+ * The record is not a new promise, so a replica that lost its state keeps rejoining.
  */
 export function recoverMark(state: ReplicaState, ballot: Ballot, truncationPoint: Slot, sequence: Sequence): void {
   const wasRejoining = state.isRejoining;
@@ -86,8 +88,9 @@ export function recoverMark(state: ReplicaState, ballot: Ballot, truncationPoint
 }
 
 /**
- * Records that the log has a gap here, so the replica must rejoin. Learned values are kept and votes are dropped. A
- * later promise record ends this state, because a replica makes no promise while it rejoins.
+ * Records that WAL records are missing at this point of recovery, so the replica must rejoin before it votes again.
+ * Learned values are kept and votes are dropped. If a promise record follows in the WAL, the rejoin had completed,
+ * because a replica makes no promise while it rejoins.
  *
  * ensures W2: no vote remains, and only learned values stay recorded (I21)
  */
@@ -104,9 +107,10 @@ export function recoverLostState(state: ReplicaState): void {
 }
 
 /**
- * Marks the replica as unverified: its directory may be an old copy, so the recovered records are true but may be
- * incomplete. A replica that is already known to have lost state stays so. With `isRolledBack`, peers know that records
- * are missing, so it does not even take part in a unanimous election (I24). Its votes are kept.
+ * Marks the replica as unverified: its data directory may be an old copy, so the recovered records are correct but may
+ * be incomplete. The recovered votes are kept. This has no effect on a replica that is already known to have lost
+ * state. `isRolledBack` means that peers know that records are missing. The replica then takes part in no election
+ * until it has rejoined, not even one in which all voters promise (rule I24).
  */
 export function recoverUnverified(state: ReplicaState, isRolledBack = false): void {
   if (state.isRejoining) return;

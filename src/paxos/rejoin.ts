@@ -43,7 +43,9 @@ const NONCE_MAX = 2 ** 31 - 1;
 export class Rejoin {
   readonly #state: ReplicaState;
   readonly #acceptor: Acceptor;
-  /** Identifies this run's queries, so that responses to an earlier run are ignored. */
+  /**
+   * A random number, sent with every query, that lets this replica ignore responses to queries from before its restart.
+   */
   readonly #nonce: number;
   #answeredMembers = 0;
   #floor: Ballot = 0;
@@ -56,15 +58,18 @@ export class Rejoin {
   }
 
   /**
-   * Starts over in a new epoch. This replica may have voted in it before the loss, so that epoch's members must be
-   * asked (M16).
+   * Restarts the rejoin in a new epoch. This replica may have voted in the new epoch before it lost its state, so it
+   * must ask that epoch's voters for their promises (rule M16).
    */
   beginEpoch(): void {
     this.#answeredMembers = 0;
     if (this.#state.isUnverified) this.#state.isRejoining = true;
   }
 
-  /** Only voters are asked. A candidate is a voter and promises first, so no standby knows a higher ballot. */
+  /**
+   * The mask of members that must report their promise: all other voters. Standbys need not be asked, because every
+   * ballot was first promised by its candidate, which is a voter.
+   */
   get #asked(): number {
     const { peers, quorums } = this.#state.configuration;
     return peers & quorums.voters;
@@ -76,8 +81,8 @@ export class Rejoin {
   }
 
   /**
-   * An unverified replica that sees a leader polls faster, because the cluster cannot survive a failure until it is
-   * verified.
+   * The interval between rejoin queries. An unverified replica (its data may be a stale copy) polls faster once it
+   * knows a leader, because the cluster cannot survive a failure until this replica is verified.
    */
   get #pauseTicks(): Tick {
     const { isRejoining, leaderHint, timing } = this.#state;
@@ -91,16 +96,16 @@ export class Rejoin {
   }
 
   /**
-   * Returns true for the ballot of a leader that was elected before this rejoin. It is asked for a new ballot instead
-   * of being rejected.
+   * Returns true if this replica is unverified and `ballot` belongs to a leader that was elected before this rejoin.
+   * Such a leader's messages are ignored rather than rejected, and the leader is asked to take a higher ballot.
    */
   ignores(ballot: Ballot): boolean {
     return this.#state.isUnverified && ballot <= this.#floor;
   }
 
   /**
-   * Returns true if a PREPARE must be ignored: this replica lost state, or it is unverified and the candidate is too
-   * old to understand that.
+   * Returns true if a PREPARE must be ignored. That is the case while this replica is rejoining, or if it is unverified
+   * and the candidate's software version does not understand the PROMISE_UNVERIFIED flag.
    */
   isSilent(prepare: Float64Array): boolean {
     const state = this.#state;
@@ -119,16 +124,17 @@ export class Rejoin {
   }
 
   /**
-   * Repeats the query until the rejoin is complete. `recoveryEnd` is that of this replica's own leadership, or -1 if it
-   * does not lead.
+   * Repeats the rejoin query until the rejoin is complete. If this replica leads, `recoveryEnd` is the end of the slots
+   * that it recovered in phase 1. Otherwise it is -1.
    */
   onTick(recoveryEnd: Slot): void {
     const state = this.#state;
     if ((!state.isRejoining && !state.isUnverified) || !state.configuration.isMember) return;
     if (recoveryEnd >= 0 && state.commitWatermark >= recoveryEnd) state.isUnverified = false;
     if (this.#asked === 0) {
-      // A replica that lost its state only learns here: it is replaying an epoch in which it was the only voter.
-      if (state.isUnverified) this.#speak();
+      // There is no other voter to ask. An unverified replica resumes voting at once. A replica that lost its state
+      // keeps only learning, because it is replaying an epoch in which it was the only voter.
+      if (state.isUnverified) this.#resumeVoting();
       return;
     }
     if (recoveryEnd >= 0 || (this.#askTick >= 0 && state.tick - this.#askTick < this.#pauseTicks)) return;
@@ -162,7 +168,7 @@ export class Rejoin {
     if (state.commitWatermark < (message[STATUS_REPLY_END] as Slot)) return;
     state.isUnverified = false;
     if (!state.isRejoining) return;
-    this.#speak();
+    this.#resumeVoting();
     this.#acceptor.promise(ballot);
     if (CONTRACTS) ensures(state.promisedBallot > this.#floor, 'J3: the promise must exceed every lost promise');
   }
@@ -173,16 +179,17 @@ export class Rejoin {
     if (ballot > this.#floor) this.#floor = ballot;
     if (!this.#hasFloor) return;
     this.#askTick = -1;
-    if (state.isUnverified) this.#speak();
+    if (state.isUnverified) this.#resumeVoting();
   }
 
   /**
-   * Resumes taking part in the protocol. An earlier run may have campaigned unheard with a ballot that is now used
-   * again, so attempt numbers restart at a random value (I9).
+   * Resumes promising and voting. Before its state was lost, this replica may have campaigned with a ballot that no
+   * peer saw and that it will now use again. PREPARE attempt numbers therefore restart at a random value, so that old
+   * and new responses are not confused (rule I9).
    *
    * ensures J4: an unverified replica has promised a ballot above all that it may have forgotten (I24)
    */
-  #speak(): void {
+  #resumeVoting(): void {
     const state = this.#state;
     if (!state.isRejoining) return;
     assert(this.#hasFloor, 'a member must query the others before it votes again');

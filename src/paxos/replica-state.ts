@@ -44,7 +44,7 @@ export interface ReplicaOptions {
   /** The member that should lead when all are healthy. By default no member is preferred. */
   preferred?: MemberIndex;
   sameValue: SameValue;
-  /** An outbox to reuse, from an earlier run of this member. */
+  /** An outbox to reuse, taken from the replica object that this member had before it restarted. */
   outbox?: Outbox;
   /** Another replica on this thread, whose outbox memory this one shares. */
   sibling?: { readonly outbox: Outbox } | undefined;
@@ -78,7 +78,7 @@ export class ReplicaState {
   role = FOLLOWER;
   /** Incremented each time this replica becomes leader. [proposer] */
   leadershipSerial = 0;
-  /** True if an operator requested this leadership. [election] */
+  /** True if this replica leads because an operator transferred leadership to it. [election] */
   isAppointed = false;
   /** The factor by which this replica stretches its timeouts as candidate and leader. [election] */
   timeoutFactor = 1;
@@ -94,23 +94,27 @@ export class ReplicaState {
   /** The ballot and attempt of the last PREPARE that was answered (I9). [acceptor] */
   answeredBallot: Ballot = 0;
   answeredAttempt = 0;
-  /** The attempt number of the last PREPARE sent. It counts across all campaigns of a run (I9). [proposer, rejoin] */
+  /** The attempt number of the last PREPARE sent. It is not reset between campaigns (rule I9). [proposer, rejoin] */
   lastAttempt = 0;
   /**
    * True while this replica may have lost promises and votes, and must only learn (S12). [set by recovery, cleared by
    * rejoin]
    */
   isRejoining = false;
-  /** While rejoining, true if the WAL records the reason, and false if the data directory does. [recovery] */
+  /**
+   * Says why the replica is rejoining. True if a WAL record shows that state was lost, and false if the data directory
+   * may be an old copy. [recovery]
+   */
   hasLostState = false;
   /**
-   * True if the log is intact but may be an old copy, or may be empty in place of an earlier one (I24). This replica
-   * then votes only above the others' promises, and flags its PROMISE. [set by recovery, cleared by rejoin]
+   * True if the WAL is intact but may be incomplete, because it may be an old copy or an empty replacement of an
+   * earlier WAL (rule I24). This replica then votes only in ballots above the other voters' promises, and sets
+   * PROMISE_UNVERIFIED in its PROMISE. [set by recovery, cleared by rejoin]
    */
   isUnverified = false;
   /** The newest epoch that another node has announced, or 0. The worker sets it. */
   announcedEpoch = 0;
-  /** True while this replica must not lead, because its node may be outdated (T19). The worker sets it. */
+  /** True while this replica must not lead, because its node's data may be outdated (rule T19). The worker sets it. */
   isHeld = false;
   /** True if the snapshot that precedes the log is missing. This replica then votes but does not lead. [recovery] */
   lacksImage = false;
@@ -125,15 +129,24 @@ export class ReplicaState {
    * [worker]
    */
   mayLead = true;
-  /** The serial number of the leadership that has proposed its last value before a transfer. [worker] */
+  /**
+   * The `leadershipSerial` of a leadership that has stopped proposing because it is about to be transferred, or -1.
+   * [worker]
+   */
   lastLeadership = -1;
   /** The member that should lead when all are healthy, or -1. [worker] */
   preferred: MemberIndex = -1;
-  /** The application's number, which is sent with this member's promises and heartbeat responses. [worker] */
+  /**
+   * A number that the application sets for this member. It is sent with the member's promises and heartbeat responses.
+   * [worker]
+   */
   payload = 0;
   /** The last payload received from each other member. [proposer, leader heartbeat] */
   readonly payloads = new Int32Array(MEMBERS_MAX);
-  /** The ballot whose leader permanently gave up its lease for this member's campaigns, or 0 (S21). [election] */
+  /**
+   * The ballot of a leader that permanently gave up its lease so that this member could campaign, or 0 (rule S21).
+   * [election]
+   */
   releasedBallot: Ballot = 0;
   /** The highest ballot seen in any message. The next campaign uses a higher round. [all roles] */
   seenBallot: Ballot = 0;
@@ -152,8 +165,8 @@ export class ReplicaState {
    */
   nextEpochSlot: Slot = 0;
   /**
-   * The current epoch's first slot, or -1 in the first epoch. The leader fills it at once, so that removed members can
-   * stop (M10). [reconfiguration]
+   * The current epoch's first slot, or -1 in the first epoch. A new leader proposes a value for this slot at once,
+   * because removed members keep serving until the slot is chosen (rule M10). [reconfiguration]
    */
   firstSlot: Slot = -1;
   /** The slot of the last stop-sign that this replica voted for, or -1. [acceptor] */
@@ -186,21 +199,25 @@ export class ReplicaState {
   }
 
   /**
-   * True if this replica must only learn, because other nodes have announced a later epoch and its own log cannot be
-   * trusted to say where this one ends (M26). A shard may lag one epoch behind the announced one and still need its
-   * votes, so a verified sole voter is superseded only from two epochs on.
+   * True if this replica must not vote or lead, and may only learn chosen values. That is the case if other nodes have
+   * announced a later epoch and this replica's log may lack the end of its own epoch (rule M26). A shard can
+   * legitimately be one epoch behind the announced epoch and still need this replica's votes. A sole voter with
+   * verified data is therefore superseded only if it is at least two epochs behind.
    */
   get isSuperseded(): boolean {
     const behind = this.announcedEpoch - this.configuration.epoch;
     return behind > 0 && (this.isRejoining || this.isUnverified || (behind > 1 && this.isQuorumAlone));
   }
 
-  /** The member to send leader requests to: the relay if there is one, else the leader, else -1. */
+  /**
+   * The member to which requests for the leader are sent: the relay if the leader is reachable only through another
+   * member, else the leader itself, or -1 if no leader is known.
+   */
   get wayToLeader(): MemberIndex {
     return this.relay >= 0 ? this.relay : this.leaderHint;
   }
 
-  /** True if this leader has proposed its last value before a transfer. */
+  /** True if this leader has stopped proposing because it is about to transfer leadership. */
   get isLeaving(): boolean {
     return this.lastLeadership === this.leadershipSerial;
   }
@@ -231,7 +248,10 @@ export class ReplicaState {
     this.outbox.epoch = configuration.epoch;
   }
 
-  /** True if this replica has voted for a stop-sign that is still open. It grants no lease meanwhile (S10). */
+  /**
+   * True if this replica has voted for a stop-sign whose slot is not yet below the commit watermark. The replica grants
+   * no lease during that time (rule S10).
+   */
   get hasVotedForStop(): boolean {
     const { window, stopSlot } = this;
     return window.contains(stopSlot) && isStopSign(window.valueLength[window.index(stopSlot)]);

@@ -62,8 +62,8 @@ export class Replica {
   readonly #acceptor: Acceptor;
   readonly #learner: Learner;
   readonly #proposer: Proposer;
-  readonly #contact: LeaderHeartbeat;
-  readonly #followerContact: FollowerHeartbeat;
+  readonly #leaderHeartbeat: LeaderHeartbeat;
+  readonly #followerHeartbeat: FollowerHeartbeat;
   readonly leasePromise: LeaseGrant;
   /** Requests read indexes as a follower, and answers them as the leader. */
   readonly reads: ReadIndex;
@@ -84,16 +84,16 @@ export class Replica {
     this.#proposer = new Proposer(this.state, this.#acceptor, this.#learner);
     this.state.preferred = options.preferred ?? -1;
     this.leasePromise = new LeaseGrant(this.state, terms);
-    this.#contact = new LeaderHeartbeat(this.state, new Lease(this.state, terms));
-    this.#election = new Election(this.state, this.#proposer, this.#contact, this.leasePromise, prng);
+    this.#leaderHeartbeat = new LeaderHeartbeat(this.state, new Lease(this.state, terms));
+    this.#election = new Election(this.state, this.#proposer, this.#leaderHeartbeat, this.leasePromise, prng);
     this.catchUp = new CatchUp(this.state);
     this.#rejoin = new Rejoin(this.state, this.#acceptor, prng.fork('rejoin'));
     this.reads = new ReadIndex(this.state, prng.fork('reads'));
-    this.place = new PreferredLeader(this.state, this.#contact, this.catchUp, prng.fork('place'));
+    this.place = new PreferredLeader(this.state, this.#leaderHeartbeat, this.catchUp, prng.fork('place'));
     this.rest = new Quiescence(this.state, { catchUp: this.catchUp, place: this.place, reads: this.reads });
-    const roles = { replica: this, proposer: this.#proposer, contact: this.#contact, election: this.#election };
+    const roles = { replica: this, proposer: this.#proposer, contact: this.#leaderHeartbeat, election: this.#election };
     const followers = { leasePromise: this.leasePromise, learner: this.#learner, rejoin: this.#rejoin };
-    this.#followerContact = new FollowerHeartbeat(this.state, this.#acceptor, { ...followers, rest: this.rest });
+    this.#followerHeartbeat = new FollowerHeartbeat(this.state, this.#acceptor, { ...followers, rest: this.rest });
     this.epochs = new Reconfiguration(this.state, { ...roles, ...followers });
   }
 
@@ -109,7 +109,10 @@ export class Replica {
     return this.state.commitWatermark;
   }
 
-  /** Handles one message from another member. If it has a value, the driver must have staged it. */
+  /**
+   * Handles one message from another member. If the message carries a value, the driver must already have staged the
+   * value's bytes.
+   */
   step(message: Float64Array): void {
     const state = this.state;
     assert(this.outbox.count === 0, 'the outbox was drained');
@@ -191,7 +194,7 @@ export class Replica {
         break;
       case TRANSFER:
         if (this.state.isRejoining) break;
-        this.#followerContact.hearLast(message);
+        this.#followerHeartbeat.hearLast(message);
         this.#election.onTransfer(message);
         break;
       default:
@@ -241,7 +244,7 @@ export class Replica {
   #onAccepted(message: Float64Array): void {
     this.#noteCommit(message);
     if (this.isLeader && message[M_BALLOT] === this.#proposer.ballot)
-      this.#contact.onContact(message[M_FROM] as MemberIndex);
+      this.#leaderHeartbeat.onContact(message[M_FROM] as MemberIndex);
     this.#proposer.onAccepted(message);
   }
 
@@ -251,20 +254,20 @@ export class Replica {
     this.#noteCommit(message);
     if (!this.state.isRejoining && this.#rejoin.ignores(ballot)) return;
     if (ballot < this.state.promisedBallot) {
-      this.#followerContact.reject(from, ballot);
+      this.#followerHeartbeat.reject(from, ballot);
       return;
     }
     this.#follow(from, ballot);
     if (this.state.isRejoining) this.#learner.maybeAdvance();
-    else this.#followerContact.answer(message);
+    else this.#followerHeartbeat.answer(message);
   }
 
   #onHeartbeatReply(message: Float64Array): void {
     this.#noteCommit(message);
     if (!this.isLeader || message[M_BALLOT] !== this.#proposer.ballot) return;
-    this.#contact.onAnswer(message);
+    this.#leaderHeartbeat.onAnswer(message);
     this.rest.onReply(message);
-    this.reads.onConfirmed(this.#contact.confirmedRound);
+    this.reads.onConfirmed(this.#leaderHeartbeat.confirmedRound);
   }
 
   /** A leader answers the request. A follower relays it, because the sender cannot reach the leader. */
@@ -288,8 +291,8 @@ export class Replica {
     this.epochs.afterStep();
     if (state.role !== LEADER || state.leadershipSerial === this.#serialSeen) return;
     this.#serialSeen = state.leadershipSerial;
-    this.#contact.reset();
-    if (this.#proposer.hasProposedStop) this.#contact.endReads();
+    this.#leaderHeartbeat.reset();
+    if (this.#proposer.hasProposedStop) this.#leaderHeartbeat.endReads();
     this.reads.clear();
     this.#election.heartbeat();
   }
@@ -298,22 +301,22 @@ export class Replica {
   tick(): void {
     assert(this.outbox.count === 0, 'the outbox was drained');
     this.state.tick += 1;
-    this.rest.onTick(this.#contact.roundSerial + 1);
+    this.rest.onTick(this.#leaderHeartbeat.roundSerial + 1);
     this.#proposer.onTick();
     this.epochs.onTick();
     const { isSuperseded, isHeld } = this.state;
     if (isSuperseded || isHeld) this.#proposer.stepDown();
     if (!isSuperseded) this.#rejoin.onTick(this.isLeader ? this.#proposer.recoveryEnd : -1);
     if (!isSuperseded && !this.state.isRejoining) this.#election.onTick();
-    // Slots that were recovered as learned will not be fetched, and there is no leader to advance the watermark over
-    // them.
+    // A deferred campaign may be waiting for slots that WAL recovery restored as learned. Catch-up does not fetch such
+    // slots, and there is no leader whose message would advance the watermark over them.
     if (this.#election.campaignAt > 0) this.#learner.maybeAdvance();
     this.catchUp.onTick();
     this.reads.onTick();
-    const home = this.isLeader ? this.place.onTick() : -1;
-    if (home >= 0) this.#contact.transfer(this.#proposer.ballot, home, false);
+    const successor = this.isLeader ? this.place.onTick() : -1;
+    if (successor >= 0) this.#leaderHeartbeat.transfer(this.#proposer.ballot, successor, false);
     this.#afterStep();
-    // A quiesced follower that sends anything has lost its leader, and must wake up.
+    // A quiesced follower sends messages on a tick only if it has lost its leader, so it must leave quiescence.
     if (this.state.isQuiesced && !this.isLeader && this.outbox.count > 0) this.rest.wake();
   }
 
@@ -344,8 +347,9 @@ export class Replica {
   }
 
   /**
-   * Continues after a peer's snapshot of all slots below `watermark`. A leader steps down, because others are ahead of
-   * it. `next` is the snapshot's configuration if that belongs to a later epoch (M13).
+   * Reports that a peer's snapshot of all slots below `watermark` has been installed. A leader steps down, because
+   * other members are ahead of it. If the snapshot belongs to a later epoch, `next` is that epoch's configuration (rule
+   * M13).
    */
   install(watermark: Slot, bytes: number, next?: Configuration): void {
     assert(this.outbox.count === 0, 'the outbox was drained');
@@ -357,12 +361,12 @@ export class Replica {
 
   /** True if reads may be answered without a heartbeat round, as of the last clock reading. */
   get holdsLease(): boolean {
-    return this.#contact.lease.holds();
+    return this.#leaderHeartbeat.lease.holds();
   }
 
-  /** See `Lease.writeEnd`. */
+  /** Writes the lease's expiry time in milliseconds to `end[at]`, or 0 if no lease is held. See `Lease.writeEnd`. */
   writeLeaseEnd(end: Float64Array, at: number): void {
-    this.#contact.lease.writeEnd(end, at);
+    this.#leaderHeartbeat.lease.writeEnd(end, at);
   }
 
   /**
@@ -375,9 +379,12 @@ export class Replica {
     return this.#election.heartbeat();
   }
 
-  /** All rounds up to this number are confirmed. */
+  /**
+   * The highest heartbeat round that an accept quorum has answered. Reads that waited for this round or an earlier one
+   * are confirmed.
+   */
   get confirmedRound(): number {
-    return this.#contact.confirmedRound;
+    return this.#leaderHeartbeat.confirmedRound;
   }
 
   /**
@@ -388,13 +395,15 @@ export class Replica {
     return this.#proposer.recoveryEnd;
   }
 
-  /** Reads confirmed by a round that starts now must wait until all slots below this are applied (S20). */
+  /** The read index for reads that arrive now: they may run once all slots below it are applied (rule S20). */
   get readIndex(): Slot {
     const end = this.#proposer.readFloor;
     return this.state.commitWatermark > end ? this.state.commitWatermark : end;
   }
 
-  /** Makes the later reads of this leadership wait for everything that it has proposed so far. */
+  /**
+   * Raises the read index, so that later reads under this leadership wait until every slot proposed so far is applied.
+   */
   holdReads(): void {
     this.#proposer.readFloor = this.state.window.nextSlot;
   }
@@ -409,13 +418,13 @@ export class Replica {
   transfer(member: MemberIndex, isAppointed = false): void {
     assert(this.outbox.count === 0, 'the outbox was drained');
     this.rest.recordActivity();
-    if (this.isLeader) this.#contact.transfer(this.#proposer.ballot, member, isAppointed);
+    if (this.isLeader) this.#leaderHeartbeat.transfer(this.#proposer.ballot, member, isAppointed);
     if (this.state.isLeaving) this.#election.promised();
   }
 
   /**
-   * Reports that the member's thread or process is down. If a quiesced follower followed it, the worker wakes that
-   * group.
+   * Reports that the member's thread or process is down. A leader leaves quiescence, and a follower of that member
+   * shortens its election timeout. Waking a quiesced follower is left to the worker.
    */
   suspect(member: MemberIndex): void {
     if (this.isLeader) this.rest.wake();

@@ -35,7 +35,7 @@ export class SlotWindow {
   readonly valueCrc = new Int32Array(SLOTS);
   /** 1 if the slot has a value in this replica's log. */
   readonly recorded = new Uint8Array(SLOTS);
-  /** 1 if that value is known to be chosen. */
+  /** 1 if the slot's recorded value is known to be chosen. */
   readonly learned = new Uint8Array(SLOTS);
 
   readonly proposal = new Uint8Array(SLOTS);
@@ -47,7 +47,7 @@ export class SlotWindow {
   readonly reportedCrc = new Int32Array(SLOTS);
   /** The mask of members that reported the vote with `reportedBallot`. */
   readonly reportedHolders = new Int32Array(SLOTS);
-  /** The mask of members whose current response has been counted for the slot. */
+  /** The mask of members whose vote for the slot has been counted in their current phase 1 response. */
   readonly reportedMembers = new Int32Array(SLOTS);
 
   get base(): Slot {

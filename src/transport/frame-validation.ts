@@ -31,7 +31,7 @@ export function isValidFrame(words: Int32Array, word: number, size: number, from
   if ((type & 0xff) !== from || kind === 0 || kind >= MESSAGE_KINDS) return false;
   if (words[word + FRAME_GROUP_WORD] >>> 0 >= groups) return false;
   if (isStopSign(words[word + FRAME_VALUE_LENGTH_WORD]) && !mayStop(kind)) return false;
-  return areNumbersSound(words, word);
+  return areNumbersValid(words, word);
 }
 
 /** Only messages that describe a slot's value may carry the stop-sign flag. */
@@ -40,7 +40,7 @@ function mayStop(kind: number): boolean {
 }
 
 /** Ballot, slot and watermark must not be negative. The two AUX fields may also be -1, which means absent. */
-function areNumbersSound(words: Int32Array, word: number): boolean {
+function areNumbersValid(words: Int32Array, word: number): boolean {
   if (words[word + FRAME_BALLOT_WORD + 1] >>> 0 >= HIGH_WORD_END) return false;
   if (words[word + FRAME_SLOT_WORD + 1] >>> 0 >= HIGH_WORD_END) return false;
   if (words[word + FRAME_COMMIT_WORD + 1] >>> 0 >= HIGH_WORD_END) return false;

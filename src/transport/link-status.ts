@@ -42,7 +42,7 @@ import {
   LINK_UP,
 } from '../platform/memory/layout.ts';
 
-/** The line that counts connections from peers that did not authenticate as a member. */
+/** The index of the status entry that counts connections from peers that did not authenticate as a member. */
 export const STRANGERS_LINE = MEMBERS_MAX;
 const LINES = MEMBERS_MAX + 1;
 
@@ -68,7 +68,10 @@ export function isLinkUp(block: SharedArrayBuffer, line: number): boolean {
   return Atomics.load(new Int32Array(block), line * LINE_WORDS + LINK_STATE_WORD) === LINK_UP;
 }
 
-/** Writes one line of the block. After a worker restart it keeps the existing counters and marks the link as down. */
+/**
+ * Writes one member's entry in the shared link status memory. A new writer, such as one created after a worker restart,
+ * keeps the existing counters and marks the link as down.
+ */
 export class LinkStatusWriter {
   readonly #words: Int32Array;
   readonly #line: number;
@@ -94,7 +97,10 @@ export class LinkStatusWriter {
     this.#store(LINK_STATE_WORD, LINK_CONNECTING);
   }
 
-  /** The state is stored last, so a reader that sees the link as up also sees the other fields. */
+  /**
+   * Marks the link as up. The state word is stored last, so a reader that sees the link as up also sees its new number
+   * and channel kind.
+   */
   setUp(kind: ChannelKind, linkNumber: number): void {
     this.#store(LINK_NUMBER_WORD, linkNumber);
     this.setKind(kind);
@@ -152,7 +158,9 @@ export class LinkStatusWriter {
   }
 }
 
-/** Reads one line. `line` is a member index or STRANGERS_LINE. */
+/**
+ * Reads the status of one link from shared memory. `line` is a member index, or STRANGERS_LINE for unidentified peers.
+ */
 export function readLinkStatus(block: SharedArrayBuffer, line: number): LinkSnapshot {
   assert(line >= 0 && line < LINES, 'the member index must be inside the link status block');
   const words = new Int32Array(block, line * LINE_BYTES, LINE_WORDS);

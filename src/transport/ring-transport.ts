@@ -20,10 +20,13 @@ import { RingConsumer, RingProducer } from '../platform/memory/ring.ts';
 import type { FrameHandler, Transport, WakeKind } from './transport.ts';
 
 const FRAME_ALIGNMENT = 64;
-/** The state word of a link that has no status block. */
+/** A constant state word that always reads as "up". It is used for links that have no shared link status memory. */
 const ALWAYS_UP = new Int32Array([LINK_UP]);
 
-/** The memory of one link. `PeerLinkData` has this shape. */
+/**
+ * The shared memory of one link: its four rings, and the control memory of the thread at the other end. `PeerLinkData`
+ * has the same shape.
+ */
 export interface MemoryLink {
   memberIndex: MemberIndex;
   outboundBulk: SharedArrayBuffer;
@@ -35,7 +38,7 @@ export interface MemoryLink {
   linkStatus?: SharedArrayBuffer;
 }
 
-/** Returns the mechanism that wakes the thread that owns `block`. */
+/** Returns the mechanism that wakes the thread whose shared control memory is `block`. */
 export type WakerOf = (block: SharedArrayBuffer, kind: WakeKind) => Waker;
 
 /** The inbound and outbound rings for one member. */
@@ -46,11 +49,11 @@ class LinkEnds {
   readonly inControl: RingConsumer;
   readonly doorbell: Doorbell;
   /**
-   * True if the link ends at a group worker, which wakes at every tick even without a doorbell. The transport worker
-   * does not.
+   * True if the other end of the rings is a group worker in this process. Such a worker wakes at every tick even if it
+   * is not signaled, whereas the transport worker must be signaled.
    */
   readonly isLocal: boolean;
-  /** Frames were published since the last flush. */
+  /** True if frames were published since the last flush, so the next flush must wake the receiving thread. */
   isRingDue = false;
   /** The number of inbound control frames delivered in the current poll. */
   controlCount = 0;
@@ -94,7 +97,7 @@ export class RingTransport implements Transport {
     return this.linkOfMember[member] !== undefined;
   }
 
-  /** A member came; its place had no link. */
+  /** Adds the link to a new member. There must be no link for that member index yet. */
   add(link: MemoryLink): void {
     assert(link.memberIndex >= 0 && link.memberIndex < MEMBERS_MAX, 'no such member');
     assert(this.linkOfMember[link.memberIndex] === undefined, 'one link per member');

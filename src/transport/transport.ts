@@ -12,13 +12,16 @@ export type FrameHandler = (words: Int32Array, bytes: Uint8Array, offset: number
 export interface Transport {
   /**
    * Reserves a frame of `size` bytes for `member` and returns its offset in `outBytes`. Returns -1 if the link is down
-   * or its ring is full, which the core treats like any lost message. The ring writes the size and record type. The
-   * caller fills in the rest and then calls `publish`.
+   * or its ring is full, which the Paxos layer treats like any lost message. The frame's size and record type are
+   * already written. The caller writes the other header fields and the value, and then calls `publish`.
    */
   claim(member: MemberIndex, size: number, bulk: boolean): number;
   readonly outBytes: Uint8Array;
   readonly outWords: Int32Array;
-  /** Makes the claimed frames visible. With `mayWait`, a worker in this process is not woken for them. */
+  /**
+   * Makes the claimed frames visible to the receiver. With `mayWait`, a receiving worker in this process is not woken,
+   * and finds the frames when it next polls.
+   */
   publish(mayWait?: boolean): void;
   abandon(): void;
   /** Returns true if the bulk stream to `member` has space for a frame of `size` bytes. */
@@ -45,19 +48,25 @@ export interface PeerLinkData {
   outboundControl: SharedArrayBuffer;
   inboundBulk: SharedArrayBuffer;
   inboundControl: SharedArrayBuffer;
-  /** The worker block of the thread that reads the outbound rings. It contains that thread's doorbell. */
+  /**
+   * The shared control memory of the thread that reads the outbound rings. It contains the doorbell that wakes that
+   * thread.
+   */
   peerBlock: SharedArrayBuffer;
-  /** How that thread waits. The default is 'thread'; the transport worker uses 'eventLoop'. */
+  /**
+   * How the thread that reads the outbound rings waits for work. The default is 'thread'; the transport worker uses
+   * 'eventLoop'.
+   */
   wakeKind?: WakeKind;
   /**
-   * The node's link status block. Frames are accepted only while it shows the link as up. Without it, the link is
-   * always up.
+   * The shared memory in which the transport worker publishes link states. Outbound frames are accepted only while it
+   * shows this link as up. If this field is absent, the link is always up.
    */
   linkStatus?: SharedArrayBuffer;
 }
 
 /**
- * A 'thread' sleeps in the addon if that is loaded, and an 'eventLoop' waits with `Atomics.waitAsync`. Each needs its
- * own kind of wake-up.
+ * How a worker waits for work, which determines how it must be woken. A 'thread' worker blocks, inside the native addon
+ * if that is loaded. An 'eventLoop' worker waits with `Atomics.waitAsync`.
  */
 export type WakeKind = 'thread' | 'eventLoop';

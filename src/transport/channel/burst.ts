@@ -28,7 +28,7 @@ import { STREAM_CONTROL } from '../transport.ts';
 
 export const BURST_HEADER_BYTES = 32;
 export const BURST_HEADER_WORDS = BURST_HEADER_BYTES / 4;
-/** "SYNb" in memory order. */
+/** The first word of every burst header. Stored little-endian, its four bytes spell "SYNb". */
 export const BURST_MAGIC = 0x624e5953;
 
 export const BURST_DATA = 1;
@@ -53,7 +53,8 @@ export function burstBytesMax(lane: number): number {
 }
 
 /**
- * Writes the headers of one stream and direction into a circular buffer, which stays valid while the socket reads it.
+ * Writes the burst headers of one stream and direction into a circular buffer. A header stays unchanged there while the
+ * socket is still sending it.
  */
 export class BurstHeaders {
   readonly bytes: Uint8Array;
@@ -73,7 +74,10 @@ export class BurstHeaders {
     this.lane = lane;
   }
 
-  /** Writes the next header and returns its offset in `bytes`. It is overwritten `count` headers later. */
+  /**
+   * Writes the next header and returns its offset in `bytes`. The buffer is circular, so the header is overwritten
+   * after `count` further calls.
+   */
   write(kind: number, length: number, bodyCrc: number, stamp: number): number {
     const slot = (this.sequence >>> 0) % this.count;
     const word = slot * BURST_HEADER_WORDS;

@@ -20,13 +20,16 @@ import type { ChannelKind } from '../../api/status.ts';
 export interface ChannelEvents {
   /**
    * Delivers whole, checksummed records at [offset, offset + size), and returns how many of those bytes the owner took.
-   * If it takes fewer than `size`, the channel stops reading and offers the rest again after `resume`. The memory is
-   * valid only during the call.
+   * If the owner takes fewer than `size`, the channel stops reading and delivers the remaining bytes again after
+   * `resume`. The memory is valid only during the call.
    */
   onRecords(words: Int32Array, bytes: Uint8Array, offset: number, size: number): number;
   /** Reports that the next `size` bytes that were passed to `send` may be overwritten. */
   onReleased(size: number): void;
-  /** Called once when the channel ends, for any reason. It also releases all bytes that are still in flight. */
+  /**
+   * Called once when the channel ends, for any reason. After this call, all sent bytes that were still in flight may be
+   * overwritten.
+   */
   onClosed(reason: Reason, detail: string): void;
 }
 
@@ -34,18 +37,22 @@ export interface Channel {
   readonly kind: ChannelKind;
   /** The libfabric provider, if the channel uses one. */
   readonly provider?: string;
-  /** A number that is unique to this connection (S24). */
+  /**
+   * A number that is unique to this connection, so that data from another connection is recognized and rejected (rule
+   * S24).
+   */
   readonly linkNumber: number;
   /** Returns how many bytes `send` accepts now. It is 0 while too much is in flight. */
   room(): number;
   /**
-   * Sends [offset, offset + size) of `bytes`, which must be the ring's one view of its whole SharedArrayBuffer. `size`
-   * must not exceed `room()`, and the bytes must not change until they are released.
+   * Sends the bytes [offset, offset + size) of an outbound ring. `bytes` must be the same object in every call for that
+   * ring, and must cover the ring's whole SharedArrayBuffer. `size` must not exceed `room()`, and the bytes must not
+   * change until `onReleased` reports them.
    */
   send(bytes: Uint8Array, offset: number, size: number): void;
   /** Transmits everything sent since the last flush, with one system call for many ranges. */
   flush(): void;
-  /** Tells the channel that the receiver has space again. */
+  /** Makes a stalled channel deliver records again, because its owner has space for them. */
   resume(): void;
   /** Closes the channel, and sends the reason to the peer if that is still possible. Idempotent. */
   close(reason: Reason, detail: string): void;
@@ -54,27 +61,34 @@ export interface Channel {
 /** Both channels of a link, indexed by stream. */
 export type ChannelPair = readonly [bulk: Channel, control: Channel];
 
-/** An established link, as a `ChannelUpgrader` sees it. */
+/** What a `ChannelUpgrader` needs from an established socket link in order to negotiate faster channels for it. */
 export interface UpgradeLink {
   readonly memberIndex: number;
-  /** The link number of the underlying sockets. */
+  /** The number that identifies the link's current socket connection. */
   readonly linkNumber: number;
-  /** True at the end that dialed. That end offers the upgrade. */
+  /** True on the node that opened the connection. That node offers the upgrade to faster channels. */
   readonly isDialer: boolean;
   /** True if the peer has authenticated with a certificate. */
   readonly isAuthenticated: boolean;
   readonly remoteAddress: string;
   /** Returns a link number that no connection has used. */
   nextLinkNumber(): number;
-  /** Sends up to NOTE_BYTES_MAX bytes to the peer's upgrader over the control socket. Notes arrive in order. */
+  /**
+   * Sends a note, which is a negotiation message of up to NOTE_BYTES_MAX bytes, to the peer's upgrader over the control
+   * socket. Notes arrive in order.
+   */
   sendNote(bytes: Uint8Array): void;
-  /** Returns the callbacks for one stream of the new pair. `channelOf` must return the channel once it exists. */
+  /**
+   * Returns the callbacks for a new fast channel. `lane` is the channel's stream, bulk or control. `channelOf` must
+   * return the channel once it exists.
+   */
   eventsOf(lane: number, channelOf: () => Channel): ChannelEvents;
   /** Asks the transport worker to poll soon. */
   wake(): void;
   /**
-   * Switches sending to this pair. Frames may already arrive on it once its callbacks exist. If one of its channels
-   * closes, frames go over the sockets again and `onDowngraded` is called.
+   * Switches sending from the sockets to this pair of faster channels. Receiving on them works earlier, as soon as
+   * `eventsOf` has supplied their callbacks. If either channel closes, frames go over the sockets again and
+   * `onDowngraded` is called.
    */
   adopt(pair: ChannelPair): void;
 }
@@ -88,11 +102,14 @@ export interface ChannelUpgrader {
 }
 
 export interface UpgradeSession {
-  /** Receives a note from the peer's upgrader of the same kind. */
+  /** Receives a negotiation message from the peer's upgrader for the same mechanism (shared memory or RDMA). */
   onNote(bytes: Uint8Array): void;
   /** Called on every iteration to poll the channels for arrivals and completions. Returns the amount of work done. */
   poll(): number;
-  /** Reports that the adopted pair has failed. The session may offer a new one later. */
+  /**
+   * Reports that the fast channels in use have failed, and that frames go over the sockets again. The session may offer
+   * new channels later.
+   */
   onDowngraded(reason: Reason, detail: string): void;
   /** Called every HOUSEKEEPING_MS to handle retries and deadlines. */
   onTick(nowMs: number): void;

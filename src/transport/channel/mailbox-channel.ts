@@ -46,13 +46,16 @@ export interface MailboxChannelOptions {
   link: number;
   linkNumber: number;
   lane: number;
-  /** The addon's ids of the rings that bursts are sent from. They stay valid for the life of the worker. */
+  /**
+   * Maps each outbound ring to the id by which the addon refers to its memory. The ids stay valid for the life of the
+   * worker.
+   */
   regions: RegionIds;
   events: ChannelEvents;
   now(): number;
 }
 
-/** Attaches each ring to the addon once per thread, and caches its id. */
+/** Registers each ring's shared memory with the addon once per thread, and caches the id that the addon returns. */
 export class RegionIds {
   readonly #ids = new Map<Uint8Array, number>();
   readonly #binding: MailboxBinding;
@@ -85,8 +88,8 @@ export class MailboxChannel implements Channel {
   readonly #now: () => number;
   readonly #burstMax: number;
   /**
-   * The received bursts fill this buffer up to `#filled`. `#at` is the current one, of which `#taken` bytes are
-   * delivered.
+   * The receive buffer, which holds bursts up to offset `#filled`. `#at` is the offset of the burst being delivered,
+   * and `#taken` is the number of its bytes already delivered.
    */
   readonly #bytes: Uint8Array;
   readonly #words: Int32Array;
@@ -99,7 +102,10 @@ export class MailboxChannel implements Channel {
   #sent = 0;
   #released = 0;
   #movedMs = 0;
-  /** A burst that the provider has not accepted yet. Its size is 0 if there is none. */
+  /**
+   * The memory, offset and size of a burst that the addon could not accept yet and that must be retried. `#waitingSize`
+   * is 0 if there is no such burst.
+   */
   #waitingBytes: Uint8Array | undefined = undefined;
   #waitingOffset = 0;
   #waitingSize = 0;
@@ -151,7 +157,8 @@ export class MailboxChannel implements Channel {
   }
 
   /**
-   * Over shared memory the bytes have been copied by now and can be released. A network card reports completion later.
+   * Releases the sent bytes of a shared-memory channel, because `send` has already copied them. With RDMA this does
+   * nothing, because the network card reports completion later.
    */
   flush(): void {
     if (this.kind === 'shm') this.#settle();
@@ -163,7 +170,10 @@ export class MailboxChannel implements Channel {
     this.#use();
   }
 
-  /** Does all pending work. Returns 0 only if the caller may sleep, because the addon will wake it for new work. */
+  /**
+   * Retries a waiting send, releases completed sends and delivers received bursts. Returns 0 only if the caller may
+   * sleep, in which case the addon wakes the caller when there is new work.
+   */
   poll(): number {
     if (this.#isClosed) return 0;
     if (this.#waitingSize > 0) this.#push();

@@ -20,13 +20,13 @@ import { STREAM_BULK, STREAM_CONTROL, STREAMS } from '../transport.ts';
 import type { Channel, ChannelPair, UpgradeLink, UpgradeSession } from './channel.ts';
 import { MailboxChannel, type MailboxChannelOptions } from './mailbox-channel.ts';
 
-/** The mechanism that carries the mailboxes: shared memory or libfabric. */
+/** The mechanism, shared memory or libfabric, by which a peer writes into this node's mailboxes (receive buffers). */
 export interface Mechanism {
   readonly kind: 'shm' | 'rdma';
   /** Returns CONTEXT_BYTES bytes that must be equal at both ends, such as a digest of the host's boot id. */
   context(): Uint8Array;
   readonly offerBytes: number;
-  /** Returns true if an attempt can be made now. */
+  /** Returns true if the mechanism is available, so that an upgrade can be attempted now. */
   isReady(): boolean;
   /** Returns the libfabric provider's name, or ''. */
   provider(): string;
@@ -36,7 +36,7 @@ export interface Mechanism {
   meet(link: number, offer: Uint8Array, isDialer: boolean, onWake: () => void): number;
   stateOf(link: number): number;
   abandon(link: number): void;
-  /** Reports whether an attempt succeeded. */
+  /** Tells the mechanism whether an attempt to upgrade a link succeeded. */
   onOutcome(isUp: boolean): void;
 }
 
@@ -101,7 +101,7 @@ export class MailboxSession implements UpgradeSession {
     for (let lane = STREAM_CONTROL; lane >= STREAM_BULK && this.#attempt === attempt; lane--) {
       work += (attempt.channels[lane] as MailboxChannel).poll();
     }
-    // Until the pair is adopted, only this session notices that one of its channels has closed.
+    // Until the link has switched to the new channels, only this session notices that one of them has closed.
     if (this.#attempt === attempt && attempt.channels.some((channel) => channel.isClosed))
       this.#giveUp('closed', 'lost');
     return work;
@@ -197,7 +197,10 @@ export class MailboxSession implements UpgradeSession {
     });
   }
 
-  /** The dialer adopts the pair once both links are up, and sends READY. The acceptor also waits for that READY. */
+  /**
+   * Switches the link to the new channels if they are ready. The dialing node switches once both mailbox links are up,
+   * and then sends READY. The accepting node also waits for that READY.
+   */
   #maybeAdopt(attempt: Attempt): void {
     if (attempt.isAdopted || !attempt.hasMet) return;
     const states = attempt.links.map((link) => this.#mechanism.stateOf(link));
@@ -215,8 +218,8 @@ export class MailboxSession implements UpgradeSession {
   }
 
   /**
-   * The acceptor creates its channels before it adopts them, because the dialer's frames may arrive together with
-   * READY.
+   * Creates the bulk and control channels of an attempt. The accepting node does this before it switches to them,
+   * because the dialer's first frames may arrive together with READY.
    */
   #makeChannels(attempt: Attempt): void {
     if (attempt.channels !== undefined) return;

@@ -129,7 +129,10 @@ export class RdmaUpgrader implements ChannelUpgrader {
   }
 }
 
-/** Both ends must use the same provider. */
+/**
+ * Returns a digest of the libfabric provider's name. The two nodes compare digests, because both must use the same
+ * provider.
+ */
 function providerContext(provider: string): Uint8Array {
   return createHash('sha256').update(`synod fabric 1 ${provider}`).digest();
 }

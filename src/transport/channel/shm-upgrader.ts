@@ -15,7 +15,10 @@ import type { ChannelUpgrader, UpgradeLink, UpgradeSession } from './channel.ts'
 import { RegionIds } from './mailbox-channel.ts';
 import { MailboxSession, type Mechanism } from './mailbox-session.ts';
 
-/** An offer holds pid, fd and capacity as 32-bit words, followed by a nonce. */
+/**
+ * The size of an offer, which tells the peer how to map a shared-memory mailbox. It holds the process id, file
+ * descriptor and capacity as 32-bit words, followed by a nonce.
+ */
 const OFFER_BYTES = 28;
 const NONCE_BYTES = 16;
 

@@ -26,12 +26,17 @@ import {
 import { BurstReader } from './burst-reader.ts';
 import type { Channel, ChannelEvents } from './channel.ts';
 
-/** The most bursts in flight. The limit for data is lower, to leave space for pings, pongs and notes. */
+/**
+ * The most bursts that may be written to the socket but not yet completed. `DATA_BURSTS_MAX` is lower, to leave space
+ * for pings, pongs and upgrade negotiation messages.
+ */
 const BURSTS_MAX = 128;
 const DATA_BURSTS_MAX = 112;
-/** The socket is destroyed if the peer has not read the goodbye after this long. */
-const FAREWELL_MS = 200;
-const PINGS_SPARED_MAX = 9;
+/**
+ * After sending GOODBYE, the channel waits at most this long for it to be transmitted, and then destroys the socket.
+ */
+const LINGER_MS = 200;
+const PINGS_SKIPPED_MAX = 9;
 
 export interface SocketEvents extends ChannelEvents {
   onNote(bytes: Uint8Array): void;
@@ -63,7 +68,10 @@ export class SocketChannel implements Channel {
   readonly #now: () => number;
   readonly #headers: BurstHeaders;
   readonly #reader: BurstReader;
-  /** The ring bytes of each burst in flight, oldest first. Bursts without ring bytes have 0. */
+  /**
+   * For each burst in flight, oldest first, the number of outbound ring bytes that it carries. The number is 0 for
+   * bursts without frames, such as pings.
+   */
   readonly #written: number[] = [];
   #bytesInFlight = 0;
   #isFull = false;
@@ -71,11 +79,11 @@ export class SocketChannel implements Channel {
   #isClosed = false;
   /** How many bytes of the current burst the receiver has taken. */
   #taken = 0;
-  /** The bytes that were received after the burst that is stalled. */
+  /** While delivery is stalled, the received bytes that follow the partly delivered burst. */
   #rest: Uint8Array | undefined = undefined;
   #heardMs: number;
   #wasPinged = false;
-  #pingsSpared = PINGS_SPARED_MAX;
+  #pingsSkipped = PINGS_SKIPPED_MAX;
 
   /** Starts reading at once, so the owner must be ready for callbacks. */
   constructor(options: SocketChannelOptions) {
@@ -123,9 +131,9 @@ export class SocketChannel implements Channel {
    * measure the round-trip time.
    */
   ping(): void {
-    this.#pingsSpared = this.#wasPinged && this.#pingsSpared < PINGS_SPARED_MAX ? this.#pingsSpared + 1 : 0;
+    this.#pingsSkipped = this.#wasPinged && this.#pingsSkipped < PINGS_SKIPPED_MAX ? this.#pingsSkipped + 1 : 0;
     this.#wasPinged = false;
-    if (this.#pingsSpared === 0 && this.#hasBurstRoom()) this.#writeSmall(BURST_PING, clockStamp(this.#now()));
+    if (this.#pingsSkipped === 0 && this.#hasBurstRoom()) this.#writeSmall(BURST_PING, clockStamp(this.#now()));
   }
 
   /** Returns the milliseconds since the last received byte, or 0 while this end has paused reading. */
@@ -133,12 +141,17 @@ export class SocketChannel implements Channel {
     return this.isStalled ? 0 : nowMs - this.#heardMs;
   }
 
-  /** Restarts the silence timer. */
+  /**
+   * Resets the time since the last received byte, so that the silence so far does not count toward the idle timeout.
+   */
   forgive(): void {
     this.#heardMs = this.#now();
   }
 
-  /** If there is no space, the note is dropped. The upgrade that waits for it times out and retries. */
+  /**
+   * Sends a note, which is a small control message outside the stream of frames. The note is dropped if too many bursts
+   * are in flight. A channel upgrade that waits for a dropped note times out and retries.
+   */
   sendNote(bytes: Uint8Array): void {
     assert(bytes.length > 0 && bytes.length <= NOTE_BYTES_MAX, 'a note must be within its size limits');
     if (this.#isClosed || !this.#hasBurstRoom()) return;
@@ -162,8 +175,8 @@ export class SocketChannel implements Channel {
 
   close(reason: Reason, detail: string): void {
     if (this.#isClosed) return;
-    // Closing releases the ring bytes in flight. Waiting to send a goodbye after them would transmit whatever
-    // overwrites them.
+    // Send GOODBYE only if no frames are in flight. Closing lets the ring reuse the bytes in flight, so keeping the
+    // socket open for a GOODBYE queued after them could transmit overwritten data.
     if (this.#bytesInFlight === 0 && this.#stream.writable && this.#hasBurstRoom()) this.#sayGoodbye(reason);
     else this.#stream.destroy();
     this.#end(reason, detail);
@@ -173,7 +186,7 @@ export class SocketChannel implements Channel {
     const stream = this.#stream;
     this.#writeSmall(BURST_GOODBYE, REASONS[reason].code);
     stream.end();
-    const timer = setTimeout(() => stream.destroy(), FAREWELL_MS);
+    const timer = setTimeout(() => stream.destroy(), LINGER_MS);
     stream.once('close', () => clearTimeout(timer));
     stream.once('finish', () => stream.destroy());
   }

@@ -1,6 +1,6 @@
 /**
- * Schedules reconnection attempts. After a long-lived connection the first is immediate. Later ones use exponential
- * backoff with jitter, so that nodes do not reconnect in lockstep.
+ * Schedules reconnection attempts. After a long-lived connection ends, the first attempt is immediate. Later attempts
+ * use exponential backoff with jitter, so that nodes do not reconnect in lockstep.
  */
 
 import { RECONNECT_MS_MAX, RECONNECT_MS_MIN } from '../../base/limits.ts';

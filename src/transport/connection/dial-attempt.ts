@@ -16,7 +16,10 @@ export interface DialAttemptPorts extends Pick<HandshakePorts, 'self' | 'expect'
   dial: Dial;
   onHello: HandshakePorts['onDone'];
   onConnected(lines: readonly [PeerSocket, PeerSocket], linkNumber: number): void;
-  /** `failure` is set if the handshake failed, and undefined if the network did. */
+  /**
+   * Called when the attempt fails. `failure` describes a failed handshake, and is undefined after a network error or
+   * timeout.
+   */
   onFailed(reason: Reason, detail: string, failure: HandshakeFailure | undefined): void;
 }
 
@@ -26,7 +29,7 @@ export class DialAttempt {
   readonly #target: Target;
   readonly #pair = new SocketPair();
   readonly #handshakes: Handshake[] = [];
-  readonly #giveUps: (() => void)[] = [];
+  readonly #cancelDials: (() => void)[] = [];
   #isOver = false;
 
   constructor(target: Target, linkNumber: number, ports: DialAttemptPorts) {
@@ -34,11 +37,11 @@ export class DialAttempt {
     this.#ports = ports;
     this.#target = target;
     for (let lane = 0; lane < STREAMS; lane++) {
-      const giveUp = ports.dial(target, {
+      const cancelDial = ports.dial(target, {
         onLine: (line) => this.#shakeHands(line, lane),
         onFailed: (reason, detail) => this.fail(reason, detail),
       });
-      this.#giveUps.push(giveUp);
+      this.#cancelDials.push(cancelDial);
     }
   }
 
@@ -51,8 +54,8 @@ export class DialAttempt {
   fail(reason: Reason, detail: string, failure?: HandshakeFailure): void {
     if (this.#isOver) return;
     this.#isOver = true;
-    for (const giveUp of this.#giveUps) giveUp();
-    // The handshake that failed sends its own refusal.
+    for (const cancelDial of this.#cancelDials) cancelDial();
+    // Cancel all handshakes except the failed one, which may still be sending its rejection to the peer.
     for (const handshake of this.#handshakes) if (handshake.line !== failure?.line) handshake.cancel(reason, detail);
     this.#pair.drop();
     this.#ports.onFailed(reason, detail, failure);

@@ -15,14 +15,20 @@ export interface Target {
   port: number;
 }
 
-/** A member's address, and a second one if this node's settings and the member set disagree. */
+/**
+ * A member's address. If this node's settings and the cluster's member set give different addresses, `elsewhere` holds
+ * the second address.
+ */
 export interface Elsewhere {
   host: string;
   port: number;
   elsewhere?: { host: string; port: number } | undefined;
 }
 
-/** Switches to the other address, if there is one. The handshake verifies which node answers. */
+/**
+ * Swaps a member's two addresses, if it has two, so that the next attempt tries the other address. This is safe because
+ * the handshake verifies which node answers.
+ */
 export function turnElsewhere(member: Elsewhere): void {
   const { host, port, elsewhere } = member;
   if (elsewhere !== undefined) Object.assign(member, elsewhere, { elsewhere: { host, port } });
@@ -36,7 +42,10 @@ export interface DialEvents {
 /** Opens one connection, and later calls exactly one of the events. Returns a function that cancels the attempt. */
 export type Dial = (target: Target, events: DialEvents) => () => void;
 
-/** Without `material` connections use plain text, which is refused beyond loopback unless `isInsecure` is set. */
+/**
+ * Returns a function that opens connections to peers. Without certificates (`material`), connections are unencrypted,
+ * and are allowed only to loopback addresses unless `isInsecure` is set.
+ */
 export function makeDial(material: TlsCertificates | undefined, isInsecure: boolean): Dial {
   return (target, events) => {
     const socket = material === undefined ? openPlain(target) : openTls(target, material);
@@ -61,7 +70,8 @@ export function makeDial(material: TlsCertificates | undefined, isInsecure: bool
       socket.setNoDelay(true);
       events.onLine(lineOf(socket, material, address));
     });
-    // A socket that was handed over is closed by its new owner, because a refusal may still be in flight.
+    // Cancelling leaves the socket open once it has been passed to `onLine`. The handshake then owns the socket, and
+    // may still be sending a rejection.
     return () => {
       if (isOver) return;
       isOver = true;
@@ -74,7 +84,7 @@ function openPlain({ host, port }: Target): Socket {
   return connectPlain({ host, port, noDelay: true });
 }
 
-/** The certificate must name the node that was dialled: the handshake in TLS fails otherwise. */
+/** Opens a TLS connection. The TLS handshake fails unless the server's certificate names the node that was dialed. */
 function openTls({ host, port, nodeId }: Target, material: TlsCertificates): TLSSocket {
   return connectTls({
     ...material.options,
@@ -87,7 +97,7 @@ function openTls({ host, port, nodeId }: Target, material: TlsCertificates): TLS
   });
 }
 
-/** The certificate is valid and names another node. */
+/** The error for a peer certificate that is valid but names a different node than the one that was dialed. */
 class WrongNode extends Error {
   readonly code = 'ERR_TLS_CERT_ALTNAME_INVALID';
 
@@ -96,7 +106,7 @@ class WrongNode extends Error {
   }
 }
 
-/** Wraps a connected socket, at either end of the connection. */
+/** Wraps a connected socket as a `PeerSocket`. Both the dialing and the accepting node use this function. */
 export function lineOf(socket: Socket | TLSSocket, material: TlsCertificates | undefined, address: string): PeerSocket {
   return {
     stream: socket,

@@ -1,10 +1,12 @@
 /**
- * Three hellos on a new connection, at either end. Reads exactly their bytes, so that what follows is left to the channel.
+ * Runs either end of the handshake on a new connection, which is an exchange of three hello messages. It reads exactly
+ * the bytes of the handshake, so that any data after them is left for the channel.
  *
- *   dialler    HELLO 1 ─▶ … ─▶ HELLO 2 read, judged ─▶ HELLO 3 (or refusal) ─▶ done
- *   acceptor   … HELLO 1 read, judged ─▶ HELLO 2 (or refusal) ─▶ HELLO 3 read ─▶ done
+ *   dialer     HELLO 1 ─▶ … ─▶ HELLO 2 read, validated ─▶ HELLO 3 (or refusal) ─▶ done
+ *   acceptor   … HELLO 1 read, validated ─▶ HELLO 2 (or refusal) ─▶ HELLO 3 read ─▶ done
  *
- * Until it is done the connection has cost its socket and a hello's memory; the owner ends it when its time is up.
+ * Until the handshake is done, a connection uses only its socket and the memory for one hello. The handshake has
+ * no timeout of its own: its owner cancels it at the deadline.
  */
 
 import type { Reason } from '../../api/link-reasons.ts';
@@ -23,13 +25,19 @@ import {
 import { MachineExchange } from './machine-block.ts';
 import { describeError, type PeerSocket, reasonOfError } from './peer-socket.ts';
 
-/** The number of bytes that are checked before the rest of a hello is awaited. */
+/**
+ * The size of the magic number that starts a hello. It is checked before the remaining bytes are awaited, so that other
+ * protocols are rejected at once.
+ */
 const MAGIC_BYTES = 4;
-/** How long a connection stays open for the peer to read a refusal or an answer. */
-const FAREWELL_MS = 500;
+/** How long a connection stays open so that the peer can read a rejection or the response to a probe. */
+const LINGER_MS = 500;
 const ANNOUNCEMENT_BYTES_MAX = 1 << 16;
 
-/** The node, stream and link that the dialer wants. */
+/**
+ * What the dialing node puts in its first hello: the id of the node that it wants to reach, the stream (bulk or
+ * control) and the connection's link number.
+ */
 export interface Dialled {
   nodeId: number;
   lane: number;
@@ -38,15 +46,21 @@ export interface Dialled {
 
 export interface HandshakePorts {
   self: Self;
-  /** What is known of a member; undefined when no member has that id. */
+  /** Returns what this node knows about the member with this id, or undefined if no member has the id. */
   expect(nodeId: number): Expected | undefined;
-  /** The handshake succeeded; `hello` is the peer's. The stream is paused and has only an error listener. */
+  /**
+   * Called when the handshake has succeeded, with the peer's hello. The stream is paused and has only an error
+   * listener.
+   */
   onDone(line: PeerSocket, hello: Hello): void;
-  /** The connection is gone. `nodeId` is who the peer claimed to be, 0 when it said nothing. */
+  /**
+   * Called when the handshake has failed and the connection is being closed. `failure.nodeId` is the id that the peer
+   * claimed, or 0 if it sent no hello.
+   */
   onFailed(failure: HandshakeFailure): void;
-  /** The description of the cluster that follows the hello in the answer to a probe. */
+  /** Returns the description of the cluster that this node sends, after its hello, in response to a probe. */
   about?(): string;
-  /** An authenticated node of this cluster sent its description with a probe. */
+  /** Called when a probe from an authenticated node of this cluster carries that node's description of the cluster. */
   onAnnouncement?(nodeId: number, text: string): void;
   /** If true, only probes are answered. A peer that wants a link is refused and retries. */
   answersOnly?: boolean;
@@ -57,9 +71,9 @@ export interface HandshakeFailure {
   reason: Reason;
   detail: string;
   nodeId: number;
-  /** It was the peer that refused. */
+  /** True if the peer rejected this node, and false if the failure was detected locally. */
   isByPeer: boolean;
-  /** The peer's first hello, if it came. */
+  /** The peer's first hello, if one was received. */
   hello?: Hello | undefined;
 }
 
@@ -121,11 +135,11 @@ export class Handshake {
     else if (hello.step !== this.#step) this.#refuse('malformed', 'a hello arrived out of order');
     else if (hello.refusal !== undefined) this.#refusedByPeer(hello);
     else if (this.#step === 3) this.#finishAccepting(hello);
-    else this.#judge(hello);
+    else this.#validateHello(hello);
   }
 
   /** Checks the peer's first hello. */
-  #judge(hello: Hello): void {
+  #validateHello(hello: Hello): void {
     this.#peer = hello;
     if (hello.isQuestion === true && this.#dialled === undefined) {
       this.#answer(hello);
@@ -142,7 +156,8 @@ export class Handshake {
       (hello.nodeId !== dialled.nodeId || hello.lane !== dialled.lane || hello.linkNumber !== dialled.linkNumber);
     const violation = helloViolation(self, hello, this.#ports.expect(hello.nodeId));
     const isProven = this.line.isNode(hello.nodeId);
-    // The peer must receive the stamp that is known here, so that it detects its own rollback.
+    // A dialer that presents an outdated generation stamp is not rejected yet. It must first receive the second hello,
+    // which carries the newer stamp that this node knows, so that it detects its own rollback.
     const isToLearn = violation === 'oldBoot' && this.#step === 1 && hello.stamp !== undefined;
     // Only an authenticated member may convince this node that it was rolled back.
     const isRefused = violation !== undefined && !isToLearn && (isProven || violation !== 'wentBack');
@@ -158,8 +173,8 @@ export class Handshake {
   }
 
   /**
-   * Answers a probe with this node's identity and description, then closes the connection. This is not reported as a
-   * refusal.
+   * Answers a probe with this node's identity and its description of the cluster, and then closes the connection.
+   * Closing a probe's connection is not logged as a rejection.
    */
   #answer({ lane, linkNumber, nodeId, clusterId }: Hello): void {
     const { stream } = this.line;
@@ -168,7 +183,7 @@ export class Handshake {
     if (isKnown && clusterId === this.#ports.self.clusterId) this.#readAnnouncement(nodeId, linkNumber);
     stream.write(this.#hello(2, nodeId, lane, linkNumber, 'stopping'));
     stream.end(isKnown ? (this.#ports.about?.() ?? '') : '');
-    const timer = setTimeout(() => stream.destroy(), FAREWELL_MS);
+    const timer = setTimeout(() => stream.destroy(), LINGER_MS);
     stream.once('close', () => clearTimeout(timer));
   }
 
@@ -197,7 +212,10 @@ export class Handshake {
     else if (this.#acceptsMachine(hello)) this.#finish(hello);
   }
 
-  /** Refuses an authenticated peer whose machine does not fit. */
+  /**
+   * Returns true if the authenticated peer's state machine is compatible with this node's. Otherwise rejects the peer
+   * and returns false.
+   */
   #acceptsMachine(hello: Hello): boolean {
     const conflict = this.#machines.judge(hello);
     if (conflict !== undefined) this.#refuse('machine', conflict);
@@ -205,7 +223,7 @@ export class Handshake {
   }
 
   #finish(hello: Hello): void {
-    this.#letGo();
+    this.#detach();
     this.#ports.onDone(this.line, hello);
   }
 
@@ -217,7 +235,7 @@ export class Handshake {
     this.line.stream.destroy();
   }
 
-  /** Sends the reason, then closes the connection. */
+  /** Rejects the peer: sends a hello that carries the reason, and then closes the connection. */
   #refuse(reason: Reason, detail: string): void {
     const { stream } = this.line;
     const peer = this.#peer;
@@ -226,7 +244,7 @@ export class Handshake {
     const link = peer?.linkNumber ?? this.#dialled?.linkNumber ?? 0;
     this.#fail(reason, detail, false);
     if (stream.writable) stream.end(this.#hello(step, peer?.nodeId ?? 0, lane, link, reason));
-    const timer = setTimeout(() => stream.destroy(), FAREWELL_MS);
+    const timer = setTimeout(() => stream.destroy(), LINGER_MS);
     stream.once('close', () => clearTimeout(timer));
     stream.once('finish', () => stream.destroy());
   }
@@ -253,7 +271,7 @@ export class Handshake {
 
   #fail(reason: Reason, detail: string, isByPeer: boolean): void {
     if (this.#isOver) return;
-    this.#letGo();
+    this.#detach();
     this.#ports.onFailed({
       line: this.line,
       reason,
@@ -264,7 +282,7 @@ export class Handshake {
     });
   }
 
-  #letGo(): void {
+  #detach(): void {
     this.#isOver = true;
     const { stream } = this.line;
     stream.off('error', this.#onError);
@@ -275,7 +293,7 @@ export class Handshake {
   }
 }
 
-/** Describes both sides of a mismatch for the log. */
+/** Returns the log text for a rejected hello, with the values that differ between the peer and this node. */
 function describeHello(hello: Hello, self: Self, reason: Reason): string {
   const own = { ...self };
   switch (reason) {

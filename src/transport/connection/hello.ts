@@ -1,23 +1,26 @@
 /**
- * Hello = the fixed 96 bytes that open a connection, three in a row, before anything else is read or any memory is made for it.
+ * A hello is a fixed 96-byte handshake message. Every connection starts with three hellos, before any other data is
+ * read or any buffers are allocated for it.
  *
- *   dialler ── HELLO ──▶ acceptor     who I am, whom I mean, which lane of which link
- *           ◀─ HELLO ──               the same from the other side …
- *           ── HELLO ──▶              … and agreed. Each may be a refusal instead: a reason's code, then the end.
+ *   dialer ── HELLO ──▶ acceptor     the sender's identity, the intended receiver, the stream and the link number
+ *          ◀─ HELLO ──               the same from the acceptor
+ *          ── HELLO ──▶              confirmation. A hello with a reason code is a rejection, and ends the connection.
  *
- *   0   MAGIC            4   WIRE_VERSION << 16 | LANE << 8 | STEP (1, 2, 3)
- *   8   REASON           0, or the code of a refusal
- *   12  LINK             chosen by the dialler; both lanes of a connection carry the same (S24)
- *   16  CLUSTER (2)      24  INCARNATION (2)      32  BOOT_COUNTER (2)      the sender's
+ *   0   MAGIC            4   WIRE_VERSION << 16 | LANE << 8 | STEP (1, 2, 3); LANE is the stream, bulk or control
+ *   8   REASON           0, or the reason code of a rejection
+ *   12  LINK             chosen by the dialer; both streams of a connection carry the same number (rule S24)
+ *   16  CLUSTER (2)      24  INCARNATION (2)      32  BOOT_COUNTER (2)      the sender's, two words each
  *   40  SENDER           44  RECEIVER             node ids
- *   48  SHARDS           52  FLAGS: 1 = the directory replaces a lost one
- *   56  MARK             60  BEAT                of the sender's stamp (base/generation-stamp); 0: a node of the first release, which shows none
- *   64  TOLD_START       68  TOLD_MARK           72  TOLD_BEAT       the newest stamp that the sender saw of the receiver
- *   76  DOUBT            1 = the sender may have forgotten something itself
- *   80  TOLD_DIRECTORY   low word of the receiver's incarnation to which that stamp belongs
- *   84  KEYS | LEVEL << 8    what decides on the shard of a key (KeyRule): 0 = plain, 1 = tag, 2 = open; what the sender understands (LEVEL)
- *       | MACHINE << 16      1 = the sender reads machine blocks, 2 = its block follows this hello (machine-block.ts)
- *   88  QUESTION: 1 = the sender only asks who the members are (ask-node)
+ *   48  SHARDS           52  FLAGS: 1 = the sender's data directory replaces a lost one
+ *   56  MARK             60  BEAT                 nonce and counter of the sender's generation stamp
+ *                                                 (base/generation-stamp); 0 from the first release, which has none
+ *   64  TOLD_START       68  TOLD_MARK            72  TOLD_BEAT    the receiver's newest stamp that the sender has seen
+ *   76  DOUBT            1 = the sender is unverified or has lost state
+ *   80  TOLD_DIRECTORY   low word of the receiver's incarnation to which the TOLD_* stamp belongs
+ *   84  KEYS             the rule that maps keys to shards (KeyRule): 0 = plain, 1 = tag, 2 = open
+ *       | LEVEL << 8     the sender's protocol version
+ *       | MACHINE << 16  1 = the sender can read a state machine description, 2 = one follows (machine-block.ts)
+ *   88  QUESTION         1 = a probe: the sender only asks who the members are (probe.ts)
  *   92  CRC              crc32c of the 92 bytes before it
  */
 
@@ -31,13 +34,13 @@ import { STREAMS } from '../transport.ts';
 import type { OwnMachine } from './machine-block.ts';
 
 export const HELLO_BYTES = 96;
-/** "SYNh" in memory order. */
+/** The first word of every hello. Stored little-endian, its four bytes spell "SYNh". */
 const HELLO_MAGIC = 0x684e5953;
 const FLAG_REPLACEMENT = 1;
 const KEYS_WORD = 21;
 /**
- * The protocol level of this version: 0 = first release, 1 = commands of an upgraded kv machine, 2 = changes of
- * members, 3 = kv version 3.
+ * The protocol version that this release supports. Level 0 is the first release. Level 1 adds the commands of the
+ * upgraded kv state machine, level 2 adds membership changes, and level 3 adds version 3 of the kv state machine.
  */
 export const LEVEL = 3;
 const QUESTION_WORD = 22;
@@ -45,13 +48,14 @@ const CRC_WORD = HELLO_BYTES / 4 - 1;
 const CHECKED_BYTES = CRC_WORD * 4;
 
 /**
- * The permanent rule that maps a key to its shard. 'tag' uses the hash tag if there is one. 'plain' uses the whole key,
- * or the rule in a moved cluster's name. 'open' marks a new node that adopts the rule of the others.
+ * The rule that maps a key to its shard, which never changes for a cluster. 'tag' hashes the key's hash tag (its `{…}`
+ * part) if it has one. 'plain' hashes the whole key, unless the cluster was moved and its name specifies a rule. 'open'
+ * marks a new node that will adopt the rule of the other nodes.
  */
 export type KeyRule = 'plain' | 'tag' | 'open';
 const KEY_RULES: readonly KeyRule[] = ['plain', 'tag', 'open'];
 
-/** What a node says about itself. */
+/** The identity that a node presents in its hello. */
 export interface Identity {
   clusterId: number;
   nodeId: number;
@@ -59,46 +63,64 @@ export interface Identity {
   bootCounter: number;
   shards: number;
   /**
-   * True if the directory replaces a lost one. Peers accept the later incarnation and refuse the lost one from then on
-   * (S13).
+   * True if this node's data directory replaces a lost one. Peers then accept the new directory's higher incarnation
+   * (directory id), and reject the lost directory from then on (rule S13).
    */
   isReplacement?: boolean;
-  /** Defaults to 'plain'. */
+  /** The rule that maps keys to shards. Defaults to 'plain'. */
   keys?: KeyRule;
-  /** Absent for a node of the first release. */
+  /**
+   * The node's generation stamp, by which peers detect a rolled-back or copied data directory. Absent for a node that
+   * runs the first release.
+   */
   stamp?: ShownStamp;
 }
 
-/** The stamp in a hello. Its start is the sender's boot counter. */
+/**
+ * The sender's generation stamp as it appears in a hello: a nonce (`mark`) and a counter (`beat`). The stamp's third
+ * part, the start number, is sent as the hello's boot counter.
+ */
 export interface ShownStamp {
   mark: number;
   beat: number;
-  /** False while the node is unverified or has lost state. */
+  /** False if the node has lost state, or if its data directory may be a stale copy and has not been verified yet. */
   isSure: boolean;
 }
 
-/** This node, and the stamps that it remembers of itself. */
+/**
+ * This node's identity, together with the history of its own generation stamps and the members that are excluded from
+ * the cluster.
+ */
 export interface Self extends Identity {
   machine?: OwnMachine | undefined;
   starts?: readonly GenerationStamp[];
   givenUp?: readonly ExcludedMember[] | undefined;
-  /** Incarnations that other members have excluded. */
+  /**
+   * The incarnations (data directory ids) that other members have excluded from the cluster. Hellos from them are
+   * rejected.
+   */
   excluded?: readonly number[] | undefined;
 }
 
-/** The newest stamp that the sender has seen of the receiver, and the directory that it belongs to. */
+/**
+ * The receiver's newest generation stamp that the sender of a hello has seen. `directory` identifies the receiver's
+ * data directory that had this stamp.
+ */
 export interface ToldStamp extends GenerationStamp {
   directory: number;
 }
 
-/** What a node knows of a member. A hello from that id is checked against it. */
+/** What this node knows about another member. A hello that claims the member's id is checked against these values. */
 export interface Expected {
   nodeId: number;
-  /** 0 accepts any incarnation, which the first hello then fixes. */
+  /**
+   * The expected id of the member's data directory. With 0, any incarnation is accepted, and the first one presented is
+   * expected from then on.
+   */
   incarnation: number;
-  /** The highest boot counter seen. */
+  /** The highest boot counter that the member has presented. */
   bootCounter: number;
-  /** The nonce of the last stamp seen, or 0. */
+  /** The nonce of the last generation stamp that the member presented, or 0. */
   mark?: number;
   beat?: number;
   /** True if a link to the member is up. */
@@ -112,14 +134,17 @@ export interface Hello extends Identity {
   lane: number;
   linkNumber: number;
   receiverId: number;
-  /** Why the sender refuses, if it does. */
+  /** The reason for which the sender rejects the connection, or undefined if this hello is not a rejection. */
   refusal: Reason | undefined;
   /** The sender's protocol level (LEVEL). */
   level: number;
   told?: ToldStamp;
   /** True for a probe, which wants an answer and no link (probe.ts). */
   isQuestion?: boolean;
-  /** READS_BLOCK or SENDS_BLOCK of machine-block.ts; absent for earlier releases. */
+  /**
+   * Says whether the sender can read a state machine description (READS_BLOCK) or sends one after this hello
+   * (SENDS_BLOCK); see machine-block.ts. Absent in hellos from earlier releases.
+   */
   machineFlags?: number;
 }
 
@@ -206,8 +231,8 @@ export function decodeHello(bytes: Uint8Array): Hello | Reason {
 }
 
 /**
- * True if the first bytes of a connection can still become a hello. Other connections are closed without waiting for
- * more.
+ * Returns true if the first `length` bytes received on a connection match the start of a hello. If they do not, the
+ * connection is closed without waiting for more bytes.
  */
 export function canBeHello(bytes: Uint8Array, length: number): boolean {
   for (let i = 0; i < Math.min(length, 4); i++) if (bytes[i] !== ((HELLO_MAGIC >>> (8 * i)) & 0xff)) return false;
@@ -235,20 +260,26 @@ function disagreement(self: Identity, hello: Identity): Reason | undefined {
   return rules.includes('tag') && rules.includes('plain') ? 'keys' : undefined;
 }
 
-/** True if this directory knows the stamp that the peer has seen. A stamp of a previous directory need not be known. */
+/**
+ * Returns true if this node's own history contains the generation stamp that the peer last saw from it. False means
+ * that this node's data directory was rolled back. A stamp that belongs to a previous data directory is not checked.
+ */
 function isRemembered({ incarnation, starts = [] }: Self, told: ToldStamp | undefined): boolean {
   return told === undefined || told.directory !== lowWord(incarnation) || remembers(starts, told);
 }
 
-/** True if this node has excluded the sender, which may hold commands chosen with votes that were lost here (T16). */
+/**
+ * Returns true if the sender must be rejected because this node has excluded it. The sender may hold commands that were
+ * chosen with votes that this node has since lost (rule T16).
+ */
 function isGivenUp(self: Self, { incarnation, told }: Hello): boolean {
   const knowsMore = !isRemembered(self, told);
   return (self.givenUp ?? []).some((peer) => peer.incarnation === incarnation && (peer.hasForgotten || knowsMore));
 }
 
 /**
- * True if the stamp is older than the last one seen: the sender was rolled back, or is the older of two running copies
- * (T15).
+ * Returns true if the hello's generation stamp is older than the last one seen from that member. The sender was then
+ * either rolled back, or is the older of two running copies of one data directory (rule T15).
  */
 function isOlder({ bootCounter, stamp }: Hello, expected: Expected): boolean {
   if (bootCounter < expected.bootCounter) return true;
@@ -257,12 +288,15 @@ function isOlder({ bootCounter, stamp }: Hello, expected: Expected): boolean {
   return stamp.mark !== mark || stamp.beat < beat;
 }
 
-/** True if an unverified copy was started while its original is linked. The copy must not displace it (T15). */
+/**
+ * Returns true if the sender is an unverified copy of a member whose original is still connected to this node. The copy
+ * must not displace the original (rule T15).
+ */
 function isDouble({ stamp }: Hello, { mark, isLinked = false }: Expected): boolean {
   return isLinked && stamp?.isSure === false && stamp.mark !== mark;
 }
 
-/** Returns the hello field that tells a member its last stamp seen here. */
+/** Returns the hello's `told` field, which reports to a member the last generation stamp that this node saw from it. */
 export function toldStamp(expected: Expected | undefined): Pick<Hello, 'told'> {
   if (expected === undefined || expected.bootCounter === 0) return {};
   const { bootCounter, incarnation, mark = 0, beat = 0 } = expected;
@@ -270,8 +304,8 @@ export function toldStamp(expected: Expected | undefined): Pick<Hello, 'told'> {
 }
 
 /**
- * Records the highest boot counter and its stamp, so that a lower one identifies an old copy (S13). Returns true if
- * anything was new.
+ * Records the incarnation, boot counter and generation stamp from a member's hello, so that a later hello with lower
+ * values reveals an old copy of its data directory (rule S13). Returns true if any of the values was new.
  */
 export function noteHello(member: Expected, hello: Hello): boolean {
   const { incarnation, bootCounter, stamp } = hello;
@@ -288,7 +322,10 @@ export function noteHello(member: Expected, hello: Hello): boolean {
   return isNew;
 }
 
-/** True if the sender has a later directory that replaces the known one. Its starts are then counted from zero. */
+/**
+ * Returns true if the sender has a newer data directory that replaces the one that this node knows. The sender's boot
+ * counter then starts again from zero.
+ */
 function replaces(hello: Identity, expected: Pick<Expected, 'incarnation'>): boolean {
   return hello.isReplacement === true && expected.incarnation !== 0 && hello.incarnation > expected.incarnation;
 }

@@ -26,10 +26,13 @@ export class Listener {
   readonly #events: ListenerEvents;
   readonly #server: Server;
   readonly #tls: TlsServer | undefined;
-  /** The release functions of connections in their TLS handshake, by remote address and port. */
+  /**
+   * For each connection that is still in its TLS handshake, the function that removes it from the count of pending
+   * handshakes. The key is the remote address and port.
+   */
   readonly #releases = new Map<string, () => void>();
   readonly #sockets = new Set<Socket>();
-  /** Unfinished handshakes by address. */
+  /** The number of unfinished handshakes for each remote address. */
   readonly #pending = new Map<string, number>();
   #pendingCount = 0;
 
@@ -41,7 +44,9 @@ export class Listener {
     this.#tls = material === undefined ? undefined : this.#makeTls(material);
   }
 
-  /** Rejects with ERR_SYNOD_LISTEN when the address cannot be listened on. */
+  /**
+   * Starts listening and resolves to the bound address. Rejects with ERR_SYNOD_LISTEN if the address cannot be bound.
+   */
   listen(host: string, port: number): Promise<{ host: string; port: number }> {
     const server = this.#server;
     return new Promise((resolve, reject) => {
@@ -84,7 +89,10 @@ export class Listener {
     }
   }
 
-  /** The TLS server does not listen itself, so that connections are counted before they cost a handshake. */
+  /**
+   * Creates the TLS server. It does not listen on a port: the plain server passes sockets to it after checking the
+   * connection limits, so that excess connections cost no TLS handshake.
+   */
   #makeTls(material: TlsCertificates): TlsServer {
     const server = createTlsServer({
       ...material.options,
@@ -110,7 +118,10 @@ export class Listener {
     return server;
   }
 
-  /** Counts a pending handshake and returns its release function, or undefined if there are too many. */
+  /**
+   * Counts a new connection as a pending handshake, and returns the function to call when that handshake ends. If too
+   * many handshakes are pending, closes the socket and returns undefined.
+   */
   #admit(socket: Socket, address: string): (() => void) | undefined {
     this.#sockets.add(socket);
     socket.on('error', ignore);

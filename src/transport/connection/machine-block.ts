@@ -1,11 +1,14 @@
 /**
- * The part of the handshake in which nodes name their state machines. Earlier releases ignore the flag in the first
- * hello, so they are never sent a block.
+ * The part of the handshake in which nodes tell each other which state machine they run. The description is a
+ * fixed-size block that follows a hello. Earlier releases neither set nor answer the READS_BLOCK flag, so they are
+ * never sent a block.
  *
- *   dialer     HELLO 1 (READS_BLOCK) ─▶        HELLO 3 (SENDS_BLOCK) │ block ─▶       also if HELLO 3 refuses the machine,
- *   acceptor          ◀─ HELLO 2 (SENDS_BLOCK) │ block                                so that both sides log both names
+ *   dialer     HELLO 1 (READS_BLOCK) ─▶        HELLO 3 (SENDS_BLOCK) │ block ─▶
+ *   acceptor          ◀─ HELLO 2 (SENDS_BLOCK) │ block
  *
  *   block: the JSON of an AnnouncedMachine, padded with spaces to BLOCK_BYTES
+ *
+ * The dialer sends its block even if HELLO 3 rejects the acceptor's machine, so that both nodes can log both names.
  */
 import type { Readable } from 'node:stream';
 import { type AnnouncedMachine, machineConflict, machineLabel } from '../../api/machine-identity.ts';
@@ -17,11 +20,16 @@ const BLOCK_BYTES = 640;
 export interface HeardMachine {
   nodeId: number;
   level: number;
-  /** Undefined for an earlier release. */
+  /**
+   * The state machine that the peer runs. Undefined if the peer runs an earlier release, which does not announce it.
+   */
   machine: AnnouncedMachine | undefined;
 }
 
-/** Shared by all handshakes of a node. Without `announced`, the node behaves like an earlier release. */
+/**
+ * The state machine that this node announces, and the callback for the announcements of peers. All handshakes of a node
+ * share this object. Without `announced`, the node announces nothing, like an earlier release.
+ */
 export interface OwnMachine {
   announced: AnnouncedMachine | undefined;
   onHeard(heard: HeardMachine): void;
@@ -32,7 +40,7 @@ export const ownMachine = (announced: OwnMachine['announced'], onHeard: OwnMachi
   onHeard,
 });
 
-/** The fields of a hello that matter here. */
+/** The fields of a hello that the exchange of state machine descriptions uses. */
 interface HelloFields {
   step: number;
   refusal: string | undefined;
@@ -49,7 +57,10 @@ export class MachineExchange {
     this.#own = own;
   }
 
-  /** Encodes a hello, followed by this node's block if the peer reads one. */
+  /**
+   * Encodes a hello, followed by the description of this node's state machine if the peer is able to read that
+   * description.
+   */
   encode<Hello extends HelloFields>(
     hello: Hello,
     peer: HelloFields | undefined,
@@ -65,7 +76,10 @@ export class MachineExchange {
     return Buffer.concat([encodeHello({ ...hello, machineFlags: SENDS_BLOCK }), block]);
   }
 
-  /** Reads the block that follows `hello`, if there is one. Returns false while bytes are missing. */
+  /**
+   * Reads the state machine description that follows `hello`, if there is one. Returns false until all of its bytes
+   * have arrived.
+   */
   readAfter(hello: HelloFields | string, stream: Readable): boolean {
     if (typeof hello === 'string' || hello.machineFlags !== SENDS_BLOCK) return true;
     while (this.#filled < BLOCK_BYTES) {
@@ -77,7 +91,10 @@ export class MachineExchange {
     return true;
   }
 
-  /** Reports the machine of an authenticated peer. Returns why the peer must be refused, if it must. */
+  /**
+   * Passes an authenticated peer's state machine description to `onHeard`, and checks it against this node's. Returns
+   * the reason to reject the peer, or undefined if the two are compatible.
+   */
   judge({ nodeId, level }: Omit<HeardMachine, 'machine'>): string | undefined {
     const own = this.#own?.announced;
     if (own === undefined) return undefined;

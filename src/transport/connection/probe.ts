@@ -1,8 +1,9 @@
 /**
- * Probes a node for its identity and members without establishing a link. Probes serve joins, the check of a new node,
- * and announcements of later members. A node that waits to be added answers them too.
+ * A probe asks a node for its identity and its list of members without establishing a link. Probes are used to join a
+ * cluster, to check a node before it is added, and to announce a newer member set. A node that is waiting to be added
+ * answers probes too.
  *
- *   HELLO (question) │ optional announcement ─▶ node ─▶ HELLO │ description of the cluster ─▶ close
+ *   HELLO (probe) │ optional announcement ─▶ node ─▶ HELLO │ description of the cluster ─▶ close
  */
 
 import { REASONS, type Reason } from '../../api/link-reasons.ts';
@@ -17,7 +18,7 @@ const ANSWER_BYTES_MAX = 1 << 16;
 
 export interface ProbeResult {
   hello: Hello;
-  /** Empty if the node knows no members. */
+  /** The probed node's description of the cluster. It is empty if that node knows no members. */
   about: string;
 }
 
@@ -31,7 +32,10 @@ export class NoAnswer extends Error {
   }
 }
 
-/** Answers probes, and nothing else, until it is closed. Rejects with ERR_SYNOD_LISTEN. */
+/**
+ * Starts a listener that answers probes and rejects all other connections until it is closed. Rejects with
+ * ERR_SYNOD_LISTEN if the address cannot be bound.
+ */
 export async function serveProbes(
   material: TlsCertificates | undefined,
   isInsecure: boolean,
@@ -61,7 +65,10 @@ export function makeAsk(
     probeNode(dial, target, self, withinMs, announcement);
 }
 
-/** Rejects with NoAnswer. `announcement` follows the hello, whose link number is its length in bytes. */
+/**
+ * Probes one node and resolves to its response, or rejects with NoAnswer. `announcement` is sent after the hello, and
+ * the hello's link number field carries the announcement's length in bytes.
+ */
 export function probeNode(
   dial: Dial,
   target: Target,
@@ -77,10 +84,10 @@ export function probeNode(
       reject(new NoAnswer(reason, detail));
     };
     const timer = setTimeout(() => {
-      giveUp();
+      cancelDial();
       fail('slow', `${target.host}:${target.port}`);
     }, withinMs);
-    const giveUp = dial(target, {
+    const cancelDial = dial(target, {
       onFailed: fail,
       onLine: ({ stream }) => {
         end = () => void stream.destroy();

@@ -1,6 +1,6 @@
 /**
- * Records rejected and aborted connections. Each is counted in the link status block, and logged unless the same was
- * logged recently, so that a flood of connections cannot flood the log.
+ * Records rejected and aborted connections. Each is counted in the shared link status memory. It is also logged, unless
+ * an identical rejection was logged recently, so that a flood of connections cannot flood the log.
  */
 
 import { REASONS, type Reason } from '../../api/link-reasons.ts';
@@ -8,7 +8,7 @@ import { LogThrottle } from '../../base/log-throttle.ts';
 import type { LinkStatusWriter } from '../link-status.ts';
 
 export interface PeerRejection {
-  /** -1 if the peer did not identify itself as a member. */
+  /** The peer's member index, or -1 if the peer did not identify itself as a member. */
   memberIndex: number;
   /** True if the peer rejected this node, and false if this node rejected the peer. */
   isByPeer: boolean;

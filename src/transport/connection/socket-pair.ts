@@ -31,7 +31,10 @@ export class SocketPair {
     return bulk.stream.destroyed || control.stream.destroyed ? this.#tooLate([bulk, control]) : [bulk, control];
   }
 
-  /** Closes a single socket that has been waiting since before `sinceMs`. Returns true if there was one. */
+  /**
+   * Closes a socket that has been waiting since before `sinceMs` for the other socket of its pair. Returns true if a
+   * socket was closed.
+   */
   expire(sinceMs: number): boolean {
     if (this.#linkNumber < 0 || this.#sinceMs >= sinceMs) return false;
     this.drop();

@@ -16,12 +16,18 @@ type Establish = (memberIndex: number, established: Established) => void;
 export class Admission {
   readonly #establish: Establish;
   readonly #waiting = new Map<number, Established>();
-  /** The marks that are not durable here yet, by member index. */
-  readonly #unkept = new Map<number, number>();
+  /**
+   * By member index, the nonce of each peer generation stamp that this node has not yet stored durably. The link to
+   * such a peer must wait.
+   */
+  readonly #unpersistedNonces = new Map<number, number>();
   /** Members that have not answered since this node started. */
   readonly #unheard: Set<number>;
   #askedMs = -1;
-  /** True from a detected rollback until the workers have restarted, and after close. */
+  /**
+   * True while no link may be established: from the detection of this node's rollback until its workers have restarted,
+   * and permanently after the links are closed.
+   */
   #isHeld = false;
   #isPaused = false;
 
@@ -39,16 +45,22 @@ export class Admission {
     return this.#waiting.has(memberIndex);
   }
 
-  /** A member has answered. `mark` is set if its start is new to this node. */
+  /**
+   * Records that a member has completed a handshake. `mark` is the nonce of the member's generation stamp if this node
+   * has not seen that nonce before. The link then waits until the stamp is stored durably.
+   */
   heard(memberIndex: number, mark: number | undefined): void {
     this.#unheard.delete(memberIndex);
-    if (mark !== undefined) this.#unkept.set(memberIndex, mark);
+    if (mark !== undefined) this.#unpersistedNonces.set(memberIndex, mark);
     this.#admit();
   }
 
-  /** The member's stamp with this mark is durable here. */
+  /**
+   * Records that this node has durably stored the member's generation stamp with the nonce `mark`, so the link no
+   * longer waits for it.
+   */
   kept(memberIndex: number, mark: number): void {
-    if (this.#unkept.get(memberIndex) === mark) this.#unkept.delete(memberIndex);
+    if (this.#unpersistedNonces.get(memberIndex) === mark) this.#unpersistedNonces.delete(memberIndex);
     this.#admit();
   }
 
@@ -59,8 +71,9 @@ export class Admission {
   }
 
   /**
-   * `isTalking` is true while a handshake is in progress. The wait is then longer, because distant members need several
-   * round trips.
+   * Stops waiting for silent members once the startup wait has timed out, and drops waiting connections that have
+   * closed. `isTalking` is true while a handshake is in progress. The timeout is then longer, because distant members
+   * need several round trips.
    */
   onTick(nowMs: number, isTalking: boolean): void {
     if (this.#askedMs < 0) this.#askedMs = nowMs;
@@ -95,7 +108,7 @@ export class Admission {
   #admit(): void {
     if (this.#isHeld || this.#isPaused || this.#unheard.size > 0) return;
     for (const [memberIndex, established] of [...this.#waiting]) {
-      if (this.#unkept.has(memberIndex)) continue;
+      if (this.#unpersistedNonces.has(memberIndex)) continue;
       this.#waiting.delete(memberIndex);
       this.#establish(memberIndex, established);
     }

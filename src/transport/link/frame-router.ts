@@ -52,7 +52,7 @@ export const UNSOUND = -1;
 
 export class FrameRouter {
   readonly #ports: RouterPorts;
-  /** Indexed by stream, then by worker. */
+  /** The inbound rings, indexed first by stream and then by worker. */
   readonly #targets: Target[][] = [];
   /** The worker that hosts each group, or -1 if none does. */
   readonly #workerOf: Int32Array;
@@ -79,8 +79,8 @@ export class FrameRouter {
   }
 
   /**
-   * Routes the frames at [offset, offset + size). Returns the bytes consumed, which are fewer if a ring is full, or
-   * UNSOUND.
+   * Routes the frames at [offset, offset + size) to their workers' inbound rings. Returns the number of bytes consumed,
+   * which is less than `size` if a ring is full. Returns UNSOUND if a frame is invalid.
    */
   route(lane: number, words: Int32Array, bytes: Uint8Array, offset: number, size: number): number {
     const end = offset + size;
@@ -103,7 +103,10 @@ export class FrameRouter {
     return isValid ? at - offset : UNSOUND;
   }
 
-  /** Returns false if the frame must wait. */
+  /**
+   * Copies one frame into its worker's inbound ring, or drops it if it cannot be delivered. Returns false if the ring
+   * is full and the frame must be retried later.
+   */
   #deliver(lane: number, words: Int32Array, bytes: Uint8Array, at: number, size: number): boolean {
     const worker = this.#workerOf[words[(at >> 2) + FRAME_GROUP_WORD]];
     if (worker < 0) {
@@ -134,7 +137,10 @@ export class FrameRouter {
     return true;
   }
 
-  /** Handles a full ring by waiting a limited time for its worker. Returns true if the frame is dropped. */
+  /**
+   * Decides what happens to a frame whose inbound ring is full. Returns false, so that the frame is retried, until the
+   * ring has been full for the stream's time limit. After that, counts the frame as dropped and returns true.
+   */
   #dropIfStalled(lane: number, target: Target): boolean {
     const now = this.#ports.now();
     if (target.fullSinceMs < 0) target.fullSinceMs = now;

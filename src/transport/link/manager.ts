@@ -1,11 +1,13 @@
 /**
- * All links of one node: dials the members of higher node id, accepts those of lower, and keeps what is known of each.
+ * Manages all links of one node. It dials the members with a higher node id, accepts connections from those with a
+ * lower id, and tracks the identity that each member has presented.
  *
- *   housekeeping: dial what is due │ end what is late │ ping, and end what is silent
- *   accept(line) ─▶ handshake ─▶ pair of lanes ─┐
- *   dial attempt ─▶ handshakes ─▶ pair of lanes ─┴▶ PeerLink.establish ─▶ frames
+ *   housekeeping: dial peers that are due │ cancel overdue handshakes │ ping, and close silent links
+ *   accept(socket) ─▶ handshake ─▶ pair of streams ─┐
+ *   dial attempt ──▶ handshakes ─▶ pair of streams ─┴▶ PeerLink.establish ─▶ frames
  *
- * One side dials, so no two connections of a pair can race; what is lost is an acceptor's own attempt, at most RECONNECT_MS_MAX.
+ * Only one of two nodes dials, so their connections cannot race. The cost is that the accepting node cannot reconnect
+ * by itself, and waits up to RECONNECT_MS_MAX for the dialer's next attempt.
  */
 
 import { REASONS, type Reason } from '../../api/link-reasons.ts';
@@ -27,7 +29,10 @@ import { Admission } from './admission.ts';
 import { type LinkWorker, PeerLink } from './peer-link.ts';
 import type { LinkReports, OwnStamps } from './worker-protocol.ts';
 
-/** If this thread was stalled for this long, the silence in between says nothing about the peers. */
+/**
+ * A gap this long between two housekeeping runs means that this thread was stalled. Peers are then not timed out for
+ * having been silent during the gap.
+ */
 const HELD_UP_MS = 1.5 * HOUSEKEEPING_MS_MAX;
 
 export interface PeerMember extends Expected, Elsewhere {
@@ -44,13 +49,13 @@ export interface LinkManagerPorts {
   dial: Dial;
   upgraders: readonly ChannelUpgrader[];
   seed: number;
-  /** Counts the runs of the transport worker within one start of the node. */
+  /** A number that increases each time the transport worker is restarted while the node keeps running. */
   life: number;
   reports: LinkReports;
   now(): number;
   /** Schedules an iteration of the event loop. */
   wake(): void;
-  /** The description of the cluster that answers a probe. */
+  /** Returns the description of the cluster that this node sends in response to a probe. */
   about?(): string;
 }
 
@@ -81,13 +86,14 @@ export class LinkManager {
   constructor(ports: LinkManagerPorts) {
     this.#ports = ports;
     this.#self = { ...ports.self };
-    // Peers are asked first which stamp of this node they know. A node without a stamp skips that.
+    // Before any link carries frames, wait for each peer's hello, which reports the last generation stamp that it saw
+    // from this node and so reveals a rollback. A node without a stamp does not wait.
     const asked = ports.self.stamp === undefined ? [] : ports.peers.map(({ memberIndex }) => memberIndex);
     this.admission = new Admission(asked, (memberIndex, established) =>
       this.#peerOf(memberIndex)?.link.establish(established),
     );
-    // Each run gets its own sequence, so link numbers of an earlier run do not recur although the seed is the same
-    // (S24).
+    // Derive a separate random sequence for each run of the worker. The seed is the same in every run, and link numbers
+    // of an earlier run must not recur (rule S24).
     this.#prng = new Prng(ports.seed).fork(`boot ${ports.self.bootCounter} life ${ports.life}`);
     this.#linkNumber = this.#prng.next32();
     for (const member of ports.peers) this.#peers.push(this.#makePeer(member));
@@ -104,14 +110,14 @@ export class LinkManager {
     return this.#peers.some(({ link }) => link.isStalled);
   }
 
-  /** Moves what waits in the outbound rings; returns the work done. */
+  /** Sends the frames that are waiting in the outbound rings of all links, and returns the amount of work done. */
   turn(): number {
     let work = 0;
     for (const { link } of this.#peers) work += link.turn();
     return work;
   }
 
-  /** A turn would find work. */
+  /** Returns true if any link has outbound frames that `turn` could send or drop now. */
   isDue(): boolean {
     return this.#peers.some(({ link }) => link.isDue());
   }
@@ -140,7 +146,7 @@ export class LinkManager {
       if (peer.attempt !== undefined && nowMs - peer.attempt.startedMs > HANDSHAKE_MS_MAX) {
         peer.attempt.it.fail('slow', 'no answer');
       }
-      // Timers may come a little early.
+      // Allow a 5 % margin on the ping interval, because timers may fire slightly early.
       if (nowMs - peer.pingMs >= 0.95 * PING_MS) {
         peer.pingMs = nowMs;
         peer.link.ping();
@@ -158,7 +164,8 @@ export class LinkManager {
       release();
       return;
     }
-    // A handshake reads what is already there, and so may be over before its constructor returns.
+    // A handshake immediately reads the bytes that have already arrived, so it may finish before its constructor
+    // returns.
     const begun: { it: Handshake | undefined; isOver: boolean } = { it: undefined, isOver: false };
     const over = (): void => {
       begun.isOver = true;
@@ -209,14 +216,15 @@ export class LinkManager {
     peer.backOff.reset();
   }
 
-  /** Sets the agreed routing rule for later hellos. */
+  /** Sets the key-to-shard rule that the members have agreed on. Later hellos announce this rule. */
   decideKeys(keys: KeyRule): void {
     this.#self.keys = keys;
   }
 
   /**
-   * Applies this node's durable stamp and exclusions, and sends the new beat to peers that support stamps. `isAnew` is
-   * true after a rollback, and allows links again.
+   * Updates the generation stamps and excluded members that this node uses in handshakes, and sends the stamp's new
+   * counter to peers that support stamps. `isAnew` is true when the node resumes after a detected rollback, and allows
+   * links to be established again.
    */
   renewStamp({ starts, isSure, givenUp, excluded, isPaused = false }: OwnStamps, isAnew = false): void {
     const { start, mark, beat } = starts[starts.length - 1];
@@ -322,7 +330,7 @@ export class LinkManager {
       },
       onFailed: (reason, detail, failure) => this.#onDialFailed(peer, reason, detail, failure),
     });
-    // It cannot have failed yet: the network answers later.
+    // Recording the attempt only now is safe: network callbacks run later, so the attempt cannot have failed yet.
     peer.attempt = { it: attempt, startedMs: nowMs };
   }
 
@@ -346,7 +354,8 @@ export class LinkManager {
     this.#refusals.add({ memberIndex, isByPeer, address: line.address, reason, detail });
     const isMember = memberIndex >= 0 && hello?.clusterId === this.#self.clusterId && line.isNode(nodeId);
     if (reason !== 'givenUp' || !isByPeer || !isMember) return;
-    // The other members would still learn from this node, and count its votes.
+    // A member has excluded this node, so close all links. Otherwise the other members would still learn values from
+    // this node and count its votes.
     this.close();
     this.#ports.reports.onGivenUp(memberIndex);
   }
@@ -365,7 +374,8 @@ export class LinkManager {
   }
 
   /**
-   * The peer knows a later state of this node's disk. All links are closed until the node has recorded the rollback.
+   * Handles a peer that knows a newer generation stamp of this node than the node's own disk holds, which means that
+   * the disk was rolled back. All links stay closed until the node has recorded the rollback.
    */
   #onWentBack({ nodeId, stamp }: Hello, told: ToldStamp): void {
     const peer = this.#peers.find(({ member }) => member.nodeId === nodeId);

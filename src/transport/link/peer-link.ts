@@ -20,9 +20,15 @@ import { STREAM_BULK, STREAM_CONTROL, STREAMS } from '../transport.ts';
 import { FrameRouter, type RouterWorker, UNSOUND } from './frame-router.ts';
 import { StreamSender } from './stream-sender.ts';
 
-/** The first byte of a note for the application thread. Upgraders use codes from 0. Older nodes ignore this one. */
+/**
+ * The first byte of a note (a small control message) that is meant for the peer's application thread. Notes for channel
+ * upgraders start with codes from 0 upward. Older releases ignore notes with this code.
+ */
 const NEWS_CODE = 255;
-/** One byte of a note is taken by its code. */
+/**
+ * The largest message that can be sent to a peer's application thread. It travels in a note, whose first byte is used
+ * for NEWS_CODE.
+ */
 export const NEWS_BYTES_MAX = NOTE_BYTES_MAX - 1;
 
 /** A group worker's rings towards and from this peer. */
@@ -40,14 +46,14 @@ export interface PeerLinkPorts {
   upgraders: readonly ChannelUpgrader[];
   now(): number;
   nextLinkNumber(): number;
-  /** Schedules an iteration, because the link has capacity or work. */
+  /** Schedules an iteration of the transport worker's event loop, because the link has work or can send again. */
   wake(): void;
   onUp(kind: 'tcp' | 'tls'): void;
   /** Receives a message for the application thread. */
   onNews?(bytes: Uint8Array): void;
   /** The connection has ended. `isViolation` is true if this node closed it because of invalid data. */
   onDown(reason: Reason, detail: string, isViolation: boolean, address: string): void;
-  /** The peer has renewed its stamp. */
+  /** Called when the peer has advanced the counter (`beat`) of its generation stamp. */
   onBeat(beat: number): void;
 }
 
@@ -72,12 +78,15 @@ interface Upgrade {
   kindCode: number;
 }
 
-/** The first byte of a note that carries a stamp's counter. It is far above the upgraders' codes. */
+/**
+ * The first byte of a note (a small control message) that carries the counter of the sender's generation stamp. The
+ * value is far above the codes of the channel upgraders.
+ */
 const BEAT_NOTE = 254;
 
 export class PeerLink {
   readonly #ports: PeerLinkPorts;
-  readonly #pumps: readonly [StreamSender, StreamSender];
+  readonly #senders: readonly [StreamSender, StreamSender];
   readonly #router: FrameRouter;
   #connection: Connection | undefined = undefined;
   #fast: ChannelPair | undefined = undefined;
@@ -88,7 +97,7 @@ export class PeerLink {
   constructor(ports: PeerLinkPorts) {
     this.#ports = ports;
     const { workers, status } = ports;
-    this.#pumps = [
+    this.#senders = [
       new StreamSender(
         workers.map((worker) => worker.outboundBulk),
         status,
@@ -156,7 +165,7 @@ export class PeerLink {
     let work = 0;
     for (const { session } of this.#upgrades) work += session.poll();
     for (let lane = STREAM_CONTROL; lane >= STREAM_BULK && this.#connection === connection; lane--) {
-      work += this.#pump(lane).pump((this.#fast ?? connection.sockets)[lane] as Channel);
+      work += this.#sender(lane).pump((this.#fast ?? connection.sockets)[lane] as Channel);
     }
     return work;
   }
@@ -180,7 +189,10 @@ export class PeerLink {
     if (this.#connection !== undefined) for (const socket of this.#connection.sockets) socket.ping();
   }
 
-  /** Restarts the idle timeout, because it was this thread that stalled and not the peer. */
+  /**
+   * Restarts the idle timeout of both sockets. Call it after this thread has stalled, so that the peer is not blamed
+   * for the silence.
+   */
   forgive(): void {
     for (const socket of this.#connection?.sockets ?? []) socket.forgive();
   }
@@ -197,12 +209,12 @@ export class PeerLink {
   /** True if there are frames that the link can send now, or must drop. */
   isDue(): boolean {
     const channels = this.#fast ?? this.#connection?.sockets;
-    if (channels === undefined) return this.#pumps.some((pump) => pump.hasWaiting());
-    return this.#pumps.some((pump, lane) => pump.isDue(channels[lane] as Channel));
+    if (channels === undefined) return this.#senders.some((pump) => pump.hasWaiting());
+    return this.#senders.some((pump, lane) => pump.isDue(channels[lane] as Channel));
   }
 
-  #pump(lane: number): StreamSender {
-    return this.#pumps[lane] as StreamSender;
+  #sender(lane: number): StreamSender {
+    return this.#senders[lane] as StreamSender;
   }
 
   #open(lines: readonly PeerSocket[], lane: number, linkNumber: number): SocketChannel {
@@ -243,8 +255,9 @@ export class PeerLink {
         return taken;
       },
       onReleased: (size) => {
-        this.#pump(lane).release(channelOf(), size);
-        // A stream may have been waiting for this release in order to switch channels.
+        this.#sender(lane).release(channelOf(), size);
+        // A stream switches to another channel only when nothing is in flight on the old one, so this release may have
+        // unblocked waiting frames.
         if (this.isDue()) this.#ports.wake();
       },
       onClosed: () => {},
@@ -260,7 +273,7 @@ export class PeerLink {
     this.#endUpgrades();
     for (const [lane, other] of connection.sockets.entries()) {
       other.close(reason, detail);
-      this.#pump(lane).lose(other);
+      this.#sender(lane).lose(other);
     }
     this.#stalled.clear();
     this.#discard();
@@ -269,7 +282,7 @@ export class PeerLink {
   }
 
   #discard(): void {
-    for (const pump of this.#pumps) {
+    for (const pump of this.#senders) {
       const frames = pump.discard();
       if (frames > 0) this.#ports.status.addDropsOut(frames);
     }
@@ -294,7 +307,10 @@ export class PeerLink {
     });
   }
 
-  /** The first byte of a note selects its receiver. */
+  /**
+   * Sends a note (a small control message) over the control socket. `kindCode` becomes its first byte, and selects the
+   * upgrader or other handler that receives it at the peer.
+   */
   #sendNote(connection: Connection, kindCode: number, bytes: Uint8Array): void {
     if (connection !== this.#connection) return;
     const note = new Uint8Array(bytes.length + 1);
@@ -303,7 +319,10 @@ export class PeerLink {
     connection.sockets[STREAM_CONTROL].sendNote(note);
   }
 
-  /** Announces that this node's stamp was renewed. Call it only for peers that support stamps. */
+  /**
+   * Sends the new counter of this node's generation stamp to the peer. Call it only for peers that support generation
+   * stamps.
+   */
   tellBeat(beat: number): void {
     const note = new DataView(new ArrayBuffer(5));
     note.setUint8(0, BEAT_NOTE);
@@ -345,7 +364,7 @@ export class PeerLink {
     this.#ports.wake();
   }
 
-  /** Falls back to the sockets. */
+  /** Closes the shared-memory or RDMA channels after a failure, and sends frames over the sockets again. */
   #downgrade(connection: Connection, reason: Reason, detail: string): void {
     const fast = this.#fast;
     if (fast === undefined || connection !== this.#connection) return;
@@ -361,7 +380,7 @@ export class PeerLink {
     for (const [lane, channel] of (fast ?? []).entries()) {
       channel.close('closed', 'the sockets carry the frames again');
       this.#stalled.delete(channel);
-      this.#pump(lane).lose(channel);
+      this.#sender(lane).lose(channel);
     }
   }
 

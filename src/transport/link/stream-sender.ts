@@ -82,7 +82,10 @@ export class StreamSender {
     }
   }
 
-  /** Releases the bytes in flight on a closed channel. Their frames are lost, and the core retransmits them. */
+  /**
+   * Releases the ring bytes that were in flight on a closed channel. Their frames are lost, and the Paxos layer
+   * retransmits them.
+   */
   lose(channel: Channel): void {
     if (channel !== this.#channel) return;
     for (const { ring, size } of this.#flights) ring.release(size);

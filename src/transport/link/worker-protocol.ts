@@ -8,20 +8,29 @@ import type { KeyRule, ToldStamp } from '../connection/hello.ts';
 import type { PeerRejection } from '../connection/rejections.ts';
 import type { TlsFiles } from '../tls/checks.ts';
 
-/** A member as its peers know it. */
+/** A member's address, and the identity that it last presented to this node. */
 export interface TransportMember extends Elsewhere {
   memberIndex: number;
   nodeId: number;
-  /** The expected incarnation (S13). With 0, the first one that connects is accepted and reported. */
+  /**
+   * The expected id of the member's data directory (rule S13). With 0, the first incarnation that connects is accepted
+   * and reported.
+   */
   incarnation: number;
-  /** The highest boot counter seen. A lower one identifies an old copy of the directory and is refused. */
+  /**
+   * The highest boot counter that the member has presented. A hello with a lower counter comes from an old copy of the
+   * member's data directory and is rejected.
+   */
   bootCounter: number;
-  /** The nonce of the last stamp seen; absent or 0 if there is none. */
+  /** The nonce of the last generation stamp that the member presented. Absent or 0 if it has presented none. */
   mark?: number;
   beat?: number;
 }
 
-/** The rings between one group worker and this node's transport worker, for one peer; named as the group worker sees them. */
+/**
+ * The rings that carry one peer's frames between a group worker and this node's transport worker. "Outbound" and
+ * "inbound" are from the group worker's point of view.
+ */
 export interface TransportLink {
   memberIndex: number;
   outboundBulk: SharedArrayBuffer;
@@ -33,118 +42,167 @@ export interface TransportLink {
 /** A group worker as the transport worker sees it. */
 export interface TransportWorker {
   workerIndex: number;
-  /** Frames of these groups go to its inbound rings. */
+  /** The groups that this worker hosts. Received frames for these groups go to this worker's inbound rings. */
   groups: number[];
-  /** Its worker block: the doorbell is rung after frames were delivered. */
+  /**
+   * The worker's shared control memory. It contains the doorbell, which the transport worker rings to wake this worker
+   * after delivering frames.
+   */
   block: SharedArrayBuffer;
   links: TransportLink[];
 }
 
-/** The node's durable stamps and exclusions. */
+/**
+ * This node's durably stored generation stamps, by which peers detect a rollback, and the members that are excluded
+ * from the cluster.
+ */
 export interface OwnStamps {
-  /** Its starts, oldest first; the last one is the present one. */
+  /** The generation stamps of this node's starts, oldest first. The last stamp belongs to the current start. */
   starts: readonly GenerationStamp[];
-  /** False while the node is unverified or has lost state. */
+  /** False if the node has lost state, or if its data directory may be a stale copy and has not been verified yet. */
   isSure: boolean;
   /** The peers that this node has excluded. */
   givenUp?: readonly ExcludedMember[];
-  /** Incarnations that other members have excluded. */
+  /** The incarnations (data directory ids) that other members have excluded from the cluster. */
   excluded?: readonly number[];
-  /** Links carry no frames yet: the decision of `synod accept` is not durable on a majority. */
+  /**
+   * True while links must not carry frames, because the operator's `synod accept` decision is not yet durable on a
+   * majority.
+   */
   isPaused?: boolean;
-  /** True if the cluster has continued without this directory. The node then has no links. */
+  /**
+   * True if the other members have excluded this node's data directory and continued without it. The node then opens no
+   * links.
+   */
   isShutOut?: boolean;
 }
 
 /** The startup data of a node's transport worker, which runs as a piscina task (workers/transport-worker.ts). */
 export interface TransportData {
-  /** As for group workers: WORKER_OWNER_WORD of `block` holds it before the task starts. */
+  /**
+   * Identifies this run of the worker. As for group workers, the number is stored in WORKER_OWNER_WORD of `block`
+   * before the task starts.
+   */
   ownerEpoch: number;
   memberIndex: number;
   nodeId: number;
   clusterId: number;
-  /** The incarnation of this node's directory, created at its first start. */
+  /** The id of this node's data directory, assigned when the node first started with that directory. */
   incarnation: number;
   /** True if the directory replaces a lost one (S13). */
   isReplacement?: boolean;
-  /** Durable before this worker starts: counts the starts of this directory. */
+  /**
+   * The number of times that the node has started with this data directory. It is stored durably before this worker
+   * starts.
+   */
   bootCounter: number;
   keys?: KeyRule;
   machine?: AnnouncedMachine | undefined;
-  /** This node's stamps. Without them it behaves like the first release. */
+  /**
+   * This node's generation stamps, by which peers detect a rollback. If absent, hellos carry no stamp, as in the first
+   * release.
+   */
   stamps?: OwnStamps;
   shards: number;
-  /** All members, this one included. */
+  /** All members of the cluster, including this node. */
   members: TransportMember[];
-  /** The description of the cluster that answers a probe. */
+  /** The description of the cluster that this node sends in response to a probe. */
   about?: string;
-  /** Port 0 lets the system choose; `ready` names what it became. */
+  /** The address to listen on. With port 0 the system chooses a port, which the 'ready' message reports. */
   listen: { host: string; port: number };
   tls: TlsFiles | undefined;
-  /** Plain text to and from other machines is refused without this. */
+  /** Allows unencrypted connections to and from other hosts, which are otherwise rejected. */
   insecureTransport: boolean;
-  /** What carries frames: tcp stays with the sockets; auto takes shared memory on one host and RDMA hardware between hosts. */
+  /**
+   * The mechanism that carries frames. 'tcp' always uses the sockets. 'auto' uses shared memory for peers on the same
+   * host, and RDMA hardware, if available, for peers on other hosts.
+   */
   transport: 'auto' | 'tcp' | 'shm' | 'rdma';
   rdmaProvider: 'auto' | 'verbs' | 'efa' | 'tcp' | 'shm';
   workers: TransportWorker[];
-  /** Worker block (WORKER_*): doorbell (eventLoop kind), STOP, CONTROL, BEAT, THREAD_ID, OWNER, READY. */
+  /**
+   * The transport worker's shared control memory, laid out by the WORKER_* constants. It holds the doorbell that wakes
+   * the worker's event loop, and the words STOP, CONTROL, BEAT, THREAD_ID, OWNER and READY.
+   */
   block: SharedArrayBuffer;
-  /** One line per member index and one for strangers: `createLinkStatus()` of transport/link-status. */
+  /**
+   * Shared memory for the status of the links, from `createLinkStatus()` in transport/link-status. It has one entry per
+   * member index, and one for unidentified peers.
+   */
   linkStatus: SharedArrayBuffer;
   control: MessagePort;
   seed: number;
   native: 'auto' | 'required' | 'off';
 }
 
-/** Coordinator → transport worker, on the control port; announced by WORKER_CONTROL_WORD and the doorbell. */
+/**
+ * The messages that the application thread sends to the transport worker on the control port. The sender signals each
+ * one through WORKER_CONTROL_WORD and wakes the worker with its doorbell.
+ */
 export type TransportControl =
-  /** Read the certificate files again now (changed files are noticed by themselves within seconds). */
+  /** Reload the certificate files now. Even without this message, the worker notices changed files within seconds. */
   | { kind: 'reloadTls' }
   /** The member has a new address. */
   | { kind: 'address'; memberIndex: number; host: string; port: number }
-  /** The members have agreed on the routing rule. */
+  /** The members have agreed on the rule that maps keys to shards. */
   | { kind: 'keys'; keys: KeyRule }
-  /** Replaces what later handshakes say about this node's machine. */
+  /** Replaces the description of this node's state machine that later handshakes announce. */
   | { kind: 'machine'; machine: AnnouncedMachine }
-  /** A message for that member's application thread, of at most NEWS_BYTES_MAX. It is dropped if the link is down. */
+  /**
+   * Sends up to NEWS_BYTES_MAX bytes to the application thread of the member `memberIndex`. They are dropped if the
+   * link is down.
+   */
   | { kind: 'news'; memberIndex: number; bytes: Uint8Array }
-  /** The stamp reported by 'seen' with this mark is durable. */
+  /**
+   * Confirms that the member's generation stamp with the nonce `mark`, which a 'seen' message reported, is now stored
+   * durably.
+   */
   | { kind: 'kept'; memberIndex: number; mark: number }
-  /** The node's stamps or exclusions have changed. `isAnew` is true after a rollback. */
+  /**
+   * This node's generation stamps or its list of excluded members have changed. `isAnew` is true when the node resumes
+   * after a detected rollback.
+   */
   | { kind: 'stamps'; stamps: OwnStamps; isAnew: boolean }
-  /** A member has taken a free or vacated index. `links` has the rings of each group worker. */
+  /**
+   * A new member was added at an unused or vacated member index. `links` holds each group worker's rings for that
+   * member.
+   */
   | { kind: 'member'; member: TransportMember; links: TransportLink[] }
-  /** Replaces the description that answers a probe. */
+  /** Replaces the description of the cluster that this node sends in response to a probe. */
   | { kind: 'about'; text: string }
   /** Closes all links permanently, because this node was removed or has stopped serving. */
   | { kind: 'leave' };
 
-/** Transport worker → coordinator, on the control port. */
+/** The messages that the transport worker sends to the application thread on the control port. */
 export type TransportMessage =
   | { kind: 'ready'; host: string; port: number; native: boolean }
   | { kind: 'error'; code: string; message: string }
   | { kind: 'warning'; message: string }
-  /** A link came up, or went down; the word in the link status block changed before. */
+  /** A link came up or went down. The shared link status memory already shows the new state. */
   | { kind: 'link'; memberIndex: number; isUp: boolean; transport: 'tcp' | 'tls' | 'shm' | 'rdma'; reason: string }
   /** A connection was refused or cut off. `memberIndex` is -1 if the peer was not identified as a member. */
   | { kind: 'refused'; memberIndex: number; isByPeer: boolean; address: string; reason: string; message: string }
-  /** Sent for each hello: the member's routing rule and protocol level. */
+  /** Sent for each hello from a member. It reports the member's key-to-shard rule and protocol version. */
   | { kind: 'told'; memberIndex: number; keys: KeyRule; level: number; incarnation?: number }
-  /** Sent for each handshake, even if the machine was refused. Earlier releases announce no machine. */
+  /**
+   * Reports the state machine that a peer announced in a handshake, even if the peer was rejected because of it.
+   * `machine` is undefined for earlier releases, which announce none.
+   */
   | { kind: 'machine'; nodeId: number; level: number; machine: AnnouncedMachine | undefined }
-  /** A message from that member's application thread. */
+  /** A message from the application thread of the member `memberIndex`. */
   | { kind: 'news'; memberIndex: number; bytes: Uint8Array }
   /**
-   * A member shows a new incarnation, boot counter or stamp. Store it durably and pass it in `members` at the next
-   * start. If the mark is new, answer with 'kept', for which the link waits.
+   * A member has presented a new incarnation, boot counter or generation stamp. The application thread must store the
+   * values durably and pass them in `members` at the next start. If the stamp's nonce (`mark`) is new, it must respond
+   * with 'kept', because the link carries no frames until then.
    */
   | { kind: 'seen'; memberIndex: number; incarnation: number; bootCounter: number; mark: number; beat: number }
   /**
-   * A member knows a stamp that this node lacks, so its disk was rolled back. No link is established until 'stamps'
-   * arrives with `isAnew`.
+   * A member has seen a generation stamp of this node that the node itself no longer has, so this node's disk was
+   * rolled back. No link is established until a 'stamps' message arrives with `isAnew`.
    */
   | { kind: 'wentBack'; memberIndex: number; told: GenerationStamp; isSure: boolean }
-  /** A node of this cluster sent its description with a probe. */
+  /** Another node of this cluster sent a probe that carries its description of the cluster. */
   | { kind: 'announced'; nodeId: number; text: string }
   /** A member has excluded this node's directory. All links are closed permanently. */
   | { kind: 'givenUp'; memberIndex: number };
@@ -153,13 +211,19 @@ export type TransportMessage =
 export interface LinkReports {
   onLink(memberIndex: number, isUp: boolean, kind: 'tcp' | 'tls', reason: Reason | ''): void;
   onRefusal(refusal: PeerRejection, message: string): void;
-  /** Called for each hello with the member's routing rule and protocol level. */
+  /** Called for each hello from a member, with the member's key-to-shard rule and protocol version. */
   onTold(memberIndex: number, keys: KeyRule | undefined, level: number, incarnation: number): void;
   /** A message from a member's application thread. */
   onNews?(memberIndex: number, bytes: Uint8Array): void;
-  /** A higher boot counter, a newer stamp, or the incarnation of a member whose incarnation was not known. */
+  /**
+   * Called when a member presents a higher boot counter, a newer generation stamp, or an incarnation that this node did
+   * not know.
+   */
   onSeen(memberIndex: number, incarnation: number, bootCounter: number, mark: number, beat: number): void;
-  /** A member knows a stamp that this node lacks. No link is established until `renewStamp` is called with `isAnew`. */
+  /**
+   * Called when a member has seen a generation stamp of this node that the node itself no longer has, which reveals a
+   * rollback. No link is established until `renewStamp` is called with `isAnew`.
+   */
   onWentBack(memberIndex: number, told: ToldStamp, isSure: boolean): void;
   onAnnouncement?(nodeId: number, text: string): void;
   onGivenUp(memberIndex: number): void;

@@ -33,7 +33,8 @@ export class TlsCertificates {
 
   /** Reads the files again. If they are invalid, it rejects with ERR_SYNOD_TLS and keeps the previous certificates. */
   async reload(): Promise<void> {
-    // Recording the version first keeps invalid files from being retried until one of them changes.
+    // Record the files' current state (inode, size and modification time) before validating them, so that invalid files
+    // are not reloaded until one of them changes again.
     this.#version = await this.#fileVersion();
     const { ca, certificate, key, revoked, nodeId } = this.#files;
     const contents = { ca: await read(ca), certificate: await read(certificate), key: await read(key) };

@@ -104,14 +104,22 @@ function fail(path: string, problem: string, remedy: string): never {
 
 /** The paths of the certificate files, which may be replaced while the node runs. */
 export interface TlsFiles {
-  /** The authorities that sign this cluster's node certificates. They should sign no others. */
+  /**
+   * The file with the certificate authorities that sign this cluster's node certificates. These authorities should sign
+   * no other certificates.
+   */
   ca: string;
   certificate: string;
   key: string;
   /** The certificate revocation list, or '' if there is none. */
   revoked: string;
-  /** The node that the certificate must name. If it is absent, the name is not checked. */
+  /**
+   * The id of the node that the certificate must name. If this field is absent, the certificate's name is not checked.
+   */
   nodeId?: number;
-  /** With a name, a node's certificate says `synod-node-<id>.<name>`; with '', `synod-node-<id>`. */
+  /**
+   * The cluster name in node certificates. A certificate must name `synod-node-<id>.<clusterName>`, or
+   * `synod-node-<id>` if this is ''.
+   */
   clusterName: string;
 }

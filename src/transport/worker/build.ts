@@ -51,8 +51,9 @@ export interface BuiltTransport {
 type Post = (message: TransportMessage) => void;
 
 /**
- * Rejects with ERR_SYNOD_CONFIG (plain text to other machines), ERR_SYNOD_TLS or ERR_SYNOD_LISTEN. `onLoaded` is called
- * once all modules and the addon are loaded, before anything is opened. It may throw.
+ * Builds the transport worker and starts listening. Rejects with ERR_SYNOD_TLS, ERR_SYNOD_LISTEN, or ERR_SYNOD_CONFIG
+ * if the settings would send unencrypted traffic to other hosts. `onLoaded` is called once all modules and the addon
+ * are loaded, before any file or socket is opened, and may throw to abort the startup.
  */
 export async function buildTransport(
   data: TransportData,
@@ -64,7 +65,8 @@ export async function buildTransport(
   onLoaded();
   const material = data.tls === undefined ? undefined : await TlsCertificates.load(data.tls);
   const now = (): number => performance.now();
-  // The loop is created last. It needs no wake-up before the caller starts it with `run`.
+  // The links need a callback that wakes the event loop, which is created after them. Until then the callback does
+  // nothing, which is safe because the loop runs only after the caller calls `run`.
   const late: { agent: TransportLoop | undefined } = { agent: undefined };
   let { about = '' } = data;
   const machine = ownMachine(data.machine, (heard) => post({ kind: 'machine', ...heard }));
@@ -122,8 +124,8 @@ export async function buildTransport(
 }
 
 /**
- * Returns the faster channels that a link can negotiate. Both ends must have the same list, because notes identify an
- * upgrader by its index.
+ * Returns the upgraders, which negotiate channels faster than sockets (shared memory, RDMA). All nodes must list them
+ * in the same order, because negotiation messages identify an upgrader by its index.
  */
 function makeUpgraders(
   data: TransportData,
@@ -197,7 +199,10 @@ function peersOf(data: TransportData, binding: NativeBinding | undefined): PeerM
   });
 }
 
-/** `links` has one entry per worker. */
+/**
+ * Combines a member with the rings between it and each group worker. `links` has one entry per worker, in the order of
+ * `workers`.
+ */
 function peerOf(
   member: TransportMember,
   workers: readonly TransportWorker[],

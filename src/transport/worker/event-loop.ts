@@ -10,16 +10,22 @@ import { HOUSEKEEPING_MS, HOUSEKEEPING_MS_MAX } from '../../base/limits.ts';
 import type { Sleeper } from '../../platform/memory/doorbell.ts';
 import { WORKER_BEAT_WORD, WORKER_STOP_WORD } from '../../platform/memory/layout.ts';
 
-/** A full inbound ring is retried after this time, because its consumer does not signal free space. */
+/**
+ * Delivery to a full inbound ring is retried after this many milliseconds, because the ring's consumer does not signal
+ * when it frees space.
+ */
 const STALL_RETRY_MS = 1;
-/** The wait needs no timeout, which would cost a timer each time, because housekeeping triggers an iteration anyway. */
+/**
+ * The idle wait has no timeout. A timeout would cost a timer for each wait, and the periodic housekeeping wakes the
+ * loop anyway.
+ */
 const WAIT_MS = Number.POSITIVE_INFINITY;
 
 /** The part of LinkManager that the loop drives. */
 export interface AgentLinks {
   turn(): number;
   isDue(): boolean;
-  /** True if all links are up, so that only pings are due. */
+  /** True if all links are up and no handshake is in progress, so that housekeeping only has to send pings. */
   readonly isSettled: boolean;
   readonly isStalled: boolean;
   retryStalled(): void;
@@ -55,13 +61,13 @@ export class TransportLoop {
   run(): Promise<void> {
     return new Promise((resolve) => {
       this.#onStop = resolve;
-      this.#pace();
+      this.#adjustInterval();
       this.#housekeep();
     });
   }
 
   /** Adjusts the housekeeping interval to the state of the links. */
-  #pace(): void {
+  #adjustInterval(): void {
     const pauseMs = this.#links.isSettled ? HOUSEKEEPING_MS_MAX : HOUSEKEEPING_MS;
     if (pauseMs === this.#pauseMs) return;
     this.#pauseMs = pauseMs;
@@ -73,10 +79,10 @@ export class TransportLoop {
   readonly wake = (): void => {
     if (this.#isScheduled || this.#isStopped) return;
     this.#isScheduled = true;
-    setImmediate(this.#turn);
+    setImmediate(this.#iterate);
   };
 
-  readonly #turn = (): void => {
+  readonly #iterate = (): void => {
     this.#isScheduled = false;
     if (this.#isStopped) return;
     const { words } = this.#ports;
@@ -100,10 +106,14 @@ export class TransportLoop {
     this.wake();
   };
 
-  /** Announces sleep, checks all sources of work again, and then waits. A wait that is already pending is reused. */
+  /**
+   * Flags this worker as sleeping, so that producers will wake it, checks once more for work, and then waits. If an
+   * earlier wait is still pending, no new wait is started.
+   */
   #sleep(): void {
-    // Only housekeeping may slow the pace. Each change restarts the timer, so a peer's probes could postpone it forever.
-    if (!this.#links.isSettled) this.#pace();
+    // Here the housekeeping interval may only be shortened, never lengthened. Each change restarts the timer, so if
+    // probes from a peer could switch the interval back and forth, housekeeping might never run.
+    if (!this.#links.isSettled) this.#adjustInterval();
     if (this.#isWaiting) return;
     const { sleeper, words } = this.#ports;
     sleeper.prepare();
@@ -121,13 +131,13 @@ export class TransportLoop {
   readonly #onRung = (): void => {
     this.#isWaiting = false;
     this.#ports.sleeper.cancel();
-    this.#turn();
+    this.#iterate();
   };
 
   #housekeep(): void {
     const now = this.#ports.now();
     this.#links.housekeep(now);
-    this.#pace();
+    this.#adjustInterval();
     this.#ports.onHousekeeping(now);
     this.wake();
   }
