@@ -24,8 +24,8 @@ export async function run(data: WorkerData): Promise<void> {
   try {
     const meter = new AllocationMeter();
     const worker = await buildWorker(data, post, () => noteLoaded(words, data.ownerEpoch));
-    const desk = new ControlHandler(worker, meter, post, () => receiveMessageOnPort(data.control)?.message);
-    const agent = new WorkerLoop(worker.host, { ...worker.ports, onControl: () => desk.handleAll() });
+    const controlHandler = new ControlHandler(worker, meter, post, () => receiveMessageOnPort(data.control)?.message);
+    const agent = new WorkerLoop(worker.host, { ...worker.ports, onControl: () => controlHandler.handleAll() });
     Atomics.store(words, WORKER_READY_WORD, 1);
     post(worker.ready);
     agent.run();

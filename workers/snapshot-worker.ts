@@ -16,8 +16,8 @@ import { type Crc, SnapshotVerifier, snapshotChecksum } from '../src/storage/sna
 import type { OpenSnapshot } from '../src/storage/snapshot/store.ts';
 
 /**
- * Verification keeps a core busy, so threads that apply commands get priority. Only on Linux does the priority apply to
- * this thread alone.
+ * Verifying a snapshot keeps a CPU core busy, so this thread lowers its priority in favor of the threads that apply
+ * commands. This is done only on Linux, because elsewhere the priority applies to the whole process.
  */
 if (!isMainThread && process.platform === 'linux') lowerPriority();
 
@@ -77,13 +77,16 @@ class ReadBack {
 }
 
 /**
- * The verification state of files that are still being written. The oldest entries are evicted, which removes abandoned
- * ones.
+ * The verification state of snapshot files that are still being written. The oldest entries are evicted, so that
+ * entries of abandoned snapshots do not accumulate.
  */
 const growing = new Map<string, ReadBack>();
 const GROWING_MAX = 8;
 
-/** Verifies the previous part while the disk writes this one. */
+/**
+ * Flushes one part of a snapshot file to disk. On Linux with the addon, the previous part is verified while the disk
+ * writes this part.
+ */
 function flushPart(task: Task): void {
   const binding = linuxPart(loadNative(task.native).binding);
   if (binding === undefined) {
@@ -119,7 +122,8 @@ function name(task: Task): void {
   flush(task.file, fsyncSync);
   verifyRest(task);
   renameOver(task.file, task.final);
-  // The two directories above may be new as well. A name is durable only when every directory on its path is.
+  // Sync the snapshot's directory and its two ancestors, which may also be new. A file name is durable only if every
+  // directory on its path is durable.
   flush(task.directory, fsyncSync, DIRECTORY_FLUSH_FLAGS);
   flush(dirname(task.directory), fsyncSync, DIRECTORY_FLUSH_FLAGS);
   flush(dirname(dirname(task.directory)), fsyncSync, DIRECTORY_FLUSH_FLAGS);
@@ -132,7 +136,9 @@ function checksumOf(native: Task['native']): Crc {
   return checksum;
 }
 
-/** The default is to open for writing, because Windows cannot sync a read-only handle. */
+/**
+ * Opens `path` and syncs it. By default the file is opened for writing, because Windows cannot sync a read-only handle.
+ */
 function flush(path: string, sync: (file: number) => void, flags = 'r+'): void {
   const file = openSync(path, flags);
   try {

@@ -86,11 +86,11 @@ export class Applier {
   readonly #query: Command;
   readonly #queryReply: Reply;
   readonly #batch = new GatheredCommands();
-  /** Set if the machine is native. */
+  /** Passes whole batches to the addon. It is set only if the machine is native. */
   readonly #runs: NativeBatch | undefined;
   readonly #number = new Float64Array(1);
   readonly #memory: ReplyMemory;
-  /** The log time, and its value before the current slot. */
+  /** Element 0 is the current log time, and element 1 is the log time before the current slot. */
   readonly #logTime = new Float64Array(2);
   readonly #payloads = new Int32Array(PREFETCH_COMMANDS_MAX);
   readonly #digests = new DigestHistory();
@@ -98,12 +98,15 @@ export class Applier {
   digest = 0;
   /** Commands applied since start. */
   commands = 0;
-  /** A restore is in progress, so the state can take neither commands nor queries. */
+  /** True while a snapshot is being restored, during which the machine accepts neither commands nor queries. */
   isRestoring = false;
-  /** The leader stamps each batch with its calendar time. */
+  /** True if the machine needs the wall-clock time, which the leader then writes into each batch. */
   readonly usesCalendar: boolean;
   readonly version: MachineVersion;
-  /** Set if the machine has a plain state. While it is busy, the driver steps it instead of applying slots. */
+  /**
+   * Hashes or encodes the state in steps, if the machine has a `plainState`. While a scan is in progress, the driver
+   * advances the scan instead of applying slots.
+   */
   readonly scanner: StateScanner | undefined;
   queryLength = 0;
   queryStatus = REPLY_OK;
@@ -130,7 +133,11 @@ export class Applier {
     this.#machine.beforeFinalSnapshot?.();
   }
 
-  /** False before the first command and during a deployment, when replicas may have run different `init` functions. */
+  /**
+   * True if this replica's state can be compared with that of other replicas. It is false during a restore, and also
+   * before the first command and before a pending version switch, when replicas may have run different `init`
+   * functions.
+   */
   get isComparable(): boolean {
     return this.commands > 0 && !this.isRestoring && !this.version.isBehind;
   }
@@ -144,7 +151,10 @@ export class Applier {
     return this.isRestoring ? Number.POSITIVE_INFINITY : (this.#machine.dueMs?.() ?? Number.POSITIVE_INFINITY);
   }
 
-  /** True if the machine expires keys by the calendar time that batches without commands carry. */
+  /**
+   * True if the machine expires keys by wall-clock time. It receives that time through batches that contain no
+   * commands.
+   */
   get takesCalendar(): boolean {
     return this.#machine.setCalendar !== undefined;
   }
@@ -209,7 +219,10 @@ export class Applier {
     batch.count = 0;
   }
 
-  /** Gathers commands until the batch is full, or until a record of another type requires them to be applied first. */
+  /**
+   * Applies the records of a batch. Commands are collected and applied together when the collection is full, or before
+   * a record of another type.
+   */
   #applyRecords(words: Int32Array, from: number, end: number): void {
     const batch = this.#batch;
     let at = this.#applyRuns(from, end);
@@ -232,7 +245,10 @@ export class Applier {
     this.#applyGathered();
   }
 
-  /** Lets a native machine apply as many records from `from` as it can, and returns the offset of the next one. */
+  /**
+   * Lets a native machine apply as many records as it can, starting at offset `from`. Returns the offset of the first
+   * record that was not applied.
+   */
   #applyRuns(from: number, end: number): number {
     const runs = this.version.isInstalled ? this.#runs : undefined;
     let at = from;
@@ -248,8 +264,8 @@ export class Applier {
   }
 
   /**
-   * Gathers the run of commands at `at` and returns its end. Returns `at` if the session is unknown or the first
-   * request number is not the next one.
+   * Collects the consecutive commands of one session, starting at offset `at`, and returns the offset after them.
+   * Returns `at` if the session is unknown or does not expect the first command's request number.
    */
   #gather(words: Int32Array, at: number, end: number): number {
     const sessions = this.#sessions;
@@ -351,7 +367,10 @@ export class Applier {
     );
   }
 
-  /** A switch record is alone in its batch, so no command of the batch sees the old version. */
+  /**
+   * Applies a record that switches the machine's version. Such a record is alone in its batch, so a batch never spans
+   * two versions.
+   */
   #switch(record: Uint8Array): void {
     try {
       this.version.apply(record, this.commands === 0);
@@ -386,8 +405,8 @@ export class Applier {
   }
 
   /**
-   * Returns the chunks of an image of the log time, the digest, the sessions and the machine, all frozen at this moment
-   * (S16). Commands continue while it is read.
+   * Returns the chunks of a snapshot image, which holds the log time, the reply digest, the sessions and the machine's
+   * state, all as of this call (rule S16). Commands may be applied while the chunks are read.
    *
    * requires V6: no restore is in progress
    */
@@ -401,8 +420,8 @@ export class Applier {
     const head = Float64Array.of(this.#logTime[0], this.digest, this.commands);
     const sessions = this.#sessions.image();
     const machine = this.#machine.snapshot()[Symbol.iterator]();
-    // The first chunks are requested now: a machine may freeze its state only then, and only a started iterator can be
-    // ended early.
+    // Request the first chunk of each part now. A machine may not freeze its state until its first chunk is requested,
+    // and an iterator runs its cleanup only if it has been started.
     const parts = [
       { first: sessions.next(), rest: sessions },
       { first: machine.next(), rest: machine },
@@ -410,14 +429,15 @@ export class Applier {
     return chainParts(this.version.extendHead(new Uint8Array(head.buffer)), parts); // reason: snapshots are not on the hot path
   }
 
-  /** The bytes that the machine has saved for the image that is being read. */
+  /** Returns the number of bytes that the machine has copied on write for the snapshot in progress. */
   imageBytesKept(): number {
     return this.#machine.snapshotBytesKept?.() ?? 0;
   }
 
   /**
-   * Restores an image in steps. The digest and the log time change only in the last step, together with the applied
-   * watermark. If the restore is abandoned or throws, only another restore makes the applier usable again.
+   * Restores the state from a snapshot image, in steps. The digest and the log time change only in the last step,
+   * together with the applied watermark. If the restore is abandoned or throws, only another restore makes the applier
+   * usable again.
    */
   *restore(image: Iterator<Uint8Array>): Generator<void> {
     this.isRestoring = true;
@@ -445,7 +465,8 @@ export class Applier {
   }
 
   /**
-   * Lets a native machine answer several queries in one call (`NativeMachine.queryRun`). The rest go through `query`.
+   * Lets a native machine answer several queries in one call (`NativeMachine.queryRun`), and returns how many it
+   * answered. The caller passes any unanswered queries to `query`.
    */
   queryRun(queries: Uint8Array, replies: Uint8Array, places: Int32Array): number {
     if (this.isRestoring || !(this.#machine instanceof NativeMachine)) return 0;

@@ -12,7 +12,10 @@ import { RECORD_HEADER_BYTES, RECORD_TYPE_SHIFT, TYPE_PADDING } from '../../plat
 const SECONDS_WORD = 1;
 const MS_MASK = 0x3ff;
 
-/** Stamps a staged batch and returns its new length. The batch builder always leaves room for one record header. */
+/**
+ * Writes the wall-clock time `nowMs` into a staged batch, and returns the batch's new length. The time takes one extra
+ * record header, for which the batch builder always leaves space.
+ */
 export function stampBatch(words: Int32Array, offset: number, length: number, nowMs: number): number {
   const end = (offset + length) >> 2;
   words[(offset >> 2) + SECONDS_WORD] = Math.floor(nowMs / 1000);
@@ -21,7 +24,7 @@ export function stampBatch(words: Int32Array, offset: number, length: number, no
   return length + RECORD_HEADER_BYTES;
 }
 
-/** Returns the calendar time of a batch in milliseconds, or 0 if it has no stamp. */
+/** Returns the wall-clock time that the leader wrote into a batch, in milliseconds, or 0 if the batch has none. */
 export function readStamp(words: Int32Array, offset: number, length: number): number {
   const seconds = words[(offset >> 2) + SECONDS_WORD] >>> 0;
   return seconds === 0 ? 0 : 1000 * seconds + (words[((offset + length) >> 2) - 1] & MS_MASK);

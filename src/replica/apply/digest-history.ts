@@ -10,7 +10,7 @@ const WATERMARKS_FIRST = 16;
 const WATERMARKS_MAX = 4096;
 
 export class DigestHistory {
-  /** A ring buffer, indexed by the distance from `#first`. */
+  /** A ring buffer of digests, indexed by the watermark's distance from `#first`. */
   #digests = new Int32Array(WATERMARKS_FIRST);
   /** The watermarks in [#first, #end) were recorded without a gap. Watermark 0 has digest 0. */
   #first: Slot = 0;
@@ -32,7 +32,7 @@ export class DigestHistory {
     return watermark >= this.#first && watermark < this.#end && this.#end - watermark <= this.#digests.length;
   }
 
-  /** Valid only if `has(watermark)` is true. */
+  /** Returns the reply digest at `watermark`. The result is valid only if `has(watermark)` is true. */
   get(watermark: Slot): number {
     return this.#digests[(watermark - this.#first) % this.#digests.length];
   }

@@ -1,6 +1,7 @@
 /**
- * Joins the applier's head, the session table and the machine into one image, and steps through a machine's restore.
- * Each part comes with its first chunk, because `return` runs a generator's cleanup only once it has started.
+ * Joins the applier's header, the session table and the machine's state into one snapshot image, and steps through a
+ * machine's restore. Each part is passed with its first chunk already read, because `return` runs a generator's cleanup
+ * only if the generator has started.
  */
 
 export interface Begun {
@@ -8,7 +9,10 @@ export interface Begun {
   readonly rest: Iterator<Uint8Array>;
 }
 
-/** Yields the head and then each part's chunks. If the image is abandoned, every part releases its view. */
+/**
+ * Yields `head` and then the chunks of each part. If the consumer stops early, every part's iterator is closed, which
+ * releases its copy-on-write view.
+ */
 export function* chainParts(head: Uint8Array, parts: readonly Begun[]): Generator<Uint8Array> {
   try {
     yield head;
@@ -21,8 +25,8 @@ export function* chainParts(head: Uint8Array, parts: readonly Begun[]): Generato
 }
 
 /**
- * Steps through the result of a machine's `restore`. A method that is not a generator has already finished, and may
- * return anything.
+ * Steps through the value that a machine's `restore` returned. If `restore` is not a generator, it has already
+ * finished, and may have returned anything.
  */
 export function* stepsOf(returned: unknown): Generator<void> {
   const isIterable = typeof returned === 'object' && returned !== null && Symbol.iterator in returned;

@@ -11,24 +11,33 @@ import { SynodError } from '../../base/errors.ts';
 
 export const IMAGE_HEAD_BYTES = 24;
 
-/** `beganAsKv` is set in every switch of a machine that was added to kv data. The first of them installs it. */
+/**
+ * The content of a record that switches a shard to a machine version. If the machine was added to a cluster with
+ * existing kv data, each of its switch records has `beganAsKv` set, and the first such record installs the machine.
+ */
 type Switch = MachineIdentity;
 
 const parse = (bytes: Uint8Array): MachineIdentity => JSON.parse(new TextDecoder().decode(bytes)) as MachineIdentity;
 
-/** Returns the machine that the first chunk of an image names, or undefined for kv and for earlier releases. */
+/**
+ * Returns the machine identity stored in the first chunk of a snapshot image. Returns undefined for the kv machine, and
+ * for images written by releases that stored no identity.
+ */
 export function machineOfImage(head: Uint8Array): MachineIdentity | undefined {
   return head.length > IMAGE_HEAD_BYTES ? parse(head.slice(IMAGE_HEAD_BYTES)) : undefined;
 }
 
 export class MachineVersion {
   readonly #machine: StateMachine;
-  /** The machine of this process. */
+  /** The identity and version of the machine code that this process runs. */
   readonly code: MachineIdentity;
   active = 0;
-  /** False while a machine that is being added to kv data has not been switched on. */
+  /**
+   * False if the machine is being added to a shard with existing kv data and its first switch record has not been
+   * applied yet.
+   */
   isInstalled: boolean;
-  /** Counts the switches applied here, each of which is followed by a snapshot. */
+  /** The number of version switches that this replica has applied. A snapshot is taken after each switch. */
   switches = 0;
   #name: string | undefined;
   #beganAsKv: boolean;
@@ -50,7 +59,10 @@ export class MachineVersion {
     return new TextEncoder().encode(JSON.stringify({ ...this.code, beganAsKv: this.#beganAsKv || undefined }));
   }
 
-  /** Applies a switch record. A repeated one changes nothing. `isUnused`: the shard has applied no command yet. */
+  /**
+   * Applies a record that switches the machine's version. A duplicate record changes nothing. `isUnused` is true if the
+   * shard has not applied any command yet.
+   */
   apply(record: Uint8Array, isUnused: boolean): void {
     const next: Switch = parse(record);
     this.#check(next);
@@ -65,20 +77,25 @@ export class MachineVersion {
   }
 
   /**
-   * Appends the machine to an image head. Earlier releases ignore the addition if the length is a multiple of 8, and
-   * refuse the image otherwise, as they must once a version is active.
+   * Appends the machine's identity to the header of a snapshot image. Earlier releases ignore the addition if its
+   * length is a multiple of 8, and reject the image otherwise. Once a version is active they must reject the image, so
+   * one byte is added in that case.
    */
   extendHead(head: Uint8Array): Uint8Array {
     const { code, active } = this;
     if (code.kind === 'kv' || !this.isInstalled) return head;
-    // Until the switch, the previous code may return, even if it had no name.
+    // Keep the previous machine name (which may be none) until the version switch, because the deployment may still be
+    // rolled back to the previous code.
     const name = active === code.version ? code.name : this.#name;
     const text = JSON.stringify({ kind: code.kind, name, version: active, beganAsKv: this.#beganAsKv || undefined });
     const padding = (-Buffer.byteLength(text) & 7) + (active > 0 ? 1 : 0);
     return new Uint8Array(Buffer.concat([head, Buffer.from(text + ' '.repeat(padding))]));
   }
 
-  /** Adopts the version of an image. Throws ERR_SYNOD_DIRECTORY_MISMATCH if this code cannot run it. */
+  /**
+   * Adopts the machine version stored in the header of a snapshot image. Throws ERR_SYNOD_DIRECTORY_MISMATCH if this
+   * process cannot run that version.
+   */
   restore(head: Uint8Array): void {
     const stored = machineOfImage(head);
     if (stored !== undefined) this.#check(stored);

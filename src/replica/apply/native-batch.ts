@@ -11,18 +11,27 @@ import type { GatheredCommands, ReplyRun } from '../../machine/command-batch.ts'
 import { NativeMachine } from '../../machine/native-machine.ts';
 import type { SessionTable } from './session-table.ts';
 
-/** The maximum number of runs that one call returns. */
+/**
+ * The maximum number of runs that one call of the addon returns. A run is a sequence of consecutive commands from one
+ * session.
+ */
 const RUNS_MAX = 1024;
-/** The words of a run: the session's index, the number of commands, and the length of their replies in words. */
+/**
+ * The addon describes each run of one session's commands with three words: the session's index, the number of commands,
+ * and the length of their replies in words.
+ */
 const RUN_WORDS = 3;
-/** All groups of a thread share this buffer, because each call's runs are read before the next call. */
+/**
+ * Receives the descriptions of the command runs that the addon has applied. All groups of a thread share this buffer,
+ * because it is read before the next call.
+ */
 const runs = new Int32Array(RUN_WORDS * RUNS_MAX);
 const NO_MARK = new Uint8Array(0);
 
 /** A wrapper that passes some commands unchanged to an inner machine. */
 export interface Around {
   readonly own: StateMachine;
-  /** Commands that begin with these bytes are not for the machine inside. */
+  /** The prefix of commands that the wrapper handles itself instead of passing them to the inner machine. */
   readonly mark: Uint8Array;
 }
 
@@ -30,12 +39,15 @@ export class NativeBatch {
   readonly #machine: NativeMachine;
   readonly #mark: Uint8Array;
   readonly #sessions: SessionTable;
-  /** The session ids that are bound in the addon. The table replaces this array when it grows. */
+  /**
+   * The session table's array of ids, as last passed to the addon. The table replaces the array when it grows, and the
+   * new array must then be passed again.
+   */
   #boundIds: Int32Array | undefined;
-  /** The number of commands that the last call applied. */
+  /** The number of commands that the last call of `apply` applied. */
   commands = 0;
 
-  /** Returns undefined unless the machine, or the one that it wraps, is native. */
+  /** Creates a NativeBatch if `machine` is native or wraps a native machine. Returns undefined otherwise. */
   static of(machine: StateMachine & Partial<Around>, sessions: SessionTable): NativeBatch | undefined {
     if (machine instanceof NativeMachine) return new NativeBatch(machine, sessions);
     if (!(machine.own instanceof NativeMachine)) return undefined;
@@ -48,7 +60,7 @@ export class NativeBatch {
     this.#sessions = sessions;
   }
 
-  /** The digest after the replies of the last call. */
+  /** The reply digest after the last call of `apply`. */
   get digest(): number {
     return this.#machine.digest;
   }

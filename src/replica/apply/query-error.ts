@@ -8,7 +8,9 @@ export function encodeMessage(error: unknown, target: Uint8Array, capacity: numb
   return length;
 }
 
-/** Any value can be thrown, including one that cannot be converted to a string. */
+/**
+ * Returns the message of a thrown value. Any value can be thrown, including one that cannot be converted to a string.
+ */
 export function messageOf(error: unknown): string {
   try {
     return error instanceof Error ? String(error.message) : String(error);

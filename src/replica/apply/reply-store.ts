@@ -19,20 +19,26 @@ import {
   REPLY_STATUS_WORD,
 } from '../../platform/memory/layout.ts';
 
-/** A group may have thousands of sessions, most of which store few replies. */
+/**
+ * The initial size of a reply ring in bytes. It is small because a group may have thousands of sessions, most of which
+ * store few replies.
+ */
 const CAPACITY_MIN = 1 << 12;
 
-/** Runs longer than this many words are copied with one call instead of a loop. */
+/** Ranges longer than this many words are copied with `TypedArray.set` instead of a loop. */
 const VIEW_WORDS_MIN = 256;
 
-/** The number of words before the replies in an image. */
+/** The number of header words that precede the replies when a store is serialized for a snapshot. */
 const IMAGE_HEADER_WORDS = 8;
 
 /** Indices into `#numbers`, which holds doubles because request numbers exceed 2^31. */
 const OLDEST = 0;
 const NEXT = 1;
 const CURSOR_NUMBER = 2;
-/** The keeper's `wantedNumber` when it was last read. */
+/**
+ * The index in `#numbers` that caches `keeper.wantedNumber`, the lowest request number whose reply the client has not
+ * received.
+ */
 const WANTED = 3;
 
 /** The lane server that delivers a session's replies, or that may have to if this replica becomes the leader. */
@@ -44,7 +50,7 @@ export interface ReplyKeeper {
 }
 
 export class ReplyStore {
-  /** Local to this replica, and not replicated. */
+  /** The lane server that saves undelivered replies before they are evicted. This field is not replicated. */
   keeper: ReplyKeeper | undefined;
   bytes = new Uint8Array(CAPACITY_MIN);
   words = new Int32Array(this.bytes.buffer);
@@ -59,8 +65,8 @@ export class ReplyStore {
   /** Empties the store for a new session whose first number is 1. */
   reset(): void {
     this.keeper = undefined;
-    // Eviction depends on the ring's capacity, so it must equal that on a replica restored from an image without this
-    // session.
+    // Shrink the ring to its initial size. Eviction depends on the capacity, which must match that of a replica that
+    // restored a snapshot and therefore allocates a new store for this session.
     this.bytes = new Uint8Array(CAPACITY_MIN);
     this.words = new Int32Array(this.bytes.buffer);
     this.#numbers[OLDEST] = 1;
@@ -96,8 +102,8 @@ export class ReplyStore {
   }
 
   /**
-   * Stores the replies to the next `count` requests: `length` words at `word` of `source`, already in this layout. The
-   * result is the same as if each had been appended alone.
+   * Stores the replies to the next `count` requests. They occupy `length` words at index `word` of `source`, and
+   * already have the store's layout. The result is the same as appending each reply separately.
    */
   appendRun(source: Int32Array, word: number, length: number, count: number): void {
     const size = 4 * length;
@@ -134,7 +140,7 @@ export class ReplyStore {
     return toEnd > size || (toEnd === size && this.#head > 0) || this.#head > size;
   }
 
-  /** Grows the ring up to its limit, and then evicts. */
+  /** Makes space for `size` bytes by growing the ring up to its limit, and then by evicting the oldest replies. */
   #makeRoom(size: number): void {
     while (!this.#fits(size) && this.bytes.length < SESSION_REPLY_BYTES_MAX) this.#grow();
     while (!this.#fits(size)) this.#evict();
@@ -243,8 +249,8 @@ export class ReplyStore {
   }
 
   /**
-   * Returns the size of the run of replies that starts at `first`. It is at most `bytesMax`, but includes at least one
-   * reply.
+   * Returns the size in bytes of the contiguous replies that start at request number `first`. The size is at most
+   * `bytesMax`, except that it always covers at least one reply.
    */
   measure(first: number, bytesMax: number): number {
     if (first < this.#numbers[OLDEST]) return REPLY_HEADER_BYTES;
@@ -266,8 +272,8 @@ export class ReplyStore {
   }
 
   /**
-   * Copies the run that `measure` measured, and returns the number of replies in it. If `first` was evicted, it writes
-   * one reply with the status REPLY_EVICTED.
+   * Copies the replies that `measure` measured to `target`, and returns their number. If the reply to request `first`
+   * was evicted, a single reply with the status REPLY_EVICTED is written instead.
    */
   copy(first: number, target: Uint8Array, targetWords: Int32Array, offset: number, bytes: number): number {
     if (first < this.#numbers[OLDEST]) {
@@ -284,7 +290,8 @@ export class ReplyStore {
     const count = start + bytes === this.#tail ? this.#numbers[NEXT] - first : this.#countIn(start, bytes);
     assert(target.length >= offset + bytes, 'the run fits its target');
     this.#numbers[CURSOR_NUMBER] = first + count;
-    // A cursor on the gap would be mistaken for the tail once the tail wraps around to it.
+    // Move the cursor past the unused gap at the end of the ring. A cursor left there would be mistaken for the tail
+    // once the tail reaches the same offset.
     const next = start + bytes;
     const isBehindGap = next === this.bytes.length || (next !== this.#tail && this.words[next >> 2] === 0);
     this.#cursor = isBehindGap ? 0 : next;
@@ -317,7 +324,7 @@ export class ReplyStore {
     return image;
   }
 
-  /** Restores the output of `image`. */
+  /** Restores the store from the words that `image()` returned. */
   restore(image: Int32Array): void {
     const [capacity, head, tail, used] = image as unknown as [number, number, number, number];
     assert(capacity <= SESSION_REPLY_BYTES_MAX && head <= capacity && tail <= capacity, 'a reply store has bounds');
@@ -353,7 +360,7 @@ export class ReplyStore {
 }
 
 function copyWords(source: Int32Array, from: number, target: Int32Array, to: number, count: number): void {
-  // reason: the call pays for its view from some dozen replies on
+  // reason: allocating a subarray is cheaper than the loop once a few dozen replies are copied
   if (count > VIEW_WORDS_MIN) target.set(source.subarray(from, from + count), to);
   else for (let i = 0; i < count; i++) target[to + i] = source[from + i];
 }

@@ -21,24 +21,32 @@ export const FRESH = 1;
 export const DUPLICATE = 2;
 export const GAP = 3;
 
-/** Most groups have few sessions, and a worker may host thousands of groups. */
-const PLACES_FIRST = 4;
+/**
+ * The initial capacity of a session table. It is small because most groups have few sessions, and a worker may host
+ * thousands of groups.
+ */
+const INITIAL_CAPACITY = 4;
 
-/** The number of unknown ids that are remembered. */
+/** How many recent session ids that matched no live session are remembered. */
 const UNKNOWN_KEPT = 64;
 
-/** The number of rejected open requests that are remembered. It exceeds what one value can hold. */
+/** How many rejected requests to open a session are remembered. This is more than one batch can contain. */
 const REFUSED_KEPT = 1024;
 
-/** The count of numbers in an image's header, and per session. */
+/**
+ * The layout of the table in a snapshot: the number of doubles in the header, and the number of doubles per session.
+ */
 export const IMAGE_HEADER = 5;
 export const IMAGE_SESSION = 9;
-/** The words per session that identify its current and its previous attempt. */
+/**
+ * Each request to open or resume a session has a two-word attempt id. A session stores its current and its previous
+ * attempt id.
+ */
 const ATTEMPT_WORDS = 4;
 
 /**
- * What an image in progress still needs: the sessions whose replies are yet to be read (marked 1), and the replies that
- * were saved before they changed.
+ * The copy-on-write state of a snapshot in progress. `isLive` is 1 for each session whose replies have not been copied
+ * yet. `kept` holds the replies that were copied before they changed.
  */
 interface FrozenSessions {
   readonly isLive: Uint8Array;
@@ -49,28 +57,28 @@ export class SessionTable {
   /**
    * The session ids by index; 0 marks a free index. This array and the other columns are replaced as the table grows.
    */
-  ids = new Int32Array(PLACES_FIRST);
-  #nonceLow = new Int32Array(PLACES_FIRST);
-  #nonceHigh = new Int32Array(PLACES_FIRST);
-  /** For each session, the low and high word of the current attempt, and then of the previous one. */
-  #attempts = new Int32Array(ATTEMPT_WORDS * PLACES_FIRST);
+  ids = new Int32Array(INITIAL_CAPACITY);
+  #nonceLow = new Int32Array(INITIAL_CAPACITY);
+  #nonceHigh = new Int32Array(INITIAL_CAPACITY);
+  /** For each session, the ids of its last two open or resume attempts, newest first, each as a low and a high word. */
+  #attempts = new Int32Array(ATTEMPT_WORDS * INITIAL_CAPACITY);
   /** The last request number that each session applied. */
-  last = new Float64Array(PLACES_FIRST);
+  last = new Float64Array(INITIAL_CAPACITY);
   /** The log time of each session's last use, in milliseconds. */
-  #usedMs = new Float64Array(PLACES_FIRST);
+  #usedMs = new Float64Array(INITIAL_CAPACITY);
   readonly #replies: (ReplyStore | undefined)[] = [];
-  /** The nonce of the last rejected open request, which is part of an image. */
+  /** The nonce of the last rejected request to open a session. It is included in snapshots. */
   #refusedLow = 0;
   #refusedHigh = 0;
   /**
-   * Local to this replica and not replicated: the recent nonces of rejected open requests, and the ids and attempts
-   * that matched no session.
+   * The nonces of recently rejected open requests, and the recent session ids and resume attempts that matched no
+   * session. These three sets are local to this replica and are not replicated.
    */
   readonly #refused = new RecentIds(REFUSED_KEPT);
   readonly #unknown = new RecentIds(UNKNOWN_KEPT);
-  readonly #vain = new RecentIds(UNKNOWN_KEPT);
+  readonly #failedResumes = new RecentIds(UNKNOWN_KEPT);
   #serial = 0;
-  /** All indices in use are below this. */
+  /** Every session index in use is lower than this value. */
   #end = 0;
   count = 0;
   #frozen: FrozenSessions | undefined;
@@ -85,7 +93,7 @@ export class SessionTable {
    */
   open(nonceLow: number, nonceHigh: number, logTimeMs: number): number {
     if (CONTRACTS) requires(nonceLow !== 0 || nonceHigh !== 0, 'E1: a nonce names its session');
-    const known = this.#placeOfNonce(nonceLow, nonceHigh);
+    const known = this.#findNonceEntry(nonceLow, nonceHigh);
     if (known >= 0) return this.ids[known];
     const index = this.#freeIndex(logTimeMs);
     if (index < 0) {
@@ -124,7 +132,8 @@ export class SessionTable {
       id = (this.#serial << SESSION_INDEX_BITS) | index;
     } while (id === this.ids[index]);
     this.ids[index] = id;
-    // Serials wrap around after half a million sessions.
+    // The new id may be remembered as unknown from an earlier use, because serial numbers wrap around after half a
+    // million sessions.
     this.#unknown.delete(id, 0);
   }
 
@@ -151,7 +160,7 @@ export class SessionTable {
     if (CONTRACTS) requires(attemptLow !== 0 || attemptHigh !== 0, 'E3: an attempt has a name');
     const index = this.#indexOfNonce(nonceLow, nonceHigh);
     if (index < 0) {
-      this.#vain.add(attemptLow, attemptHigh);
+      this.#failedResumes.add(attemptLow, attemptHigh);
       return 0;
     }
     if (this.#isAttempt(index, 0, attemptLow, attemptHigh) || this.#isAttempt(index, 1, attemptLow, attemptHigh))
@@ -159,7 +168,8 @@ export class SessionTable {
     const before = this.ids[index];
     this.noteUnknown(before);
     this.#nameAnew(index);
-    // Request numbers continue, so the previous owner would mistake later replies for its own.
+    // Detach the lane of the session's previous owner. Request numbers continue after a resume, so that lane would
+    // mistake later replies for its own.
     this.replies(index).keeper = undefined;
     this.#setAttempt(index, attemptLow, attemptHigh);
     this.#usedMs[index] = logTimeMs;
@@ -168,8 +178,8 @@ export class SessionTable {
   }
 
   /**
-   * Returns the id that an attempt on the session with this nonce received. Returns 0 if the log has not decided yet,
-   * -1 if the table was full, and -2 if the session is closed or was resumed by another attempt.
+   * Returns the session id that the given open or resume attempt received. Returns 0 if the attempt has not been
+   * applied yet, -1 if the table was full, and -2 if the session is closed or was resumed by another attempt.
    */
   findByAttempt(nonceLow: number, nonceHigh: number, attemptLow: number, attemptHigh: number): number {
     const index = this.#indexOfNonce(nonceLow, nonceHigh);
@@ -178,13 +188,14 @@ export class SessionTable {
       if (this.#isAttempt(index, 0, attemptLow, attemptHigh)) return this.ids[index];
       return isFirst || this.#isAttempt(index, 1, attemptLow, attemptHigh) ? -2 : 0;
     }
-    if (isFirst) return this.#placeOfNonce(nonceLow, nonceHigh) >= 0 ? -2 : this.findByNonce(nonceLow, nonceHigh);
-    return this.#vain.has(attemptLow, attemptHigh) ? -2 : 0;
+    if (isFirst) return this.#findNonceEntry(nonceLow, nonceHigh) >= 0 ? -2 : this.findByNonce(nonceLow, nonceHigh);
+    return this.#failedResumes.has(attemptLow, attemptHigh) ? -2 : 0;
   }
 
   /**
-   * The index is part of the session id, so replaying a log depends on this choice. Once every index has been used, the
-   * lowest free one is taken, or else that of the least recently used session if it has expired.
+   * Returns the index for a new session, or -1 if the table is full. Once every index has been used, the lowest free
+   * index is reused, or else that of the least recently used session if it has expired. The index is part of the
+   * session id, so replaying a log depends on this policy.
    */
   #freeIndex(logTimeMs: number): number {
     if (this.#end < SESSIONS_MAX) {
@@ -221,8 +232,8 @@ export class SessionTable {
     this.noteUnknown(id);
     this.#keep(index);
     this.ids[index] = 0;
-    // This releases up to 4 MiB of replies and the lane that served them, because the index may stay free for a long
-    // time.
+    // Release the session's replies (up to 4 MiB) and its reference to a lane now, because the index may stay unused
+    // for a long time.
     this.#replies[index] = undefined;
     this.count -= 1;
   }
@@ -238,14 +249,18 @@ export class SessionTable {
     if (!this.isKnownGone(id)) this.#unknown.add(id, 0);
   }
 
-  /** True if the log has shown that the session is gone. It stays unknown until its id is issued again. */
+  /**
+   * True if this replica recently applied a record which showed that session `id` no longer exists. The result is reset
+   * if the id is issued again.
+   */
   isKnownGone(id: number): boolean {
     return id !== 0 && this.#unknown.has(id, 0);
   }
 
   /**
-   * False if the session was opened in a slot that this replica has not applied. A leader that was deposed without
-   * noticing must not report such a session as gone. Serials wrap around, so half of them count as future ones.
+   * Returns false if session `id` was opened in a slot that this replica has not applied yet. A leader that was deposed
+   * without noticing must not report such a session as expired. The serial numbers in session ids wrap around, so half
+   * of their range counts as not yet issued.
    */
   wasIssued(id: number): boolean {
     const behind = this.#serial - (id >> SESSION_INDEX_BITS);
@@ -268,21 +283,24 @@ export class SessionTable {
 
   /** Returns the index of the live session with this nonce, or -1. */
   #indexOfNonce(nonceLow: number, nonceHigh: number): number {
-    const place = this.#placeOfNonce(nonceLow, nonceHigh);
+    const place = this.#findNonceEntry(nonceLow, nonceHigh);
     return place >= 0 && this.ids[place] !== 0 ? place : -1;
   }
 
-  /** A closed session keeps its index, with id 0, until the index is reused. A nonce therefore appears at most once. */
-  #placeOfNonce(nonceLow: number, nonceHigh: number): number {
+  /**
+   * Returns the index of the live or closed session with this nonce, or -1. A closed session keeps its nonce, with id
+   * 0, until its index is reused, so a nonce appears at most once.
+   */
+  #findNonceEntry(nonceLow: number, nonceHigh: number): number {
     for (let i = 0; i < this.#end; i++)
       if (this.#nonceLow[i] === nonceLow && this.#nonceHigh[i] === nonceHigh) return i;
     return -1;
   }
 
   /**
-   * Returns the table's current state as chunks: the sessions, and then the replies of each live one in index order.
-   * The sessions are copied at once (72 bytes each). Replies are copied when they are read, or earlier if their session
-   * changes. Starting a new image invalidates an unfinished one.
+   * Serializes the table for a snapshot. The first chunk lists the sessions (72 bytes each) and is copied at once. One
+   * chunk with the replies of each live session follows, in index order. Replies are copied when their chunk is read,
+   * or earlier if their session changes. Calling this again invalidates an unfinished iterator.
    */
   image(): Iterator<Uint8Array> {
     const table = new Float64Array(IMAGE_HEADER + this.#end * IMAGE_SESSION);
@@ -314,7 +332,7 @@ export class SessionTable {
     }
   }
 
-  /** Saves the replies at `index` for the image in progress, before they change. */
+  /** Copies the replies of the session at `index` before they change, if a snapshot in progress still needs them. */
   #keep(index: number): void {
     const frozen = this.#frozen;
     if (frozen === undefined || frozen.isLive[index] !== 1) return;
@@ -322,7 +340,10 @@ export class SessionTable {
     frozen.kept.set(index, new Uint8Array(this.replies(index).image().buffer));
   }
 
-  /** Restores the output of `image`, one session per step. It consumes only its own chunks from `chunks`. */
+  /**
+   * Restores the table from the chunks that `image()` produced, one session per step. Any later chunks are left in the
+   * iterator.
+   */
   *restore(chunks: Iterator<Uint8Array>): Generator<void> {
     const table = new Float64Array(nextChunk(chunks).slice().buffer);
     this.#serial = table[0];
@@ -391,12 +412,15 @@ export class SessionTable {
     this.#usedMs[index] = logTimeMs;
   }
 
-  /** Returns the size in bytes of the run of replies that starts at number `first`, limited to about `bytesMax`. */
+  /**
+   * Returns the size in bytes of a session's contiguous replies from request number `first` on, limited to about
+   * `bytesMax`.
+   */
   measureRun(index: number, first: number, bytesMax: number): number {
     return this.replies(index).measure(first, bytesMax);
   }
 
-  /** Copies the run that `measureRun` measured, and returns the number of replies in it. */
+  /** Copies the replies that `measureRun` measured to `target`, and returns their number. */
   copyRun(index: number, first: number, target: Uint8Array, words: Int32Array, offset: number, bytes: number): number {
     return this.replies(index).copy(first, target, words, offset, bytes);
   }

@@ -1,17 +1,21 @@
 /**
- * Reads a plain state in steps, for a snapshot or for a fingerprint. No slot is applied meanwhile, but the worker goes
- * on voting, sending heartbeats and serving other shards, so a large state causes no election.
+ * Traverses a machine's plain JavaScript state in steps, to encode it for a snapshot or to compute its fingerprint (a
+ * hash that replicas compare). No slot is applied meanwhile, but the worker keeps voting, sending heartbeats and
+ * serving other shards, so a large state causes no election.
  *
- * Replicas must take fingerprints at the same slots without agreeing on them first. They take one after the first slot
- * of each period of log time, and when the shard falls idle. Periods are powers of two that grow with the state, so
- * replicas with different periods still meet at the longer one.
+ * Replicas must take fingerprints at the same slots without coordinating. Each takes one after the first slot of each
+ * period of log time, and when the shard becomes idle. Periods are powers of two that grow with the state, so replicas
+ * with different periods still share the boundaries of the longer period.
  * @hot
  */
 import type { PlainState } from '../../api/state-machine.ts';
 import type { Slot } from '../../base/types.ts';
 
 const PERIOD_MS_MIN = 1024;
-/** The period per value of the state. A value takes about 50 ns, so fingerprints use under 0.1 % of the time. */
+/**
+ * The interval between two state hashes grows by this many milliseconds per value in the state. Hashing a value takes
+ * about 50 ns, so hashing uses under 0.1 % of the time.
+ */
 const PERIOD_MS_PER_VALUE = 0.1;
 /** A shard is idle after this time without a new slot. */
 const IDLE_MS = 200;
@@ -30,7 +34,7 @@ export class StateScanner {
   #hashedAt: Slot = 0;
   /** The watermark at the last tick, the time at which it changed, and the time of the last hash of an idle state. */
   readonly #idle = Float64Array.of(0, 0, Number.NEGATIVE_INFINITY);
-  /** The latest fingerprint, until the worker has reported it. */
+  /** The latest hash of the state. It is cleared once the worker has reported it. */
   result: StateHash | undefined;
 
   constructor(state: PlainState) {
@@ -41,14 +45,14 @@ export class StateScanner {
     return this.#scan !== undefined;
   }
 
-  /** Returns false if there was nothing to do. */
+  /** Runs one step of the current scan. Returns false if no scan is in progress. */
   step(): boolean {
     if (this.#scan === undefined) return false;
     if (this.#scan.next().done === true) this.#scan = undefined;
     return true;
   }
 
-  /** Must be called before the state changes. */
+  /** Runs the current scan to its end. This must be called before the state changes. */
   finish(): void {
     while (this.step());
   }
@@ -57,7 +61,7 @@ export class StateScanner {
     this.#scan = undefined;
   }
 
-  /** True if a slot that moves log time from `times[from]` to `times[to]` begins a new period. */
+  /** True if log time enters a new hashing period when it moves from `times[from]` to `times[to]`. */
   beginsPeriod(times: Float64Array, from: number, to: number): boolean {
     return Math.floor(times[from] / this.#periodMs) !== Math.floor(times[to] / this.#periodMs);
   }
@@ -75,7 +79,7 @@ export class StateScanner {
     return true;
   }
 
-  /** Begins a fingerprint. A small state is done at once. */
+  /** Starts hashing the state. The hash of a small state is complete when this call returns. */
   hash(watermark: Slot): void {
     this.#hashedAt = watermark;
     this.#begin(this.#hash(watermark), false);
@@ -87,11 +91,14 @@ export class StateScanner {
       this.#periodMs = 2 ** Math.ceil(Math.log2(Math.max(PERIOD_MS_MIN, cost * PERIOD_MS_PER_VALUE)));
       if (hash !== undefined) this.result = { watermark, hash }; // reason: at most a few times per second
     } catch {
-      // reason: a getter in the state threw. The snapshot reports that; a comparison is only skipped.
+      // reason: a getter in the state threw. The next snapshot reports that error, so only this hash is skipped.
     }
   }
 
-  /** Encodes the state in steps, and then calls `freeze`. Reading the returned image finishes the steps at once. */
+  /**
+   * Starts encoding the state for a snapshot in steps, and calls `freeze` after the last step. Reading from the
+   * returned iterator first runs all remaining steps.
+   */
   image(freeze: () => Iterator<Uint8Array>): Iterator<Uint8Array> {
     const state = this.#state;
     let frozen: Iterator<Uint8Array> | undefined;

@@ -70,10 +70,10 @@ import { SlotIndex } from './slot-index.ts';
 import { StagedValue } from './staged-value.ts';
 
 /**
- * The most records of one group that may be appended but not yet durable. One call of the core appends at most
- * OUTBOX_ACTIONS_MAX.
+ * The maximum number of a group's WAL records that may be appended but not yet durable. One call of the Paxos core
+ * appends at most OUTBOX_ACTIONS_MAX records.
  */
-const LEDGER_CAPACITY = 4 * OUTBOX_ACTIONS_MAX;
+const PENDING_RECORDS_MAX = 4 * OUTBOX_ACTIONS_MAX;
 
 export interface GroupDriverOptions extends Omit<ReplicaOptions, 'sameValue'> {
   groupId: GroupId;
@@ -81,7 +81,7 @@ export interface GroupDriverOptions extends Omit<ReplicaOptions, 'sameValue'> {
   bulk: BulkCopy;
   applier: Applier;
   observer: GroupObserver;
-  /** The default clock does not advance. */
+  /** The clock for leases. The default is a clock that never advances. */
   clock?: DriverClock | undefined;
 }
 
@@ -94,11 +94,14 @@ export class GroupDriver {
   readonly #observer: GroupObserver;
   readonly #self: MemberIndex;
   readonly index = new SlotIndex();
-  /** The reply checkpoints that recovery found, until the replay has been verified (replica/worker/replay-check). */
+  /**
+   * The reply digests that recovery found in the WAL, with their watermarks. They are kept until the replay has been
+   * checked against them (replica/worker/replay-check).
+   */
   readonly checkpoints: { watermark: Slot; digest: number }[] = [];
   readonly #held = new PendingSends(HELD_SENDS_MAX);
   readonly #sender: FrameSender;
-  #ledger = new PersistTracker(LEDGER_CAPACITY, 0);
+  #ledger = new PersistTracker(PENDING_RECORDS_MAX, 0);
   readonly #inbound = new Float64Array(MESSAGE_FIELDS);
   readonly #header = new Float64Array(HEADER_FIELDS);
   readonly #staged: StagedValue;
@@ -141,7 +144,7 @@ export class GroupDriver {
     const { state } = this.replica;
     state.persistedSequence = state.lastSequence;
     state.leadershipSerial = leadershipSerial;
-    this.#ledger = new PersistTracker(LEDGER_CAPACITY, state.lastSequence);
+    this.#ledger = new PersistTracker(PENDING_RECORDS_MAX, state.lastSequence);
     this.readClock();
     this.border.goOn(state.truncationPoint, undefined);
     this.replica.leasePromise.restart();
@@ -176,8 +179,8 @@ export class GroupDriver {
   }
 
   /**
-   * Reads the clock again. The process may have been paused since the last reading, which would make a lease unsafe
-   * (S21).
+   * Refreshes the Paxos core's clock. The process may have been paused since the last reading, and a stale time could
+   * make an expired lease look valid (rule S21).
    */
   readClock(): void {
     this.#clock.read();
@@ -229,8 +232,8 @@ export class GroupDriver {
   }
 
   /**
-   * Returns true if this replica leads, and the pipeline, the WAL and the rings to a quorum all have space for the
-   * value.
+   * Returns true if this replica is the leader and a value of `valueBytes` can be proposed now. That requires capacity
+   * in the Paxos pipeline, in the WAL, and in the send buffers to a quorum of members.
    */
   canPropose(valueBytes: number): boolean {
     if (!this.replica.canPropose || !this.#ledger.hasRoom(OUTBOX_ACTIONS_MAX)) return false;
@@ -250,7 +253,10 @@ export class GroupDriver {
     return slot;
   }
 
-  /** Applies up to `limit` chosen slots in order, and returns their number. A step of a state scan counts as one. */
+  /**
+   * Applies up to `limit` chosen slots in order, and returns their number. If the machine's state is being hashed or
+   * encoded, this runs one step of that scan instead and returns 1.
+   */
   applyChosen(limit: number): number {
     const { scanner } = this.applier;
     if (scanner?.step() === true) return 1;
@@ -292,8 +298,8 @@ export class GroupDriver {
   }
 
   /**
-   * Records that the snapshot before the WAL's first slot is missing. The replica votes and serves what it has while it
-   * waits for a peer's snapshot (S16).
+   * Records that the log was truncated and the snapshot of the truncated slots is missing. While the replica waits for
+   * a peer's snapshot, it keeps voting and serving the slots that it has (rule S16).
    */
   lackImage(): void {
     const { state, commitWatermark, catchUp } = this.replica;
@@ -304,8 +310,9 @@ export class GroupDriver {
   }
 
   /**
-   * Continues from a snapshot that recovery found. `restored` must follow. Records below the WAL's own commit watermark
-   * can still be served, but those between it and the snapshot may be void.
+   * Continues from a local snapshot at `watermark`. The caller must call `restored` once the machine is restored. If
+   * the snapshot is ahead of the WAL's commit watermark, the records in between may hold values that were never chosen,
+   * so slots below the snapshot are not served to peers. Otherwise they can still be served.
    */
   startFrom(watermark: Slot, bytes: number, members?: MemberSet): void {
     const { state, commitWatermark } = this.replica;
@@ -321,8 +328,9 @@ export class GroupDriver {
   }
 
   /**
-   * Continues from a peer's snapshot. `restored` must follow. Votes below it may be void, so a mark is written before
-   * any record that carries its watermark (S16).
+   * Continues from a snapshot received from a peer. The caller must call `restored` once the machine is restored. Local
+   * votes below the snapshot may be for values that were never chosen, so the new truncation point is written to the
+   * WAL before any record that carries the new commit watermark (rule S16).
    */
   install(watermark: Slot, bytes: number, members?: MemberSet): void {
     if (watermark > this.replica.commitWatermark) {
@@ -353,7 +361,8 @@ export class GroupDriver {
   }
 
   /**
-   * Appends the promise and truncation point again, and returns the record's persist sequence. `canMark` must be true.
+   * Appends a mark, which is a WAL record that repeats the promised ballot and the truncation point. Returns the
+   * record's persist sequence. `canMark` must be true.
    */
   mark(): Sequence {
     assert(this.canMark, 'the persist tracker must have space for a marker');
@@ -424,7 +433,10 @@ export class GroupDriver {
     if (kind === KIND_VOTE || kind === KIND_LEARNED) this.index.set(words[at + M_SLOT] as Slot, position);
   }
 
-  /** Sends a message now if its persist sequence is durable, and otherwise holds it until then (S1). */
+  /**
+   * Sends a message now if the WAL records that it depends on are durable, and otherwise queues it until they are (rule
+   * S1).
+   */
   #send(words: Float64Array, at: number): void {
     if (words[at + M_SEQUENCE] <= this.#ledger.durable) this.#sender.transmit(words, at, this.#ledger.durable);
     else this.#held.push(words, at);

@@ -16,7 +16,7 @@ import { ENTRY_HEADER_BYTES, ENTRY_VALUE_LENGTH_WORD, KIND_EPOCH_MARK, KIND_MARK
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { SlotIndex } from './slot-index.ts';
 
-/** The members of the group driver that an epoch transition uses. */
+/** The part of the group driver's interface that an epoch transition uses. */
 export interface EpochDriver {
   readonly replica: Replica;
   readonly index: SlotIndex;
@@ -35,7 +35,10 @@ export function configurationOf(set: MemberSet, self: MemberIndex, nodeId: NodeI
   return new Configuration(set.epoch, nodeIds, self, new Quorums(nodeIds.length, undefined, undefined, voters), nodeId);
 }
 
-/** Returns the record kind with which this replica repeats its durable state. */
+/**
+ * Returns the kind of WAL record in which this replica repeats its promise and truncation point. The first epoch has
+ * its own kind.
+ */
 export function markKind({ replica }: EpochDriver): number {
   return replica.state.configuration.epoch === 1 ? KIND_MARK : KIND_EPOCH_MARK;
 }
@@ -44,9 +47,11 @@ export class EpochTransition {
   readonly #driver: EpochDriver;
   readonly #onMembers: (set: MemberSet) => void;
   #log: Wal = undefined as unknown as Wal;
-  /** The current members. It is undefined in the first epoch, whose members are not in the log. */
+  /**
+   * The members of the current epoch. This is undefined in the first epoch, whose members are not stored in the log.
+   */
   members: MemberSet | undefined;
-  /** The members at the applied watermark, which a snapshot taken now must name (M13). */
+  /** The members as of the applied watermark. A snapshot taken now must record these members (rule M13). */
   applied: MemberSet | undefined;
   /** The slots in which recovery found stop-signs. */
   readonly #found: Slot[] = [];
@@ -61,8 +66,8 @@ export class EpochTransition {
   }
 
   /**
-   * Enters the next epoch once its stop-sign and all earlier slots are learned. The epoch's record is left in the
-   * outbox.
+   * Enters the next epoch once its stop-sign and all earlier slots are learned. The action that persists the new epoch
+   * is left in the outbox for the caller to execute.
    */
   enter(): void {
     const { replica, index } = this.#driver;
@@ -86,8 +91,8 @@ export class EpochTransition {
 
   /**
    * Determines the members after recovery. `from` is the snapshot's watermark or the start of the log, and `image` is
-   * the snapshot's member set. If that set is from a later epoch, the replica enters it, and the epoch's record is left
-   * in the outbox.
+   * the snapshot's member set. If that set is from a later epoch, the replica enters that epoch, and the action that
+   * persists it is left in the outbox.
    */
   goOn(from: Slot, image: MemberSet | undefined): void {
     const { replica, index } = this.#driver;
@@ -108,7 +113,10 @@ export class EpochTransition {
     this.#adopt(present);
   }
 
-  /** Installs a peer's snapshot. If it is from a later epoch, this replica's votes above it are void (M13). */
+  /**
+   * Installs a peer's snapshot. If the snapshot is from a later epoch, this replica's votes above the snapshot's
+   * watermark are discarded (rule M13).
+   */
   install(watermark: Slot, bytes: number, image: MemberSet | undefined): void {
     const { index, replica } = this.#driver;
     const { state } = replica;
@@ -137,7 +145,8 @@ export class EpochTransition {
   #adopt(set: MemberSet): void {
     const { state } = this.#driver.replica;
     this.members = set;
-    // If a snapshot or truncated log led into this epoch, its real first slot is earlier.
+    // Prefer the first slot that the member set records. If this replica entered the epoch through a snapshot or a
+    // truncated log, the epoch began earlier than `state.firstSlot`.
     state.firstSlot = set.since ?? state.firstSlot;
     state.hasLeft = set.removed.includes(state.configuration.nodeId);
     this.#onMembers(set);

@@ -51,7 +51,7 @@ export class FrameSender {
   readonly #index: SlotIndex;
   readonly #applied: Applied;
   readonly #outbound = new Float64Array(MESSAGE_FIELDS);
-  readonly #thrift = new QuorumWakeup();
+  readonly #quorumWakeup = new QuorumWakeup();
   #log: Wal = undefined as unknown as Wal;
   /** The mask of members whose last comparable reply digest differed from this replica's. */
   #diverged = 0;
@@ -71,9 +71,9 @@ export class FrameSender {
   }
 
   /**
-   * Sends the action at offset `at` of `words` to its receivers.
+   * Sends the message of the outbox action at offset `at` of `words` to its receivers.
    *
-   * requires D1: its persist sequence is durable (I4)
+   * requires D1: the WAL records that the message depends on are durable (rule I4)
    */
   transmit(words: Float64Array, at: number, durable: Sequence): void {
     const message = this.#outbound;
@@ -82,7 +82,7 @@ export class FrameSender {
     for (let field = 0; field < MESSAGE_FIELDS; field++) message[field] = words[at + field];
     if (kind === HEARTBEAT || kind === HEARTBEAT_REPLY) this.#addDigest(message);
     if (hasValue(kind) && !this.#locateValue(message)) return;
-    const spared = kind === ACCEPT ? this.#thrift.spare(message, this.#applied.replica.state) : 0;
+    const spared = kind === ACCEPT ? this.#quorumWakeup.spare(message, this.#applied.replica.state) : 0;
     for (let m = 0, to = words[at + M_TO]; to !== 0; m++, to >>>= 1)
       if ((to & 1) === 1) this.#sendFrame(m, message, (spared & (1 << m)) !== 0);
   }
@@ -137,8 +137,9 @@ export class FrameSender {
   }
 
   /**
-   * Inspects a message before the core handles it. Returns false if the core must not count it, because its sender's
-   * state differs from this replica's. Two such replicas must not form a quorum, whichever of them is right.
+   * Inspects an inbound message before the Paxos core handles it. Returns false if the message must be ignored because
+   * the sender's reply digest differs from this replica's. Two diverged replicas must not form a quorum, whichever of
+   * them is right.
    */
   admits(message: Float64Array, isLeader: boolean, observer: GroupObserver): boolean {
     const kind = message[M_KIND];
@@ -146,7 +147,7 @@ export class FrameSender {
     else if (kind === HEARTBEAT_REPLY) this.#compareDigest(message, isLeader ? observer : undefined);
     if (kind !== ACCEPTED && kind !== HEARTBEAT_REPLY) return true;
     if (((this.#diverged >>> message[M_FROM]) & 1) === 1) return false;
-    if (isLeader && kind === ACCEPTED) this.#thrift.hear(message, this.#applied.replica.state);
+    if (isLeader && kind === ACCEPTED) this.#quorumWakeup.hear(message, this.#applied.replica.state);
     return true;
   }
 

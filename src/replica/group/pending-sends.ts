@@ -60,7 +60,10 @@ export class PendingSends {
     this.#count = 0;
   }
 
-  /** Returns the offset of the oldest message in `words` if its sequence is durable, else -1. */
+  /**
+   * Returns the offset in `words` of the oldest message if the WAL records that it depends on are durable. Returns -1
+   * otherwise.
+   */
   ready(durable: Sequence): number {
     if (this.#count === 0) return -1;
     const at = this.#head * ACTION_FIELDS;
@@ -75,8 +78,8 @@ export class PendingSends {
   }
 
   /**
-   * Returns true if the message at `next` is an ACCEPTED that extends the slot range of the one at `first`, which ends
-   * at `end`.
+   * Returns true if the messages at offsets `first` and `next` are ACCEPTED messages that can be merged. They must have
+   * the same receiver and ballot, and the second must start at slot `end`, where the range merged so far ends.
    */
   continues(first: number, next: number, end: Slot): boolean {
     const words = this.words;

@@ -12,13 +12,19 @@ const CAPACITY_FIRST = 8;
 
 export class PersistTracker {
   readonly #limit: number;
-  /** Doubles up to the limit, because most groups never have many records in flight. */
+  /**
+   * The WAL position at which each pending record ends. The array starts small and doubles up to the limit, because
+   * most groups never have many records in flight.
+   */
   #ends: Float64Array;
   #mask: number;
   #durable: Sequence;
   #last: Sequence;
 
-  /** `limit` is the most sequences in flight, a power of two. `first` is the last sequence that recovery found. */
+  /**
+   * `limit` is the maximum number of records that may await durability, and must be a power of two. `first` is the
+   * sequence number of the last record that recovery found.
+   */
   constructor(limit: number, first: Sequence) {
     this.#limit = limit;
     this.#ends = new Float64Array(Math.min(limit, CAPACITY_FIRST));
@@ -31,7 +37,7 @@ export class PersistTracker {
     return this.#durable;
   }
 
-  /** Returns true if `count` more sequences fit. */
+  /** Returns true if `count` more records can be tracked without exceeding the limit. */
   hasRoom(count: number): boolean {
     return this.#last - this.#durable + count <= this.#limit;
   }

@@ -17,8 +17,8 @@ export interface DriverClock {
 export const STILL_CLOCK: DriverClock = { ms: new Float64Array(1), read: () => {} };
 
 /**
- * Returns true for messages that grant or rely on a lease. The clock must be read after they arrive, because the
- * process may have been paused (S21).
+ * Returns true for message kinds that grant or rely on a lease. The clock must be read again after such a message
+ * arrives, because the process may have been paused (rule S21).
  */
 export function isTimed(kind: number): boolean {
   return kind === HEARTBEAT || kind === HEARTBEAT_REPLY || kind === READ_INDEX;

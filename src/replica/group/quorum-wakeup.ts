@@ -12,7 +12,10 @@ import type { Tick } from '../../base/types.ts';
 import { ACCEPTED_END, bytesOfValue, M_FROM, M_SLOT, M_VALUE_LENGTH } from '../../paxos/message.ts';
 import type { ReplicaState } from '../../paxos/replica-state.ts';
 
-/** These two limits bound what can wait in the ring of a sleeping member. */
+/**
+ * These limits bound the ACCEPT messages that can queue up for a member that is not woken: the number of consecutive
+ * slots, and the size of each value.
+ */
 export const SPARED_SLOTS_MAX = 15;
 export const SPARED_BYTES_MAX = 2048;
 
@@ -25,12 +28,17 @@ export class QuorumWakeup {
   #tick: Tick = -1;
   #slots = 0;
 
-  /** Inspects an ACCEPTED before the core handles it. */
+  /**
+   * Notes the sender of an ACCEPTED message if its vote is for a slot that is not chosen yet. Call this before the
+   * Paxos core handles the message.
+   */
   hear(accepted: Float64Array, state: QuorumWakeupState): void {
     if (accepted[ACCEPTED_END] > state.commitWatermark) this.#needed |= 1 << accepted[M_FROM];
   }
 
-  /** Returns the mask of members that need not be woken for this ACCEPT. The others form a quorum. */
+  /**
+   * Returns the mask of members that need not be woken for this ACCEPT, because the remaining members form a quorum.
+   */
   spare(accept: Float64Array, state: QuorumWakeupState): number {
     const { configuration, tick } = state;
     const needed = this.#needed;

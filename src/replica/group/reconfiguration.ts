@@ -43,7 +43,8 @@ export class ReconfigurationRequest {
   }
 
   /**
-   * Requests that the current epoch end and `set` follow. With `isAsking` the request is forwarded to a remote leader.
+   * Requests a new epoch with the members in `set`. If `isAsking` is true and another replica leads, the request is
+   * forwarded to that leader.
    */
   want(set: MemberSet, isAsking: boolean): void {
     this.#driver.replica.rest.recordActivity();
@@ -61,7 +62,7 @@ export class ReconfigurationRequest {
     const length = message[M_VALUE_LENGTH];
     if (!this.#driver.replica.isLeader || crc32c(bytes, offset, length, 0) !== message[M_VALUE_CRC]) return;
     const set = decodeMembers(bytes.slice(offset, offset + length));
-    // A request from a lagging node must not displace the one for the next epoch.
+    // Accept only a request for the next epoch, so that an outdated request from a lagging node cannot replace it.
     if (set.epoch === this.#driver.replica.state.configuration.epoch + 1) this.want(set, false);
   }
 
@@ -80,8 +81,9 @@ export class ReconfigurationRequest {
   }
 
   /**
-   * True if a majority of the next voters is alive and no new voter lags far. Group 0 decides the change, so it waits
-   * for every new voter (M18). The other groups must follow, even if a new voter has died in the meantime.
+   * True if the stop-sign may be proposed: a majority of the next epoch's voters is alive, and no new voter lags far
+   * behind. Group 0 decides a membership change for the whole cluster, so it waits for every new voter (rule M18). The
+   * other groups must follow that decision, so they do not wait for a new voter that has died since.
    */
   #isDue({ members }: MemberSet): boolean {
     const { state, catchUp, epochs } = this.#driver.replica;

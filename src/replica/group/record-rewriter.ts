@@ -34,9 +34,12 @@ import { HEADER_FIELDS, HEADER_GROUP, type Wal } from '../../storage/wal/wal.ts'
 import type { GroupDriver } from './driver.ts';
 import { markKind } from './epoch-transition.ts';
 
-/** The most records and bytes per iteration. Old records are read from disk, which blocks the other groups. */
-const RECORDS_PER_TURN = 32;
-const BYTES_PER_TURN = 1 << 18;
+/**
+ * The maximum number of records and bytes rewritten per iteration of the event loop. Old records are read from disk,
+ * which blocks the other groups.
+ */
+const RECORDS_PER_ITERATION = 32;
+const BYTES_PER_ITERATION = 1 << 18;
 
 /** `Wal.stage` returns this if it has no space. */
 const NO_ROOM = -1;
@@ -58,7 +61,10 @@ export class RecordRewriter {
   readonly #header = new Float64Array(HEADER_FIELDS);
   #isMarked = false;
   #next: Slot = 0;
-  /** Slots from this one on are recorded after the mark anyway. */
+  /**
+   * The slot at which the rewrite ends. Records of this slot and later ones are appended after the rewrite began, so
+   * they need no copy.
+   */
   readonly #stop: Slot;
   /** The number of bytes written so far. */
   bytes = 0;
@@ -74,16 +80,20 @@ export class RecordRewriter {
    */
   work(): boolean {
     if (!this.#isMarked && !this.#mark()) return false;
-    const limit = this.bytes + BYTES_PER_TURN;
+    const limit = this.bytes + BYTES_PER_ITERATION;
     this.#next = Math.max(this.#next, this.#driver.replica.state.truncationPoint);
-    for (let left = RECORDS_PER_TURN; this.#next < this.#stop; this.#next++) {
+    for (let left = RECORDS_PER_ITERATION; this.#next < this.#stop; this.#next++) {
       if (left-- === 0 || this.bytes >= limit) return false;
       if (this.#isRecorded(this.#next) && !this.#move(this.#next)) return false;
     }
     return true;
   }
 
-  /** The mark is written first, because a record with a snapshot's watermark must follow that snapshot's mark (S16). */
+  /**
+   * Appends the record that repeats the promise and the truncation point. It must be written before the copies, because
+   * they carry a commit watermark that may come from a snapshot, and recovery must see that snapshot's truncation point
+   * first (rule S16).
+   */
   #mark(): boolean {
     if (this.#log.stage(0) === NO_ROOM) return false;
     const { promisedBallot, truncationPoint } = this.#driver.replica.state;

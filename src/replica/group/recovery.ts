@@ -25,8 +25,9 @@ import {
 import type { RecoveredRecord } from '../../storage/wal/wal.ts';
 
 /**
- * The checksum field of a mark has this value while its group has lost state and has not rejoined. The mark then repeats
- * the loss, so the segment that first recorded it can be truncated (S12, S14).
+ * A mark is a WAL record that repeats a group's promise and truncation point. Its checksum field has this value while
+ * the replica has lost its state and has not rejoined. The mark thereby records the loss again, so the segment that
+ * first recorded it can be truncated (rules S12, S14).
  */
 const MARK_LOST_STATE = 1;
 
@@ -49,7 +50,8 @@ export function recoverRecord(driver: Recovering, record: RecoveredRecord): void
   const state = driver.replica.state;
   assert(record.group === driver.groupId, 'a record is given to its own group');
   if (record.kind === KIND_FLOOR && record.slot > 0) {
-    // A reply checkpoint: this replica had applied its slots, so they are chosen.
+    // This record is a checkpoint of the reply digest. The replica had applied all slots below its watermark, so those
+    // slots are chosen.
     if (record.epoch === state.configuration.epoch) recoverCommit(state, record.commitWatermark);
     driver.checkpoints?.push({ watermark: record.slot, digest: record.valueCrc });
     return;
@@ -81,8 +83,8 @@ export function recoverRecord(driver: Recovering, record: RecoveredRecord): void
 }
 
 /**
- * Starts an epoch at its first remaining record, which is its mark unless that was truncated. Earlier votes belong to
- * an earlier epoch and are void. The members are determined once the whole WAL has been read (epoch-transition.ts).
+ * Starts a new epoch when recovery meets the first surviving record of that epoch. Votes recovered so far belong to an
+ * earlier epoch and are discarded. The members are determined once the whole WAL has been read (epoch-transition.ts).
  */
 function beginEpoch(driver: Recovering, { epoch, commitWatermark, ballot, sequence }: RecoveredRecord): void {
   const { state } = driver.replica;

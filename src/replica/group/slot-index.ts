@@ -13,7 +13,7 @@ const CHUNK_SLOTS = 1 << CHUNK_BITS;
 
 export class SlotIndex {
   readonly #chunks: (Float64Array | undefined)[] = [];
-  /** The number of the chunk at index 0. */
+  /** The chunk number (slot divided by CHUNK_SLOTS) of `#chunks[0]`. */
   #first = 0;
 
   /** Records that the slot's current value is at `position`. */

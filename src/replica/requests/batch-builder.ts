@@ -29,21 +29,33 @@ import {
 } from '../../platform/memory/layout.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 
-/** The source and destination of a copy are congruent modulo this. */
+/**
+ * Padding makes the source and destination offsets of each copy equal modulo this many bytes, which keeps `memcpy`
+ * fast.
+ */
 const COPY_CONGRUENCE = 64;
 
-/** The high word of nonces that a leader creates. Clients' random nonces use only 21 bits of that word. */
+/**
+ * The high word of the nonce of a session that the leader opens itself. It cannot collide with clients' random nonces,
+ * which use only 21 bits of that word.
+ */
 const OWN_NONCES = 1 << 30;
 
-/** A source of runs of whole command records: a local lane, or the commands that another node forwarded. */
+/**
+ * A source of command records for batches: either a local client's lane (request ring), or the queue of commands that
+ * another node forwarded. Records are taken in runs, which are contiguous ranges of whole records.
+ */
 export interface RunSource {
-  /** The run that `take` found is `runSize` bytes at `runOffset` of `bytes`. */
+  /** The records that `take` found occupy `runSize` bytes at `runOffset` of `bytes`. */
   readonly bytes: Uint8Array;
   readonly runOffset: number;
   readonly runSize: number;
-  /** Finds the next run of at most about `maxBytes`. Returns false if there is none. */
+  /** Finds the next contiguous range of records, of at most about `maxBytes`. Returns false if no record is waiting. */
   take(maxBytes: number): boolean;
-  /** Called after the run was copied. Returns true if the copy is valid; the source has then advanced past it. */
+  /**
+   * Called after the records that `take` found were copied. Returns true if the copy is valid, in which case the source
+   * has advanced past them.
+   */
   confirm(): boolean;
 }
 
@@ -53,7 +65,7 @@ export class BatchBuilder {
   readonly #bytesTarget: number;
   /** The byte offset of the built value in the log's staged chunk. */
   offset = 0;
-  /** The lane that the next batch starts with. It rotates, so that no lane starves the others. */
+  /** The index of the source that the next batch reads first. It rotates, so that no source starves the others. */
   #turn = 0;
   #capacity = 0;
   #length = 0;
@@ -65,7 +77,8 @@ export class BatchBuilder {
   }
 
   /**
-   * Returns the bytes that the next batch may need, or 0 if nothing waits. Its first run may exceed the target size.
+   * Returns the number of bytes that the next batch may need, or 0 if no command is waiting. The batch exceeds the
+   * target size if the first records taken from a source do.
    */
   next(lanes: readonly RunSource[]): number {
     const count = lanes.length;
@@ -121,7 +134,7 @@ export class BatchBuilder {
     return this.#length;
   }
 
-  /** Returns the index of the payload's first word. */
+  /** Appends a record with a zeroed payload to the batch, and returns the index of the payload's first word. */
   #writeRecord(type: number, size: number, number: number, session: number): number {
     const words = this.#log.stagedWords;
     const word = (this.offset + this.#length) >> 2;
@@ -135,7 +148,7 @@ export class BatchBuilder {
     return word + COMMAND_HEADER_BYTES / 4;
   }
 
-  /** Takes every run of one lane that fits. Returns false if the batch is full. */
+  /** Copies as many waiting records from one source into the batch as fit. Returns false if the batch is full. */
   #gather(lane: RunSource): boolean {
     for (;;) {
       const room = this.#capacity === 0 ? this.#bytesTarget : this.#capacity - this.#length - COPY_CONGRUENCE;

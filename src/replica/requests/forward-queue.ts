@@ -28,12 +28,12 @@ import {
 } from '../../platform/memory/layout.ts';
 import type { RunSource } from './batch-builder.ts';
 
-/** Each run is preceded by its size. */
+/** In the queue, the commands of each FORWARD frame are preceded by a size field of this many bytes. */
 const SIZE_BYTES = RECORD_ALIGNMENT;
 const NOTHING = new Uint8Array(0);
 /** The size of a record that opens a session: the header and a nonce. */
 const OPEN_BYTES = COMMAND_HEADER_BYTES + 8;
-/** The size of a record that resumes a session, which also has an attempt. */
+/** The size of a record that resumes a session: the header, a nonce and an attempt id. */
 const RESUME_BYTES = OPEN_BYTES + 8;
 
 export class ForwardQueue implements RunSource {
@@ -41,7 +41,7 @@ export class ForwardQueue implements RunSource {
   runOffset = 0;
   runSize = 0;
   #words: Int32Array = new Int32Array(0);
-  /** The queued runs are between `#head` and `#tail`. */
+  /** The queued commands occupy the bytes between `#head` and `#tail`. */
   #head = 0;
   #tail = 0;
   readonly #bulk: BulkCopy;
@@ -52,7 +52,10 @@ export class ForwardQueue implements RunSource {
     this.#queueBytes = queueBytes;
   }
 
-  /** Copies a run into the queue. Returns false if it does not fit, fails its checksum (S24) or is malformed. */
+  /**
+   * Copies the commands of one FORWARD frame into the queue. Returns false if they do not fit, fail their checksum
+   * (rule S24) or are malformed.
+   */
   push(bytes: Uint8Array, offset: number, size: number, crc: number): boolean {
     if (size <= 0 || size > FORWARD_RUN_BYTES_MAX) return false;
     const needed = SIZE_BYTES + align(size, RECORD_ALIGNMENT);
@@ -66,7 +69,10 @@ export class ForwardQueue implements RunSource {
     return true;
   }
 
-  /** Moves the queued runs to offset 0, in a larger buffer unless half of the current one is free. */
+  /**
+   * Makes space for `needed` bytes by moving the queued commands to offset 0. The buffer grows if it is more than half
+   * full or still too small.
+   */
   #makeRoom(needed: number): void {
     const waiting = this.#tail - this.#head;
     let length = this.bytes.length < FORWARD_QUEUE_BYTES_MIN ? FORWARD_QUEUE_BYTES_MIN : this.bytes.length;
@@ -84,7 +90,10 @@ export class ForwardQueue implements RunSource {
     this.#tail = waiting;
   }
 
-  /** Takes the next run whole, regardless of `maxBytes`. A batch that has no space for it is closed. */
+  /**
+   * Takes all commands of the next forwarded frame, regardless of `maxBytes`. If they do not fit, the batch builder
+   * ends the batch without them.
+   */
   take(maxBytes: number): boolean {
     assert(maxBytes > 0, 'a run has room for something');
     if (this.runSize > 0) return true;
@@ -103,7 +112,10 @@ export class ForwardQueue implements RunSource {
     return true;
   }
 
-  /** Called when a leadership begins. Runs left from an earlier one have been or will be sent again. */
+  /**
+   * Empties the queue. When this replica becomes the leader, commands left from an earlier leadership can be dropped,
+   * because their senders resend them.
+   */
   clear(): void {
     this.#head = 0;
     this.#tail = 0;

@@ -50,14 +50,18 @@ export class Forwarder {
   readonly #clockMs: Float64Array;
   readonly #message = new Float64Array(MESSAGE_FIELDS);
   /**
-   * For each lane, in the order of `taps`: the lowest incomplete number at the last check, and when it last changed.
+   * For each client lane, by its position in the `taps` argument: the lowest incomplete request number at the last
+   * check, and the time at which that number last changed.
    */
   readonly #next = new Float64Array(LANES_PER_GROUP_MAX);
   readonly #movedMs = new Float64Array(LANES_PER_GROUP_MAX);
-  /** When a previously idle lane sent a command, or -1 once that command has completed. */
+  /**
+   * For each client lane, the time at which it forwarded a command after being idle, or -1 once that command has
+   * completed. This is used to measure the round-trip time.
+   */
   readonly #firstMs = new Float64Array(LANES_PER_GROUP_MAX).fill(-1);
   readonly #wait = new RetryTimeout(FORWARD_RETRY_MS, FORWARD_RETRY_MS_MAX);
-  /** `sent` counts frames, and `rewinds` counts the times that a lane was sent again. */
+  /** `sent` counts the frames sent, and `rewinds` counts how often a lane's outstanding commands had to be resent. */
   sent = 0;
   rewinds = 0;
 
@@ -71,7 +75,10 @@ export class Forwarder {
     this.#message[M_EPOCH] = options.epoch;
   }
 
-  /** Called when the leader changes, because forwarded commands may have been lost. */
+  /**
+   * Makes all lanes resend their outstanding commands. It is called when the leader changes, because forwarded commands
+   * may have been lost.
+   */
   rewind(taps: readonly LaneServer[]): void {
     this.#wait.begin();
     for (let i = 0; i < taps.length; i++) this.#rewindLane(taps[i] as LaneServer, i);
@@ -81,38 +88,41 @@ export class Forwarder {
   forward(taps: readonly LaneServer[], leader: MemberIndex): number {
     let sent = 0;
     for (let i = 0; i < taps.length; i++) {
-      const tap = taps[i] as LaneServer;
-      if (!tap.isActive) continue;
-      this.#watch(tap, i);
-      while (tap.reader.outstanding < FORWARD_WINDOW_BYTES && this.#sendRun(tap, leader)) sent += 1;
+      const laneServer = taps[i] as LaneServer;
+      if (!laneServer.isActive) continue;
+      this.#watch(laneServer, i);
+      while (laneServer.reader.outstanding < FORWARD_WINDOW_BYTES && this.#sendRun(laneServer, leader)) sent += 1;
     }
     this.sent += sent;
     return sent;
   }
 
-  /** Rewinds a lane whose oldest command has not completed within the timeout. */
-  #watch(tap: LaneServer, i: number): void {
+  /** Makes a lane resend its outstanding commands if the oldest has not completed within the timeout. */
+  #watch(laneServer: LaneServer, i: number): void {
     const now = this.#clockMs[0];
-    const isIdle = tap.reader.outstanding === 0;
-    if (isIdle || this.#next[i] !== tap.nextNumber) {
-      if (this.#firstMs[i] >= 0 && this.#next[i] !== tap.nextNumber) this.#wait.answered(now - this.#firstMs[i]);
+    const isIdle = laneServer.reader.outstanding === 0;
+    if (isIdle || this.#next[i] !== laneServer.nextNumber) {
+      if (this.#firstMs[i] >= 0 && this.#next[i] !== laneServer.nextNumber) this.#wait.answered(now - this.#firstMs[i]);
       this.#firstMs[i] = isIdle ? now : -1;
-      this.#next[i] = tap.nextNumber;
+      this.#next[i] = laneServer.nextNumber;
       this.#movedMs[i] = now;
     } else if (now - this.#movedMs[i] >= this.#wait.time) {
       this.#wait.lost();
-      this.#rewindLane(tap, i);
+      this.#rewindLane(laneServer, i);
     }
   }
 
-  #rewindLane(tap: LaneServer, i: number): void {
+  #rewindLane(laneServer: LaneServer, i: number): void {
     this.#movedMs[i] = this.#clockMs[0];
-    if (tap.reader.outstanding === 0) return;
-    tap.reader.rewind();
+    if (laneServer.reader.outstanding === 0) return;
+    laneServer.reader.rewind();
     this.rewinds += 1;
   }
 
-  /** Relays another member's run to the leader, marked as relayed. Returns false if the link has no capacity. */
+  /**
+   * Relays the commands that another member forwarded to the leader, and flags the frame as relayed. Returns false if
+   * the link has no capacity.
+   */
   passOn(run: Float64Array, bytes: Uint8Array, start: number, leader: MemberIndex): boolean {
     const transport = this.#transport;
     const message = this.#message;
@@ -129,8 +139,8 @@ export class Forwarder {
     return true;
   }
 
-  #sendRun(tap: LaneServer, leader: MemberIndex): boolean {
-    const { reader } = tap;
+  #sendRun(laneServer: LaneServer, leader: MemberIndex): boolean {
+    const { reader } = laneServer;
     const transport = this.#transport;
     if (!reader.take(FORWARD_RUN_BYTES)) return false;
     const offset = transport.claim(leader, FRAME_HEADER_BYTES + reader.runSize, true);

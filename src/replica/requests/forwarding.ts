@@ -21,7 +21,10 @@ const ANNOUNCED = 1;
 export interface ForwardDeskOptions extends ForwarderOptions {
   driver: GroupDriver;
   memberCount: number;
-  /** Identifies this run of the worker in the routes of its lanes. */
+  /**
+   * A number that changes with each start of the worker. A client lane's route must name this number for the worker to
+   * serve the lane.
+   */
   serial: number;
   /** The capacity for one member's forwarded commands. The default is FORWARD_QUEUE_BYTES. */
   queueBytes?: number;
@@ -30,19 +33,25 @@ export interface ForwardDeskOptions extends ForwarderOptions {
 export class Forwarding {
   readonly serial: number;
   readonly forwarder: Forwarder;
-  /** The queues of forwarded runs, by member. */
+  /** The queues of forwarded commands, by the member index of the sender. */
   readonly sources: ForwardQueue[];
   /** Called with the queue of a member that joined later. */
   onSource: (runs: ForwardQueue) => void = () => {};
   readonly #makeRuns: () => ForwardQueue;
-  /** Counts the runs that were dropped: this replica does not lead, its queue is full, or they were damaged. */
+  /**
+   * The number of FORWARD frames that were dropped because this replica could neither lead nor relay, the queue was
+   * full, or the frame was damaged.
+   */
   refused = 0;
   readonly #driver: GroupDriver;
-  /** The promised ballot when the lanes were last rewound, and the commit watermark last announced to followers. */
+  /** The promised ballot at the last leader change, and the commit watermark that was last announced to followers. */
   readonly #served = new Float64Array(2);
   #leader: MemberIndex = -1;
   #wasLeader = false;
-  /** True if runs were accepted since the last announcement, so that followers' clients wait for the watermark. */
+  /**
+   * True if forwarded commands were queued and their commit may not have been announced yet. Clients of followers are
+   * then waiting for the commit watermark.
+   */
   #isAwaited = false;
 
   constructor(options: ForwardDeskOptions) {
@@ -71,7 +80,10 @@ export class Forwarding {
     return this.sources[member] as ForwardQueue;
   }
 
-  /** Relays a run whose sender cannot reach the leader. A run is relayed only once, so that it cannot circulate. */
+  /**
+   * Relays a FORWARD frame whose sender cannot reach the leader. A frame is relayed only once, so that it cannot
+   * circulate.
+   */
   #passOn(message: Float64Array, bytes: Uint8Array, offset: number): boolean {
     const { state, isLeader } = this.#driver.replica;
     const leader = state.leaderHint;
@@ -79,7 +91,10 @@ export class Forwarding {
     return message[FORWARD_PASSED] === 0 && this.forwarder.passOn(message, bytes, offset, leader);
   }
 
-  /** Runs once per iteration, before anything is proposed or forwarded. After a leader change it rewinds the lanes. */
+  /**
+   * Detects a leader change, after which the local lanes resend their outstanding commands. It runs once per iteration,
+   * before anything is proposed or forwarded.
+   */
   attend(taps: readonly LaneServer[]): void {
     const { state, isLeader } = this.#driver.replica;
     const leader = isLeader ? -1 : state.wayToLeader;
@@ -92,15 +107,18 @@ export class Forwarding {
     this.forwarder.rewind(taps);
   }
 
-  /** Forwards as a follower. Returns the number of frames sent. */
+  /**
+   * Forwards the commands of the local lanes to the leader, if a leader is known. Returns the number of frames sent.
+   */
   follow(taps: readonly LaneServer[]): number {
     if (this.#leader < 0) return 0;
     return this.forwarder.forward(taps, this.#leader);
   }
 
   /**
-   * Runs at the leader after it proposed `proposed` batches. A follower can answer its clients only once it learns that
-   * their commands are chosen. An ACCEPT carries the watermark; if none was sent, this sends a heartbeat.
+   * Announces a new commit watermark to followers, which can answer their clients only once they learn that the
+   * commands are chosen. The leader calls this after proposing `proposed` batches. An ACCEPT carries the watermark, so
+   * a heartbeat is sent only if nothing was proposed.
    */
   announce(proposed: number): void {
     const commit: Slot = this.#driver.replica.commitWatermark;

@@ -1,7 +1,8 @@
 /**
- * The worker's side of one lane. It follows the route, and writes completions from the replies that the lane's session
- * remembers. A slow client never stalls its group: replies that do not fit the completion ring stay in the session
- * table.
+ * The worker's side of one lane, which is a client's shared-memory channel to a group. The lane's route names the
+ * replica that serves it. This class acknowledges each route change with a route mark, and copies the session's stored
+ * replies to the completion ring. A slow client never stalls its group: replies that do not fit the ring stay in the
+ * session table.
  *
  *   route adopted ─▶ route mark ─▶ (session opened) ─▶ runs of replies for routedNumber, +1, +2, … ≤ last applied
  * @hot
@@ -38,7 +39,9 @@ import type { ReplyKeeper, ReplyStore } from '../apply/reply-store.ts';
 import type { SessionTable } from '../apply/session-table.ts';
 import { ReplyOverflow } from './reply-overflow.ts';
 
-/** The maximum size of a run of replies. A run is also limited to a quarter of the ring. */
+/**
+ * The maximum size of the replies in one record of the completion ring. They are also limited to a quarter of the ring.
+ */
 const RUN_BYTES_MAX = 1 << 16;
 /** The size of the reply that opens a session: its id, a zero word and the last applied number. */
 const OPENED_BYTES = 16;
@@ -52,7 +55,7 @@ export class LaneServer implements ReplyKeeper {
   doorbell: Doorbell | undefined;
   readonly #runBytesMax: number;
   readonly #next = new Float64Array(1);
-  /** The applied watermark that is written into new runs. */
+  /** The applied watermark that is reported to the client with each record of replies. */
   readonly #applied = new Float64Array(1);
   readonly #canRewind: boolean;
   readonly #held = new ReplyOverflow();
@@ -75,12 +78,18 @@ export class LaneServer implements ReplyKeeper {
     return this.#next[0];
   }
 
-  /** True if the route, as `refresh` last saw it, names this replica and its mark has been written. */
+  /**
+   * True if, at the last `refresh`, the client had routed the lane to this replica and this replica had acknowledged
+   * the route.
+   */
   get isActive(): boolean {
     return this.reader.active && this.#markedChange === this.reader.adoptedChange;
   }
 
-  /** Adopts the current route and writes its mark. Returns true if it names this replica's leadership and is marked. */
+  /**
+   * Reads the lane's current route, and acknowledges a new route with a record in the completion ring. Returns true if
+   * the route names this replica and `leadershipSerial`, and has been acknowledged.
+   */
   refresh(self: MemberIndex, leadershipSerial: number): boolean {
     if (!this.reader.refresh(self, leadershipSerial)) return false;
     if (this.#markedChange === this.reader.adoptedChange) return true;
@@ -122,7 +131,10 @@ export class LaneServer implements ReplyKeeper {
     return completed;
   }
 
-  /** True if the lane has records that are untaken or may need resending, or replies that did not fit its ring. */
+  /**
+   * True if the lane has requests that have not been read or may need resending, or replies that did not fit its
+   * completion ring.
+   */
   isBusy(sessions: SessionTable): boolean {
     if (this.#held.end !== 0) return true;
     if (!this.isActive || this.#hasEnded) return false;
@@ -134,7 +146,7 @@ export class LaneServer implements ReplyKeeper {
     return index >= 0 && this.#next[0] <= sessions.lastApplied(index);
   }
 
-  /** Copies one run of replies. Returns their number, or 0 if the completion ring is full. */
+  /** Copies the next contiguous replies to the completion ring. Returns their number, or 0 if the ring is full. */
   #copyRun(sessions: SessionTable, index: number): number {
     const ring = this.completions;
     const bytes = sessions.measureRun(index, this.#next[0], this.#runBytesMax);
@@ -154,8 +166,9 @@ export class LaneServer implements ReplyKeeper {
   }
 
   /**
-   * Registers this lane to hold evicted replies. It runs in every iteration before anything is applied, even if another
-   * replica serves the lane, because this one may serve it next.
+   * Registers this lane with its session, so that it can save undelivered replies before they are evicted. This runs in
+   * every iteration before anything is applied. It runs even if another replica serves the lane, because this replica
+   * may serve it next.
    */
   attend(sessions: SessionTable): void {
     if (this.#held.end !== 0) this.#held.settle(this.wantedNumber);
@@ -163,7 +176,10 @@ export class LaneServer implements ReplyKeeper {
     if (index >= 0) sessions.replies(index).keeper = this;
   }
 
-  /** Unregisters a closed lane, so that its session, which may live on, does not keep its memory alive. */
+  /**
+   * Unregisters a closed lane from its session. The session may live on, and would otherwise prevent the lane's memory
+   * from being freed.
+   */
   leave(sessions: SessionTable): void {
     this.#held.clear();
     const index = sessions.lookup(this.reader.session);
@@ -171,8 +187,9 @@ export class LaneServer implements ReplyKeeper {
   }
 
   /**
-   * Holds replies that are about to be evicted before the client has them. Only `complete` passes them on, because in
-   * the middle of a slot no watermark describes them, and local reads cannot see that state yet.
+   * Saves replies that the session is about to evict and that the client has not received. They are delivered later, by
+   * `complete`. This call happens in the middle of a slot, when the applied watermark does not cover them yet and local
+   * reads cannot see their effects.
    */
   keep(store: ReplyStore): void {
     this.#held.settle(this.wantedNumber);
@@ -188,7 +205,10 @@ export class LaneServer implements ReplyKeeper {
     this.reader.isPaused = this.#held.end > this.#next[0];
   }
 
-  /** Passes on held replies as far as they fit the ring. The lane resumes once none is left. */
+  /**
+   * Delivers the replies that were saved from eviction, as far as they fit the completion ring. The lane accepts
+   * commands again once all are delivered.
+   */
   #copyHeld(): number {
     const ring = this.completions;
     let completed = 0;
@@ -204,7 +224,8 @@ export class LaneServer implements ReplyKeeper {
   }
 
   /**
-   * Advances the reader past completed records. This must precede the completion, after which the client reuses them.
+   * Advances the reader past the requests below `number`. This must happen before their replies are published, because
+   * the client then reuses the requests' memory.
    */
   #pass(number: number): void {
     this.reader.skipBelow(number);
@@ -212,7 +233,8 @@ export class LaneServer implements ReplyKeeper {
   }
 
   /**
-   * Once the log has opened or resumed the session, tells the client its id and last applied number, once per route.
+   * Sends the client its session id and last applied request number, once the session has been opened or resumed. This
+   * reply is sent once after each route change.
    */
   #announce(sessions: SessionTable): number {
     if (this.#isAnnounced) return 0;

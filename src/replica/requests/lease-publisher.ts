@@ -1,7 +1,8 @@
 /**
- * Publishes a group's lease in its lanes of lease reads (W5 in platform/memory/lane-lease). It runs before the actions
- * of every step. Otherwise a follower could learn of a commit and acknowledge it, or win an election, while this node's
- * threads still read under the earlier values.
+ * Publishes a group's leader lease in the shared memory of each client lane that makes lease reads (rule W5 in
+ * platform/memory/lane-lease). The lease is updated after every step of the Paxos core, before the step's messages are
+ * sent. Otherwise a follower could learn of a commit and acknowledge it, or win an election, while this node's threads
+ * still read with the old lease expiry and read index.
  * @hot
  */
 import { clearLease, LEASE_END, LEASE_INDEX, publishLease } from '../../platform/memory/lane-lease.ts';
@@ -17,13 +18,16 @@ export class LeasePublisher {
     driver.beforeActions = () => this.#publish();
   }
 
-  /** The lane may still show the lease of a worker that died. */
+  /**
+   * Starts publishing the lease in `lane`. The lane is cleared first, because it may still hold the lease of a worker
+   * that died.
+   */
   add(lane: Int32Array): void {
     clearLease(lane);
     this.#lanes.push(lane);
   }
 
-  /** Does nothing for a lane that was not added. */
+  /** Stops publishing the lease in `lane` and clears it there. Does nothing if the lane was not added. */
   remove(lane: Int32Array): void {
     const at = this.#lanes.indexOf(lane);
     if (at < 0) return;

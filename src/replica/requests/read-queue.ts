@@ -51,18 +51,27 @@ import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import type { LaneServer } from './lane-server.ts';
 
-/** The maximum size of the queries that share one round. */
+/** The maximum total size of a batch of queries, which share one read index. */
 const BATCH_BYTES = 1 << 16;
 const SMALL_BYTES = 1 << 10;
-/** The target size of a run of answers, which keeps a run small relative to its ring. One answer may exceed it. */
+/**
+ * The target size of the replies in one record of the completion ring. It keeps a record small relative to the ring. A
+ * single reply may exceed it.
+ */
 const RUN_BYTES = 1 << 15;
 
 const NOTHING = new Uint8Array(0);
 const NO_WORDS = new Int32Array(0);
-/** The offsets of the run that this thread is filling. */
+/**
+ * The query and reply offsets that are exchanged with a native machine's `queryRun`. All read queues of a thread share
+ * this array.
+ */
 const places = new Int32Array(QUERY_PLACES);
 
-/** What the current batch waits for, in addition to its index. */
+/**
+ * What the current batch of queries waits for, besides its read index being applied: a heartbeat round, the leader's
+ * response with the read index, or nothing.
+ */
 const FOR_ROUND = 1;
 const FOR_ANSWER = 2;
 const FOR_NOTHING = 3;
@@ -77,14 +86,17 @@ export class ReadQueue {
   readonly #kind: number;
   /** How a follower requests the read index. */
   readonly #mode: number;
-  /** Allocated for the first batch, because most read lanes never reach most replicas. */
+  /**
+   * A copy of the current batch of queries. It is allocated on first use, because most replicas never serve most
+   * clients' read lanes.
+   */
   #bytes: Uint8Array = NOTHING;
   #words: Int32Array = NO_WORDS;
   readonly #capacity: number;
   #size = 0;
   #at = 0;
   #waits = FOR_NOTHING;
-  /** The leadership in which the round began. */
+  /** The serial number of the leadership in which the batch's read index was determined. */
   #leadership = 0;
   #change = -1;
   /** The read index of the batch. `#serial` identifies its round or request. */
@@ -107,7 +119,10 @@ export class ReadQueue {
     this.#capacity = capacity;
   }
 
-  /** Drops the current batch. After a route change, the new server reads the queries from the lane again. */
+  /**
+   * Drops the current batch of queries. If the client has switched to another replica, that replica reads the queries
+   * from the lane again.
+   */
   clear(): void {
     this.#size = 0;
     this.#at = 0;
@@ -161,7 +176,10 @@ export class ReadQueue {
     return true;
   }
 
-  /** A watch has two lanes to each of possibly thousands of shards, and their batches stay small. */
+  /**
+   * Allocates the buffer for queries, and keeps it small if `size` allows. A watch has two lanes to each of possibly
+   * thousands of shards, and sends only small batches.
+   */
   #allocate(size: number): void {
     this.#bytes = new Uint8Array(new SharedArrayBuffer(size <= SMALL_BYTES ? SMALL_BYTES : this.#capacity));
     this.#words = new Int32Array(this.#bytes.buffer);
@@ -191,7 +209,10 @@ export class ReadQueue {
     }
   }
 
-  /** True once the batch only has to wait until its index is applied. */
+  /**
+   * Returns true once the batch's read index is confirmed, so that the batch only has to wait until that index is
+   * applied.
+   */
   #isSettled(): boolean {
     const { replica } = this.#driver;
     if (this.#waits === FOR_NOTHING) return true;
@@ -204,7 +225,8 @@ export class ReadQueue {
       }
       return false;
     }
-    // A round or lease of an earlier leadership proves nothing.
+    // Start over after a leadership change, because a heartbeat round or lease of an earlier leadership does not
+    // confirm the read.
     if (!replica.isLeader || replica.state.leadershipSerial !== this.#leadership) {
       this.#begin(true);
       return false;
@@ -215,7 +237,10 @@ export class ReadQueue {
     return true;
   }
 
-  /** Runs the queries, one run of answers at a time. Returns the number answered. */
+  /**
+   * Runs the batch's queries and publishes their replies, as far as the completion ring has space. Returns the number
+   * of queries answered.
+   */
   #answer(): number {
     let answered = 0;
     while (this.#at < this.#size) {
@@ -227,7 +252,10 @@ export class ReadQueue {
     return answered;
   }
 
-  /** Writes one run of answers. Returns 0 if the ring lacks space for the largest answer or the lease was lost. */
+  /**
+   * Writes one record of replies to the completion ring, and returns the number of replies. Returns 0 if the ring lacks
+   * space for the largest possible reply or the lease was lost.
+   */
   #answerRun(): number {
     const ring = this.tap.completions;
     const largest = ring.capacity >>> 2 < REPLY_BYTES_MAX ? ring.capacity >>> 2 : REPLY_BYTES_MAX;
@@ -253,8 +281,8 @@ export class ReadQueue {
   }
 
   /**
-   * Fills the claimed run with answers and returns their number. After the first, a native machine answers many at
-   * once.
+   * Runs queries and writes their replies into the ring record claimed at offset `run`. Returns the number of replies.
+   * After the first query, a native machine answers many queries per call.
    */
   #fillRun(run: number, largest: number, end: number): number {
     const ring = this.tap.completions;

@@ -10,7 +10,10 @@ import { align } from '../../base/bits.ts';
 import { RECORD_ALIGNMENT, REPLY_SIZE_WORD } from '../../platform/memory/layout.ts';
 import type { ReplyStore } from '../apply/reply-store.ts';
 
-/** The limit per lane. A lane takes no new commands while replies are held, so it covers only those in flight. */
+/**
+ * The maximum size of the replies held for one lane. A lane accepts no new commands while replies are held, so the
+ * limit only has to cover the commands in flight.
+ */
 const HELD_BYTES_MAX = 1 << 26;
 
 export interface HeldRun {
@@ -31,13 +34,16 @@ export class ReplyOverflow {
   #runs: HeldRun[] = [];
   #bytes = 0;
 
-  /** The number after the last held reply, or 0 if none is held. */
+  /** The request number after that of the last held reply, or 0 if no reply is held. */
   get end(): number {
     const last = this.#runs.at(-1);
     return last === undefined ? 0 : last.first + last.count;
   }
 
-  /** Returns the replies of one run from `number` on, or undefined if that reply is not held. */
+  /**
+   * Returns the held replies from request `number` to the end of the chunk that contains it, or undefined if the reply
+   * to `number` is not held.
+   */
   from(number: number): HeldRun | undefined {
     const run = this.#runs.find(({ first, count }) => number < first + count);
     if (run === undefined || run.first > number) return undefined;
@@ -45,7 +51,8 @@ export class ReplyOverflow {
   }
 
   /**
-   * Copies about `bytesMax` of the oldest replies, unless they are already held, would leave a gap or exceed the limit.
+   * Copies about `bytesMax` bytes of the oldest replies in `store`. Does nothing if they are already held, if they do
+   * not directly follow the held replies, or if HELD_BYTES_MAX has been reached.
    */
   take(store: ReplyStore, bytesMax: number): void {
     const number = store.oldestNumber;
@@ -58,7 +65,7 @@ export class ReplyOverflow {
     this.#bytes += bytes.length;
   }
 
-  /** Releases the runs below `number`, which the client has received. */
+  /** Releases the held replies to requests below `number`, which the client has received. */
   settle(number: number): void {
     while (this.#runs.length > 0) {
       const { first, count, words } = this.#runs[0] as HeldRun;

@@ -70,13 +70,13 @@ export interface GroupSnapshotsOptions {
    * request.
    */
   everyBytes: number;
-  /** Overrides `everyBytes` if the interval varies. */
+  /** Returns the current number of WAL bytes between snapshots. If given, it overrides `everyBytes`. */
   interval?(): number;
   /** An absolute limit on the WAL bytes kept for a lagging member. */
   heldBytesMax?: number;
   /**
-   * A WAL of this size keeps nothing for lagging members. A full WAL stops growing, so it would never reach the other
-   * limits.
+   * Once the WAL reaches this size, truncation is no longer deferred for lagging members. The other limits measure
+   * growth, so a WAL that is full and has stopped growing would never reach them.
    */
   crowdedBytes?: number;
   /** Reports the progress of restoring the machine at startup. */
@@ -84,7 +84,7 @@ export interface GroupSnapshotsOptions {
   everyMs: number;
   /** The number of published snapshots to keep. */
   kept: number;
-  /** Shared by the groups of a worker. */
+  /** Lets only one group take a snapshot at a time, and limits the send rate. All groups of a worker share it. */
   turn: SnapshotThrottle;
   /** The maximum size of a transferred part. The default is SNAPSHOT_BLOCK_BYTES. */
   partBytes?: number | undefined;
@@ -101,20 +101,22 @@ export class SnapshotManager {
   readonly taker: SnapshotWriter;
   readonly receiver: SnapshotReceiver;
   readonly sender: SnapshotSender;
-  /** Figures for the status, indexed by SNAPSHOT_* of platform/memory/layout.ts. */
+  /**
+   * The snapshot statistics for the status report, indexed by the SNAPSHOT_* constants of platform/memory/layout.ts.
+   */
   readonly figures = new Float64Array(SNAPSHOT_FIGURES);
   readonly #options: GroupSnapshotsOptions;
   readonly #schedule: SnapshotSchedule;
   #isAsked = false;
-  #awaitsTurn = false;
+  #awaitsPermit = false;
   #begunAtMs = 0;
   #begunAtPosition: LogPosition = 0;
   /** The WAL position at which truncation was first deferred for a lagging member; -1 if it is not deferred. */
   #heldFrom: LogPosition = -1;
-  #failuresTold = 0;
-  #receiveFailuresTold = 0;
-  #publishedTold = 0;
-  #installedTold = 0;
+  #reportedFailures = 0;
+  #reportedReceiveFailures = 0;
+  #reportedPublished = 0;
+  #reportedInstalled = 0;
   #soughtTick = 0;
   #soughtMember = -1;
 
@@ -207,9 +209,12 @@ export class SnapshotManager {
     this.#options.settle?.(id, failure);
   }
 
-  /** True while a snapshot is requested, waiting for its turn, being taken or being received. */
+  /**
+   * True while a snapshot is requested, is waiting for another group's snapshot to finish, or is being taken or
+   * received.
+   */
   get isBusy(): boolean {
-    return this.#isAsked || this.#awaitsTurn || this.taker.isBusy || this.receiver.isBusy;
+    return this.#isAsked || this.#awaitsPermit || this.taker.isBusy || this.receiver.isBusy;
   }
 
   /** True if leaders must slow down, because a WAL of this process grows faster than its snapshots are written. */
@@ -217,7 +222,10 @@ export class SnapshotManager {
     return this.#options.turn.isBehind;
   }
 
-  /** True if this group delays WAL truncation and calling `work` would end that. */
+  /**
+   * True if this group is delaying WAL truncation, and calling `work` would help by taking a due snapshot or advancing
+   * the truncation point.
+   */
   isInTheWay(position: LogPosition, first: LogPosition): boolean {
     const { state, isLeader } = this.driver.replica;
     if (state.truncationPoint >= this.driver.appliedWatermark) return false;
@@ -225,14 +233,17 @@ export class SnapshotManager {
     return isHeld || this.#schedule.isDue(first, position, this.#options.turn.nowMs, isLeader);
   }
 
-  /** Stops taking and serving snapshots for a stopped group, and releases its turn. */
+  /**
+   * Stops taking and serving snapshots for a stopped group, and releases the snapshot permit so that other groups can
+   * take theirs.
+   */
   stop(): void {
     this.#options.turn.release(this.driver.groupId);
     this.sender.close();
     try {
       this.taker.abandon();
     } catch {
-      // A machine that has thrown once may throw again when its image iterator is closed.
+      // Ignore the error. A machine that has thrown once may throw again when its snapshot iterator is closed.
     }
   }
 
@@ -249,7 +260,10 @@ export class SnapshotManager {
     return work;
   }
 
-  /** An unreadable snapshot is not served, but it does not stop the group. */
+  /**
+   * Sends snapshot parts to peers. If a snapshot cannot be read, its transfer ends with a warning, and the group keeps
+   * running.
+   */
   #send(): number {
     try {
       return this.sender.work();
@@ -269,25 +283,25 @@ export class SnapshotManager {
     const { turn } = this.#options;
     const { replica, groupId, appliedWatermark } = this.driver;
     const isDue = this.#schedule.isDue(first, position, turn.nowMs, replica.isLeader);
-    this.#awaitsTurn = false;
+    this.#awaitsPermit = false;
     if (!isDue && !this.#isAsked) return;
     const isReceiving = this.receiver.isBusy && !this.receiver.isSilent;
     if (this.taker.isBusy || isReceiving || replica.state.lacksImage) return;
-    // At startup, the log after the snapshot has not been applied yet, so wait for it instead of skipping this
-    // snapshot.
+    // At startup, the log after the last snapshot has not been applied yet. Wait until it is, instead of skipping the
+    // new snapshot as unnecessary.
     const isBehind = appliedWatermark < replica.commitWatermark && appliedWatermark <= replica.state.snapshotWatermark;
     const isPatient = !isDue && replica.isLeader && replica.state.configuration.peers > 0;
     const isNew = appliedWatermark > replica.state.snapshotWatermark;
     const isQueued = isNew && isDue && !turn.isNext(groupId, this.#begunAtPosition);
-    this.#awaitsTurn =
+    this.#awaitsPermit =
       isQueued || (isNew && !(this.#isOverdue(position) ? turn.takeOverdue(groupId) : turn.take(groupId, isPatient)));
-    if (isBehind || this.#awaitsTurn) return;
+    if (isBehind || this.#awaitsPermit) return;
     this.#isAsked = false;
     this.#begunAtMs = turn.nowMs;
     this.#begunAtPosition = position;
     this.#schedule.begun(position, turn.nowMs);
     if (!this.taker.begin()) turn.release(groupId);
-    if (this.taker.failed > this.#failuresTold) this.#look();
+    if (this.taker.failed > this.#reportedFailures) this.#look();
   }
 
   /** True if the group has waited so long for other workers' snapshots that its WAL would exceed the documented size. */
@@ -296,18 +310,21 @@ export class SnapshotManager {
     return this.#schedule.overdueBytes(position) > allowed;
   }
 
-  /** True if a snapshot is waiting or in progress, and the WAL has used up the room that the manual reserves for it. */
+  /**
+   * True if a snapshot is waiting or in progress, and the WAL has meanwhile grown by more than the documented disk
+   * requirement allows for.
+   */
   #isOutrun(position: LogPosition): boolean {
     const schedule = this.#schedule;
-    if (schedule.everyBytes === 0 || !(this.taker.isBusy || this.#awaitsTurn)) return false;
+    if (schedule.everyBytes === 0 || !(this.taker.isBusy || this.#awaitsPermit)) return false;
     const grown = this.taker.isBusy ? schedule.grownBytes(position) : schedule.overdueBytes(position);
     return grown > Math.max(schedule.everyBytes / 2, LOG_SEGMENT_BYTES) + 2 * this.#options.turn.stateBytes;
   }
 
   /**
-   * Truncates the log that the retained snapshots cover, except what a live, lagging member or the receiver of a
-   * snapshot still needs. Otherwise that member would need another snapshot, perhaps repeatedly. The amount kept is
-   * limited.
+   * Truncates the log that the retained snapshots cover. Slots that a live, lagging member or the receiver of a
+   * snapshot still needs are kept, up to a size limit. Otherwise that member would need another snapshot, perhaps
+   * repeatedly.
    */
   #release(position: LogPosition, first: LogPosition): void {
     const { replica } = this.driver;
@@ -317,8 +334,8 @@ export class SnapshotManager {
     const interval = intervalOf(this.#options);
     const bound = Math.max(HELD_INTERVALS * interval, HELD_SNAPSHOTS * snapshotBytes, LOG_SEGMENT_BYTES);
     const isHeld = position - this.#heldFrom < Math.min(bound, heldBytesMax) && position - first < crowdedBytes;
-    // Ticks barely advance in a quiesced group, so an old report of lag would look current. A leader quiesces only if
-    // no member lags.
+    // Ignore reports of lagging members while the group is quiesced: ticks barely advance then, so an old report would
+    // look current. A leader quiesces only if no member lags.
     const lacked = replica.state.isQuiesced
       ? replica.commitWatermark
       : replica.catchUp.neededBy(ALIVE_TIMEOUTS * timing.electionTimeoutTicks);
@@ -328,38 +345,38 @@ export class SnapshotManager {
     if (point === this.taker.releasable) this.#heldFrom = -1;
   }
 
-  /** Releases the turn if the snapshot has been written, reports new failures and updates the figures. */
+  /** Releases the snapshot permit if the snapshot has been written, reports new failures and updates the statistics. */
   #look(): void {
     const { taker, receiver } = this;
     const { turn } = this.#options;
     if (!taker.isTaking) turn.release(this.driver.groupId);
-    if (taker.failed > this.#failuresTold) {
-      this.#failuresTold = taker.failed;
+    if (taker.failed > this.#reportedFailures) {
+      this.#reportedFailures = taker.failed;
       this.#schedule.failed(taker.failedInRow, turn.nowMs);
-      this.#tellFailure('A snapshot', taker.failure, 'The log is kept, and the snapshot will be retried');
+      this.#reportFailure('A snapshot', taker.failure, 'The log is kept, and the snapshot will be retried');
     }
-    if (receiver.failed > this.#receiveFailuresTold) {
-      this.#receiveFailuresTold = receiver.failed;
-      this.#tellFailure("Receiving a peer's snapshot", receiver.failure, 'The transfer will be restarted');
+    if (receiver.failed > this.#reportedReceiveFailures) {
+      this.#reportedReceiveFailures = receiver.failed;
+      this.#reportFailure("Receiving a peer's snapshot", receiver.failure, 'The transfer will be restarted');
     }
     this.figures[SNAPSHOT_FAILURES] = taker.failed + receiver.failed;
     this.figures[SNAPSHOT_SENT_BYTES] = this.sender.sentBytes;
     this.figures[SNAPSHOT_KEPT_BYTES] = taker.bytesKeptMost;
-    if (taker.published > this.#publishedTold) {
-      this.#publishedTold = taker.published;
+    if (taker.published > this.#reportedPublished) {
+      this.#reportedPublished = taker.published;
       this.figures[SNAPSHOT_DURATION_MS] = turn.nowMs - this.#begunAtMs;
       this.#options.onFailure('');
       this.#describe();
     }
-    if (receiver.installed > this.#installedTold) {
-      this.#installedTold = receiver.installed;
+    if (receiver.installed > this.#reportedInstalled) {
+      this.#reportedInstalled = receiver.installed;
       this.#describe();
     }
   }
 
   /**
-   * Updates the figures, and the interval, which may depend on the snapshot's size. Storage errors are ignored here,
-   * because they recur where they matter.
+   * Updates the snapshot statistics, and the snapshot interval, which may depend on the snapshot's size. Storage errors
+   * are ignored, because the next real read or write will report them.
    */
   #describe(): void {
     const { medium } = this.#options;
@@ -378,7 +395,7 @@ export class SnapshotManager {
     }
   }
 
-  /** Asks the peers in rotation for a snapshot that the local log continues. */
+  /** Asks the peers, one after another, for a snapshot that is recent enough to leave no gap before the local log. */
   #seek(): void {
     const { tick, truncationPoint } = this.driver.replica.state;
     if ((this.receiver.isBusy && !this.receiver.isSilent) || tick - this.#soughtTick < SEEK_TICKS) return;
@@ -390,7 +407,10 @@ export class SnapshotManager {
     this.sender.ask(this.#soughtMember, 0, truncationPoint, FETCH_FROM);
   }
 
-  /** Handles a peer that lacks a snapshot: offers the newest one, or takes a new one if that is too old. */
+  /**
+   * Handles a request from a peer that lacks a snapshot. Offers the newest local snapshot, or takes a new one if the
+   * newest is too old for that peer.
+   */
   #onSought(message: Float64Array): void {
     const { snapshotWatermark, lacksImage } = this.driver.replica.state;
     if (lacksImage) return;
@@ -399,7 +419,7 @@ export class SnapshotManager {
     } else this.ask();
   }
 
-  #tellFailure(what: string, reason: string, consequence: string): void {
+  #reportFailure(what: string, reason: string, consequence: string): void {
     this.#options.onFailure(reason);
     this.#options.warn(`${what} of shard ${this.driver.groupId} failed: ${reason}. ${consequence}.`);
   }

@@ -44,11 +44,11 @@ const RETRY_TICKS_MAX = 160;
  * The round-trip time that is assumed until one is measured. It is generous, so that a distant peer does not send parts
  * twice.
  */
-const WAY_TICKS = 32;
+const INITIAL_ROUND_TRIP_TICKS = 32;
 const SILENT_TICKS = 100;
 const GIVE_UP_TICKS = 30_000;
 
-/** Sends SNAPSHOT_FETCH. */
+/** Sends a SNAPSHOT_FETCH request to member `from`, for the bytes of its snapshot from `offset` on. */
 export type Ask = (from: MemberIndex, watermark: Slot, offset: number, wish: number) => void;
 
 interface Receiving {
@@ -93,7 +93,10 @@ export class SnapshotReceiver {
   #receiving: Receiving | undefined;
   #restoring: Restoring | undefined;
   readonly #wait = new RetryTimeout(RETRY_TICKS_MIN, RETRY_TICKS_MAX);
-  /** The watermark of the last snapshot that could not be published. Its sender is asked to verify its own copy. */
+  /**
+   * The watermark of the last received snapshot that failed verification or could not be stored. If it is fetched
+   * again, the sender is asked to verify its own copy.
+   */
   #doubted: Slot = -1;
   installed = 0;
   /** The number of transfers that resumed after an interruption. */
@@ -104,7 +107,7 @@ export class SnapshotReceiver {
 
   constructor(options: SnapshotReceiverOptions) {
     this.#options = options;
-    this.#wait.answered(WAY_TICKS);
+    this.#wait.answered(INITIAL_ROUND_TRIP_TICKS);
   }
 
   get isBusy(): boolean {
@@ -131,7 +134,10 @@ export class SnapshotReceiver {
     return this.#options.driver.replica.state.tick;
   }
 
-  /** True if the snapshot advances this replica, or is the one that it lacks to start. */
+  /**
+   * True if a snapshot at `watermark` is ahead of this replica's commit watermark. If the replica is missing the
+   * snapshot before its truncated log, true if this snapshot fills that gap.
+   */
   #isUseful(watermark: Slot): boolean {
     const { driver } = this.#options;
     if (driver.replica.state.lacksImage) return driver.continuesFrom(watermark);
@@ -232,7 +238,7 @@ export class SnapshotReceiver {
       return 1;
     }
     if (!receiving.target.mayAppend) {
-      // The local disk is behind, so the pause must not count as a timeout.
+      // The transfer is paused because the local disk cannot keep up, which must not count as a timeout of the peer.
       receiving.heardTick = this.#tick;
       return 0;
     }
@@ -291,7 +297,10 @@ export class SnapshotReceiver {
     this.#restoring = { watermark, steps: undefined, refusedTick: -1 };
   }
 
-  /** Deletes older snapshots, because the log has a gap between them and this one (S16), and starts the restore. */
+  /**
+   * Starts restoring the machine from the snapshot at `watermark`. Older snapshots are deleted first. They are useless,
+   * because the log lacks the slots between them and this snapshot.
+   */
   #open(watermark: Slot): Iterator<void> {
     const { medium, driver, clusterId, crc } = this.#options;
     for (const older of medium.list()) if (older < watermark) medium.remove(older);
@@ -333,8 +342,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Handles the loss of an installed snapshot. As after a start without one, the replica keeps voting and asks its
-   * peers (S16).
+   * Handles an installed snapshot that turns out to be damaged or missing. The replica keeps voting and asks its peers
+   * for another snapshot, as it does when it starts without one (rule S16).
    */
   #lose(watermark: Slot, error: unknown): void {
     const { driver, onDamaged } = this.#options;
@@ -350,7 +359,8 @@ export class SnapshotReceiver {
     try {
       this.#options.medium.setAside(watermark);
     } catch {
-      // The next snapshot replaces or removes this one, and an earlier restart detects the damage again.
+      // The damaged file may stay. The next snapshot replaces or removes it, and a restart before then detects the
+      // damage again.
     }
   }
 
@@ -371,7 +381,10 @@ export class SnapshotReceiver {
   }
 }
 
-/** True if the snapshot is damaged or missing. The sender may have set it aside after a peer reported damage. */
+/**
+ * True if `error` means that the snapshot file is damaged or missing. The file can be missing because this replica's
+ * SnapshotSender quarantined it after a peer reported damage.
+ */
 function isLost(error: unknown): boolean {
   return isDamage(error) || (error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';
 }

@@ -6,7 +6,10 @@ import { assert } from '../../base/assert.ts';
 import type { Prng } from '../../base/prng.ts';
 import type { LogPosition, MemberIndex } from '../../base/types.ts';
 
-/** Delays as fractions of the interval: per member index, for a leader, and at random. */
+/**
+ * Snapshots are delayed by these fractions of the interval, so that replicas do not take them at once: a delay per
+ * member index, an extra delay for the leader, and a random delay.
+ */
 const STAGGER = 0.05;
 const LEADER_DELAY = 0.25;
 const JITTER = 0.1;
@@ -22,7 +25,7 @@ export interface ScheduleOptions {
 }
 
 export class SnapshotSchedule {
-  /** The current interval, which may follow the size of the snapshots. */
+  /** The current number of WAL bytes between snapshots. It may change with the size of the snapshots. */
   everyBytes: number;
   readonly #options: ScheduleOptions;
   #jitter: number;
@@ -62,14 +65,14 @@ export class SnapshotSchedule {
     return this.#duePosition < 0 ? 0 : position - this.#duePosition;
   }
 
-  /** Returns how many bytes the WAL has grown since the last snapshot that began became due. */
+  /** Returns how many bytes the WAL has grown since the most recently started snapshot became due. */
   grownBytes(position: LogPosition): number {
     return position - this.#position;
   }
 
   /**
-   * Records that a snapshot began or was unnecessary. The WAL written while it waited, up to one interval, counts
-   * toward the next one.
+   * Records that a due snapshot has started or turned out to be unnecessary. WAL bytes written since it became due
+   * count toward the next snapshot, up to one interval.
    */
   begun(position: LogPosition, nowMs: number): void {
     const due = this.#duePosition < 0 ? position : this.#duePosition;

@@ -45,8 +45,8 @@ import type { SnapshotThrottle } from './throttle.ts';
 /** A receiver reports its progress after this many parts. */
 export const SNAPSHOT_REPORT_PARTS = 4;
 /**
- * The kinds of request: continue after the bytes sent; resend from the offset; verify the snapshot, because the
- * received copy was damaged.
+ * The kinds of SNAPSHOT_FETCH request. FETCH_ON continues after the bytes already sent. FETCH_FROM sends from the given
+ * offset. FETCH_DOUBTED asks the sender to verify its snapshot, because the received copy was damaged.
  */
 export const FETCH_ON = 0;
 export const FETCH_FROM = 1;
@@ -83,7 +83,7 @@ export interface SnapshotSenderOptions {
   turn: SnapshotThrottle;
   /** The maximum size of a part. The default is SNAPSHOT_BLOCK_BYTES. */
   partBytes?: number | undefined;
-  /** Called when a damaged snapshot has been set aside, so that a new one is needed. */
+  /** Called when a damaged snapshot has been quarantined, so that a new one must be taken. */
   onDamaged(): void;
 }
 
@@ -127,8 +127,8 @@ export class SnapshotSender {
   /**
    * Handles a peer's request for a snapshot from an offset on.
    *
-   * ensures V5: the peer gets credit for at most one window from there, or an offer of another snapshot if this one is
-   * gone
+   * ensures V5: at most one flow-control window beyond that offset may be sent; if the requested snapshot is gone, the
+   * peer is offered another one
    */
   onFetch(message: Float64Array): void {
     const from = message[M_FROM] as MemberIndex;
@@ -180,7 +180,10 @@ export class SnapshotSender {
     return work;
   }
 
-  /** Returns true if a part was sent. */
+  /**
+   * Sends the next snapshot part to member `to` if flow control and the rate limit allow it. Returns true if a part was
+   * sent.
+   */
   #serve(to: MemberIndex): boolean {
     const serving = this.#serving[to];
     if (serving === undefined || serving.next >= serving.credit) return false;
@@ -202,7 +205,10 @@ export class SnapshotSender {
     return true;
   }
 
-  /** The first slot that the log must keep, because a peer continues there after its transfer. */
+  /**
+   * The lowest watermark of the snapshots being sent. The log must be kept from this slot on, because the receiving
+   * peer catches up from there after the transfer.
+   */
   get servedFrom(): Slot {
     let first = Number.MAX_SAFE_INTEGER;
     for (const watermark of this.#open.keys()) if (watermark < first) first = watermark;
@@ -210,8 +216,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Verifies the local snapshot in the background after a peer found its copy damaged. It is not served meanwhile, or
-   * afterwards if it is damaged.
+   * Verifies the local snapshot in the background after a peer found its copy damaged. The snapshot is not served
+   * during the check, nor afterwards if the check fails.
    */
   #check(watermark: Slot): void {
     const { medium } = this.#options;
@@ -239,7 +245,8 @@ export class SnapshotSender {
     this.#close(watermark);
     if (medium.list().includes(watermark)) medium.setAside(watermark);
     const { catchUp, state } = driver.replica;
-    // A listed snapshot that the core does not know yet is newer, and is announced when its publication is noticed.
+    // Skip snapshots on disk that are newer than the one the Paxos core knows. The writer announces those itself once
+    // it sees that they are published.
     const newest = medium.list().findLast((one) => one <= state.snapshotWatermark) ?? 0;
     catchUp.withdrawn(newest, 0);
     onDamaged();

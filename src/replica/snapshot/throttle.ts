@@ -17,13 +17,21 @@ import {
 
 /** The burst size of the rate limit, in milliseconds of the rate. */
 const SAVED_MS = 100;
-/** A patient group takes the turn only after it has been free for this long. */
-const PATIENCE_MS = 50;
-/** A turn that has been unused for this long belongs to a dead worker. */
+/** A low-priority (`isPatient`) group takes the snapshot permit only after the permit has been free for this long. */
+const LOW_PRIORITY_WAIT_MS = 50;
+/**
+ * If the holder of the snapshot permit shows no progress for this long, its worker is presumed dead and the permit may
+ * be taken over.
+ */
 const STALE_MS = 10_000;
-/** The first group in the queue loses its place if it has not asked again within this time. */
+/**
+ * The group that is next in line for the snapshot permit loses that position if it does not ask again within this time.
+ */
 const QUEUED_MS = 1000;
-/** A report that snapshots are behind expires after this long, so a worker that dies cannot slow the others down. */
+/**
+ * A worker's report that its snapshots cannot keep up with its WAL expires after this long, so a worker that dies
+ * cannot slow the others down.
+ */
 const BEHIND_MS = 100;
 const NOBODY = -1;
 
@@ -46,16 +54,22 @@ export class SnapshotThrottle {
   readonly #words: Int32Array;
   readonly #self: number;
   /**
-   * The last beat seen and when it changed. `#freeSinceMs` is when the turn was first seen free, or -1 while it is
-   * held.
+   * `#beat` is the last value seen of the permit holder's progress counter, and `#beatAtMs` is when it changed.
+   * `#freeSinceMs` is when the snapshot permit was first seen free, or -1 while it is held.
    */
   #beat = 0;
   #beatAtMs = 0;
   #freeSinceMs = -1;
-  /** The waiting group that goes next, where its last snapshot began, and when it last asked. */
+  /**
+   * The group that is next in line for the snapshot permit. `#nextFigures` holds the WAL position at which that group's
+   * last snapshot began, and the time at which it last asked.
+   */
   #next: GroupId = NOBODY;
   readonly #nextFigures = new Float64Array(2);
-  /** The last value seen of the BEHIND word, and the time at which that report expires. */
+  /**
+   * The last value seen of the shared counter that `reportBehind` increments, and the time at which the latest report
+   * expires.
+   */
   #behindReports: number;
   readonly #behindUntilMs = new Float64Array(1);
 
@@ -69,7 +83,7 @@ export class SnapshotThrottle {
     assert(bytesPerSecond >= 0, 'the send rate must not be negative');
     this.#words = new Int32Array(shared.block);
     this.#self = shared.worker + 1;
-    this.#giveBack();
+    this.#releasePermit();
     this.#behindReports = Atomics.load(this.#words, SNAPSHOT_TURN_BEHIND_WORD);
     this.#clockMs = clockMs;
     this.#rate = bytesPerSecond / 1000;
@@ -82,8 +96,8 @@ export class SnapshotThrottle {
   }
 
   /**
-   * Queues a group whose snapshot is due, and returns true if no waiting group has an older snapshot. The oldest one
-   * decides how much WAL is kept, so it must not starve behind groups that are polled earlier.
+   * Queues a group whose snapshot is due, and returns true if no waiting group has an older snapshot. The group with
+   * the oldest snapshot determines how much WAL is kept, so it must not be starved by groups that are polled earlier.
    *
    * @param lastPosition The WAL position at which the group's last snapshot began.
    */
@@ -114,7 +128,10 @@ export class SnapshotThrottle {
     return true;
   }
 
-  /** Like `take`, but does not wait for other workers. For a group whose WAL has grown too far while it waited. */
+  /**
+   * Like `take`, but does not wait for the snapshots of other workers. It is used for a group whose WAL has grown too
+   * far while the group waited.
+   */
   takeOverdue(group: GroupId): boolean {
     if (this.#holder === NOBODY) this.#holder = group;
     return this.#holder === group;
@@ -122,11 +139,12 @@ export class SnapshotThrottle {
 
   #hasBeenFree(): boolean {
     if (this.#freeSinceMs < 0) this.#freeSinceMs = this.nowMs;
-    return this.nowMs - this.#freeSinceMs >= PATIENCE_MS;
+    return this.nowMs - this.#freeSinceMs >= LOW_PRIORITY_WAIT_MS;
   }
 
   /**
-   * True if the holder has shown no progress for STALE_MS. A worker that dies while holding the turn never releases it.
+   * True if the holder of the snapshot permit has shown no progress for STALE_MS. A worker that dies while holding the
+   * permit never releases it.
    */
   #isStale(): boolean {
     const beat = Atomics.load(this.#words, SNAPSHOT_TURN_BEAT_WORD);
@@ -137,18 +155,23 @@ export class SnapshotThrottle {
     return this.nowMs - this.#beatAtMs >= STALE_MS;
   }
 
-  /** Signals that the holder is still making progress. */
+  /** Signals to the other workers that the holder of the snapshot permit is still making progress. */
   use(): void {
     if (Atomics.load(this.#words, SNAPSHOT_TURN_HOLDER_WORD) !== this.#self) return;
     Atomics.add(this.#words, SNAPSHOT_TURN_BEAT_WORD, 1);
   }
 
-  /** Reports that this worker's WAL has outrun a snapshot. The report must be repeated for as long as it holds. */
+  /**
+   * Reports that this worker's WAL grows faster than its snapshots are written. The report expires, so it must be
+   * repeated while the condition lasts.
+   */
   reportBehind(): void {
     Atomics.add(this.#words, SNAPSHOT_TURN_BEHIND_WORD, 1);
   }
 
-  /** True if any worker of the process has recently reported that its WAL has outrun a snapshot. */
+  /**
+   * True if any worker of the process has recently reported that its WAL grows faster than its snapshots are written.
+   */
   get isBehind(): boolean {
     const reports = Atomics.load(this.#words, SNAPSHOT_TURN_BEHIND_WORD);
     if (reports !== this.#behindReports) {
@@ -162,10 +185,10 @@ export class SnapshotThrottle {
     if (this.#next === group) this.#next = NOBODY;
     if (this.#holder !== group) return;
     this.#holder = NOBODY;
-    this.#giveBack();
+    this.#releasePermit();
   }
 
-  #giveBack(): void {
+  #releasePermit(): void {
     Atomics.compareExchange(this.#words, SNAPSHOT_TURN_HOLDER_WORD, this.#self, 0);
   }
 

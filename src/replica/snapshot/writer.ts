@@ -16,8 +16,8 @@ import {
 import type { GroupDriver } from '../group/driver.ts';
 
 /**
- * An iteration writes one block, plus one for each KEPT_BYTES_PER_BLOCK that the machine has copied on write for the
- * image. The snapshot thus speeds up as its memory overhead grows.
+ * Each iteration of the event loop writes one snapshot block, plus one for each KEPT_BYTES_PER_BLOCK that the machine
+ * has copied on write, up to this maximum. The snapshot thus speeds up as its memory overhead grows.
  */
 const BLOCKS_PER_TURN_MAX = 64;
 const KEPT_BYTES_PER_BLOCK = 1 << 20;
@@ -28,8 +28,8 @@ const KEPT_BYTES_PER_BLOCK = 1 << 20;
 const KEPT_BYTES_MAX = 64 << 20;
 
 /**
- * The image advances at least this many bytes per byte appended to the WAL, as far as BLOCKS_PER_TURN_MAX and the disk
- * allow.
+ * At least this many snapshot bytes are written per byte appended to the WAL, as far as the limit on blocks per
+ * iteration and the disk allow.
  */
 const IMAGE_BYTES_PER_LOG_BYTE = 2;
 
@@ -59,7 +59,7 @@ export class SnapshotWriter {
   failed = 0;
   failedInRow = 0;
   failure = '';
-  /** The peak number of bytes that the machine has copied on write for an image. */
+  /** The peak number of bytes that the machine has copied on write during a snapshot. */
   bytesKeptMost = 0;
   /** All retained snapshots cover the slots below this one, so the log may be truncated there. */
   releasable: Slot = 0;
@@ -73,7 +73,7 @@ export class SnapshotWriter {
     this.#snapshotsKept = snapshotsKept;
   }
 
-  /** True while the machine's image is being written. */
+  /** True while the machine's state is being written to a snapshot. */
   get isTaking(): boolean {
     return this.#taking !== undefined;
   }
@@ -83,8 +83,8 @@ export class SnapshotWriter {
   }
 
   /**
-   * Freezes an image of everything applied so far. Returns false if nothing was begun, for example because nothing is
-   * new.
+   * Starts a snapshot of everything applied so far. Returns false if no snapshot was started, for example because
+   * nothing has been applied since the last one.
    */
   begin(): boolean {
     const watermark = this.#driver.appliedWatermark;
@@ -165,14 +165,17 @@ export class SnapshotWriter {
     if (taking.from >= taking.chunk.length) taking.chunk = undefined;
   }
 
-  /** Closes the image and the encoder. */
+  /** Closes the snapshot encoder and the iterator over the machine's state. */
   #end(taking: Taking): void {
     this.#taking = undefined;
     taking.encoder.close();
     taking.image.return?.();
   }
 
-  /** A storage error while older snapshots are cleaned up fails this snapshot, not the group. */
+  /**
+   * Checks whether publishing the snapshot has finished. A storage error while older snapshots are deleted counts as a
+   * snapshot failure and does not stop the group.
+   */
   #settle(target: SnapshotTarget): number {
     try {
       return this.#watch(target);
@@ -198,7 +201,10 @@ export class SnapshotWriter {
     return 1;
   }
 
-  /** The log is kept back to the oldest retained snapshot, so that this one can replace a damaged newer one (S16). */
+  /**
+   * Announces a published snapshot to the Paxos core and deletes surplus older ones. The log is kept back to the oldest
+   * retained snapshot, so that recovery can fall back on that snapshot if a newer one is damaged (rule S16).
+   */
   #keep(target: SnapshotTarget): void {
     const { replica } = this.#driver;
     const { snapshotWatermark, truncationPoint } = replica.state;
@@ -227,8 +233,8 @@ export function giveUp(target: SnapshotTarget | undefined): void {
 }
 
 /**
- * True if the storage damaged the snapshot. A machine's rejection of an image is not damage, and must not cost the
- * file.
+ * True if `error` means that the snapshot file is corrupt or unreadable. If the machine merely rejects a snapshot's
+ * contents, that is not damage, and the file must be kept.
  */
 export function isDamage(error: unknown): error is NodeJS.ErrnoException {
   const code = error instanceof Error ? (error as NodeJS.ErrnoException).code : undefined;

@@ -19,14 +19,23 @@ import type { WakeupBitmap } from '../../platform/memory/wakeup-bitmap.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupRunner } from './group-runner.ts';
 
-/** The number of phases of quiesced groups that tick together, so that their heartbeats share a burst and a wake-up. */
+/**
+ * Quiesced groups are divided into subsets called phases. This many phases tick in one burst, so that their heartbeats
+ * share one wake-up of the thread.
+ */
 const TOGETHER = 100;
-/** The number of ticks between two such rounds. */
+/** The number of ticks between two bursts in which quiesced groups tick. */
 const TOGETHER_TICKS = 500;
-/** A sweep starts when the WAL has grown by SWEEP_BYTES, and checks SWEPT_PER_TICK groups per tick. */
+/**
+ * A sweep looks for quiesced groups that block WAL truncation. It starts when the WAL has grown by SWEEP_BYTES, and
+ * checks SWEPT_PER_TICK groups per tick.
+ */
 const SWEEP_BYTES = 1 << 20;
 const SWEPT_PER_TICK = 128;
-/** The maximum number of quiesced groups waiting for a snapshot, because each one lengthens every iteration. */
+/**
+ * The maximum number of quiesced groups that may be active to take a snapshot, because each active group lengthens
+ * every iteration of the event loop.
+ */
 const SWEPT_BUSY_MAX = 32;
 
 export class ActiveGroups {
@@ -44,13 +53,16 @@ export class ActiveGroups {
   /** The bitmap through which clients wake a group. Without it, a group with lanes is always active. */
   readonly #quiet: WakeupBitmap | undefined;
   readonly #onStirred = (id: GroupId): void => this.activate(this.#byId[id] as GroupRunner);
-  /** Each quiesced group ticks in one of this many phases, the same one on all members. */
+  /**
+   * The number of subsets (phases) into which quiesced groups are divided to spread their ticks over time. A group is
+   * in the same phase on all members.
+   */
   readonly phases: number;
   #phase = 0;
   #ticks = 0;
-  /** The groups below this index have been woken since the start, or since a member was lost. */
+  /** The index of the next group that `wake` checks for a missing leader. It returns to 0 when a member is lost. */
   #woken = 0;
-  /** The number of groups that the sweep has yet to check, and the WAL position at which it started. */
+  /** The number of groups that `sweep` has yet to check, and the WAL position at which the current sweep started. */
   #unswept = 0;
   readonly #sweptAt = new Float64Array(1);
 
@@ -69,7 +81,10 @@ export class ActiveGroups {
     }
   }
 
-  /** Restarts the waking after a member was lost, because some groups may now have no leader. */
+  /**
+   * Makes `wake` check all groups for a missing leader again. It is called when a member is lost, because the groups
+   * that it led now need an election.
+   */
   wakeAnew(): void {
     this.#woken = 0;
   }
@@ -126,13 +141,16 @@ export class ActiveGroups {
     this.#quiet?.poll(this.#onStirred);
   }
 
-  /** Called once per tick. Returns the number of phases that tick now. */
+  /** Called once per tick. Returns how many phases (subsets of the quiesced groups) are due to tick now. */
   countPhases(): number {
     this.#ticks = (this.#ticks + 1) % TOGETHER_TICKS;
     return this.#ticks === 0 ? TOGETHER : 0;
   }
 
-  /** Returns the index of the next phase's first group. The phase includes every `phases`-th group from there. */
+  /**
+   * Advances to the next subset of quiesced groups to tick, and returns the index of its first group. The subset
+   * contains every `phases`-th group from that index on.
+   */
   nextPhase(): number {
     this.#phase = (this.#phase + 1) % this.phases;
     return this.#phase;
@@ -143,7 +161,7 @@ export class ActiveGroups {
     for (let i = this.attended.length - 1; i >= 0; i--) {
       const group = this.attended[i] as GroupRunner;
       if (group.isRunning && !group.isQuiet(this.#quiet !== undefined)) {
-        // The group has work but no leader.
+        // If the group has work but is quiesced without a leader, wake it so that it holds an election.
         if (isLost(group.driver.replica)) group.driver.replica.rest.wake();
         this.#isKnown[group.groupId] = false;
         continue;
@@ -156,7 +174,8 @@ export class ActiveGroups {
       this.attended.pop();
       this.#isAttended[group.groupId] = false;
       this.#quiet?.add(group.groupId);
-      // A client may have written just before the bit was set.
+      // Check for work again, because a client may have written a request just before the group's bit was set in the
+      // wake-up bitmap.
       if (group.isRunning && !group.isQuiet(true)) this.activate(group);
     }
     assert(this.attended.length <= this.#groups.length, 'a group is attended once');

@@ -26,7 +26,7 @@ import { StartProgress } from './status-reporter.ts';
 
 export interface BuiltWorker {
   host: Scheduler;
-  /** See `WorkerData.forwards`. */
+  /** True if this replica forwards its clients' commands to the leader (see `WorkerData.forwards`). */
   forwards: boolean;
   ports: Omit<AgentPorts, 'onControl'>;
   ready: WorkerMessage;
@@ -106,8 +106,8 @@ export async function buildWorker(data: WorkerData, post: Post, onLoaded = (): v
 }
 
 /**
- * Returns a clock that writes monotonic milliseconds into the worker block. With the addon it allocates nothing and
- * keeps counting while the host is suspended.
+ * Returns a clock that writes monotonic milliseconds into the worker's shared memory. With the addon, the clock
+ * allocates nothing and keeps counting while the computer is suspended.
  */
 function makeClock(binding: NativeBinding | undefined, block: SharedArrayBuffer): WorkerClock {
   const ms = new Float64Array(block, CLOCK_INDEX * 8, 1);
@@ -122,8 +122,8 @@ function makeClock(binding: NativeBinding | undefined, block: SharedArrayBuffer)
 }
 
 /**
- * Combines reading the clock with a check of the directory lock. Each iteration starts with it, so the worker neither
- * writes nor answers after another process has taken the directory.
+ * Returns a function that reads the clock and checks the directory lock. Each iteration of the event loop starts with
+ * it, so the worker neither writes nor answers after another process has taken over the directory.
  */
 function guarded(clock: WorkerClock, lock: LockOwner | undefined): () => void {
   if (lock === undefined) return clock.read;
@@ -141,12 +141,13 @@ export interface WatchedLog {
 }
 
 /**
- * Reports once that all of a worker's groups are verified (I24). Everything written until then must be durable first.
- * Otherwise a crash could leave a member that counts as verified but lacks the promise that made it so.
+ * Reports, once, that none of a worker's groups is still rejoining or suspected of being a stale copy (rule I24). The
+ * report waits until everything written so far is durable. Otherwise a crash could leave a member that counts as
+ * verified but has lost the promise on which its verification relied.
  */
 export class VerificationMonitor {
   readonly #tell: () => void;
-  #isTold = false;
+  #isReported = false;
   /** The position up to which each WAL must be durable; empty while any group is unverified. */
   #ends: number[] = [];
 
@@ -154,20 +155,20 @@ export class VerificationMonitor {
     this.#tell = tell;
   }
 
-  /** Called once per tick. */
+  /** Called once per tick. Sends the report once all groups are verified and the WALs are durable up to that point. */
   look(logs: readonly WatchedLog[]): void {
-    if (this.#isTold) return;
+    if (this.#isReported) return;
     if (this.#ends.length === 0) {
-      if (logs.some(({ groups }) => groups.some(isOnWayBack))) return;
+      if (logs.some(({ groups }) => groups.some(needsVerification))) return;
       this.#ends = logs.map(({ log }) => log.appendedPosition);
     }
     if (logs.some(({ log }, index) => log.durablePosition < this.#ends[index])) return;
-    this.#isTold = true;
+    this.#isReported = true;
     this.#tell();
   }
 }
 
-function isOnWayBack({ driver }: Pick<GroupRunner, 'driver'>): boolean {
+function needsVerification({ driver }: Pick<GroupRunner, 'driver'>): boolean {
   const { isUnverified, isRejoining } = driver.replica.state;
   return isUnverified || isRejoining;
 }

@@ -117,7 +117,10 @@ export class ControlHandler {
     if (isUrgent === true && isLeader && mayLead && place.isMoving) driver.transfer(preferredMember);
   }
 
-  /** The snapshot at close is optional, so it must not lose what replaying the log would restore. */
+  /**
+   * Requests a snapshot of a group. If it is the final snapshot at close, the machine is told first: that snapshot is
+   * optional, so it must fail rather than omit state that replaying the log would restore.
+   */
   #snapshot(groupId: number, isFinal: boolean): void {
     const group = this.#worker.host.group(groupId);
     if (isFinal) group?.driver.applier.beforeFinalSnapshot();
@@ -130,7 +133,10 @@ export class ControlHandler {
     if (group !== undefined) host.stop(group, new DivergenceError(slot));
   }
 
-  /** The status is refreshed first, because the caller reads it too and it may be a tick old. */
+  /**
+   * Starts or stops measuring allocations. The groups' status is refreshed first, because the caller reads the status
+   * too and it may be a tick old.
+   */
   #measure(phase: 'start' | 'stop'): void {
     this.#worker.ports.report();
     let commands = 0;

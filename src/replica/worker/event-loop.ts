@@ -27,16 +27,19 @@ export interface AgentPorts {
   clockMs: Float64Array;
   /** Handles every waiting control message. */
   onControl(): void;
-  /** Rings the application's doorbell. */
+  /** Wakes the application thread. */
   ringClient(): void;
-  /** Publishes the counters that need not be current. It is called once per tick. */
+  /** Publishes the status counters that may lag by a tick. It is called once per tick. */
   report(): void;
   tickMs: number;
   /** A tick that is this late means that the thread was paused. */
   pauseMs: number;
 }
 
-/** The most ticks that are made up after a stall. Otherwise a paused thread would time out its leader and campaign. */
+/**
+ * The maximum number of missed ticks that are run after a stall. Without this limit, a thread that was paused would
+ * time out its leader and start an election.
+ */
 const TICKS_PER_TURN = 2;
 
 export class WorkerLoop {
@@ -100,7 +103,8 @@ export class WorkerLoop {
       ports.sleeper.cancel();
       return;
     }
-    // This is read after the last check, which may have activated a group that has no work until it has a leader.
+    // Read `isQuiet` only after the last `doWork`, which may have activated a group that reports no work until it has a
+    // leader.
     const { isQuiet } = this.#host;
     const dueUs = (this.#nextTickMs[0] - ports.clockMs[0]) * 1000;
     const timeoutUs = dueUs < 100 ? 100 : dueUs > PARK_US_MAX ? PARK_US_MAX : dueUs;
@@ -109,8 +113,8 @@ export class WorkerLoop {
   }
 
   /**
-   * Runs the ticks that passed while all groups were quiesced. It stops when a group wakes, which must not get missed
-   * ticks.
+   * Runs the ticks that were missed while the thread slept with all groups quiesced. It stops as soon as a group wakes,
+   * because an active group must not receive a burst of missed ticks.
    */
   #passRest(): void {
     const ports = this.#ports;
@@ -132,5 +136,5 @@ export class WorkerLoop {
   }
 }
 
-/** The position of a worker block's clock, as an index into a Float64Array over the block. */
+/** The index of the clock in a Float64Array over the worker's shared memory. */
 export const CLOCK_INDEX = WORKER_CLOCK_WORD / 2;

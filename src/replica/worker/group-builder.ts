@@ -55,17 +55,26 @@ export interface WorkerClock extends DriverClock {
   countsSuspend: boolean;
 }
 
-/** Added to the number of a founded epoch, so that the epoch's start and its founding are each reported once. */
+/**
+ * Added to an epoch's number in `#founded` once the epoch is founded, which means that removed members may shut down.
+ * The start of the epoch and its founding thus have different values, and each is reported once.
+ */
 const FOUNDED = 0.5;
-/** Each start of a worker has its own range of ids, so a late response to an earlier one matches nothing. */
-const PUBLISH_IDS_PER_LIFE = 2 ** 20;
+/**
+ * Each start of a worker has its own range of this many snapshot task ids, so a late response to a task from before a
+ * restart matches no new task.
+ */
+const PUBLISH_IDS_PER_START = 2 ** 20;
 
 type SnapshotPlace = Pick<
   GroupSnapshotsOptions,
   'medium' | 'settle' | 'interval' | 'heldBytesMax' | 'crowdedBytes' | 'kept'
 >;
 
-/** A node that joined later does not know the first epoch's members, and learns it like any other past epoch. */
+/**
+ * Returns the configuration of the first epoch. A node that joined later does not know that epoch's members, so it
+ * starts with an unknown configuration and catches up as in any other past epoch.
+ */
 function firstConfiguration({ memberNodeIds, memberIndex, logs }: WorkerData): Configuration {
   if (memberNodeIds.length > 0) return new Configuration(1, memberNodeIds, memberIndex);
   return Configuration.unknown(1, memberIndex, (logs[0] as HostedLog).log.nodeId);
@@ -75,22 +84,24 @@ export type Post = (message: WorkerMessage) => void;
 
 /** Creates the server side of a lane. */
 export function makeTap({ laneId, lane, completions, doorbell }: LaneData, forwards: boolean): LaneServer {
-  const tap = new LaneServer(laneId, lane, completions, forwards);
-  if (doorbell !== undefined) tap.doorbell = new Doorbell(doorbell, 0, new AtomicsWaker(doorbell));
-  return tap;
+  const laneServer = new LaneServer(laneId, lane, completions, forwards);
+  if (doorbell !== undefined) laneServer.doorbell = new Doorbell(doorbell, 0, new AtomicsWaker(doorbell));
+  return laneServer;
 }
 
 /** The parts of a replica that a simulation replaces, apart from the network, the clock and the WAL. */
 export interface SimulationPorts {
-  /** Replaces the timeouts of `tuning`, and the two that are not settings. */
+  /** Replaces the timeouts from `tuning`, as well as `retryTicks` and `quiesceTicks`, which are otherwise constants. */
   timing?: Timing;
-  /** Returns the random numbers of a group's core. */
+  /** Returns the random number generator for a group's Paxos core. */
   prngOf?(groupId: GroupId): Prng;
   /** Returns an outbox to reuse. */
   outboxOf?(groupId: GroupId): ReplicaState['outbox'];
-  /** Returns the observer of a group. `status` is the one that keeps its status block up to date. */
+  /**
+   * Returns the observer of a group. `status` is the default observer, which keeps the group's status block up to date.
+   */
   observerOf?(groupId: GroupId, status: GroupObserver): GroupObserver;
-  /** Returns the snapshots of a group on a simulated disk. The builder starts them. */
+  /** Returns a group's snapshot manager, backed by a simulated disk. The builder calls its `start`. */
   snapshotsOf?(driver: GroupDriver): SnapshotManager;
   /** The size of the queue for forwarded commands. */
   forwardQueueBytes?: number;
@@ -112,9 +123,9 @@ export interface GroupBuilderOptions {
   progress: StartProgress;
   /** The checksum of snapshot blocks. */
   checksum: Crc;
-  /** Needed for native machines. */
+  /** The addon's binding, which native state machines need. */
   addon: MachineBinding | undefined;
-  /** Given if several workers share a thread, as in the simulator. */
+  /** The buffers for replies. They are passed in if several workers share a thread, as in the simulator. */
   replyMemory?: ReplyMemory;
   simulation?: SimulationPorts;
 }
@@ -139,7 +150,7 @@ export class GroupBuilder {
   readonly #status = new Map<GroupId, StatusWriter>();
   readonly #sessions = new Map<GroupId, SessionTable>();
   readonly #machines = new Map<GroupId, StateMachine>();
-  /** The epoch last reported for each group, plus FOUNDED if it was founded. */
+  /** The epoch last reported for each group. FOUNDED is added if the report said that removed members may shut down. */
   readonly #founded = new Map<GroupId, number>();
 
   constructor(options: GroupBuilderOptions) {
@@ -206,8 +217,8 @@ export class GroupBuilder {
   }
 
   /**
-   * Called after recovery. Leadership serials continue from the status block, so one from before a restart is never
-   * mistaken for a new one.
+   * Creates a group's runner after recovery. Leadership serial numbers continue from the value in the status block, so
+   * a leadership from before a worker restart is never mistaken for a new one.
    */
   makeHost(group: GroupData, driver: GroupDriver, log: Wal, logData: LogData): GroupRunner {
     const { tuning } = this.#data;
@@ -236,7 +247,7 @@ export class GroupBuilder {
       clockMs: this.#clock.ms,
       snapshots,
       stages: this.#stages,
-      desk: this.#data.forwards ? this.#makeDesk(driver) : undefined,
+      desk: this.#data.forwards ? this.#makeForwarding(driver) : undefined,
       change:
         this.#data.forwards || this.#simulation.isReconfigurable === true
           ? new ReconfigurationRequest(driver, this.#transport)
@@ -248,10 +259,14 @@ export class GroupBuilder {
     return host;
   }
 
-  /** Verifies the replay against the log's checkpoints. Returns what the machine threw, which stops this group alone. */
+  /**
+   * Replays the log and compares the reply digests with the checkpoints stored in the WAL. If the machine throws, the
+   * error is returned, so that only this group stops.
+   */
   #replay(driver: GroupDriver, snapshots: SnapshotManager | undefined): MachineFailure | undefined {
     try {
-      // After a snapshot, the next start no longer meets the checkpoints that were overruled.
+      // If changed replies are accepted, take a snapshot, so that the next start does not replay up to the mismatching
+      // checkpoints again.
       if (this.#data.machineSetup?.acceptChangedReplies === true) snapshots?.ask();
       else verifyReplay(driver, () => this.progress.goOn());
       return undefined;
@@ -263,7 +278,7 @@ export class GroupBuilder {
     }
   }
 
-  #makeDesk(driver: GroupDriver): Forwarding {
+  #makeForwarding(driver: GroupDriver): Forwarding {
     const { memberIndex, memberCount, ownerEpoch } = this.#data;
     const queueBytes = this.#simulation.forwardQueueBytes;
     const forwarding = new Forwarding({
@@ -309,7 +324,7 @@ export class GroupBuilder {
   #fileSnapshots(directory: string, clusterId: number, groupId: GroupId): FileSnapshotStore {
     const nextId = (): number => {
       this.#publishIds += 1;
-      return this.#data.ownerEpoch * PUBLISH_IDS_PER_LIFE + this.#publishIds;
+      return this.#data.ownerEpoch * PUBLISH_IDS_PER_START + this.#publishIds;
     };
     return new FileSnapshotStore(directory, clusterId, groupId, nextId, (task) =>
       this.#post({ kind: 'publish', task }),
@@ -428,7 +443,10 @@ export class GroupBuilder {
   }
 }
 
-/** The contract is checked because a machine of the first release may have an unrelated method named `memoryShare`. */
+/**
+ * True if the machine uses more than MEMORY_PERCENT_MAX of its state memory. `contract` is checked because a machine
+ * written for the first release may have an unrelated method named `memoryShare`.
+ */
 function isStateFull(machine: StateMachine): boolean {
   return (
     machine.contract === 2 && machine.memoryShare !== undefined && 100 * machine.memoryShare() > MEMORY_PERCENT_MAX

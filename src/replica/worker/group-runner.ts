@@ -34,12 +34,16 @@ const APPLIES_PER_CYCLE = 32;
 /** While snapshots cannot keep up with a WAL, a group proposes one batch per this interval. */
 const BACKPRESSURE_MS = 50;
 /**
- * A machine may need several empty batches for the events that are due at one time. If it still waits for the same time
- * after this many, it gets only one per second.
+ * The leader proposes empty batches to trigger a machine's timed events, and events due at the same time may need
+ * several batches. If the machine's due time is unchanged after this many batches, further ones are proposed only once
+ * per second.
  */
-const TELLINGS_MAX = 64;
-const TELLING_PAUSE_MS = 1000;
-/** While anything waits to expire, log time and the calendar are recorded this often. A leader change or restart loses no more. */
+const EMPTY_BATCHES_MAX = 64;
+const EMPTY_BATCH_PAUSE_MS = 1000;
+/**
+ * While the machine has a pending timed event, the leader writes the log time and the wall-clock time to the log at
+ * this interval. A leader change or restart therefore sets log time back by at most this much.
+ */
 const TIME_CHECKPOINT_MS = 1000;
 
 export interface GroupHostOptions {
@@ -47,7 +51,7 @@ export interface GroupHostOptions {
   sessions: SessionTable;
   log: Wal;
   bulk: BulkCopy;
-  /** The index by which lane routes refer to this replica. */
+  /** This replica's index within its process, by which clients route their lanes to it. */
   self: MemberIndex;
   batchBytesTarget: number;
   payloadBytesMax: number;
@@ -55,11 +59,14 @@ export interface GroupHostOptions {
   clockMs: Float64Array;
   /** Undefined if there is nowhere to store snapshots. */
   snapshots?: SnapshotManager | undefined;
-  /** Set on a node, whose lanes stay with the local replica regardless of which member leads. */
+  /**
+   * Forwards commands to the leader. It is set on a node of a networked cluster, where clients use the local replica
+   * regardless of which member leads.
+   */
   desk?: Forwarding | undefined;
-  /** Shared by all groups of the worker. */
+  /** Measures command latency by stage. All groups of the worker share it. */
   stages?: StageTimer | undefined;
-  /** Undefined if the membership is fixed. */
+  /** Holds the pending membership change. It is undefined if the membership is fixed. */
   change?: ReconfigurationRequest | undefined;
   reporter?: MachineReporter | undefined;
   switcher?: VersionSwitcher | undefined;
@@ -67,7 +74,7 @@ export interface GroupHostOptions {
 }
 
 /** A pending leadership transfer to `member`, or, if that is -1, to a successor that has every chosen slot. */
-interface Farewell {
+interface PendingTransfer {
   member: MemberIndex;
   /** The final command of this leadership, if there is one. */
   command: Uint8Array | undefined;
@@ -80,13 +87,15 @@ export class GroupRunner {
   readonly driver: GroupDriver;
   /** False once the group has stopped on this replica. */
   isRunning = true;
-  /** The number of calls completed since the scheduler last rang the client's doorbell. */
+  /** The number of calls completed since the scheduler last woke the application thread. */
   completed = 0;
   readonly snapshots: SnapshotManager | undefined;
   readonly change: ReconfigurationRequest | undefined;
   readonly checkpoints: CheckpointWriter | undefined;
   readonly reporter: MachineReporter | undefined;
-  /** What the machine threw during the replay at the start. It stops the group in its first turn. */
+  /**
+   * The error that the machine threw while the log was replayed at startup. It stops the group in its first iteration.
+   */
   replayFailure: Error | undefined;
   readonly #switcher: VersionSwitcher | undefined;
   readonly #log: Wal;
@@ -98,28 +107,34 @@ export class GroupRunner {
   readonly #payloadBytesMax: number;
   readonly #clockMs: Float64Array;
   readonly #taps: LaneServer[] = [];
-  readonly #desk: Forwarding | undefined;
+  readonly #forwarding: Forwarding | undefined;
   readonly #stages: StageTimer | undefined;
   readonly #sources: RunSource[] = [];
   readonly #writers: LaneServer[] = [];
   readonly #reads: ReadQueue[] = [];
   /** The next batch's log time, the log time at the start of this leadership, and the clock at that moment (S19). */
   readonly #logTime = new Float64Array(3);
-  /** Created at a node with the first lane of lease reads. */
+  /** Publishes the leader lease to clients. On a node, it is created when the first lane for lease reads is added. */
   #leases: LeasePublisher | undefined;
   #timedSerial = 0;
   /** The clock when this group last proposed a batch of commands. */
   readonly #proposedAtMs = new Float64Array(1);
-  #farewell: Farewell | undefined;
+  #pendingTransfer: PendingTransfer | undefined;
   /** The commit watermark that a departing leader last announced. */
-  #toldCommit: Slot = -1;
+  #announcedCommit: Slot = -1;
   /** The log time of the last empty batch in this leadership. */
-  #toldMs = 0;
-  /** The last leadership for which `#openWithTime` has decided. */
+  #emptyBatchMs = 0;
+  /**
+   * The serial number of the last leadership for which `#openWithTime` has proposed the wall-clock time or found that
+   * unnecessary.
+   */
   #openedSerial = -1;
-  /** The machine's due time at that batch, and the number of consecutive empty batches sent for it. */
-  #toldDue = 0;
-  #tellings = 0;
+  /**
+   * The machine's `dueMs` when the last empty batch was proposed, and the number of consecutive empty batches proposed
+   * for that due time.
+   */
+  #emptyBatchDueMs = 0;
+  #emptyBatches = 0;
 
   constructor(options: GroupHostOptions) {
     this.driver = options.driver;
@@ -137,14 +152,17 @@ export class GroupRunner {
     this.#batchBytes = options.batchBytesTarget + BATCH_HEADER_BYTES;
     this.#payloadBytesMax = options.payloadBytesMax;
     this.#clockMs = options.clockMs;
-    this.#desk = options.desk;
+    this.#forwarding = options.desk;
     this.#stages = options.stages;
-    if (this.#desk === undefined) return;
-    this.#sources.push(...this.#desk.sources);
-    this.#desk.onSource = (runs) => void this.#sources.push(runs);
+    if (this.#forwarding === undefined) return;
+    this.#sources.push(...this.#forwarding.sources);
+    this.#forwarding.onSource = (runs) => void this.#sources.push(runs);
   }
 
-  /** Returns true if a version switch is due now, for which the group must be awake. */
+  /**
+   * Stores which machine versions all members support. Returns true if a version switch is now due, in which case the
+   * caller must activate the group.
+   */
   agreeOnMachine(agreement: Agreement): boolean {
     if (this.#switcher === undefined) return false;
     this.#switcher.agreement = agreement;
@@ -152,39 +170,40 @@ export class GroupRunner {
     return this.#switcher.isDue;
   }
 
-  addLane(tap: LaneServer): void {
+  addLane(laneServer: LaneServer): void {
     this.driver.replica.rest.recordActivity();
-    this.#taps.push(tap);
-    if (this.#desk !== undefined && tap.reader.kind === LANE_READS_LEASE) {
+    this.#taps.push(laneServer);
+    if (this.#forwarding !== undefined && laneServer.reader.kind === LANE_READS_LEASE) {
       this.#leases ??= new LeasePublisher(this.driver);
-      this.#leases.add(tap.reader.words);
+      this.#leases.add(laneServer.reader.words);
     }
-    if (tap.isReads) this.#reads.push(new ReadQueue(tap, this.driver, this.#bulk, this.#payloadBytesMax, this.#log));
+    if (laneServer.isReads)
+      this.#reads.push(new ReadQueue(laneServer, this.driver, this.#bulk, this.#payloadBytesMax, this.#log));
     else {
-      this.#writers.push(tap);
-      this.#sources.push(tap.reader);
+      this.#writers.push(laneServer);
+      this.#sources.push(laneServer.reader);
     }
   }
 
   removeLane(laneId: number): void {
-    const at = this.#taps.findIndex((tap) => tap.laneId === laneId);
+    const at = this.#taps.findIndex((laneServer) => laneServer.laneId === laneId);
     if (at < 0) return;
-    const [tap] = this.#taps.splice(at, 1);
-    (tap as LaneServer).leave(this.#sessions);
-    this.#leases?.remove((tap as LaneServer).reader.words);
-    countShared((tap as LaneServer).reader.bytes.length + (tap as LaneServer).completions.bytes.length);
-    const writer = this.#writers.indexOf(tap as LaneServer);
+    const [laneServer] = this.#taps.splice(at, 1);
+    (laneServer as LaneServer).leave(this.#sessions);
+    this.#leases?.remove((laneServer as LaneServer).reader.words);
+    countShared((laneServer as LaneServer).reader.bytes.length + (laneServer as LaneServer).completions.bytes.length);
+    const writer = this.#writers.indexOf(laneServer as LaneServer);
     if (writer >= 0) {
       this.#writers.splice(writer, 1);
-      this.#sources.splice(this.#sources.indexOf((tap as LaneServer).reader), 1);
+      this.#sources.splice(this.#sources.indexOf((laneServer as LaneServer).reader), 1);
     }
-    const reads = this.#reads.findIndex((queue) => queue.tap === tap);
+    const reads = this.#reads.findIndex((queue) => queue.tap === laneServer);
     if (reads >= 0) this.#reads.splice(reads, 1);
   }
 
   /**
-   * True if there is no work until a frame, a lane write or a control message arrives. `hearsLanes` is true if lane
-   * writers wake the group.
+   * True if the group has no work until a frame, a client request or a control message arrives. `hearsLanes` is true if
+   * clients wake the group when they write a request. Otherwise a group with client lanes is never idle.
    */
   isQuiet(hearsLanes: boolean): boolean {
     const { driver, change, snapshots } = this;
@@ -204,9 +223,9 @@ export class GroupRunner {
     if (!this.isRunning) return 0;
     if (this.replayFailure !== undefined) throw this.replayFailure;
     this.#stages?.look(this.driver, false);
-    this.#desk?.attend(this.#writers);
+    this.#forwarding?.attend(this.#writers);
     if (this.driver.replica.isLeader) return this.#lead();
-    return this.#desk === undefined ? 0 : this.#follow(this.#desk);
+    return this.#forwarding === undefined ? 0 : this.#follow(this.#forwarding);
   }
 
   /** The second half of an iteration: applies chosen slots, and answers commands and reads. */
@@ -216,7 +235,7 @@ export class GroupRunner {
     for (let i = 0; i < this.#writers.length; i++) (this.#writers[i] as LaneServer).attend(this.#sessions);
     let work = driver.applyChosen(APPLIES_PER_CYCLE);
     this.#stages?.look(driver, false);
-    if (driver.replica.isLeader || this.#desk !== undefined) {
+    if (driver.replica.isLeader || this.#forwarding !== undefined) {
       work += this.#complete() + this.#read();
       this.#stages?.look(driver, true);
     }
@@ -228,7 +247,7 @@ export class GroupRunner {
   #lead(): number {
     const driver = this.driver;
     this.#followRoutes();
-    if (this.#farewell !== undefined) return this.#leave(this.#farewell);
+    if (this.#pendingTransfer !== undefined) return this.#leave(this.#pendingTransfer);
     if (this.#switcher?.admitsCommands() === false) return 0;
     let proposed = this.#openWithTime();
     while (proposed < PROPOSALS_PER_CYCLE && this.#mayPropose()) {
@@ -240,8 +259,8 @@ export class GroupRunner {
       this.#proposedAtMs[0] = this.#clockMs[0];
       this.#stages?.proposed(driver, this.#writers);
     }
-    if (proposed === 0) proposed = this.#tellTime();
-    this.#desk?.announce(proposed);
+    if (proposed === 0) proposed = this.#proposeTimeIfDue();
+    this.#forwarding?.announce(proposed);
     return proposed;
   }
 
@@ -253,42 +272,42 @@ export class GroupRunner {
   }
 
   /**
-   * Transfers leadership to `member` after proposing `command`. The command is either the last one of this leadership
-   * or has no effect.
+   * Proposes `command` and then transfers leadership to `member`. The command is either the last command of this
+   * leadership or has no effect.
    */
   leaveWith(command: Uint8Array, member: MemberIndex): void {
     const { isLeader, state, rest } = this.driver.replica;
     if (!isLeader || state.isLeaving) return;
     rest.recordActivity();
-    this.#farewell = { member, command, serial: state.leadershipSerial };
+    this.#pendingTransfer = { member, command, serial: state.leadershipSerial };
   }
 
   /**
-   * Transfers leadership before this replica stops. It proposes nothing more, so that the successor has every chosen
-   * slot and need not catch up between two campaigns.
+   * Transfers leadership before this replica stops. The leader proposes nothing more, so that its successor can learn
+   * every chosen slot first, and does not have to catch up and campaign a second time.
    */
   leave(): void {
     const { isLeader, place, state, rest } = this.driver.replica;
     if (!isLeader || place.successor < 0) return;
     rest.recordActivity();
     state.lastLeadership = state.leadershipSerial;
-    this.#farewell = { member: -1, command: undefined, serial: state.leadershipSerial };
-    this.#toldCommit = -1;
+    this.#pendingTransfer = { member: -1, command: undefined, serial: state.leadershipSerial };
+    this.#announcedCommit = -1;
   }
 
   /**
-   * Proposes the final command alone in a slot, after every earlier one has been applied here, and then transfers
-   * leadership.
+   * Advances a pending leadership transfer. The final command, if any, is proposed alone in a slot after every earlier
+   * slot has been applied on this replica. Leadership is transferred once all proposed slots are chosen.
    *
-   * ensures P21: nothing follows it in this ballot
+   * ensures P21: nothing is proposed after the final command in this ballot
    */
-  #leave({ member, command, serial }: Farewell): number {
+  #leave({ member, command, serial }: PendingTransfer): number {
     const { driver } = this;
     const { state } = driver.replica;
-    if (serial !== state.leadershipSerial) this.#farewell = undefined;
+    if (serial !== state.leadershipSerial) this.#pendingTransfer = undefined;
     else if (state.isLeaving && state.window.nextSlot === state.commitWatermark) {
       if (member < 0) return this.#handOver();
-      this.#farewell = undefined;
+      this.#pendingTransfer = undefined;
       driver.transfer(member, true);
     } else if (command !== undefined && !state.isLeaving && driver.appliedWatermark === state.window.nextSlot) {
       this.#updateLogTime();
@@ -308,28 +327,28 @@ export class GroupRunner {
     const { catchUp, commitWatermark, place } = driver.replica;
     const { successor } = place;
     if (successor >= 0 && catchUp.commitOf(successor) >= commitWatermark) {
-      this.#farewell = undefined;
+      this.#pendingTransfer = undefined;
       driver.transfer(successor);
-    } else if (this.#toldCommit !== commitWatermark) {
-      this.#toldCommit = commitWatermark;
+    } else if (this.#announcedCommit !== commitWatermark) {
+      this.#announcedCommit = commitWatermark;
       driver.beginReadRound();
     } else return 0;
     return 1;
   }
 
   /** Proposes one empty batch at a time to advance log time, so that timed events happen without any client writing. */
-  #tellTime(): number {
+  #proposeTimeIfDue(): number {
     const driver = this.driver;
     const due = driver.applier.dueMs;
     if (due === Number.POSITIVE_INFINITY || !driver.canPropose(this.#batchBytes)) return 0;
     this.#updateLogTime();
-    if (due !== this.#toldDue) this.#tellings = 0;
-    const wanted = Math.min(due, this.#toldMs + TIME_CHECKPOINT_MS);
-    const next = this.#toldMs + (this.#tellings < TELLINGS_MAX ? 1 : TELLING_PAUSE_MS);
-    if (this.#logTime[0] < wanted || this.#logTime[0] < next || driver.applier.logTimeMs < this.#toldMs) return 0;
+    if (due !== this.#emptyBatchDueMs) this.#emptyBatches = 0;
+    const wanted = Math.min(due, this.#emptyBatchMs + TIME_CHECKPOINT_MS);
+    const next = this.#emptyBatchMs + (this.#emptyBatches < EMPTY_BATCHES_MAX ? 1 : EMPTY_BATCH_PAUSE_MS);
+    if (this.#logTime[0] < wanted || this.#logTime[0] < next || driver.applier.logTimeMs < this.#emptyBatchMs) return 0;
     if (!this.#proposeTime()) return 0;
-    this.#toldDue = due;
-    if (this.#logTime[0] >= due) this.#tellings += 1;
+    this.#emptyBatchDueMs = due;
+    if (this.#logTime[0] >= due) this.#emptyBatches += 1;
     return 1;
   }
 
@@ -337,13 +356,14 @@ export class GroupRunner {
     const length = this.#batch.buildEmpty(this.#logTime);
     if (length === 0) return false;
     this.driver.propose(this.#batch.offset, stampBatch(this.#log.stagedWords, this.#batch.offset, length, Date.now()));
-    this.#toldMs = this.#logTime[0];
+    this.#emptyBatchMs = this.#logTime[0];
     return true;
   }
 
   /**
-   * Starts a leadership with the calendar time, ahead of all commands and reads. Otherwise they could still find a key
-   * whose date passed while the group was down. Slots that are not applied yet may contain such a key too.
+   * Proposes the wall-clock time at the start of a leadership, ahead of all commands and reads. Otherwise they could
+   * still find a key that expired while the group was down. This is also done while earlier slots are unapplied,
+   * because those slots may create such a key.
    */
   #openWithTime(): number {
     const { applier, replica, appliedWatermark } = this.driver;
@@ -361,8 +381,8 @@ export class GroupRunner {
   }
 
   /**
-   * A command that is larger than a batch needs more room in the peer rings. Without it, the frame would be dropped and
-   * resent only after a delay.
+   * True if another batch may be proposed now. A command that is larger than a normal batch needs extra space in the
+   * send buffers to the peers. Without that space, the frame would be dropped and resent only after a delay.
    */
   #mayPropose(): boolean {
     const { driver } = this;
@@ -380,20 +400,24 @@ export class GroupRunner {
   }
 
   #followRoutes(): void {
-    const serial = this.#desk?.serial ?? this.driver.replica.state.leadershipSerial;
+    const serial = this.#forwarding?.serial ?? this.driver.replica.state.leadershipSerial;
     for (let i = 0; i < this.#taps.length; i++) (this.#taps[i] as LaneServer).refresh(this.#self, serial);
   }
 
-  /** Log time continues from the last applied batch, at the rate of this leader's monotonic clock. */
+  /**
+   * Computes the log time for the next batch. Log time continues from the last applied batch, at the rate of this
+   * leader's monotonic clock.
+   */
   #updateLogTime(): void {
     const time = this.#logTime;
     const serial = this.driver.replica.state.leadershipSerial;
     if (serial !== this.#timedSerial) {
       this.#timedSerial = serial;
       time[0] = -1;
-      this.#toldMs = this.driver.applier.takesCalendar ? Number.NEGATIVE_INFINITY : 0;
+      this.#emptyBatchMs = this.driver.applier.takesCalendar ? Number.NEGATIVE_INFINITY : 0;
     }
-    // A new leader may still be applying the batches of its predecessor. Log time would stand still for their span.
+    // A new leader may still be applying its predecessor's batches, which advance the log time. Continue from their
+    // time, or log time would stall until this leader's clock had caught up with them.
     if (this.driver.applier.logTimeMs > time[0]) {
       time[1] = this.driver.applier.logTimeMs;
       time[2] = this.#clockMs[0];
@@ -410,8 +434,8 @@ export class GroupRunner {
   }
 
   /**
-   * A leader completes commands only once it has applied everything that was ever acknowledged. Only then is an unknown
-   * session certain to be closed.
+   * Delivers the replies to applied commands, and returns their number. A new leader first applies everything that was
+   * ever acknowledged, because only then is an unknown session certain to be closed.
    */
   #complete(): number {
     const { isLeader, recoveryEnd, state } = this.driver.replica;
@@ -419,8 +443,9 @@ export class GroupRunner {
     if (!state.hasState || (isLeader && applied < recoveryEnd)) return 0;
     let completed = 0;
     for (let i = 0; i < this.#taps.length; i++) {
-      const tap = this.#taps[i] as LaneServer;
-      if (tap.isActive) completed += this.#answered(tap, tap.complete(this.#sessions, isLeader, applied));
+      const laneServer = this.#taps[i] as LaneServer;
+      if (laneServer.isActive)
+        completed += this.#answered(laneServer, laneServer.complete(this.#sessions, isLeader, applied));
     }
     return completed;
   }
@@ -434,10 +459,13 @@ export class GroupRunner {
     return answered;
   }
 
-  /** The application thread is woken once per iteration for all groups. Other threads are woken at once. */
-  #answered(tap: LaneServer, count: number): number {
-    if (tap.doorbell === undefined) this.completed += count;
-    else if (count > 0) tap.doorbell.ring();
+  /**
+   * Notifies a lane's client of `count` new replies. The application thread is woken later, once per iteration for all
+   * groups. Other client threads are woken at once.
+   */
+  #answered(laneServer: LaneServer, count: number): number {
+    if (laneServer.doorbell === undefined) this.completed += count;
+    else if (count > 0) laneServer.doorbell.ring();
     return count;
   }
 

@@ -17,7 +17,10 @@ export class MachineReporter {
     this.#version = driver.applier.version.code.beganAsKv === true ? -1 : 0;
   }
 
-  /** Called once per tick while the group is active. */
+  /**
+   * Reports version changes, incomplete snapshots and new state hashes. It is called once per tick while the group is
+   * active.
+   */
   report(clockMs: Float64Array): void {
     const { applier, appliedWatermark, groupId } = this.#driver;
     this.reportVersion();
@@ -32,7 +35,10 @@ export class MachineReporter {
     scanner.result = undefined;
   }
 
-  /** A snapshot follows a switch, so that later code need not repeat `init` or `migrate`. */
+  /**
+   * Reports a change of the machine's active version. After a version switch it also requests a snapshot, so that later
+   * releases of the machine need not repeat `init` or `migrate` when they replay the log.
+   */
   reportVersion(): void {
     const { active, isInstalled, switches } = this.#driver.applier.version;
     if (!isInstalled || active === this.#version) return;

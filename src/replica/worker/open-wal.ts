@@ -27,7 +27,10 @@ import type { GroupBuilder } from './group-builder.ts';
 import type { HostedLog, WorkerData, WorkerMessage } from './protocol.ts';
 import { GroupScheduler } from './scheduler.ts';
 
-/** A leader must be elected without the member that lost its state. */
+/**
+ * The smallest group in which a member that lost its state can rejoin. The other members must be able to elect a leader
+ * without it.
+ */
 const REJOIN_MEMBERS_MIN = 3;
 
 export interface OpenedLog {
@@ -118,7 +121,10 @@ function recover(
   );
 }
 
-/** The in-memory tail is written from end to end, so huge pages cut page faults from one per 4 KiB to one per 2 MiB. */
+/**
+ * Requests huge pages for the WAL's in-memory buffers. The buffers are written from end to end, so this cuts page
+ * faults from one per 4 KiB to one per 2 MiB.
+ */
 function useHugePages(binding: NativeBinding, chunks: readonly SharedArrayBuffer[]): void {
   for (const chunk of chunks) {
     const id = binding.attach(new Uint8Array(chunk));
@@ -153,7 +159,10 @@ export interface WorkerLogOptions {
   logNumber: number;
   /** The groups whose records the WAL may contain. */
   groupIds: ReadonlySet<GroupId>;
-  /** True if there are enough other members to supply what is damaged here (S12). */
+  /**
+   * True if the group has enough other members to recover from them the records that are damaged in this WAL (rule
+   * S12).
+   */
   mayRejoin: boolean;
   /** The directory is known to be lost or rolled back. */
   hasLostState: boolean;
@@ -190,8 +199,9 @@ export function openWorkerLog(options: WorkerLogOptions, listener: LogListener):
 }
 
 /**
- * A restarted process has lost the promises of its predecessor (S4), and that loss precedes all records in memory. If
- * the WAL has been truncated, the loss is not reported again, because no group was rejoining at the truncation.
+ * Opens a WAL that exists only in memory. A restarted process has lost its earlier promises (rule S4), so that loss is
+ * reported before any record is recovered. If the WAL has been truncated since, the loss is not reported again, because
+ * no group was still rejoining at the truncation.
  */
 function openVolatile(
   options: WorkerLogOptions,

@@ -17,7 +17,10 @@ export interface LaneData {
   groupId: number;
   lane: SharedArrayBuffer;
   completions: SharedArrayBuffer;
-  /** The doorbell of the lane's thread, if that is not the thread that opened the engine. */
+  /**
+   * The shared memory through which the lane's client thread is woken. It is absent if the client is the thread that
+   * opened the engine.
+   */
   doorbell?: SharedArrayBuffer;
 }
 
@@ -34,11 +37,14 @@ export interface LogData {
   hasLostState: boolean;
   /** The directory is unverified: it may be a stale copy, or the replacement of a lost one (I24). */
   isUnverified: boolean;
-  /** Members that lost nothing have seen later responses from this member, so it was rolled back (S12). */
+  /**
+   * True if the directory is known to be rolled back: healthy members have seen responses from this member that are
+   * newer than its stored state (rule S12).
+   */
   isRolledBack?: boolean;
   /**
-   * The position at which the WAL ended when the directory was closed; 0 if unknown. A WAL that ends earlier was
-   * restored on its own, and is unverified.
+   * The position at which the WAL ended when the directory was closed, or 0 if unknown. If the WAL now ends earlier,
+   * its files were replaced by an older copy, and the replica is treated as unverified.
    */
   end?: number;
   /**
@@ -63,7 +69,10 @@ export interface HostedLog {
 
 /** The snapshot settings of the replica's groups. */
 export interface SnapshotData {
-  /** Contains one directory per group. It is empty for a volatile log, whose snapshots are in memory. */
+  /**
+   * The path of the directory that holds one snapshot subdirectory per group. It is the empty string for a volatile
+   * log, whose snapshots are in memory.
+   */
   directory: string;
   /**
    * The log bytes and the milliseconds after which a group takes a snapshot. If both are 0, it takes one only on
@@ -89,13 +98,16 @@ export interface GroupData {
   lanes: LaneData[];
 }
 
-/** What the node knows about being outdated. See the fields of the same names in `ReplicaState`. */
+/**
+ * What the node knows about whether its view of the membership is outdated. See the fields of the same names in
+ * `ReplicaState`.
+ */
 export interface Standing {
   announcedEpoch: number;
   isHeld: boolean;
 }
 
-/** What all members have announced (engine/machine-rollout). */
+/** The machine versions that all members have announced support for (engine/machine-rollout). */
 export interface Agreement {
   /** Every member runs the same machine, version and options as this process. */
   isAgreed: boolean;
@@ -111,18 +123,24 @@ export interface MachineSetup {
   beganVersioned?: boolean | undefined;
   machineOptions?: unknown;
   agreement?: Agreement;
-  /** Write reply checkpoints, and compare them at the start unless `acceptChangedReplies` is set. */
+  /**
+   * If true, the worker writes checkpoints of the reply digest to the WAL. At startup it compares the replayed replies
+   * with them, unless `acceptChangedReplies` is set.
+   */
   checksReplay?: boolean;
   acceptChangedReplies?: boolean;
 }
 
 export interface WorkerData {
-  /** Increases with each start of this worker. */
+  /** A counter that increases with each start of this worker. */
   ownerEpoch: number;
   memberIndex: number;
-  /** This replica's index within its process, by which lane routes refer to it. */
+  /** This replica's index within its process. Clients use it to route their lanes to this replica. */
   laneReplica: number;
-  /** True on a node: lanes stay with this replica, routed by `ownerEpoch`, and commands are forwarded to the leader. */
+  /**
+   * True on a node of a networked cluster. Clients then always use this replica, which forwards their commands to the
+   * leader, and their lane routes name `ownerEpoch` instead of a leadership.
+   */
   forwards: boolean;
   /** The node ids of the first epoch by member index; empty if this node joined later. */
   memberNodeIds: number[];
@@ -139,7 +157,7 @@ export interface WorkerData {
   logs: HostedLog[];
   snapshots: SnapshotData;
   peers: PeerLinkData[];
-  /** Attached to this replica's votes. */
+  /** An application-defined number that is sent with this replica's promises and heartbeat responses. */
   votePayload: number;
   /** The machine's module path, URL or built-in name. */
   machine: string;
@@ -175,19 +193,22 @@ export type ControlMessage =
   | { kind: 'closeLane'; laneId: number }
   | { kind: 'suspect'; memberIndex: number }
   /**
-   * With `isOffer`, the transfer happens only if that member is fit to lead. `last` is the final command of this
-   * leadership.
+   * Transfers the group's leadership to `memberIndex`. With `isOffer`, the transfer happens only if that member is fit
+   * to lead. `last` is a final command to propose before the transfer.
    */
   | { kind: 'transfer'; groupId: number; memberIndex: number; isOffer?: boolean; last?: Uint8Array | undefined }
   /** Records activity, so that the group does not stay quiesced. */
   | { kind: 'stir'; groupId: number }
-  /** Sets the group's preferred leader, and whether this replica may lead. With `isUrgent`, it moves at once. */
+  /**
+   * Sets the group's preferred leader, and whether this replica may lead. With `isUrgent`, leadership is transferred to
+   * the preferred leader at once.
+   */
   | { kind: 'leading'; groupId: number; preferredMember: number; mayLead: boolean; isUrgent?: boolean }
   /** Sets the payload of this replica's votes in all groups. */
   | { kind: 'payload'; payload: number }
   /** This replica is about to stop, so it should transfer its leaderships. */
   | { kind: 'handOver' }
-  /** Tells leaders which versions they may switch to. */
+  /** Tells leaders which machine versions all members support, and may therefore be switched to. */
   | { kind: 'machineAgreed'; agreement: Agreement }
   /**
    * Requests that the group's next epoch have the members `set`. With `isAsking`, the request is also sent to a remote
@@ -195,11 +216,11 @@ export type ControlMessage =
    */
   | { kind: 'change'; groupId: number; set: MemberSet; isAsking: boolean }
   | { kind: 'standing'; standing: Standing }
-  /** Adds the links for a member index that had none. */
+  /** Adds the transport links to a member that the worker did not know yet. */
   | { kind: 'peer'; peer: PeerLinkData }
   /** Advances log time at once, for application tests. */
   | { kind: 'advance'; groupId: number; ms: number }
-  /** The leader found that this replica's replies diverge, so the group must stop here. */
+  /** The leader found that this replica's replies diverge, so this replica must stop the group. */
   | { kind: 'deviates'; groupId: number; slot: number }
   /** Takes a snapshot now. `isFinal` marks the one at close, which must fail rather than lose any state. */
   | { kind: 'snapshot'; groupId: number; isFinal?: boolean }
@@ -227,11 +248,14 @@ export type WorkerMessage =
   | { kind: 'error'; code: string; message: string; groupId: number | undefined; slot: number | undefined }
   | { kind: 'warning'; message: string }
   /**
-   * A group has entered an epoch with these members. `isFounded` means that removed members may shut down (M10). It is
-   * not sent for the first epoch.
+   * A group has entered an epoch with these members. `isFounded` means that removed members may shut down (rule M10).
+   * This message is not sent for the first epoch.
    */
   | { kind: 'members'; groupId: number; set: MemberSet; isFounded: boolean }
-  /** All of the worker's groups are verified, and that is durable. */
+  /**
+   * None of the worker's groups is still rejoining or suspected of being a stale copy, and the records that establish
+   * this are durable.
+   */
   | { kind: 'sure' }
   /** The group's active machine version has changed on this replica. */
   | { kind: 'machineVersion'; groupId: number; version: number }

@@ -12,7 +12,10 @@ import { KIND_FLOOR } from '../../storage/wal/format.ts';
 import { HEADER_FIELDS, HEADER_GROUP, type Wal } from '../../storage/wal/wal.ts';
 import type { GroupDriver } from '../group/driver.ts';
 
-/** Bounds both the extra writes and the window of commands that a crash leaves unchecked. */
+/**
+ * The minimum time between two checkpoints of the reply digest. It bounds both the extra writes and the span of
+ * commands whose replay cannot be checked after a crash.
+ */
 const INTERVAL_MS = 50;
 const SLOTS_PER_STEP = 32;
 
@@ -30,7 +33,9 @@ export class CheckpointWriter {
     this.#header[M_SLOT] = driver.appliedWatermark;
   }
 
-  /** Appends a checkpoint if one is due. It never uses the room that a full log reserves for votes. */
+  /**
+   * Appends a checkpoint of the reply digest if one is due. It never uses the space that a full WAL reserves for votes.
+   */
   write(clockMs: Float64Array): void {
     const { appliedWatermark, applier, replica } = this.#driver;
     const header = this.#header;

@@ -28,14 +28,18 @@ const FRAMES_PER_CYCLE = 64;
 const ALONE_BYTES = 8192;
 
 /**
- * Allows a heartbeat and a response per active group. With a lower limit, frames would wait for many long iterations,
- * arrive after the election timeout, and cause elections.
+ * Returns the maximum number of frames to take from one link per iteration, which allows a heartbeat and a response for
+ * each active group. With a lower limit, frames would wait for many long iterations, arrive after the election timeout,
+ * and cause elections.
  */
 export function framesPerTurn(awake: number): number {
   return Math.max(FRAMES_PER_CYCLE, 2 * awake);
 }
 
-/** A step must do nothing for a stopped group. */
+/**
+ * One phase of an iteration, run for one group. It returns the amount of work done, and must do nothing for a stopped
+ * group.
+ */
 type Step = (group: GroupRunner) => number;
 
 function order(group: GroupRunner): number {
@@ -84,7 +88,7 @@ export class GroupScheduler implements Scheduler {
   refused = 0;
   readonly #truncator: WalTruncator;
   readonly #watch: WalHealthMonitor;
-  readonly #attention: ActiveGroups;
+  readonly #activeGroups: ActiveGroups;
   #logFailed = false;
   /** The WAL's position at the last tick. */
   readonly #tickPosition = new Float64Array(1);
@@ -100,8 +104,8 @@ export class GroupScheduler implements Scheduler {
     quiet?: WakeupBitmap,
     shards?: number,
   ) {
-    this.#attention = new ActiveGroups(groups, quiet, shards);
-    this.#watch = new WalHealthMonitor(log, groups, logObserver, this.#attention.attended);
+    this.#activeGroups = new ActiveGroups(groups, quiet, shards);
+    this.#watch = new WalHealthMonitor(log, groups, logObserver, this.#activeGroups.attended);
     this.log = log;
     log.reserveBytes = reserveBytesFor(groups.length);
     this.#transport = transport;
@@ -118,13 +122,13 @@ export class GroupScheduler implements Scheduler {
 
   group(id: GroupId): GroupRunner | undefined {
     const group = this.#byId[id];
-    if (group !== undefined) this.#attention.activate(group);
+    if (group !== undefined) this.#activeGroups.activate(group);
     return group;
   }
 
   /** The active groups. */
   get attended(): readonly GroupRunner[] {
-    return this.#attention.attended;
+    return this.#activeGroups.attended;
   }
 
   get isQuiet(): boolean {
@@ -149,10 +153,13 @@ export class GroupScheduler implements Scheduler {
     return work + this.finishTurn();
   }
 
-  /** Starts an iteration. Later appends count toward its size. */
+  /**
+   * Starts an iteration. It notes the WAL position, to measure how much the iteration appends, and activates the groups
+   * that clients have woken.
+   */
   beginTurn(): void {
     this.#turnPosition[0] = this.log.appendedPosition;
-    this.#attention.poll();
+    this.#activeGroups.poll();
   }
 
   /** Runs the part of an iteration that follows the polling of frames. */
@@ -161,8 +168,8 @@ export class GroupScheduler implements Scheduler {
     let work = this.#takeDurable();
     work += this.#eachGroup(order);
     this.#transport.flush();
-    // Peers and the disk work while this thread applies. A write by this thread would delay the replies, so it comes
-    // later.
+    // Submit a large WAL write now, so that the disk and the peers work while this thread applies slots. A small write
+    // is performed by this thread itself and would delay the replies, so it is submitted after them.
     if (!this.#isAlone) work += this.#submit(false);
     work += this.#eachGroup(execute);
     this.#transport.flush();
@@ -172,7 +179,9 @@ export class GroupScheduler implements Scheduler {
     return work;
   }
 
-  /** True if this iteration appended so little that the thread may write it itself. */
+  /**
+   * True if this iteration appended so little to the WAL that this thread may perform the write itself, synchronously.
+   */
   get #isAlone(): boolean {
     return this.log.appendedPosition - this.#turnPosition[0] <= ALONE_BYTES;
   }
@@ -197,27 +206,31 @@ export class GroupScheduler implements Scheduler {
     this.#watch.tick();
     this.#truncator.tick();
     this.#coverIdleLog();
-    this.#attention.wake();
-    this.#attention.sweep(this.log);
+    this.#activeGroups.wake();
+    this.#activeGroups.sweep(this.log);
     const { attended } = this;
     for (let i = 0; i < attended.length; i++) {
       const group = attended[i] as GroupRunner;
       if (!group.driver.replica.state.isQuiesced) this.#tickGroup(group);
     }
-    for (let left = this.#attention.countPhases(); left > 0; left--) this.#tickResting(this.#attention.nextPhase());
-    this.#attention.release();
+    for (let left = this.#activeGroups.countPhases(); left > 0; left--)
+      this.#tickQuiesced(this.#activeGroups.nextPhase());
+    this.#activeGroups.release();
   }
 
-  #tickResting(phase: number): void {
-    for (let i = phase; i < this.groups.length; i += this.#attention.phases) {
+  #tickQuiesced(phase: number): void {
+    for (let i = phase; i < this.groups.length; i += this.#activeGroups.phases) {
       const group = this.groups[i] as GroupRunner;
       if (!group.driver.replica.state.isQuiesced) continue;
-      this.#attention.activate(group, true);
+      this.#activeGroups.activate(group, true);
       this.#tickGroup(group);
     }
   }
 
-  /** Appends a floor record if the WAL has been idle for a tick (S11). */
+  /**
+   * If the WAL has been idle for a tick, appends a floor record, which states how far the WAL is durable. Recovery uses
+   * it to tell damage in the last records from a torn write (rule S11).
+   */
   #coverIdleLog(): void {
     const position = this.log.appendedPosition;
     if (position === this.#tickPosition[0] && this.log.writeFloor()) this.log.submit(true);
@@ -239,7 +252,7 @@ export class GroupScheduler implements Scheduler {
 
   suspect(member: MemberIndex): void {
     for (let i = 0; i < this.groups.length; i++) (this.groups[i] as GroupRunner).driver.replica.suspect(member);
-    this.#attention.wakeAnew();
+    this.#activeGroups.wakeAnew();
   }
 
   /** Stops the group on this replica. Everything that it acknowledged is in the WAL and on the other replicas. */
@@ -280,7 +293,7 @@ export class GroupScheduler implements Scheduler {
       return;
     }
     if (!group.isRunning) return;
-    this.#attention.activate(group);
+    this.#activeGroups.activate(group);
     try {
       group.driver.onFrame(words, bytes, offset);
     } catch (error) {

@@ -22,17 +22,17 @@ const APPLY = 3;
 const REPLY = 4;
 /** The minimum time between two samples, in milliseconds. */
 const EACH_MS = 10;
-/** How long a lane has to report when it published a command. */
+/** How long the timer waits, in milliseconds, for a client to report the time at which it submitted a command. */
 const STAMP_MS = 10;
 /** A sample is abandoned after this long, because its group may have stopped. */
-const PATIENCE_MS = 10_000;
+const SAMPLE_TIMEOUT_MS = 10_000;
 
 /** Indices into `#ms`: the start of the current stage, the start of the sample, and the duration of each stage. */
 const STAGE_BEGAN = 0;
 const BEGAN = 1;
 const TOOK = 2;
 
-/** A lane that can be asked to timestamp its next publication. */
+/** A client lane that can be asked to record the time at which the client next submits a command. */
 export interface Stamped {
   readonly reader: { askStamp(): void; takeStamp(): number };
 }
@@ -57,7 +57,7 @@ export class StageTimer {
   proposed(driver: GroupDriver, lanes: readonly Stamped[]): void {
     const ms = this.#ms;
     const sinceMs = this.#clock.ms[0] - ms[BEGAN];
-    if (sinceMs < (this.#followed === undefined ? EACH_MS : PATIENCE_MS)) return;
+    if (sinceMs < (this.#followed === undefined ? EACH_MS : SAMPLE_TIMEOUT_MS)) return;
     if (this.#asked === undefined && lanes.length > 0) {
       for (let i = 0; i < lanes.length; i++) (lanes[i] as Stamped).reader.askStamp();
       this.#asked = driver;
@@ -88,7 +88,8 @@ export class StageTimer {
   }
 
   /**
-   * Called after each step of the group's iteration. `isAnswered` is true for the last step, which delivers replies.
+   * Advances the latency sample past the stages that have finished. It is called after each step of the group's
+   * iteration. `isAnswered` is true for the last step, which delivers replies.
    */
   look(driver: GroupDriver, isAnswered: boolean): void {
     if (driver !== this.#followed) return;

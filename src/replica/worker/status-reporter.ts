@@ -15,7 +15,10 @@ import type { DriverClock, GroupObserver } from '../group/ports.ts';
 import type { WorkerMessage } from './protocol.ts';
 import type { LogObserver } from './wal-health.ts';
 
-/** Unresolved comparisons after which a mismatch is reported. A third opinion normally comes with the next heartbeat. */
+/**
+ * After this many digest mismatches for which no majority shows which replica diverged, the mismatch is reported
+ * without naming a replica. Normally another member's digest settles the question at the next heartbeat.
+ */
 const DISPUTES_MAX = 8;
 
 export class StatusObserver implements GroupObserver {
@@ -36,7 +39,10 @@ export class StatusObserver implements GroupObserver {
   #disputes = 0;
   #elections = 0;
 
-  /** `onDeviates` receives the member whose replies differ. That is this member if most others differ from it. */
+  /**
+   * `onDeviates` is called with the member whose replies have diverged. If most other members differ from this replica,
+   * it is called with this replica's own index.
+   */
   constructor(
     status: StatusWriter,
     memberCount: number,
@@ -92,11 +98,12 @@ export class StatusObserver implements GroupObserver {
     for (let m = 0; m < MEMBERS_MAX; m++) if (this.#deviatesAt[m] > 0 && this.#votes(m)) deviating += 1;
     if (deviating * 2 >= this.#memberCount) this.#blame(this.#self, watermark);
     else for (let m = 0; m < MEMBERS_MAX; m++) this.#judge(m);
-    // The count outlasts a leadership, because a leader that cannot count this member's answers may lose its quorum.
+    // The count of unresolved mismatches is reset only when a member is blamed, not when leadership changes. A leader
+    // that ignores a mismatching member's responses may lose its quorum before the count reaches its limit.
     if (this.#blamed !== 0) this.#disputes = 0;
     if (isEqual || ((this.#blamed >>> member) & 1) === 1) return;
     this.#disputes += 1;
-    // Too few members answer to tell which side is wrong: -1 stands for neither.
+    // Too few members respond to tell which replica diverged, so report the mismatch with -1 as the member.
     if (this.#disputes === DISPUTES_MAX) this.#onDeviates(-1, this.#deviatesAt[member]);
   }
 
@@ -125,7 +132,7 @@ export class LogReporter implements LogObserver {
   readonly #statuses: readonly StatusWriter[];
   readonly #name: string;
   readonly #clock: DriverClock;
-  /** When the timed flush began. */
+  /** The start time of the WAL flush whose latency is being measured. */
   readonly #flushStartMs = new Float64Array(1);
   readonly #warn: (text: string) => void;
 
@@ -154,7 +161,7 @@ export class LogReporter implements LogObserver {
   }
 }
 
-/** The status word has 32 bits. */
+/** The largest flush latency that is reported, in microseconds. It must fit a 32-bit word of the status block. */
 const FLUSH_US_MAX = 2 ** 30 - 1;
 
 function textOf(state: number, device: string): string {
@@ -182,7 +189,7 @@ type Sign = Progress | Extract<WorkerMessage, { kind: 'starting' }>;
 export class StartProgress {
   readonly #post: (message: Sign) => void;
   readonly #now: () => number;
-  #toldMs = Number.NEGATIVE_INFINITY;
+  #reportedAtMs = Number.NEGATIVE_INFINITY;
   #wentOnMs: number;
 
   constructor(post: (message: Sign) => void, now: () => number = () => performance.now()) {
@@ -195,12 +202,12 @@ export class StartProgress {
   tell(what: Progress['what'], bytes: number, total: number): void {
     assert(bytes >= 0 && bytes <= total, 'nothing is read twice');
     const now = this.#now();
-    if (now - this.#toldMs < PROGRESS_INTERVAL_MS) return;
-    this.#toldMs = now;
+    if (now - this.#reportedAtMs < PROGRESS_INTERVAL_MS) return;
+    this.#reportedAtMs = now;
     this.#post({ kind: 'progress', what, bytes, total });
   }
 
-  /** Signals that startup is progressing without reading, since creating thousands of groups takes a while. */
+  /** Signals that startup is progressing although no file is being read. Creating thousands of groups takes a while. */
   goOn(): void {
     const now = this.#now();
     if (now - this.#wentOnMs < PROGRESS_INTERVAL_MS) return;

@@ -30,12 +30,15 @@ export class StoppedGroups {
   #isHeld = false;
   /** Every record that a stopped group needs is at or after this position. NONE means that they may be anywhere. */
   #keptFrom: LogPosition = NONE;
-  /** The rewriters of the current pass, which run in order; empty between passes. */
+  /**
+   * One rewriter for each group whose records are being copied to the end of the WAL. They run in order. The list is
+   * empty while no rewrite is in progress.
+   */
   #movers: readonly RecordRewriter[] = [];
   #moved = 0;
-  /** The bytes that the last pass wrote. */
+  /** The number of bytes that the last rewrite appended to the WAL. */
   #bytes = 0;
-  /** The WAL positions at the start of the last pass and after its last record. */
+  /** The WAL positions at the start of the last rewrite and after its last record. */
   #begin: LogPosition = 0;
   #end: LogPosition = NONE;
 
@@ -43,7 +46,10 @@ export class StoppedGroups {
     this.#log = log;
   }
 
-  /** `isWhole` is true if the group stopped between two steps of its core, so that its state matches its records. */
+  /**
+   * Registers a stopped group. `isWhole` is true if the group stopped between two steps of its Paxos core, so that its
+   * in-memory state matches its WAL records.
+   */
   add(driver: GroupDriver, isWhole: boolean): void {
     if (!isWhole || !isMovable(driver)) this.#isHeld = true;
     this.#stopped.push(driver);
@@ -63,9 +69,9 @@ export class StoppedGroups {
   }
 
   /**
-   * Starts rewriting the records that stalled groups have before `oldest`, the oldest position that the other groups
-   * need, if that frees more than the last pass wrote. The cost of the first pass is unknown, but recovery has already
-   * read as much.
+   * Starts copying the records of stopped and undecided groups to the end of the WAL. `oldest` is the oldest position
+   * that the other groups need. The rewrite starts only if it frees at least a segment, and at least as much as the
+   * previous rewrite wrote. The cost of the first rewrite is unknown, but is no more than recovery has already read.
    */
   moveBehind(oldest: LogPosition, undecided: readonly GroupDriver[]): void {
     const least = Math.max(LOG_SEGMENT_BYTES, this.#bytes);
@@ -80,7 +86,9 @@ export class StoppedGroups {
     this.#end = NONE;
   }
 
-  /** Continues the current pass, and returns the amount of work done, which is 0 while the WAL is full. */
+  /**
+   * Continues the current rewrite of records, and returns the amount of work done, which is 0 while the WAL is full.
+   */
   work(): number {
     if (!this.isMoving) return 0;
     if (this.#end !== NONE) return this.#finish();
@@ -98,7 +106,7 @@ export class StoppedGroups {
     return position > before ? 1 : 0;
   }
 
-  /** The old records are released only once the new ones are durable. */
+  /** Ends the rewrite once the copied records are durable. Only then may the originals be truncated. */
   #finish(): number {
     if (this.#log.durablePosition < this.#end) return 0;
     this.#keptFrom = this.#begin;

@@ -33,7 +33,7 @@ export class VersionSwitcher {
   readonly #log: Wal;
   readonly #beganVersioned: boolean;
   agreement: Agreement;
-  /** The leadership in which the switch was proposed. */
+  /** The serial number of the leadership in which this replica proposed the version switch, or -1. */
   #proposedIn = -1;
 
   constructor(driver: GroupDriver, log: Wal, setup: MachineSetup) {
@@ -47,7 +47,10 @@ export class VersionSwitcher {
     return this.agreement.isAgreed && this.#driver.applier.version.isBehind;
   }
 
-  /** Proposes the switch if it is due. Returns false while the leader must hold commands back. */
+  /**
+   * Proposes the switch to a new machine version if it is due. Returns false while the leader must not propose
+   * commands.
+   */
   admitsCommands(): boolean {
     const { applier, replica, appliedWatermark } = this.#driver;
     const { active, isBehind, isInstalled } = applier.version;
@@ -55,13 +58,14 @@ export class VersionSwitcher {
     // A cluster that was created with a version must never run a command under version 0.
     if (!this.agreement.isAgreed)
       return !(this.#beganVersioned && isInstalled && active === 0 && applier.commands === 0);
-    // An earlier leader's switch may still be among the slots that are not applied.
+    // Wait until the slots of earlier leaders are applied, because one of them may already contain the version switch.
     return appliedWatermark >= replica.recoveryEnd && this.#propose();
   }
 
   /**
-   * Checks a staged batch. An upgrade to a kv version that some member may lack gets version 0, which every release
-   * answers as malformed. Nothing is scanned once all members support the latest version.
+   * Neutralizes premature kv upgrade commands in a staged batch. If some member may not support the requested version,
+   * the version is overwritten with 0, which every release rejects as malformed. The batch is not scanned once all
+   * members support the latest version.
    */
   voidEarlyUpgrades(offset: number, length: number): void {
     const { kvVersion } = this.agreement;
@@ -84,7 +88,10 @@ export class VersionSwitcher {
     }
   }
 
-  /** Repeating an upgrade is harmless, so it is allowed even if a member has not been heard since this node started. */
+  /**
+   * Returns the kv version that the shard already uses, or 0 if unknown. An upgrade to that version is harmless, so it
+   * is allowed even if some member has not announced its version since this node started.
+   */
   #kvVersionOfShard(mark: Uint8Array): number {
     const { applier } = this.#driver;
     if (applier.isRestoring) return 0;

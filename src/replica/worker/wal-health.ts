@@ -23,19 +23,28 @@ import type { GroupRunner } from './group-runner.ts';
 export interface LogObserver {
   /** `state` is one of LOG_*, and `device` is the name of the WAL's device. */
   onState(state: number, device: string): void;
-  /** A timed flush is about to be submitted. */
+  /** Called just before a WAL flush whose latency is measured is submitted. */
   onFlushStart?(): void;
-  /** The timed flush is durable. */
+  /** Called when the WAL flush whose latency is measured has completed. */
   onFlush(): void;
 }
 
-/** The delay between a change of burden and the transfer, long enough for several heartbeats. */
+/**
+ * The delay between this worker becoming burdened (unfit to lead) and its first leadership transfer. It is long enough
+ * for several heartbeats.
+ */
 const HAND_OVER_TICKS = 4 * HEARTBEAT_TICKS;
 
-/** This many pauses, each within SLOW_LOG_PAUSE_TICKS of the previous one, count as a pattern. */
+/**
+ * The worker gives up its leaderships after this many pauses of its thread, each within SLOW_LOG_PAUSE_TICKS of the
+ * previous one.
+ */
 const PAUSES = 3;
 
-/** Transfers every group that is led here to its best successor. Quiesced groups are included only if `isUrgent`. */
+/**
+ * Transfers the leadership of every group that this replica leads to the best successor. Quiesced groups are included
+ * only if `isUrgent` is true.
+ */
 export function handOver(groups: readonly GroupRunner[], isUrgent: boolean): void {
   for (const group of groups) {
     const { replica } = group.driver;
@@ -52,19 +61,25 @@ export class WalHealthMonitor {
   readonly #observer: LogObserver;
   #state = LOG_SOUND;
   #tick = 0;
-  /** The tick at which the current sample began; -1 if there is none. */
+  /**
+   * The tick at which the monitor began to wait for a sampled WAL position to become durable, or -1 if no sample is in
+   * progress.
+   */
   #sampleTick = -1;
-  /** The sample's end position, followed by the next unproposed slot of each group in `#sampled`. */
+  /**
+   * Element 0 is the WAL position that the monitor waits to become durable. The other elements hold the next unproposed
+   * slot of each group in `#sampled`, as of the start of the wait.
+   */
   readonly #sample: Float64Array;
   readonly #attended: readonly GroupRunner[];
-  /** The first `#sampledCount` entries are the groups that were active when the sample began. */
+  /** The first `#sampledCount` entries are the groups that were active when `#sample` was recorded. */
   readonly #sampled: GroupRunner[];
   #sampledCount = 0;
   /** The WAL counts as slow until this tick. */
   #slowUntil = -1;
   /**
-   * The tick of the worker's last pause, the number of consecutive pauses, and the tick until which they count as a
-   * burden.
+   * The tick of the worker thread's last pause, the number of consecutive pauses, and the tick until which these pauses
+   * make the worker unfit to lead.
    */
   #pauseTick = -SLOW_LOG_PAUSE_TICKS;
   #pauses = 0;
@@ -75,8 +90,8 @@ export class WalHealthMonitor {
   #isTiming = false;
   readonly #timedEnd = new Float64Array(1);
   /**
-   * The tick of the next transfer. The first is delayed until the other members' burdens are known, and it is repeated
-   * because a TRANSFER may be lost.
+   * The tick of the next leadership transfer. The first transfer is delayed until heartbeats have shown which other
+   * members are fit to lead. Transfers are repeated because a TRANSFER message may be lost.
    */
   #handOverTick = 0;
 
@@ -91,7 +106,7 @@ export class WalHealthMonitor {
     this.#sample = new Float64Array(1 + groups.length);
   }
 
-  /** One of LOG_*. */
+  /** The WAL's health, as one of the LOG_* constants. */
   get state(): number {
     return this.#state;
   }
@@ -165,7 +180,10 @@ export class WalHealthMonitor {
     }
   }
 
-  /** True if slots proposed after the sample began are already chosen, although the sample is not yet durable here. */
+  /**
+   * True if slots proposed after the sampled WAL position are already chosen, although that position is not yet durable
+   * on this replica. The other members' WALs are then faster.
+   */
   #isOutrun(): boolean {
     for (let i = 0; i < this.#sampledCount; i++) {
       const { replica } = this.#sampled[i].driver;

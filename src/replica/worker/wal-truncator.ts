@@ -13,7 +13,7 @@ import type { Wal } from '../../storage/wal/wal.ts';
 import type { GroupDriver } from '../group/driver.ts';
 import { isUndecided, StoppedGroups } from './stopped-groups.ts';
 
-/** Planning visits every group, so the next plan waits one tick per this many groups. */
+/** Planning a truncation visits every group, so the next plan is delayed by one tick per this many groups. */
 const GROUPS_PER_TICK = 256;
 
 export class WalTruncator {
@@ -23,11 +23,14 @@ export class WalTruncator {
   readonly #stopped: StoppedGroups;
   /** Wakes a group so that its hard state is written. */
   readonly #attend: (group: GroupId) => void;
-  /** Each group's truncation point at the last plan. */
+  /** Each group's truncation point when a WAL truncation was last planned. */
   readonly #seen: Slot[] = [];
-  /** True if a new plan is needed. */
+  /** True if a WAL truncation must be planned again. */
   #isDue = false;
-  /** Segments below this position are retired once all marks are durable; -1 if nothing is planned. */
+  /**
+   * Segments below this position are retired once every group's newly appended hard state is durable. It is -1 if no
+   * truncation is planned.
+   */
   #limit: LogPosition = -1;
   #marks: Sequence[] = [];
   #pauseTicks = 0;
@@ -43,8 +46,8 @@ export class WalTruncator {
   }
 
   /**
-   * Removes a stopped group and discards the current plan. `isWhole` means that it stopped between two steps of its
-   * core.
+   * Removes a stopped group and discards the planned truncation. `isWhole` is true if the group stopped between two
+   * steps of its Paxos core.
    */
   stop(driver: GroupDriver, isWhole: boolean): void {
     this.#drivers = this.#drivers.filter((other) => other !== driver);
@@ -55,8 +58,8 @@ export class WalTruncator {
   }
 
   /**
-   * Runs one iteration and returns the amount of work done. Only the `attended` groups can have moved their truncation
-   * points.
+   * Runs one iteration and returns the amount of work done. `attended` lists the active groups, which are the only ones
+   * whose truncation points can have moved.
    */
   work(attended: readonly { readonly driver: GroupDriver }[]): number {
     const moved = this.#stopped.isMoving ? this.#move() : 0;
@@ -79,7 +82,10 @@ export class WalTruncator {
     return work;
   }
 
-  /** Plans a truncation. The mark of a rejoining group repeats its loss, so such a group does not prevent one. */
+  /**
+   * Plans a truncation, and makes every group append its hard state again. A rejoining group does not prevent
+   * truncation, because its new record also states that it lost its data.
+   */
   #plan(): number {
     this.#pauseTicks = Math.floor(this.#drivers.length / GROUPS_PER_TICK);
     const undecided: GroupDriver[] = [];
