@@ -1,10 +1,16 @@
-/** Closes the connections of clients whose certificates appear in a new revocation list. TLS checks only handshakes. */
+/**
+ * Closes the connections of clients whose certificates appear in a new revocation list. TLS itself checks the list only
+ * during the handshake, so these connections would otherwise stay open.
+ */
 import type { DetailedPeerCertificate, SecureContextOptions, Server, TLSSocket } from 'node:tls';
 
-/** A handshake that began under the previous list can still complete for this long. */
+/**
+ * The longest time that a TLS handshake can take. A handshake that began under the previous revocation list may still
+ * succeed, so the connections are checked again after this time.
+ */
 const HANDSHAKE_MS_MAX = 6000;
 const DER_INTEGER = 2;
-/** The tag and length of the two forms of a time. */
+/** The DER tag and length bytes of the two time types, UTCTime and GeneralizedTime. */
 const DER_TIMES = [Buffer.of(0x17, 13), Buffer.of(0x18, 15)];
 
 export class CertifiedSockets {
@@ -31,8 +37,9 @@ export class CertifiedSockets {
 }
 
 /**
- * Looks for an entry of the certificate or of an issuer: a serial number followed by a time. An equal number from another
- * authority only makes the client reconnect.
+ * True if the DER-encoded revocation lists contain the certificate or one of its issuers. An entry is recognized as a
+ * serial number followed by a time. A false match with a serial number from another authority only makes the client
+ * reconnect.
  */
 function isListed(certificate: DetailedPeerCertificate | null | undefined, lists: Buffer): boolean {
   if (certificate?.serialNumber === undefined) return false;

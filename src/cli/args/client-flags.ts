@@ -13,7 +13,7 @@ const TIMEOUT_MS_MAX = 2 ** 31 - 2000;
 export const JSON_FLAG: FlagSetting = { name: 'json', default: false, allowed: '', doc: 'print one line of JSON' };
 export const HELP_FLAG: FlagSetting = { name: 'help', default: false, allowed: '', doc: 'show this help' };
 
-/** For commands that replay the log of a stopped node. */
+/** The `--machine` flag of the commands that replay the log of a stopped node. */
 export const MACHINE_FLAG: FlagSetting = {
   name: 'machine',
   default: undefined,
@@ -64,7 +64,10 @@ export function clientOptionsOf(values: FlagValues, environment: NodeJS.ProcessE
   return { urls, timeoutMs: values['timeout'] as number, tls, token: tokenOf(path('tokenFile'), environment) };
 }
 
-/** A token is never taken from a flag, because other users of the machine can read command lines. */
+/**
+ * Reads the access token from the token file, or else from SYNOD_TOKEN. No flag takes the token itself, because other
+ * users of the host can read command lines.
+ */
 function tokenOf(path: string | undefined, environment: NodeJS.ProcessEnv): string | undefined {
   const token = path === undefined ? (environment['SYNOD_TOKEN'] ?? '') : readToken(path);
   if (/^[\x21-\x7e]*$/.test(token.trim())) return token.trim() || undefined;

@@ -10,7 +10,10 @@ export const CONFIG_FLAG: FlagSetting = {
   doc: 'configuration file',
 };
 
-/** Returns one flag per setting. Values stay text here and are validated together with the other sources. */
+/**
+ * Returns one command-line flag per setting. The flags keep their values as text, which the configuration loader
+ * validates together with the file and the environment.
+ */
 export function settingFlags(settings: readonly Setting[]): FlagSetting[] {
   return settings.filter(({ parse }) => parse !== undefined).map(settingFlag);
 }

@@ -81,7 +81,9 @@ export function parseCall(
   return { values, words };
 }
 
-/** A prefix that no command-line argument can contain. */
+/**
+ * The prefix that disguises a negative number while `parseArgs` runs. A real command-line argument cannot contain NUL.
+ */
 const HIDDEN = '\0';
 
 /** Keeps `parseArgs` from reading a negative number as a flag. */

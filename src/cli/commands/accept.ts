@@ -1,6 +1,7 @@
 /**
- * `synod accept <directory>` lets a member with a copied or new directory vote without waiting for the others. It is a
- * one-time command and not a setting, because a setting would also approve every later accident.
+ * `synod accept <directory>` lets a member whose data directory is new or a restored copy vote without waiting for the
+ * other members. It is a one-time command rather than a setting, because a setting would also approve every later
+ * accidental rollback.
  */
 import { type Accepted, acceptDirectory } from '../../storage/datadir/accept.ts';
 import { timeOf } from '../../storage/datadir/stamp-file.ts';

@@ -1,6 +1,4 @@
-/**
- * `synod backup <file>`: all shards of a running node, streamed into a file or to the standard output.
- */
+/** `synod backup <file>` streams a backup of all shards to a file or to standard output. */
 
 import type { Slot } from '../../base/types.ts';
 import { backupStopped } from '../../engine/backup/offline-source.ts';

@@ -105,7 +105,8 @@ export function clusterNameIn(directory: string): string | undefined {
     const { subjectAltName = '' } = new X509Certificate(readFileSync(join(directory, path)));
     return /DNS:synod-node-\d+\.([^,]+)/.exec(subjectAltName)?.[1];
   } catch {
-    // reason: a missing directory has no name yet, and makeCertificates reports one that is unusable.
+    // reason: a directory that does not exist yet has no cluster name, and makeCertificates reports an unusable
+    // directory later.
     return undefined;
   }
 }
@@ -178,7 +179,7 @@ export async function signNode(
   return asFiles(cert, key);
 }
 
-/** The validity starts a day ago, to tolerate clock skew. */
+/** Returns a validity period that ends in `days` days. It starts a day ago, to tolerate clock skew. */
 export function validFor(days: number): Validity {
   const now = Date.now();
   return { notBefore: new Date(now - DAY_MS), notAfter: new Date(now + days * DAY_MS) };

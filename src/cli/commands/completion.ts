@@ -14,7 +14,10 @@ const HELP: CommandHelp = {
   exits: [EXIT_OK, EXIT_USAGE],
 };
 
-/** In the help text, a command follows the word "synod", and a flag begins with two dashes. */
+/**
+ * The bash completion script. It parses the help text, in which a command follows the word "synod" and a flag begins
+ * with two dashes.
+ */
 const BASH = `_synod() {
   local word=\${COMP_WORDS[COMP_CWORD]} words
   if [ "$COMP_CWORD" -eq 1 ]; then

@@ -77,7 +77,10 @@ function parse(args: readonly string[]): { values: FlagValues; words: string[] }
   return parseCall([...OWN_FLAGS, ...settingFlags(settings)], args, ['file?']);
 }
 
-/** The party that must supply the settings that a shared file omits. */
+/**
+ * Names, for the output of `synod config check`, who must supply the required settings that a shared configuration file
+ * omits.
+ */
 const SUPPLIER = { node: 'node', cluster: 'program' } as const;
 
 interface ConfigRequest {

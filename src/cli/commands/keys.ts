@@ -1,4 +1,7 @@
-/** `synod list | watch | locks`: ranges of keys, their changes, and the holders of locks. */
+/**
+ * The commands `synod list`, `synod watch` and `synod locks`, which print a range of keys, changes to keys, and the
+ * holders of locks.
+ */
 import { json } from '../../api/codecs.ts';
 import { keysOfShards } from '../../api/routing.ts';
 import { type Client, openClient } from '../../client/http/client.ts';
@@ -54,14 +57,20 @@ function connect(values: FlagValues): Client {
 
 const textOrHex = (value: Uint8Array): string => textOf(value) ?? `0x${Buffer.from(value).toString('hex')}`;
 
-/** Quotes text with control characters, so that stored data cannot add lines or drive the terminal. */
+/**
+ * Quotes and escapes text that contains control characters, so that stored data cannot add output lines or send escape
+ * sequences to the terminal.
+ */
 function printable(value: string | Uint8Array): string {
   const text = typeof value === 'string' ? value : textOrHex(value);
   if (!/\p{Cc}/u.test(text)) return text;
   return JSON.stringify(text).replace(/\p{Cc}/gu, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-/** Resolves when the line is written, so that a slow reader slows the command down. False once the reader has gone. */
+/**
+ * Prints one line and resolves once it is written, so that a slow consumer of stdout slows the command down. Resolves
+ * with false if the write failed, for example on a closed pipe.
+ */
 function print(values: FlagValues, record: object, columns: readonly (string | Uint8Array)[]): Promise<boolean> {
   const line = values['json'] === true ? JSON.stringify(record) : columns.map(printable).join('\t');
   return new Promise((resolve) => process.stdout.write(`${line}\n`, (error) => resolve(!error)));
@@ -87,7 +96,8 @@ export async function runWatch(args: readonly string[]): Promise<number> {
   const { values, words } = parseCall(WATCH.flags, args, ['prefix?']);
   if (values['help'] === true) return printHelp(WATCH);
   await using client = connect(values);
-  // A watch retries indefinitely. This call reports a wrong address or a missing majority instead.
+  // A watch retries indefinitely, so make one ordinary call first. It fails if the address is wrong or the cluster has
+  // no majority.
   await kv(client).count(words[0] ?? '');
   const options = { after: values['after'] as string | undefined, initial: (values['initial'] === true) as true };
   const changes = kv(client, { keys: 'bytes' }).watch(Buffer.from(words[0] ?? ''), options);
@@ -111,7 +121,10 @@ export async function runWatch(args: readonly string[]): Promise<number> {
 
 type Ticket = QueueTicket & { token: number };
 
-/** The tickets of all locks or all elections by name, in the order of their turns. */
+/**
+ * Reads the wait queue of every lock or every election, by name. A queue has one ticket per holder or waiter, in the
+ * order in which they are served.
+ */
 async function ticketsOf(client: Client, recipe: string): Promise<Map<string, Ticket[]>> {
   const bound = (last: number): Uint8Array => Uint8Array.of(...RECIPES, ...Buffer.from(recipe), last);
   const queues = new Map<string, Ticket[]>();

@@ -124,7 +124,10 @@ export async function runIncrement(args: readonly string[]): Promise<number> {
   return sum === undefined ? await change(call, calls, binary) : tell(call, key, sum);
 }
 
-/** Asks for the routing first, because commands for the store need a mark if the node runs a user's machine. */
+/**
+ * Connects to the kv store of a ready node. It first fetches `/routing` to learn whether the store is a sidecar of a
+ * user's state machine, because kv commands then need a prefix.
+ */
 async function connect(call: Call): Promise<KvCalls> {
   const client = clientOf(call.values);
   await client.findReadyNode();
@@ -132,22 +135,23 @@ async function connect(call: Call): Promise<KvCalls> {
   const routing = await client.get('/routing').then(
     (body) => JSON.parse(Buffer.from(body).toString()) as Routing,
     (error: SynodError) => {
-      // The first release has no such path, and no store beside a user's machine.
+      // The first release of Synod has neither `/routing` nor the kv sidecar, so an unknown path is not an error.
       if (error.code !== 'ERR_SYNOD_CONFIG') throw error;
     },
   );
   const host: ByteHost = {
     propose: (key, command) => client.post('/propose', { key, timeout }, command),
     read: (key, query, options) => client.query('/read', { key, consistency: options?.consistency, timeout }, query),
-    // The node routes each key itself.
+    // The node routes each key to its shard, so this client can act as if there were only one shard.
     routing: { shards: 1, byTag: false, isKvBeside: routing?.isKvBeside === true },
   };
   return KvCalls.of(host);
 }
 
 /**
- * Increments a decimal number, as the store does. Returns undefined if the value is not one or the nodes are too old.
- * The caller then tries the original increment command, which uses 8-byte binary numbers.
+ * Increments a value that is stored as decimal text, the format that the store API uses. Returns undefined if the value
+ * has another format or the nodes are too old. The caller then falls back to the older increment command, which uses
+ * 8-byte binary numbers.
  */
 async function addToText(calls: KvCalls, key: string, delta: number): Promise<KvReply | undefined> {
   try {
@@ -187,7 +191,7 @@ const REFUSALS: Readonly<Record<Exclude<KvReply['status'], 'ok'>, string>> = {
   malformed: 'the machine did not understand the command',
 };
 
-/** Decodes a kv reply. Throws ERR_SYNOD_CONFIG if the reply comes from another machine. */
+/** Decodes a kv reply. Throws ERR_SYNOD_CONFIG if the reply comes from a state machine other than kv. */
 function decode(bytes: Uint8Array): KvReply {
   try {
     return kv.decodeReply(bytes);

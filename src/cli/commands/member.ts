@@ -136,7 +136,7 @@ async function runChange(command: Change, args: readonly string[]): Promise<numb
   const before = await statusOf(client);
   const { members, epoch } = before;
   const isMade = command.isMade?.(before, words) === true;
-  // A learner of the pending change is still meant to vote.
+  // A learner is a new voter that is still catching up, so it stays a voter in the requested membership.
   const intended = members.map((member) => ({ ...member, votes: member.votes || member.isLearning === true }));
   const wanted = isMade ? intended : command.change(intended, words, values['standby'] === true);
   if (wanted.length === 0)
@@ -174,7 +174,10 @@ async function runChange(command: Change, args: readonly string[]): Promise<numb
   return EXIT_OK;
 }
 
-/** Requests the change. A new node may have been started a moment ago, so it has until `graceEnd` to answer. */
+/**
+ * Sends the membership change. If it is rejected because a new node does not answer, it is retried until `graceEnd`,
+ * since that node may still be starting.
+ */
 async function requestChange(
   client: HttpClient,
   parameters: Record<string, string | number>,
@@ -249,8 +252,9 @@ function wasRemoved({ removed = [] }: NodeStatus, word = ''): boolean {
 }
 
 /**
- * Handles a node that is named as its own replacement. After an earlier change, this may be a repeated change of
- * address. Otherwise it is an error, because the operator may be trying to repair a lost disk.
+ * Handles `synod member replace` for a node that is named as its own replacement at its current address. If the
+ * membership has changed before, the command may be the retry of an address change, so it only warns. Otherwise it
+ * throws, because the operator may be trying to repair a lost disk this way.
  */
 function wasMoved({ epoch }: NodeStatus, { id }: Member): true {
   const advice =

@@ -42,7 +42,10 @@ export async function runNode(args: readonly string[]): Promise<number> {
   return signal === 'SIGTERM' ? EXIT_OK : EXIT_INTERRUPTED;
 }
 
-/** On Windows, SIGHUP and SIGBREAK are the only notice that the console is closing. */
+/**
+ * The signals that stop the node. SIGHUP and SIGBREAK are included because, on Windows, they are the only notice that
+ * the console is closing.
+ */
 const STOP_SIGNALS: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGBREAK'];
 
 /** Resolves with the first stop signal. A second signal exits the process immediately. */

@@ -51,7 +51,10 @@ export async function runRead(args: readonly string[]): Promise<number> {
   return EXIT_OK;
 }
 
-/** A binary reply is shown in hexadecimal at a terminal, which would otherwise execute its control characters. */
+/**
+ * True for a control character other than newline and tab. A reply that contains one is printed in hexadecimal on a
+ * terminal, which would otherwise interpret it.
+ */
 const isControl = (byte: number): boolean => byte < 0x20 && byte !== 0x0a && byte !== 0x09;
 
 function print(values: FlagValues, reply: Uint8Array): void {

@@ -69,7 +69,7 @@ export async function runRecover(args: readonly string[]): Promise<number> {
     forceNewCluster(directory, { addresses, machine, others, minRevision, isTrial: !isForced, onProgress }),
   );
   if (values['json'] === true) console.log(JSON.stringify({ ok: isForced, ...recovery }));
-  else for (const line of isForced ? told(recovery) : explained(recovery)) console.log(line);
+  else for (const line of isForced ? told(recovery) : dryRunLines(recovery)) console.log(line);
   return isForced ? EXIT_OK : EXIT_NO;
 }
 
@@ -81,7 +81,7 @@ function addressesOf(text: string | undefined): Record<string, string> | undefin
   return Object.fromEntries(members.map((member) => [member.id, formatAddress(member)]));
 }
 
-function explained(recovery: Recovery): string[] {
+function dryRunLines(recovery: Recovery): string[] {
   return [
     ...known(recovery),
     '',

@@ -1,4 +1,7 @@
-/** The demo's view of the cluster: the public API, plus the queries of the audit. */
+/**
+ * Wraps the demo's cluster. Besides the public API, it queries the audit state machine, which records the commands that
+ * it has applied for each client.
+ */
 import { SynodError } from '../../base/errors.ts';
 import type { Histogram } from '../../base/histogram.ts';
 import { LOG_SEGMENT_BYTES, PAYLOAD_BYTES_DEFAULT } from '../../base/limits.ts';
@@ -14,11 +17,16 @@ import type { Kill } from './load.ts';
 import type { DemoOptions } from './options.ts';
 import type { ReplicaReport } from './verify.ts';
 
-/** How long to wait for lanes to open, and for all replicas to reach the same applied slot. */
+/** How long to wait for a client's session to open, and for all replicas to reach the same applied slot. */
 const SETTLE_MS_MAX = 30_000;
-/** The record header and alignment of a command in its lane. */
+/**
+ * The bytes of header and padding that each command adds in its lane, the ring buffer through which it is submitted.
+ */
 const RECORD_BYTES = 24;
-/** Shards differ in speed, so an in-memory log gets this multiple of its even share. */
+/**
+ * Some shards run faster than others, so each in-memory log is sized for this multiple of an even share of the
+ * commands.
+ */
 const UNEVEN = 1.5;
 
 export class DemoCluster {
@@ -28,7 +36,7 @@ export class DemoCluster {
   readonly #shards: number;
   readonly #replicas: number;
   readonly #workers: number;
-  /** One key of each shard. */
+  /** For each shard, one key that belongs to it. These keys route calls to a given shard. */
   readonly #keys: string[];
 
   private constructor(cluster: Cluster, { shards, replicas }: DemoOptions) {
@@ -82,7 +90,10 @@ export class DemoCluster {
     return this.#workerStatus.reduce((sum, { logBytes }) => sum + logBytes, 0);
   }
 
-  /** The mean number of commands that a replica has applied. Even a lagging replica has logged what it has applied. */
+  /**
+   * The number of applied commands, averaged over the replicas. It can be compared with `logBytes`, because even a
+   * lagging replica has logged every command that it has applied.
+   */
   get applied(): number {
     const replicas = this.#cluster.status().shards.flatMap(({ replicas }) => replicas);
     return replicas.reduce((sum, { commands }) => sum + commands, 0) / this.#replicas;
@@ -101,7 +112,7 @@ export class DemoCluster {
     return this.#cluster.shardOf(key);
   }
 
-  /** Opens a lane and waits until its session is open. */
+  /** Opens a lane, the low-level channel for submitting commands to one shard, and waits until its session is open. */
   async openLane(shard: number): Promise<Lane> {
     const lane = this.#cluster.lane(this.#keys[shard] as string);
     const endMs = performance.now() + SETTLE_MS_MAX;
@@ -164,7 +175,7 @@ export class DemoCluster {
     return commands > 0 ? bytes / commands : null;
   }
 
-  /** Returns the highest client number that any machine has seen. */
+  /** Returns the highest client id that the audit state machine of any shard has seen. */
   async highestClient(): Promise<number> {
     let highest = 0;
     for (const key of this.#keys) {
@@ -176,7 +187,8 @@ export class DemoCluster {
 
   /** Returns the report of every replica's machine, once all replicas have applied the same slots. */
   async reports(): Promise<ReplicaReport[]> {
-    // This read returns once the leader has applied everything that may have been acknowledged, even before a restart.
+    // The linearizable reads of this call return only once each leader has applied every command that may have been
+    // acknowledged, including those from before a restart.
     await this.highestClient();
     const endMs = performance.now() + SETTLE_MS_MAX;
     const reports: ReplicaReport[] = [];
@@ -202,7 +214,10 @@ export class DemoCluster {
     }
   }
 
-  /** Returns undefined while the replica's worker is down. */
+  /**
+   * Reads the audit report and the applied watermark of one replica. Returns undefined while the replica's worker is
+   * down.
+   */
   async #reportOf(shard: number, replica: number): Promise<{ applied: number; report: ReplicaReport } | undefined> {
     try {
       const { applied, reply } = await this.#cluster.inspect(shard, replica, reportQuery());
@@ -232,24 +247,26 @@ function laneBytes({ inFlight, shards, payload }: DemoOptions, payloadBytesMax: 
   return Math.min(2 ** 28, 2 ** Math.ceil(Math.log2(needed)));
 }
 
-/** Returns the size of one in-memory log: what its shards may write, rounded up to whole segments. */
+/**
+ * Returns the size of one in-memory log: the most that its shards are expected to write, rounded up to whole segments.
+ */
 function memoryLogBytes({ payload, shards, workers }: DemoOptions, commandsMax: number): number {
   const logs = workers === 'per-group' ? shards : workers;
   const share = Math.min(1, (Math.ceil(shards / logs) / shards) * UNEVEN);
   return Math.ceil(logBytes(commandsMax * share, payload) / LOG_SEGMENT_BYTES) * LOG_SEGMENT_BYTES;
 }
 
-/** What the clients need from the cluster. */
+/** The part of the cluster that `makeClients` needs to create the load clients. */
 export interface ClientCluster {
   shardOf(key: string): number;
-  /** Returns the highest client number that any machine has seen. */
+  /** Returns the highest client id that the audit state machine of any shard has seen. */
   highestClient(): Promise<number>;
   openLane(shard: number): Promise<LoadLane>;
 }
 
 /**
- * Creates one client per shard. Each has its own lane, keys and share of the commands in flight, and a number that no
- * earlier run in the same directory used.
+ * Creates one load client per shard. Each has its own lane for submitting commands, its own keys, and a share of the
+ * in-flight limit. Its client id differs from those of earlier demo runs in the same directory.
  */
 export async function makeClients(
   cluster: ClientCluster,

@@ -28,7 +28,7 @@ const EXIT_OK = 0;
 const EXIT_FAILED = 1;
 const EXIT_USAGE = 2;
 const EXIT_INTERRUPTED = 130;
-/** How long to wait for commands in flight when the load ends, normally and after SIGINT. */
+/** How long to wait for commands in flight when the load ends. The second, shorter limit applies after SIGINT. */
 const DRAIN_MS = 10_000;
 const DRAIN_INTERRUPTED_MS = 1000;
 const BYTES_PER_MB = 1e6;
@@ -71,7 +71,7 @@ async function checkSpace(options: DemoOptions, demand: SpaceDemand): Promise<nu
   return commandsThatFit(needed, demand);
 }
 
-/** The results that are available only while the loaded cluster is open. */
+/** The fields of the result that must be read before the cluster that ran the load is closed. */
 type Conditions = Pick<DemoResult, 'device' | 'durable' | 'native' | 'workers' | 'rssMb'>;
 
 /** One run of the demo, with its open resources and its measurements so far. */
@@ -80,17 +80,20 @@ class DemoRun {
   readonly #directory: ScratchDirectory;
   readonly #commandsMax: number;
   readonly #latency = new Histogram();
-  /** The latencies of the current second, for the live line. */
+  /** The latencies of the current second, for the progress line that is printed once a second. */
   readonly #recent = new Histogram();
   readonly #heap = new HeapMeter();
   #cluster: DemoCluster | undefined;
   #load: DemoLoad | undefined;
   #isInterrupted = false;
   #hasViolations = false;
-  /** True while the live line is on the terminal without a final newline. */
+  /** True while the progress line is on the terminal without a final newline. */
   #isLineOpen = false;
   #acknowledgedBefore = 0;
-  /** The counters before the first command. Later, some commands would be logged but not yet applied. */
+  /**
+   * The baseline for computing log bytes per command. It is taken before the load starts, because under load some
+   * commands are always logged but not yet applied.
+   */
   #unloaded = { applied: 0, logBytes: 0 };
   #steadyFrom = 0;
   #steady = { acknowledged: 0, coordinatorBytes: 0 };
@@ -144,11 +147,11 @@ class DemoRun {
   /** Runs the load until it ends. */
   async #drive(cluster: DemoCluster): Promise<LoadClient[]> {
     const { replicas, shards, durability, seconds, inFlight } = this.#options;
-    this.#say(
+    this.#print(
       `${replicas} replicas x ${shards} shards, ${cluster.workers} workers per replica, log ${cluster.device} ` +
         `(requested: ${durability})`,
     );
-    if (!cluster.durable) this.#say('NOT durable: acknowledged commands are lost if the machine stops');
+    if (!cluster.durable) this.#print('NOT durable: acknowledged commands are lost if the machine stops');
     const clients = await makeClients(cluster, this.#options, this.#recent);
     const plan = { seconds, commandsMax: this.#commandsMax, inFlight, drainMs: DRAIN_MS };
     const load = new DemoLoad(clients, shards, plan, {
@@ -164,19 +167,19 @@ class DemoRun {
     clearInterval(this.#audit);
     this.#latency.merge(this.#recent);
     if (load.seconds < seconds && !this.#isInterrupted) {
-      this.#say(
+      this.#print(
         `the load ended after ${load.seconds.toFixed(1)} s, because there is space for only ` +
           `${count(this.#commandsMax)} commands`,
       );
     }
-    this.#tellFailover(load);
+    this.#printFailover(load);
     return clients;
   }
 
   async #openDashboard(cluster: DemoCluster, clients: readonly LoadClient[]): Promise<void> {
     const inFlight = () => clients.reduce((sum, { ledger }) => sum + ledger.unknown, 0);
     const url = await cluster.show(() => ({ ...this.#figures, inFlight: inFlight() }), this.#directory.path);
-    this.#say(`dashboard: ${url}`);
+    this.#print(`dashboard: ${url}`);
     this.#audit = setInterval(() => {
       cluster.missingOf(clients).then(
         (lost) => {
@@ -198,7 +201,8 @@ class DemoRun {
     this.#steady = { acknowledged: load.acknowledged - this.#steadyFrom, coordinatorBytes };
     const applied = Math.max(1, cluster.applied - this.#unloaded.applied);
     const perCommand = (): number => (cluster.logBytes - this.#unloaded.logBytes) / applied;
-    // Workers update their byte counts when they respond, and a worker that is killed first never does.
+    // The figure is computed twice. Workers refresh their log byte counts when they answer `stopAllocation`, but a
+    // worker that is killed first never answers.
     this.#logBytesPerCommand = perCommand();
     this.#workerBytes = await cluster.stopAllocation();
     this.#logBytesPerCommand = perCommand();
@@ -208,7 +212,7 @@ class DemoRun {
     const led = cluster.leaders.findIndex((leader) => leader !== undefined);
     const kill = this.#isInterrupted ? undefined : cluster.killLeaderOf(led);
     if (kill !== undefined)
-      this.#say(`killing the worker of replica ${kill.replica}, which leads shard ${kill.shards.join(', ')}`);
+      this.#print(`killing the worker of replica ${kill.replica}, which leads shard ${kill.shards.join(', ')}`);
     return kill;
   }
 
@@ -223,11 +227,11 @@ class DemoRun {
     if (!this.#options.json) this.#show(liveLine({ second, opsPerSecond, p50Us, p99Us, leaders: cluster.leaders }));
   }
 
-  #tellFailover({ gaps }: DemoLoad): void {
+  #printFailover({ gaps }: DemoLoad): void {
     for (let shard = 0; shard < this.#options.shards; shard++) {
       const ms = gaps.failoverMs(shard);
       if (ms !== undefined)
-        this.#say(`shard ${shard}: ${ms.toFixed(0)} ms from the kill of its leader to the next acknowledgement`);
+        this.#print(`shard ${shard}: ${ms.toFixed(0)} ms from the kill of its leader to the next acknowledgement`);
     }
   }
 
@@ -236,9 +240,9 @@ class DemoRun {
     const loaded = this.#cluster as DemoCluster;
     let cluster = loaded;
     if (this.#options.durability === 'memory') {
-      this.#say('verifying before closing, because --durability memory keeps nothing on disk');
+      this.#print('verifying before closing, because --durability memory keeps nothing on disk');
     } else {
-      this.#say('closing, reopening from disk, verifying');
+      this.#print('closing, reopening from disk, verifying');
       await cluster.close();
       cluster = await this.#open();
     }
@@ -297,24 +301,27 @@ class DemoRun {
   #interrupt(): void {
     if (this.#isInterrupted) process.exit(EXIT_INTERRUPTED);
     this.#isInterrupted = true;
-    this.#say('interrupted: closing');
+    this.#print('interrupted: closing');
     this.#load?.stop(DRAIN_INTERRUPTED_MS);
   }
 
-  /** Removes the directory, unless it holds the evidence of a violation. The next run removes that. */
+  /**
+   * Removes the demo's directory, unless it holds the evidence of a violation. In that case the next demo run removes
+   * it.
+   */
   async #leaveDirectory(): Promise<void> {
     if (!this.#hasViolations) await this.#directory.remove();
     else console.error(`synod: the logs of this run are kept in ${this.#directory.path}`);
   }
 
-  #say(text: string): void {
+  #print(text: string): void {
     if (this.#options.json) return;
     if (this.#isLineOpen) console.log();
     this.#isLineOpen = false;
     console.log(text);
   }
 
-  /** On a terminal, each live line overwrites the previous one. */
+  /** Prints the progress line. On a terminal, it overwrites the previous one. */
   #show(line: string): void {
     this.#isLineOpen = process.stdout.isTTY;
     if (this.#isLineOpen) process.stdout.write(`\r\x1b[K${line}`);

@@ -14,13 +14,16 @@ const NEVER = -1;
 
 export class GapTracker {
   readonly shards: number;
-  /** The current time in milliseconds, written by the load loop. A number passed as an argument would be boxed. */
+  /**
+   * A one-element array with the current time in milliseconds, written by the load loop. Passing the time as an
+   * argument would allocate a heap number.
+   */
   readonly #now: Float64Array;
   readonly #lastMs: Float64Array;
   readonly #gapMaxMs: Float64Array;
   readonly #failoverMs: Float64Array;
   readonly #isLed: Uint8Array;
-  /** The time of the kill. */
+  /** A one-element array with the time at which the worker was killed, or NEVER. */
   readonly #times = new Float64Array(1).fill(NEVER);
   #armed = false;
 
@@ -42,8 +45,8 @@ export class GapTracker {
   }
 
   /**
-   * Records that the worker has exited and its completions were polled. The next acknowledgement of one of its shards
-   * comes from a new leader.
+   * Records that the killed worker has exited and that all its replies have been read. The next acknowledgement for any
+   * shard that it led therefore comes from a new leader.
    */
   arm(): void {
     assert(this.#times[0] !== NEVER, 'a fail-over begins with a kill');
@@ -94,7 +97,10 @@ export class GapTracker {
     return this.#times[0] !== NEVER && this.failoverMsMax === null;
   }
 
-  /** The longest gap since the kill among the shards that another worker led, or null if there are none. */
+  /**
+   * The longest gap between acknowledgements since the kill, among the shards that the killed worker did not lead. It
+   * is null if there are no such shards or nothing was killed.
+   */
   get otherShardsMaxGapMs(): number | null {
     if (this.#times[0] === NEVER) return null;
     let max = NEVER;

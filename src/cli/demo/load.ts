@@ -1,6 +1,7 @@
 /**
- * Drives all clients from the main thread. It keeps their lanes full, polls them, and yields regularly so that the
- * engine, signals and the live line can run. Halfway through, it has a worker killed.
+ * Drives the demo's load clients from the main thread. It submits commands up to the in-flight limit, polls for
+ * replies, and yields regularly so that the engine, signal handlers and progress output can run. Halfway through, a
+ * leader's worker is killed.
  *
  *   ├─ warm-up ─┤── steady ──┤ kill ── fail-over ── ─┤ drain ┤
  */
@@ -33,28 +34,39 @@ export interface Kill {
 
 export interface LoadPlan {
   seconds: number;
-  /** The load ends early after this many commands, because more would not fit the space that was checked. */
+  /**
+   * The load ends early after this many commands, because more might not fit in the disk space or memory that was
+   * checked at the start.
+   */
   commandsMax: number;
   /** The maximum number of commands in flight over all clients. */
   inFlight: number;
   drainMs: number;
 }
 
-/** After this many consecutive short sleeps, the load waits on a lane. */
+/**
+ * After this many consecutive short blocking sleeps without progress, the load loop waits asynchronously for a reply
+ * instead.
+ */
 const NAPS_MAX = 20;
-/** With fewer commands in flight, latency matters more than throughput, so the load takes no short sleeps. */
+/**
+ * The smallest in-flight limit at which the idle load loop uses short blocking sleeps. Below it, latency matters more
+ * than throughput, so the loop waits for a reply directly.
+ */
 const NAP_IN_FLIGHT_MIN = 1024;
 const WAIT_MS = 20;
 const WARM_UP_SHARE = 0.1;
 const KILL_SHARE = 0.5;
-/** The longest time that the kill waits for the workers' figures. */
+/** The longest time for which killing the worker is delayed while the workers report their allocation measurements. */
 const MEASURED_MS_MAX = 500;
 
 export class DemoLoad {
   readonly gaps: GapTracker;
   /** The measured duration of the load. */
   seconds = 0;
-  /** The commands acknowledged during the load, excluding the drain. */
+  /**
+   * The number of commands acknowledged while the load was running, excluding the final wait for commands in flight.
+   */
   acknowledged = 0;
   readonly #clients: readonly LoadClient[];
   readonly #plan: LoadPlan;
@@ -198,7 +210,10 @@ export class DemoLoad {
     }
   }
 
-  /** Extends the run, which on a busy machine could otherwise end before the fail-over that it should show. */
+  /**
+   * True while the kill or the fail-over after it is still pending. The load is then extended, because on a busy
+   * machine it could otherwise end before the fail-over completes.
+   */
   get #awaitsFailover(): boolean {
     return this.#phase === 'measured' || this.gaps.isFailingOver;
   }
@@ -227,7 +242,10 @@ export class DemoLoad {
     );
   }
 
-  /** Polls what the killed worker had completed, so that any later acknowledgement comes from a new leader. */
+  /**
+   * Reads all replies that the killed worker had already produced, and then starts watching for the fail-over. Any
+   * later acknowledgement for its shards comes from a new leader.
+   */
   #arm(): void {
     this.#isGone = false;
     while (this.#pollAll() > 0);

@@ -22,7 +22,7 @@ export interface DemoOptions {
   payload: number;
   keys: number;
   seconds: number;
-  /** The number of commands in flight over all lanes. */
+  /** The number of commands in flight over all shards. */
   inFlight: number;
   durability: 'auto' | 'dax' | 'direct' | 'buffered' | 'fs' | 'memory';
   /** If undefined, the demo uses its own directory and removes it at exit. */
@@ -33,7 +33,9 @@ export interface DemoOptions {
   help: boolean;
 }
 
-/** Enough for the audit header, the kv header, a key, an expected revision and an 8-byte value. */
+/**
+ * The smallest command size. It fits the audit header, the kv header, a key, an expected revision and an 8-byte value.
+ */
 export const PAYLOAD_BYTES_MIN = 64;
 /** The minimum number of keys per shard: three for puts and swaps, and one counter. */
 export const KEYS_PER_SHARD_MIN = 4;

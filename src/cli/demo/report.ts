@@ -1,4 +1,4 @@
-/** The demo's output: the live line during the load, the summary table and the single line of `--json`. */
+/** The demo's output: the progress line during the load, the summary table, and the single line of `--json`. */
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import type { Histogram } from '../../base/histogram.ts';
@@ -42,7 +42,7 @@ export interface DemoResult {
   duplicated: number;
   digestsEqual: boolean;
   opsPerSecond: number;
-  /** The time from publish to poll of each command. */
+  /** The time in microseconds from submitting a command until its reply is read. */
   latencyUs: LatencyUs;
   /**
    * The time from the kill to the next acknowledgement of the slowest affected shard, or null if nothing was killed.

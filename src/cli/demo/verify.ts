@@ -18,7 +18,9 @@ export interface ClientReport {
 export interface ReplicaReport {
   shard: number;
   replica: number;
-  /** Counts, over all clients, the commands whose number did not follow the previous one. */
+  /**
+   * The number of commands, over all clients, whose request number did not directly follow that client's previous one.
+   */
   outOfOrder: number;
   clients: readonly ClientReport[];
 }
@@ -30,9 +32,12 @@ export interface IssuedBy {
 }
 
 export interface Verdict {
-  /** The acknowledged commands that were not applied: the worst replica for each client, summed over the clients. */
+  /**
+   * The number of acknowledged commands that were not applied. For each client, the replica that lacks the most is
+   * counted.
+   */
   lost: number;
-  /** The applications of commands beyond their first. */
+  /** The number of times that a command was applied again after its first application. */
   duplicated: number;
   /** True if all replicas of each shard agree. */
   digestsEqual: boolean;
@@ -81,7 +86,7 @@ function verifyClient({ shard, client, ledger }: IssuedBy, reports: readonly Rep
   verdict.duplicated += duplicated;
 }
 
-/** Compares one replica's report on a client with that client's ledger. */
+/** Compares what one replica applied for a client with that client's record of issued and acknowledged commands. */
 export function judge(ledger: IssuedLedger, report: Omit<ClientReport, 'client'>): Finding {
   const { acknowledged, issued } = ledger;
   const { count, lastNumber, digest } = report;

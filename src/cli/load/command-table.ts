@@ -1,13 +1,17 @@
 /**
- * The load of the demo, `tune` and the benchmarks for one shard: puts, compare-and-swaps at the last seen revision, and
- * increments, over keys in seeded random order. Of every four keys, three get puts and swaps and one is a counter.
+ * Generates one shard's kv commands for the demo, `synod tune` and the benchmarks. The commands are puts,
+ * compare-and-swaps at the last seen revision, and increments, over keys in seeded random order. Of every four keys,
+ * three get puts and swaps and one is a counter.
  *
- *   templates in sending order ─▶ copy into ring or lane ─▶ reply ─▶ learn the revision of the template's key
+ * The start of each command, up to and including its key, is encoded in advance as a template. To send a command, its
+ * template is copied into the engine's input buffer and padded with filler, so that all commands have the same length.
+ *
+ *   next template ─▶ copy into the input buffer ─▶ reply ─▶ store the key's new revision in its swap template
  *
  *   command   [client, number] | op, key length | [revision or delta] | key | value or filler
  *
- * A template holds the start of a command, and filler brings every command to the same length. Templates are sent in
- * memory order, so that the load has no more cache misses than a caller that has just built its command.
+ * The templates are stored in the order in which they are sent. Reading them sequentially causes no more cache misses
+ * than a real caller has with a command that it has just built.
  * @hot
  */
 import { assert } from '../../base/assert.ts';
@@ -40,13 +44,19 @@ const FILLER = 0x5a5a5a5a;
 export interface MixOptions {
   payloadBytes: number;
   seed: number;
-  /** With 1, the default, puts, swaps and increments are 3 : 3 : 2. With 2, they are 2 : 1 : 1. */
+  /**
+   * The number of puts per compare-and-swap. With 1, the default, the ratio of puts, swaps and increments is 3 : 3 : 2.
+   * With 2, it is 2 : 1 : 1.
+   */
   putsPerSwap?: number;
-  /** If set, each command starts with this client id and its number, for machine/kv/audit. */
+  /**
+   * If set, each command starts with this client id and a request number, which the audit state machine
+   * (machine/kv/audit) records.
+   */
   auditedClient?: number;
 }
 
-/** The same commands as separate byte arrays, for the promise API. */
+/** Load commands and queries as separate byte arrays, for benchmarks that call `propose` and `read`. */
 export interface PromiseCommands {
   keys: string[];
   commands: Uint8Array[];
@@ -56,7 +66,7 @@ export interface PromiseCommands {
 export class EncodedCommands implements LoadMix {
   readonly payloadBytes: number;
   readonly firstKey: string;
-  /** Stays 0 unless the load is audited. */
+  /** An order-sensitive digest of all commands encoded so far. It stays 0 unless `auditedClient` is set. */
   digest = 0;
   failed = 0;
   /** The compare-and-swaps that succeeded. `conflicts` counts those that found another revision. */
@@ -67,9 +77,16 @@ export class EncodedCommands implements LoadMix {
   /** The length of a command in words, without the audit header. */
   readonly #commandWords: number;
   readonly #templates: Int32Array;
-  /** For each template, the word that holds the expected revision in its key's swap. Counters use a spare template. */
+  /**
+   * For each pre-encoded command, the index in `#templates` at which to store the revision from its reply. That word is
+   * the expected revision of the same key's compare-and-swap. Counter keys have no compare-and-swap, so they point to
+   * an unused entry.
+   */
   readonly #revisionAt: Int32Array;
-  /** The templates of the last command sent and the last reply received. Replies arrive in the order of the commands. */
+  /**
+   * The indexes in `#templates` of the last command sent and of the last command answered. Replies arrive in the order
+   * of the commands.
+   */
   #template = 0;
   #learned = 0;
 
@@ -139,7 +156,10 @@ export class EncodedCommands implements LoadMix {
     this.#template = this.#template + 1 === this.#revisionAt.length ? 0 : this.#template + 1;
   }
 
-  /** Writes the current command at word `to`. In an audited load, every value depends on all earlier commands. */
+  /**
+   * Writes the current command into `words` at index `to`. If the load is audited, the filler includes the running
+   * digest, so every value depends on all earlier commands.
+   */
   write(words: Int32Array, to: number): void {
     const templates = this.#templates;
     const from = this.#template * TEMPLATE_WORDS;
@@ -167,7 +187,10 @@ export class EncodedCommands implements LoadMix {
     templates[at + 1] = wordAt(bytes, offset + KV_REPLY_REVISION_BYTE + 4);
   }
 
-  /** Returns a put or an increment and a get for each key of these tables, alternating between the shards. */
+  /**
+   * Returns one write and one get for each key of these tables, alternating between the shards. The write is an
+   * increment for a counter key, and otherwise a put.
+   */
   static toPromiseCommands(tables: readonly EncodedCommands[]): PromiseCommands {
     const result: PromiseCommands = { keys: [], commands: [], queries: [] };
     const decoder = new TextDecoder();

@@ -1,6 +1,7 @@
 /**
- * The load loop shared by the demo, the bench and `synod tune`. It keeps one lane per shard full from this thread, and
- * yields to the event loop between turns.
+ * The load loop shared by the demo, the benchmarks and `synod tune`. Each shard has one lane, a ring buffer for
+ * submitting commands. A pass reads the replies of every lane and refills it. A turn repeats passes for a few
+ * milliseconds, and then yields to the event loop.
  *
  *   pass, pass, … (poll and fill each lane) ── no progress: short sleep ── end of the turn: setImmediate
  */
@@ -10,11 +11,17 @@ import { IssuedLedger } from './issued-ledger.ts';
 import { LoadClient, type LoadMix } from './load-client.ts';
 
 const START_MS_MAX = 30_000;
-/** The longest time between two iterations of the event loop. */
+/** The longest time for which the load loop runs without yielding to the event loop. */
 const TURN_MS = 4;
-/** A short blocking sleep gives the processor to the workers without allocating a promise. */
+/**
+ * How long the load loop sleeps when it made no progress. A blocking sleep frees the processor for the workers without
+ * allocating a promise.
+ */
 const NAP_MS = 0.1;
-/** The maximum number of commands per lane and pass, so that the other lanes do not wait long. */
+/**
+ * The maximum number of commands to submit or poll for one shard before moving on to the next, so that no shard waits
+ * long.
+ */
 export const PASS_COMMANDS = 1024;
 
 const nap = new Int32Array(new SharedArrayBuffer(4));
@@ -24,7 +31,7 @@ export interface LoadClock {
   now(): number;
 }
 
-/** Makes passes over the lanes for as long as the event loop can wait. */
+/** Calls a `pass` function repeatedly in time slices (turns) that are short enough not to starve the event loop. */
 export class Turns {
   readonly #pass: () => number;
   readonly #napsMax: number;
@@ -38,12 +45,15 @@ export class Turns {
     this.#clock = clock;
   }
 
-  /** True if `napsMax` sleeps brought no progress. The caller should then wait on a lane. */
+  /**
+   * True if `napsMax` consecutive short sleeps brought no progress. The caller should then wait asynchronously for a
+   * reply.
+   */
   get isStalled(): boolean {
     return this.#idlePasses > this.#napsMax;
   }
 
-  /** Runs one turn, which ends no later than `latestMs`, and returns the current time. */
+  /** Calls `pass` repeatedly for one time slice, which ends no later than `latestMs`. Returns the current time. */
   take(latestMs = Number.POSITIVE_INFINITY): number {
     const endMs = Math.min(latestMs, this.#clock.now() + TURN_MS);
     for (;;) {
@@ -55,7 +65,10 @@ export class Turns {
   }
 }
 
-/** Creates one client per shard, each with its own lane and its share of the commands in flight. */
+/**
+ * Creates one load client per shard. Each has its own lane for submitting commands, and an equal share of the in-flight
+ * limit.
+ */
 export function makeClients(
   handle: Pick<Cluster, 'lane'>,
   mixes: readonly (LoadMix & { readonly firstKey: string })[],
@@ -69,7 +82,7 @@ export function makeClients(
   );
 }
 
-/** Keeps the lanes full for `ms`, and returns the number of completions. */
+/** Submits as many commands as the clients allow for `ms` milliseconds, and returns the number that completed. */
 export async function drive(clients: readonly LoadClient[], ms: number): Promise<number> {
   const before = completedBy(clients);
   const end = performance.now() + ms;

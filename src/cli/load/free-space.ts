@@ -1,7 +1,7 @@
 /**
- * Checks the space for a run before it starts. The estimate assumes that no log is truncated, so that every command
- * stays on the disk, or in the memory, of every replica. The same estimate limits the number of commands, so a run
- * cannot use more than was checked.
+ * Checks before a demo or tuning run that its logs will fit on the disk or in memory. The estimate assumes that no log
+ * is truncated, so that every replica keeps every command. The same estimate limits the number of commands, so a run
+ * cannot use more space than was checked.
  */
 import { existsSync } from 'node:fs';
 import { statfs } from 'node:fs/promises';
@@ -9,11 +9,17 @@ import { freemem } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import { LOG_SEGMENT_BYTES } from '../../base/limits.ts';
 
-/** The assumed command rate. A faster machine ends its load early. */
+/**
+ * The command rate that the space estimate assumes. On a faster machine, the load reaches its command limit and ends
+ * early.
+ */
 const COMMANDS_PER_SECOND_MAX = 1_000_000;
 /** The assumed maximum write rate of all logs together, whatever the size of the commands. */
 const BYTES_PER_SECOND_MAX = 1_500_000_000;
-/** The record header and alignment, plus a share of batch headers and block padding. */
+/**
+ * The estimated log bytes per command beyond its payload: its record header and alignment, plus its share of batch
+ * headers and padding to disk blocks.
+ */
 const OVERHEAD_BYTES = 48;
 /** The number of preallocated segments per log. */
 const SEGMENTS_AHEAD = 4;

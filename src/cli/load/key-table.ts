@@ -14,7 +14,7 @@ export interface KeyTable {
   bytes: Uint8Array;
   /** The same memory as words. */
   words: Int32Array;
-  /** One of the keys, for `cluster.lane(key)`. */
+  /** The first key of the table. Callers pass it to `cluster.lane(key)` to select this shard. */
   first: string;
 }
 

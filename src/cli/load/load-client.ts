@@ -1,6 +1,7 @@
 /**
- * One client of a load, with one lane and one session. It encodes commands directly into the lane, records what it
- * issued in its ledger, and times each command from publish to poll.
+ * One client of the load generator. It has one session and one lane, the shared-memory ring buffer through which
+ * commands are submitted. It encodes commands directly into that buffer, records them in an `IssuedLedger`, and times
+ * each from its submission until its reply is read.
  *
  *   fill   claim ─▶ encode ─▶ ledger.issue ─▶ … ─▶ record the time, publish
  *   poll   ledger.acknowledge ─▶ learn the revision ─▶ record the latency
@@ -10,10 +11,13 @@ import { assert } from '../../base/assert.ts';
 import type { Histogram } from '../../base/histogram.ts';
 import type { IssuedLedger } from './issued-ledger.ts';
 
-/** `status` is one of REPLY_* in platform/memory/layout. */
+/** Receives the reply to request `number`. `status` is one of REPLY_* in platform/memory/layout. */
 export type OnCompleted = (number: number, status: number, bytes: Uint8Array, offset: number, length: number) => void;
 
-/** The part of the engine's Lane that the load uses. */
+/**
+ * The part of the engine's `Lane`, its low-level API for submitting commands to one shard, that the load generator
+ * uses.
+ */
 export interface LoadLane {
   readonly memory: Uint8Array;
   readonly words: Int32Array;
@@ -29,7 +33,7 @@ export interface LoadMix {
   readonly payloadBytes: number;
   /** An order-sensitive digest of everything encoded so far. */
   readonly digest: number;
-  /** Counts the replies that no command of the mix should get. */
+  /** The number of replies with an unexpected status or length. */
   readonly failed: number;
   /** Writes command `number` at byte `offset`. */
   encode(bytes: Uint8Array, words: Int32Array, offset: number, number: number): void;
@@ -41,7 +45,7 @@ const STATUS_OK = 0;
 const US_PER_MS = 1000;
 
 export class LoadClient {
-  /** Identifies the client to the machine. */
+  /** The id under which the audit state machine records this client's commands. */
   readonly id: number;
   readonly lane: LoadLane;
   readonly shard: number;
@@ -49,12 +53,15 @@ export class LoadClient {
   /** Counts the completions whose status was not OK. `refusedStatus` is the last such status. */
   refused = 0;
   refusedStatus = STATUS_OK;
-  /** Counts the completions whose number was not the next one. */
+  /** The number of replies that did not arrive in request order. */
   outOfOrder = 0;
   readonly #mix: LoadMix;
   readonly #latency: Histogram;
   readonly #inFlightMax: number;
-  /** The publish time in milliseconds of each command in flight, by request number. */
+  /**
+   * The time in milliseconds at which each command in flight was submitted, indexed by request number modulo the
+   * array's length.
+   */
   readonly #publishedMs: Float64Array;
   readonly #mask: number;
   readonly #onCompleted: OnCompleted;
@@ -113,7 +120,10 @@ export class LoadClient {
     return count;
   }
 
-  /** Records latencies. Commands that were published together and polled together are recorded in one call. */
+  /**
+   * Records the latencies of the `count` commands that just completed. Commands that were submitted at the same time
+   * share one histogram update.
+   */
   #time(first: number, count: number): void {
     const now = performance.now();
     const times = this.#publishedMs;

@@ -54,7 +54,10 @@ function headOf(deployment: Deployment): string {
 `;
 }
 
-/** The pods share one template, so each sees the files of all. A per-pod subPath mount would never be renewed. */
+/**
+ * Returns the certificate and key files of all nodes. Every pod sees all of them, because the pods share one pod
+ * template. Mounting only a pod's own files with subPath would keep them from being updated on renewal.
+ */
 function tlsFilesOf(deployment: Deployment): string[] {
   return ['ca.pem', ...allIdsOf(deployment).flatMap((id) => [`node-${id}.pem`, `node-${id}-key.pem`])];
 }
@@ -64,7 +67,10 @@ const labelsOf = ({ name }: Deployment): Record<string, string> => ({
   'app.kubernetes.io/instance': name,
 });
 
-/** Peers must find each other in order to become ready, so their names are published regardless of readiness. */
+/**
+ * Returns the headless Service for traffic between nodes. It publishes the pods' DNS names even before they are ready,
+ * because nodes must find each other in order to become ready.
+ */
 function peersOf(deployment: Deployment): Service {
   return {
     apiVersion: 'v1',
@@ -159,8 +165,8 @@ function podOf(deployment: Deployment): PodSpec {
 }
 
 /**
- * Starts the node that belongs to the pod's ordinal. SYNOD_MEMBERS always lists just the founders, because the cluster's
- * identity is derived from them; a later node adds its own address.
+ * Returns the shell script that starts the node for the pod's ordinal. SYNOD_MEMBERS always lists only the founding
+ * nodes, because the cluster's identity is derived from them. A node that joined later appends its own address.
  */
 function startScriptOf(deployment: Deployment): string {
   const { name, nodes, rejoin } = deployment;
@@ -204,7 +210,8 @@ function containerOf(deployment: Deployment): Container {
       { name: 'client', containerPort: CLIENT_PORT },
       { name: 'monitor', containerPort: MONITOR_PORT },
     ],
-    // A pod without a quorum is unready but live, because restarting it would not bring the others back.
+    // A pod without a quorum fails the readiness probe but passes the liveness probe, because restarting it would not
+    // bring the other nodes back.
     readinessProbe: probe('/readyz', { failureThreshold: 2 }),
     livenessProbe: probe('/healthz', { initialDelaySeconds: 60, failureThreshold: 6 }),
     securityContext: {

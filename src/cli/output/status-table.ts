@@ -1,6 +1,6 @@
 /** Formats the status of a node or cluster as tables. */
 
-/** The fields that the tables show. `--json` prints the rest. */
+/** The status fields that the tables show. The other fields are printed only with `--json`. */
 export interface ShownStatus {
   id?: number;
   durability?: string;
@@ -59,7 +59,10 @@ function workerRows(workers: NonNullable<ShownStatus['workers']>): string[][] {
   return [['replica', 'worker', 'thread', 'device', 'durable', 'restarts'], ...rows];
 }
 
-/** `reason` describes the last closed connection, so it is shown only while the link is not up. */
+/**
+ * Returns the table rows for the links to other nodes. A link's `reason` explains why its last connection closed, so it
+ * is shown only while the link is not up.
+ */
 function linkRows(links: NonNullable<ShownStatus['links']>): string[][] {
   const rows = links.map(({ node, state, transport = '-', rttUs = 0, reason = '' }) =>
     state === 'up'

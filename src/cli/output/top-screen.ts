@@ -6,7 +6,7 @@ const SIGNS = { ok: '✓', wait: '…', warn: '!', bad: '✕' };
 const BARS = '▁▂▃▄▅▆▇█';
 const NAME_WIDTH = 14;
 const FIGURES_WIDTH = 38;
-/** Colors from the 16 that every terminal supports. */
+/** The ANSI color code of each health level, chosen from the 16 colors that every terminal supports. */
 const INK = { ok: 36, wait: 90, warn: 33, bad: 31 } as const;
 
 export interface ScreenOptions {
@@ -71,7 +71,8 @@ function rowOf(node: MemberOverview, index: number, { leaders }: Overview, width
 }
 
 /**
- * Draws one cell per shard or run of adjacent shards: full if this node leads all of them, and half if it leads some.
+ * Draws which shards a node leads, with one character per shard or group of adjacent shards. The character is solid if
+ * the node leads the whole group, and shaded if it leads part of it.
  */
 function mapOf(leaders: string, own: string, mapWidth: number): string {
   const size = Math.max(1, Math.ceil(leaders.length / Math.max(1, mapWidth)));

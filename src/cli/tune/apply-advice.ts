@@ -1,4 +1,7 @@
-/** For `synod tune --directory`: the steps that give an existing cluster the advised shards and workers. */
+/**
+ * Builds the instructions that `synod tune --directory` prints for changing an existing cluster to the recommended
+ * numbers of shards and workers.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { readJson } from '../../storage/datadir/files.ts';
@@ -12,9 +15,12 @@ export interface ExistingCluster {
   directory: string;
   kind: keyof typeof FILES;
   shards: number;
-  /** Infinity before the first start, which creates as many logs as there are workers. */
+  /**
+   * The number of write-ahead logs, which limits the number of workers. It is Infinity before the first start, which
+   * creates one log per worker.
+   */
   logs: number;
-  /** The state is that of a user machine which is not store-backed. */
+  /** True if the directory holds the state of a user-defined state machine that is not backed by the kv store. */
   hasUserMachine: boolean;
 }
 

@@ -29,7 +29,10 @@ export interface Found {
   noisePercent: number;
 }
 
-/** A smaller gain counts as noise. The threshold rises if two trials of the same settings differ by more. */
+/**
+ * The throughput ratio by which a new value must beat the best settings; a smaller gain counts as noise. The search
+ * raises this threshold if two trials of the same settings differ by more.
+ */
 const GAIN_MIN = 1.08;
 const PERCENT = 100;
 
@@ -59,7 +62,7 @@ export function* search(first: Tuning, choices: readonly Choice[]): Generator<Tu
   return { best, reasons, noisePercent: Math.round((gainMin - 1) * PERCENT) };
 }
 
-/** A worker without a shard would have nothing to do. */
+/** False for settings with more workers than shards, because a worker without a shard would have nothing to do. */
 function isPossible({ workers, shards }: Tuning): boolean {
   return workers <= shards;
 }

@@ -17,7 +17,10 @@ export interface Sized {
 }
 
 export interface Size {
-  /** The workers, their flushers, the transport worker and the application thread. */
+  /**
+   * The number of busy threads: the workers, one log flusher per worker, the transport worker and the application
+   * thread.
+   */
   threads: number;
   memoryBytes: number;
   diskBytes: number;
@@ -26,12 +29,15 @@ export interface Size {
 /** The base memory of the Node.js process, and of each thread that runs JavaScript. */
 const PROCESS_BYTES = 60e6;
 const THREAD_BYTES = 25e6;
-/** A growing state doubles its memory from time to time, so on average it holds this much more than it uses. */
+/**
+ * The average ratio of allocated to used state memory. A growing state machine doubles its allocation whenever it runs
+ * out.
+ */
 const GROWTH = 1.5;
 /** The log written between two snapshots, as a multiple of `snapshotLogBytes`. */
 const INTERVAL = 1.5;
-/** The retained snapshots, and one that is being written or received. */
-const IMAGES = SNAPSHOTS_KEPT + 1;
+/** The number of snapshots on disk: the retained ones, plus one that is being written or received. */
+const SNAPSHOTS_ON_DISK = SNAPSHOTS_KEPT + 1;
 const SEGMENTS_AHEAD = 2;
 
 export function sizeOf({ members, workers, keys, bytesPerKey, snapshotLogBytes }: Sized): Size {
@@ -41,6 +47,6 @@ export function sizeOf({ members, workers, keys, bytesPerKey, snapshotLogBytes }
   return {
     threads: 2 * workers + 2,
     memoryBytes: PROCESS_BYTES + state * GROWTH + workers * (THREAD_BYTES + ENTRY_CHUNKS * LOG_SEGMENT_BYTES + rings),
-    diskBytes: IMAGES * state + workers * log,
+    diskBytes: SNAPSHOTS_ON_DISK * state + workers * log,
   };
 }

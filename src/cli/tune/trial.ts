@@ -33,9 +33,12 @@ const WARM_SHARE = 0.25;
 const LANE_BYTES = 1 << 22;
 const US_PER_MS = 1000;
 const SNAPSHOT_MS_MAX = 5000;
-const LOOK_MS = 20;
+const POLL_MS = 20;
 
-/** If `measureState` is set, the result includes `bytesPerKey`. */
+/**
+ * Runs a cluster under load and measures it for `ms` milliseconds. If `measureState` is set, the result includes
+ * `bytesPerKey`.
+ */
 export async function runTrial(
   { shards, ...tuning }: Tuning,
   load: Load,
@@ -79,7 +82,7 @@ async function stateBytes(cluster: Cluster, keys: number): Promise<number | null
   const end = performance.now() + SNAPSHOT_MS_MAX;
   while (sizes().includes(0)) {
     if (performance.now() > end) return null;
-    await pause(LOOK_MS);
+    await pause(POLL_MS);
   }
   return sizes().reduce((sum, bytes) => sum + bytes, 0) / keys;
 }

@@ -1,4 +1,7 @@
-/** Renders the overviews on the page. Fixed elements are created once and then only updated. */
+/**
+ * The dashboard's entry point. It renders each cluster overview that the node sends. Fixed elements are created once
+ * and then only updated.
+ */
 import type { Overview } from '../monitor/overview.ts';
 import { byId, element, fill, inside, setSign } from './dom.ts';
 import { ago, clock, hour, milliseconds, short, whole, ZONE } from './format.ts';
@@ -45,7 +48,7 @@ function show(): void {
   showStages(now);
 }
 
-/** Creates the elements that change only with the members. */
+/** Creates the page elements that need to be rebuilt only when the cluster's membership changes. */
 function build(now: Overview): void {
   buildNodes(now, show);
   buildStages();
@@ -119,7 +122,10 @@ function describeProblem({ level, what, why, where, command }: Overview['problem
   return item;
 }
 
-/** The clipboard API works only on HTTPS and localhost, whereas a selection can be copied anywhere. */
+/**
+ * Creates a button that selects and copies the text of `code`. It avoids the clipboard API, which works only on HTTPS
+ * and localhost.
+ */
 function copyButton(code: HTMLElement): HTMLButtonElement {
   const button = element('button', { type: 'button', textContent: 'Copy' });
   button.addEventListener('click', () => {
@@ -163,7 +169,10 @@ interface Shown {
   p99: readonly (number | null)[];
 }
 
-/** Shows the figures of the second under the cursor, or the current ones. */
+/**
+ * Shows the throughput and latency of the second that the user points at in the plots, or the current values if none is
+ * selected.
+ */
 function readMoment(now: Overview, { seconds, from, rate, p99 }: Shown): void {
   const { cursor } = state;
   const input = byId<HTMLInputElement>('moment');

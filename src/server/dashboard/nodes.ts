@@ -112,7 +112,7 @@ function explainMap(now: Overview, selected: number | undefined): void {
   fill('shard-says', selected === undefined ? '' : says);
 }
 
-/** Labels each button with its exact effect, so that it needs no confirmation. */
+/** Labels each fault injection button with its exact effect, so that a click needs no confirmation. */
 function nameOrders(now: Overview, selected: number | undefined): void {
   const { leaders } = state;
   const leads = (index: number): number => leaders.filter((leader) => leader === index).length;
@@ -138,7 +138,10 @@ function nameOrders(now: Overview, selected: number | undefined): void {
   );
 }
 
-/** The button disconnects the two members that lead the most shards, or reconnects a cut link. */
+/**
+ * Sets up the button that disconnects the two members that lead the most shards. If a link is already cut, the button
+ * reconnects that link instead.
+ */
 function nameCut({ nodes }: Overview, leads: (index: number) => number): void {
   const cut = nodes.findIndex(({ unlinked }) => unlinked.length > 0);
   const other = nodes[cut]?.unlinked[0];

@@ -7,7 +7,7 @@ const SVG = 'http://www.w3.org/2000/svg';
 const CHARACTER_PX = 7;
 
 export interface Mark {
-  /** The position on the axis, from 0 to 1. */
+  /** The position of the event marker on the time axis, from 0 (left) to 1 (right). */
   x: number;
   text: string;
   level: string;
@@ -76,7 +76,7 @@ export function drawLine(svg: SVGElement, { values, top, label, marks, cursor, h
   }
 }
 
-/** Labels the newest marks first, and older ones only if there is space. */
+/** Draws a vertical line for each event. The newest events are labeled first, and older ones only if there is space. */
 function drawMarks(
   svg: SVGElement,
   { marks, width, height, hasWords }: Pick<Line, 'marks' | 'hasWords'> & { width: number; height: number },

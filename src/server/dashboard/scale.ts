@@ -1,9 +1,11 @@
-/** Fits values and shards into the available space. */
+/**
+ * Computes the scales of the dashboard's plots: the upper limit of a value axis, and the number of shards per column.
+ */
 const SCALE_STEPS = [1, 1.5, 2, 3, 4, 5, 6, 8, 10];
 
 /**
- * Returns a round upper limit for the axis. It grows at once and shrinks late, so that the plot does not keep
- * rescaling.
+ * Returns a round upper limit for the value axis. The previous limit, `before`, is kept until the values exceed it or
+ * fall below about half of it, so that the plot does not keep rescaling.
  */
 export function scaleFor(values: readonly (number | null)[], before = 0): number {
   const most = values.reduce<number>((max, value) => Math.max(max, value ?? 0), 0) * 1.08 || 1;

@@ -13,7 +13,7 @@ export interface PageState {
   movedAt: Map<number, number>;
   /** When the connection was lost. */
   goneAt: number | undefined;
-  /** The second that is selected in the plots; undefined for the present. */
+  /** The index of the second that the user points at in the plots. If undefined, the page shows the current values. */
   cursor: number | undefined;
 }
 
@@ -26,7 +26,10 @@ export const state: PageState = {
   cursor: undefined,
 };
 
-/** Stores one value per second. The worst of several updates is kept, so that a short dip stays visible. */
+/**
+ * Records a new overview in the page's state. The history keeps the lowest rate and the highest p99 of each second, so
+ * that a short dip stays visible.
+ */
 export function remember(overview: Overview): void {
   const { past, movedAt } = state;
   if (past.rate.length === 0) past.from = Math.floor(overview.at / 1000) * 1000;

@@ -21,7 +21,7 @@ export class Authorizer {
   readonly #cluster: string;
   readonly #tokens: ReadonlyMap<string, AccessEntry>;
   readonly #certificates: ReadonlyMap<string, AccessEntry>;
-  /** The certificate of a connection is parsed once. */
+  /** Caches the DNS names in each connection's client certificate, so that the certificate is parsed only once. */
   readonly #names = new WeakMap<Socket, readonly string[]>();
 
   /** `cluster` is the cluster's name as it appears in the certificates of its nodes. */
@@ -54,7 +54,7 @@ export class Authorizer {
     const known = names.map((name) => this.#certificates.get(name)).find((entry) => entry !== undefined);
     if (known !== undefined) return known;
     const node = names.find((name) => this.#isNode(name));
-    // A node's private key already allows more than any role does.
+    // A node certificate gets the highest role, because a node's private key already allows more than any role does.
     if (node !== undefined) return { name: node, role: 'operate' };
     if (names.length > 0)
       throw new AccessDenied(401, 'certificate', `The certificate of ${names.join(', ')} is not in client.access.`);
@@ -86,12 +86,15 @@ export function bearerTokenOf({ headers: { authorization } }: IncomingMessage): 
   return authorization === undefined ? undefined : (/^Bearer +(\S+) *$/i.exec(authorization)?.[1] ?? '');
 }
 
-/** Tokens are long and random, so one round of hashing is enough to hide them. */
+/** Returns the SHA-256 digest of a token. Tokens are long and random, so they need no slow password hash. */
 export function digestOf(token: string): string {
   return createHash('sha256').update(token).digest('hex');
 }
 
-/** A resumed TLS session counts as authorized even without a certificate, so only the names can identify a client. */
+/**
+ * Returns the DNS names in the client's verified certificate, or an empty list. `authorized` alone does not identify a
+ * client, because Node.js also sets it for a resumed TLS session without a certificate.
+ */
 function namesOf(socket: Socket): readonly string[] {
   const { authorized, getPeerCertificate } = socket as Partial<TLSSocket>;
   if (authorized !== true || getPeerCertificate === undefined) return [];

@@ -1,7 +1,7 @@
 /**
- * Bounds the connections that have no request in progress. At the limit, the connection that has been idle longest is
- * closed and the new one is accepted, so silent peers cannot lock out probes. The server bounds busy connections
- * through its limits on calls and streams.
+ * Limits the number of HTTP connections that have no request in progress. At the limit, the connection that has been
+ * idle longest is closed and the new one is accepted, so silent peers cannot lock out health probes. Busy connections
+ * are bounded by the server's limits on calls and streams.
  */
 import type { Socket } from 'node:net';
 
@@ -20,7 +20,7 @@ export class Connections {
   evicted = 0;
   readonly #byAddress = new Map<string, Connection>();
   readonly #bySocket = new WeakMap<Socket, Connection>();
-  /** In the order in which they became idle. */
+  /** The connections without a request in progress, in the order in which they became idle. */
   readonly #idle = new Set<Connection>();
 
   add(socket: Socket): void {
@@ -31,7 +31,7 @@ export class Connections {
       if (this.#byAddress.get(address) === connection) this.#byAddress.delete(address);
       this.#idle.delete(connection);
     });
-    this.#rest(connection);
+    this.#markIdle(connection);
   }
 
   beginRequest(socket: Socket): void {
@@ -46,15 +46,15 @@ export class Connections {
     const connection = this.#bySocket.get(socket);
     if (connection === undefined) return;
     connection.requests -= 1;
-    if (connection.requests === 0 && !connection.socket.destroyed) this.#rest(connection);
+    if (connection.requests === 0 && !connection.socket.destroyed) this.#markIdle(connection);
   }
 
-  /** Exempts an upgraded connection from eviction. */
+  /** Keeps a connection that was upgraded from HTTP to RESP from ever being closed as idle. */
   detach(socket: Socket): void {
     this.beginRequest(socket);
   }
 
-  #rest(connection: Connection): void {
+  #markIdle(connection: Connection): void {
     this.#idle.add(connection);
     if (this.#idle.size <= IDLE_CONNECTIONS_MAX) return;
     const [oldest] = this.#idle;

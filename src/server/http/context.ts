@@ -21,10 +21,12 @@ export interface ClientTarget {
   read(key: string, query: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
   session?: OpenSession;
   status(): TargetStatus;
-  /** `gate` is set if the machine was made by `defineMachine`. */
+  /**
+   * `gate` validates payloads before they are submitted. It is set if the state machine was made by `defineMachine`.
+   */
   readonly rollout?: { readonly gate: PayloadGate | undefined } | undefined;
   shardOf(key: string): number;
-  /** A promise until a new node has met its peers. */
+  /** How keys map to shards. On a new node, this is a promise until the node has first connected to its peers. */
   readonly routing: Routing | Promise<Routing>;
   /** The monitor's latest overview, if there is a monitor. */
   readonly overview?: object | undefined;
@@ -35,19 +37,22 @@ export interface ClientTarget {
   snapshot(shard: number): void;
   /** Yields a backup of all shards in parts. */
   backupParts(options: { timeout: number; signal: AbortSignal }): AsyncGenerator<Uint8Array>;
-  /** Undefined for an in-process cluster. */
+  /** Replaces the cluster's members. An in-process cluster does not have this method. */
   changeMembers?(
     members: string,
     options: { standbys: readonly number[]; epoch: number | undefined; timeout: number },
   ): Promise<void>;
 }
 
-/** Checks a payload before it reaches the log, and returns the bytes to send (machine/command-gate). */
+/** Validates a command or query before it is submitted, and returns the bytes to submit (machine/command-gate). */
 interface PayloadGate {
   admit(payload: Uint8Array, isCommand: boolean, to: { key?: string; isShardOf(key: string): boolean }): Uint8Array;
 }
 
-/** Passes a payload for the shard of `key` through the target's gate, if it has one. */
+/**
+ * Validates a command or query for the shard of `key`, and returns the bytes to submit. If the target has no
+ * `PayloadGate`, the payload is returned unchanged.
+ */
 export function admit(target: ClientTarget, key: string, payload: Uint8Array, isCommand: boolean): Uint8Array {
   const isShardOf = (other: string): boolean => target.shardOf(other) === target.shardOf(key);
   return target.rollout?.gate?.admit(payload, isCommand, { key, isShardOf }) ?? payload;
@@ -56,7 +61,8 @@ export function admit(target: ClientTarget, key: string, payload: Uint8Array, is
 /** The fields that the status of a cluster and that of a node have in common. */
 export interface TargetStatus {
   /**
-   * Set on a node. Node ids start at 1, so `leader` 0 means none. In a cluster, replicas start at 0 and -1 means none.
+   * The node's id; undefined for an in-process cluster. Node ids start at 1, so a node reports a shard without a leader
+   * as `leader: 0`. Replica indexes start at 0, so an in-process cluster reports it as `leader: -1`.
    */
   id?: number;
   /** Shards in which a node should vote but does not yet. */

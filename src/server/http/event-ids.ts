@@ -1,11 +1,11 @@
 /**
  * The ids of server-sent events. An id is normally the watch's cursor, which has one position per shard. With hundreds
- * of shards that would exceed the header limits of proxies, so the positions are stored in the cluster, where every node
- * can read them, and the id holds only those that have moved since.
+ * of shards, such an id would exceed the header limits of proxies. A long cursor is therefore stored as records in the
+ * kv store, where every node can read it, and the id holds only the positions that have changed since.
  *
  *   ~<stream>.<first>.<end>,7:120.0,912:33.0      records first to end - 1 of the stream, then these positions
  *
- * The first records hold a whole cursor, and each later one the positions that no longer fitted the id.
+ * The first records hold a whole cursor. Each later record holds changed positions that no longer fitted in the id.
  */
 import { randomBytes } from 'node:crypto';
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
@@ -16,31 +16,46 @@ import { KvCalls } from '../../client/store/kv-calls.ts';
 import { StoreHandle } from '../../client/store/store.ts';
 import type { ClientTarget } from './context.ts';
 
-/** Half of what nginx and this endpoint accept in a header. */
+/**
+ * The longest cursor that is sent as an event id directly. This is half of what nginx and this endpoint accept in a
+ * header.
+ */
 const PLAIN_LENGTH_MAX = 4096;
-/** A position takes at most 33 characters, and usually 10 to 15. */
+/**
+ * The maximum number of changed shard positions in an event id. A position takes at most 33 characters, and usually 10
+ * to 15.
+ */
 const MOVES_MAX = 100;
 const RECORD_LENGTH_MAX = 1 << 15;
-/** The part of `payloadBytesMax` that is left for the key and the headers of a record. */
+/** The bytes of `payloadBytesMax` that are reserved for the key and the headers of a stored cursor record. */
 const RECORD_OVERHEAD_BYTES = 160;
 const KEPT_MS = 86_400_000;
-/** A node deletes its oldest records beyond this size, so readers cannot fill the cluster's memory. */
+/**
+ * A node deletes its oldest cursor records when their total size exceeds this limit, so that watch clients cannot fill
+ * the cluster's memory.
+ */
 const KEPT_BYTES_MAX = 1 << 25;
 const READS_AT_ONCE = 32;
 const STORED_ID = /^~([\da-f]{16})\.(\d{1,12})\.(\d{1,12})(?:,(.+))?$/;
 
-/** What the ids need from a watch. */
+/**
+ * The part of a watch from which event ids are built: its whole cursor, and the shard positions that changed since the
+ * last call.
+ */
 export interface Positions {
   readonly cursor: string;
   takeMoves(): string;
 }
 
-/** The records that one node has written. Each has its own name, so that they spread over the shards. */
+/**
+ * The watch cursors that this node has stored in the kv store. Each record has its own name, so that the records spread
+ * over the shards.
+ */
 export class CursorRecords {
   static readonly #all = new WeakMap<ClientTarget, CursorRecords>();
   readonly #calls: KvCalls;
   readonly #bytesMax: number;
-  /** Sizes by name, oldest first. */
+  /** The size in bytes of each stored record, by record name, oldest first. */
   readonly #sizes = new Map<string, number>();
   #bytes = 0;
 
@@ -66,7 +81,7 @@ export class CursorRecords {
       if (this.#bytes <= this.#bytesMax) break;
       this.#sizes.delete(oldest);
       this.#bytes -= size;
-      // If this fails, the record still expires.
+      // A failed delete is ignored, because the record also has a time to live.
       this.#storeOf(oldest)
         .delete('id')
         .catch(() => {});
@@ -74,7 +89,10 @@ export class CursorRecords {
     await this.#storeOf(name).put('id', value, { ttlMs: KEPT_MS });
   }
 
-  /** Returns the cursor that an id stands for, or undefined if its records are gone. Other text is returned as it is. */
+  /**
+   * Returns the watch cursor that an event id refers to, or undefined if the stored records of that cursor are gone. An
+   * id that refers to no records is itself the cursor, and is returned unchanged.
+   */
   async cursorOf(id: string): Promise<string | undefined> {
     const [, stream, first, end, moves] = STORED_ID.exec(id) ?? [];
     if (stream === undefined) return id;
@@ -95,7 +113,7 @@ export class CursorRecords {
   }
 }
 
-/** The ids of one stream. */
+/** Generates the event ids of one stream of server-sent events. */
 export class EventIds {
   readonly #positions: Positions;
   readonly #records: CursorRecords;
@@ -104,7 +122,10 @@ export class EventIds {
   #first = 0;
   #end = 0;
   readonly #moves = new Map<string, string>();
-  /** How much more text may be appended before the whole cursor is stored again. At 0, nothing usable is stored. */
+  /**
+   * How many more characters of changed positions may be stored before the whole cursor is stored again. 0 or less
+   * means that the next id cannot build on the stored records.
+   */
   #lengthLeft = 0;
   #storedAt = 0;
   #written: Promise<unknown> = Promise.resolve();
@@ -115,12 +136,18 @@ export class EventIds {
     this.#recordLength = Math.min(RECORD_LENGTH_MAX, Math.max(32, payloadBytesMax - RECORD_OVERHEAD_BYTES));
   }
 
-  /** The watch has started again, so the stored positions no longer apply. */
+  /**
+   * Called when the watch has restarted. The stored positions no longer apply, so the next id starts from the whole
+   * cursor.
+   */
   reset(): void {
     this.#lengthLeft = 0;
   }
 
-  /** Takes the current position at once, and resolves with its id when the records that it names are durable. */
+  /**
+   * Captures the watch's current position synchronously. Resolves with the event id for that position once the records
+   * that the id refers to are durable.
+   */
   async next(): Promise<string> {
     addParts(this.#moves, this.#positions.takeMoves());
     if (this.#lengthLeft <= 0 || !this.#isStored()) {
@@ -153,7 +180,10 @@ export class EventIds {
   }
 }
 
-/** Adds the comma-separated positions by shard. A later one replaces an earlier one. */
+/**
+ * Adds the comma-separated positions in `text` to `parts`, keyed by shard. A later position of a shard replaces an
+ * earlier one.
+ */
 function addParts(parts: Map<string, string>, text: string): Map<string, string> {
   for (const part of text.split(',')) if (part !== '') parts.set(part.slice(0, part.indexOf(':')), part);
   return parts;

@@ -1,4 +1,7 @@
-/** One request and its response: a body of bounded size, validated parameters and typed errors. */
+/**
+ * Wraps one HTTP request and its response. It reads a body of bounded size, validates query parameters, and sends
+ * errors as JSON.
+ */
 import { setMaxListeners } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
@@ -23,18 +26,22 @@ const STATUS_OF: Partial<Record<ErrorCode, number>> = {
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 const MESSAGE_LENGTH_MAX = 1000;
 /**
- * How long the rest of a rejected body is discarded before closing. A client that is still sending reads no response.
+ * How long the server reads and discards the remaining body of a rejected request before it closes the connection.
+ * Closing earlier would lose the response, because a client does not read while it is still sending.
  */
 const UNWANTED_BODY_MS_MAX = 2000;
 
-/** One signal per connection: creating and aborting one per request would cost more than a put. */
+/**
+ * The abort signal of each connection. Requests share it, because creating and aborting a signal per request would take
+ * longer than a kv put.
+ */
 const socketSignals = new WeakMap<Socket, AbortSignal>();
 
 function signalOf(socket: Socket): AbortSignal {
   const known = socketSignals.get(socket);
   if (known !== undefined) return known;
   const controller = new AbortController();
-  // Each pipelined request adds a listener.
+  // Each pipelined request adds a listener to the signal, so the warning about too many listeners is turned off.
   setMaxListeners(0, controller.signal);
   if (socket.destroyed) controller.abort();
   else socket.once('close', () => controller.abort());
@@ -100,7 +107,10 @@ export class HttpExchange {
     return signalOf(this.request.socket);
   }
 
-  /** For requests that stay open: aborted with a SynodError when the reader leaves or the server ends the request. */
+  /**
+   * The abort signal of a long-running request, such as a watch. It is aborted with a SynodError when the client
+   * disconnects or the server ends the request.
+   */
   get streamSignal(): AbortSignal {
     this.#stream ??= new AbortController();
     return this.#stream.signal;
@@ -170,7 +180,7 @@ export class HttpExchange {
 
   /** Begins a streaming response with status 200. */
   stream(type: string): ServerResponse {
-    // nginx buffers a response unless it has this header.
+    // Without the `x-accel-buffering` header, nginx would buffer the stream.
     this.#response.writeHead(200, { 'content-type': type, 'x-accel-buffering': 'no', ...COMMON_HEADERS });
     this.#response.flushHeaders();
     return this.#response;

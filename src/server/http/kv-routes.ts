@@ -21,7 +21,7 @@ import { matches, readPreconditions } from './preconditions.ts';
 export const KV_PATH = '/kv/';
 
 const BINARY = 'application/octet-stream';
-/** The first is the default. */
+/** The allowed values of the `consistency` parameter. The first is the default. */
 const CONSISTENCIES = ['linearizable', 'lease', 'session', 'stale'];
 const METHODS = 'GET, HEAD, PUT, DELETE';
 
@@ -90,8 +90,10 @@ async function remove(exchange: HttpExchange, { target, timeoutMs }: RouteContex
 }
 
 /**
- * The conditions under which to try a write, until one holds. Revisions only rise, so trying the `If-Match` list in
- * ascending order misses none, and a key that does not have one of the `If-None-Match` revisions never has it again.
+ * Translates `If-Match` and `If-None-Match` into write conditions, which the caller tries in order until one holds. An
+ * empty list means that the precondition has failed. The separate steps are safe because a key's revision only rises:
+ * trying the `If-Match` revisions in ascending order cannot miss a match, and a key cannot return to an earlier
+ * revision listed in `If-None-Match`.
  */
 async function conditionsOf(
   { request }: HttpExchange,

@@ -16,7 +16,7 @@ import { HttpServer } from './server.ts';
 const FILES_CHECK_MS = 2000;
 
 export interface NodeEndpoint {
-  /** Empty if only `resp.listen` is set. */
+  /** The URL of the HTTP listener. It is empty if only the Redis listener (`resp.listen`) is configured. */
   readonly url: string;
   readonly respUrl: string | undefined;
   /** Reloads the certificate files now. */
@@ -26,7 +26,10 @@ export interface NodeEndpoint {
   close(withinMs: number): Promise<void>;
 }
 
-/** Resolves with undefined if no listener is configured. Beyond loopback, listeners use TLS if the node has it. */
+/**
+ * Opens the node's HTTP and Redis listeners, or resolves with undefined if neither is configured. A listener on a
+ * non-loopback address uses TLS if the node has TLS settings.
+ */
 export async function openNodeEndpoint(
   target: ClientTarget,
   config: NodeConfig,

@@ -10,7 +10,10 @@ export interface Preconditions {
   noneMatch: Tags | undefined;
 }
 
-/** A write tries each listed revision with its own command. */
+/**
+ * The maximum number of entity tags in a header. It is small because a conditional write proposes one command per
+ * listed revision.
+ */
 const TAGS_MAX = 32;
 
 /** @throws {HttpError} 400 if a header is malformed. */

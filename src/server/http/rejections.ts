@@ -35,7 +35,10 @@ export class AccessRejections {
     this.#warn = warn;
   }
 
-  /** `what` is the request's method and path, without keys or other text chosen by the client. */
+  /**
+   * Counts and logs one rejection. `what` is the request's method and path. It must not contain keys or other text
+   * chosen by the client.
+   */
   add(reason: RefusalReason, address: string | undefined, what: string, why: string): void {
     this.#counts.set(reason, (this.#counts.get(reason) ?? 0) + 1);
     if (this.#recent.shouldLog(`${reason} ${address} ${what}`))

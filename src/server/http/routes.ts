@@ -41,13 +41,16 @@ export interface RouteEntry {
   run: Route;
   /** The role that is required if `client.access` is set. Default: `operate`. */
   role?: RequiredRole;
-  /** The request stays open: it counts against `client.streamsMax`, and ends when its access is revoked. */
+  /**
+   * True if requests on this route stay open. Such a request counts against `client.streamsMax`, and ends when the
+   * client's access is revoked.
+   */
   isStream?: boolean;
 }
 
 const BINARY = 'application/octet-stream';
 const PROMETHEUS = 'text/plain; version=0.0.4; charset=utf-8';
-/** The first is the default. */
+/** The allowed values of the `consistency` parameter. The first is the default. */
 const CONSISTENCIES = ['linearizable', 'lease', 'session', 'stale'];
 const SHARD_MAX = GROUPS_MAX - 1;
 const NODE_MAX = 2 ** 20 - 1;
@@ -108,7 +111,8 @@ export function routeOf(
 function ready(exchange: HttpExchange, { target }: RouteContext): void {
   const status = target.status();
   const [withoutLeader, withoutSpace] = [unreadyShards(status), fullShards(status)];
-  // Readiness permits an operator to stop the next node, so this one must be able to vote in every shard.
+  // An operator takes readiness as permission to stop the next node, so this node is ready only if it can vote in every
+  // shard.
   const { withoutVote = [] } = status;
   const isReady = withoutLeader.length + withoutSpace.length + withoutVote.length === 0;
   const body = { ready: isReady, withoutLeader, withoutSpace, ...(withoutVote.length > 0 && { withoutVote }) };
@@ -144,7 +148,10 @@ async function read(exchange: HttpExchange, context: RouteContext): Promise<void
   exchange.answer(200, BINARY, await KvCalls.of(context.target).readFor(key, query, options).catch(asTimeout));
 }
 
-/** Rejects a payload whose key belongs to another shard. That shard would accept it, but no read would find the key. */
+/**
+ * Rejects a payload that names a key from another shard than the routing key `key`. The wrong shard would accept the
+ * write, but no read would find the key there.
+ */
 function checkKey({ target, keyOfCommand }: RouteContext, key: string, command: Uint8Array): void {
   const named = keyOfCommand?.(command);
   if (named === undefined || target.shardOf(named) === target.shardOf(key)) return;
@@ -155,7 +162,10 @@ function checkKey({ target, keyOfCommand }: RouteContext, key: string, command: 
   );
 }
 
-/** `synod/client` groups keys by shard, and says which shard count it assumed. */
+/**
+ * Rejects a request whose `shards` parameter differs from the current shard count. `synod/client` sends the count that
+ * it used to group keys by shard.
+ */
 function checkShards({ parameters }: HttpExchange, { target }: RouteContext): void {
   const assumed = parameters.get('shards');
   if (assumed === null || assumed === `${knownRouting(target).shards}`) return;
@@ -183,7 +193,10 @@ function snapshot(exchange: HttpExchange, { target }: RouteContext): void {
   exchange.json(202, { shards });
 }
 
-/** Errors before the first part get an HTTP status. A backup that fails later ends without its final line. */
+/**
+ * Streams a backup. An error before the first chunk is reported with an HTTP status. After a later error, the stream
+ * ends without the backup's final line.
+ */
 async function backup(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {
   const parts = target.backupParts({ timeout: exchange.timeout(timeoutMs), signal: exchange.signal });
   const { value: head } = await parts.next();

@@ -1,4 +1,6 @@
-/** The JSON schemas of the endpoint's responses, after api/status.ts and server/monitor/overview.ts. */
+/**
+ * The JSON schemas of the endpoint's responses. They mirror the types in api/status.ts and server/monitor/overview.ts.
+ */
 import { ROLES, STAGE_NAMES } from '../../api/status.ts';
 
 export const [STRING, INTEGER, NUMBER, BOOLEAN] = ['string', 'integer', 'number', 'boolean'].map((type) => ({ type }));

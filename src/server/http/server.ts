@@ -32,7 +32,10 @@ export interface ClientEndpointOptions {
   payloadBytesMax: number;
   /** The default deadline of a request, in milliseconds. */
   timeoutMs: number;
-  /** Required beyond loopback unless `insecure` is set. Client certificates must be signed by `ca`. */
+  /**
+   * The TLS settings. They are required on a non-loopback address unless `insecure` is set. Client certificates must be
+   * signed by `ca`.
+   */
   tls?: SecureContextOptions | undefined;
   insecure?: boolean | undefined;
   /** Assigns roles to clients. Without it, every client that can connect has all roles. */
@@ -40,19 +43,28 @@ export interface ClientEndpointOptions {
   /** Receives log messages about rejected requests. */
   warn?: (text: string) => void;
   keyOfCommand?: RouteContext['keyOfCommand'];
-  /** Returns the Prometheus text that is appended to the target's. Default: this endpoint's metrics. */
+  /**
+   * Returns the Prometheus text that `/metrics` appends to the metrics of the cluster or node. Default: this endpoint's
+   * own counters.
+   */
   ownMetrics?: (() => string) | undefined;
   /** The routes to serve. Default: the client routes. */
   routes?: Routes;
   /** The name of the setting that holds `listen`, for error messages. */
   setting?: string;
-  /** Serves upgraded connections. By default an endpoint for clients creates its own; `false` ignores upgrades. */
+  /**
+   * The RESP server that takes over connections after an HTTP Upgrade. By default, an endpoint with the client routes
+   * creates its own. `false` disables upgrades.
+   */
   upgrade?: RespServer | false;
   /** The maximum number of open `/watch` and `/news` requests. */
   streamsMax?: number | undefined;
 }
 
-/** Requests in progress, apart from streams and probes. Each may hold a body of `payloadBytesMax`. */
+/**
+ * The maximum number of requests in progress, not counting streams and health probes. Each may hold a body of up to
+ * `payloadBytesMax`.
+ */
 const CALLS_MAX = 1024;
 const STREAMS_MAX = 1024;
 const HEADER_BYTES_MAX = 8192;
@@ -65,7 +77,7 @@ const CHECK_MS = 1000;
 const LINGER_MS = 1000;
 /** How long `close` waits for requests in progress by default. */
 const CLOSE_MS = 2000;
-const IDLE_LOOK_MS = 10;
+const IDLE_POLL_MS = 10;
 
 const SERVER_OPTIONS = {
   IncomingMessage: UpgradableRequest as typeof IncomingMessage,
@@ -84,9 +96,9 @@ export class HttpServer {
   readonly #routes: Routes;
   /** Request counts by `path status`. Only the paths of the route table appear, so the map stays small. */
   readonly #requests = new Map<string, number>();
-  readonly #refusals: AccessRejections;
+  readonly #rejections: AccessRejections;
   /** The latest response on each connection. */
-  readonly #answers = new WeakMap<Duplex, ServerResponse>();
+  readonly #responses = new WeakMap<Duplex, ServerResponse>();
   readonly #resp: RespServer | undefined;
   #access: Authorizer | undefined;
   readonly #connections = new Connections();
@@ -114,7 +126,7 @@ export class HttpServer {
     this.#options = options;
     this.#routes = options.routes ?? ROUTES;
     this.#resp = (options.upgrade ?? (options.routes === undefined && new RespServer(options))) || undefined;
-    this.#refusals = this.#resp?.rejections ?? new AccessRejections(options.warn ?? (() => {}));
+    this.#rejections = this.#resp?.rejections ?? new AccessRejections(options.warn ?? (() => {}));
     this.#access = options.access;
     // With an access file, a client may use a token instead of a certificate. An unverified certificate is ignored.
     this.#server = makeServer(options.tls, options.access === undefined);
@@ -123,9 +135,11 @@ export class HttpServer {
     this.#server.on('request', (request: IncomingMessage, response: ServerResponse) => this.#serve(request, response));
     if (this.#resp !== undefined) this.#serveUpgrades(this.#resp);
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, { remoteAddress }: Socket) =>
-      this.#refusals.add('handshake', remoteAddress, 'a connection', error.code ?? error.message),
+      this.#rejections.add('handshake', remoteAddress, 'a connection', error.code ?? error.message),
     );
-    this.#server.on('clientError', (error: NodeJS.ErrnoException, socket: Duplex) => this.#refuse(error, socket));
+    this.#server.on('clientError', (error: NodeJS.ErrnoException, socket: Duplex) =>
+      this.#rejectMalformed(error, socket),
+    );
     const { target, payloadBytesMax, timeoutMs, keyOfCommand } = options;
     this.#context = {
       target,
@@ -182,8 +196,9 @@ export class HttpServer {
     });
     const closing = new SynodError('ERR_SYNOD_CLOSED', 'The node is shutting down. Reconnect to another node.');
     for (const exchange of this.#streams.keys()) exchange.endStream(closing);
-    // A keep-alive connection that becomes idle later would otherwise stay open for another request.
-    const idle = setInterval(() => this.#server.closeIdleConnections(), IDLE_LOOK_MS);
+    // Idle connections are closed repeatedly, because a keep-alive connection that becomes idle later would otherwise
+    // stay open.
+    const idle = setInterval(() => this.#server.closeIdleConnections(), IDLE_POLL_MS);
     const timer = setTimeout(() => this.#server.closeAllConnections(), withinMs);
     await Promise.all([closed, this.#resp?.close(withinMs)]);
     this.#context.sessions.close();
@@ -218,9 +233,10 @@ export class HttpServer {
   }
 
   #serve(request: IncomingMessage, response: ServerResponse): void {
-    // `requestTimeout` ends a client that stops sending. The socket timeout below ends one that stops reading.
+    // `requestTimeout` disconnects a client that stops sending its request. The socket timeout below disconnects a
+    // client that stops reading the response.
     const { socket } = request;
-    this.#answers.set(socket, response);
+    this.#responses.set(socket, response);
     socket.setTimeout(0);
     response.once('prefinish', () => socket.setTimeout(REQUEST_MS_MAX));
     const exchange = new HttpExchange(request, response);
@@ -253,7 +269,7 @@ export class HttpServer {
       }
     } catch (error) {
       if (error instanceof AccessDenied)
-        this.#refusals.add(error.reason, request.socket.remoteAddress, `${request.method} ${path}`, error.message);
+        this.#rejections.add(error.reason, request.socket.remoteAddress, `${request.method} ${path}`, error.message);
       exchange.fail(error);
     }
   }
@@ -286,7 +302,10 @@ export class HttpServer {
     return this.#routes === ROUTES && path.startsWith(KV_PATH) ? KV_PATH : 'other';
   }
 
-  /** Prevents DNS rebinding: a web page whose name resolves to a loopback address still sends that name as Host. */
+  /**
+   * Rejects a non-loopback Host header on an unencrypted loopback listener. This prevents DNS rebinding, because a web
+   * page whose domain resolves to a loopback address still sends that domain as Host.
+   */
   #checkHost(authority: string): void {
     if (this.#options.tls !== undefined || !isLoopback(this.#options.listen.host)) return;
     const host = authority
@@ -302,7 +321,7 @@ export class HttpServer {
   }
 
   /** Rejects a request that is malformed, too long or too slow. */
-  #refuse(error: NodeJS.ErrnoException, socket: Duplex): void {
+  #rejectMalformed(error: NodeJS.ErrnoException, socket: Duplex): void {
     this.#malformed += 1;
     const status = REFUSALS[error.code ?? ''] ?? '400 Bad Request';
     if (!(socket as Socket).writable) {
@@ -310,7 +329,7 @@ export class HttpServer {
       return;
     }
     // The invalid bytes may be the rest of a request that was already answered. It must not get a second response.
-    const answer = this.#answers.get(socket);
+    const answer = this.#responses.get(socket);
     const isAnswered = answer?.headersSent === true && answer.getHeader('connection') === 'close';
     socket.end(isAnswered ? '' : `HTTP/1.1 ${status}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n`);
     // A silent peer may never close its side, and would hold the connection forever.
@@ -327,7 +346,7 @@ export class HttpServer {
     const plain = (name: string, value: number): Sample => ({ name, labels: {}, value });
     return [
       ...requests,
-      ...this.#refusals.samples(),
+      ...this.#rejections.samples(),
       ...(this.#resp?.samples() ?? []),
       plain('synod_endpoint_refused_connections_total', this.#connections.evicted),
       plain('synod_endpoint_malformed_requests_total', this.#malformed),

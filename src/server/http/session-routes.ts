@@ -1,6 +1,6 @@
 /**
- * Exactly-once commands for any machine. They have their own paths because an older node would ignore a new parameter
- * of `/propose` and apply the command again.
+ * The routes for sessions, which give any state machine exactly-once commands. They are separate from `/propose`
+ * because an older node would ignore a new parameter there, and would apply a retried command twice.
  *
  *   POST /session?key=  or  ?token=          ─▶ { token, lastApplied }
  *   POST /session/propose?token=&number=     command ─▶ reply
@@ -11,16 +11,20 @@ import type { RouteContext } from './context.ts';
 import type { HttpExchange } from './exchange.ts';
 import { knownRouting } from './kv-routes.ts';
 
-/** The node waits at least this long for a command, even if its request has ended, so that a repeat finds the reply. */
+/**
+ * The node waits at least this long for a command's reply, even after the HTTP request has timed out, so that a retry
+ * of the request can get that reply.
+ */
 const AWAITED_MS = 60_000;
-/** On these routes, these errors are expected outcomes and not failures of the node. */
+/** The HTTP statuses of errors that are expected outcomes on the session routes, rather than failures of the node. */
 const STATUS_OF: Partial<Record<ErrorCode, number>> = { ERR_SYNOD_REPLY_EVICTED: 409, ERR_SYNOD_SESSION_EXPIRED: 410 };
 
 export async function openSession(exchange: HttpExchange, context: RouteContext): Promise<void> {
   const { sessions, target, timeoutMs } = context;
   const timeout = exchange.timeout(timeoutMs);
   const token = exchange.parameters.get('token');
-  // Throws until the routing is known, because the key's shard must be final.
+  // This call throws until the node knows how keys map to shards. A session must not be opened before its key's shard
+  // is certain.
   knownRouting(target);
   const opening = token === null ? sessions.begin(exchange.text('key'), timeout) : sessions.resume(token, timeout);
   await opening.then(
@@ -36,7 +40,7 @@ export async function proposeInSession(exchange: HttpExchange, context: RouteCon
   const timeout = exchange.timeout(context.timeoutMs);
   const body = await exchange.body(context.payloadBytesMax);
   let key = keyOfCommand?.(body);
-  // The session's shard is known only later, in `checkShard`.
+  // The session's shard is not known yet, so this callback only records the key. `checkShard` verifies the key later.
   const isShardOf = (named: string): boolean => {
     key = named;
     return true;

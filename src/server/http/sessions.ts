@@ -1,7 +1,8 @@
 /**
- * Engine sessions for HTTP clients. A request names a token and a number, and is proposed under that number of that
- * session or not at all. The log therefore applies it once, whichever nodes receive it. The cache here saves work and
- * remembers the last reply; safety does not depend on it.
+ * Engine sessions for HTTP clients. A request carries a session token and a sequence number, and its command is
+ * proposed only under that number. The command is therefore applied at most once, whichever nodes receive the request.
+ * This module's cache avoids resuming the session for every request and remembers the last reply; safety does not
+ * depend on it.
  *
  *   number ─▶ the last one cached here? ─▶ its reply
  *          └▶ resume if needed ─▶ already applied │ the next number: propose │ a gap: reject
@@ -26,7 +27,7 @@ export interface SessionState {
   lastApplied: number;
 }
 
-/** This node's state for one session, called a seat below. It serves one request at a time. */
+/** This node's cache entry for one session. A session serves one request at a time. */
 interface CachedSession {
   isBusy: boolean;
   session?: SessionHandle | undefined;
@@ -34,29 +35,36 @@ interface CachedSession {
 }
 
 const LIMITS = {
-  /** Each cached session holds a lane. Half of a shard's lanes are left to the application. */
+  /**
+   * The maximum number of cached sessions. Each occupies a lane (a channel for submitting commands to a shard), and
+   * half of a shard's lanes are left to the application.
+   */
   seats: LANES_PER_GROUP_MAX / 2,
   /**
-   * Limits sessions that were opened here, not closed here, and are too young to expire. Otherwise clients that abandon
-   * sessions would fill the session table, which all lanes need.
+   * The maximum number of sessions that were opened at this node and have been neither closed here nor expired. Without
+   * this limit, clients that abandon sessions would fill the replicated session table, which every other proposer also
+   * needs.
    */
   unclosed: SESSIONS_MAX / 16,
   unclosedMs: SESSION_EXPIRY_MS,
 };
 /**
- * Nodes that receive the same request take the session from each other, and the loser sees it as expired. It retries
- * with random, growing pauses.
+ * The maximum number of attempts per request. If several nodes receive the same request, each resumes the session and
+ * thereby takes it from the others, which see it as expired. They retry after random, growing pauses.
  */
 const TRIES = 6;
 const PAUSE_MS = 4;
-/** A resume needs its own timeout, because one that two others have overtaken is never answered. */
+/**
+ * The timeout for resuming a session. It is separate from the command's timeout, because a resume request is never
+ * answered if two later ones overtake it.
+ */
 const RESUME_MS = 5000;
 
 export class HttpSessions {
   readonly #open: OpenSession;
   readonly #limits: typeof LIMITS;
   /** Cached sessions by token, least recently used first. */
-  readonly #seats = new Map<string | symbol, CachedSession>();
+  readonly #cache = new Map<string | symbol, CachedSession>();
   /** The opening time of each unclosed session. */
   readonly #unclosed = new Map<string | symbol, number>();
   #isClosed = false;
@@ -76,35 +84,35 @@ export class HttpSessions {
         `${this.#limits.unclosed} sessions were opened at this node within an hour and not closed. Close or reuse them.`,
       );
     const unnamed = Symbol();
-    const seat = this.#take(unnamed);
+    const cacheEntry = this.#take(unnamed);
     this.#unclosed.set(unnamed, now);
     try {
-      const { token } = await this.#attach(seat, { key, timeout });
-      this.#seats.set(token, seat);
+      const { token } = await this.#attach(cacheEntry, { key, timeout });
+      this.#cache.set(token, cacheEntry);
       this.#unclosed.set(token, now);
       return { token, lastApplied: 0 };
     } finally {
-      seat.isBusy = false;
-      this.#seats.delete(unnamed);
+      cacheEntry.isBusy = false;
+      this.#cache.delete(unnamed);
       this.#unclosed.delete(unnamed);
     }
   }
 
   /** Resumes a session through the log and returns its last applied number. */
   async resume(token: string, timeout: number): Promise<SessionState> {
-    const seat = this.#take(token);
-    const { lastApplied } = await this.#work(token, seat, () => this.#attach(seat, { token, timeout }));
+    const cacheEntry = this.#take(token);
+    const { lastApplied } = await this.#work(token, cacheEntry, () => this.#attach(cacheEntry, { token, timeout }));
     return { token, lastApplied };
   }
 
   /** Closes a session. It also resolves if the session no longer exists. */
   async end(token: string, timeout: number): Promise<void> {
-    const seat = this.#take(token);
+    const cacheEntry = this.#take(token);
     try {
       // Resume first: another node may have taken the session, and closing the cached handle would then do nothing.
-      await this.#work(token, seat, async () => {
-        (await this.#attach(seat, { token, timeout })).close();
-        this.#seats.delete(token);
+      await this.#work(token, cacheEntry, async () => {
+        (await this.#attach(cacheEntry, { token, timeout })).close();
+        this.#cache.delete(token);
       });
     } catch (error) {
       if (!isExpired(error)) throw error;
@@ -115,23 +123,30 @@ export class HttpSessions {
   async propose(token: string, request: NumberedCommand, timeout: number): Promise<Uint8Array> {
     const { number, command } = request;
     const digest = createHash('sha256').update(command).digest('base64');
-    const { last, isBusy } = this.#seats.get(token) ?? {};
+    const { last, isBusy } = this.#cache.get(token) ?? {};
     if (last?.number === number) {
       if (last.digest === digest) return last.reply;
       throw new SynodError('ERR_SYNOD_CONFIG', `Number ${number} was used for another command. Use the next number.`);
     }
-    // A late request must not replace the cached reply of a newer one.
+    // A delayed request with an older number must not replace the cached reply of a newer command.
     if (last !== undefined && !isBusy && number < last.number) throw appliedBefore(number);
-    const seat = this.#take(token);
-    const reply = this.#work(token, seat, () => this.#send(token, seat, request, timeout));
-    seat.last = { number, digest, reply };
+    const cacheEntry = this.#take(token);
+    const reply = this.#work(token, cacheEntry, () => this.#send(token, cacheEntry, request, timeout));
+    cacheEntry.last = { number, digest, reply };
     return reply;
   }
 
-  async #send(token: string, seat: CachedSession, request: NumberedCommand, timeout: number): Promise<Uint8Array> {
+  async #send(
+    token: string,
+    cacheEntry: CachedSession,
+    request: NumberedCommand,
+    timeout: number,
+  ): Promise<Uint8Array> {
     const { number, command, checkShard } = request;
-    const isNext = seat.session?.lastNumber === number - 1;
-    const session = isNext ? (seat.session as SessionHandle) : await this.#attach(seat, { token, timeout: RESUME_MS });
+    const isNext = cacheEntry.session?.lastNumber === number - 1;
+    const session = isNext
+      ? (cacheEntry.session as SessionHandle)
+      : await this.#attach(cacheEntry, { token, timeout: RESUME_MS });
     const next = session.lastNumber + 1;
     if (number < next) throw appliedBefore(number);
     if (number > next)
@@ -142,65 +157,72 @@ export class HttpSessions {
     });
   }
 
-  /** Runs `attempt` and frees the seat. A failure drops the cached session, so the next request resumes it. */
-  async #work<Result>(token: string, seat: CachedSession, attempt: () => Promise<Result>): Promise<Result> {
+  /**
+   * Runs `attempt`, retrying if another node took the session, and then marks the cache entry as idle. A failure drops
+   * the entry, so that the next request resumes the session.
+   */
+  async #work<Result>(token: string, cacheEntry: CachedSession, attempt: () => Promise<Result>): Promise<Result> {
     for (let tries = 1; ; tries++) {
       try {
         const result = await attempt();
-        seat.isBusy = false;
+        cacheEntry.isBusy = false;
         return result;
       } catch (error) {
-        letGo(seat);
+        detachSession(cacheEntry);
         if ((isExpired(error) || isExpired((error as Error).cause)) && tries < TRIES) {
           await pause(Math.random() * PAUSE_MS * 2 ** tries);
           continue;
         }
-        this.#seats.delete(token);
+        this.#cache.delete(token);
         // An earlier attempt may have been applied before the other node took the session.
         throw tries > 1 && (error as SynodError).retryable ? overtaken(error) : error;
       }
     }
   }
 
-  async #attach(seat: CachedSession, options: SessionOptions): Promise<SessionHandle> {
-    letGo(seat);
-    seat.session = await this.#open(options);
-    if (this.#isClosed) seat.session.detach();
-    return seat.session;
+  async #attach(cacheEntry: CachedSession, options: SessionOptions): Promise<SessionHandle> {
+    detachSession(cacheEntry);
+    cacheEntry.session = await this.#open(options);
+    if (this.#isClosed) cacheEntry.session.detach();
+    return cacheEntry.session;
   }
 
-  /** Returns the session's seat and marks it busy. The least recently used idle seat is evicted if necessary. */
+  /**
+   * Returns the session's cache entry, creating it if needed, and marks it busy. If the cache is full, the least
+   * recently used idle entry is evicted.
+   */
   #take(name: string | symbol): CachedSession {
-    const seat = this.#seats.get(name) ?? { isBusy: false };
-    if (seat.isBusy) throw new SynodError('ERR_SYNOD_FULL', 'The session has another request in progress. Try again.');
-    this.#seats.delete(name);
-    for (const [other, one] of this.#seats) {
-      if (this.#seats.size < this.#limits.seats) break;
+    const cacheEntry = this.#cache.get(name) ?? { isBusy: false };
+    if (cacheEntry.isBusy)
+      throw new SynodError('ERR_SYNOD_FULL', 'The session has another request in progress. Try again.');
+    this.#cache.delete(name);
+    for (const [other, one] of this.#cache) {
+      if (this.#cache.size < this.#limits.seats) break;
       if (one.isBusy) continue;
-      letGo(one);
-      this.#seats.delete(other);
+      detachSession(one);
+      this.#cache.delete(other);
     }
-    if (this.#seats.size >= this.#limits.seats)
+    if (this.#cache.size >= this.#limits.seats)
       throw new SynodError(
         'ERR_SYNOD_FULL',
         `${this.#limits.seats} sessions have requests in progress at this node. Try again.`,
       );
-    seat.isBusy = true;
-    this.#seats.set(name, seat);
-    return seat;
+    cacheEntry.isBusy = true;
+    this.#cache.set(name, cacheEntry);
+    return cacheEntry;
   }
 
-  /** Releases the lanes. The sessions can be resumed at other nodes. */
+  /** Detaches from all cached sessions without closing them, so that clients can resume them at other nodes. */
   close(): void {
     this.#isClosed = true;
-    for (const seat of this.#seats.values()) letGo(seat);
-    this.#seats.clear();
+    for (const cacheEntry of this.#cache.values()) detachSession(cacheEntry);
+    this.#cache.clear();
   }
 }
 
-function letGo(seat: CachedSession): void {
-  seat.session?.detach();
-  seat.session = undefined;
+function detachSession(cacheEntry: CachedSession): void {
+  cacheEntry.session?.detach();
+  cacheEntry.session = undefined;
 }
 
 const isExpired = (error: unknown): boolean => (error as SynodError | undefined)?.code === 'ERR_SYNOD_SESSION_EXPIRED';

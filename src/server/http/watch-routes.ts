@@ -18,22 +18,25 @@ import { CursorRecords, EventIds } from './event-ids.ts';
 import { HttpError, type HttpExchange } from './exchange.ts';
 import { knownRouting, storeOf } from './kv-routes.ts';
 
-/** A comment at this interval keeps proxies from closing a quiet stream. */
+/** A keep-alive message is sent at this interval, so that proxies do not close a quiet event stream. */
 const KEEP_ALIVE_MS = 15_000;
 const CHECK_MS = 1000;
-/** A stream ends if one of its shards has no leader at this many checks in a row, which is longer than an election. */
+/**
+ * A stream ends if one of its shards has no leader at this many consecutive checks. Together they last longer than an
+ * election.
+ */
 const LEADERLESS_CHECKS_MAX = 3;
 
 export async function tellNews(exchange: HttpExchange, { target, timeoutMs }: RouteContext): Promise<void> {
   const keys = keysOfShards(knownRouting(target));
-  const places = exchange
+  const positions = exchange
     .text('after')
     .split(',')
-    .map((place) => parsePlace(place, keys.length));
+    .map((place) => parsePosition(place, keys.length));
   const timeout = exchange.timeout(timeoutMs);
   const feeds = ChangeFeeds.of(target);
   const listener = {};
-  const polls = places.map(([shard, after]) => {
+  const polls = positions.map(([shard, after]) => {
     return { shard, poll: feeds.next(keys[shard] as string, { after, skip: 0 }, listener) };
   });
   let timer: NodeJS.Timeout | undefined;
@@ -50,7 +53,7 @@ export async function tellNews(exchange: HttpExchange, { target, timeoutMs }: Ro
   }
 }
 
-function parsePlace(place: string, shards: number): [shard: number, after: number] {
+function parsePosition(place: string, shards: number): [shard: number, after: number] {
   const [shard = shards, after = 0] = (/^(\d{1,5}):(\d{1,16})$/.exec(place) ?? []).slice(1).map(Number);
   if (shard < shards) return [shard, after];
   throw new HttpError(
@@ -68,7 +71,8 @@ export async function watchKeys(exchange: HttpExchange, context: RouteContext): 
     // An EventSource gives up on any status but 200, so a transient failure is reported as an event.
     const isTransient = retryable || code === 'ERR_SYNOD_CLOSED' || code === 'ERR_SYNOD_OUTCOME_UNKNOWN';
     if (!stream.isOpen && !isTransient) throw error;
-    // EventSource uses the name `error` itself. That event remains for existing readers.
+    // The failure is sent under two event names. `failure` exists because EventSource also fires `error` for connection
+    // problems, and `error` remains for existing clients.
     const data = JSON.stringify({ code, message });
     stream.open().write(`event: error\ndata: ${data}\n\nevent: failure\ndata: ${data}\n\n`);
   } finally {
@@ -76,7 +80,10 @@ export async function watchKeys(exchange: HttpExchange, context: RouteContext): 
   }
 }
 
-/** A response that begins when it is first needed, so that an earlier error can still set the status. */
+/**
+ * A stream of server-sent events. Its HTTP headers are sent only when the stream is first used, so that an earlier
+ * error can still set the status.
+ */
 class EventStream {
   readonly #exchange: HttpExchange;
   #response: ServerResponse | undefined;
@@ -95,7 +102,10 @@ class EventStream {
     return this.#response;
   }
 
-  /** Writes in the order of the calls. Resolves when the reader has caught up or the stream has ended. */
+  /**
+   * Sends one event once its `id` has resolved. Events are written in call order. Resolves when the socket can take
+   * more data or the stream has ended.
+   */
   send(id: Promise<string>, fields: string): Promise<void> {
     const { streamSignal: signal } = this.#exchange;
     this.#last = Promise.all([id, this.#last]).then(
@@ -129,7 +139,8 @@ async function followKeys(exchange: HttpExchange, context: RouteContext, stream:
   const keepAlive = setInterval(() => stream.isOpen && stream.send(ids.next(), ''), KEEP_ALIVE_MS);
   try {
     if (after === undefined && !initial) {
-      // Without an id, a reader that reconnects before the first change would start from "now" again and miss changes.
+      // Send an event id right away. Without one, a client that reconnects before the first change would start from
+      // "now" again and miss changes.
       await changes.started.catch((error) => Promise.reject(signal.reason ?? error));
       await stream.send(ids.next(), 'event: cursor\ndata: {}\n');
     }
@@ -160,13 +171,16 @@ async function resolveId(target: ClientTarget, id: string, initial: boolean): Pr
   );
 }
 
-/** Rejects if the watch fails at once, because its cursor is malformed or its history is gone. */
+/**
+ * Checks a cursor before the response begins, and rejects if it is malformed or the changes after it are no longer
+ * available. `first` is the promise of the watch's first event.
+ */
 async function checkCursor(target: ClientTarget, cursor: string, first: Promise<unknown>): Promise<void> {
   first.catch(() => {});
   const routes = keysOfShards(knownRouting(target));
-  const places = cursor.split(',').map((place) => place.split(/[:.]/).map(Number));
+  const positions = cursor.split(',').map((place) => place.split(/[:.]/).map(Number));
   const calls = KvCalls.of(target);
-  const pages = places.map(async ([shard, after, skip]) => {
+  const pages = positions.map(async ([shard, after, skip]) => {
     if (routes[shard] === undefined || !(after >= 0 && skip >= 0)) return false;
     const page = await calls.history(routes[shard], after, skip, { timeout: CHECK_MS }).catch(() => undefined);
     return page === undefined || (page.status === KV_OK && page.revision >= after);
@@ -177,7 +191,10 @@ async function checkCursor(target: ClientTarget, cursor: string, first: Promise<
 
 const leaderless = new WeakMap<ClientTarget, { at: number; shards: Set<number> }>();
 
-/** Ends the stream when this node no longer follows one of its shards, so that the reader reconnects elsewhere. */
+/**
+ * Starts a timer that ends the stream if a watched shard stays without a leader, or has stopped, on this node. The
+ * client can then reconnect to another node.
+ */
 function checkLeaders(exchange: HttpExchange, target: ClientTarget, cursor: () => string): NodeJS.Timeout {
   let checks = 0;
   return setInterval(() => {
@@ -194,7 +211,7 @@ function checkLeaders(exchange: HttpExchange, target: ClientTarget, cursor: () =
   }, CHECK_MS);
 }
 
-/** UTF-8 is sent as text, anything else in base64. */
+/** Encodes a value for JSON: as text if it is valid UTF-8, and otherwise in base64. */
 function encodeValue(value: Uint8Array): { value: string } | { base64: string } {
   const bytes = Buffer.from(value.buffer, value.byteOffset, value.length);
   return isUtf8(bytes) ? { value: bytes.toString() } : { base64: bytes.toString('base64') };

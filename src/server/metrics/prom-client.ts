@@ -1,4 +1,6 @@
-/** Adds a handle's metrics to an application's prom-client registry, without depending on that package. */
+/**
+ * Adds the metrics of a cluster or node to an application's prom-client registry, without depending on that package.
+ */
 import { descriptionOf, familiesOf, LATE_METRICS, type Sample, samplesOf } from './prometheus.ts';
 
 /** The part of prom-client's `Registry` that is used. */
@@ -6,7 +8,10 @@ export interface MetricsRegistry {
   registerMetric(metric: never): void;
 }
 
-/** For each open handle, the samples that are not part of its status. */
+/**
+ * Maps each open cluster or node to a function that returns its additional metric samples, which `status()` does not
+ * contain.
+ */
 export const healthSamples = new WeakMap<object, () => Sample[]>();
 
 /**
@@ -21,7 +26,7 @@ export const healthSamples = new WeakMap<object, () => Sample[]>();
  */
 export function registerMetrics(registry: MetricsRegistry, handle: { status(): object }): void {
   let taken: Map<string, Sample[]> | undefined;
-  // A registry collects all its metrics in one turn of the event loop, so one status serves them all.
+  // A registry collects all its metrics synchronously, so one cached `status()` result serves the whole scrape.
   const samples = (): Map<string, Sample[]> => {
     if (taken !== undefined) return taken;
     taken = familiesOf([...samplesOf(handle.status()), ...(healthSamples.get(handle)?.() ?? [])]);

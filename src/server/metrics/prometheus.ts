@@ -19,9 +19,12 @@ export interface Sample {
 
 type Labels = Readonly<Record<string, string | number>>;
 
-/** The fields that identify an item. */
+/** The status fields that identify a list item, such as a shard. They become labels instead of metrics. */
 const IDENTITY = ['shard', 'replica', 'worker', 'node', 'stage'];
-/** The item name of each list. For other lists, a final "s" is dropped. */
+/**
+ * Maps the name of a list in the status to the singular form used in metric names. For other lists, a final "s" is
+ * dropped.
+ */
 const SINGULAR: Readonly<Record<string, string>> = {
   replicas: 'replica',
   shards: 'shard',
@@ -205,8 +208,8 @@ function sampleFields(fields: [string, unknown][], kind: string, labels: Labels,
 }
 
 /**
- * Adds a sample in seconds, as is conventional in Prometheus. The metrics in milliseconds and microseconds remain for
- * compatibility.
+ * For a field in milliseconds or microseconds, returns an additional sample in seconds, as is conventional in
+ * Prometheus. The metrics in the original units remain for compatibility.
  */
 function inSeconds(kind: string, field: string, labels: Labels, value: number | boolean): Sample[] {
   const [unit] = /(?:Ms|Us)$/.exec(field) ?? [];
@@ -215,7 +218,10 @@ function inSeconds(kind: string, field: string, labels: Labels, value: number | 
   return [{ name, labels, value: Number(value) / (unit === 'Ms' ? 1e3 : 1e6) }];
 }
 
-/** True if the field identifies the item itself. A shard's `leader`, for example, is a value. */
+/**
+ * True if the field identifies an item of this kind and so becomes a label. For example, a shard's `shard` field does,
+ * but its `leader` field is a metric value.
+ */
 function isIdentity(kind: string, field: string): boolean {
   if (kind === 'member') return field === 'id';
   return IDENTITY.includes(field) && (kind === field || (kind === 'worker' && field === 'replica') || kind === 'link');
@@ -274,7 +280,7 @@ const DESCRIBED = new Map<string, Description>([
   ['process_cpu_seconds_total', { type: 'counter', help: 'processor time of this process, in seconds' }],
 ]);
 
-/** Metrics that may have no sample yet when a handle is opened. */
+/** The metrics that may have no sample yet just after a cluster or node is opened. They must be registered anyway. */
 export const LATE_METRICS = [...DESCRIBED.keys()].filter((name) =>
   /^synod_(?:stage_|cluster_|calls_|node_|endpoint_refusals_)/.test(name),
 );

@@ -52,7 +52,7 @@ export function assessHealth(cluster: HealthInput): Verdict {
   const missing = nodes.filter(({ state }) => state !== 'up').map(({ name }) => name);
   const title = missing.length > 0 ? `Serving without ${joined(missing)}` : 'Serving';
   if (leaderless === shards) {
-    // A member without a report is only known to be connected.
+    // If a member has sent no status report, this node knows only that it is connected, and not whether it votes.
     const verb = nodes.every((node) => node.isHeard || !isVoting(node)) ? 'vote' : 'are connected';
     return say('bad', 'Not serving', `No shard has a leader, although ${voting} ${kind}s ${verb}.`);
   }
@@ -67,8 +67,8 @@ export function assessHealth(cluster: HealthInput): Verdict {
 }
 
 /**
- * Returns the worst problem of a cluster whose members are all up and whose shards all have leaders, as the end of the
- * title and a sentence.
+ * Describes the worst remaining problem of a cluster whose members are all up and whose shards all have leaders.
+ * Returns a suffix for the title and an explanatory sentence, or undefined if there is no problem.
  */
 function describeWorstProblem(nodes: readonly MemberOverview[], at: number): [string, string] | undefined {
   const led = 'Every shard has a leader.';
@@ -112,13 +112,13 @@ function describeFaultTolerance(kind: string, spare: number, nodes: readonly Mem
   if (spare === 0) return `No other ${voter} may fail now.`;
   const bridges = findSinglePointsOfFailure(nodes);
   if (bridges.length > 0) return `Writes will block if ${bridges.join(' or ')} fails.`;
-  // If links are missing, not every pair of failures is survivable, so only one is promised.
+  // If links are broken, the cluster may not survive every pair of failures, so the text promises to tolerate only one.
   return spare === 1 || findBrokenLinks(nodes).length > 0
     ? `Any one ${voter} may fail.`
     : `Any ${spare} ${voter}s may fail.`;
 }
 
-/** Returns the members without which no member would have links to a majority. */
+/** Returns the names of the members whose failure would leave no remaining member connected to a majority. */
 function findSinglePointsOfFailure(nodes: readonly MemberOverview[]): string[] {
   const needed = majorityOf(nodes);
   const voting = nodes.filter(isVoting);
@@ -138,7 +138,10 @@ function joined(names: readonly string[]): string {
 const whereOf = ({ address }: MemberOverview): string =>
   address === '' ? 'in this process' : `on ${address.replace(/:\d+$/, '')}`;
 
-/** A command that checks whether the member listens. How to start it is unknown: it may be part of an application. */
+/**
+ * Returns a shell command that checks whether the member is listening. No start command can be suggested, because the
+ * member may be embedded in an application.
+ */
 function probeCommand({ address }: MemberOverview): string {
   return address === '' ? 'synod status' : `nc -vz ${address.replace(/:(\d+)$/, ' $1')}`;
 }
@@ -158,7 +161,7 @@ function problemsOf(member: MemberOverview): Problem[] {
   return advice === undefined ? [] : [{ ...advice, since, what: `${name}: disk ${log}`, where }];
 }
 
-/** Returns the members that are up but unreachable from this one. */
+/** Returns the members that are up but that the given member has no link to. */
 function unreachablePeers({ state, unlinked }: MemberOverview, nodes: readonly MemberOverview[]): MemberOverview[] {
   return unlinked.flatMap((other) => (state === 'up' && nodes[other]?.state === 'up' ? [nodes[other]] : []));
 }

@@ -9,10 +9,13 @@ import { changesBetween } from './events.ts';
 import { assessHealth } from './health.ts';
 import type { HappenedEvent, MemberOverview, Overview, PastOverview } from './overview.ts';
 
-/** The state at one moment. The monitor derives rates from its cumulative counters. */
+/**
+ * The state of the cluster at one moment. The monitor derives rates from the cumulative counters of successive
+ * observations.
+ */
 export interface Observation {
   nodes: (Omit<MemberOverview, 'since' | 'logRate'> & { logBytes: number })[];
-  /** As in Overview. */
+  /** One character per shard: its leader's index in `nodes` in base 36, or '-' if it has no leader. */
   leaders: string;
   /** Commands applied since the start, over all shards. */
   commands: number;
@@ -43,7 +46,7 @@ const EVENTS_SHOWN = 8;
 const SECOND_MS = 1000;
 /** A cluster that still lacks leaders after this time is reported as failing rather than starting. */
 const START_MS_MAX = 60_000;
-/** The same limit while a member is down, because waiting is then unlikely to help. */
+/** Replaces `START_MS_MAX` while a member is down. It is shorter because waiting is then unlikely to help. */
 const DEGRADED_START_MS_MAX = 10_000;
 
 type Listener = (overview: Overview) => void;
@@ -122,7 +125,10 @@ export class Monitor {
     this.#events.splice(0, Math.max(0, this.#events.length - EVENTS_KEPT));
   }
 
-  /** Stores one value per second. The worst of several observations is kept, so that a short dip stays visible. */
+  /**
+   * Adds an overview to the history, which has one value per second. The lowest rate and the highest p99 of each second
+   * are kept, so that a short dip stays visible.
+   */
   #remember({ at, rate, p99 }: Pick<Overview, 'at' | 'rate' | 'p99'>): void {
     const past = this.#past;
     const second = Math.floor(at / SECOND_MS) * SECOND_MS;
@@ -159,7 +165,7 @@ function countOf(text: string, letter: string): number {
   return count;
 }
 
-/** A handle's view of its monitor, which closes with the handle. */
+/** The interface through which a cluster or node uses its monitor. The monitor is closed together with its owner. */
 export interface MonitorHandle {
   readonly url: string;
   /** The most recent overview. */

@@ -13,7 +13,7 @@ export type Extras = Pick<Observation, 'inFlight' | 'p50' | 'p99' | 'lost'> & { 
 
 const LOG_STATES: readonly LogState[] = ['sound', 'slow', 'full', 'failed'];
 const BASE_36 = 36;
-/** The reasons for a missing link that a plain restart does not remove. */
+/** The reasons for a rejected peer connection that restarting the peer would not fix. */
 const REFUSALS: readonly Reason[] = [
   'wireVersion',
   'wrongCluster',
@@ -63,7 +63,9 @@ export function observeCluster(
   };
 }
 
-/** A peer's report: its row, and the ids of the nodes to which it has no link. */
+/**
+ * A peer's status report: its own figures for the table of members, and the ids of the nodes to which it has no link.
+ */
 export interface PeerStatus {
   member: Partial<Member>;
   unlinked: readonly number[];
@@ -85,24 +87,24 @@ export function observeNode(
 ): Observation {
   const { free, ...measured } = extras;
   const away = unlinkedIds(status);
-  const placesOf = (nodes: readonly number[]): number[] =>
+  const indexesOf = (nodes: readonly number[]): number[] =>
     nodes.map((node) => ids.indexOf(node)).filter((at) => at >= 0);
   const nodes = ids.map((id, index): Member => {
     const entry = status.members?.find((member) => member.id === id);
     const isNonVoting = entry?.votes === false;
     const identity = { name: `node ${id}`, ...(isNonVoting && { isNonVoting }) };
     if (id === status.id)
-      return { ...describeMember(status.workers, status.shards), free, ...own, ...identity, unlinked: placesOf(away) };
+      return { ...describeMember(status.workers, status.shards), free, ...own, ...identity, unlinked: indexesOf(away) };
     const { member = {}, unlinked = [] } = told[index] ?? {};
     const isUp = !away.includes(id) || isSeen(id);
     const link = status.links.find(({ node }) => node === id);
     const refusal = isUp ? undefined : REFUSALS.find((reason) => reason === link?.reason);
     return {
-      ...SILENT,
+      ...UNREPORTED,
       ...member,
       ...(refusal !== undefined && { refusal: REASONS[refusal].text }),
       ...identity,
-      unlinked: placesOf(unlinked),
+      unlinked: indexesOf(unlinked),
       state: isUp ? (member.state ?? 'up') : 'down',
     };
   });
@@ -119,8 +121,8 @@ export function unlinkedIds({ links }: Pick<NodeStatus, 'links'>): number[] {
   return links.filter(({ state }) => state !== 'up').map(({ node }) => node);
 }
 
-/** The row of a node without a recent report. */
-const SILENT: Member = {
+/** The placeholder values for a node that has sent no recent status report. */
+const UNREPORTED: Member = {
   name: '',
   address: '',
   url: null,
@@ -146,7 +148,7 @@ export function describeMember(workers: readonly WorkerStatus[], parts: readonly
   const isStarting = workers.some(({ isUp }) => !isUp) || parts.some(({ role }) => role === 'starting');
   const ages = parts.map(({ snapshot }) => snapshot.ageMs).filter((age) => age >= 0);
   return {
-    ...SILENT,
+    ...UNREPORTED,
     isHeard: true,
     state: isStarting ? 'starting' : 'up',
     log: LOG_STATES[Math.max(0, ...workers.map(({ log }) => LOG_STATES.indexOf(log)))] ?? 'sound',
@@ -159,15 +161,18 @@ export function describeMember(workers: readonly WorkerStatus[], parts: readonly
   };
 }
 
-/** Ignores starting workers, which do not know their device yet. */
+/**
+ * Returns the type of storage device that holds the WAL, and whether it is durable. Workers that are still starting are
+ * ignored, because they do not know their device yet.
+ */
 function deviceOf(workers: readonly WorkerStatus[]): { device: string; durable: boolean } {
   const known = workers.filter(({ device }) => device !== 'unknown');
   return { device: known[0]?.device ?? 'unknown', durable: known.every(({ durable }) => durable) };
 }
 
 /**
- * Combines the leading workers' stage latencies as the mean of the medians and the worst p99. Older versions report
- * none.
+ * Combines the per-stage command latencies of the workers that lead shards. Each stage gets the mean of their medians
+ * and their highest p99. Older versions of Synod report no stage latencies.
  */
 function stagesOf(leading: readonly Partial<WorkerStatus>[]): Overview['stages'] {
   const timed = leading.flatMap(({ stages = [] }) => (stages.length > 0 ? [stages] : []));

@@ -20,28 +20,36 @@ export interface MemberOverview {
   state: MemberState;
   since: number;
   log: LogState;
-  /** False while the member is rejoining after it may have lost votes. */
+  /**
+   * False while the member is rejoining and must not vote, because it may have lost the record of its earlier votes.
+   */
   votes: boolean;
-  /** True for a standby or a learner. It counts in no quorum figure. */
+  /** True for a non-voting member (a standby or a learner). Such a member is left out of all quorum counts. */
   isNonVoting?: boolean;
-  /** Why the last handshake with a member that counts as down failed, if it did. Such a member may be running. */
+  /**
+   * Why the last handshake with this member failed. It is set only for a member that is shown as down, whose process
+   * may in fact be running.
+   */
   refusal?: string;
   flushMs: number | null;
   /** The slots that the member has not applied yet, over all shards; null if unknown. */
   behind: number | null;
-  /** The indices in `nodes` of the members to which it has no link. */
+  /** The indices in `nodes` of the members to which this member has no link. */
   unlinked: number[];
-  /** The free bytes on its disk; null if unknown. */
+  /** The free bytes on the member's disk; null if unknown. */
   free: number | null;
-  /** The WAL bytes written per second, and the WAL bytes retained. */
+  /** `logRate` is the number of WAL bytes written per second, and `kept` is the number of WAL bytes retained. */
   logRate: number;
   kept: number;
-  /** When its certificate expires; null if it has none or the time is unknown. */
+  /** When the member's certificate expires; null if it has none or the time is unknown. */
   certificateEnd: number | null;
   /** False if the member has sent no recent report, in which case its figures are placeholders. */
   isHeard: boolean;
   restarts: number;
-  /** The greatest age among its shards' newest snapshots; null if there is no snapshot. */
+  /**
+   * The age of the latest snapshot of whichever shard was snapshotted longest ago on this member; null if there is no
+   * snapshot.
+   */
   snapshotAgeMs: number | null;
 }
 
@@ -50,7 +58,7 @@ export interface Problem {
   since: number;
   what: string;
   why: string;
-  /** Where to run the command. */
+  /** Where the operator should run `command`, such as "on 10.0.0.2". */
   where: string;
   command: string;
 }
@@ -80,7 +88,7 @@ export interface Verdict {
 
 export interface Overview extends Verdict {
   at: number;
-  /** When the title last changed. */
+  /** When `title`, the headline of the health summary, last changed. */
   since: number;
   cluster: string;
   kind: 'node' | 'replica';

@@ -12,14 +12,17 @@ import { describeMember, type Member, type PeerStatus, unlinkedIds } from './obs
 import type { LogState, MemberState } from './overview.ts';
 
 /** A report older than this is ignored. */
-const HEARD_MS_MAX = 3500;
-/** By this time every member has noticed a dead node, so a link that is still reported is real. */
+const REPORT_AGE_MS_MAX = 3500;
+/**
+ * The time within which every member notices that a node has died. If a peer still reports a link to a node this long
+ * after the local link was lost, that node is alive.
+ */
 const NOTICED_MS = 2500;
-/** A response is reused for all requests within this time. */
+/** This node's encoded status report is cached for this long and sent to every peer that requests it. */
 const FRESH_MS = 500;
 const PORT_MAX = 65_535;
 
-/** Sums over all shards. */
+/** A node's numbers of chosen and of applied slots, each summed over all shards. */
 interface Slots {
   chosen: number;
   applied: number;
@@ -42,7 +45,7 @@ export interface PeerStatusPorts {
   now(): number;
 }
 
-interface Heard extends PeerStatus {
+interface PeerReport extends PeerStatus {
   atMs: number;
   /** The number of slots by which the peer is ahead of this node. */
   ahead: number;
@@ -50,11 +53,11 @@ interface Heard extends PeerStatus {
 
 export class PeerStatusExchange {
   readonly #ports: PeerStatusPorts;
-  readonly #heard: (Heard | undefined)[] = [];
+  readonly #reports: (PeerReport | undefined)[] = [];
   #asked: Slots = { chosen: 0, applied: 0 };
   /** When this node lost its link to each other node, by id. */
   readonly #linkLostMs = new Map<number, number>();
-  #answer: { atMs: number; bytes: Uint8Array } | undefined;
+  #cachedReport: { atMs: number; bytes: Uint8Array } | undefined;
 
   constructor(ports: PeerStatusPorts) {
     this.#ports = ports;
@@ -81,7 +84,7 @@ export class PeerStatusExchange {
     const { chosen, applied } = { chosen: numberOf(message['chosen']), applied: numberOf(message['applied']) };
     const port = numberOf(message['monitorPort']);
     const url = port > 0 && port <= PORT_MAX ? this.#ports.urlOf(member, port) : null;
-    this.#heard[member] = {
+    this.#reports[member] = {
       atMs: this.#ports.now(),
       ahead: Math.max(0, chosen - this.#asked.applied),
       unlinked: Array.isArray(message['unlinked']) ? message['unlinked'].map(numberOf) : [],
@@ -89,17 +92,17 @@ export class PeerStatusExchange {
     };
   }
 
-  /** Returns the recent report of each member, by member index. */
-  told(): (Heard | undefined)[] {
+  /** Returns each member's status report by member index, or undefined for a member without a recent one. */
+  told(): (PeerReport | undefined)[] {
     return Array.from({ length: this.#ports.members }, (_, member) => this.#recentReport(member));
   }
 
   /** The slots that other nodes know to be chosen and this node has not applied. */
   get behind(): number {
-    return Math.max(0, ...this.told().map((heard) => heard?.ahead ?? 0));
+    return Math.max(0, ...this.told().map((received) => received?.ahead ?? 0));
   }
 
-  /** True if other nodes reach a node that this one cannot. */
+  /** True if a peer reports a link to node `id`, although this node has lost its own link to it. */
   isSeen(id: number): boolean {
     const linkLostMs = this.#linkLostMs.get(id) ?? Number.POSITIVE_INFINITY;
     return this.told().some(
@@ -107,15 +110,15 @@ export class PeerStatusExchange {
     );
   }
 
-  #recentReport(member: number): Heard | undefined {
-    const heard = this.#heard[member];
-    return heard !== undefined && this.#ports.now() - heard.atMs <= HEARD_MS_MAX ? heard : undefined;
+  #recentReport(member: number): PeerReport | undefined {
+    const received = this.#reports[member];
+    return received !== undefined && this.#ports.now() - received.atMs <= REPORT_AGE_MS_MAX ? received : undefined;
   }
 
   #row(): Uint8Array {
     const { now, status, free, monitorPort, certificateEnd } = this.#ports;
     const atMs = now();
-    if (this.#answer !== undefined && atMs - this.#answer.atMs < FRESH_MS) return this.#answer.bytes;
+    if (this.#cachedReport !== undefined && atMs - this.#cachedReport.atMs < FRESH_MS) return this.#cachedReport.bytes;
     const known = status();
     const { state, log, votes, flushMs, logBytes, kept, restarts, snapshotAgeMs } = describeMember(
       known.workers,
@@ -127,7 +130,7 @@ export class PeerStatusExchange {
       certificateEnd: certificateEnd(),
       unlinked: unlinkedIds(known),
     });
-    this.#answer = { atMs, bytes };
+    this.#cachedReport = { atMs, bytes };
     return bytes;
   }
 }
@@ -142,8 +145,8 @@ function slotsOf({ shards }: Pick<NodeStatus, 'shards'>): Slots {
   return slots;
 }
 
-function encode(news: object): Uint8Array {
-  return new TextEncoder().encode(JSON.stringify(news));
+function encode(content: object): Uint8Array {
+  return new TextEncoder().encode(JSON.stringify(content));
 }
 
 function decode(bytes: Uint8Array): Record<string, unknown> {

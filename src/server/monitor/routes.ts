@@ -49,10 +49,10 @@ function ordering(obey: (order: Order) => void): (exchange: HttpExchange) => Pro
 
 function readOrder(text: string): Order | undefined {
   const { kind, node, shard, other } = parse(text);
-  const isPlace = (value: unknown): value is number => Number.isInteger(value) && (value as number) >= 0;
-  if (kind === 'kill' && isPlace(node)) return { kind, node };
-  if ((kind === 'cut' || kind === 'join') && isPlace(node) && isPlace(other)) return { kind, node, other };
-  return kind === 'transfer' && isPlace(node) && isPlace(shard) ? { kind, node, shard } : undefined;
+  const isIndex = (value: unknown): value is number => Number.isInteger(value) && (value as number) >= 0;
+  if (kind === 'kill' && isIndex(node)) return { kind, node };
+  if ((kind === 'cut' || kind === 'join') && isIndex(node) && isIndex(other)) return { kind, node, other };
+  return kind === 'transfer' && isIndex(node) && isIndex(shard) ? { kind, node, shard } : undefined;
 }
 
 function parse(text: string): Record<string, unknown> {

@@ -18,9 +18,12 @@ export interface MonitorServerOptions {
   source: MonitorSource;
   target: ClientTarget;
   listen: Address;
-  /** Executes an action of the demo's page. */
+  /** Executes a fault injection action that was requested on the demo's dashboard. */
   obey?: ((order: Order) => void) | undefined;
-  /** Returns Prometheus text to add to the target's. The default is this server's own request counters. */
+  /**
+   * Returns the Prometheus text that `/metrics` appends to the metrics of the cluster or node. The default is this
+   * server's own request counters.
+   */
   ownMetrics?: (() => string) | undefined;
 }
 
@@ -130,7 +133,8 @@ export function overviewSamples(overview: Overview): Sample[] {
     ['node', 'diskFreeBytes', own?.free],
     ['node', 'certificateEndSeconds', inSeconds(own?.certificateEnd)],
   ];
-  // A removed node cannot see the cluster, and its view would raise alerts about a healthy one.
+  // A removed node omits the cluster-wide metrics. It can no longer see the cluster, so its values would raise false
+  // alerts.
   const known = figures.filter(([group]) => group !== 'cluster' || overview.isRemoved !== true);
   return known.flatMap(([group, field, value]) =>
     typeof value === 'number' ? [{ name: nameOf(group, field), labels: {}, value }] : [],

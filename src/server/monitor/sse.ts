@@ -5,7 +5,7 @@
 import type { Monitor } from './monitor.ts';
 import type { Overview } from './overview.ts';
 
-/** The part of an HTTP response that is used. */
+/** The part of an HTTP response that an event stream needs. */
 export interface EventSink {
   write(text: string): unknown;
   end(): unknown;

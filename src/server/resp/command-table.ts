@@ -5,9 +5,9 @@ import { KEY_COMMANDS } from './key-commands.ts';
 import { array, bulk, integer, latin1, OK, reject } from './replies.ts';
 import { STRING_COMMANDS } from './string-commands.ts';
 
-/** Libraries choose their commands by this version. */
+/** The Redis version that the server reports. Client libraries use it to decide which commands they may send. */
 const REDIS_VERSION = '7.0.0';
-/** ioredis holds its commands back while `loading` is 1. */
+/** The INFO command. It reports `loading:1` until the node is ready, which makes ioredis delay its commands. */
 const info = (_args: Buffer[], { isLoading }: Client): string =>
   bulk(
     [
@@ -17,7 +17,10 @@ const info = (_args: Buffer[], { isLoading }: Client): string =>
     ].join('\r\n'),
   );
 
-/** The password is a token from `synod token`. It identifies the client, so the user name is ignored. */
+/**
+ * The AUTH command. The password is a token from `synod token`. The token alone identifies the client, so the user name
+ * is ignored.
+ */
 function auth(args: Buffer[], client: Client): string {
   try {
     client.authenticate(args[args.length - 1].toString());
@@ -68,7 +71,7 @@ function clientCommand([action, ...args]: Buffer[], client: Client): string {
   return reject(`ERR unknown subcommand or wrong number of arguments for '${word(action)}'`);
 }
 
-/** redis-cli falls back to its own help if COMMAND DOCS fails. */
+/** Implements COMMAND. The subcommand DOCS is rejected, which makes redis-cli fall back to its built-in help. */
 function describeCommands([action]: Buffer[]): string {
   if (action === undefined) return array([]);
   if (word(action) === 'count') return integer(COMMANDS.size);
@@ -76,7 +79,11 @@ function describeCommands([action]: Buffer[]): string {
   return reject(`ERR unknown subcommand '${word(action)}'`);
 }
 
-/** The connection executes these itself. Only a queued UNWATCH is compiled, and EXEC has already done its work. */
+/**
+ * Defines a transaction command (MULTI, EXEC, DISCARD, WATCH or UNWATCH). The connection executes these itself, so the
+ * handler only returns OK. It runs only for an UNWATCH inside MULTI, which has nothing to do because EXEC clears the
+ * watches.
+ */
 const control = (least: number, most: number): Command => command('read', least, most, () => OK);
 
 export const COMMANDS: ReadonlyMap<string, Command> = new Map(

@@ -6,20 +6,32 @@ import type { Item } from '../../machine/kv/protocol/encode.ts';
 import type { Keyspace } from './keyspace.ts';
 import { NOT_AN_INTEGER, reject } from './replies.ts';
 
-/** Operations of the kv machine, and the reply that their results make. MULTI concatenates plans. */
+/**
+ * A compiled Redis command: the operations to run on the kv machine, and a function that turns their results into the
+ * reply. A MULTI transaction concatenates the plans of its commands.
+ */
 export interface Plan {
   /** Every key that the operations use. */
   keys: readonly Buffer[];
   operations: Item[];
   checks?: readonly Item[];
-  /** There is one operation per key, and they may be sent as several transactions. */
+  /**
+   * True if there is one operation per key and atomicity is not required, so that the operations may be sent as several
+   * transactions.
+   */
   maySplit?: boolean;
-  /** A query sees the log time of the last batch. Only a command sees the current one. */
+  /**
+   * True if the plan needs the current time, as TTL does. It is then sent through the log, because a query sees only
+   * the timestamp of the last applied batch.
+   */
   needsClock?: boolean;
   decode(results: ItemResult[], hasPassedChecks: boolean): string;
 }
 
-/** A command of several steps. It waits for the commands before it and holds back those after it. */
+/**
+ * A Redis command that needs several calls to the engine, such as SCAN. It starts after the connection's earlier
+ * commands have finished, and later commands wait for it.
+ */
 export type Steps = (keyspace: Keyspace) => Promise<string>;
 
 /** What a command can see of its connection. */
@@ -30,7 +42,7 @@ export interface Client {
   readonly nil: string;
   readonly payloadBytesMax: number;
   readonly isAuthenticated: boolean;
-  /** True while a new node has not met its peers. */
+  /** True until a new node has first connected to its peers and so knows how keys map to shards. */
   readonly isLoading: boolean;
   authenticate(token: string): void;
 }
@@ -38,10 +50,13 @@ export interface Client {
 export interface Command {
   /** The fewest and the most arguments after the name. */
   arity: readonly [number, number];
-  /** Undefined if the command is allowed before authentication. */
+  /** The role that a client needs for the command; undefined if the command is allowed before authentication. */
   role: Role | undefined;
   notInMulti?: true;
-  /** Returns the reply or the work to do. A function that returns work has no side effects. */
+  /**
+   * Returns either the finished reply or the work to execute. If it returns work, it must have no side effects, because
+   * a request that has to wait is compiled again.
+   */
   compile(args: Buffer[], client: Client): string | Plan | Steps;
 }
 
@@ -49,7 +64,9 @@ export const MANY = Number.POSITIVE_INFINITY;
 export const RESERVED = Buffer.from('\xffsynod\0', 'latin1');
 export const RESERVED_END = Buffer.from('\xffsynod\x01', 'latin1');
 const INT64_LIMIT = 2n ** 63n;
-/** About 4,000 years. Longer times are shortened to it, which keeps every expiry a safe integer. */
+/**
+ * The longest time to live, about 4,000 years. Longer times are clamped to it, which keeps every expiry a safe integer.
+ */
 const TTL_MS_MAX = 2 ** 47;
 
 export const command = (role: Role | undefined, least: number, most: number, compile: Command['compile']): Command => ({
@@ -78,7 +95,10 @@ export type TimeUnit = 'ex' | 'px' | 'exat' | 'pxat';
 
 export const isTimeUnit = (option: string): option is TimeUnit => /^[ep]x(?:at)?$/.test(option);
 
-/** Returns the milliseconds from now, which are not positive for a time in the past. */
+/**
+ * Parses an expiry argument, and returns the milliseconds from now until that time. The result is zero or negative for
+ * a time in the past.
+ */
 export function durationMs(bytes: Buffer, unit: TimeUnit, name: string, mustBePositive: boolean): number {
   const ms = int64(bytes) * (unit[0] === 'e' ? 1000n : 1n);
   const now = BigInt(Date.now());

@@ -18,16 +18,21 @@ const UNAUTHENTICATED_BYTES_MAX = 4096;
 const OUTPUT_BYTES_MAX = 1 << 20;
 /** The memory that a connection may hold even when the server as a whole is over its limit. */
 const SHARE_BYTES = 1 << 17;
-/** Replies up to this size are always delivered. The error that would replace them is no shorter. */
+/**
+ * Replies up to this size are never dropped to save memory, because the error that would replace them is no shorter.
+ */
 const SMALL_REPLY_BYTES = 256;
-/** Closing a socket with unread input resets it, which can destroy the last replies. So input is drained this long. */
+/**
+ * How long input is read and discarded before a closing socket is destroyed. Closing a socket with unread input resets
+ * the connection, which can lose the last replies.
+ */
 const LINGER_MS = 1000;
 const KEEP_ALIVE_MS = 60_000;
 const ANYONE: Identity = { name: 'default', role: 'operate' };
 
 /**
- * The connections that received input in this turn of the event loop. Their requests are executed together, so that
- * they share one consensus round and wake the worker once.
+ * One callback for each connection that received input in this iteration of the event loop. Their requests are executed
+ * together, so that they share one consensus round and wake the worker thread only once.
  */
 let withInput: (() => void)[] = [];
 
@@ -52,10 +57,16 @@ export abstract class Connection {
   #isFlushDue = false;
   #isInputDue = false;
   #isInputEnded = false;
-  /** No further request is executed. The socket is closed once the accepted ones are answered. */
+  /**
+   * True once the connection has stopped executing requests. The socket is closed when the accepted requests have been
+   * answered.
+   */
   #isEnding = false;
   #lingerTimer: NodeJS.Timeout | undefined;
-  /** Deadlines count sweeps instead of reading a clock, so a pause of this process is not blamed on the peer. */
+  /**
+   * These times advance by a fixed step in each periodic `sweep` call instead of following a clock, so that a pause of
+   * this process does not make the client time out.
+   */
   #ageMs = 0;
   #inputStallMs = 0;
   #outputStallMs = 0;
@@ -78,7 +89,10 @@ export abstract class Connection {
     });
   }
 
-  /** Executes the parser's current request. Returns false if nothing was done and it must be offered again later. */
+  /**
+   * Executes the parser's current request. Returns false if the request has to wait; it is then passed to this method
+   * again later.
+   */
   protected abstract execute(request: RequestParser): boolean;
 
   /** Writes the replies that are complete. */
@@ -178,7 +192,8 @@ export abstract class Connection {
   #onData(chunk: Buffer): void {
     if (this.#isEnding) return;
     this.#parser.push(chunk);
-    // One turn can deliver many chunks. Only the first waits, so that the limits apply before more is buffered.
+    // One iteration of the event loop can deliver many chunks. Only the first is deferred. Later chunks are executed at
+    // once, so that the memory limits apply before more input is buffered.
     if (this.#isInputDue) {
       this.#executeInput();
       return;
@@ -246,7 +261,7 @@ export abstract class Connection {
     this.#accountedBytes = bytes;
   }
 
-  /** The memory of state that outlives a request, such as an open transaction. */
+  /** The bytes held by connection state that outlives a request, such as an open transaction. */
   protected get stateBytes(): number {
     return 0;
   }

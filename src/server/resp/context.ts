@@ -14,11 +14,13 @@ export interface RespLimits {
   authMs: number;
   /** The time that a peer has to finish a request that it began, or to read output that is waiting for it. */
   stallMs: number;
-  /** The interval at which these two deadlines are checked. */
+  /** The interval at which the `authMs` and `stallMs` deadlines are checked. */
   sweepMs: number;
-  /** If a connection holds more than this, large replies are replaced with errors. */
+  /** If a connection's unsent replies would exceed this many bytes, further large replies are replaced with errors. */
   connectionBytesMax: number;
-  /** If all connections together hold more than this, each is limited to a small share. */
+  /**
+   * If all connections together buffer more than this many bytes, each connection is limited to a small fixed amount.
+   */
   serverBytesMax: number;
 }
 
@@ -39,7 +41,7 @@ export interface RespContext {
   readonly payloadBytesMax: number;
   readonly timeoutMs: number;
   readonly limits: RespLimits;
-  /** Undefined if every client has all roles. */
+  /** The access rules. If undefined, every client has all roles. */
   readonly access: Authorizer | undefined;
   readonly rejections: AccessRejections;
   /** Returns the key that a payload names, if the machine is known to be `kv`. */

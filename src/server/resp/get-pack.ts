@@ -14,7 +14,10 @@ import { KV_OK, KV_REPLY_BYTES } from '../../machine/kv/protocol/single-key.ts';
 
 const KEYS_MAX = 256;
 const QUERY_BYTES_MAX = 1 << 14;
-/** Longer values are copied by `set`, which needs a view of the source. */
+/**
+ * Values up to this length are copied in a loop. Longer ones are copied with `TypedArray.set`, which requires
+ * allocating a view of the source.
+ */
 const SHORT_BYTES = 128;
 const CR = 13;
 const LF = 10;
@@ -28,17 +31,20 @@ let outputView = new DataView(output.buffer);
 
 export class GetPack {
   readonly shard: number;
-  /** The input that holds the keys. */
+  /** The buffer of received bytes that contains the keys. */
   readonly input: Buffer;
   /** The start and the end of each key in `input`. */
   readonly bounds: number[] = [];
-  /** The size of the requests. */
+  /** The total size in bytes of the GET requests in this pack. */
   size = 0;
   #queryBytes: number;
   readonly #queryBytesMax: number;
   readonly #mark: Uint8Array;
 
-  /** `mark` precedes the query, and is empty unless the kv machine is a sidecar. */
+  /**
+   * `mark` is the prefix that addresses a query to the kv sidecar, a kv store that runs beside the application's state
+   * machine. It is empty if kv is the main state machine.
+   */
   constructor(shard: number, input: Buffer, mark: Uint8Array, payloadBytesMax: number) {
     this.shard = shard;
     this.input = input;
@@ -51,7 +57,10 @@ export class GetPack {
     return this.bounds.length >> 1;
   }
 
-  /** Returns false if the key does not fit. The first key always fits, because it is sent as a plain get. */
+  /**
+   * Adds the key at `input[from, to)`, or returns false if the pack is full. The first key is always accepted, because
+   * a pack of one key is sent as a plain get.
+   */
   add(from: number, to: number, size: number): boolean {
     const queryBytes = this.#queryBytes + ITEM_HEADER_BYTES + ((to - from + 3) & ~3);
     if (this.count === KEYS_MAX || (this.count > 0 && queryBytes > this.#queryBytesMax)) return false;
@@ -61,7 +70,10 @@ export class GetPack {
     return true;
   }
 
-  /** The result is valid until the next call. */
+  /**
+   * Encodes the GETs as one read-only transaction. The result is a view of a shared buffer, and is valid until the next
+   * call.
+   */
   encode(): Uint8Array {
     const { input, bounds } = this;
     query.fill(0, 0, this.#queryBytes).set(this.#mark);
@@ -80,9 +92,13 @@ export class GetPack {
   }
 }
 
-/** Converts the reply to a pack into RESP, as latin1 text. `nil` is the reply for a missing key. */
+/**
+ * Converts the kv machine's reply to a `GetPack` into one RESP reply per key, concatenated as latin1 text. `nil` is the
+ * reply for a missing key.
+ */
 export function formatValues(bytes: Uint8Array, offset: number, length: number, nil: string): string {
-  // The RESP framing of a value is shorter than the header of its result.
+  // `length` bytes are enough for the output, because the RESP framing of a value is shorter than the header that
+  // precedes the value in the kv reply.
   if (length > output.length) {
     output = Buffer.allocUnsafeSlow(length);
     outputView = new DataView(output.buffer);

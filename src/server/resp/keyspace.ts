@@ -1,8 +1,8 @@
 /**
- * The operations of Redis clients that visit every shard. Reserved keys are hidden from all of them.
+ * The Redis commands that visit every shard: SCAN, KEYS, DBSIZE and FLUSHDB. None of them sees Synod's reserved keys.
  *
- * Clients parse a SCAN cursor as a number, but a position is a shard and a key. So the node maps random numbers to
- * positions, in a bounded table that all connections share.
+ * Clients parse a SCAN cursor as a number, but a scan position consists of a shard and a key. The node therefore issues
+ * random numbers as cursors, and maps them to positions in a bounded table that all connections share.
  */
 import { randomInt } from 'node:crypto';
 import { keysOfShards } from '../../api/routing.ts';
@@ -43,7 +43,8 @@ export class Keyspace {
     const known = this.#cursors.get(cursor);
     if (known === undefined && cursor !== '0')
       reject('ERR invalid cursor: it has expired or comes from another node; start again from 0');
-    // A client may repeat its last call, but it no longer needs the cursor before that.
+    // Keep the cursor that was just used, because the client may retry this call. The cursor that preceded it is no
+    // longer needed.
     if (known !== undefined) this.#cursors.delete(known.previous);
     let position: Position | undefined = known?.position ?? { shard: 0, after: undefined };
     const keys: string[] = [];

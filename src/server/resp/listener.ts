@@ -9,7 +9,10 @@ import { RedisBackend } from './redis-backend.ts';
 import { RedisConnection } from './redis-connection.ts';
 import type { RespServer } from './server.ts';
 
-/** Sockets beyond the connection limit that may be in a TLS handshake or be receiving their refusal. */
+/**
+ * The number of sockets allowed beyond the connection limit, for clients that are still in the TLS handshake or are
+ * being sent a rejection.
+ */
 const SPARE_SOCKETS = 256;
 const BACKLOG = 4096;
 
@@ -17,7 +20,7 @@ export class RedisListener {
   readonly #resp: RespServer;
   readonly #backend: RedisBackend;
   readonly #server: Server;
-  /** Undefined without TLS. */
+  /** Tracks the TLS connections so that those with revoked certificates can be closed. Undefined without TLS. */
   readonly #certified: CertifiedSockets | undefined;
   readonly #sockets = new Set<Socket>();
 

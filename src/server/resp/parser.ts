@@ -21,7 +21,7 @@ const ZERO = 48;
 const EMPTY = Buffer.alloc(0);
 
 export class RequestParser {
-  /** Holds the current request. Received bytes are never overwritten, so views of them stay valid. */
+  /** The buffer that holds the current request. Received bytes are never overwritten, so views of them stay valid. */
   bytes: Buffer = EMPTY;
   /** The number of arguments, including the command name. */
   count = 0;

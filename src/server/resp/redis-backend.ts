@@ -1,4 +1,7 @@
-/** What the Redis connections of a node share: the way to its kv machines, and the division of plans into shards. */
+/**
+ * The state that all Redis connections of a node share. It encodes commands for the kv machine, splits multi-key
+ * commands by shard, and upgrades each shard's kv machine to the version that Redis commands need.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { type Sender, senderOf } from '../../api/calls.ts';
 import { keysOfShards, type Routing } from '../../api/routing.ts';
@@ -19,19 +22,27 @@ import { shardOfBytes } from './key-routing.ts';
 import { Keyspace } from './keyspace.ts';
 import { CommandError, LOADING, reject } from './replies.ts';
 
-/** One transaction of a plan. `indexes` are the places of its results among those of a plan that was split. */
+/**
+ * One transaction on one shard, which executes all or part of a Redis command. If the command was split, `indexes[i]`
+ * is the position of this transaction's i-th result in the command's combined results.
+ */
 export interface Part {
   shard: number;
   payload: Uint8Array;
   indexes?: number[];
 }
 
-/** After a shard could not be upgraded, commands for it fail at once for this long. */
+/**
+ * How long an upgrade of a shard's kv machine is retried. After a failed upgrade, commands for that shard fail
+ * immediately for the same time.
+ */
 const RETRY_MS = 1000;
 const UPGRADE_POLL_MS = 50;
 const KV_VERSION_NEEDED = 3;
 const VIEWS_MAX_BYTES = 512;
-/** Up to this length a loop copies faster than `set`, which needs a view of the source. */
+/**
+ * Up to this many bytes, a loop copies faster than `TypedArray.set`, which requires allocating a view of the source.
+ */
 const LOOP_BYTES_MAX = 192;
 
 export class RedisBackend {
@@ -41,7 +52,10 @@ export class RedisBackend {
   readonly #calls: KvCalls;
   readonly #scratch: Uint8Array;
   readonly #scratchView: DataView;
-  /** The input of the last request. The requests of a pipeline share it, and so share its view. */
+  /**
+   * The input buffer of the last request. Pipelined requests share one buffer, so its DataView is cached in
+   * `#inputView`.
+   */
   #input: Buffer | undefined;
   #inputView: DataView;
   readonly #views: Uint8Array[] = [];
@@ -71,7 +85,7 @@ export class RedisBackend {
     return routing;
   }
 
-  /** Starts a pack of GETs whose keys are in `input`. */
+  /** Starts a batch of GETs for one shard, which will be sent as a single query. Their keys are in `input`. */
   newPack(shard: number, input: Buffer): GetPack {
     return new GetPack(shard, input, this.#markBytes === 0 ? NO_MARK : MARK, this.#context.payloadBytesMax);
   }
@@ -80,7 +94,10 @@ export class RedisBackend {
     return this.#routes[shard];
   }
 
-  /** Returns undefined if the shard's kv machine is up to date, and otherwise a promise that ends the attempt. */
+  /**
+   * Makes sure that the shard's kv machine has the version that Redis commands need. Returns undefined if it has, and
+   * otherwise a promise that resolves when the upgrade has succeeded or failed. Throws if an upgrade failed recently.
+   */
   upgrade(shard: number): Promise<void> | undefined {
     if (this.#upgraded.has(shard)) return undefined;
     const known = this.#upgrades.get(shard);
@@ -95,7 +112,10 @@ export class RedisBackend {
     return attempt;
   }
 
-  /** The node refuses the upgrade until every member has said that it supports it, which takes a moment at startup. */
+  /**
+   * Proposes the upgrade of a shard's kv machine, with retries. The node rejects the upgrade until every member has
+   * announced support for the new version, which takes a moment at startup.
+   */
   async #proposeUpgrade(route: string): Promise<void> {
     if (await this.#calls.isCurrent(route)) return;
     for (const deadline = performance.now() + RETRY_MS; ; await delay(UPGRADE_POLL_MS)) {
@@ -143,7 +163,10 @@ export class RedisBackend {
     return at;
   }
 
-  /** Checks the whole plan, so that nothing is sent if any part is invalid. */
+  /**
+   * Splits a compiled command into transactions of one shard each. All keys and sizes are validated here, so that
+   * nothing is sent if any part is invalid.
+   */
   split({ keys, checks = [], operations, maySplit }: Plan): Part[] {
     const { routing } = this;
     for (const key of keys) checkKey(key);
@@ -185,7 +208,10 @@ export class RedisBackend {
 const MARK = besideMark();
 const NO_MARK = new Uint8Array(0);
 
-/** The version check failed, so the client's own command was never sent. */
+/**
+ * Returns the error for a failed upgrade of the shard's kv machine. The client's own command was never sent, so a retry
+ * is safe.
+ */
 function notSent(shard: number, cause: SynodError): Error {
   if (cause instanceof CommandError) return cause;
   return new CommandError(`TRYAGAIN the command was not sent, because shard ${shard} is not ready. ${cause.message}`);

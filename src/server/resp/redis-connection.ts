@@ -29,10 +29,13 @@ import type { Part, RedisBackend } from './redis-backend.ts';
 import { CommandError, errorLine, errorReply, LOADING, OK, reject } from './replies.ts';
 import { Transaction } from './transaction.ts';
 
-/** Unanswered commands per connection. With the default `payloadBytesMax`, their replies fit `connectionBytesMax`. */
+/**
+ * The maximum number of unanswered commands per connection. With the default `payloadBytesMax`, all their replies fit
+ * within `connectionBytesMax`.
+ */
 const WINDOW = 1000;
 const REQUEST_BYTES_MAX = 1 << 22;
-/** The names as three upper-case bytes in one number. */
+/** The command names GET and SET, each as three upper-case ASCII bytes packed into a little-endian number. */
 const GET = 0x544547;
 const SET = 0x544553;
 const REJECTED = errorLine('ERR the kv machine rejected the command');
@@ -47,17 +50,29 @@ export class RedisConnection extends Connection implements Client {
   name = '';
   readonly id = ++lastId;
   readonly #backend: RedisBackend;
-  /** The replies from slot `#first` on. A number stands for an unanswered command, and is its size. */
+  /**
+   * The unwritten replies in request order, starting at sequence number `#first`. A string is a finished reply. A
+   * number is the placeholder of an unanswered command, and gives the size of its request.
+   */
   readonly #replies: (string | number)[] = [];
   #first = 0;
-  /** Unanswered calls that go through the log, and that bypass it. */
+  /**
+   * `#logged` counts the unanswered calls that go through the replicated log, and `#queries` counts those that bypass
+   * it.
+   */
   #logged = 0;
   #queries = 0;
-  /** The GETs that have been accepted and not sent yet. */
+  /** The consecutive GETs that have been accepted and will be sent together as one query. */
   #pack: GetPack | undefined;
-  /** The unanswered GETs that share a slot with an earlier one. */
+  /**
+   * The number of unanswered GETs without an entry of their own in `#replies`. All GETs of a batch share the entry of
+   * the first.
+   */
   #packed = 0;
-  /** False once a pack had to be repeated key by key, so that large values are not read twice again. */
+  /**
+   * Whether GETs may be batched. It becomes false once a batch has failed and was retried key by key, so that this
+   * connection does not keep reading large values twice.
+   */
   #mayPack = true;
   #isHeld = false;
   #transaction = new Transaction();
@@ -160,13 +175,13 @@ export class RedisConnection extends Connection implements Client {
     }
     const receiver: Receiver<number> = {
       reply: (_slot, bytes, offset, length) => {
-        // A shard of the first release has no transactions.
+        // A kv machine of the first version rejects transactions, so the keys are then read one by one.
         if (bytes[offset] !== KV_OK) this.#unpack(pack, slot);
         else if (this.canHoldReply(length)) this.#fillPack(pack, slot, formatValues(bytes, offset, length, this.nil));
         else receiver.fail(slot, replyDropped(false));
       },
       fail: (_slot, error) => {
-        // The values may exceed the size limit of a reply only together.
+        // The combined values may exceed the size limit of a reply although each alone fits, so retry key by key.
         if ((error as SynodError).retryable === false) this.#unpack(pack, slot);
         else this.#fillPack(pack, slot, errorReply(error, false).repeat(pack.count));
       },
@@ -179,7 +194,10 @@ export class RedisConnection extends Connection implements Client {
     this.#send(shard, payload, false, receiver, context);
   }
 
-  /** Reads the keys of a pack one by one. The pack counts as unanswered meanwhile, so later writes still wait. */
+  /**
+   * Retries a failed batch of GETs with one query per key. The batch counts as unanswered meanwhile, so later writes
+   * still wait for it.
+   */
   #unpack(pack: GetPack, slot: number): void {
     this.#mayPack = false;
     const replies = new Array<string>(pack.count);
@@ -234,7 +252,7 @@ export class RedisConnection extends Connection implements Client {
     const { queued } = this.#transaction;
     if (CONTROL.has(name) || (name === 'unwatch' && queued === undefined)) return this.#control(name, args, request);
     if (queued !== undefined) return this.#queue(name, command, args);
-    // Earlier replies must be encoded in the protocol version under which they were requested.
+    // HELLO can change the protocol version, so it waits for earlier commands, whose replies must use the old version.
     if (name === 'hello' && this.#logged + this.#queries > 0) return false;
     const work = command.compile(args, this);
     if (typeof work === 'string') return this.#reply(work);
@@ -418,7 +436,8 @@ export class RedisConnection extends Connection implements Client {
   }
 
   protected sendFatal(error: Error): void {
-    // An error that answers no command makes ioredis throw outside of any call, so the connection only closes.
+    // If access is denied, the connection closes without a message. An error that answers no command would make ioredis
+    // throw outside of any call.
     if (!(error instanceof AccessDenied)) this.#reply(errorReply(error, false));
   }
 }

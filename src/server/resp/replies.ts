@@ -13,17 +13,25 @@ export const latin1 = (bytes: Uint8Array): string =>
 export const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
 export const integer = (value: number | string): string => `:${value}\r\n`;
 export const array = (replies: readonly string[]): string => `*${replies.length}\r\n${replies.join('')}`;
-/** Line breaks are removed, so that text from the client cannot start another reply. */
+/**
+ * Formats an error reply. Line breaks and other unprintable characters become spaces, so that text from the client
+ * cannot inject another reply.
+ */
 export const errorLine = (message: string): string => `-${message.replace(/[^ -~]/g, ' ')}\r\n`;
 
-/** An error whose message is the reply, including its prefix. */
+/**
+ * An error whose message is sent to the Redis client as it is. The message includes the error prefix, such as `ERR`.
+ */
 export class CommandError extends Error {}
 
 export function reject(message: string): never {
   throw new CommandError(message);
 }
 
-/** The prefix tells the client what happened. Only -UNKNOWN and -APPLIED mean that something may have changed. */
+/**
+ * Converts an error into a Redis error reply, whose prefix tells the client what happened. Only -UNKNOWN and -APPLIED
+ * mean that data may have changed.
+ */
 export function errorReply(error: unknown, isWrite: boolean): string {
   const { message } = error as Error;
   if (error instanceof CommandError) return errorLine(message);

@@ -1,7 +1,8 @@
 /**
- * A connection of `synod/client`, which speaks the commands in api/resp-runs.ts. Records are opaque here and go to the
- * engine one by one, with all of its checks. The server keeps no state for retries: exactly-once is the job of the kv
- * machine's KV_RUN command, which is a record like any other.
+ * A connection of `synod/client`, which speaks the commands in api/resp-runs.ts. A run is a batch of records (commands
+ * or queries) for one shard. Each record is passed to the engine separately, and gets the engine's usual checks. The
+ * server keeps no state for retries: exactly-once delivery is implemented by the kv machine's KV_RUN command, which
+ * arrives as an ordinary record.
  */
 
 import { type Receiver, type Sender, senderOf } from '../../api/calls.ts';
@@ -27,11 +28,17 @@ import { Connection, replyDropped } from './connection.ts';
 import { ProtocolError, type RequestParser } from './parser.ts';
 import { encodeError, RunReplies } from './run-replies.ts';
 
-/** A client needs one watch per shard. The rest allows for watches whose cancellation is still on its way. */
+/**
+ * The maximum number of watches per connection. A client needs at most one per shard. The limit is twice that, to allow
+ * for watches whose cancellation has not arrived yet.
+ */
 const WATCHES_MAX = 2 * GROUPS_MAX;
 /** An estimate of the memory that one watch holds. */
 const WATCH_BYTES = 1024;
-/** A watch fails once its shard has had no leader here for this many sweeps, so that the client tries another node. */
+/**
+ * A watch fails once this node has known no leader for its shard for more than this many consecutive `sweep` calls, so
+ * that the client tries another node.
+ */
 const LEADERLESS_SWEEPS_MAX = 2;
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
 const CRLF = Buffer.from('\r\n');
@@ -130,7 +137,10 @@ export class RunConnection extends Connection {
     this.#sender.sendCommand(route, command, to, index, options);
   }
 
-  /** Other queries may need the kv upgrade, which a client with the `read` role cannot propose itself. */
+  /**
+   * Sends a query other than a plain get. Such a query may need a newer version of the kv machine. The node then
+   * proposes the upgrade, because a client with only the `read` role cannot.
+   */
   #readUpgraded(route: string, query: Uint8Array, options: ReadOptions, to: Receiver<number>, index: number): void {
     KvCalls.of(this.context.target)
       .readFor(route, query, options)
@@ -240,7 +250,10 @@ export class RunConnection extends Connection {
     if (error instanceof AccessDenied) this.onClose();
   }
 
-  /** Until the accepted runs are answered, new requests get an error, so the client knows that they had no effect. */
+  /**
+   * Tells the client that the node is closing. The connection stays open until the accepted requests are answered.
+   * Meanwhile new requests get an error, so that the client knows that they had no effect.
+   */
   override shutDown(): void {
     this.#isClosing = true;
     this.onClose();
@@ -262,7 +275,10 @@ function wholeArgument({ bytes, starts, ends }: RequestParser, index: number, na
   throw new ProtocolError(`the ${name} must be a whole number from 0 to ${max}`);
 }
 
-/** Returns views of the records. The whole run is checked before any record is sent. */
+/**
+ * Splits the body of a SYNOD.RUN request into views of its length-prefixed records. It throws if the body is malformed,
+ * before any record is sent.
+ */
 function splitRecords(bytes: Buffer, from: number, to: number): Uint8Array[] {
   const records: Uint8Array[] = [];
   const { buffer, byteOffset } = bytes;
@@ -276,7 +292,7 @@ function splitRecords(bytes: Buffer, from: number, to: number): Uint8Array[] {
   throw new ProtocolError(`a run must consist of 1 to ${RUN_RECORDS_MAX} complete records`);
 }
 
-/** A key that cannot be routed is left to the machine, which rejects it. */
+/** True if `key` belongs to `shard`. It is also true for an invalid key, which the state machine rejects later. */
 function belongsTo(key: string, shard: number, routing: Routing): boolean {
   try {
     return shardOf(key, routing) === shard;
@@ -285,7 +301,10 @@ function belongsTo(key: string, shard: number, routing: Routing): boolean {
   }
 }
 
-/** The machine of the wrong shard would accept the key, and no later read would find it. */
+/**
+ * Returns the error for a key that was sent to the wrong shard. That shard's state machine would accept the key, but no
+ * later read would find it.
+ */
 function wrongShard(key: string, shard: number): SynodError {
   const message = `The key ${JSON.stringify(key.slice(0, 100))} does not belong to shard ${shard}. Route by that key.`;
   return new SynodError('ERR_SYNOD_KEY', message);

@@ -1,13 +1,21 @@
-/** Collects the replies to one SYNOD.RUN in a single buffer, which becomes the `run` push (api/resp-runs.ts). */
+/**
+ * Collects the replies to the records of one SYNOD.RUN request in a single buffer, which is sent to the client as a
+ * `run` push message (api/resp-runs.ts).
+ */
 import { pushHead, RECORD_ERROR_BIT, RECORD_HEADER_BYTES, type WireError } from '../../api/resp-runs.ts';
 import { SynodError } from '../../base/errors.ts';
 import { AccessDenied } from '../http/rejections.ts';
 
-/** Space before the body for the head of the push, whose length is not known until the end. */
+/**
+ * The bytes reserved at the start of the buffer for the message header. The header is written last, because it contains
+ * the length of the body.
+ */
 const HEAD_BYTES = 48;
 const INITIAL_RECORD_BYTES = 96;
 const MESSAGE_LENGTH_MAX = 1000;
-/** Up to this length a loop copies faster than `set`, which needs a view of the source. */
+/**
+ * Up to this many bytes, a loop copies faster than `TypedArray.set`, which requires allocating a view of the source.
+ */
 const SHORT_BYTES = 96;
 
 export class RunReplies {
@@ -21,7 +29,10 @@ export class RunReplies {
   #buffer: Buffer;
   #at = HEAD_BYTES;
   #next = 0;
-  /** Replies that arrived before an earlier one, such as an immediate rejection. */
+  /**
+   * Replies that arrived out of order, such as immediate rejections, by record index. They wait here until all earlier
+   * records are answered.
+   */
   #early: Map<number, { bytes: Uint8Array; flag: number }> | undefined;
 
   constructor(tag: number, isWrite: boolean, count: number, requestBytes: number) {
@@ -36,7 +47,7 @@ export class RunReplies {
     return this.#next === this.count;
   }
 
-  /** Copies the reply to the record at `index`. */
+  /** Stores a copy of the reply for record number `index`. */
   add(index: number, bytes: Uint8Array, offset: number, length: number, flag = 0): void {
     this.replyBytes += length;
     if (index !== this.#next) {
@@ -70,7 +81,7 @@ export class RunReplies {
     this.#next += 1;
   }
 
-  /** Returns the complete push. */
+  /** Writes the header and returns the complete RESP push message. */
   finish(): Buffer {
     const head = pushHead('run', this.tag, this.#at - HEAD_BYTES);
     this.#buffer.write(head, HEAD_BYTES - head.length, 'latin1');

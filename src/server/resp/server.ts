@@ -21,7 +21,7 @@ export interface RespServerOptions {
   payloadBytesMax: number;
   /** The node's default deadline of a call. */
   timeoutMs: number;
-  /** Without it, every client has all roles. */
+  /** The access rules. If undefined, every client has all roles. */
   access?: Authorizer | undefined;
   /** Receives a line for each rejected client. */
   warn?: (text: string) => void;
@@ -29,7 +29,10 @@ export interface RespServerOptions {
   limits?: Partial<RespLimits>;
 }
 
-/** A status takes time for each shard, and every client asks for it with each ping. */
+/**
+ * How long the reply to SYNOD.HELLO is cached. Building it takes time proportional to the number of shards, and every
+ * client requests it with each ping.
+ */
 const HELLO_CACHE_MS = 250;
 
 export class RespServer implements RespContext {

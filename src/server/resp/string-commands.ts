@@ -1,4 +1,7 @@
-/** The Redis commands that read and write values. Conditions are guards, so every command also works inside MULTI. */
+/**
+ * The Redis commands that read and write values. Conditions such as NX are compiled to guards, which skip only the
+ * command's own operations instead of aborting the transaction. Every command therefore also works inside MULTI.
+ */
 import { type ItemResult, readInspection, readLength } from '../../machine/kv/protocol/decode.ts';
 import { type Item, item } from '../../machine/kv/protocol/encode.ts';
 import { KV_OVERFLOW, TTL_KEPT } from '../../machine/kv/protocol/layout.ts';
@@ -16,7 +19,7 @@ export const onKey = (key: Buffer, operations: Item[], decode: Plan['decode']): 
   operations,
   decode,
 });
-/** Runs the operations only if all checks hold. */
+/** Prefixes the operations with guards that make the kv machine skip them unless all checks hold. */
 export const guarded = (checks: Item[], operations: Item[]): Item[] => [
   ...checks.map((check, i) => item.guard(check, checks.length - 1 - i + operations.length)),
   ...operations,
@@ -66,7 +69,7 @@ function getex([key, ...options]: Buffer[], client: Client): Plan {
   try {
     return getThen(client, key, expireIn(key, durationMs(options[1], option, 'getex', true)));
   } catch (error) {
-    // Redis looks for the key before it checks the time.
+    // As in Redis, an invalid expiry time is reported only if the key exists.
     return onKey(key, [item.inspect(key)], ([result]) => (isOk(result) ? errorReply(error, false) : client.nil));
   }
 }

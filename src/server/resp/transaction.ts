@@ -9,23 +9,32 @@ import { isOk } from './string-commands.ts';
 const ARGUMENT_BYTES = 128;
 
 export class Transaction {
-  /** Undefined until MULTI. */
+  /** The commands queued since MULTI; undefined if no transaction is open. */
   queued: { name: string; command: Command; args: Buffer[] }[] | undefined;
   /** A command was rejected while it was queued, so EXEC must fail. */
   isAborted = false;
-  /** The number of WATCH commands without a result. One that failed stays counted and makes EXEC return nil. */
+  /**
+   * The number of WATCH commands that have not succeeded yet. A failed WATCH stays counted, which makes EXEC return
+   * nil.
+   */
   unconfirmedWatches = 0;
   bytes = 0;
   readonly #watched = new Map<string, { key: Buffer; checks: Item[] }>();
 
-  /** Returns copies, because a view would keep the whole chunk of input alive. */
+  /**
+   * Copies the arguments and adds their size to `bytes`. Keeping the original views would prevent the whole input chunk
+   * from being freed.
+   */
   retain(args: readonly Buffer[]): Buffer[] {
     for (const arg of args) this.bytes += ARGUMENT_BYTES + arg.length;
     this.bytes += ARGUMENT_BYTES;
     return args.map((arg) => Buffer.from(arg));
   }
 
-  /** A change of the expiry takes no revision, so both are checked. */
+  /**
+   * Compiles WATCH, which records the revision and the expiry of each key for EXEC to check. Both are needed, because
+   * changing a key's expiry does not change its revision.
+   */
   watch(keys: Buffer[]): Plan {
     const decode: Plan['decode'] = (results) => {
       results.forEach((result, i) => {
@@ -40,7 +49,10 @@ export class Transaction {
     return { keys, operations: keys.map((key) => item.inspect(key)), maySplit: true, decode };
   }
 
-  /** As in Redis, a command with invalid arguments gets an error as its reply, and the others still run. */
+  /**
+   * Compiles the queued commands into one transaction for EXEC. As in Redis, a command with invalid arguments gets an
+   * error as its reply, and the others still run.
+   */
   compile(client: Client): Plan | string {
     const conflict = client.protocol === 3 ? client.nil : '*-1\r\n';
     if (this.unconfirmedWatches > 0) return conflict;

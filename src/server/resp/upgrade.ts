@@ -16,7 +16,10 @@ const WANTS_UPGRADE = Symbol('wantsUpgrade');
  * offer `h2c` on ordinary requests, which must still be served. This class reports only our protocol as an upgrade.
  */
 export class UpgradableRequest extends IncomingMessage {
-  /** A private field would not exist yet when the base constructor assigns `upgrade`. */
+  /**
+   * Stores the value that Node.js assigns to `upgrade`. It is not a private field, because the base constructor makes
+   * that assignment before private fields exist.
+   */
   declare [WANTS_UPGRADE]: boolean | null;
 
   get upgrade(): boolean {
